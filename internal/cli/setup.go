@@ -24,7 +24,8 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 		name:    "setup",
 		summary: "Configure this host for shared volume groups",
 		text: "Configures sanlock, LVM, the watchdog and their services, creates or joins shared volume groups, and exchanges " +
-			"peer keys with the hosts that root can reach over SSH. Run it as root, on one host at a time. Setup prints its plan, " +
+			"peer keys with the hosts that root can reach over SSH. If firewalld or ufw is active, it opens the migration " +
+			"ports for those hosts only. Run it as root, on one host at a time. Setup prints its plan, " +
 			"asks for confirmation, backs up each file that it edits, and ends with `virtlvm check`. It is safe to run again. " +
 			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.",
 		example: "virtlvm setup --vg vg_san --device /dev/mapper/mpatha",
@@ -33,6 +34,7 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 			&cli.StringSliceFlag{Name: "device", Usage: "Create the volume group on the empty `DEVICE` (repeatable)"},
 			valueFlag("name", "Set the `NAME` at which other hosts reach this one", "the configured name, or the host name"),
 			valueFlag("host-id", "Set the sanlock host ID to `N`, from 1 to 2000", "the configured ID, or the lowest unused one"),
+			boolFlag("keep-firewall", "Do not open the migration ports"),
 			planFlag(),
 			yesFlag(),
 			&cli.StringFlag{Name: setup.ExchangeFlag, Hidden: true},
@@ -122,6 +124,7 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 	}
 	report.Plan, err = host.Plan(c.Context, setup.Options{
 		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
+		KeepFirewall: c.Bool("keep-firewall"),
 	})
 	if err != nil {
 		return err

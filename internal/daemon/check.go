@@ -98,7 +98,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 			}
 			return cfg.Paths.BreakGlass
 		},
-		Spool: d.countSpool, Registered: d.auditRegistered, Ties: d.hardwareTies, Differing: d.differingDefinitions,
+		Spool: d.countSpool, Registered: d.auditRegistered, Ties: d.hardwareTies, Differing: d.differingDefinitions, Ports: d.ports().Test,
 		Untuned: func(ctx context.Context) []string { return d.kindDeps(d.jobs).Untuned(view.New(ctx)) },
 		Transport: func(at time.Time) error {
 			m := d.config.Load().Migration

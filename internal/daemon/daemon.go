@@ -199,11 +199,12 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
-		Console: d.console, Report: d.reportPart, Settings: provision.Settings(d.kindDeps(d.jobs)),
+		Console:  d.console, Report: d.reportPart, Settings: provision.Settings(d.kindDeps(d.jobs)),
 		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)), Overview: cluster, Notifier: d.alarms,
 	})
 	d.server = srv
 	srv.HandlePeers(d.alarms.PeerRoutes()...)
+	srv.HandlePeers(d.ports().PeerRoutes()...)
 	cluster.Meters = d.newMeters()
 	srv.HandlePeers(cluster.PeerRoutes()...)
 	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests), d.crashes().PeerRoute())

@@ -93,12 +93,18 @@ func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 	if here != nil {
 		return nil, here
 	}
-	for name, err := range failed {
-		if err != nil {
+	answering := []string{c.sources.Host}
+	for _, name := range names {
+		if err := failed[name]; err != nil {
 			reports[at[name]] = Silent(name, err)
+		} else {
+			answering = append(answering, name)
 		}
 	}
 	Compare(reports)
+	if c.sources.Ports != nil && len(answering) > 1 {
+		addPorts(reports, c.sources.Ports(ctx, answering))
+	}
 	return reports, nil
 }
 

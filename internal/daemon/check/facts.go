@@ -6,6 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -81,6 +82,7 @@ type Facts struct {
 	Ours map[model.VolumeID]bool
 
 	Peers Got[[]Peer]
+	Ports ports.Result // empty except in addPorts
 
 	Status     api.Status
 	Sockets    []Socket

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
@@ -43,6 +44,7 @@ func good() *Facts {
 	return &Facts{
 		Registered: Registered{Guests: 1},
 		AIO:        AIO{Used: 4096, Max: 1 << 20},
+		Ports:      ports.Result{Hosts: []string{"kvm-a", "kvm-b"}},
 		Ties:       placement.Ties{Model: "Nehalem", Compared: []string{"kvm-a"}},
 		Host:       "kvm-a", Now: now, BootAt: boot, Keep: 30 * 24 * time.Hour,
 		LVMVersion: Got[string]{Value: "2.03.33"},

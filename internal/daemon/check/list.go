@@ -253,6 +253,11 @@ func All() []Check {
 				"their connection to the requesting host.",
 			"Run `virtlvm peer test HOST` for a diagnosis, or `virtlvm setup` to exchange keys.", checkPeers,
 		}, {
+			portsID, groupHosts, "migration ports",
+			"With `--cluster`, each host connects to the lowest and the highest free migration port of this one, by the name or address " +
+				"that a migration would use.",
+			"Run `virtlvm setup` on this host, or the printed command for firewalld or ufw.", checkPorts,
+		}, {
 			"virtlvm.daemon", groupVirtlvm, "virtlvmd service",
 			"No guest can start without virtlvmd.",
 			"Run `systemctl enable --now virtlvmd.service`.", checkDaemon,

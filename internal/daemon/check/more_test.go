@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
 )
@@ -106,6 +107,8 @@ func moreRows() []row {
 		{"guests.disk_speed", "untuned", func(f *Facts) { f.Load.Untuned = []string{"lacks: discard"} }, w, "lacks: discard", "--tune-disks"},
 		{"guests.migration_transport", "unusable", func(f *Facts) { f.Load.Transport = errBroken }, f, "broken in two lines", "no guest can migrate"},
 		{"guests.migration_transport", "expiring", func(f *Facts) { f.Load.Expiry = errBroken }, w, "within a month", "renew"},
+		{portsID, "blocked", func(f *Facts) { f.Ports.Blocked = []ports.Blocked{{To: "kvm-a", Problem: "shut", Fix: "open"}} }, f, "shut", "open"},
+		{portsID, "untested", func(f *Facts) { f.Ports = ports.Result{} }, s, "--cluster", ""},
 		{"virtlvm.aio", "default", func(f *Facts) { f.AIO = AIO{Used: 4096, Max: 65536} }, w, "room for 30 more guests", "sysctl --system"},
 		{"virtlvm.aio", "exhausted", func(f *Facts) { f.AIO = AIO{Used: 65000, Max: 65536} }, f, "room for 0 more guests", "sysctl --system"},
 		{"virtlvm.aio", "unknown", func(f *Facts) { f.AIO = AIO{} }, s, "does not report", ""},

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/domain"
@@ -115,6 +116,8 @@ type Sources struct {
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
 	Untuned   func(context.Context) []string
 	Transport func(at time.Time) error
+	// Ports tests the migration ports between hosts. It is optional.
+	Ports func(ctx context.Context, hosts []string) ports.Result
 	// Ties compares the hardware of the hosts. It is optional.
 	Ties func(context.Context) placement.Ties
 	// Registered audits the registered guests. It is optional.

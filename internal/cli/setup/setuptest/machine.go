@@ -51,6 +51,7 @@ type Machine struct {
 	Devices    []Device
 	Signatures string            // output of wipefs
 	Units      map[string]string // "active", "inactive", "masked" or "not-found"
+	Addresses  map[string]string // output of getent by host name
 	Lockspaces map[string]int    // host ID by lockspace
 	// The settings that the running daemons have loaded.
 	SanlockName, DaemonName string

@@ -68,6 +68,10 @@ func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 		return m.report(slices.Contains(argv, "--devicesfile"))
 	case "lsblk --json":
 		return marshal(map[string]any{"blockdevices": m.Devices})
+	case "getent ahosts":
+		return m.Addresses[last], nil
+	case "ufw show":
+		return strings.Join(m.Changes, "\n"), nil
 	case "wipefs --no-act":
 		return m.Signatures, nil
 	case "ssh-keygen -y":
@@ -109,6 +113,7 @@ func (m *Machine) change(verb, last string, argv []string) {
 		m.group(last).Tags = slices.DeleteFunc(m.group(last).Tags, func(tag string) bool { return slices.Contains(argv, tag) })
 	case "lvm lvmdevices":
 		m.group(last).Unlisted = false
+	case "ufw allow": // Changes has the rule
 	case "ssh-keygen -q":
 		m.Write(strings.TrimPrefix(last, m.Root), newKey())
 	default:
