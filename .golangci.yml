@@ -410,7 +410,7 @@ linters:
             - virtlvm/internal/command/deps
             - virtlvm/internal/command/dest
         command-types:
-          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
+          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/selftest/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:

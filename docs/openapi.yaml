@@ -581,6 +581,18 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupStatus"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/selftest:
+    get:
+      operationId: getSelftest
+      tags: [host]
+      summary: Show the last or current self-test of this host
+      x-access: read
+      responses:
+        "200":
+          description: The steps that have ended. The error is not_found if no self-test has run.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/SelftestResult"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/vgs:
     get:
       operationId: listVolumeGroups
@@ -1989,6 +2001,29 @@ components:
           description: Hosts that did not answer. Their unregistered guests are missing.
           type: array
           items: {type: string}
+    ClusterSelftestRequest:
+      description: Submits cluster.selftest. The type of the result is SelftestResult.
+      x-result: SelftestResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/SelftestArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.selftest]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     ClusterShutdownRequest:
       description: Submits cluster.shutdown. The type of the result is HostResult.
       x-result: HostResult
@@ -2057,6 +2092,7 @@ components:
             - $ref: '#/components/schemas/BackupTestResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/HostResult'
+            - $ref: '#/components/schemas/SelftestResult'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
             - $ref: '#/components/schemas/NewGuestResult'
@@ -2240,6 +2276,7 @@ components:
         - $ref: '#/components/schemas/BackupTestRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/ClusterBalanceRequest'
+        - $ref: '#/components/schemas/ClusterSelftestRequest'
         - $ref: '#/components/schemas/ClusterShutdownRequest'
         - $ref: '#/components/schemas/ClusterStartRequest'
         - $ref: '#/components/schemas/GuestAttachRequest'
@@ -2301,6 +2338,7 @@ components:
           backup.test: '#/components/schemas/BackupTestRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
           cluster.balance: '#/components/schemas/ClusterBalanceRequest'
+          cluster.selftest: '#/components/schemas/ClusterSelftestRequest'
           cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
           cluster.start: '#/components/schemas/ClusterStartRequest'
           guest.attach: '#/components/schemas/GuestAttachRequest'
@@ -5058,6 +5096,59 @@ components:
         uuid:
           description: of the guest
           type: string
+    SelftestArgs:
+      description: SelftestArgs starts a self-test.
+      type: object
+      additionalProperties: false
+      properties:
+        vg:
+          description: volume group of the temporary guest; by default the first shared one
+          type: string
+    SelftestResult:
+      description: SelftestResult is the state of a self-test. The command fails unless it has passed.
+      type: object
+      required: [version, host, command, guest, started, passed, steps]
+      properties:
+        command:
+          description: ID on that host
+          type: integer
+          format: int64
+        finished:
+          type: string
+          format: date-time
+        guest:
+          type: string
+        host:
+          type: string
+        passed:
+          type: boolean
+        started:
+          type: string
+          format: date-time
+        steps:
+          description: those that have ended. After a failure, only the clean-up follows.
+          type: array
+          items: {$ref: '#/components/schemas/SelftestStep'}
+        version:
+          description: of this format
+          type: integer
+          format: int64
+    SelftestStep:
+      description: SelftestStep is one step of a self-test.
+      type: object
+      required: [name, state, seconds]
+      properties:
+        detail:
+          type: string
+        name:
+          type: string
+        seconds:
+          type: number
+          format: double
+        state:
+          description: one of "PASS", "FAIL", "SKIP"
+          type: string
+          enum: [PASS, FAIL, SKIP]
     ShutdownArgs:
       description: ShutdownArgs stops all guests of all hosts, the lowest priority first.
       type: object

@@ -94,7 +94,7 @@ func (p *program) commands() []*cli.Command {
 		subject("Locks", p.lockCommand()),
 		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),
 		subject("Journal and background commands", p.commandCommand()),
-		subject("Installation", p.setupCommand(p.localHost), p.configCommand(), p.reportCommand(), p.versionCommand()),
+		subject("Installation", p.setupCommand(p.localHost), p.selftestCommand(), p.configCommand(), p.reportCommand(), p.versionCommand()),
 		subject("Used by other programs", p.relayCommand(), p.leaseLostCommand()),
 		[]*cli.Command{
 			alias("guests", p.guestListCommand()),

@@ -76,7 +76,8 @@ func (p *program) plan(plan api.CommandPlan) error {
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename || plan.Kind == api.KindGuestSet {
 		return p.guestChangePlan(plan)
 	}
-	if len(plan.Guests) > 0 || plan.Kind == api.KindHostDrain || plan.Kind == api.KindHostRestore || strings.HasPrefix(plan.Kind, "cluster.") {
+	batches := []string{api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart}
+	if len(plan.Guests) > 0 || slices.Contains(batches, plan.Kind) {
 		return p.guestPlan(plan)
 	}
 	rows, total := [][]string{}, int64(0)

@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/selftest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/config"
@@ -199,6 +200,7 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
+		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d.kindDeps(d.jobs)) },
 		Console:  d.console, Report: d.reportPart, Settings: provision.Settings(d.kindDeps(d.jobs)),
 		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)), Overview: cluster, Notifier: d.alarms,
 	})

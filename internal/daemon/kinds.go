@@ -60,11 +60,13 @@ func (d *Daemon) kindDeps(jobs *job.Jobs) deps.Deps {
 		Log:               d.log,
 		Commands:          func() *command.Manager { return d.commands },
 		Virsh:             runner,
+		TestPorts:         d.ports().Test,
 		Dirs: deps.Dirs{
 			Definitions: cfg.Paths.Definitions,
 			Metadata:    filepath.Join(cfg.Paths.ManagedSave, ".."),
 			State:       cfg.Paths.StateDir,
 			Receipts:    filepath.Join(cfg.Paths.StateDir, "receipts"),
+			Selftest:    filepath.Join(cfg.Paths.StateDir, "selftest"),
 		},
 	}
 }

@@ -17,6 +17,7 @@ func hostActions() map[string]action {
 		api.KindHostRemove:  {1, (*administrator).removeHost},
 
 		api.KindClusterBalance:  {1, func(a *administrator) { a.neutral(api.KindClusterBalance, api.BalanceArgs{}) }},
+		api.KindClusterSelftest: {1, func(a *administrator) { a.neutral(api.KindClusterSelftest, api.SelftestArgs{}) }},
 		api.KindClusterShutdown: {1, func(a *administrator) { a.shutDown() }},
 		api.KindClusterStart:    {1, (*administrator).restartCluster},
 	}

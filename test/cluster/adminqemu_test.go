@@ -39,6 +39,7 @@ func (s *adminSim) useQEMU(h *Host, d *deps.Deps) {
 	q := qemuHost{h, s}
 	d.Virt = qemuVirt{d.Virt.(mortalVirt), q}
 	d.LUNs = pointLUNs{d.LUNs, q}
+	d.Virsh, d.Dirs.Selftest = observingVirsh{virtOf{h, s.rig}, s}, s.dir+"/selftest-"+h.Name
 	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
 	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.dir} }
 }

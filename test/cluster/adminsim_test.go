@@ -40,6 +40,7 @@ type adminSim struct {
 	parsed     map[string]admin.Domain
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
+	writer   numberWriter
 }
 
 func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps)) *adminSim {
@@ -49,6 +50,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 	time.Sleep(time.Until(info.ModTime())) // the bubble's clock begins in 2000, and that of files does not
 
 	s := &adminSim{dir: dir, scheduling: make(chan struct{}), stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
+	s.writer.last = map[string]int{}
 	var locks sync.Map
 	c := NewWith(t, Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},
@@ -77,6 +79,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		h.abortBlockJob.Set(virtOf{h, s.rig}.AbortBlockJob)
 		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
 		s.setMemory(h, 1024)
+		s.putFile(h, "/dev/urandom", "") // a new guest needs it to migrate
 	}
 	for _, host := range hosts {
 		s.launch(c.Hosts[host])

@@ -13,8 +13,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"

@@ -121,8 +121,8 @@ func image(r *rig) {
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
 	t.Parallel()
-	covered := map[string]bool{}
-	for kind := range hosting.Kinds(deps.Deps{}) { // see TestHostingInvestigated
+	covered := map[string]bool{api.KindClusterSelftest: true} // see TestSelftestCleansUpAfterItsHostHasFailed
+	for kind := range hosting.Kinds(deps.Deps{}) {            // see TestHostingInvestigated
 		covered[kind] = true
 	}
 	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated

@@ -118,7 +118,9 @@ func TestProgramsOfCommands(t *testing.T) {
 		}
 	}
 	for kind := range all.All(deps.Deps{}) {
-		assert.Contains(t, few, kind, "add the command type to programStory")
+		if kind != api.KindClusterSelftest { // it consists of other commands
+			assert.Contains(t, few, kind, "add the command type to programStory")
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/backup"
@@ -299,8 +300,9 @@ func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
 		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
 		ForgetPeer:        func(_ context.Context, host string) error { r.forgotten.Store(h.Name+" "+host, true); return nil },
 		MigrationSettings: func() config.Migration { return config.Default().Migration },
-		Dirs:              deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts"}, Virsh: virtOf{h, r},
-		Log: slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[deps.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
+		Dirs:              deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts", Selftest: h.dir + "/selftest"}, Virsh: virtOf{h, r},
+		TestPorts: func(context.Context, []string) ports.Result { return ports.Result{} },
+		Log:       slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[deps.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
 	}
 	if r.adapt != nil {
 		r.adapt(h, &deps)

@@ -26,6 +26,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	guestcommand "virtlvm/internal/command/guest"
 	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/selftest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
@@ -79,6 +80,7 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 		Notifier:     r.newAlarms(r.a, &inbox{}),
 		Backups:      r.newScheduler(r.a),
 		Snapshots:    snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
+		Selftest:     func() (api.SelftestResult, error) { return selftest.Last(r.deps(r.a, r.a.Daemon(), r.kill)) },
 		Report: func(ctx context.Context, q api.ReportRequest) (api.ReportPart, error) {
 			return diagnostics.Host{Definitions: r.a.dir + "/etc/libvirt/qemu"}.Part(ctx, q.File)
 		},

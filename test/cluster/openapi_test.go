@@ -63,6 +63,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	s := newSpecServer(t, r)
+	s.useSelftest()
 	s.query()
 
 	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/a", Size: rigSize})

@@ -55,11 +55,12 @@ func (h Host) sources() map[string]source {
 		"commands.json": query("command list --limit 1000"),
 		"events.json":   query("events --limit 1000"),
 		"hooks.json":    query("hooks --limit 1000"),
+		"selftest.json": query("selftest --last"),
 		"check.json":    h.query(api.SocketPath, "check"),
 
 		"virtlvmd.log": log("--unit=virtlvmd"),
 		"locking.log":  log("--unit=sanlock --unit=wdmd --unit=lvmlockd --unit=lvmlocks --unit=dlm"),
-		"libvirt.log":  log("--unit=libvirtd --unit=virtqemud"),
+		"libvirt.log":  log("--unit=libvirtd --unit=virtqemud --unit=virtstoraged --unit=virtsecretd --unit=virtnetworkd"),
 		"kernel.log":   log("_TRANSPORT=kernel"),
 
 		"lvs.txt":        lvm("lvs --all -o +lv_tags,lv_uuid,lv_lockargs,devices"),

@@ -24,6 +24,7 @@ import (
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/rename"
 	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/selftest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume"
@@ -44,6 +45,7 @@ func All(d deps.Deps) map[string]command.Kind {
 	maps.Copy(all, membership.Kinds(d))
 	maps.Copy(all, move.Kinds(d))
 	maps.Copy(all, rename.Kinds(d))
+	maps.Copy(all, selftest.Kinds(d))
 	maps.Copy(all, snapshot.Kinds(d))
 	maps.Copy(all, vg.Kinds(d))
 	return prioritize(d, restrict(all))

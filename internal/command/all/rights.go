@@ -26,6 +26,7 @@ func rights() map[string]string {
 		api.KindBackupTest:         "test a backup, because that runs its guest definition",
 		api.KindBackupVerify:       members,
 		api.KindClusterBalance:     members,
+		api.KindClusterSelftest:    "run the self-test, because it restores a backup",
 		api.KindClusterShutdown:    members,
 		api.KindClusterStart:       members,
 		api.KindGuestAttach:        members,

@@ -70,7 +70,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 
 // remember lets listings find a backup that belongs to no policy.
 func (k backupCreate) remember(p createPlan) {
-	if p.Scheduled != nil {
+	if p.Scheduled != nil || strings.HasPrefix(p.Guest, api.SelftestGuestPrefix) {
 		return
 	}
 	if err := k.RecentBackupDirs().Add(filepath.Dir(p.Path)); err != nil {

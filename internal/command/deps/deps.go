@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/definition"
@@ -173,6 +174,8 @@ type Deps struct {
 	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// URI is libvirt's address of another host.
 	URI func(ctx context.Context, host string) (string, error)
+	// TestPorts tests the migration ports between hosts.
+	TestPorts func(ctx context.Context, hosts []string) ports.Result
 	// ForgetPeer deletes the keys of a removed host.
 	ForgetPeer func(ctx context.Context, host string) error
 	// MigrationSettings returns the section [migration] of the configuration.
@@ -219,10 +222,11 @@ func CheckBandwidth(n int64) error {
 	return nil
 }
 
-// Dirs are the directories that a migration uses.
+// Dirs are the directories that commands use.
 type Dirs struct {
 	Definitions string // libvirt's, with GUEST.xml
 	Metadata    string // libvirt's, with snapshot/GUEST and checkpoint/GUEST
 	State       string // virtlvm's state directory
 	Receipts    string // virtlvm's; see gueststate.Receipt
+	Selftest    string // virtlvm's; exists only during a self-test, whose result is beside it
 }

@@ -63,6 +63,8 @@ type Options struct {
 	Console func(context.Context, api.ConsoleRequest) (io.ReadWriteCloser, error)
 	// Report returns a file for a bug report.
 	Report func(context.Context, api.ReportRequest) (api.ReportPart, error)
+	// Selftest returns the state of the last self-test.
+	Selftest func() (api.SelftestResult, error)
 	// Snapshots lists the snapshots of a guest.
 	Snapshots func(ctx context.Context, guest string) ([]api.GuestSnapshot, error)
 	// Spool counts the waiting and the broken events on disk.
@@ -141,6 +143,7 @@ func (s *Server) routes() []route {
 		{"GET " + api.RouteGuestSettings, AccessRead, func(r *http.Request) (any, error) { return s.Settings(r.Context(), r.URL.Query().Get("guest")) }},
 		{"POST " + api.RouteGuestConsole, AccessWrite, s.console},
 		{"POST " + api.RoutePeerConsole, AccessPeer, s.console},
+		{"GET " + api.RouteSelftest, AccessRead, func(*http.Request) (any, error) { return s.Selftest() }},
 		{"POST " + api.RouteReport, AccessRoot, s.report},
 		{"POST " + api.RoutePeerReport, AccessPeer, s.report},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},

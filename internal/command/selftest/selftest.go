@@ -1,0 +1,142 @@
+// Package selftest implements cluster.selftest. It takes one temporary guest through the ordinary commands, and checks
+// their effect on the guest's disk.
+package selftest
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// Kinds returns the command types of this package by name.
+func Kinds(d deps.Deps) map[string]command.Kind {
+	return map[string]command.Kind{api.KindClusterSelftest: deps.Typed(selftest{d})}
+}
+
+type selftest struct{ deps.Deps }
+
+// plan is the stored plan.
+type plan struct {
+	Guest string `json:"guest"`
+	VG    string `json:"vg"`
+	// Hosts are those that take part, the executor first.
+	Hosts []string `json:"hosts"`
+}
+
+// Place implements deps.Command.
+func (selftest) Place(context.Context, api.SelftestArgs) (string, error) { return "", nil }
+
+// Plan implements deps.Command.
+func (k selftest) Plan(ctx context.Context, a api.SelftestArgs) (command.Plan, error) {
+	// The same name each time keeps libvirt's logs from piling up.
+	p := plan{Guest: fmt.Sprintf("%s%.4x", api.SelftestGuestPrefix, sha256.Sum256([]byte(k.Host))), VG: a.VG}
+	target := deps.GuestTarget("selftest "+k.Host, "the self-test of "+k.Host)
+	if k.Commands().WorksOn(ctx, target.Volume) {
+		return command.Plan{}, deps.InUse("a self-test is already running on %s; see 'virtlvm selftest --last'", k.Host)
+	}
+	if _, err := k.Lookup().Resolve(ctx, p.Guest); err == nil {
+		return command.Plan{}, deps.InUse("guest %s already exists; if an earlier self-test has left it, %s", p.Guest, removal(p.Guest))
+	}
+	if err := k.planHosts(ctx, &p); err != nil {
+		return command.Plan{}, err
+	}
+	record, err := deps.EncodePlan(p)
+	note := fmt.Sprintf("guest %s is created in %s, runs on %s, and is deleted", p.Guest, p.VG, strings.Join(p.Hosts, ", "))
+	return command.Plan{Targets: []command.Target{target}, Record: record, Notes: []string{note}}, err
+}
+
+func removal(guest string) string {
+	return fmt.Sprintf("run 'virtlvm guest stop %s --force' and 'virtlvm guest delete %[1]s'", guest)
+}
+
+// planHosts selects the volume group and its hosts. It leaves out those that are drained.
+func (k selftest) planHosts(ctx context.Context, p *plan) error {
+	if p.VG == "" {
+		vgs, err := k.OpenVGs(ctx)
+		if err != nil {
+			return err
+		}
+		p.VG = vgs[0]
+	} else if _, err := k.Engine.ManagedVGs(ctx, p.VG); err != nil {
+		return err
+	}
+	if placement.MarkIn(k.Dirs.State).Drained() {
+		return deps.InUse("%s is drained, so it takes no guest; run the self-test on another host", k.Host)
+	}
+	live, err := k.Engine.LiveHosts(ctx, p.VG)
+	if err != nil {
+		return err
+	}
+	p.Hosts = []string{k.Host}
+	for _, host := range slices.DeleteFunc(live, func(host string) bool { return host == k.Host }) {
+		var hello api.Hello
+		if k.Peers.Call(ctx, host, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained { // a silent host fails the test
+			api.Warn(ctx, api.WarnNotChecked, host, "%s is drained, so it is not tested", host)
+			continue
+		}
+		p.Hosts = append(p.Hosts, host)
+	}
+	return nil
+}
+
+// Start implements deps.Command. Finish does the work.
+func (selftest) Start(context.Context, command.Command, plan) error { return nil }
+
+// Status implements deps.Command.
+func (selftest) Status(context.Context, command.Command, plan) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Cancel implements deps.Command. The steps notice the cancellation.
+func (selftest) Cancel(context.Context, command.Command) error { return nil }
+
+// Finish implements deps.Command. A test that was interrupted is not continued, because the count of the guest's writes is
+// lost. Only its clean-up runs.
+func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	t := &trial{Deps: k.Deps, plan: p, c: c, host: k.Host}
+	t.result, _ = load(k.Deps) // an unreadable result is replaced
+	switch {
+	case t.result.Key != c.Key:
+		t.result = stored{api.SelftestResult{
+			Version: resultVersion, Host: k.Host, Command: c.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
+		}, c.Key}
+		if err := t.result.save(k.Deps); err != nil {
+			return deps.NotDone("cannot start the self-test: %v", err), nil
+		}
+		t.runSteps(ctx)
+	case t.result.Finished.IsZero() && t.failure() == nil:
+		t.step(ctx, "finish the test", func(context.Context) (string, error) {
+			return "", errors.New("it was interrupted by a restart of virtlvmd or of " + k.Host + "; repeat it")
+		})
+	}
+	if t.result.Finished.IsZero() && ctx.Err() == nil {
+		t.step(ctx, "remove everything", t.cleanUp)
+		t.finish(ctx)
+	}
+	if ctx.Err() != nil {
+		return command.Verdict{}, ctx.Err()
+	}
+	if err := t.failure(); err != nil {
+		return deps.NotDone("the self-test failed: %v", err), nil
+	}
+	return deps.WithResult(deps.Done("the self-test passed on %s", strings.Join(p.Hosts, ", ")), t.result.SelftestResult)
+}
+
+// Investigate implements deps.Command.
+func (selftest) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s failed during the self-test; it removes the temporary guest when it returns", c.Executor), nil
+}
+
+// Result implements deps.Command.
+func (k selftest) Result(context.Context, command.Command, plan) any {
+	result, _ := Last(k.Deps) // Finish has its own copy
+	return result
+}

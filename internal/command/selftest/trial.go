@@ -1,0 +1,191 @@
+package selftest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// patience bounds the wait for the guest or for its volume.
+	patience = 3 * time.Minute
+	// cleanUpTimeout allows for the expiry of the locks of a host that has failed with the guest.
+	cleanUpTimeout = 10 * time.Minute
+)
+
+var errCancelled = errors.New("it was cancelled")
+
+// skipped is the error of a step that does not apply.
+type skipped string
+
+func (s skipped) Error() string { return string(s) }
+
+// trial is one run of the self-test.
+type trial struct {
+	deps.Deps
+	plan
+	c      command.Command
+	result stored
+
+	children int // the number of sub-commands so far
+	created  api.NewGuestResult
+	size     int64  // of the new volume
+	host     string // where the guest runs
+	// The guest has completed at least earlier+current writes: on its previous hosts, and on the present one.
+	earlier, current int
+	// atSnapshot and atBackup bound the writes that each must contain.
+	atSnapshot, atBackup bounds
+}
+
+type bounds struct{ least, most int }
+
+// step runs and records a step, unless the daemon is stopping. It reports whether the test can go on.
+func (t *trial) step(ctx context.Context, name string, do func(context.Context) (string, error)) bool {
+	began := t.Now()
+	quiet := api.WithWarnings(ctx, func(api.Warning) {}) // they concern a guest that will not stay
+	detail, err := do(view.New(quiet))
+	if ctx.Err() != nil {
+		return false
+	}
+	s := api.SelftestStep{Name: name, State: api.CheckPass, Detail: detail, Seconds: t.Now().Sub(began).Round(time.Millisecond).Seconds()}
+	if _, skip := errors.AsType[skipped](err); skip {
+		s.State, s.Detail = api.CheckSkip, err.Error()
+	} else if err != nil {
+		s.State, s.Detail = api.CheckFail, deps.OneLine(err.Error())
+	}
+	t.result.Steps = append(t.result.Steps, s)
+	t.store(ctx)
+	return s.State != api.CheckFail
+}
+
+func (t *trial) finish(ctx context.Context) {
+	if ctx.Err() == nil {
+		t.result.Finished, t.result.Passed = t.Now(), t.failure() == nil
+		t.store(ctx)
+	}
+}
+
+func (t *trial) store(ctx context.Context) {
+	if err := t.result.save(t.Deps); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "cannot store the result: %v", err)
+	}
+}
+
+// failure describes the steps that have failed.
+func (t *trial) failure() (all error) {
+	for _, s := range t.result.Steps {
+		if s.State == api.CheckFail {
+			all = errors.Join(all, fmt.Errorf("step '%s': %s", s.Name, s.Detail))
+		}
+	}
+	return all
+}
+
+func (t *trial) checkCancelled(ctx context.Context) error {
+	if now, err := t.Commands().View(ctx, t.c.ID, false); err == nil && now.Cancelled != "" {
+		return errCancelled
+	}
+	return ctx.Err()
+}
+
+// await polls until done returns true or an error.
+func (t *trial) await(ctx context.Context, failure string, done func(context.Context) (bool, error)) error {
+	for deadline := t.Now().Add(patience); t.Now().Before(deadline); pause(ctx, pollInterval) {
+		if err := t.checkCancelled(ctx); err != nil {
+			return err
+		}
+		if ok, err := done(view.New(ctx)); ok || err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%s within %s", failure, patience)
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+func (t *trial) childKey(n int) string { return fmt.Sprintf("command %s step %d", t.c.Key, n) }
+
+// submit runs a sub-command to its end, and passes a cancellation on.
+func (t *trial) submit(ctx context.Context, kind, executor string, args any) (command.Child, error) {
+	if err := t.checkCancelled(ctx); err != nil {
+		return command.Child{}, err
+	}
+	t.children++
+	child, err := t.Commands().Children(t.c).Ensure(view.New(ctx), t.childKey(t.children), command.NewRequest(kind, executor, args))
+	if err != nil {
+		return child, err
+	}
+	if child, err = t.follow(ctx, child, func() bool { return t.checkCancelled(ctx) != nil }); err != nil {
+		err = cmp.Or(t.checkCancelled(ctx), err)
+	}
+	return child, err
+}
+
+// follow waits for the end of a sub-command.
+func (t *trial) follow(ctx context.Context, child command.Child, cancelled func() bool) (_ command.Child, err error) {
+	for children := t.Commands().Children(t.c); err == nil && child.Status == command.ChildRunning; {
+		if cancelled() {
+			_ = children.Cancel(ctx, child) // it is repeated
+		}
+		child, err = children.Await(ctx, child, time.Second)
+	}
+	if err == nil && child.Status != command.ChildDone {
+		err = errors.New(child.Result())
+	}
+	return child, err
+}
+
+// cleanUp removes the guest with its volumes, and the files.
+func (t *trial) cleanUp(ctx context.Context) (string, error) {
+	for n := 1; ; n++ { // an earlier daemon may have left a sub-command running
+		child, err := t.Commands().Children(t.c).Find(ctx, t.childKey(n))
+		if err != nil || child.Status == command.ChildAbsent {
+			break
+		}
+		_, _ = t.follow(ctx, child, func() bool { return true }) // only its end matters
+	}
+	err := t.removeGuest(ctx)
+	for deadline := t.Now().Add(cleanUpTimeout); err != nil && ctx.Err() == nil && t.Now().Before(deadline); err = t.removeGuest(ctx) {
+		pause(ctx, 5*time.Second)
+	}
+	if err != nil {
+		err = fmt.Errorf("guest %s remains: %w; %s", t.Guest, err, removal(t.Guest))
+	}
+	return "", errors.Join(err, os.RemoveAll(t.Dirs.Selftest))
+}
+
+func (t *trial) removeGuest(ctx context.Context) error {
+	run := func(kind string, args any) error {
+		key := fmt.Sprintf("command %s %s %d", t.c.Key, kind, t.Now().UnixNano())
+		child, err := t.Commands().Children(t.c).Ensure(view.New(ctx), key, command.NewRequest(kind, "", args))
+		if err == nil {
+			_, err = t.follow(ctx, child, func() bool { return false })
+		}
+		return err
+	}
+	g, err := t.Lookup().Resolve(view.New(ctx), t.Guest)
+	if deps.IsNotFound(err) {
+		return nil
+	}
+	if err == nil && g.Running() {
+		err = run(api.KindGuestStop, api.StopArgs{Guest: t.Guest, Force: true})
+	}
+	if err != nil {
+		return err
+	}
+	return run(api.KindGuestDelete, api.GuestDeleteArgs{Guest: t.Guest})
+}
