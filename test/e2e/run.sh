@@ -1,14 +1,15 @@
 #!/bin/bash
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
-# Suites: smoke, regression, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, storage, stock, scale, livedin, soak; paths, dlm and rhel, which need their profiles; and setup, readme, ha and linux, which must each run alone.
+# Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
+# conformance, storage, stock, scale, many, livedin, soak; paths, dlm and rhel, which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
 #   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml or container; see cluster/profile.go
+#   MODULAR=HOSTS          container hosts that run libvirt's modular daemons: all, or names separated by commas
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
 #   E2E_SAMPLE=N           only every Nth scenario, beginning at E2E_SAMPLE_OFFSET
@@ -30,7 +31,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    smoke | platform | many | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)
@@ -156,6 +157,16 @@ E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE E2E_EMULATOR=$E2E_IMAGE
 # Debian 12's QEMU is much slower, and does not run without its modules.
 [[ ${SUITE:-} != bookworm || ${PROFILE:-} == container ]] || E2E_EMULATOR=$(SUITE=trixie "$here/image/build.sh")
+if [[ -n ${MODULAR:-} && -z ${E2E_ATTACH:-} ]]; then
+    [[ ${PROFILE:-} == container && $MODULAR =~ ^(all|kvm-[abc](,kvm-[abc])*)$ ]] || {
+        echo "run.sh: MODULAR needs PROFILE=container, and must be all or a list such as kvm-a,kvm-c" >&2
+        exit 2
+    }
+    daemons=$("$here/modular/build.sh" "$E2E_IMAGE")
+    for host in kvm-a kvm-b kvm-c; do
+        [[ $MODULAR != all && $MODULAR != *$host* ]] || ln -s "$daemons/root" "$E2E_DIR/modular-$host"
+    done
+fi
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
     export E2E_CLOUD_IMAGE

@@ -86,6 +86,20 @@ func (c *Cluster) ProlongLeases(on bool) error {
 	return errors.Join(s.SetExpiry(expiry), s.Close())
 }
 
+// Modular reports whether the host runs libvirt's modular daemons; see MODULAR in run.sh.
+func (h *Host) Modular() bool {
+	_, err := os.Stat(filepath.Join(h.machine.dir, "modular-"+h.Name))
+	return err == nil
+}
+
+// Libvirt returns the name of the daemon that runs the host's guests.
+func (h *Host) Libvirt() string {
+	if h.Modular() {
+		return "virtqemud"
+	}
+	return "libvirtd"
+}
+
 // AgeNextBoot lets a container host boot once with the uptime of a new host.
 func (h *Host) AgeNextBoot() error { return h.machine.ageNextBoot() }
 

@@ -27,12 +27,12 @@ func (c *Cluster) Install(ctx context.Context, deb string) error {
 			return err
 		}
 		// libvirtd looks for a hook in a folder that was empty only then; the package says so.
-		if !strings.Contains(h.InstallLog, "systemctl reload libvirtd") {
-			return fmt.Errorf("the package does not say on %s that libvirtd must be reloaded: %s", h.Name, h.InstallLog)
+		if !strings.Contains(h.InstallLog, "systemctl reload "+h.Libvirt()) {
+			return fmt.Errorf("the package does not say on %s that libvirt must be reloaded: %s", h.Name, h.InstallLog)
 		}
 		// An ssh log-in between two emulated hosts can take ten seconds.
 		if _, err := h.Must(ctx, `printf '[peers]\nconnect_timeout = "20s"\n' >/etc/virtlvm/virtlvm.toml
-systemctl reload virtlvmd libvirtd; systemctl stop e2e-client`); err != nil {
+systemctl stop e2e-client; systemctl reload virtlvmd `+h.Libvirt()); err != nil {
 			return err
 		}
 		return h.ProveHook(ctx)

@@ -14,7 +14,7 @@ import (
 var evidence = []struct{ file, command string }{
 	{"journal.txt", "journalctl -b --no-pager -o short-precise"},
 	{"virtlvm-journal.txt", "journalctl -b --no-pager -o short-precise -u 'virtlvm*'"},
-	{"libvirt.txt", "journalctl -b --no-pager -o short-precise -u libvirtd; tail -n 200 /var/log/libvirt/qemu/*.log"},
+	{"libvirt.txt", "journalctl -b --no-pager -o short-precise -u libvirtd -u virtqemud -u virtstoraged; tail -n 200 /var/log/libvirt/qemu/*.log"},
 	{"locks.txt", "lvmlockctl --info; sanlock client status -D; sanlock client host_status -D; sanlock client gets -h 1;" +
 		" sanlock direct dump /dev/mapper/" + VG + "-lvmlock:0:1048576; sanlock direct dump /dev/mapper/" + VG + "-lvmlock:68157440:33554432"},
 	{"volumes.txt", "lvs -a -o +lv_uuid,lv_lockargs,lv_tags; dmsetup info -c; dmsetup ls --tree"},

@@ -40,7 +40,15 @@ service sanlock Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
 service lvmlockd Type=oneshot RemainAfterExit=yes 'ExecStart=/usr/sbin/sanfake lockd-adopt' 'ExecStop=/usr/sbin/sanfake lockd-stop'
 # Without cgroup controllers, libvirt creates no scopes for its guests. This ends the guests at shutdown when theirs would.
 service guest-scopes Type=oneshot RemainAfterExit=yes ExecStart=/bin/true 'ExecStop=-/usr/bin/pkill --uid libvirt-qemu' \
-    '[Unit]' After=libvirtd.service Before=virt-guest-shutdown.target
+    '[Unit]' 'After=libvirtd.service virtqemud.service' Before=virt-guest-shutdown.target
+
+# As on Enterprise Linux, libvirtd is installed but disabled, and only virtqemud starts at boot.
+if [ -d "$dir/modular-$name" ]; then
+    cp -r "$dir/modular-$name"/. .
+    find "$units" -name 'libvirtd*' -type l -delete
+    (cd "$dir/modular-$name/usr/lib/systemd/system" && echo virtqemud.service ./*.socket | sed 's,\./,,g') |
+        xargs chroot . systemctl enable --quiet
+fi
 
 # libvirt's NAT network, with the subnet in which the scenarios look for guests.
 sed -i 's/192\.168\.122\./10.78.0./g' etc/libvirt/qemu/networks/default.xml

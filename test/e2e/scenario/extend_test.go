@@ -156,7 +156,7 @@ func extensionFaults(e *env) {
 	require.NoError(e, e.a.WriteDisk(e.ctx, "grow", 0, 1, 100<<20, 1664<<10)) // the rest of the volume
 	e.must(e.a, "virsh resume grow")
 	e.Log(g.await(e.a, "(virtlvm status || true) | grep 'ALARM: guest grow is paused.*vg_san is full'"))
-	e.must(e.a, "systemctl restart virtlvmd libvirtd")
+	e.must(e.a, "systemctl restart virtlvmd "+e.a.Libvirt())
 	e.must(e.b, "lvremove -qq -y vg_san/growfill")
 	g.await(e.a, "virsh domstate grow | grep running")
 	e.must(e.a, "virsh suspend grow")

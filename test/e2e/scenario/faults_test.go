@@ -113,7 +113,7 @@ func (e *env) keeps(v cluster.Volume, guest string) {
 // restartLibvirtd returns when libvirtd has reconnected to a running guest, which a call of its monitor waits for.
 func (e *env) restartLibvirtd(h *cluster.Host, guest string) {
 	e.Helper()
-	e.must(h, "systemctl restart libvirtd")
+	e.must(h, "systemctl restart "+h.Libvirt())
 	require.Contains(e, e.await(h, "virsh qemu-monitor-command "+guest+" --hmp 'info status'"), "running")
 }
 

@@ -44,7 +44,7 @@ func (e *env) processes(guest string) unchanged {
 	e.Helper()
 	return unchanged{
 		qemu:     e.must(e.a, "cat /run/libvirt/qemu/"+guest+".pid"),
-		libvirtd: e.must(e.a, "systemctl show -p MainPID --value libvirtd.service"),
+		libvirtd: e.must(e.a, "systemctl show -p MainPID --value "+e.a.Libvirt()),
 	}
 }
 
@@ -54,8 +54,8 @@ func (e *env) install(deb string) string {
 	out, err := e.a.InstallDeb(e.ctx, deb)
 	require.NoError(e, err)
 	e.Logf("dpkg -i:\n%s", out)
-	if strings.Contains(out, "Run: systemctl reload libvirtd") { // an idle libvirtd exits, and may have restarted without a hook
-		e.must(e.a, "systemctl reload libvirtd")
+	if strings.Contains(out, "Run: systemctl reload "+e.a.Libvirt()) { // an idle libvirtd exits, and may have restarted without a hook
+		e.must(e.a, "systemctl reload "+e.a.Libvirt())
 	}
 	return out
 }
@@ -207,7 +207,7 @@ func ownHookKept(e *env) {
 	v := e.one
 	e.purge()
 	require.NoError(e, e.a.WriteFile(e.ctx, "/etc/libvirt/hooks/qemu", []byte(ownHook)))
-	e.must(e.a, "chmod 755 /etc/libvirt/hooks/qemu; rm -f /root/own-hook.log; systemctl reload libvirtd")
+	e.must(e.a, "chmod 755 /etc/libvirt/hooks/qemu; rm -f /root/own-hook.log; systemctl reload "+e.a.Libvirt())
 	e.install(suite.debs.New)
 	require.Equal(e, strings.TrimSpace(ownHook), e.must(e.a, "cat /etc/libvirt/hooks/qemu"))
 	e.must(e.a, "test -x /etc/libvirt/hooks/qemu.d/50-virtlvm")
@@ -223,6 +223,6 @@ func ownHookKept(e *env) {
 	require.Equal(e, strings.TrimSpace(ownHook), e.must(e.a, "cat /etc/libvirt/hooks/qemu"))
 	e.must(e.a, "rm -r /etc/libvirt/hooks/qemu /root/own-hook.log")
 	e.install(suite.debs.New)
-	e.must(e.a, "systemctl reload libvirtd")
+	e.must(e.a, "systemctl reload "+e.a.Libvirt())
 	require.NoError(e, e.a.ProveHook(e.ctx))
 }

@@ -54,7 +54,8 @@ func poolLifecycle(e *env) {
 
 // poolStartStorm starts more guests at once than libvirtd has workers.
 func poolStartStorm(e *env) {
-	const threads = "virt-admin -c libvirtd:///system server-threadpool-"
+	daemon := e.a.Libvirt()
+	threads := "virt-admin -c " + daemon + ":///system server-threadpool-"
 	defer e.definePool()()
 	var starts []func() error
 	for _, lv := range []string{"vm1", "vm2", "base"} {
@@ -64,11 +65,11 @@ func poolStartStorm(e *env) {
 			return err
 		})
 	}
-	e.must(e.a, threads+"set libvirtd --min-workers 2 --max-workers 2")
-	defer e.must(e.a, threads+"set libvirtd --min-workers 5 --max-workers 20")
+	e.must(e.a, threads+"set "+daemon+" --min-workers 2 --max-workers 2")
+	defer e.must(e.a, threads+"set "+daemon+" --min-workers 5 --max-workers 20")
 	require.NoError(e, cluster.Together(starts...))
 	require.NoError(e, cluster.Eventually(e.ctx, patience, func() error {
-		if info := e.must(e.a, threads+"info libvirtd"); !regexp.MustCompile(`maxWorkers *: 2\n`).MatchString(info) {
+		if info := e.must(e.a, threads+"info "+daemon); !regexp.MustCompile(`maxWorkers *: 2\n`).MatchString(info) {
 			return fmt.Errorf("the worker limit was not restored: %s", info)
 		}
 		return nil

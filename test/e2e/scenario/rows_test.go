@@ -119,7 +119,7 @@ func (e *env) neighbour(h *cluster.Host, script string) (undo func()) {
 	const path = "/etc/libvirt/hooks/qemu.d/90-neighbour"
 	e.must(h, "mkdir -p /etc/libvirt/hooks/qemu.d")
 	require.NoError(e, h.WriteFile(e.ctx, path, []byte("#!/bin/sh\n"+script+"\n")))
-	e.must(h, "chmod 755 "+path+" && systemctl reload libvirtd")
+	e.must(h, "chmod 755 "+path+" && systemctl reload "+h.Libvirt())
 	return func() {
 		if h.Running() {
 			e.must(h, "rm "+path)
@@ -385,7 +385,7 @@ func rowM(e *env) {
 	guest, v := e.running()
 	for _, victim := range []*cluster.Host{e.a, e.b} {
 		r := e.whileMoving(e.a, e.b, guest, func(undo func()) {
-			e.must(victim, "systemctl restart libvirtd")
+			e.must(victim, "systemctl restart "+victim.Libvirt())
 			undo()
 		})
 		require.NotZero(e, r.Exit, "libvirt does not survive that itself")
@@ -394,7 +394,7 @@ func rowM(e *env) {
 	}
 	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
 	e.restartLibvirtd(e.b, guest)
-	e.must(e.a, "systemctl restart libvirtd")
+	e.must(e.a, "systemctl restart "+e.a.Libvirt())
 	e.over(e.b, guest, v)
 }
 

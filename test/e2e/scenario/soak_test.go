@@ -178,7 +178,7 @@ func withoutEmptyDrives(dom admin.Domain) admin.Domain {
 // Fail lets the daemon release the guests' volumes first, which the expiry of its leases would otherwise do.
 func (d *soakDriver) Fail(host string) {
 	d.failed = host
-	d.must(d.host(host), `for g in $(virsh -q list --name); do virsh -q destroy $g; done; sleep 5; systemctl stop `+cluster.Units+` 'libvirtd*'`)
+	d.must(d.host(host), `for g in $(virsh -q list --name); do virsh -q destroy $g; done; sleep 5; systemctl stop `+cluster.Units+" '"+d.host(host).Libvirt()+"*'")
 }
 
 // Reinstall keeps the journal, without which the volumes that are active on the host would belong to nobody.
@@ -197,7 +197,7 @@ func (d *soakDriver) Readmit(host string) {
 
 func (d *soakDriver) Recover(host string) {
 	d.failed = ""
-	d.must(d.host(host), "systemctl start libvirtd.socket libvirtd.service "+cluster.Units)
+	d.must(d.host(host), fmt.Sprintf("systemctl start %s.socket %[1]s.service %s", d.host(host).Libvirt(), cluster.Units))
 	d.await(d.host(host), "virtlvm guest list --cluster")
 	time.Sleep(10 * time.Second) // the other hosts reconnect, and registered guests are defined
 }

@@ -58,7 +58,7 @@ func (e *env) succeeds(h *cluster.Host, command string) {
 func (e *env) loseFinish(guest, victims string) {
 	e.Helper()
 	const pids = `virsh=$(pgrep -f '^virsh .* migrate') && ssh=$(pgrep -x -P "$virsh" ssh) && `
-	libvirtd := e.must(e.b, "systemctl show -P MainPID libvirtd")
+	libvirtd := e.must(e.b, "systemctl show -P MainPID "+e.b.Libvirt())
 	require.NotEqual(e, "0", libvirtd)
 	defer func() { // a failure must leave nothing stopped
 		ctx := context.WithoutCancel(e.ctx)
