@@ -211,7 +211,7 @@ e2e-image:
 # Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
 E2E_RELEASE := $(or $(SUITE),trixie)
 E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
-E2E_TWO     := smoke regression migrate rows locks commands volumes adopt thin guests storage stock package reboot
+E2E_TWO     := smoke regression platform migrate rows locks commands volumes adopt thin guests storage stock package reboot
 .PHONY: e2e-containers e2e-containers-two e2e-containers-ha
 e2e-containers: setup
 	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
@@ -237,6 +237,12 @@ e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
 	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=12 SAMPLE_OFFSET=$(OFFSET) \
 		E2E_TWO='$(filter-out regression package,$(E2E_TWO))'
 
+# libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
+.PHONY: e2e-modular
+e2e-modular: setup
+	PROFILE=container MODULAR=all test/e2e/run.sh smoke regression platform migrate rows commands adopt thin guests shapes
+	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
+
 # Checks that container hosts leave nothing after a kill, and name what a machine lacks.
 .PHONY: e2e-harness
 e2e-harness: setup
@@ -247,14 +253,15 @@ e2e-harness: setup
 e2e: e2e-containers
 	test/e2e/run.sh setup
 	E2E_REST=1 test/e2e/run.sh migrate locks reboot times
-e2e-full: e2e-containers e2e-harness
+e2e-full: e2e-containers e2e-modular e2e-harness
 	test/e2e/run.sh setup
 	test/e2e/run.sh readme
 	E2E_REST=1 test/e2e/run.sh migrate rows locks volumes adopt thin regression reboot times conformance
 	E2E_REST=1 test/e2e/run.sh storage stock
+	E2E_RUN=selftest test/e2e/run.sh platform
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression shapes migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression platform many shapes migrate rows locks commands volumes adopt thin guests package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
