@@ -267,7 +267,7 @@ $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
 
 # Other platforms; see docs/reference/support.md.
-.PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-testing
+.PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-selinux e2e-testing
 e2e-iscsi: setup
 	PROFILE=iscsi test/e2e/run.sh smoke migrate paths
 	PROFILE=iscsi E2E_RUN=luns test/e2e/run.sh storage
@@ -275,6 +275,8 @@ e2e-dlm: setup
 	PROFILE=dlm test/e2e/run.sh dlm
 e2e-rhel: setup
 	PROFILE=rhel test/e2e/run.sh smoke rhel
+e2e-selinux: setup
+	PROFILE=selinux test/e2e/run.sh selinux
 e2e-testing: setup
 	SUITE=testing test/e2e/run.sh smoke migrate
 

@@ -2,7 +2,7 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
 # Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, storage, stock, scale, many, livedin, soak; paths, dlm and rhel, which need their profiles; and setup, readme, ha and linux, which must each run alone.
+# conformance, storage, stock, scale, many, livedin, soak; paths, dlm, rhel and selinux, which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -31,7 +31,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | platform | many | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel) tests+=${tests:+|}${suite^} ;;
+    smoke | platform | many | migrate | commands | volumes | guests | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)
@@ -166,6 +166,10 @@ if [[ -n ${MODULAR:-} && -z ${E2E_ATTACH:-} ]]; then
     for host in kvm-a kvm-b kvm-c; do
         [[ $MODULAR != all && $MODULAR != *$host* ]] || ln -s "$daemons/root" "$E2E_DIR/modular-$host"
     done
+fi
+if [[ $tests == *Selinux* ]]; then
+    E2E_SELINUX_POLICY=$("$here/selinux/build.sh" "$E2E_IMAGE")/policy
+    export E2E_SELINUX_POLICY
 fi
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
