@@ -93,6 +93,9 @@ func blocked(from string, to offer, a attempt) Blocked {
 		b.Fix = fmt.Sprintf("allow the TCP ports %d to %d from %s in the firewall of %s", to.Migration.First, to.Migration.Last, a.Source, to.Name)
 	default:
 		b.Fix = fmt.Sprintf("on %s, run 'virtlvm setup', or '%s'", to.Name, firewall.Line(commands...))
+		if to.Firewall == firewall.Firewalld {
+			b.Fix += " (with --zone, unless the default zone handles that address)"
+		}
 	}
 	return b
 }
