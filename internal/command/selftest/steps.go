@@ -208,7 +208,7 @@ func (t *trial) checkDisk(ctx context.Context, want bounds) (int, error) {
 	if _, err := t.submit(ctx, api.KindVolumeExport, t.Host, api.ExportArgs{Volume: v.Name(), File: name, ToFormat: deps.FormatRaw}); err != nil {
 		return 0, err
 	}
-	f, err := os.Open(name) //nolint:gosec // in the state directory
+	f, err := os.Open(name)
 	if err != nil {
 		return 0, err
 	}

@@ -17,14 +17,14 @@ func AddressBits(memory int64, cpuMode string) uint {
 	if memory+devices <= hole || cpuMode == "host-passthrough" || cpuMode == "maximum" {
 		return 0
 	}
-	return uint(bits.Len64(uint64(hole + memory + devices))) //nolint:gosec // both are positive
+	return uint(bits.Len64(uint64(hole + memory + devices)))
 }
 
 // widenAddresses raises the address width after a change of the memory or the CPU.
 func widenAddresses(root *etree.Element) {
 	needed := AddressBits(bytesOf(at(root, "memory"), "k"), attrAt(root, "cpu", "mode"))
 	has := number(attrAt(root, "cpu/maxphysaddr", "bits"))
-	if int(needed) <= has || attrAt(root, "cpu/maxphysaddr", "mode") == "passthrough" { //nolint:gosec // at most 64
+	if int(needed) <= has || attrAt(root, "cpu/maxphysaddr", "mode") == "passthrough" {
 		return
 	}
 	width := child(child(root, "cpu"), "maxphysaddr")
