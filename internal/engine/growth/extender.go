@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -34,6 +35,8 @@ type Extender struct {
 	busy   sync.Map // volume ID to a channel that is closed when its extension ends
 	hung   sync.Map // volume ID to the error of a command that is still running after its timeout
 	failed sync.Map // IDs of the volumes whose last lvextend failed
+
+	devices atomic.Pointer[map[string]lvm.Device] // the last listing
 }
 
 // lock admits one extension of a volume at a time.
@@ -63,8 +66,9 @@ func (x *Extender) lock(ctx context.Context, v model.Volume) (unlock func(), err
 
 // Writable returns the volumes that this host holds for writing.
 func (x *Extender) Writable() (all []model.Volume) {
+	inScope := x.Settings().Scope
 	for h := range x.Holds.All() {
-		if writes(h) && x.Settings().Scope(h.VG()) {
+		if writes(h) && inScope(h.VG()) {
 			all = append(all, h.Target())
 		}
 	}
@@ -77,7 +81,16 @@ var errInactive = errors.New("the volume is not active")
 
 // Size returns the size of a volume's local device. It also verifies the name, by which LVM is addressed.
 func (x *Extender) Size(v model.Volume) (int64, error) {
+	// Each guest is polled, so a listing of all devices every time would grow with the square of their number.
+	if listed := x.devices.Load(); listed != nil {
+		if d := (*listed)[v.ID.DMUUID()]; d.Name == lvm.MapperName(v.VG, v.LV) {
+			if size, err := x.LVM.DeviceSize(d); err == nil {
+				return size, nil
+			}
+		}
+	}
 	devices, err := x.LVM.Devices()
+	x.devices.Store(&devices)
 	switch d, active := devices[v.ID.DMUUID()]; {
 	case err != nil:
 		return 0, err
