@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,7 +24,31 @@ const statusSuffix = ".xml"
 
 // Observe returns the current state of all guests. An error applies to the whole directory and leaves every guest
 // unknown. Problems with individual files are in Snapshot.Unknown.
+//
+// Concurrent callers share a pass that has begun after their calls. Many guests cause many calls, each of which would
+// otherwise read the files of all.
 func (o *Observer) Observe() (Snapshot, error) {
+	earlier := o.passes.begun.Load()
+	o.passes.Lock()
+	defer o.passes.Unlock()
+	if o.passes.begun.Load() == earlier {
+		o.passes.begun.Add(1)
+		o.passes.last, o.passes.err = o.pass()
+	}
+	s := o.passes.last
+	s.ByUUID, s.Unknown = maps.Clone(s.ByUUID), slices.Clone(s.Unknown)
+	return s, o.passes.err
+}
+
+// passes serializes the passes of an Observer, and has the result of the last one.
+type passes struct {
+	sync.Mutex
+	begun atomic.Uint64
+	last  Snapshot
+	err   error
+}
+
+func (o *Observer) pass() (Snapshot, error) {
 	s := Snapshot{ByUUID: map[string]Guest{}}
 	known, version := o.known(), o.version()
 	names, err := o.names(known)

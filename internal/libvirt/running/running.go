@@ -130,6 +130,8 @@ type Observer struct {
 	cachedStatus map[string]cachedStatus
 	// watchers are notified when last changes.
 	watchers map[chan struct{}]struct{}
+
+	passes passes
 }
 
 // New returns an observer of the status files in runDir ("/run/libvirt/qemu") and the processes in procRoot ("/proc").
