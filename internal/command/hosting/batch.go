@@ -1,6 +1,7 @@
 package hosting
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,8 @@ type action struct {
 	// retries reports whether a failure is followed by a second attempt. Unless together is set, those run one at a time.
 	retries  func(batchPlan) bool
 	together bool
+	// burst, if set, limits the submissions of one round.
+	burst int
 }
 
 type batchPlan struct {
@@ -212,7 +215,7 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 	if len(next) == 0 {
 		next, places = t.waiting, 1
 	}
-	n := min(len(next), places-len(t.active))
+	n := min(len(next), places-len(t.active), cmp.Or(k.burst, places))
 	if err != nil || n <= 0 {
 		return err
 	}

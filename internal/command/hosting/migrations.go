@@ -3,6 +3,10 @@ package hosting
 import (
 	"cmp"
 	"context"
+	"io/fs"
+	"os"
+	"regexp"
+	"strconv"
 	"sync"
 	"time"
 
@@ -10,6 +14,15 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+)
+
+const (
+	// spareWorkers are the workers of libvirt that migrations leave free. Each occupies one on the source throughout, and on
+	// the destination during its hooks. Without a free one, a guest stays paused at the end of its migration, and no thin
+	// volume is monitored.
+	spareWorkers = 4
+	// loginsAtOnce stays below the 10 simultaneous logins from which sshd drops connections (MaxStartups).
+	loginsAtOnce = 8
 )
 
 // migrations returns a batch that migrates guests. record, if set, updates the host's mark before the first one.
@@ -23,6 +36,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 		},
 		// Parallel migrations can fail merely because they overload a host.
 		retries: func(p batchPlan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
+		burst:   loginsAtOnce,
 	}}
 	if record != nil {
 		k.prepare = func(_ context.Context, _ command.Command, p batchPlan) error {
@@ -32,7 +46,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 	return k
 }
 
-func (k batch) newPlan(host string, parallel int, each api.MigrateArgs) (batchPlan, error) {
+func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.MigrateArgs) (batchPlan, error) {
 	const most = 64
 	switch {
 	case host != k.Host:
@@ -40,8 +54,26 @@ func (k batch) newPlan(host string, parallel int, each api.MigrateArgs) (batchPl
 	case parallel < 0 || parallel > most:
 		return batchPlan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
 	}
-	return batchPlan{Host: host, Parallel: cmp.Or(parallel, api.DefaultParallelMigrations), AutoConverge: each.AutoConverge, MaxDowntime: each.MaxDowntime, Bandwidth: each.Bandwidth},
+	parallel = cmp.Or(parallel, api.DefaultParallelMigrations)
+	if workers := maxWorkers(os.DirFS(k.Resolver.Root + "/")); parallel > max(1, workers-spareWorkers) {
+		parallel = max(1, workers-spareWorkers)
+		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
+			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
+	}
+	return batchPlan{Host: host, Parallel: parallel, AutoConverge: each.AutoConverge, MaxDowntime: each.MaxDowntime, Bandwidth: each.Bandwidth},
 		cmp.Or(deps.CheckBandwidth(each.Bandwidth), deps.CheckDowntime(each.MaxDowntime))
+}
+
+// maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.
+func maxWorkers(root fs.FS) int {
+	for _, daemon := range []string{"virtqemud", "libvirtd"} {
+		conf, _ := fs.ReadFile(root, "etc/libvirt/"+daemon+".conf") // it is optional
+		if m := regexp.MustCompile(`(?m)^\s*max_workers\s*=\s*(\d{1,6})`).FindSubmatch(conf); m != nil {
+			n, _ := strconv.Atoi(string(m[1])) // it consists of digits
+			return n
+		}
+	}
+	return 20
 }
 
 func placeOn(host string) (string, error) {
