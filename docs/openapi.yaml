@@ -5143,6 +5143,7 @@ components:
         name:
           type: string
         seconds:
+          description: duration in seconds
           type: number
           format: double
         state:

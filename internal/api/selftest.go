@@ -35,5 +35,5 @@ type SelftestStep struct {
 	Name    string  `json:"name"`
 	State   string  `json:"state"` // one of "PASS", "FAIL", "SKIP"
 	Detail  string  `json:"detail,omitempty"`
-	Seconds float64 `json:"seconds"`
+	Seconds float64 `json:"seconds"` // duration in seconds
 }
