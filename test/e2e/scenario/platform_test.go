@@ -59,7 +59,7 @@ func daemonsRestart(e *env) {
 	defer e.definePool()()
 	defer e.removeGuests(guest)
 	e.must(e.a, "virsh pool-start san")
-	e.must(e.a, "head -c 1M /dev/zero >/root/blank.img && virtlvm guest create "+guest+" --image /root/blank.img --memory 64M; rm /root/blank.img")
+	e.must(e.a, "head -c 1M /dev/zero >/root/blank.img && virtlvm guest create "+guest+" --image /root/blank.img --memory 64M --vg vg_san && rm /root/blank.img")
 	e.define(poolGuest("vm1"), e.a, e.b)
 	for _, action := range []string{"try-restart", "stop"} { // a socket starts a stopped daemon again, as after its idle exit
 		for _, command := range []string{
