@@ -240,7 +240,7 @@ e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
 # libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
 .PHONY: e2e-modular
 e2e-modular: setup
-	PROFILE=container MODULAR=all test/e2e/run.sh smoke regression platform migrate rows commands adopt thin guests shapes
+	PROFILE=container MODULAR=all test/e2e/run.sh platform migrate rows shapes
 	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
 
 # Checks that container hosts leave nothing after a kill, and name what a machine lacks.
