@@ -110,8 +110,9 @@ build_host() {
 # build_kernel ROOT simulates what virtlvmd reads in /proc and /sys: free memory, and a wdmd
 # that has a watchdog open. fakevirt adds the QEMU processes.
 build_kernel() {
-	mkdir -p "$1"/{proc/1/fd,sys/class/watchdog/watchdog-simulated}
-	ln -s /proc/sys "$1/proc/sys" # the boot ID must be the one that the hook reads
+	mkdir -p "$1"/{proc/1/fd,proc/sys/fs,sys/class/watchdog/watchdog-simulated}
+	ln -s /proc/sys/kernel "$1/proc/sys/kernel" # the boot ID must be the one that the hook reads
+	echo 1048576 >"$1/proc/sys/fs/aio-max-nr"   # as the package sets it
 	echo 'MemAvailable: 1048576 kB' >"$1/proc/meminfo"
 	echo wdmd >"$1/proc/1/comm"
 	echo '1 (wdmd) S' >"$1/proc/1/stat"
