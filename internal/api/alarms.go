@@ -9,9 +9,6 @@ const (
 	RouteUnsilence = "/v1/alarms/unsilence" // POST UnsilenceRequest -> Replication
 )
 
-// RoutePeerAlarms exchanges alarms, silences and notification targets between two hosts.
-const RoutePeerAlarms = "/v1/peer/alarms"
-
 // Severities of an Alarm.
 const (
 	SeverityCritical = "critical"
@@ -62,3 +59,6 @@ type MissedHost struct {
 	Host    string `json:"host"`
 	Problem string `json:"problem"`
 }
+
+// RoutePeerAlarms is the path on which hosts exchange alarms and their settings.
+const RoutePeerAlarms = "/v1/peer/alarms"

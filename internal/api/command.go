@@ -147,15 +147,6 @@ type CommandSummary struct {
 	Unsent     int `json:"unsent"`     // ended, but not yet acknowledged by the other host
 }
 
-// Peer routes between the origin and the executor of a command.
-const (
-	RoutePeerCommand       = "/v1/peer/command"        // POST PeerCommand -> PeerReport; run it
-	RoutePeerCommandPlan   = "/v1/peer/command/plan"   // POST PeerPlan -> CommandPlan; it is not run
-	RoutePeerCommandAsk    = "/v1/peer/command/ask"    // POST PeerCommand -> PeerReport; status only
-	RoutePeerCommandAck    = "/v1/peer/command/ack"    // POST PeerAck -> {}; the origin has the answer
-	RoutePeerCommandNotice = "/v1/peer/command/notice" // POST PeerCommandNotice -> PeerCommandNoticeAnswer
-)
-
 // PeerPlan requests a dry run.
 type PeerPlan struct {
 	Kind  string          `json:"kind"`

@@ -1,10 +1,7 @@
 package api
 
 // Routes that list guests by name, whether they run or not.
-const (
-	RouteGuestDirectory     = "/v1/guests/directory"     // GET -> GuestDirectory
-	RoutePeerGuestDirectory = "/v1/peer/guest-directory" // POST {} -> []GuestEntry
-)
+const RouteGuestDirectory = "/v1/guests/directory" // GET -> GuestDirectory
 
 // GuestDirectory lists the guests that run or are defined on the hosts of the cluster.
 type GuestDirectory struct {

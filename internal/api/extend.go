@@ -1,8 +1,5 @@
 package api
 
-// RoutePeerExtend asks the destination of a live migration to extend a volume.
-const RoutePeerExtend = "/v1/peer/extend" // POST ExtendRequest -> ExtendAnswer
-
 // ExtendRequest names a volume of an incoming guest, or a copy that a command has created for one.
 type ExtendRequest struct {
 	UUID    string `json:"uuid,omitempty"` // of the guest

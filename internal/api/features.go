@@ -1,13 +1,15 @@
 package api
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"strings"
 )
 
 // Features are the names under which a daemon lists what it can do. A released name never changes its meaning.
 const (
-	FeatureThin          = "thin-volumes"      // it extends them
+	FeatureThin          = "thin-volumes"      // also storage migration, and the transfer of NVRAM and TPM state
 	FeatureRegistry      = "registered-guests" // records, placement and automatic restart
 	FeaturePolicies      = "backup-policies"
 	FeatureLifecycle     = "guest-lifecycle"  // guest create, rename and delete
@@ -20,13 +22,14 @@ const (
 	FeatureSettings      = "guest-settings"        // guest set, reboot and console, VLANs and delete protection
 	FeatureNotifications = "notifications"         // also alarm keys and silences
 	FeatureBuses         = "disk-buses"            // guest attach --bus
+	FeatureSelftest      = "selftest"              // also the test of migration ports, and reports of QEMU crashes
 )
 
 // Features returns those of this release, oldest first.
 func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
-		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses,
+		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest,
 	}
 }
 
@@ -46,5 +49,23 @@ func (v Version) Has(feature string) bool {
 // Lacks returns the features of this release that a daemon does not have.
 func (v Version) Lacks() []string { return slices.DeleteFunc(Features(), v.Has) }
 
-// Outdated reports whether a peer has failed a call of a PeerRoute because its release predates that route.
-func Outdated(err error) bool { return KindOf(err) == KindNotFound }
+// Require returns an error if a host cannot be asked, or lacks a feature.
+func Require(ctx context.Context, via Caller, host, feature string) error {
+	hello, err := CallHello.Do(ctx, via, host, None{})
+	if err != nil || hello.Version.Has(feature) {
+		return err
+	}
+	return lacks(host, feature)
+}
+
+// Outdated reports whether an error of Require or of a PeerCall means that the host lacks the feature.
+func Outdated(err error) bool { return errors.Is(err, outdatedError{}) }
+
+type outdatedError struct{}
+
+func (outdatedError) Error() string { return "the host lacks a feature" }
+func (outdatedError) Answered()     {}
+
+func lacks(host, feature string) error {
+	return WrapError(KindUnsupported, "virtlvm on "+host+" is too old: it lacks the feature "+feature+"; upgrade it", outdatedError{})
+}

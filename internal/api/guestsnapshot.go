@@ -3,10 +3,7 @@ package api
 import "time"
 
 // Routes for the snapshots of guests.
-const (
-	RouteSnapshots  = "/v1/snapshots"   // GET ?guest=NAME -> []GuestSnapshot
-	RoutePeerLayers = "/v1/peer/layers" // POST: update the definition of a guest whose layers have changed
-)
+const RouteSnapshots = "/v1/snapshots" // GET ?guest=NAME -> []GuestSnapshot
 
 // Command types for the snapshots of guests.
 const (

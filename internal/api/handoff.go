@@ -5,9 +5,6 @@ import "time"
 // RouteHandoff reports the live migrations of a guest.
 const RouteHandoff = "/v1/handoff" // GET ?guest=NAME or UUID -> GuestHandoff
 
-// RoutePeerHandoff returns a peer's records of those migrations.
-const RoutePeerHandoff = "/v1/peer/handoff" // POST HandoffQuery -> HandoffAnswer
-
 // GuestHandoff lists the recent live migrations of a guest.
 type GuestHandoff struct {
 	Guest      string      `json:"guest"`

@@ -1,11 +1,5 @@
 package api
 
-// Peer routes of a move from or to a file.
-const (
-	RoutePeerFileUses     = "/v1/peer/file-uses"     // POST FileIdentity -> []VolumeUse
-	RoutePeerRedefineFile = "/v1/peer/redefine-file" // POST RedefineFileRequest -> RedefineAnswer
-)
-
 // FileIdentity identifies a file across hosts, which may mount it in different directories.
 type FileIdentity struct {
 	Path     string `json:"path"` // on the asking host, without symbolic links

@@ -2,23 +2,6 @@ package api
 
 import "time"
 
-// Routes of the peer socket. The calling host is identified by its SSH key.
-const (
-	RoutePeerLend    = "/v1/peer/lend"    // POST LendRequest -> LendAnswer
-	RoutePeerGrant   = "/v1/peer/grant"   // POST GrantQuery -> GrantAnswer
-	RoutePeerNotice  = "/v1/peer/notice"  // POST PeerNotice -> {}
-	RoutePeerWriters = "/v1/peer/writers" // POST WritersQuery -> WritersAnswer
-	RoutePeerGuest   = "/v1/peer/guest"   // POST GuestQuery -> GuestAnswer
-	RoutePeerNamed   = "/v1/peer/named"   // POST WritersQuery -> WritersAnswer; searches guest definitions
-)
-
-// Routes that the source of a migration calls on the destination; see all.PeerRoutes for their messages.
-const (
-	RoutePeerPrerequisites = "/v1/peer/guest/prerequisites" // could the guest start there?
-	RoutePeerState         = "/v1/peer/guest/state"         // store its NVRAM and TPM state
-	RoutePeerWithdraw      = "/v1/peer/guest/withdraw"      // undefine it after a failed migration
-)
-
 // LendRequest asks the source of a live migration to share a guest's volumes with the
 // caller until the migration ends.
 type LendRequest struct {
@@ -72,11 +55,11 @@ type PeerNotice struct {
 // migration.
 type WritersQuery struct {
 	Volumes []LentVolume `json:"volumes"`
-	// Passive forbids RoutePeerNamed to activate a volume in order to read its header.
+	// Passive forbids CallNamed to activate a volume in order to read its header.
 	Passive bool `json:"passive,omitempty"`
 }
 
-// WritersAnswer names the first matching volume and its guest, if any. Only RoutePeerNamed sets the other fields.
+// WritersAnswer names the first matching volume and its guest, if any. Only CallNamed sets the other fields.
 type WritersAnswer struct {
 	Volume string      `json:"volume,omitempty"` // "vg/lv"
 	Guest  string      `json:"guest,omitempty"`
@@ -111,15 +94,6 @@ const (
 	RanUnknown Ran = ""
 	RanThere   Ran = "yes"
 	RanNever   Ran = "no"
-)
-
-// Peer routes of the lock manager. Release and retain affect only free volumes and unused ones that virtlvm
-// activated.
-const (
-	RoutePeerHello   = "/v1/peer/hello"   // POST {} -> Hello
-	RoutePeerLocks   = "/v1/peer/locks"   // POST LocksQuery -> LocksAnswer
-	RoutePeerRelease = "/v1/peer/release" // POST ReleaseRequest -> ReleaseAnswer
-	RoutePeerRetain  = "/v1/peer/retain"  // POST RetainRequest -> {}
 )
 
 // Hello identifies a daemon.
@@ -180,9 +154,6 @@ type RetainRequest struct {
 	Guest string `json:"guest,omitempty"`
 }
 
-// RoutePeerLockd returns the volume locks that a host's lvmlockd holds in a VG.
-const RoutePeerLockd = "/v1/peer/lockd" // POST LockdQuery -> LockdAnswer
-
 // LockdQuery names a VG.
 type LockdQuery struct {
 	VG string `json:"vg"`
@@ -192,9 +163,6 @@ type LockdQuery struct {
 type LockdAnswer struct {
 	Modes map[string]string `json:"modes"`
 }
-
-// RoutePeerClaims returns a member's claims in a VG without lvmlockd.
-const RoutePeerClaims = "/v1/peer/claims" // POST ClaimsQuery -> ClaimsAnswer
 
 // ClaimsQuery requests the claims on some volumes. It is refused if the two hosts' member lists differ.
 type ClaimsQuery struct {

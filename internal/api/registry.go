@@ -1,20 +1,7 @@
 package api
 
 // Routes of registered guests.
-const (
-	RouteClusterGuests = "/v1/cluster/guests" // GET -> ClusterGuests
-
-	RoutePeerRegistryChanges = "/v1/peer/registry/changes" // what a host has not stored in a guest's record yet
-	RoutePeerRegistrySync    = "/v1/peer/registry/sync"    // a record has changed, or the caller has changes for it
-	RoutePeerRegistryHost    = "/v1/peer/registry/host"    // POST {} -> RestartHost
-	RoutePeerRegistrySaved   = "/v1/peer/registry/saved"   // which managed-save image a start would invalidate
-	RoutePeerRegistryDiscard = "/v1/peer/registry/discard" // remove a guest's managed-save image
-	RoutePeerRegistryReset   = "/v1/peer/registry/reset"   // remove a guest's NVRAM or TPM state
-	RoutePeerRegistryEnding  = "/v1/peer/registry/ending"  // how a registration has ended
-	RoutePeerRegistryPurge   = "/v1/peer/registry/purge"   // remove all that a host has of a deleted guest
-	RoutePeerRegistryRename  = "/v1/peer/registry/rename"  // rename a host's copy of an unregistered guest
-	RoutePeerRegistryAbandon = "/v1/peer/registry/abandon" // end a registration whose volume group is gone
-)
+const RouteClusterGuests = "/v1/cluster/guests" // GET -> ClusterGuests
 
 // Command types of registered guests.
 const (

@@ -1,10 +1,7 @@
 package api
 
 // Routes that supply `virtlvm report`.
-const (
-	RouteReport     = "/v1/report"      // POST ReportRequest -> ReportPart
-	RoutePeerReport = "/v1/peer/report" // POST ReportRequest -> ReportPart
-)
+const RouteReport = "/v1/report" // POST ReportRequest -> ReportPart
 
 // ReportRequest asks a host for one file of a bug report.
 type ReportRequest struct {

@@ -1,8 +1,5 @@
 package api
 
-// RoutePeerRedefine is POST RedefineRequest -> RedefineAnswer.
-const RoutePeerRedefine = "/v1/peer/redefine"
-
 // RedefineRequest asks a host to point its guest definitions at the destination of a completed move.
 type RedefineRequest struct {
 	From   LentVolume `json:"from"`

@@ -57,7 +57,7 @@ func otherAlarms(ctx context.Context, d *client.Client, s api.Status) (texts []s
 	defer cancel()
 	alarms, err := d.Alarms(ctx)
 	switch {
-	case err == nil, api.Outdated(err):
+	case err == nil, api.KindOf(err) == api.KindNotFound: // an older daemon
 	case ctx.Err() != nil:
 		return []string{"unknown, because a host is slow or does not answer; run `virtlvm alarm list`"}
 	default:

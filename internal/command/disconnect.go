@@ -133,7 +133,7 @@ func (m *Manager) forgetOrigins(wanted map[string][]journal.Entry) {
 func (m *Manager) silence(ctx context.Context, host string, patience time.Duration) (quiet, lost bool) {
 	within, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	err := m.Peers.Call(within, host, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{}}, &api.PeerCommandNoticeAnswer{})
+	err := api.CallCommandNotice.Send(within, m.Peers, host, api.PeerCommandNotice{Sequences: []int64{}})
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := m.origins[host]

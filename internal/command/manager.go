@@ -30,12 +30,6 @@ type Journal interface {
 	Commands(context.Context, api.CommandFilter) ([]api.Command, error)
 }
 
-// Peers reaches the daemons of other hosts. A failed call is an *api.Error: of kind unreachable
-// where nothing was asked, unknown where it may have arrived, else what the other host says.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
-}
-
 // Hosts tells whether another host is dead for good.
 type Hosts interface {
 	// Generation is the host's in its lockspaces now; "" where it is not known.
@@ -48,7 +42,7 @@ type Hosts interface {
 // Options are what a Manager is given.
 type Options struct {
 	Journal Journal
-	Peers   Peers
+	Peers   api.Caller
 	Hosts   Hosts
 	Kinds   map[string]Kind
 	Holds   Holds

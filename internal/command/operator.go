@@ -66,9 +66,7 @@ func (m *Manager) Preview(ctx context.Context, req api.CommandRequest) (api.Comm
 	if m.Peers == nil {
 		return api.CommandPlan{}, api.NewError(api.KindNotFound, m.Host+" has no peers")
 	}
-	var p api.CommandPlan
-	err := m.call(ctx, req.Executor, api.RoutePeerCommandPlan, q, &p)
-	return p, err
+	return api.CallCommandPlan.Do(ctx, m.peers(), req.Executor, q)
 }
 
 // PeerPlan answers another host that asks what a command would do here.
@@ -176,7 +174,7 @@ func (m *Manager) runElsewhere(ctx context.Context, e journal.Entry) (api.Comman
 	if err != nil {
 		return api.Command{}, err
 	}
-	report, asked := m.ask(ctx, e, api.RoutePeerCommand, false)
+	report, asked := m.ask(ctx, e, api.CallCommand, false)
 	// From here on the operator's own connection does not matter.
 	ctx = context.WithoutCancel(ctx)
 	switch {
@@ -239,7 +237,7 @@ func (m *Manager) cancel(ctx context.Context, e journal.Entry, why string) (jour
 }
 
 func (m *Manager) cancelElsewhere(ctx context.Context, e journal.Entry) error {
-	report, err := m.ask(ctx, e, api.RoutePeerCommandAsk, false)
+	report, err := m.ask(ctx, e, api.CallCommandAsk, false)
 	if err == nil {
 		_, err = m.heard(ctx, e, report)
 		return err
@@ -363,7 +361,7 @@ func (m *Manager) View(ctx context.Context, id int64, fresh bool) (api.Command, 
 	if fresh {
 		e, err := m.Journal.Entry(ctx, id)
 		if err == nil && e.Side == model.SideOrigin && !e.State.Final() && e.PeerState != "" {
-			if report, err := m.ask(ctx, e, api.RoutePeerCommandAsk, false); err == nil {
+			if report, err := m.ask(ctx, e, api.CallCommandAsk, false); err == nil {
 				_, err = m.heard(ctx, e, report)
 				if err == nil && report.Final {
 					m.hint(id)

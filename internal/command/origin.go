@@ -14,11 +14,11 @@ import (
 // follow takes a command that runs on another host one step further: asks for it, takes its
 // answer, and finds out by itself what the other host cannot tell.
 func (m *Manager) follow(ctx context.Context, e journal.Entry) (time.Duration, bool) {
-	route := api.RoutePeerCommandAsk
+	call := api.CallCommandAsk
 	if e.State == model.StateCreated && e.PeerState == "" && m.Now().Sub(e.Created) < beginWithin {
-		route = api.RoutePeerCommand // it may not have arrived
+		call = api.CallCommand // it may not have arrived
 	}
-	report, err := m.ask(ctx, e, route, true)
+	report, err := m.ask(ctx, e, call, true)
 	if ctx.Err() != nil {
 		return 0, true
 	}
@@ -105,17 +105,17 @@ func (m *Manager) investigate(ctx context.Context, e journal.Entry, report api.P
 	return kind.Investigate(ctx, m.command(e))
 }
 
-// ask asks the executor, or with RoutePeerCommand makes it run the command. waits: the answer decides whether
+// ask asks the executor, or with CallCommand makes it run the command. waits: the answer decides whether
 // this host finds out by itself, see goesOnThere. Who only wants to know may ask while it does.
-func (m *Manager) ask(ctx context.Context, e journal.Entry, route string, waits bool) (api.PeerReport, error) {
-	var report api.PeerReport
-	err := m.call(ctx, e.Executor, route, api.PeerCommand{
+func (m *Manager) ask(ctx context.Context, e journal.Entry, call api.PeerCall[api.PeerCommand, api.PeerReport], waits bool) (api.PeerReport, error) {
+	return call.Do(ctx, m.peers(), e.Executor, api.PeerCommand{
 		Sequence: e.Sequence, Kind: e.Kind, Args: e.Args, Cause: e.Cause, Created: e.Created,
 		Timeout: max(1, int64(e.Deadline.Sub(m.Now()).Seconds())), OnDisconnect: string(e.OnDisconnect), Cancelled: e.Cancelled, Waits: waits,
 		Confidential: confidentialOf(ctx), Age: int64(m.Now().Sub(e.Created).Seconds()) + 1,
-	}, &report)
-	return report, err
+	})
 }
+
+func (m *Manager) peers() api.Caller { return api.CallerFunc(m.call) }
 
 // call makes one call of another host. One that could not be reached a moment ago is not
 // tried again for every command.
@@ -132,7 +132,7 @@ func (m *Manager) call(ctx context.Context, host, route string, in, out any) err
 	}
 	defer leave()
 	patience := askTimeout
-	if route == api.RoutePeerCommand || route == api.RoutePeerCommandPlan {
+	if route == api.CallCommand.Path || route == api.CallCommandPlan.Path {
 		patience = acceptTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -225,7 +225,7 @@ func (m *Manager) tell(ctx context.Context, e journal.Entry) (time.Duration, boo
 	var err error
 	if e.Side == model.SideExecutor {
 		var answer api.PeerCommandNoticeAnswer
-		err = m.call(ctx, e.Origin, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{e.Sequence}}, &answer)
+		answer, err = api.CallCommandNotice.Do(ctx, m.peers(), e.Origin, api.PeerCommandNotice{Sequences: []int64{e.Sequence}})
 		if err == nil && len(answer.Gone) == 0 {
 			err = errors.New("the origin has not fetched the result yet")
 		}
@@ -237,7 +237,7 @@ func (m *Manager) tell(ctx context.Context, e journal.Entry) (time.Duration, boo
 				ack.Found, ack.Why = string(FailedWord), e.Error
 			}
 		}
-		err = m.call(ctx, e.Executor, api.RoutePeerCommandAck, ack, nil)
+		err = api.CallCommandAck.Send(ctx, m.peers(), e.Executor, ack)
 	}
 	if ctx.Err() != nil {
 		return 0, true

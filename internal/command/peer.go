@@ -168,6 +168,17 @@ func (m *Manager) report(e journal.Entry) api.PeerReport {
 	return r
 }
 
+// PeerRoutes returns the routes that connect the origin and the executor of a command.
+func (m *Manager) PeerRoutes() []api.PeerRoute {
+	return []api.PeerRoute{
+		api.CallCommand.Handle(m.PeerRun), api.CallCommandPlan.Handle(m.PeerPlan),
+		api.CallCommandAsk.Handle(m.PeerAsk), api.CallCommandNotice.Handle(m.PeerNotice),
+		api.CallCommandAck.Handle(func(ctx context.Context, peer string, q api.PeerAck) (api.None, error) {
+			return api.None{}, m.PeerAck(ctx, peer, q)
+		}),
+	}
+}
+
 // PeerAck takes the word of an origin that it has the answer, or that it has found out what
 // this host did not know.
 func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error {
@@ -260,7 +271,7 @@ func (m *Manager) sendNotices(ctx context.Context, host string) {
 		m.notices[host] = []int64{}
 		m.mu.Unlock()
 		// What the answer names is handled when the end is told.
-		_ = m.call(ctx, host, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: all}, &api.PeerCommandNoticeAnswer{})
+		_ = api.CallCommandNotice.Send(ctx, m.peers(), host, api.PeerCommandNotice{Sequences: all})
 	}
 }
 

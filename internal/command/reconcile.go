@@ -68,8 +68,7 @@ func (m *Manager) mustWait(ctx context.Context, e journal.Entry, dead bool) (jou
 	const down = "this host was restarted, and "
 	nobody := e.Origin + " is dead"
 	if !dead {
-		var answer api.PeerCommandNoticeAnswer
-		err := m.call(ctx, e.Origin, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{e.Sequence}}, &answer)
+		answer, err := api.CallCommandNotice.Do(ctx, m.peers(), e.Origin, api.PeerCommandNotice{Sequences: []int64{e.Sequence}})
 		switch {
 		case err != nil && m.awaited(e):
 			return e, ""
@@ -112,8 +111,7 @@ func (m *Manager) awaited(e journal.Entry) bool {
 
 // forgotten reports whether the origin of a command says that it does not wait for it any more.
 func (m *Manager) forgotten(ctx context.Context, e journal.Entry) bool {
-	var answer api.PeerCommandNoticeAnswer
-	err := m.call(ctx, e.Origin, api.RoutePeerCommandNotice, api.PeerCommandNotice{Sequences: []int64{e.Sequence}}, &answer)
+	answer, err := api.CallCommandNotice.Do(ctx, m.peers(), e.Origin, api.PeerCommandNotice{Sequences: []int64{e.Sequence}})
 	return err == nil && slices.Contains(answer.Gone, e.Sequence)
 }
 

@@ -217,7 +217,7 @@ func (h *host) serve(c context.Context, from, route string, in any) (answer any,
 		m := h.m()
 		switch q := in.(type) {
 		case api.PeerCommand:
-			if route == api.RoutePeerCommand {
+			if route == api.CallCommand.Path {
 				answer, err = m.PeerRun(c, from, q)
 			} else {
 				answer, err = m.PeerAsk(c, from, q)

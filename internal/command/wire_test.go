@@ -21,7 +21,7 @@ import (
 func TestAnswerToTheRequestIsLost(t *testing.T) {
 	simulate(t, func(s *sim) {
 		a, b := s.hosts["a"], s.hosts["b"]
-		s.losing(func(_, _, route string) bool { return route == api.RoutePeerCommand })
+		s.losing(func(_, _, route string) bool { return route == api.CallCommand.Path })
 		c := a.run(copyOf("v1", "b"))
 		assert.Equal(t, "CREATED", c.State)
 		assert.Empty(t, c.PeerState)
@@ -41,7 +41,7 @@ func TestAnswerThatIsNotWritten(t *testing.T) {
 	simulate(t, func(s *sim) {
 		a := s.hosts["a"]
 		s.losing(func(from, _, route string) bool {
-			if from == "a" && route == api.RoutePeerCommand {
+			if from == "a" && route == api.CallCommand.Path {
 				a.daemon().full.Store(true)
 			}
 			return false
@@ -243,8 +243,8 @@ func TestPatienceWithAnotherHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := limits{}
 		m := New(Options{Peers: p, Now: time.Now})
-		want := limits{api.RoutePeerCommand: time.Minute, api.RoutePeerCommandPlan: time.Minute}
-		for _, route := range []string{api.RoutePeerCommandAsk, api.RoutePeerCommandAck, api.RoutePeerCommandNotice} {
+		want := limits{api.CallCommand.Path: time.Minute, api.CallCommandPlan.Path: time.Minute}
+		for _, route := range []string{api.CallCommandAsk.Path, api.CallCommandAck.Path, api.CallCommandNotice.Path} {
 			want[route] = 20 * time.Second
 		}
 		for route := range want {
@@ -258,7 +258,7 @@ func TestAcksAreLost(t *testing.T) {
 	simulate(t, func(s *sim) {
 		a, b := s.hosts["a"], s.hosts["b"]
 		c, e := remote(s, nil)
-		s.losing(func(_, _, route string) bool { return route == api.RoutePeerCommandAck })
+		s.losing(func(_, _, route string) bool { return route == api.CallCommandAck.Path })
 		s.w.finish(true)
 		a.until(c.ID, 2*time.Minute, model.StateCompleted)
 		time.Sleep(time.Hour)

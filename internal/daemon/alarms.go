@@ -19,6 +19,6 @@ func (d *Daemon) newAlarms() *alarms.Service {
 	}
 	return alarms.New(alarms.Options{
 		Host: d.host, Path: filepath.Join(d.config.Load().Paths.StateDir, "alarms.json"),
-		Observe: local.Observe, Removed: d.engine.Scope.Removed, Call: caller{d}.Call, Send: notify.Sender{}.Send, Now: time.Now, Log: d.log,
+		Observe: local.Observe, Removed: d.engine.Scope.Removed, Peers: caller{d}, Send: notify.Sender{}.Send, Now: time.Now, Log: d.log,
 	})
 }

@@ -164,7 +164,7 @@ func TestRequestsToHostsAreCounted(t *testing.T) {
 	_, err := d.peers.Probe(t.Context(), "kvm-b") // check
 	require.Error(t, err)
 	require.Error(t, d.peers.Do(t.Context(), "kvm-b", "GET", api.RoutePeerCheck, nil, nil)) // check --cluster
-	require.Error(t, caller{d}.Call(t.Context(), "kvm-b", api.RoutePeerHello, struct{}{}, nil))
+	require.Error(t, caller{d}.Call(t.Context(), "kvm-b", api.CallHello.Path, struct{}{}, nil))
 	var b strings.Builder
 	require.NoError(t, writeText(&b, d.counters.registry))
 	assert.Contains(t, b.String(), `virtlvm_peer_errors_total{host="kvm-b",kind="unreachable"} 3`+"\n")
@@ -202,7 +202,7 @@ func TestAnswersEndADeclaration(t *testing.T) {
 	})
 	d.engine.Load(t.Context())
 	require.Len(t, d.engine.Fencing.FencedHosts(), 1)
-	require.ErrorContains(t, caller{d}.Call(t.Context(), "kvm-b", api.RoutePeerHello, struct{}{}, nil), "no such route")
+	require.ErrorContains(t, caller{d}.Call(t.Context(), "kvm-b", api.CallHello.Path, struct{}{}, nil), "no such route")
 	assert.Empty(t, d.engine.Fencing.FencedHosts())
 	left, err := d.store.Fenced(t.Context())
 	require.NoError(t, err)

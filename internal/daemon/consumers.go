@@ -29,19 +29,6 @@ func serverAPI(e *engine.Engine) server.Engine {
 	}{e.Hooks, e.Reporter, e.History, e.Operator, e.Processes, e.Fencing}
 }
 
-func peerAPI(e *engine.Engine) server.Handoff {
-	return struct {
-		*migration.Source
-		*migration.Responder
-		*volume.Inspector
-		*handoff.History
-		*status.Reporter
-		*activation.Transfers
-		*locking.ClaimBackend
-		*locking.Fencing
-	}{e.Source, e.Responder, e.Inspector, e.History, e.Reporter, e.Transfers, e.ClaimBackend, e.Fencing}
-}
-
 func checkAPI(e *engine.Engine) check.Engine {
 	return struct {
 		*status.Reporter

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -191,13 +192,28 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 func (d *Daemon) serve(listeners map[net.Listener]string) {
 	cluster := &overview.Cluster{Deps: d.kindDeps(d.jobs), Registry: d.registry, Guests: d.clusterGuests, Volumes: d.engine.Reporter.Volumes}
 	confining := confiningEngine{serverAPI(d.engine), d.kindDeps(d.jobs), d.profiles()}
+	cluster.Meters = d.newMeters()
+	v := api.Version{
+		Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
+		ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true, Features: api.Features(),
+	}
+	hello := func(context.Context, string, api.None) (api.Hello, error) {
+		return api.Hello{Version: v, Now: time.Now(), BootID: d.parts.bootID, Drained: d.kindDeps(d.jobs).Placement().Mark.Drained()}, nil
+	}
+	report := func(ctx context.Context, _ string, q api.ReportRequest) (api.ReportPart, error) {
+		return d.reportPart(ctx, q)
+	}
+	routes := slices.Concat(
+		d.engine.PeerRoutes(), d.registry.PeerRoutes(), d.commands.PeerRoutes(), all.PeerRoutes(d.kindDeps(d.jobs)),
+		d.alarms.PeerRoutes(), d.ports().PeerRoutes(), cluster.PeerRoutes(),
+		[]api.PeerRoute{
+			api.CallHello.Handle(hello), api.CallGuestDirectory.Handle(d.localGuests), api.CallReport.Handle(report),
+			d.crashes().PeerRoute(), d.backups.PeerRoute(),
+		},
+	)
 	srv := server.New(server.Options{
 		Engine: meteredEngine{surveyingEngine{confining, d}, d.counters}, Metrics: d.writeMetrics, Commands: d.commands, Journal: d.store, Log: d.log, Spool: d.countSpool,
-		Version: api.Version{
-			Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
-			ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: d.host, Extends: true, Features: api.Features(),
-		},
-		BootID: d.parts.bootID, Handoff: peerAPI(d.engine), Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
+		Version: v, Heard: d.engine.Fencing.Heard, PeerRoutes: routes, Locks: d.locks, Peers: d.listPeers, PeerAllowed: d.peerAllowed, PeerConns: d.peerConns,
 		Drained: d.kindDeps(d.jobs).Placement().Mark.Drained,
 		Checker: d.newChecker(false), Directory: d.guestDirectory, Cluster: d.clusterGuests, Snapshots: snapshot.Lister(d.kindDeps(d.jobs)),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d.kindDeps(d.jobs)) },
@@ -205,14 +221,6 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 		Addresses: guest.Addresses(d.kindDeps(d.jobs)), Backups: d.backups, VolumeGroups: vg.Lister(d.kindDeps(d.jobs)), Overview: cluster, Notifier: d.alarms,
 	})
 	d.server = srv
-	srv.HandlePeers(d.alarms.PeerRoutes()...)
-	srv.HandlePeers(d.ports().PeerRoutes()...)
-	cluster.Meters = d.newMeters()
-	srv.HandlePeers(cluster.PeerRoutes()...)
-	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerGuestDirectory, d.localGuests), d.crashes().PeerRoute())
-	srv.HandlePeers(api.NewPeerRoute(api.RoutePeerExtend, d.engine.Extender.ExtendIncoming))
-	srv.HandlePeers(append(d.registry.PeerRoutes(), d.engine.Locks.DLM.PeerRoute(), d.backups.PeerRoute())...)
-	srv.HandlePeers(all.PeerRoutes(d.kindDeps(d.jobs))...)
 	for l, name := range listeners {
 		h := srv.HTTP(name == nameReadWrite)
 		if name == namePeer {

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -29,8 +28,8 @@ func (d *Daemon) guestDirectory(ctx context.Context) (api.GuestDirectory, error)
 	var mu sync.Mutex
 	names := d.peers.Names(ctx)
 	failed := d.peers.EachWithin(ctx, directoryTimeout, names, func(ctx context.Context, name string) error {
-		var entries []api.GuestEntry
-		if err := d.peers.Do(ctx, name, http.MethodPost, api.RoutePeerGuestDirectory, struct{}{}, &entries); err != nil {
+		entries, err := api.CallGuestDirectory.Do(ctx, caller{d}, name, api.None{})
+		if err != nil {
 			return err
 		}
 		mu.Lock()
@@ -45,7 +44,7 @@ func (d *Daemon) guestDirectory(ctx context.Context) (api.GuestDirectory, error)
 	return directory, nil
 }
 
-// localGuests answers api.RoutePeerGuestDirectory.
+// localGuests answers api.CallGuestDirectory.
 func (d *Daemon) localGuests(context.Context, string, struct{}) ([]api.GuestEntry, error) {
 	defined, err := d.definitions()
 	if err != nil {

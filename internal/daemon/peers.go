@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -96,9 +95,8 @@ func (c caller) Each(ctx context.Context, names []string, fn func(context.Contex
 // Call implements activation.Peers.
 func (c caller) Call(ctx context.Context, host, path string, in, out any) error {
 	err := c.d.peers.Do(ctx, host, http.MethodPost, path, in, out)
-	var said *peer.RemoteError
 	// The engine handles claim responses itself, because they include the boot ID.
-	if path != api.RoutePeerClaims && (err == nil || errors.As(err, &said)) {
+	if path != api.CallClaims.Path && (err == nil || api.Answered(err)) {
 		if herr := c.d.engine.Fencing.Heard(ctx, host); herr != nil {
 			c.d.log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", herr)
 		}

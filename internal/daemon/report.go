@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"virtlvm/internal/api"
@@ -10,14 +9,13 @@ import (
 	"virtlvm/internal/daemon/server"
 )
 
-// reportPart answers api.RouteReport and api.RoutePeerReport.
-func (d *Daemon) reportPart(ctx context.Context, q api.ReportRequest) (part api.ReportPart, err error) {
+// reportPart answers api.RouteReport and api.CallReport.
+func (d *Daemon) reportPart(ctx context.Context, q api.ReportRequest) (api.ReportPart, error) {
 	if q.Host == "" || q.Host == d.host || server.FromPeer(ctx) {
 		paths := d.config.Load().Paths
 		return diagnostics.Host{Runner: d.exec, Config: d.configPath, RunDir: paths.RunDir, Definitions: paths.Definitions, Running: paths.LibvirtRun}.Part(ctx, q.File)
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnostics.Timeout+time.Minute)
 	defer cancel()
-	err = d.peers.Do(ctx, q.Host, http.MethodPost, api.RoutePeerReport, q, &part)
-	return part, err
+	return api.CallReport.Do(ctx, caller{d}, q.Host, q)
 }

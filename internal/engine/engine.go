@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -31,7 +32,7 @@ import (
 // Deps are the engine's external dependencies.
 type Deps struct {
 	Journal env.Journal
-	Peers   env.Peers // nil on a host without peers
+	Peers   api.Caller // nil on a host without peers
 	// Alone returns the reason, if any, why no other host could receive a guest. It is optional.
 	Alone  func(context.Context) string
 	LVM    env.LVM

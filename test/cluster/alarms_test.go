@@ -58,7 +58,7 @@ func (r *rig) newAlarms(h *Host, in *inbox) *alarms.Service {
 	}
 	s := alarms.New(alarms.Options{
 		Host: h.Name, Path: filepath.Join(h.dir, "alarms.json"), Observe: local.Observe, Removed: d.engine.Scope.Removed,
-		Call: peers{d}.Call, Send: in.send, Now: r.c.Now, Log: slog.New(slog.DiscardHandler),
+		Peers: peers{d}, Send: in.send, Now: r.c.Now, Log: slog.New(slog.DiscardHandler),
 	})
 	d.restarted.Set(s.Restarted)
 	r.alarms.Store(d, s)
@@ -151,5 +151,5 @@ func TestAlarmsOfAnOlderHost(t *testing.T) {
 	assert.Equal(t, "status/kvm-b", alarmKeys(s.Alarms(ctx)))
 	stored, err := s.Set(ctx, hookTarget)
 	require.NoError(t, err)
-	assert.Equal(t, api.Replication{Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{{Host: "kvm-b", Problem: "it lacks the feature notifications; upgrade it"}}}, stored)
+	assert.Equal(t, api.Replication{Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{{Host: "kvm-b", Problem: "virtlvm on kvm-b is too old: it lacks the feature notifications; upgrade it"}}}, stored)
 }

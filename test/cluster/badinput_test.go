@@ -142,7 +142,7 @@ func TestOlderPeer(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
 	c.Tamper.Set(func(path string, answer any) (any, error) {
-		if path == api.RoutePeerHandoff {
+		if path == api.CallHandoff.Path {
 			return nil, api.NewError(api.KindNotFound, "this virtlvmd does not know POST "+path+" (protocol 1.0)")
 		}
 		return answer, nil

@@ -50,7 +50,7 @@ func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
 	t.Parallel()
 	_, b, heal, cut := fencedInError(t)
 	b.c.Tamper.Set(func(path string, answer any) (any, error) {
-		if path == api.RoutePeerClaims {
+		if path == api.CallClaims.Path {
 			return nil, api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host")
 		}
 		return answer, nil
@@ -78,7 +78,7 @@ func TestClaimsOfAHostThatAsksMeanwhile(t *testing.T) {
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	b := hosts[1]
 	c.Cut.Set(func(_, to, path string) bool {
-		if path == api.RoutePeerHello {
+		if path == api.CallHello.Path {
 			require.NoError(t, b.Engine().Heard(ctx, "kvm-a"))
 		}
 		return to == "kvm-a"
@@ -146,7 +146,7 @@ func TestClaimsThatMakeNoSense(t *testing.T) {
 			c, hosts := claiming(t, "kvm-a", "kvm-b")
 			require.NoError(t, hosts[0].Virt.Start(ctx, "vm1"))
 			c.Tamper.Set(func(path string, answer any) (any, error) {
-				if path == api.RoutePeerClaims {
+				if path == api.CallClaims.Path {
 					return garbage, nil
 				}
 				return answer, nil
@@ -196,7 +196,7 @@ func TestClaimsOfTwoOperatorsAtOnce(t *testing.T) {
 	asking := make(chan chan struct{}, 2)
 	var calls atomic.Int32
 	c.Cut.Set(func(from, _, path string) bool {
-		if from == "kvm-b" && path == api.RoutePeerClaims && calls.Add(1) <= 2 {
+		if from == "kvm-b" && path == api.CallClaims.Path && calls.Add(1) <= 2 {
 			goOn := make(chan struct{})
 			asking <- goOn
 			<-goOn

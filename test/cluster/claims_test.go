@@ -258,7 +258,7 @@ func TestClaimsTieGoesToTheHolder(t *testing.T) {
 			var queries atomic.Int32
 			c.Cut.Set(func(from, to, path string) bool {
 				switch {
-				case path != api.RoutePeerClaims:
+				case path != api.CallClaims.Path:
 				case from == a.Name:
 					publish()
 					<-decided.Done()
@@ -360,7 +360,7 @@ type measured struct {
 }
 
 func (n measured) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
-	if path == api.RoutePeerClaims {
+	if path == api.CallClaims.Path {
 		var q api.ClaimsQuery
 		if err := json.Unmarshal(body, &q); err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ type door struct {
 
 func (r *rig) door(m *manager) *door {
 	r.t.Helper()
-	s := server.New(server.Options{Commands: m.Manager, Log: slog.New(slog.DiscardHandler), Version: api.Version{Host: r.a.Name}})
+	s := server.New(server.Options{Commands: m.Manager, PeerRoutes: m.PeerRoutes(), Log: slog.New(slog.DiscardHandler), Version: api.Version{Host: r.a.Name}})
 	dir := r.t.TempDir()
 	d := &door{t: r.t, r: r, peers: filepath.Join(dir, "peer")}
 	rw := filepath.Join(dir, "rw")
@@ -139,7 +139,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	here := m.ask(t, api.KindVolumeCopy, copyArgs)
 	q := api.PeerCommand{Sequence: 5, Kind: api.KindVolumeErase, Args: json.RawMessage(`{"volume":"vg_two/old"}`), Cause: "operator uid 0", Timeout: 3600}
 	r.volume("vg_two", "old", rigSize)
-	status, message := d.peer(api.RoutePeerCommand, q)
+	status, message := d.peer(api.CallCommand.Path, q)
 	require.Equal(t, http.StatusOK, status, message)
 	there, _, err := r.a.Store().EntryOf(ctx, "kvm-b", 5)
 	require.NoError(t, err)
@@ -151,7 +151,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	}
 	ack := func(found string) func() (int, string) {
 		return func() (int, string) {
-			return d.peer(api.RoutePeerCommandAck, api.PeerAck{Sequence: 5, Found: found, Why: "I say so"})
+			return d.peer(api.CallCommandAck.Path, api.PeerAck{Sequence: 5, Found: found, Why: "I say so"})
 		}
 	}
 
@@ -171,12 +171,12 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	other := q
 	other.Args = json.RawMessage(`{"volume":"vg_san/vm1"}`)
 	taken := fmt.Sprintf("a different command, %d, has the same origin and sequence number (volume.erase)", there.ID)
-	for _, route := range []string{api.RoutePeerCommand, api.RoutePeerCommandAsk} {
+	for _, route := range []string{api.CallCommand.Path, api.CallCommandAsk.Path} {
 		d.refused(http.StatusBadRequest, taken, func() (int, string) { return d.peer(route, other) })
 	}
 	other = q
 	other.Sequence, other.Kind = 6, "rm"
-	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not support the command type "rm"`, func() (int, string) { return d.peer(api.RoutePeerCommand, other) })
+	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not support the command type "rm"`, func() (int, string) { return d.peer(api.CallCommand.Path, other) })
 
 	// Both have ended.
 	open()
@@ -191,7 +191,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	// A wish to cancel that comes with the question is too late, and no error.
 	late := q
 	late.Cancelled = "operator uid 0"
-	d.refused(http.StatusOK, "", func() (int, string) { return d.peer(api.RoutePeerCommandAsk, late) })
+	d.refused(http.StatusOK, "", func() (int, string) { return d.peer(api.CallCommandAsk.Path, late) })
 
 	// The answer, again and again, with another outcome: the first one stays.
 	status, message = ack("failed")()
@@ -204,7 +204,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 		d.refused(http.StatusOK, "", ack(found))
 	}
 	d.refused(http.StatusOK, "", func() (int, string) { // a row that is gone
-		return d.peer(api.RoutePeerCommandAck, api.PeerAck{Sequence: 77, Found: "completed"})
+		return d.peer(api.CallCommandAck.Path, api.PeerAck{Sequence: 77, Found: "completed"})
 	})
 	assert.Equal(t, pattern(), r.content("vg_two/copy")[:rigSize])
 }

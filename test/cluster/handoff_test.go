@@ -161,7 +161,7 @@ func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 	t.Parallel()
 	c, a, b := two(t)
 	c.Tamper.Set(func(path string, answer any) (any, error) {
-		if path == api.RoutePeerGrant {
+		if path == api.CallGrant.Path {
 			return api.GrantAnswer{Reason: "libvirt is not migrating it"}, nil
 		}
 		return answer, nil

@@ -22,14 +22,14 @@ import (
 // random schedules are tested so by make mutants.
 
 // alwaysGood answers every question for a grant with yes.
-type alwaysGood struct{ env.Peers }
+type alwaysGood struct{ api.Caller }
 
 func (p alwaysGood) Call(ctx context.Context, host, path string, in, out any) error {
 	if answer, ok := out.(*api.GrantAnswer); ok {
 		answer.Good = true
 		return nil
 	}
-	return p.Peers.Call(ctx, host, path, in, out)
+	return p.Caller.Call(ctx, host, path, in, out)
 }
 
 // blind sees no guests.

@@ -71,7 +71,7 @@ type mortalPeers struct {
 }
 
 func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) error {
-	if path != api.RoutePeerState && path != api.RoutePeerWithdraw {
+	if path != "/v1/peer/guest/state" && path != "/v1/peer/guest/withdraw" {
 		return m.peers.Call(ctx, host, path, in, out)
 	}
 	return guardedErr(m.k, path, func() error { return m.peers.Call(ctx, host, path, in, out) })
@@ -236,7 +236,7 @@ func TestColdMoveInterrupted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := coldRig(t)
 			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-			r.kill.arm(0, api.RoutePeerState, tt.sent)
+			r.kill.arm(0, "/v1/peer/guest/state", tt.sent)
 			w.restart = func() { r.a.StartDaemon(); tt.event(r) }
 			v := w.end()
 			assert.Equal(t, tt.onA == "", v.Outcome == done, v.Reason)
@@ -252,7 +252,7 @@ func TestColdMoveInterrupted(t *testing.T) {
 func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	t.Parallel()
 	r := coldRig(t)
-	r.c.Cut.Set(func(_, _, path string) bool { return path == api.RoutePeerState })
+	r.c.Cut.Set(func(_, _, path string) bool { return path == "/v1/peer/guest/state" })
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
 	w.tick = func(s command.Status) {
 		if s.Where == command.Ended {
@@ -300,7 +300,7 @@ func TestColdStateRouteRefuses(t *testing.T) {
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"/srv/other":{"digest":"1"}}}`: "has no file",
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"tpm":{"digest":"1"}}}`:        "cannot write",
 	} {
-		require.ErrorContains(t, peers{r.b.Daemon()}.Call(ctx, "kvm-a", api.RoutePeerState, json.RawMessage(request), &struct{}{}), want)
+		require.ErrorContains(t, peers{r.b.Daemon()}.Call(ctx, "kvm-a", "/v1/peer/guest/state", json.RawMessage(request), &struct{}{}), want)
 	}
 	r.hasGuest(r.a)
 }

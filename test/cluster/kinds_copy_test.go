@@ -389,7 +389,7 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error\n"})
 		var silent atomic.Bool
 		silent.Store(true)
-		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed })
+		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.CallNamed.Path })
 		w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
 		tries := 0
 		w.tick = func(s command.Status) {

@@ -291,7 +291,7 @@ type olderUses struct{ direct }
 
 func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	answer, err := n.direct.Call(ctx, from, to, path, body)
-	if path == api.RoutePeerNamed {
+	if path == api.CallNamed.Path {
 		answer = regexp.MustCompile(`\{"volume":"[^"]*","host"`).ReplaceAll(answer, []byte(`{"host"`))
 	}
 	return answer, err

@@ -56,13 +56,7 @@ func (r *rig) commandRoutes(h *Host) []api.PeerRoute {
 	if m == nil {
 		return nil
 	}
-	return []api.PeerRoute{
-		coreRoute(api.RoutePeerCommand, m.PeerRun), coreRoute(api.RoutePeerCommandPlan, m.PeerPlan),
-		api.NewPeerRoute(api.RoutePeerCommandAsk, m.PeerAsk), api.NewPeerRoute(api.RoutePeerCommandNotice, m.PeerNotice),
-		api.NewPeerRoute(api.RoutePeerCommandAck, func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
-			return struct{}{}, m.PeerAck(ctx, peer, q)
-		}),
-	}
+	return m.PeerRoutes()
 }
 
 // setMemory sets the available memory of a host. Each guest needs 48 MiB.
@@ -339,15 +333,4 @@ func TestHostingInvestigated(t *testing.T) {
 	assert.Equal(t, notDone, v.Outcome)
 	assert.Contains(t, v.Reason, "guest vm1 is not running on kvm-a")
 	assert.True(t, placement.MarkIn(r.a.dir).Drained())
-}
-
-// coreRoute is a route that every release has, so its errors keep their kinds.
-func coreRoute[Q, A any](path string, answer func(context.Context, string, Q) (A, error)) api.PeerRoute {
-	return api.PeerRoute{Path: path, Handle: func(ctx context.Context, peer string, decode func(any) error) (any, error) {
-		var q Q
-		if err := decode(&q); err != nil {
-			return nil, err
-		}
-		return answer(ctx, peer, q)
-	}}
 }

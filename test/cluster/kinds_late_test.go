@@ -228,7 +228,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		w := r.mustAsk(r.a, api.KindVolumeDelete, remove)
 		var silent atomic.Bool
 		silent.Store(true)
-		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed })
+		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.CallNamed.Path })
 		v := w.tries(2)
 		require.Equal(t, command.NotYet, v.Outcome, v.Reason)
 		_, err := r.ask(r.b, api.KindVolumeCopy, over)
@@ -243,7 +243,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 		w := r.mustAsk(r.a, api.KindVolumeDelete, remove)
 		var silent atomic.Bool
 		silent.Store(true) // otherwise Start would remove the idle volume at once
-		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.RoutePeerNamed })
+		r.c.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.CallNamed.Path })
 		v := w.comesBack(func() {
 			silent.Store(false)
 			require.Equal(t, command.Done, r.mustAsk(r.b, api.KindVolumeCopy, over).end().Outcome)

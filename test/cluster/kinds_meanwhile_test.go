@@ -188,7 +188,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 	v, _ := w.once()
 	require.NotEqual(t, command.Done, v.Outcome)
 	r.c.Cut.Set(func(_, to, path string) bool {
-		if to == "kvm-b" && path == api.RoutePeerRelease {
+		if to == "kvm-b" && path == api.CallRelease.Path {
 			r.unresponsive.Store(true) // libvirt waits for the hook
 			v = w.end()
 		}

@@ -40,7 +40,7 @@ func (r *rig) manage() *manager {
 }
 
 // manageOn is manage for any host whose daemon runs.
-func (r *rig) manageOn(h *Host, others command.Peers, after func(time.Duration) <-chan time.Time) *manager {
+func (r *rig) manageOn(h *Host, others api.Caller, after func(time.Duration) <-chan time.Time) *manager {
 	r.t.Helper()
 	var hosts command.Hosts = noHosts{}
 	if r.sim != nil {

@@ -258,7 +258,10 @@ func (r *rig) kind(h *Host, name string) command.Kind {
 func (r *rig) routes(h *Host) []api.PeerRoute {
 	d := h.Daemon()
 	if d == nil || r.outdated.Load() == h {
-		return r.commandRoutes(h)
+		hello := func(context.Context, string, api.None) (api.Hello, error) {
+			return api.Hello{Version: api.Version{Version: "0.1.0-5282abb", Extends: true}, Now: h.c.Now(), BootID: h.bootID()}, nil
+		}
+		return append(r.commandRoutes(h), api.CallHello.Handle(hello))
 	}
 	routes := append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
 	if r.managerOf(h) != nil {

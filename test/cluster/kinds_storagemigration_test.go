@@ -222,12 +222,12 @@ func TestStorageMigrationToDirectory(t *testing.T) {
 func TestStorageMigrationRefusals(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*rig, *api.GuestMoveArgs){
-		"too old to receive disks":  func(r *rig, _ *api.GuestMoveArgs) { r.outdated.Store(r.b) },
-		"vg_two/vm1 already exists": func(r *rig, _ *api.GuestMoveArgs) { r.volume("vg_two", "vm1", rigSize) },
-		"vg_san/vm1 already exists": func(_ *rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
-		"vg_none":                   func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },
-		"has no disk vdz":           func(_ *rig, a *api.GuestMoveArgs) { a.Disks = []string{"vdz"} },
-		"only root":                 func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.ToDir = "", "/srv/images" },
+		"lacks the feature thin-volumes": func(r *rig, _ *api.GuestMoveArgs) { r.outdated.Store(r.b) },
+		"vg_two/vm1 already exists":      func(r *rig, _ *api.GuestMoveArgs) { r.volume("vg_two", "vm1", rigSize) },
+		"vg_san/vm1 already exists":      func(_ *rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
+		"vg_none":                        func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },
+		"has no disk vdz":                func(_ *rig, a *api.GuestMoveArgs) { a.Disks = []string{"vdz"} },
+		"only root":                      func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.ToDir = "", "/srv/images" },
 		"is a disk of guest other": func(r *rig, _ *api.GuestMoveArgs) {
 			_, err := r.b.Virt.Define(ctx, XML("other", UUID(2), Disk{Path: "vm1"}))
 			require.NoError(t, err)

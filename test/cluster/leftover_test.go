@@ -300,7 +300,7 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 	defer goOn()
 	var again atomic.Bool
 	c.Cut.Set(func(from, to, path string) bool {
-		if from == "kvm-a" && to == "kvm-b" && path == api.RoutePeerGuest && !again.Swap(true) {
+		if from == "kvm-a" && to == "kvm-b" && path == api.CallGuest.Path && !again.Swap(true) {
 			close(asked)
 			<-answer
 		}

@@ -366,7 +366,7 @@ func TestTransferTakenBack(t *testing.T) {
 // An answer that is lost on its way is looked up in the lease.
 func TestTransferAnswerLost(t *testing.T) {
 	t.Parallel()
-	for _, route := range []string{api.RoutePeerRelease, api.RoutePeerRetain} {
+	for _, route := range []string{api.CallRelease.Path, api.CallRetain.Path} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

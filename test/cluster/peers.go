@@ -106,15 +106,16 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 		}
 		d.alive()
 		var r result
+		routes = append(d.engine.Engine.PeerRoutes(), routes...)
 		if !h.ancient.Load() {
 			routes = append(d.registry.PeerRoutes(), routes...)
 		}
-		if path == api.RoutePeerHello {
+		if path == api.CallHello.Path && !slices.ContainsFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }) {
 			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true, Features: api.Features()}, Now: h.c.Now().Add(h.ahead.Get()), BootID: h.bootID()}, nil)
 		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {
 			r.data, r.err = h.answer(path)(routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) }))
 		} else {
-			r.data, r.err = h.answer(path)(dispatch(ctx, d.engine, from, path, body))
+			r.data, r.err = h.answer(path)(nil, api.NewError(api.KindNotFound, "no route "+path))
 		}
 		d.at(ctx, Point{Kind: "answer", What: path})
 		answered <- r
@@ -168,50 +169,4 @@ func (p peers) Each(ctx context.Context, names []string, fn func(context.Context
 	}
 	all.Wait()
 	return results
-}
-
-func dispatch(ctx context.Context, m *Engine, from, path string, body []byte) (any, error) {
-	switch path {
-	case api.RoutePeerLend:
-		return handle(ctx, from, body, m.Share)
-	case api.RoutePeerExtend:
-		return handle(ctx, from, body, m.Engine.Extender.ExtendIncoming)
-	case api.RoutePeerGrant:
-		return handle(ctx, from, body, m.GrantGood)
-	case api.RoutePeerWriters:
-		return handle(ctx, from, body, m.Writers)
-	case api.RoutePeerNamed:
-		return handle(ctx, from, body, m.Named)
-	case api.RoutePeerGuest:
-		return handle(ctx, from, body, m.GuestState)
-	case api.RoutePeerHandoff:
-		return handle(ctx, from, body, m.HandoffSides)
-	case api.RoutePeerNotice:
-		return handle(ctx, from, body, func(_ context.Context, peer string, n api.PeerNotice) (struct{}, error) {
-			m.Notice(peer, n)
-			return struct{}{}, nil
-		})
-	case api.RoutePeerLocks:
-		return handle(ctx, from, body, m.PeerLocks)
-	case api.RoutePeerRelease:
-		return handle(ctx, from, body, m.Release)
-	case api.RoutePeerRetain:
-		return handle(ctx, from, body, m.Retain)
-	case api.RoutePeerClaims:
-		return handle(ctx, from, body, m.Claims)
-	}
-	return nil, api.NewError(api.KindNotFound, "no route "+path)
-}
-
-// handle answers as the server does: an error arrives as its kind and message.
-func handle[Q, A any](ctx context.Context, from string, body []byte, do func(context.Context, string, Q) (A, error)) (any, error) {
-	var q Q
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, api.NewError(api.KindBadRequest, err.Error())
-	}
-	answer, err := do(ctx, from, q)
-	if err != nil {
-		return nil, &api.Error{Kind: api.KindOf(err), Message: err.Error(), Usage: api.UsageOf(err)}
-	}
-	return answer, nil
 }

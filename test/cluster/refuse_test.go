@@ -89,7 +89,7 @@ func TestReaderBesideAMigration(t *testing.T) {
 		define(t, b, "reader", 3, Disk{Path: vm1, Extra: "<readonly/>"})
 		read, moved := make(chan error, 1), make(chan struct{})
 		c.Tamper.Set(func(path string, answer any) (any, error) {
-			if path == api.RoutePeerLend {
+			if path == api.CallLend.Path {
 				go func() { read <- b.Virt.Start(ctx, "reader") }()
 				time.Sleep(time.Second)
 				assert.Equal(t, "sh", b.Mode(vm1))
@@ -97,7 +97,7 @@ func TestReaderBesideAMigration(t *testing.T) {
 			return answer, nil
 		})
 		c.Cut.Set(func(_, to, path string) bool {
-			if path == api.RoutePeerWriters && to == "kvm-a" {
+			if path == api.CallWriters.Path && to == "kvm-a" {
 				<-moved
 			}
 			return false

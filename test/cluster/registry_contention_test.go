@@ -22,7 +22,7 @@ func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 	require.NoError(t, err)
 	var ended sync.WaitGroup
 	r.c.Cut.Set(func(_, _, route string) bool {
-		if route == api.RoutePeerRelease {
+		if route == api.CallRelease.Path {
 			ended.Go(func() {
 				time.Sleep(100 * time.Millisecond)
 				assert.NoError(t, commands.ReleaseHolds(ctx, update.Key))

@@ -53,7 +53,7 @@ func TestLateAnswerAboutTheMigrationBefore(t *testing.T) {
 		late := make(chan struct{})
 		var held atomic.Bool
 		c.Tamper.Set(func(path string, answer any) (any, error) {
-			if g, ok := answer.(api.GrantAnswer); ok && path == api.RoutePeerGrant && !g.Good && held.CompareAndSwap(false, true) {
+			if g, ok := answer.(api.GrantAnswer); ok && path == api.CallGrant.Path && !g.Good && held.CompareAndSwap(false, true) {
 				<-late
 			}
 			return answer, nil

@@ -49,7 +49,7 @@ type line struct {
 }
 
 func (l line) Call(ctx context.Context, host, path string, in, out any) error {
-	if !strings.HasPrefix(path, api.RoutePeerCommand) {
+	if !strings.HasPrefix(path, api.CallCommand.Path) {
 		return peers{l.h.Daemon()}.Call(ctx, host, path, in, out)
 	}
 	m := l.s.manager(host)
@@ -68,17 +68,9 @@ func (l line) Call(ctx context.Context, host, path string, in, out any) error {
 }
 
 func (m *manager) dispatch(ctx context.Context, from, path string, body []byte) (any, error) {
-	switch path {
-	case api.RoutePeerCommand:
-		return handle(ctx, from, body, m.PeerRun)
-	case api.RoutePeerCommandAsk:
-		return handle(ctx, from, body, m.PeerAsk)
-	case api.RoutePeerCommandNotice:
-		return handle(ctx, from, body, m.PeerNotice)
-	}
-	return handle(ctx, from, body, func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
-		return struct{}{}, m.PeerAck(ctx, peer, q)
-	})
+	routes := m.PeerRoutes()
+	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
+	return routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) })
 }
 
 // down kills a daemon, up starts it.

@@ -440,7 +440,7 @@ func (s *sim) askToLend(g Guest, holder *Host) {
 		if err != nil {
 			return err
 		}
-		data, err := s.Call(ctx, from.Name, holder.Name, api.RoutePeerLend, body)
+		data, err := s.Call(ctx, from.Name, holder.Name, api.CallLend.Path, body)
 		if err != nil {
 			return err
 		}

@@ -150,7 +150,7 @@ func TestLeftOverIsIsolatedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := two(t)
 		var down atomic.Bool
-		c.Cut.Set(func(_, _, path string) bool { return down.Load() && path == api.RoutePeerGuest })
+		c.Cut.Set(func(_, _, path string) bool { return down.Load() && path == api.CallGuest.Path })
 		down.Store(true)
 		leftOver(t, a, b)
 		a.Engine().Kick()

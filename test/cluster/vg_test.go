@@ -88,9 +88,9 @@ func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
 		refused(api.KindVGReduce, extendSAN, "is not a LUN of")
 		refused(api.KindVGReduce, api.VGDeviceArgs{VG: "vg_san", Device: "vg_san"}, "vg evacuate")
 		s.outdated.Store(s.b)
-		refused(api.KindVGExtend, extendSAN, "older release")
-		refused(api.KindVGEvacuate, evacuateSAN, "older release")
-		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "older release")
+		refused(api.KindVGExtend, extendSAN, "lacks the feature")
+		refused(api.KindVGEvacuate, evacuateSAN, "lacks the feature")
+		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "lacks the feature")
 	})
 }
 

@@ -63,9 +63,6 @@ func Write(ctx context.Context, w io.Writer, dir string, hosts []string, fetch F
 
 func (a *archive) addHost(ctx context.Context, host string) error {
 	list, err := a.fetch(ctx, api.ReportRequest{Host: host})
-	if api.Outdated(err) {
-		err = errors.New("it is unknown, or runs an older release; upgrade it, and run 'virtlvm report' again")
-	}
 	if err != nil {
 		a.note(&a.summary.Missing, fmt.Sprintf("%s: %v", host, err))
 		return nil

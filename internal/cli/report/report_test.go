@@ -26,7 +26,7 @@ func TestWrite(t *testing.T) {
 		case q.Host == "down":
 			return api.ReportPart{}, errors.New("no route to host")
 		case q.Host == "old":
-			return api.ReportPart{}, api.NewError(api.KindNotFound, "unknown route")
+			return api.ReportPart{}, api.NewError(api.KindUnsupported, "too old")
 		case q.File == "":
 			return api.ReportPart{Files: []string{"virtlvm.toml", "../escape", "other"}}, nil
 		}
@@ -53,7 +53,7 @@ func TestWrite(t *testing.T) {
 	}
 	assert.Len(t, files, 2)
 	assert.Equal(t, "[peers]\n", files["r/a/virtlvm.toml"])
-	assert.Regexp(t, "(?s)escape: invalid.*down: no route.*old: .*older release", files["r/missing.txt"])
+	assert.Regexp(t, "(?s)escape: invalid.*down: no route.*old: too old", files["r/missing.txt"])
 
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()

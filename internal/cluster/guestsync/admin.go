@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
 )
@@ -320,6 +321,6 @@ func (r *Registry) discard(ctx context.Context, w activation.Work, uuid string, 
 
 func warnHosts(ctx context.Context, failed map[string]error, consequence string) {
 	for _, host := range slices.Sorted(maps.Keys(failed)) {
-		api.Warn(ctx, api.WarnNotUpdated, host, "%s %s (%s)", host, consequence, peerProblem(failed[host]))
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s %s (%s)", host, consequence, executor.PeerMessage(failed[host]))
 	}
 }

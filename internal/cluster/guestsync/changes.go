@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
@@ -188,7 +187,7 @@ func (d *draft) takeState(c changes) {
 	}
 }
 
-// answerChanges answers api.RoutePeerRegistryChanges. State that is unchanged here is omitted.
+// answerChanges answers callChanges. State that is unchanged here is omitted.
 func (r *Registry) answerChanges(_ context.Context, _ string, q changesQuery) (changes, error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return changes{}, err
@@ -221,7 +220,7 @@ func (r *Registry) pull(ctx context.Context, uuid, name string, hosts []string, 
 	defer cancel()
 	return env.Map(hosts, func(host string) reply {
 		answer := reply{host: host}
-		answer.err = r.e.Remote.Call(r.e.Branch(ctx, "changes of "+host), host, api.RoutePeerRegistryChanges, changesQuery{uuid, name}, &answer.changes)
+		answer.changes, answer.err = callChanges.Do(r.e.Branch(ctx, "changes of "+host), r.e.Remote, host, changesQuery{uuid, name})
 		answer.Definition.Host = host
 		return answer
 	})

@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// purgeQuery is the request of api.RoutePeerRegistryPurge.
+// purgeQuery is the request of callPurge.
 type purgeQuery struct {
 	UUID string `json:"uuid"`
 	// shared includes state on a file system that other hosts may mount. A host that learns of the deletion late must
@@ -48,7 +48,7 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 	if err != nil && !errors.Is(err, record.ErrNone) {
 		return nil, err
 	}
-	failed := r.tell(ctx, live, api.RoutePeerRegistryPurge, uuid, purgeQuery{UUID: uuid})
+	failed := tell(ctx, r, live, callPurge, uuid, purgeQuery{UUID: uuid})
 	if err := r.purge(ctx, purgeQuery{uuid, r.CheckNotDeleted(uuid) == nil}); err != nil {
 		failed[r.e.Host] = err
 	}
@@ -77,7 +77,7 @@ func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid strin
 	return r.e.Editor.Retag(ctx, w, wr.Volume, nil, tagsWith(wr.Volume, model.TagDeleting))
 }
 
-// answerPurge answers api.RoutePeerRegistryPurge.
+// answerPurge answers callPurge.
 func (r *Registry) answerPurge(ctx context.Context, _ string, q purgeQuery) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err

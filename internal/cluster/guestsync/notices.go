@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
 )
 
 // A notice is a tag on a guest's record that tells one host about a deletion or a rename that it has missed. The host
@@ -66,19 +67,20 @@ func (r *Registry) members(ctx context.Context, vg string) (live []string, misse
 
 // tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
 // only if it defines the guest.
-func (r *Registry) tell(ctx context.Context, hosts []string, route, uuid string, q any) map[string]error {
+func tell[Q any](ctx context.Context, r *Registry, hosts []string, call api.PeerCall[Q, api.None], uuid string, q Q) map[string]error {
 	failed := map[string]error{}
 	for i, err := range env.Map(hosts, func(host string) error {
 		ctx := r.e.Branch(ctx, "tells "+host)
-		err := r.e.Remote.Call(ctx, host, route, q, &struct{}{})
-		var there api.GuestAnswer
-		if api.Outdated(err) && r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there) == nil && !there.Defined {
-			return nil
+		err := call.Send(ctx, r.e.Remote, host, q)
+		if api.Outdated(err) {
+			if there, err := api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: uuid}); err == nil && !there.Defined {
+				return nil
+			}
 		}
 		return err
 	}) {
 		if err != nil {
-			failed[hosts[i]] = errors.New(peerProblem(err))
+			failed[hosts[i]] = errors.New(executor.PeerMessage(err))
 		}
 	}
 	return failed

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// syncRequest is the request of api.RoutePeerRegistrySync.
+// syncRequest is the request of callSync.
 type syncRequest struct {
 	UUID string `json:"uuid"`
 	VG   string `json:"vg"`
@@ -38,7 +38,7 @@ func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[str
 	q.VG = vg
 	hosts, failed := r.hosts.others(ctx, vg, retryPause), map[string]error{}
 	for i, err := range env.Map(hosts, func(host string) error {
-		return r.e.Remote.Call(r.e.Branch(ctx, "notifies "+host), host, api.RoutePeerRegistrySync, q, &struct{}{})
+		return callSync.Send(r.e.Branch(ctx, "notifies "+host), r.e.Remote, host, q)
 	}) {
 		if err != nil {
 			failed[hosts[i]] = err
@@ -47,7 +47,7 @@ func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[str
 	return failed
 }
 
-// answerSync answers api.RoutePeerRegistrySync when the guest is up to date here.
+// answerSync answers callSync when the guest is up to date here.
 func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
@@ -77,19 +77,33 @@ func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (non
 	return none, err
 }
 
+// The calls between the registries of the hosts.
+var (
+	callChanges = api.PeerCall[changesQuery, changes]{Path: "/v1/peer/registry/changes", Feature: api.FeatureRegistry}
+	callSync    = api.PeerCall[syncRequest, api.None]{Path: "/v1/peer/registry/sync", Feature: api.FeatureRegistry}
+	callHost    = api.PeerCall[api.None, api.RestartHost]{Path: "/v1/peer/registry/host", Feature: api.FeatureRegistry}
+	callSaved   = api.PeerCall[savedQuery, savedAnswer]{Path: "/v1/peer/registry/saved", Feature: api.FeatureLifecycle}
+	callDiscard = api.PeerCall[savedQuery, api.None]{Path: "/v1/peer/registry/discard", Feature: api.FeatureLifecycle}
+	callReset   = api.PeerCall[resetQuery, api.None]{Path: "/v1/peer/registry/reset", Feature: api.FeatureLifecycle}
+	callEnding  = api.PeerCall[endingQuery, string]{Path: "/v1/peer/registry/ending", Feature: api.FeatureLifecycle}
+	callPurge   = api.PeerCall[purgeQuery, api.None]{Path: "/v1/peer/registry/purge", Feature: api.FeatureLifecycle}
+	callRename  = api.PeerCall[renameQuery, api.None]{Path: "/v1/peer/registry/rename", Feature: api.FeatureLifecycle}
+	callAbandon = api.PeerCall[abandonQuery, bool]{Path: "/v1/peer/registry/abandon", Feature: api.FeatureLifecycle}
+)
+
 // PeerRoutes returns the requests that the registries of other hosts send.
 func (r *Registry) PeerRoutes() []api.PeerRoute {
 	return []api.PeerRoute{
-		api.NewPeerRoute(api.RoutePeerRegistryChanges, r.answerChanges),
-		api.NewPeerRoute(api.RoutePeerRegistrySync, r.answerSync),
-		api.NewPeerRoute(api.RoutePeerRegistryHost, r.answerHost),
-		api.NewPeerRoute(api.RoutePeerRegistrySaved, r.answerSaved),
-		api.NewPeerRoute(api.RoutePeerRegistryDiscard, r.answerDiscard),
-		api.NewPeerRoute(api.RoutePeerRegistryReset, r.answerReset),
-		api.NewPeerRoute(api.RoutePeerRegistryEnding, r.answerEnding),
-		api.NewPeerRoute(api.RoutePeerRegistryPurge, r.answerPurge),
-		api.NewPeerRoute(api.RoutePeerRegistryRename, r.answerRename),
-		api.NewPeerRoute(api.RoutePeerRegistryAbandon, r.answerAbandon),
+		callChanges.Handle(r.answerChanges),
+		callSync.Handle(r.answerSync),
+		callHost.Handle(r.answerHost),
+		callSaved.Handle(r.answerSaved),
+		callDiscard.Handle(r.answerDiscard),
+		callReset.Handle(r.answerReset),
+		callEnding.Handle(r.answerEnding),
+		callPurge.Handle(r.answerPurge),
+		callRename.Handle(r.answerRename),
+		callAbandon.Handle(r.answerAbandon),
 	}
 }
 
@@ -109,7 +123,7 @@ func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
 		if host == r.e.Host {
 			h, err = r.answerHost(ctx, host, struct{}{})
 		} else {
-			err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistryHost, struct{}{}, &h)
+			h, err = callHost.Do(ctx, r.e.Remote, host, api.None{})
 		}
 		if h.NoWatchdog != "" {
 			return api.NewError(api.KindUnsupported, h.NoWatchdog)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -16,7 +15,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// renameQuery is the request of api.RoutePeerRegistryRename.
+// renameQuery is the request of callRename.
 type renameQuery struct {
 	UUID string `json:"uuid"`
 	From string `json:"from,omitempty"` // for a repetition, which finds the new name
@@ -37,12 +36,12 @@ func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, fr
 	if err != nil {
 		return nil, err
 	}
-	failed := r.tell(ctx, live, api.RoutePeerRegistryRename, uuid, q)
+	failed := tell(ctx, r, live, callRename, uuid, q)
 	maps.Copy(missed, failed)
 	return missed, errors.Join(ctx.Err(), r.post(ctx, w, uuid, to, vg, model.TagRenamed, failed))
 }
 
-// answerRename answers api.RoutePeerRegistryRename.
+// answerRename answers callRename.
 func (r *Registry) answerRename(ctx context.Context, _ string, q renameQuery) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err

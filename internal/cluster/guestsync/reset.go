@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"virtlvm/internal/api"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// resetQuery is the request of api.RoutePeerRegistryReset.
+// resetQuery is the request of callReset.
 type resetQuery struct {
 	UUID  string   `json:"uuid"`
 	State []string `json:"state"` // by gueststate.Location.Name
@@ -45,14 +45,14 @@ func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []s
 		if host == r.e.Host {
 			continue
 		}
-		if err := r.e.Remote.Call(ctx, host, api.RoutePeerRegistryReset, q, &struct{}{}); err != nil {
-			failed[host] = peerProblem(err)
+		if err := callReset.Send(ctx, r.e.Remote, host, q); err != nil {
+			failed[host] = executor.PeerMessage(err)
 		}
 	}
 	return failed, nil
 }
 
-// answerReset answers api.RoutePeerRegistryReset.
+// answerReset answers callReset.
 func (r *Registry) answerReset(ctx context.Context, _ string, q resetQuery) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err

@@ -117,8 +117,10 @@ func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 // host would not record a deliberate stop.
 func (r *Registry) yield(ctx context.Context, e registration.Entry) error {
 	for host, err := range r.Watchdogs(ctx, e.Volume.VG) {
-		var there api.GuestAnswer
-		if !api.Outdated(err) || r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &there) != nil || !there.Present {
+		if !api.Outdated(err) {
+			continue
+		}
+		if there, err := api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: e.UUID}); err != nil || !there.Present {
 			continue
 		}
 		return r.Change(ctx, e.UUID, func(g *registration.Guest) error {

@@ -28,7 +28,7 @@ import (
 // savedTimeout bounds a start's wait for the answer of a host that may have an image.
 const savedTimeout = 5 * time.Second
 
-// savedQuery is the request of api.RoutePeerRegistrySaved.
+// savedQuery is the request of callSaved.
 type savedQuery struct {
 	UUID    string   `json:"uuid"`
 	Volumes []string `json:"volumes,omitempty"` // that the guest writes, as VG/LV
@@ -184,16 +184,16 @@ func (r *Registry) askSaved(ctx context.Context, host, name string, q savedQuery
 	}
 	ctx, cancel := context.WithTimeout(r.e.Branch(ctx, "images of "+host), savedTimeout)
 	defer cancel()
-	if err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistrySaved, q, &a); api.Outdated(err) {
+	if a, err = callSaved.Do(ctx, r.e.Remote, host, q); api.Outdated(err) {
 		var there api.GuestAnswer
-		if err = r.e.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: q.UUID}, &there); there.Saved {
+		if there, err = api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: q.UUID}); there.Saved {
 			a.Guest = name
 		}
 	}
 	return a, err
 }
 
-// answerSaved answers api.RoutePeerRegistrySaved.
+// answerSaved answers callSaved.
 func (r *Registry) answerSaved(ctx context.Context, _ string, q savedQuery) (savedAnswer, error) {
 	entries, err := os.ReadDir(r.files.saved)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -264,10 +264,10 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 		if q := (savedQuery{UUID: uuid}); host == r.e.Host {
 			_, err = r.answerDiscard(ctx, host, q)
 		} else {
-			err = r.e.Remote.Call(ctx, host, api.RoutePeerRegistryDiscard, q, &struct{}{})
+			err = callDiscard.Send(ctx, r.e.Remote, host, q)
 		}
 		if err != nil {
-			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there", host, peerProblem(err), uuid)
+			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there", host, executor.PeerMessage(err), uuid)
 		}
 	}
 	r.reread(ctx, uuid)
@@ -287,7 +287,7 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 	return err
 }
 
-// answerDiscard answers api.RoutePeerRegistryDiscard.
+// answerDiscard answers callDiscard.
 func (r *Registry) answerDiscard(ctx context.Context, _ string, q savedQuery) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
@@ -298,12 +298,4 @@ func (r *Registry) answerDiscard(ctx context.Context, _ string, q savedQuery) (n
 	// Storing this now keeps the record's lock free for the start that follows.
 	r.logFailure(q.UUID, r.Refresh(ctx, q.UUID))
 	return none, nil
-}
-
-// peerProblem explains the failure of a call to another host.
-func peerProblem(err error) string {
-	if api.Outdated(err) {
-		return "its virtlvm must be upgraded"
-	}
-	return executor.PeerMessage(err)
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/gueststate"
@@ -24,7 +23,7 @@ const (
 	endingAbandoned = "abandoned" // the record was lost, so every host keeps its copy
 )
 
-// endingQuery is the request of api.RoutePeerRegistryEnding, which is answered with note.Ending.
+// endingQuery is the request of callEnding, which is answered with note.Ending.
 type endingQuery struct {
 	UUID string `json:"uuid"`
 	ID   string `json:"id"`
@@ -60,7 +59,7 @@ func (r *Registry) claim(uuid string) error {
 	return r.former.update(uuid, func(f *note) { f.Created, f.Files = false, nil })
 }
 
-// answerEnding answers api.RoutePeerRegistryEnding.
+// answerEnding answers callEnding.
 func (r *Registry) answerEnding(_ context.Context, _ string, q endingQuery) (string, error) {
 	if f := r.former.get(q.UUID); f.ID == q.ID {
 		return f.Ending, nil
@@ -73,8 +72,8 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 	const timeout = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) (ending string) {
-		_ = r.e.Remote.Call(r.e.Branch(ctx, "asks "+host), host, api.RoutePeerRegistryEnding, endingQuery{uuid, id}, &ending) // the next scan asks again
+	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) string {
+		ending, _ := callEnding.Do(r.e.Branch(ctx, "asks "+host), r.e.Remote, host, endingQuery{uuid, id}) // the next scan asks again
 		return ending
 	}), endingUnknown))
 }
@@ -213,8 +212,8 @@ func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (err error) {
 	hosts, failed := r.otherHosts(ctx), map[string]error{}
 	for _, q := range []abandonQuery{{UUID: uuid, VG: vg}, {UUID: uuid, VG: vg, Commit: true}} {
 		for _, host := range hosts {
-			var visible bool
-			if err := r.e.Remote.Call(ctx, host, api.RoutePeerRegistryAbandon, q, &visible); err != nil {
+			visible, err := callAbandon.Do(ctx, r.e.Remote, host, q)
+			if err != nil {
 				failed[host] = err
 			} else if visible {
 				return inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.e.Host)
@@ -226,7 +225,7 @@ func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (err error) {
 	return nil
 }
 
-// abandonQuery is the request of api.RoutePeerRegistryAbandon, which is answered with whether the record is visible.
+// abandonQuery is the request of callAbandon, which is answered with whether the record is visible.
 type abandonQuery struct {
 	UUID   string `json:"uuid"`
 	VG     string `json:"vg"`

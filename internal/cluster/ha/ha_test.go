@@ -182,8 +182,10 @@ func (answers) Call(ctx context.Context, _, _ string, in, out any) error {
 }
 
 func TestAudit(t *testing.T) {
+	firstRelease := api.CallerFunc(func(context.Context, string, string, any, any) error { return nil })
+	outdated := api.Require(t.Context(), firstRelease, "d", api.FeatureRegistry)
 	c := &cluster{watchdogs: map[string]error{
-		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"), "d": api.NewError(api.KindNotFound, "no route"),
+		"a": nil, "b": nil, "c": api.NewError(api.KindUnsupported, "no watchdog"), "d": outdated,
 	}}
 	c.add("low", 0)
 	c.add("middle", 1)

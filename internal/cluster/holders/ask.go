@@ -108,8 +108,7 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 	failed := l.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		defer cancel()
-		var answer api.LocksAnswer
-		err := l.Peers.Call(ctx, name, api.RoutePeerLocks, api.LocksQuery{VG: vg}, &answer)
+		answer, err := api.CallLocks.Do(ctx, l.Peers, name, api.LocksQuery{VG: vg})
 		mu.Lock()
 		defer mu.Unlock()
 		all[name] = index(answer, err)

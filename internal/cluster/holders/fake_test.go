@@ -152,7 +152,7 @@ func (w *world) Call(ctx context.Context, host, path string, _, out any) error {
 	if !up {
 		return api.NewError(api.KindUnreachable, host+" cannot be reached")
 	}
-	if path == api.RoutePeerLocks {
+	if path == api.CallLocks.Path {
 		*out.(*api.LocksAnswer) = answer
 	}
 	return nil

@@ -64,7 +64,7 @@ type Leases interface {
 
 // Peers reaches the daemons of other hosts. A failed call is an *api.Error.
 type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
+	api.Caller
 	// Names lists the other hosts. On error, the list is partial.
 	Names(context.Context) ([]string, error)
 	// Each calls fn for all names with bounded concurrency and a separate deadline for each.

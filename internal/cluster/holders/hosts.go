@@ -284,9 +284,9 @@ func (l *Locks) hello(ctx context.Context, name string) (*api.HostDaemon, error)
 	defer cancel()
 	var d *api.HostDaemon
 	for range 2 {
-		var answer api.Hello
 		began := l.Now()
-		if err := l.Peers.Call(ctx, name, api.RoutePeerHello, struct{}{}, &answer); err != nil {
+		answer, err := api.CallHello.Do(ctx, l.Peers, name, api.None{})
+		if err != nil {
 			return nil, err
 		}
 		took := l.Now().Sub(began)

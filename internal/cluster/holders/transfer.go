@@ -289,7 +289,7 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	case l.Peers == nil:
 		return answer, refused(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
 	default:
-		err = l.Peers.Call(ctx, h.Host, api.RoutePeerRelease, req, &answer)
+		answer, err = api.CallRelease.Do(ctx, l.Peers, h.Host, req)
 	}
 	if api.KindOf(err) == api.KindUnknown && !h.Self && !l.holds(ctx, v, h.HostID) {
 		return api.ReleaseAnswer{Mode: string(h.Mode), Use: api.UseRetained}, nil
@@ -309,8 +309,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case l.Peers == nil:
 		err = refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", host)
 	default:
-		var none struct{}
-		err = l.Peers.Call(asked, host, api.RoutePeerRetain, req, &none)
+		err = api.CallRetain.Send(asked, l.Peers, host, req)
 	}
 	if err != nil && api.KindOf(err) != api.KindUnknown {
 		return err

@@ -12,10 +12,10 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-// Route is the peer route through which other hosts ask for this host's copies.
-const Route = "/v1/peer/guest/copies"
+// CallCopies asks a host for its copies.
+var CallCopies = api.PeerCall[Query, answer]{Path: "/v1/peer/guest/copies", Feature: api.FeatureLifecycle}
 
-// answer is the response of Route.
+// answer is the response of CallCopies.
 type answer struct {
 	Copies []Copy    `json:"copies"`
 	Now    time.Time `json:"now"` // by the clock that the times in Copies refer to
@@ -107,9 +107,9 @@ func (l Lookup) Ask(ctx context.Context, host string, q Query) ([]Copy, error) {
 		here, err := l.answer(ctx, host, q)
 		return here.Copies, err
 	}
-	var a answer
 	asked := time.Now()
-	if err := l.Peers.Call(ctx, host, Route, q, &a); api.Outdated(err) {
+	a, err := CallCopies.Do(ctx, l.Peers, host, q)
+	if api.Outdated(err) {
 		return l.askOlder(ctx, host, q)
 	} else if err != nil {
 		return nil, err
@@ -136,14 +136,14 @@ func clockSkew(asked, remote, answered time.Time) time.Duration {
 	return 0
 }
 
-// askOlder asks a host whose release predates Route. It reports neither disks nor, for a name, the UUID.
+// askOlder asks a host whose release predates CallCopies. It reports neither disks nor, for a name, the UUID.
 func (l Lookup) askOlder(ctx context.Context, host string, q Query) ([]Copy, error) {
 	for _, by := range []api.GuestQuery{{UUID: q.UUID}, {Name: q.Name}} {
-		var a api.GuestAnswer
 		if by == (api.GuestQuery{}) {
 			continue
 		}
-		if err := l.Peers.Call(ctx, host, api.RoutePeerGuest, by, &a); err != nil {
+		a, err := api.CallGuest.Do(ctx, l.Peers, host, by)
+		if err != nil {
 			return nil, err
 		}
 		c := Copy{Host: host, Name: q.Name, UUID: by.UUID, Defined: a.Defined, Saved: a.Saved}
@@ -158,7 +158,7 @@ func (l Lookup) askOlder(ctx context.Context, host string, q Query) ([]Copy, err
 }
 
 // PeerRoute answers the lookups of other hosts.
-func (l Lookup) PeerRoute() api.PeerRoute { return api.NewPeerRoute(Route, l.answer) }
+func (l Lookup) PeerRoute() api.PeerRoute { return CallCopies.Handle(l.answer) }
 
 // refreshTimeout bounds the installation of a definition, for which libvirt may first probe QEMU.
 const refreshTimeout = 30 * time.Second

@@ -23,11 +23,6 @@ type Cluster interface {
 	LastHolder(ctx context.Context, v model.Volume) string
 }
 
-// Peers reaches the daemons of other hosts.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
-}
-
 // Registry provides the records of registered guests.
 type Registry interface {
 	Lookup(guest string) (registration.Entry, bool)
@@ -41,7 +36,7 @@ type Lookup struct {
 	Host
 	Cluster  Cluster
 	Locks    Locks
-	Peers    Peers
+	Peers    api.Caller
 	Registry Registry
 }
 

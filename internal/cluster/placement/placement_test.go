@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/peer"
 )
 
 func TestMark(t *testing.T) {
@@ -45,7 +46,7 @@ type freeMemory map[string]int64
 func (p freeMemory) Call(_ context.Context, host, _ string, _, out any) error {
 	switch host {
 	case "old":
-		return api.NewError(api.KindNotFound, "no such route")
+		return &peer.RemoteError{Err: api.NewError(api.KindNotFound, "no such route")}
 	case "silent":
 		return api.NewError(api.KindUnreachable, "timed out")
 	}

@@ -11,17 +11,12 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Route is the peer route that answers a Query with one Fit per guest.
-const Route = "/v1/peer/placement"
+// callEvaluate answers a Query with one Fit per guest.
+var callEvaluate = api.PeerCall[Query, []Fit]{Path: "/v1/peer/placement", Feature: api.FeatureRegistry}
 
-// Query is the request of Route.
+// Query is the request of callEvaluate.
 type Query struct {
 	Guests []Guest `json:"guests"`
-}
-
-// Peers reaches the daemons of other hosts.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
 }
 
 // Candidate is what one host has answered.
@@ -38,7 +33,7 @@ type Candidate struct {
 type Survey []*Candidate
 
 // Survey asks the hosts, usually the live ones, in parallel. They may include this one.
-func (l Local) Survey(ctx context.Context, peers Peers, hosts []string, guests ...Guest) Survey {
+func (l Local) Survey(ctx context.Context, peers api.Caller, hosts []string, guests ...Guest) Survey {
 	var s Survey
 	var asked sync.WaitGroup
 	for _, host := range hosts {
@@ -56,9 +51,10 @@ func (l Local) Survey(ctx context.Context, peers Peers, hosts []string, guests .
 	return s
 }
 
-func (c *Candidate) ask(ctx context.Context, peers Peers, guests []Guest) {
+func (c *Candidate) ask(ctx context.Context, peers api.Caller, guests []Guest) {
 	var problem string
-	switch err := peers.Call(ctx, c.Host, Route, Query{guests}, &c.Fits); {
+	var err error
+	switch c.Fits, err = callEvaluate.Do(ctx, peers, c.Host, Query{guests}); {
 	case api.Outdated(err):
 		c.Outdated, problem = true, "its virtlvm is too old to be evaluated; upgrade it, or name the host explicitly"
 	case err != nil:
@@ -168,4 +164,10 @@ func (s Survey) Host(name string) *Candidate {
 		return s[i]
 	}
 	return nil
+}
+
+// PeerRoutes returns the routes through which other hosts have this one evaluated.
+func (l Local) PeerRoutes() []api.PeerRoute {
+	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) { return l.Evaluate(ctx, q.Guests...), nil }
+	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware)}
 }

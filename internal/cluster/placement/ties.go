@@ -6,12 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
 )
 
-// HardwareRoute is the peer route that answers a list of platform.Needs with Hardware.
-const HardwareRoute = "/v1/peer/placement/hardware"
+// callHardware answers a list of platform.Needs with Hardware.
+var callHardware = api.PeerCall[[]platform.Needs, Hardware]{Path: "/v1/peer/placement/hardware", Feature: api.FeatureLifecycle}
 
 // Hardware is what a host offers, and what it lacks for each guest of a query.
 type Hardware struct {
@@ -32,12 +33,12 @@ func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (
 }
 
 // AskHardware returns the Hardware of each host. It is zero for one that does not answer.
-func (l Local) AskHardware(ctx context.Context, peers Peers, hosts []string, needs []platform.Needs) []Hardware {
+func (l Local) AskHardware(ctx context.Context, peers api.Caller, hosts []string, needs []platform.Needs) []Hardware {
 	return env.Map(hosts, func(host string) (h Hardware) {
 		if host == l.Name {
 			h, _ = l.Hardware(ctx, host, needs)
 		} else {
-			_ = peers.Call(ctx, host, HardwareRoute, needs, &h)
+			h, _ = callHardware.Do(ctx, peers, host, needs)
 		}
 		return h
 	})
@@ -52,7 +53,7 @@ type Ties struct {
 }
 
 // Ties finds the guests that are defined here and that some of their allowed hosts cannot run.
-func (l Local) Ties(ctx context.Context, peers Peers, hosts []string, rules func(uuid string) Rules) (t Ties) {
+func (l Local) Ties(ctx context.Context, peers api.Caller, hosts []string, rules func(uuid string) Rules) (t Ties) {
 	defined, _ := l.Host.Definitions() // another check reports unreadable definitions
 	needs := make([]platform.Needs, len(defined))
 	for i, d := range defined {

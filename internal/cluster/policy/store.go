@@ -20,8 +20,8 @@ var section = record.Section[Document]{
 	Empty: func(d *Document) bool { return len(d.Policies)+len(d.Guests) == 0 },
 }
 
-// Route is the peer route that takes a Notice.
-const Route = "/v1/peer/backup/notice"
+// CallNotice takes a Notice.
+var CallNotice = api.PeerCall[Notice, api.None]{Path: "/v1/peer/backup/notice", Feature: api.FeaturePolicies}
 
 // Notice is a hint for another host. An empty one only finds out whether that host runs policies.
 type Notice struct {

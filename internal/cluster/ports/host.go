@@ -20,9 +20,9 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-const (
-	routeListen = "/v1/peer/migration/listen"
-	routeDial   = "/v1/peer/migration/dial"
+var (
+	callListen = api.PeerCall[listenRequest, offer]{Path: "/v1/peer/migration/listen", Feature: api.FeatureSelftest}
+	callDial   = api.PeerCall[[]offer, []attempt]{Path: "/v1/peer/migration/dial", Feature: api.FeatureSelftest}
 
 	dialTimeout   = 5 * time.Second
 	listenTimeout = 45 * time.Second // allows for a slow answer of another host
@@ -32,7 +32,7 @@ const (
 type Host struct {
 	Name  string
 	Root  fs.FS
-	Peers Peers
+	Peers api.Caller
 	// Network returns migration.network.
 	Network func() netip.Prefix
 	// Receiving reports whether a guest is migrating to this host. libvirt may then have chosen a port that is not bound yet.
@@ -41,7 +41,7 @@ type Host struct {
 
 // PeerRoutes returns the routes through which another host has this one take part.
 func (h Host) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(routeListen, h.listen), api.NewPeerRoute(routeDial, h.dial)}
+	return []api.PeerRoute{callListen.Handle(h.listen), callDial.Handle(h.dial)}
 }
 
 type listenRequest struct {

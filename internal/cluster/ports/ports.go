@@ -12,11 +12,6 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-// Peers calls the routes of other hosts.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
-}
-
 // Blocked is a destination that a source cannot reach.
 type Blocked struct {
 	From, To string
@@ -42,7 +37,7 @@ func (h Host) Test(ctx context.Context, hosts []string) Result {
 	}
 	var offers []offer
 	for i, a := range env.Map(hosts, func(host string) (a answer) {
-		a.offer, a.err = ask(ctx, h, host, routeListen, listenRequest{len(hosts) - 1}, h.listen)
+		a.offer, a.err = ask(ctx, h, host, callListen, listenRequest{len(hosts) - 1}, h.listen)
 		return a
 	}) {
 		if a.err != nil {
@@ -55,7 +50,7 @@ func (h Host) Test(ctx context.Context, hosts []string) Result {
 		return slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return o.Name == own.Name })
 	}
 	for i, a := range env.Map(offers, func(own offer) (a answer) {
-		a.attempts, a.err = ask(ctx, h, own.Name, routeDial, others(own), h.dial)
+		a.attempts, a.err = ask(ctx, h, own.Name, callDial, others(own), h.dial)
 		return a
 	}) {
 		from, destinations := offers[i].Name, others(offers[i])
@@ -72,14 +67,11 @@ func (h Host) Test(ctx context.Context, hosts []string) Result {
 }
 
 // ask calls a route of a host, which may be this one.
-func ask[Q, A any](ctx context.Context, h Host, host, route string, q Q, local func(context.Context, string, Q) (A, error)) (a A, err error) {
+func ask[Q, A any](ctx context.Context, h Host, host string, call api.PeerCall[Q, A], q Q, local func(context.Context, string, Q) (A, error)) (A, error) {
 	if host == h.Name {
 		return local(ctx, host, q)
 	}
-	if err = h.Peers.Call(ctx, host, route, q, &a); api.Outdated(err) {
-		err = api.NewError(api.KindUnsupported, "its virtlvm is too old for this test")
-	}
-	return a, err
+	return call.Do(ctx, h.Peers, host, q)
 }
 
 func blocked(from string, to offer, a attempt) Blocked {

@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/firewall"
+	"virtlvm/internal/peer"
 )
 
 // loopback connects hosts that all listen on this machine.
@@ -31,7 +32,7 @@ func (l loopback) Call(ctx context.Context, host, path string, in, out any) erro
 			return json.Unmarshal(text, out)
 		}
 	}
-	return api.NewError(api.KindNotFound, "no such route")
+	return &peer.RemoteError{Err: api.NewError(api.KindNotFound, "no such route")}
 }
 
 func (l loopback) add(name string, receiving bool) Host {

@@ -53,7 +53,7 @@ func All(d deps.Deps) map[string]command.Kind {
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	routes := slices.Concat(d.PlacementRoutes(), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
+	routes := slices.Concat(d.Placement().PeerRoutes(), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
 		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), policies.PeerRoute(d)})
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

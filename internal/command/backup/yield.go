@@ -17,7 +17,7 @@ import (
 // Interruption begins the reason for which Yield cancels a command.
 const Interruption = "interrupted for a guest"
 
-const routeYield = "/v1/peer/backup/yield"
+var callYield = api.PeerCall[Claim, bool]{Path: "/v1/peer/backup/yield", Feature: api.FeatureBackupTests}
 
 // yieldTimeout bounds the wait for the interrupted commands.
 const yieldTimeout = time.Minute
@@ -31,7 +31,7 @@ type Claim struct {
 
 // PeerRoute answers the Yield of another host.
 func PeerRoute(d deps.Deps) api.PeerRoute {
-	return api.NewPeerRoute(routeYield, func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil })
+	return callYield.Handle(func(ctx context.Context, _ string, c Claim) (bool, error) { return c.interrupt(ctx, d), nil })
 }
 
 // Yield interrupts commands, waits for their end, and reports whether there were any. Their policies repeat them. If a
@@ -49,11 +49,12 @@ func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
 	if c.Host == "" {
 		hosts, _, _ = d.Engine.Membership(ctx)
 	}
-	interrupted := slices.Contains(env.Map(hosts, func(host string) (found bool) {
+	interrupted := slices.Contains(env.Map(hosts, func(host string) bool {
 		if host == d.Host {
 			return c.interrupt(ctx, d)
 		}
-		return d.Peers.Call(ctx, host, routeYield, c, &found) == nil && found
+		found, err := callYield.Do(ctx, d.Peers, host, c)
+		return err == nil && found
 	}), true)
 	if interrupted {
 		view.Refresh(ctx)

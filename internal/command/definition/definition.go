@@ -17,11 +17,12 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// Route is the peer route for a Change that older releases would misread. Others use api.RoutePeerLayers.
-const Route = "/v1/peer/guest/definition"
-
-// routeEdit is the peer route for a Change with an Edit.
-const routeEdit = "/v1/peer/guest/edit"
+// The calls that take a Change. An older release would misread one that it receives through an earlier call.
+var (
+	callLayers     = api.PeerCall[Change, api.None]{Path: "/v1/peer/layers", Feature: api.FeatureThin}
+	callDefinition = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/definition", Feature: api.FeatureLifecycle}
+	callEdit       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/edit", Feature: api.FeatureSettings}
+)
 
 // Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.
 type Change struct {
@@ -51,14 +52,14 @@ type Change struct {
 	Claim bool `json:"claim,omitempty"`
 }
 
-func (c Change) route() string {
+func (c Change) call() api.PeerCall[Change, api.None] {
 	if c.Edit != nil {
-		return routeEdit
+		return callEdit
 	}
 	if len(c.Drives) > 0 || c.AllDisks || c.Claim || c.SameTop {
-		return Route
+		return callDefinition
 	}
-	return api.RoutePeerLayers
+	return callLayers
 }
 
 // Libvirt is the part of rpc.Virt that an Updater uses.
@@ -104,7 +105,7 @@ func (u Updater) Here(ctx context.Context, c Change) error { return u.apply(ctx,
 
 // PeerRoutes returns the routes through which other hosts change this host's definitions.
 func (u Updater) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(api.RoutePeerLayers, u.answer), api.NewPeerRoute(Route, u.answer), api.NewPeerRoute(routeEdit, u.answer)}
+	return []api.PeerRoute{callLayers.Handle(u.answer), callDefinition.Handle(u.answer), callEdit.Handle(u.answer)}
 }
 
 func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{}, err error) {

@@ -11,10 +11,7 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-var (
-	errDown     = errors.New("the host is down")
-	errOutdated = errors.New("its virtlvm must be upgraded")
-)
+var errDown = errors.New("the host is down")
 
 // Spread makes a change on the other hosts, after the caller has made it on this one. It warns about those that
 // it has not reached.
@@ -25,7 +22,7 @@ func (u Updater) Spread(ctx context.Context, c Change) error {
 	remedy := fmt.Sprintf("virtlvm guest resolve %s --keep %s", c.Guest, u.Lookup.Name)
 	if c.Edit != nil {
 		remedy = "virtlvm guest set " + c.Guest + " OPTIONS"
-	} else if c.route() != Route && c.KeepState == "" {
+	} else if c.call() != callDefinition && c.KeepState == "" {
 		remedy = "virtlvm snapshot repair " + c.Guest
 	}
 	missed := u.Each(ctx, func(host string) error { return u.Send(ctx, host, c) })
@@ -35,15 +32,13 @@ func (u Updater) Spread(ctx context.Context, c Change) error {
 
 // Send makes a change on one other host.
 func (u Updater) Send(ctx context.Context, host string, c Change) error {
-	err := u.Lookup.Peers.Call(ctx, host, c.route(), c, &struct{}{})
-	if !api.Outdated(err) {
-		return err
+	err := c.call().Send(ctx, u.Lookup.Peers, host, c)
+	if api.Outdated(err) {
+		if there, err := api.CallGuest.Do(ctx, u.Lookup.Peers, host, api.GuestQuery{UUID: c.UUID}); err != nil || !there.Defined {
+			return err
+		}
 	}
-	var there api.GuestAnswer
-	if err := u.Lookup.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: c.UUID}, &there); err != nil || !there.Defined {
-		return err
-	}
-	return errOutdated
+	return err
 }
 
 // Each calls update for all other live hosts in parallel. It returns the errors, and one for each host that is down.

@@ -165,7 +165,7 @@ type Deps struct {
 	Definitions func() ([]*domain.Domain, error)
 	Resolver    *domain.Resolver
 	Images      Images
-	Peers       lookup.Peers
+	Peers       api.Caller
 	Locks       Locks
 	LUNs        LUNs
 	Lockspaces  Lockspaces

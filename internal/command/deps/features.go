@@ -12,9 +12,5 @@ func (d Deps) Require(ctx context.Context, feature, host string) error {
 	if host == "" || host == d.Host {
 		return nil
 	}
-	var hello api.Hello
-	if err := d.Peers.Call(ctx, host, api.RoutePeerHello, struct{}{}, &hello); err != nil || hello.Version.Has(feature) {
-		return err
-	}
-	return Unsupported("virtlvm %s on %s lacks the feature %s; upgrade it", hello.Version.Version, host, feature)
+	return api.Require(ctx, d.Peers, host, feature)
 }

@@ -36,18 +36,6 @@ type Lockspaces interface {
 	Survey(ctx context.Context)
 }
 
-// RouteStorage is the peer route for VGs and LUNs. An empty request only finds out whether a host supports it.
-const RouteStorage = "/v1/peer/storage"
-
-// CallStorage sends a request to RouteStorage.
-func (d Deps) CallStorage(ctx context.Context, host string, request, answer any) error {
-	err := d.Peers.Call(ctx, host, RouteStorage, request, answer)
-	if api.KindOf(err) == api.KindNotFound {
-		return Unsupported("it runs an older release, which cannot follow changes of the storage; upgrade it")
-	}
-	return err
-}
-
 // ChangeStorage runs a program that changes the storage. It retries while another host has a lock, or udev has not
 // created the lease volume's link.
 func (d Deps) ChangeStorage(ctx context.Context, argv ...string) error {
@@ -79,7 +67,7 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 			return InUse("%s uses %s but has not joined %s, so it could no longer run the guests; run 'virtlvm setup --vg %[3]s' there", host, from, to)
 		}
 		if in(from) && host != d.Host {
-			if err := d.CallStorage(ctx, host, struct{}{}, &struct{}{}); err != nil {
+			if err := d.Require(ctx, api.FeatureLifecycle, host); err != nil {
 				return InUse("%s: %v", host, err)
 			}
 		}

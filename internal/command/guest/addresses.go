@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/command/deps"
 )
 
-// routeAddresses is the peer route that answers an api.GuestQuery with the addresses of a guest that runs there.
-const routeAddresses = "/v1/peer/guest/addresses"
+// callAddresses answers an api.GuestQuery with the addresses of a guest that runs there.
+var callAddresses = api.PeerCall[api.GuestQuery, []api.GuestAddress]{Path: "/v1/peer/guest/addresses", Feature: api.FeatureLifecycle}
 
 // Addresses returns the handler of api.RouteGuestAddresses.
 func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestAddress, error) {
@@ -22,7 +22,7 @@ func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.Guest
 		case g.Host == d.Host:
 			all, err = d.Virt.Addresses(ctx, g.UUID)
 		default:
-			if err = d.Peers.Call(ctx, g.Host, routeAddresses, api.GuestQuery{UUID: g.UUID}, &all); api.Outdated(err) {
+			if all, err = callAddresses.Do(ctx, d.Peers, g.Host, api.GuestQuery{UUID: g.UUID}); api.Outdated(err) {
 				err = nil // an older release, or the guest has just stopped
 			}
 		}
@@ -31,7 +31,7 @@ func Addresses(d deps.Deps) func(ctx context.Context, guest string) ([]api.Guest
 }
 
 func addressRoute(d deps.Deps) api.PeerRoute {
-	return api.NewPeerRoute(routeAddresses, func(ctx context.Context, _ string, q api.GuestQuery) ([]api.GuestAddress, error) {
+	return callAddresses.Handle(func(ctx context.Context, _ string, q api.GuestQuery) ([]api.GuestAddress, error) {
 		return d.Virt.Addresses(ctx, q.UUID)
 	})
 }

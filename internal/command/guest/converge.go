@@ -117,9 +117,9 @@ func (k Migration) Converge(ctx context.Context, c command.Command, p MigrationP
 	return err
 }
 
-// routeTimes is the peer route that answers an api.GuestQuery with the times of the migration that brought the guest. The
+// callTimes answers an api.GuestQuery with the times of the migration that brought the guest. The
 // source may no longer know the guest.
-const routeTimes = "/v1/peer/migration/times"
+var callTimes = api.PeerCall[api.GuestQuery, api.MoveResult]{Path: "/v1/peer/migration/times", Feature: api.FeatureConvergence}
 
 func (k Migration) answerTimes(ctx context.Context, _ string, q api.GuestQuery) (api.MoveResult, error) {
 	j, err := k.Virt.CompletedJob(ctx, q.UUID)
@@ -131,8 +131,8 @@ func (k Migration) answerTimes(ctx context.Context, _ string, q api.GuestQuery) 
 
 // withTimes completes the verdict on a successful live migration.
 func (k Migration) withTimes(ctx context.Context, c command.Command, p MigrationPlan, v command.Verdict) (command.Verdict, error) {
-	var r api.MoveResult
-	if k.Peers.Call(ctx, p.To, routeTimes, p.query(), &r) == nil && r.Duration > 0 {
+	r, err := callTimes.Do(ctx, k.Peers, p.To, p.query())
+	if err == nil && r.Duration > 0 {
 		v.Reason += "; the migration took " + deps.MigrationTimes(r)
 	}
 	if throttle := k.convergence(c).Throttle; throttle > 1 {

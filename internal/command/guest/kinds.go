@@ -5,6 +5,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/prereq"
 )
 
 // Kinds returns the command types of this package by name.
@@ -16,15 +17,21 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	}
 }
 
+// The calls of the source of a migration: store its NVRAM and TPM state; undefine it after a failure.
+var (
+	callState    = api.PeerCall[stateRequest, stateAnswer]{Path: "/v1/peer/guest/state", Feature: api.FeatureThin}
+	callWithdraw = api.PeerCall[stateRequest, api.None]{Path: "/v1/peer/guest/withdraw", Feature: api.FeatureThin}
+)
+
 // PeerRoutes returns the requests that the destination of a migration answers.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	state := &stateReceiver{Deps: d}
 	return []api.PeerRoute{
-		api.NewPeerRoute(api.RoutePeerPrerequisites, Migration{d}.checkPrerequisites),
-		api.NewPeerRoute(api.RoutePeerState, state.receive),
-		api.NewPeerRoute(api.RoutePeerWithdraw, state.withdraw),
-		api.NewPeerRoute(routeTransport, Migration{d}.answerTransport),
-		api.NewPeerRoute(routeTimes, Migration{d}.answerTimes),
+		prereq.Call.Handle(Migration{d}.checkPrerequisites),
+		callState.Handle(state.receive),
+		callWithdraw.Handle(state.withdraw),
+		callTransport.Handle(Migration{d}.answerTransport),
+		callTimes.Handle(Migration{d}.answerTimes),
 		addressRoute(d),
 	}
 }

@@ -149,8 +149,8 @@ func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
 
 // destinationFree checks that the destination is reachable and has no other instance of the guest.
 func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
-	var there api.GuestAnswer
-	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
+	there, err := api.CallGuest.Do(ctx, k.Peers, p.To, api.GuestQuery{UUID: p.UUID})
+	if err != nil {
 		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
 	}
 	if there.Present {

@@ -22,7 +22,7 @@ func Prerequisites(d deps.Deps) prereq.Host {
 	return prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions}
 }
 
-// checkPrerequisites answers api.RoutePeerPrerequisites.
+// checkPrerequisites answers prereq.Call.
 func (k Migration) checkPrerequisites(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
 	return Prerequisites(k.Deps).Check(ctx, q), nil
 }
@@ -173,7 +173,7 @@ func (k Migration) present(ctx context.Context, p *MigrationPlan, needs []prereq
 	if len(needs) == 0 {
 		return a, false, nil
 	}
-	switch err = k.Peers.Call(ctx, p.To, api.RoutePeerPrerequisites, prereq.Query{UUID: p.UUID, Needs: needs}, &a); {
+	switch a, err = prereq.Call.Do(ctx, k.Peers, p.To, prereq.Query{UUID: p.UUID, Needs: needs}); {
 	case api.Outdated(err):
 		return a, true, nil
 	case len(a.Problems) > 0:

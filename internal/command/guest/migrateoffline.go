@@ -170,8 +170,8 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 
 // isDefined reports whether the definition has certainly moved although virsh did not report success.
 func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error) {
-	var there api.GuestAnswer
-	if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, api.GuestQuery{UUID: p.UUID}, &there); err != nil {
+	there, err := api.CallGuest.Do(ctx, k.Peers, p.To, api.GuestQuery{UUID: p.UUID})
+	if err != nil {
 		return false, err
 	}
 	if p.Stateful { // virsh never undefines it here
@@ -192,13 +192,14 @@ func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error)
 // investigateOffline accepts a definition on the destination as success only if there was none before.
 func (k Migration) investigateOffline(ctx context.Context, c command.Command, p MigrationPlan) (command.Verdict, error) {
 	var there api.GuestAnswer
+	var err error
 	if p.To == k.Host {
 		dom, _, err := k.Local().Find(p.Guest)
 		if err != nil && !deps.IsNotFound(err) {
 			return command.Verdict{}, err
 		}
 		there.Defined = err == nil && (p.UUID == "" || dom.UUID == p.UUID)
-	} else if err := k.Peers.Call(ctx, p.To, api.RoutePeerGuest, p.query(), &there); err != nil {
+	} else if there, err = api.CallGuest.Do(ctx, k.Peers, p.To, p.query()); err != nil {
 		return deps.NotYet("cannot ask %s whether %s is defined there: %v", p.To, p.Guest, err), nil
 	}
 	switch {

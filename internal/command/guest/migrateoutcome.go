@@ -60,9 +60,8 @@ func (k Migration) ask(ctx context.Context, host string, q api.GuestQuery) (plac
 	if host == k.Host {
 		return k.here(q)
 	}
-	var g place
-	err := k.Peers.Call(ctx, host, api.RoutePeerGuest, q, &g.GuestAnswer)
-	return g, err
+	there, err := api.CallGuest.Do(ctx, k.Peers, host, q)
+	return place{GuestAnswer: there}, err
 }
 
 func (k Migration) here(q api.GuestQuery) (place, error) {

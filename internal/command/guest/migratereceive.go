@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// stateRequest is the request of api.RoutePeerState and, without a bundle, of api.RoutePeerWithdraw.
+// stateRequest is the request of callState and, without a bundle, of callWithdraw.
 // It contains no paths: the destination takes them from its own definition of the guest.
 type stateRequest struct {
 	UUID    string            `json:"uuid"`
@@ -82,7 +82,7 @@ func (r *stateReceiver) with(q stateRequest, do func(delivery) error) (err error
 	return do(d)
 }
 
-// receive answers api.RoutePeerState.
+// receive answers callState.
 func (r *stateReceiver) receive(ctx context.Context, _ string, q stateRequest) (a stateAnswer, err error) {
 	err = r.with(q, func(d delivery) error {
 		err := r.store(ctx, d, q)
@@ -152,7 +152,7 @@ func (r *stateReceiver) unchanged(d delivery, l gueststate.Location) bool {
 	return err == nil && item.Digest == digest
 }
 
-// withdraw answers api.RoutePeerWithdraw. It removes the definition that a failed migration has created, so that
+// withdraw answers callWithdraw. It removes the definition that a failed migration has created, so that
 // the guest cannot be started with missing or outdated state. No state is deleted.
 func (r *stateReceiver) withdraw(ctx context.Context, _ string, q stateRequest) (struct{}, error) {
 	return struct{}{}, r.with(q, func(d delivery) error {

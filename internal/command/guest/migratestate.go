@@ -35,7 +35,7 @@ func (k Migration) sendState(ctx context.Context, c command.Command, p Migration
 			sent[l.Name] = item
 		}
 	}
-	err = k.Peers.Call(ctx, p.To, api.RoutePeerState, stateRequest{p.UUID, c.Key, sent}, &a)
+	a, err = callState.Do(ctx, k.Peers, p.To, stateRequest{p.UUID, c.Key, sent})
 	if api.Outdated(err) && len(sent) == 0 {
 		err = nil // an older release, which has nothing to receive
 	}
@@ -128,7 +128,7 @@ func (k Migration) withdraw(ctx context.Context, c command.Command, p MigrationP
 	if p.Defined {
 		return note
 	}
-	err := k.Peers.Call(ctx, p.To, api.RoutePeerWithdraw, stateRequest{UUID: p.UUID, Command: c.Key}, &struct{}{})
+	err := callWithdraw.Send(ctx, k.Peers, p.To, stateRequest{UUID: p.UUID, Command: c.Key})
 	if err != nil && api.KindOf(err) != api.KindBadRequest { // a bad request: it is not defined there
 		note += fmt.Sprintf("; it may also be defined on %s, with different state (%v)", p.To, err)
 	}
@@ -168,8 +168,7 @@ func (k Migration) liveStateNote(ctx context.Context, c command.Command, p Migra
 	if len(p.State) == 0 || outcome == command.NotYet {
 		return note
 	}
-	var a stateAnswer
-	if k.Peers.Call(ctx, p.To, api.RoutePeerState, stateRequest{UUID: p.UUID, Command: c.Key}, &a) == nil {
+	if a, err := callState.Do(ctx, k.Peers, p.To, stateRequest{UUID: p.UUID, Command: c.Key}); err == nil {
 		note += a.note(p.To)
 	}
 	if outcome == command.NotDone {

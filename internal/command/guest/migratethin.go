@@ -16,7 +16,7 @@ func (k Migration) checkThin(ctx context.Context, to string, guest *domain.Domai
 		if disk.Role != model.RoleWritable || disk.Source.Format != deps.FormatQcow2 {
 			continue
 		}
-		if err := k.Require(ctx, api.FeatureThin, to); api.KindOf(err) != api.KindUnsupported {
+		if err := k.Require(ctx, api.FeatureThin, to); !api.Outdated(err) {
 			return err
 		}
 		ref, isLV, _ := k.Resolver.Resolve(disk.Source) // the prerequisites have reported any error

@@ -13,8 +13,8 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// routeTransport is the peer route that answers a prereq.Transport with the address on which QEMU is to listen.
-const routeTransport = "/v1/peer/migration/transport"
+// callTransport answers a prereq.Transport with the address on which QEMU is to listen.
+var callTransport = api.PeerCall[prereq.Transport, netip.Addr]{Path: "/v1/peer/migration/transport", Feature: api.FeatureConvergence}
 
 func (k Migration) answerTransport(_ context.Context, _ string, t prereq.Transport) (netip.Addr, error) {
 	address, err := t.Check(os.DirFS(k.Resolver.Root+"/"), k.Host, k.Now())
@@ -37,10 +37,7 @@ func (k Migration) transport(ctx context.Context, p MigrationPlan) (options []st
 	t := prereq.Transport{Network: s.Network, TLS: s.TLS}
 	address, err := k.answerTransport(ctx, "", t)
 	if err == nil {
-		err = k.Peers.Call(ctx, p.To, routeTransport, t, &address)
-	}
-	if api.Outdated(err) {
-		err = deps.Unsupported("its virtlvm is too old for migration.network and migration.tls; upgrade it first")
+		address, err = callTransport.Do(ctx, k.Peers, p.To, t)
 	}
 	if err != nil {
 		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))

@@ -234,9 +234,10 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 
 func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m move) error {
 	req := k.request(p, m)
-	var hello api.Hello
-	if req.Kind == api.KindGuestMigrate && m.To != k.Host && k.Peers.Call(ctx, m.To, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained {
-		return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
+	if req.Kind == api.KindGuestMigrate && m.To != k.Host {
+		if hello, err := api.CallHello.Do(ctx, k.Peers, m.To, api.None{}); err == nil && hello.Drained {
+			return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
+		}
 	}
 	_, err := k.Commands().Children(c).Ensure(ctx, keyOf(c, m), req)
 	return err

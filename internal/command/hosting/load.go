@@ -18,19 +18,19 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Peer routes that describe the guests that a host runs.
-const (
-	routeLoad = "/v1/peer/placement/load"
-	routeLive = "/v1/peer/placement/live"
+// Peer calls that describe the guests that a host runs.
+var (
+	callLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load", Feature: api.FeatureLifecycle}
+	callLive = api.PeerCall[placement.Guest, liveGuest]{Path: "/v1/peer/placement/live", Feature: api.FeatureLifecycle}
 )
 
 // PeerRoutes lists the requests that these commands send to other hosts.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	k := cluster{d}
 	return []api.PeerRoute{
-		api.NewPeerRoute(routeLoad, func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
-		api.NewPeerRoute(routeForget, remove{k}.answerForget),
-		api.NewPeerRoute(routeLive, func(ctx context.Context, _ string, g placement.Guest) (liveGuest, error) {
+		callLoad.Handle(func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
+		callForget.Handle(remove{k}.answerForget),
+		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (liveGuest, error) {
 			return k.examine(ctx, k.Host, g.Name)
 		}),
 	}
@@ -44,8 +44,8 @@ func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing ma
 	inParallel(len(hosts), func(i int) {
 		if hosts[i] == k.Host {
 			answers[i], errs[i] = k.load()
-		} else if errs[i] = k.Peers.Call(ctx, hosts[i], routeLoad, struct{}{}, &answers[i]); deps.IsNotFound(errs[i]) {
-			errs[i] = errors.New("its virtlvm is too old; upgrade it")
+		} else {
+			answers[i], errs[i] = callLoad.Do(ctx, k.Peers, hosts[i], api.None{})
 		}
 	})
 	missing = map[string]error{}
@@ -83,8 +83,7 @@ type liveGuest struct {
 // examine describes a guest that runs on a host, or returns why no other host could receive it.
 func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest, _ error) {
 	if host != k.Host {
-		err := k.Peers.Call(ctx, host, routeLive, placement.Guest{Name: name}, &live)
-		return live, err
+		return callLive.Do(ctx, k.Peers, host, placement.Guest{Name: name})
 	}
 	g, err := k.Local().Running(name)
 	if err != nil {

@@ -17,12 +17,11 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/peer"
 	"virtlvm/internal/san/lease"
 )
 
-// routeForget is the peer route that takes the api.HostRemoveArgs of a host whose VGs have been tagged.
-const routeForget = "/v1/peer/host/forget"
+// callForget takes the api.HostRemoveArgs of a host whose VGs have been tagged.
+var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host/forget", Feature: api.FeatureRecovery}
 
 // remove implements host.remove. It does its work in Finish, which observes first and can be repeated. The VG tags
 // come first, so that no host leaves new notices behind the clean-up.
@@ -86,8 +85,8 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 func (k remove) checkSilent(ctx context.Context, host string) error {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	err := k.Peers.Call(ctx, host, api.RoutePeerHello, struct{}{}, &api.Hello{})
-	if _, answered := errors.AsType[*peer.RemoteError](err); answered || err == nil {
+	err := api.CallHello.Send(ctx, k.Peers, host, api.None{})
+	if err == nil || api.Answered(err) {
 		return deps.InUse("it has left the lockspaces, but its daemon still responds; power it off first")
 	}
 	return nil
@@ -185,7 +184,7 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 			_, err = k.answerForget(ctx, host, p)
 			return err
 		}
-		return k.Peers.Call(ctx, host, routeForget, p, &struct{}{})
+		return callForget.Send(ctx, k.Peers, host, p)
 	}) {
 		if api.Outdated(err) {
 			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which still lists %s and keeps its keys; upgrade it, and repeat the command", live[i], p.Host)
@@ -199,7 +198,7 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 	}
 }
 
-// answerForget answers routeForget. It trusts the shared storage, not the caller.
+// answerForget answers callForget. It trusts the shared storage, not the caller.
 func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs) (none struct{}, _ error) {
 	k.Lockspaces.Survey(ctx)
 	if !k.Engine.Removed(q.Host) {

@@ -105,12 +105,12 @@ func (k cluster) census(ctx context.Context) lookup.Answers {
 		if host == k.Host || slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return c.Host == host }) {
 			continue
 		}
-		if !deps.IsNotFound(k.Peers.Call(ctx, host, lookup.Route, lookup.Query{}, &struct{}{})) {
+		if !api.Outdated(lookup.CallCopies.Send(ctx, k.Peers, host, lookup.Query{})) {
 			continue
 		}
-		var entries []api.GuestEntry // of release 5282abb
-		if err := k.Peers.Call(ctx, host, api.RoutePeerGuestDirectory, struct{}{}, &entries); err != nil {
-			all.Silent[host] = fmt.Errorf("its virtlvm is too old: %w", err)
+		entries, err := api.CallGuestDirectory.Do(ctx, k.Peers, host, api.None{}) // of release 5282abb
+		if err != nil {
+			all.Silent[host] = err
 		}
 		for _, e := range entries {
 			c := lookup.Copy{Host: host, Name: e.Name, UUID: e.UUID, Defined: true}

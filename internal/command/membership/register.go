@@ -93,8 +93,10 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 		}
 	}
 	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
-		var there api.GuestAnswer
-		if api.Outdated(err) && k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: dom.UUID}, &there) == nil && there.Defined {
+		if !api.Outdated(err) {
+			continue
+		}
+		if there, err := api.CallGuest.Do(ctx, k.Peers, host, api.GuestQuery{UUID: dom.UUID}); err == nil && there.Defined {
 			return nil, deps.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; upgrade that host, or undefine the guest there", host)
 		}
 	}
@@ -155,7 +157,7 @@ type unregister struct{ base }
 func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
 	if e, _ := k.find(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
 		host := e.Guest.Run.SavedOn()
-		if host == k.Host || k.Peers.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: e.UUID}, &api.GuestAnswer{}) == nil {
+		if host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: e.UUID}) == nil {
 			return host, nil
 		}
 	}

@@ -45,8 +45,7 @@ func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.
 	if err == nil && v.Outcome == command.Done {
 		return k.commit(ctx, c, p, v)
 	}
-	var there usage
-	silence := k.call(ctx, p.To, routeUsage, p.request(c), &there)
+	there, silence := callUsage.Do(ctx, k.peers(), p.To, p.request(c))
 	if silence == nil && err == nil && v.Outcome == command.NotDone {
 		v, silence = k.rollBack(ctx, c, p, v, there)
 	}
@@ -98,8 +97,7 @@ func (k Mover) rollBack(ctx context.Context, c command.Command, p Plan, v comman
 	case there.Running:
 		return deps.NotYet("guest %s still uses the incomplete copies on %s", p.Guest, p.To), nil
 	}
-	var note string
-	err = k.call(ctx, p.To, routeDiscard, p.request(c), &note)
+	note, err := callDiscard.Do(ctx, k.peers(), p.To, p.request(c))
 	v.Reason += "; the guest keeps its disks on " + p.From + note
 	return v, err
 }
@@ -148,7 +146,7 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 	if len(p.Shared) > 0 {
 		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
 	}
-	if err := k.call(ctx, p.To, routeCommit, p.request(c), &struct{}{}); err != nil {
+	if err := callCommit.Send(ctx, k.peers(), p.To, p.request(c)); err != nil {
 		return v, err
 	}
 	return deps.WithResult(v, p.result(v.Answer))
@@ -198,7 +196,7 @@ func (k Mover) Investigate(ctx context.Context, c command.Command, p Plan) (_ co
 	if p.To == k.Host {
 		there, err = (&receiver{Deps: k.Deps}).usage(ctx, p.request(c))
 	} else {
-		err = k.call(ctx, p.To, routeUsage, p.request(c), &there)
+		there, err = callUsage.Do(ctx, k.peers(), p.To, p.request(c))
 	}
 	if err != nil || there.Defined || there.Running {
 		return deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; wait for that host, or check the guest and run 'virtlvm command resolve'", p.Guest, p.To, p.From), err

@@ -27,7 +27,7 @@ func (k Mover) growCopies(ctx context.Context, c command.Command, p Plan) error 
 			continue
 		}
 		q := api.ExtendRequest{Command: c.Key, Volume: im.Copy.Volume, Size: im.Copy.Space + grown}
-		if err := k.call(ctx, p.To, api.RoutePeerExtend, q, &api.ExtendAnswer{}); err != nil && api.KindOf(err) != api.KindBusy {
+		if err := api.CallExtend.Send(ctx, k.peers(), p.To, q); err != nil && api.KindOf(err) != api.KindBusy {
 			return fmt.Errorf("cannot extend %s: %w", im.Copy.Volume, err)
 		}
 	}

@@ -41,7 +41,7 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 	if err := k.growCopies(ctx, c, p); err != nil {
 		return err
 	}
-	if err := k.call(ctx, p.To, routeExpect, p.request(c), &struct{}{}); err != nil {
+	if err := callExpect.Send(ctx, k.peers(), p.To, p.request(c)); err != nil {
 		return err
 	}
 	return k.migration().Start(ctx, c, p.MigrationPlan)

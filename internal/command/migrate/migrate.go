@@ -197,7 +197,7 @@ func (k Mover) Advance(ctx context.Context, c command.Command, p Plan) (err erro
 func (k Mover) probe(ctx context.Context, c command.Command, p Plan) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := k.Peers.Call(ctx, p.To, routeUsage, request{Key: c.Key}, &usage{}); deps.Retryable(ctx, err) {
+	if err := callUsage.Send(ctx, k.Peers, p.To, request{Key: c.Key}); deps.Retryable(ctx, err) {
 		return err
 	}
 	return nil

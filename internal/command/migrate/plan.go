@@ -109,8 +109,8 @@ func (pl *planner) checkDefinition(ctx context.Context) error {
 // place has the destination check the copies, and links each overlay to the copy of its backing image.
 func (pl *planner) place(ctx context.Context) error {
 	q := placement{VG: pl.args.ToVG, Dir: pl.args.ToDir, ByRoot: command.ByRoot(ctx), Copies: pl.plan.request(command.Command{}).Copies}
-	var placed []replica
-	if err := pl.call(ctx, pl.args.ToHost, routePlace, q, &placed); err != nil {
+	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, q)
+	if err != nil {
 		return err
 	}
 	if len(placed) != len(q.Copies) {
@@ -131,15 +131,13 @@ var errAnswer = errors.New("the destination's answer is incomplete; compare 'vir
 
 // seen asks the destination which images it has.
 func (pl *planner) seen(ctx context.Context, needs []prereq.Need) (seen []bool, err error) {
-	if len(needs) == 0 { // distinguishes an unknown host from an unknown route
+	if len(needs) == 0 { // reports an unknown host
 		if _, err := pl.URI(ctx, pl.args.ToHost); err != nil {
 			return nil, err
 		}
 	}
-	err = pl.call(ctx, pl.args.ToHost, routeSees, prereq.Query{Needs: needs}, &seen)
-	if api.Outdated(err) {
-		err = deps.Unsupported("virtlvm on %s is too old to receive disks; upgrade it first", pl.args.ToHost)
-	} else if err == nil && len(seen) != len(needs) {
+	seen, err = callSees.Do(ctx, pl.peers(), pl.args.ToHost, prereq.Query{Needs: needs})
+	if err == nil && len(seen) != len(needs) {
 		err = errAnswer
 	}
 	return seen, err

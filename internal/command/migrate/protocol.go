@@ -6,24 +6,26 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/prereq"
 )
 
-// The peer routes, in the order of their use. Every request can be repeated.
-const (
-	routeSees    = "/v1/peer/copy/sees"
-	routePlace   = "/v1/peer/copy/place"
-	routeOpen    = "/v1/peer/copy/open"
-	routeWrite   = "/v1/peer/copy/write"
-	routeSeal    = "/v1/peer/copy/seal"
-	routeExpect  = "/v1/peer/copy/expect"
-	routeUsage   = "/v1/peer/copy/usage"
-	routeCommit  = "/v1/peer/copy/commit"
-	routeDiscard = "/v1/peer/copy/discard"
+// The peer calls, in the order of their use. Every request can be repeated.
+var (
+	callSees    = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees", Feature: api.FeatureThin}
+	callPlace   = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place", Feature: api.FeatureThin}
+	callOpen    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open", Feature: api.FeatureThin}
+	callWrite   = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write", Feature: api.FeatureThin}
+	callSeal    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal", Feature: api.FeatureThin}
+	callExpect  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect", Feature: api.FeatureThin}
+	callUsage   = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage", Feature: api.FeatureThin}
+	callCommit  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit", Feature: api.FeatureThin}
+	callDiscard = api.PeerCall[request, string]{Path: "/v1/peer/copy/discard", Feature: api.FeatureThin}
 )
 
 // replica is an image on the destination.
@@ -51,7 +53,7 @@ func (r replica) name() string { return cmp.Or(r.Volume, r.File.Path) }
 
 func (r replica) path() string { return cmp.Or(r.File.Path, deps.Device(r.Volume)) }
 
-// placement is the request of routePlace.
+// placement is the request of callPlace.
 type placement struct {
 	VG     string    `json:"vg,omitempty"`
 	Dir    string    `json:"dir,omitempty"`
@@ -69,7 +71,7 @@ type request struct {
 	Copies   []replica        `json:"copies,omitempty"`
 	Replaced []model.VolumeID `json:"replaced,omitempty"`
 
-	// Copy is the subject of routeOpen, routeWrite and routeSeal.
+	// Copy is the subject of callOpen, callWrite and callSeal.
 	Copy   replica `json:"copy,omitzero"`
 	Create bool    `json:"create,omitempty"`
 	Chunk  chunk   `json:"chunk,omitzero"`
@@ -102,7 +104,7 @@ func device(d deps.Deps, id model.VolumeID) string {
 	return d.Resolver.Root + "/dev/disk/by-id/dm-uuid-" + id.DMUUID()
 }
 
-// usage is the answer of routeUsage.
+// usage is the answer of callUsage.
 type usage struct {
 	Running bool `json:"running,omitempty"` // the guest has a QEMU process or holds a copy
 	Defined bool `json:"defined,omitempty"` // its definition refers to a copied disk
@@ -122,9 +124,11 @@ func (p Plan) request(c command.Command) request {
 	return q
 }
 
-// call allows the destination more than the default time, because it runs LVM or writes data.
-func (k Mover) call(ctx context.Context, host, route string, in, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	return k.Peers.Call(ctx, host, route, in, out)
+// peers limits each call to a minute.
+func (k Mover) peers() api.Caller {
+	return api.CallerFunc(func(ctx context.Context, host, route string, in, out any) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		return k.Peers.Call(ctx, host, route, in, out)
+	})
 }

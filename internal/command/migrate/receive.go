@@ -26,23 +26,23 @@ type receiver struct {
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	r := &receiver{Deps: d}
 	return []api.PeerRoute{
-		api.NewPeerRoute(routeSees, r.sees), api.NewPeerRoute(routePlace, r.place),
-		r.action(routeOpen, r.open), r.action(routeWrite, r.write), r.action(routeSeal, r.seal),
-		r.action(routeExpect, r.expect), r.action(routeCommit, r.commit),
-		serve(r, routeUsage, r.usage), serve(r, routeDiscard, r.discard),
+		callSees.Handle(r.sees), callPlace.Handle(r.place),
+		r.action(callOpen, r.open), r.action(callWrite, r.write), r.action(callSeal, r.seal),
+		r.action(callExpect, r.expect), r.action(callCommit, r.commit),
+		serve(r, callUsage, r.usage), serve(r, callDiscard, r.discard),
 	}
 }
 
 // serve runs the requests of a command one at a time, except for writes.
-func serve[A any](r *receiver, route string, do func(context.Context, request) (A, error)) api.PeerRoute {
-	return api.NewPeerRoute(route, func(ctx context.Context, _ string, q request) (none A, _ error) {
+func serve[A any](r *receiver, call api.PeerCall[request, A], do func(context.Context, request) (A, error)) api.PeerRoute {
+	return call.Handle(func(ctx context.Context, _ string, q request) (none A, _ error) {
 		if err := guest.CheckCommandKey(q.Key); err != nil {
 			return none, err
 		}
 		entry, _ := r.commands.LoadOrStore(q.Key, &sync.RWMutex{})
 		mu := entry.(*sync.RWMutex)
 		lock, unlock := mu.TryLock, mu.Unlock
-		if route == routeWrite {
+		if call.Path == callWrite.Path {
 			lock, unlock = mu.TryRLock, mu.RUnlock
 		}
 		if !lock() {
@@ -54,8 +54,8 @@ func serve[A any](r *receiver, route string, do func(context.Context, request) (
 	})
 }
 
-func (r *receiver) action(route string, do func(context.Context, request) error) api.PeerRoute {
-	return serve(r, route, func(ctx context.Context, q request) (struct{}, error) { return struct{}{}, do(ctx, q) })
+func (r *receiver) action(call api.PeerCall[request, api.None], do func(context.Context, request) error) api.PeerRoute {
+	return serve(r, call, func(ctx context.Context, q request) (struct{}, error) { return struct{}{}, do(ctx, q) })
 }
 
 // store is where a copy is kept: a volume or a file.

@@ -46,13 +46,13 @@ func (k Mover) send(ctx context.Context, c command.Command, p Plan, at *checkpoi
 		read = func(offset, length int64) ([]byte, error) { return empty[offset:][:length], nil }
 	}
 	if at.Created && at.Offset >= q.Copy.Length {
-		err := k.call(ctx, p.To, routeSeal, q, &struct{}{})
+		err := callSeal.Send(ctx, k.peers(), p.To, q)
 		if err == nil {
 			*at = checkpoint{Image: at.Image + 1}
 		}
 		return err
 	}
-	err := k.call(ctx, p.To, routeOpen, q, &struct{}{})
+	err := callOpen.Send(ctx, k.peers(), p.To, q)
 	at.Created = at.Created || err == nil
 	for began := k.Now(); err == nil && at.Offset < q.Copy.Length && k.Now().Sub(began) < time.Second; {
 		err = k.sendBatch(ctx, p, q, read, at)
@@ -123,7 +123,7 @@ func (k Mover) sendChunk(ctx context.Context, host string, q *request, read read
 		return nil // the file remains sparse
 	}
 	q.Chunk.Sum = checksum(data)
-	return k.call(ctx, host, routeWrite, q, &struct{}{})
+	return callWrite.Send(ctx, k.peers(), host, *q)
 }
 
 // checkSources fails if an image that this host sends may have changed since the plan.

@@ -30,8 +30,8 @@ func (k mover) fileUses(ctx context.Context, f hostfile.File, written bool) (use
 		if host == k.Host {
 			continue
 		}
-		var there []api.VolumeUse
-		if err := k.Peers.Call(ctx, host, api.RoutePeerFileUses, id, &there); err != nil && !api.Outdated(err) {
+		there, err := callFileUses.Do(ctx, k.Peers, host, id)
+		if err != nil && !api.Outdated(err) {
 			incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", host, f.Path, err)
 		}
 		uses = append(uses, there...)

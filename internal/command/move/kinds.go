@@ -2,6 +2,8 @@
 package move
 
 import (
+	"context"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -16,11 +18,20 @@ func Kinds(d deps.Deps) map[string]command.Kind {
 	}
 }
 
+// The calls of a move.
+var (
+	callRedefine     = api.PeerCall[api.RedefineRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine", Feature: api.FeatureThin}
+	callRedefineFile = api.PeerCall[api.RedefineFileRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine-file", Feature: api.FeatureThin}
+	callFileUses     = api.PeerCall[api.FileIdentity, []api.VolumeUse]{Path: "/v1/peer/file-uses", Feature: api.FeatureThin}
+)
+
 // PeerRoutes returns the requests that a move on another host sends to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{
-		api.NewPeerRoute(api.RoutePeerRedefine, mover{d}.redefine),
-		api.NewPeerRoute(api.RoutePeerRedefineFile, mover{d}.redefine),
-		api.NewPeerRoute(api.RoutePeerFileUses, mover{d}.answerFileUses),
+		callRedefine.Handle(func(ctx context.Context, peer string, q api.RedefineRequest) (api.RedefineAnswer, error) {
+			return mover{d}.redefine(ctx, peer, api.RedefineFileRequest{RedefineRequest: q})
+		}),
+		callRedefineFile.Handle(mover{d}.redefine),
+		callFileUses.Handle(mover{d}.answerFileUses),
 	}
 }

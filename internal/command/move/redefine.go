@@ -70,10 +70,6 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 		return err
 	}
 	req := k.redefineRequest(ctx, key, d)
-	route, body := api.RoutePeerRedefine, any(req.RedefineRequest)
-	if d.fromFile() || d.toFile() {
-		route, body = api.RoutePeerRedefineFile, req
-	}
 	a, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
 	if err != nil {
 		return err
@@ -85,9 +81,13 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 	registered := len(d.Users) == 1 && k.Registered(d.Users[0].UUID)
 	var mu sync.Mutex
 	answers := map[string]api.RedefineAnswer{}
-	missed := k.Updater().Each(ctx, func(host string) error {
+	missed := k.Updater().Each(ctx, func(host string) (err error) {
 		var a api.RedefineAnswer
-		err := k.Peers.Call(ctx, host, route, body, &a)
+		if d.fromFile() || d.toFile() {
+			a, err = callRedefineFile.Do(ctx, k.Peers, host, req)
+		} else {
+			a, err = callRedefine.Do(ctx, k.Peers, host, req.RedefineRequest)
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		answers[host] = a

@@ -97,7 +97,7 @@ func (k editor[A, P]) announce(ctx context.Context) {
 	defer cancel()
 	live, _, _ := k.Engine.Membership(ctx)
 	for i, old := range env.Map(live, func(host string) bool {
-		return host != k.Host && api.Outdated(k.Peers.Call(ctx, host, policy.Route, policy.Notice{Changed: true}, &struct{}{}))
+		return host != k.Host && api.Outdated(policy.CallNotice.Send(ctx, k.Peers, host, policy.Notice{Changed: true}))
 	}) {
 		if old {
 			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which ignores policies and excluded disks; upgrade it", live[i])

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 )
 
-const routeProbe = "/v1/peer/backup/probe"
+var callProbe = api.PeerCall[probe, string]{Path: "/v1/peer/backup/probe", Feature: api.FeatureBackupTests}
 
 // probe asks a host whether it can write backups to a directory.
 type probe struct {
@@ -24,7 +24,7 @@ type probe struct {
 
 // PeerRoute answers a probe with the problem, or with "".
 func PeerRoute(d deps.Deps) api.PeerRoute {
-	return api.NewPeerRoute(routeProbe, func(ctx context.Context, _ string, p probe) (string, error) {
+	return callProbe.Handle(func(ctx context.Context, _ string, p probe) (string, error) {
 		return p.run(command.WithRoot(ctx, true), d), nil // only root sets a policy
 	})
 }
@@ -47,8 +47,8 @@ func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
 func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	q := probe{p.Dir, p.Mount}
 	problems := k.Updater().Each(ctx, func(host string) error {
-		var problem string
-		if err := k.Peers.Call(ctx, host, routeProbe, q, &problem); err != nil || problem == "" {
+		problem, err := callProbe.Do(ctx, k.Peers, host, q)
+		if err != nil || problem == "" {
 			return err
 		}
 		return deps.BadRequest("%s", problem)

@@ -15,14 +15,14 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-// routePlatform is the peer route that answers with a platform.Host.
-const routePlatform = "/v1/peer/platform"
+// callPlatform answers with a platform.Host.
+var callPlatform = api.PeerCall[api.None, platform.Host]{Path: "/v1/peer/platform", Feature: api.FeatureLifecycle}
 
 // PeerRoutes lists the requests that this package answers for other hosts.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	return []api.PeerRoute{api.NewPeerRoute(routePlatform, func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
+	return []api.PeerRoute{callPlatform.Handle(func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
 		return base{d}.platform(ctx)
-	}), api.NewPeerRoute(routeImport, base{d}.answerImport), api.NewPeerRoute(routeSettings, base{d}.localSettings)}
+	}), callImport.Handle(base{d}.answerImport), callSettings.Handle(base{d}.localSettings)}
 }
 
 func (k base) platform(ctx context.Context) (h platform.Host, err error) {
@@ -64,7 +64,7 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		if host == k.Host {
 			r.Host, r.err = k.platform(ctx)
 		} else {
-			r.err = k.Peers.Call(ctx, host, routePlatform, struct{}{}, &r.Host)
+			r.Host, r.err = callPlatform.Do(ctx, k.Peers, host, api.None{})
 		}
 		return r
 	})
@@ -75,8 +75,6 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		switch {
 		case r.err != nil && i == 0:
 			return c, deps.Refusal(r.err)
-		case api.Outdated(r.err):
-			leftOut(live[i], "its virtlvm is too old to report its capabilities")
 		case r.err != nil:
 			leftOut(live[i], deps.OneLine(r.err.Error()))
 		case r.Type != "kvm" && replies[0].Type == "kvm":

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/env"
 )
 
-// routeImport is the peer route that answers a hostQuery with a hostAnswer.
-const routeImport = "/v1/peer/import-check"
+// callImport answers a hostQuery with a hostAnswer.
+var callImport = api.PeerCall[hostQuery, hostAnswer]{Path: "/v1/peer/import-check", Feature: api.FeatureLifecycle}
 
 // hostQuery asks whether an imported guest fits on a host.
 type hostQuery struct {
@@ -44,7 +45,7 @@ func (k base) inspectHosts(ctx context.Context, hosts []string, q hostQuery) (la
 		if host == k.Host {
 			r.hostAnswer, r.err = k.answerImport(ctx, "", q)
 		} else {
-			r.err = k.Peers.Call(ctx, host, routeImport, q, &r.hostAnswer)
+			r.hostAnswer, r.err = callImport.Do(ctx, k.Peers, host, q)
 		}
 		return r
 	}) {

@@ -139,7 +139,7 @@ func (k base) checkInterfaces(ctx context.Context, c cluster, uuid string, all [
 		if host == k.Host {
 			a = prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q)
 		} else if err = k.Require(ctx, api.FeatureSettings, host); err == nil {
-			err = k.Peers.Call(ctx, host, api.RoutePeerPrerequisites, q, &a)
+			a, err = prereq.Call.Do(ctx, k.Peers, host, q)
 		}
 		if len(a.Problems) > 0 {
 			return deps.Unsupported("on %s, %s", host, strings.Join(a.Problems, "; also, "))

@@ -198,7 +198,7 @@ func (k guestSet) planProtection(ctx context.Context, p *setPlan, g lookup.Guest
 	}
 	live, _, _ := k.Engine.Membership(ctx)
 	for _, host := range live {
-		if wanted && api.KindOf(k.Require(ctx, api.FeatureSettings, host)) == api.KindUnsupported {
+		if wanted && api.Outdated(k.Require(ctx, api.FeatureSettings, host)) {
 			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores delete protection; upgrade it", host)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// routeSettings is the peer route that answers an api.GuestQuery with the settings of that host's copy.
-const routeSettings = "/v1/peer/guest/settings"
+// callSettings answers an api.GuestQuery with the settings of that host's copy.
+var callSettings = api.PeerCall[api.GuestQuery, api.GuestSettings]{Path: "/v1/peer/guest/settings", Feature: api.FeatureSettings}
 
 // Settings returns the handler of api.RouteGuestSettings.
 func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSettings, error) {
@@ -23,9 +23,7 @@ func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSet
 		case g.Host == d.Host || g.Host == "":
 			s, err = base{d}.localSettings(ctx, "", q)
 		default:
-			if err = d.Peers.Call(ctx, g.Host, routeSettings, q, &s); api.Outdated(err) {
-				err = deps.Unsupported("virtlvm on %s is too old to report the settings of guest %s; upgrade it", g.Host, guest)
-			}
+			s, err = callSettings.Do(ctx, d.Peers, g.Host, q)
 		}
 		if err == nil {
 			s.Protected, err = d.Protected(ctx, g.UUID)

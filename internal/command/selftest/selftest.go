@@ -77,8 +77,7 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 	}
 	p.Hosts = []string{k.Host}
 	for _, host := range slices.DeleteFunc(live, func(host string) bool { return host == k.Host }) {
-		var hello api.Hello
-		if k.Peers.Call(ctx, host, api.RoutePeerHello, struct{}{}, &hello) == nil && hello.Drained { // a silent host fails the test
+		if hello, err := api.CallHello.Do(ctx, k.Peers, host, api.None{}); err == nil && hello.Drained { // a silent host fails the test
 			api.Warn(ctx, api.WarnNotChecked, host, "%s is drained, so it is not tested", host)
 			continue
 		}

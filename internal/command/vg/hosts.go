@@ -17,7 +17,9 @@ import (
 	"virtlvm/internal/san/lun"
 )
 
-// request is sent to deps.RouteStorage. Every operation can be repeated.
+var callStorage = api.PeerCall[request, answer]{Path: "/v1/peer/storage", Feature: api.FeatureLifecycle}
+
+// request is an operation on VGs or LUNs. Every operation can be repeated.
 type request struct {
 	Op  string     `json:"op,omitempty"`
 	VG  string     `json:"vg,omitempty"`
@@ -44,7 +46,7 @@ type answer struct {
 
 // PeerRoute serves the commands of other hosts.
 func PeerRoute(d deps.Deps) api.PeerRoute {
-	return api.NewPeerRoute(deps.RouteStorage, func(ctx context.Context, _ string, q request) (answer, error) {
+	return callStorage.Handle(func(ctx context.Context, _ string, q request) (answer, error) {
 		return newSAN(d).ask(ctx, d.Host, q), nil
 	})
 }
@@ -60,7 +62,7 @@ func (s san) ask(ctx context.Context, host string, q request) (a answer) {
 	if host == s.Host {
 		a.PVs, err = s.serve(ctx, q)
 	} else {
-		err = s.CallStorage(ctx, host, q, &a)
+		a, err = callStorage.Do(ctx, s.Peers, host, q)
 	}
 	if err != nil {
 		a.Problem = deps.OneLine(err.Error())

@@ -3,7 +3,6 @@ package alarms
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -12,17 +11,20 @@ import (
 	"virtlvm/internal/base/summary"
 )
 
-const (
-	// routeLegacy is how a release without api.FeatureNotifications exchanges alarms.
-	routeLegacy = "/v1/peer/overview/alarms"
+var (
+	callAlarms = api.PeerCall[request, response]{Path: api.RoutePeerAlarms, Feature: api.FeatureNotifications}
+	// callLegacy is how a release without api.FeatureNotifications exchanges alarms.
+	callLegacy = api.PeerCall[api.None, []api.Alarm]{Path: "/v1/peer/overview/alarms", Feature: api.FeatureLifecycle}
+)
 
+const (
 	peerTimeout = 14 * time.Second
 	testTimeout = 40 * time.Second
 )
 
 var errOlder = errors.New("its virtlvm is too old; upgrade it")
 
-// request is the body of api.RoutePeerAlarms.
+// request is the body of callAlarms.
 type request struct {
 	Version  int       `json:"version"`
 	Digest   string    `json:"digest,omitempty"`   // of the caller's document; absent if it wants none
@@ -100,7 +102,7 @@ func (s *Service) answer(ctx context.Context, caller string, q request) (respons
 
 func (s *Service) call(ctx context.Context, host string, q request) (a response, err error) {
 	q.Version = formatVersion
-	err = s.Call(ctx, host, api.RoutePeerAlarms, q, &a)
+	a, err = callAlarms.Do(ctx, s.Peers, host, q)
 	if a.Version != formatVersion {
 		a.Digest, a.Document, a.Standing = "", nil, nil
 	}
@@ -114,7 +116,7 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 	a, err := s.call(ctx, host, q)
 	if api.Outdated(err) {
 		a.Report.Settled = true
-		err = s.Call(ctx, host, routeLegacy, struct{}{}, &a.Report.Alarms)
+		a.Report.Alarms, err = callLegacy.Do(ctx, s.Peers, host, api.None{})
 	}
 	for i, alarm := range a.Report.Alarms {
 		a.Report.Alarms[i] = summary.WithKey(host, alarm)
@@ -140,20 +142,11 @@ func (s *Service) tell(ctx context.Context, hosts []string, test string, timeout
 	st, _ := s.store.read() // an empty document changes nothing
 	return each(hosts, func(host string) error {
 		a, err := s.call(ctx, host, request{Document: &st.document, Test: test})
-		switch {
-		case api.Outdated(err) && responded(err):
-			return fmt.Errorf("it lacks the feature %s; upgrade it", api.FeatureNotifications)
-		case a.Problem != "":
+		if a.Problem != "" {
 			return errors.New(a.Problem)
 		}
 		return err
 	})
-}
-
-// responded reports whether an error comes from the daemon that was called.
-func responded(err error) bool {
-	var remote interface{ Answered() }
-	return errors.As(err, &remote)
 }
 
 // each calls f for all hosts at once, so that one timeout covers any number of them.

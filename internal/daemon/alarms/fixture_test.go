@@ -79,9 +79,9 @@ func (w *world) start(name string) {
 			w.with(func() { removed = host == w.removed })
 			return removed
 		},
-		Call: func(ctx context.Context, to, route string, in, out any) error {
+		Peers: api.CallerFunc(func(ctx context.Context, to, route string, in, out any) error {
 			return w.call(ctx, name, to, route, in, out)
-		},
+		}),
 		Send: func(_ context.Context, t notify.Target, m notify.Message) error { return w.send(t, m) },
 	})
 	var running sync.WaitGroup
@@ -133,7 +133,7 @@ func (w *world) call(ctx context.Context, from, to, route string, in, out any) e
 		<-ctx.Done()
 		return api.NewError(api.KindUnreachable, "cannot reach "+to)
 	}
-	if h.older && route != routeLegacy {
+	if h.older && route != callLegacy.Path {
 		return &peer.RemoteError{Peer: to, Err: api.NewError(api.KindNotFound, "unknown route")}
 	}
 	routes := h.PeerRoutes()

@@ -25,7 +25,7 @@ type Options struct {
 	Path    string // of the file
 	Observe func(context.Context) Observation
 	Removed func(host string) bool
-	Call    func(ctx context.Context, host, route string, in, out any) error
+	Peers   api.Caller
 	Send    func(context.Context, notify.Target, notify.Message) error
 	Now     func() time.Time
 	Log     *slog.Logger
@@ -55,8 +55,8 @@ func New(o Options) *Service {
 // PeerRoutes answers the other hosts.
 func (s *Service) PeerRoutes() []api.PeerRoute {
 	return []api.PeerRoute{
-		api.NewPeerRoute(api.RoutePeerAlarms, s.answer),
-		api.NewPeerRoute(routeLegacy, func(ctx context.Context, _ string, _ struct{}) ([]api.Alarm, error) {
+		callAlarms.Handle(s.answer),
+		callLegacy.Handle(func(ctx context.Context, _ string, _ struct{}) ([]api.Alarm, error) {
 			return append([]api.Alarm{}, s.report(s.reporter.get(ctx, true)).Alarms...), nil
 		}),
 	}

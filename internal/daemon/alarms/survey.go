@@ -110,7 +110,7 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 // hostAlarms judges a host by its leases, and by the outcome of the call to it.
 func hostAlarms(host string, m Membership, err error) []api.Alarm {
 	const kind = summary.ClassHost
-	key, up := summary.Key(kind, host), err == nil || responded(err)
+	key, up := summary.Key(kind, host), err == nil || api.Answered(err)
 	var a api.Alarm
 	switch {
 	case m.State != "" && up:
@@ -123,8 +123,6 @@ func hostAlarms(host string, m Membership, err error) []api.Alarm {
 		return nil
 	case !up:
 		a = summary.Warning(key, kind, host+" is unreachable", err.Error(), "check the host, and run 'virtlvm peer test'")
-	case api.Outdated(err):
-		a = summary.Undetermined(host, errOlder)
 	default:
 		a = summary.Undetermined(host, err)
 	}

@@ -104,8 +104,8 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	err := s.Lookup.Peers.Call(ctx, host, policy.Route, n, &struct{}{})
-	if api.KindOf(err) == api.KindNotFound {
+	err := policy.CallNotice.Send(ctx, s.Lookup.Peers, host, n)
+	if api.Outdated(err) {
 		return api.NewError(api.KindUnsupported, fmt.Sprintf("the guest is on %s, whose release does not run backup policies; upgrade that host, or migrate the guest", host))
 	}
 	return err

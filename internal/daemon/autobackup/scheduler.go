@@ -154,7 +154,7 @@ func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func()
 
 // PeerRoute takes the notices of other hosts.
 func (s *Scheduler) PeerRoute() api.PeerRoute {
-	return api.NewPeerRoute(policy.Route, func(ctx context.Context, _ string, n policy.Notice) (none struct{}, _ error) {
+	return policy.CallNotice.Handle(func(ctx context.Context, _ string, n policy.Notice) (none struct{}, _ error) {
 		if n.Changed {
 			_, _ = s.Store.Records.Engine.ManagedVolumes(ctx) // the record may be new; the pass reports a failure
 			s.wake.Set()

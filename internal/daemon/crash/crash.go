@@ -16,7 +16,7 @@ import (
 // LogDir is the directory of libvirt's logs of the guests.
 const LogDir = "/var/log/libvirt/qemu"
 
-const route = "/v1/peer/guest/crash"
+var callCrash = api.PeerCall[query, string]{Path: "/v1/peer/guest/crash", Feature: api.FeatureSelftest}
 
 const (
 	noticeTimeout = 3 * time.Second // for libvirt to notice that a process has ended
@@ -29,7 +29,7 @@ type Finder struct {
 	Host    string
 	Root    string // the prefix of LogDir; empty on a real host
 	Observe func() (running.Snapshot, error)
-	Peers   command.Peers
+	Peers   api.Caller
 }
 
 // query has an age instead of a time, because the clocks of the hosts can differ.
@@ -40,7 +40,7 @@ type query struct {
 
 // PeerRoute answers the Finder of another host.
 func (f Finder) PeerRoute() api.PeerRoute {
-	return api.NewPeerRoute(route, func(ctx context.Context, _ string, q query) (string, error) {
+	return callCrash.Handle(func(ctx context.Context, _ string, q query) (string, error) {
 		return f.local(ctx, q.Guest, time.Now().Add(-q.Age)), nil
 	})
 }
@@ -92,7 +92,7 @@ func destination(c command.Command) string {
 func (f Finder) remote(ctx context.Context, host string, q query) (line string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	_ = f.Peers.Call(ctx, host, route, q, &line) // the host may be down, or have an older release
+	line, _ = callCrash.Do(ctx, f.Peers, host, q) // the host may be down, or have an older release
 	return line
 }
 

@@ -45,7 +45,7 @@ func TestLastCrash(t *testing.T) {
 	}
 }
 
-// peer answers with the route of a Finder.
+// peer answers with the callCrash of a Finder.
 type peer struct{ Finder }
 
 func (p peer) Call(ctx context.Context, _, _ string, in, out any) error {

@@ -35,7 +35,7 @@ func (c *Cluster) Backups(ctx context.Context, uuid, dir, by string) []api.Backu
 	if all = append(all, c.read(ctx, q, q.Shared)...); dir != "" && !slices.Contains(q.Shared, dir) {
 		all = append(all, c.read(ctx, q, []string{dir})...)
 	}
-	for _, r := range askAll(ctx, c.Deps, c.liveHosts(ctx), routeBackups, c.localBackups, q) {
+	for _, r := range askAll(ctx, c.Deps, c.liveHosts(ctx), callBackups, c.localBackups, q) {
 		if all = append(all, r.answer...); r.err != nil {
 			all = append(all, api.BackupDirectory{Host: r.host, Problem: problem(r.err)})
 		}

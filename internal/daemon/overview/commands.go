@@ -3,7 +3,6 @@ package overview
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -24,7 +23,7 @@ type commandsQuery struct {
 // unless the origin waits for an operator.
 func (c *Cluster) Commands(ctx context.Context, limit int, submitted bool) (all []api.HostCommands) {
 	key := func(c api.Command) string { return fmt.Sprint(c.Origin, " ", c.Sequence) }
-	replies, executed := askAll(ctx, c.Deps, c.liveHosts(ctx), routeCommands, c.localCommands, commandsQuery{limit, submitted}), map[string]bool{}
+	replies, executed := askAll(ctx, c.Deps, c.liveHosts(ctx), callCommands, c.localCommands, commandsQuery{limit, submitted}), map[string]bool{}
 	for _, r := range replies {
 		for _, command := range r.answer {
 			if command.Side == string(model.SideExecutor) {
@@ -70,11 +69,8 @@ func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api
 	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx), host) { // a user must not make the daemon connect elsewhere
 		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("%q is not a live host; see 'virtlvm host list'", host))
 	}
-	r := ask(ctx, c.Deps, host, routeCommand, c.localCommand, q)
-	switch {
-	case errors.Is(r.err, errOlder):
-		r.err = deps.Unsupported("cannot access command %d on %s: %v", q.ID, host, r.err)
-	case r.err == nil && r.answer.ID == 0:
+	r := ask(ctx, c.Deps, host, callCommand, c.localCommand, q)
+	if r.err == nil && r.answer.ID == 0 {
 		r.err = api.NewError(api.KindNotFound, fmt.Sprintf("the journal of %s has no command %d", host, q.ID))
 	}
 	return r.answer, r.err

@@ -32,7 +32,7 @@ func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
 	hosts := slices.Compact(slices.Sorted(slices.Values(append([]string{c.Deps.Host}, live...))))
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	for _, r := range askAll(ctx, c.Deps, hosts, routeLoad, c.localLoad, struct{}{}) {
+	for _, r := range askAll(ctx, c.Deps, hosts, callLoad, c.localLoad, struct{}{}) {
 		r.answer.Host, r.answer.Problem = r.host, cmp.Or(problem(r.err), r.answer.Problem)
 		all = append(all, r.answer)
 	}

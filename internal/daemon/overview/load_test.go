@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/peer"
 )
 
 func TestHostCountersCountEachTransferOnce(t *testing.T) {
@@ -65,7 +65,7 @@ func TestHostCountersCountEachTransferOnce(t *testing.T) {
 
 // loadPeers answer according to their names.
 type loadPeers struct {
-	lookup.Peers
+	api.Caller
 	asked sync.Map
 }
 
@@ -73,7 +73,7 @@ func (p *loadPeers) Call(ctx context.Context, host, _ string, _, out any) error 
 	p.asked.Store(host, time.Now())
 	switch host {
 	case "old":
-		return api.NewError(api.KindNotFound, "unknown route")
+		return &peer.RemoteError{Err: api.NewError(api.KindNotFound, "unknown route")}
 	case "well":
 		*out.(*api.HostLoad) = api.HostLoad{CPUs: 8}
 		return nil
@@ -100,7 +100,7 @@ func TestLoadLeavesGapsForHostsThatDoNotAnswer(t *testing.T) {
 		assert.Equal(t, loadTimeout, time.Since(began))
 		require.Len(t, all, 5)
 		assert.Equal(t, api.HostLoad{Host: "dead", Problem: "context deadline exceeded"}, all[0])
-		assert.Equal(t, api.HostLoad{Host: "old", Problem: errOlder.Error()}, all[2])
+		assert.Equal(t, api.HostLoad{Host: "old", Problem: "virtlvm on old is too old: it lacks the feature guest-settings; upgrade it"}, all[2])
 		assert.Equal(t, api.HostLoad{Host: "well", CPUs: 8}, all[4])
 		asked, _ := peers.asked.Load("well")
 		assert.Equal(t, began, asked)

@@ -4,7 +4,6 @@ package overview
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -16,17 +15,15 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-const (
-	routeResources = "/v1/peer/overview/resources"
-	routeBackups   = "/v1/peer/overview/backups"
-	routeCommands  = "/v1/peer/overview/commands"
-	routeCommand   = "/v1/peer/overview/command"
-	routeLoad      = "/v1/peer/overview/load"
+var (
+	callResources = api.PeerCall[resourcesQuery, map[string]api.GuestResources]{Path: "/v1/peer/overview/resources", Feature: api.FeatureLifecycle}
+	callBackups   = api.PeerCall[backupsQuery, []api.BackupDirectory]{Path: "/v1/peer/overview/backups", Feature: api.FeaturePolicies}
+	callCommands  = api.PeerCall[commandsQuery, []api.Command]{Path: "/v1/peer/overview/commands", Feature: api.FeatureLifecycle}
+	callCommand   = api.PeerCall[commandQuery, api.Command]{Path: "/v1/peer/overview/command", Feature: api.FeatureLifecycle}
+	callLoad      = api.PeerCall[api.None, api.HostLoad]{Path: "/v1/peer/overview/load", Feature: api.FeatureSettings}
 
 	peerTimeout = 15 * time.Second
 )
-
-var errOlder = errors.New("its virtlvm is too old; upgrade it")
 
 // Cluster implements server.Overview. The functions answer the routes of the same names.
 type Cluster struct {
@@ -40,9 +37,9 @@ type Cluster struct {
 // PeerRoutes answers the same queries of other hosts.
 func (c *Cluster) PeerRoutes() []api.PeerRoute {
 	return []api.PeerRoute{
-		api.NewPeerRoute(routeResources, c.localResources),
-		api.NewPeerRoute(routeBackups, c.localBackups), api.NewPeerRoute(routeCommands, c.localCommands),
-		api.NewPeerRoute(routeCommand, c.localCommand), api.NewPeerRoute(routeLoad, c.localLoad),
+		callResources.Handle(c.localResources),
+		callBackups.Handle(c.localBackups), callCommands.Handle(c.localCommands),
+		callCommand.Handle(c.localCommand), callLoad.Handle(c.localLoad),
 	}
 }
 
@@ -68,22 +65,20 @@ type reply[A any] struct {
 type handler[Q, A any] func(ctx context.Context, caller string, q Q) (A, error)
 
 // ask sends a query to one host, which may be this one.
-func ask[Q, A any](ctx context.Context, d deps.Deps, host, route string, local handler[Q, A], q Q) (r reply[A]) {
+func ask[Q, A any](ctx context.Context, d deps.Deps, host string, call api.PeerCall[Q, A], local handler[Q, A], q Q) (r reply[A]) {
 	if r.host = host; host == d.Host {
 		r.answer, r.err = local(ctx, host, q)
 		return r
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	if r.err = d.Peers.Call(ctx, host, route, q, &r.answer); deps.IsNotFound(r.err) {
-		r.err = errOlder
-	}
+	r.answer, r.err = call.Do(ctx, d.Peers, host, q)
 	return r
 }
 
 // askAll sends a query to several hosts in parallel.
-func askAll[Q, A any](ctx context.Context, d deps.Deps, hosts []string, route string, local handler[Q, A], q Q) []reply[A] {
-	return env.Map(hosts, func(host string) reply[A] { return ask(ctx, d, host, route, local, q) })
+func askAll[Q, A any](ctx context.Context, d deps.Deps, hosts []string, call api.PeerCall[Q, A], local handler[Q, A], q Q) []reply[A] {
+	return env.Map(hosts, func(host string) reply[A] { return ask(ctx, d, host, call, local, q) })
 }
 
 func problem(err error) string {

@@ -40,7 +40,7 @@ func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResou
 		names[g.Host] = append(names[g.Host], g.Name)
 	}
 	for _, r := range env.Map(slices.Collect(maps.Keys(names)), func(host string) reply[map[string]api.GuestResources] {
-		return ask(ctx, c.Deps, host, routeResources, c.localResources, resourcesQuery{names[host]})
+		return ask(ctx, c.Deps, host, callResources, c.localResources, resourcesQuery{names[host]})
 	}) {
 		replies[r.host] = r
 	}

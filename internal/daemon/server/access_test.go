@@ -24,7 +24,7 @@ func TestAccessTable(t *testing.T) {
 		"POST /v1/notify/delete": AccessRoot,
 		"POST /v1/notify/test":   AccessRoot,
 	}
-	s := New(Options{Handoff: &fakeHandoff{}, Locks: &fakeLocks{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}})
+	s := New(Options{PeerRoutes: new(echoPeer).options().PeerRoutes, Locks: &fakeLocks{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}})
 	routes := s.routes()
 	require.Greater(t, len(routes), 40)
 	for _, r := range routes {

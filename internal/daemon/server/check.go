@@ -49,7 +49,7 @@ func (s *Server) check(r *http.Request) (any, error) {
 
 func (s *Server) fix(r *http.Request) (any, error) {
 	var req api.RepairRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Checker.Fix(r.Context(), req.ID, callerOf(r.Context()).String())

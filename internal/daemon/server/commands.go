@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Commands manages background commands and lists the journal; peer is the calling host.
+// Commands manages background commands and lists the journal.
 type Commands interface {
 	List(context.Context, api.CommandFilter) ([]api.Command, error)
 	AwaitEnd(ctx context.Context, id int64)
@@ -24,29 +24,6 @@ type Commands interface {
 	Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error)
 	Cancel(ctx context.Context, id int64, req api.CancelRequest, by string) (api.Command, error)
 	Resolve(ctx context.Context, id int64, req api.ResolveRequest, by string) (api.Command, error)
-
-	PeerRun(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error)
-	PeerPlan(ctx context.Context, peer string, q api.PeerPlan) (api.CommandPlan, error)
-	PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error)
-	PeerAck(ctx context.Context, peer string, q api.PeerAck) error
-	PeerNotice(ctx context.Context, peer string, q api.PeerCommandNotice) (api.PeerCommandNoticeAnswer, error)
-}
-
-// peerCommandRoutes connect the origin and the executor of a command.
-func (s *Server) peerCommandRoutes() []route {
-	c := s.Commands
-	if c == nil {
-		return nil
-	}
-	return []route{
-		{"POST " + api.RoutePeerCommand, AccessPeer, limitedPeerHandler(maxCommandBody, c.PeerRun)},
-		{"POST " + api.RoutePeerCommandPlan, AccessPeer, limitedPeerHandler(maxCommandBody, c.PeerPlan)},
-		{"POST " + api.RoutePeerCommandAsk, AccessPeer, peerHandler(c.PeerAsk)},
-		{"POST " + api.RoutePeerCommandAck, AccessPeer, peerHandler(func(ctx context.Context, peer string, q api.PeerAck) (struct{}, error) {
-			return struct{}{}, c.PeerAck(ctx, peer, q)
-		})},
-		{"POST " + api.RoutePeerCommandNotice, AccessPeer, peerHandler(c.PeerNotice)},
-	}
 }
 
 func (s *Server) commands(r *http.Request) (any, error) {
@@ -139,7 +116,7 @@ func idempotencyKey(r *http.Request) (string, error) {
 
 func (s *Server) runCommand(r *http.Request) (any, error) {
 	var req api.CommandRequest
-	if err := decode(r, maxCommandBody, &req); err != nil {
+	if err := decode(r, api.MaxCommandRequest, &req); err != nil {
 		return nil, err
 	}
 	key, err := idempotencyKey(r)
@@ -153,7 +130,7 @@ func (s *Server) runCommand(r *http.Request) (any, error) {
 
 func (s *Server) planCommand(r *http.Request) (any, error) {
 	var req api.CommandRequest
-	if err := decode(r, maxCommandBody, &req); err != nil {
+	if err := decode(r, api.MaxCommandRequest, &req); err != nil {
 		return nil, err
 	}
 	req.Cause = callerOf(r.Context()).String()
@@ -166,7 +143,7 @@ func (s *Server) cancelCommand(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var req api.CancelRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	if host := r.URL.Query().Get("host"); host != "" {
@@ -181,7 +158,7 @@ func (s *Server) resolveCommand(r *http.Request) (any, error) {
 		return nil, err
 	}
 	var req api.ResolveRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Commands.Resolve(r.Context(), id, req, callerOf(r.Context()).String())

@@ -23,7 +23,6 @@ import (
 type fakeCommands struct {
 	mu     sync.Mutex
 	filter api.CommandFilter
-	peers  []string
 }
 
 func (c *fakeCommands) List(_ context.Context, f api.CommandFilter) ([]api.Command, error) {
@@ -62,37 +61,6 @@ func (*fakeCommands) Resolve(_ context.Context, id int64, req api.ResolveRequest
 	return api.Command{ID: id, State: req.As}, nil
 }
 
-func (c *fakeCommands) heard(what, peer string, sequence int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.peers = append(c.peers, fmt.Sprintf("%s %s %d", what, peer, sequence))
-}
-
-func (c *fakeCommands) PeerRun(_ context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
-	c.heard("run", peer, q.Sequence)
-	return api.PeerReport{ID: 3}, nil
-}
-
-func (c *fakeCommands) PeerPlan(_ context.Context, peer string, q api.PeerPlan) (api.CommandPlan, error) {
-	c.heard("plan "+q.Kind, peer, 0)
-	return api.CommandPlan{Kind: q.Kind, Targets: []string{}, Volumes: []api.PlannedVolume{}}, nil
-}
-
-func (c *fakeCommands) PeerAsk(_ context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
-	c.heard("ask", peer, q.Sequence)
-	return api.PeerReport{ID: 3}, nil
-}
-
-func (c *fakeCommands) PeerAck(_ context.Context, peer string, q api.PeerAck) error {
-	c.heard("ack", peer, q.Sequence)
-	return nil
-}
-
-func (c *fakeCommands) PeerNotice(_ context.Context, peer string, q api.PeerCommandNotice) (api.PeerCommandNoticeAnswer, error) {
-	c.heard("notice", peer, q.Sequences[0])
-	return api.PeerCommandNoticeAnswer{}, nil
-}
-
 func TestFilterOfTheList(t *testing.T) {
 	client, _, c := dial(t, false)
 	status, _ := ask(t, client, "GET", "/v1/commands?before=9&limit=2&state=FAILED&state=open&since=2026-01-02T03:04:05Z", "")
@@ -100,12 +68,11 @@ func TestFilterOfTheList(t *testing.T) {
 	assert.Equal(t, api.CommandFilter{Limit: 2, Before: 9, States: []string{"FAILED", "open"}, Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}, c.filter)
 }
 
-func TestCommandsBetweenHosts(t *testing.T) {
-	c := &fakeCommands{}
+func TestConnectionsOfPeersAreCounted(t *testing.T) {
 	seen := map[string][]int{}
 	var mu sync.Mutex
 	s := New(Options{
-		Engine: &fakeEngine{}, Commands: c, Journal: &fakeJournal{}, Log: slog.New(slog.DiscardHandler), Version: api.Version{Host: "kvm-b"},
+		Engine: &fakeEngine{}, Log: slog.New(slog.DiscardHandler),
 		PeerConns: func(host string, n int) {
 			mu.Lock()
 			defer mu.Unlock()
@@ -120,19 +87,7 @@ func TestCommandsBetweenHosts(t *testing.T) {
 	t.Cleanup(func() { _ = srv.Close() })
 
 	first, second := open(t, path, "PEER kvm-a\n"), open(t, path, "PEER kvm-a\n")
-	r := bufio.NewReader(first)
-	for _, tt := range []struct{ route, body string }{
-		{api.RoutePeerCommand, `{"sequence":1}`},
-		{api.RoutePeerCommandAsk, `{"sequence":2}`},
-		{api.RoutePeerCommandAck, `{"sequence":3}`},
-		{api.RoutePeerCommandNotice, `{"sequences":[4]}`},
-	} {
-		_, err := fmt.Fprintf(first, "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", tt.route, len(tt.body), tt.body)
-		require.NoError(t, err)
-		status, body := response(t, r)
-		assert.Equal(t, http.StatusOK, status, body)
-	}
-	assert.Equal(t, []string{"run kvm-a 1", "ask kvm-a 2", "ack kvm-a 3", "notice kvm-a 4"}, c.peers)
+	request(t, first, bufio.NewReader(first), "GET", api.RouteVersion)
 	status, body := request(t, second, bufio.NewReader(second), "POST", api.RouteCommands)
 	assert.Equal(t, http.StatusForbidden, status, body)
 	assert.Contains(t, body, "not available to peers")
@@ -144,12 +99,6 @@ func TestCommandsBetweenHosts(t *testing.T) {
 		return len(seen["kvm-a"]) == 4
 	}, 10*time.Second, time.Millisecond)
 	assert.Equal(t, []int{1, 2, 1, 0}, seen["kvm-a"])
-
-	client, _, _ := dial(t, true)
-	for _, route := range []string{api.RoutePeerCommand, api.RoutePeerCommandAsk, api.RoutePeerCommandAck, api.RoutePeerCommandNotice} {
-		status, _ := ask(t, client, "POST", route, `{}`)
-		assert.Equal(t, http.StatusForbidden, status, "%s is for hosts alone", route)
-	}
 }
 
 // follower reads the stream of events of a server.

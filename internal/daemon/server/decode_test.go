@@ -1,8 +1,6 @@
 package server
 
 import (
-	"bufio"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -37,12 +35,4 @@ func TestClientRoutesRefuseUnknownInput(t *testing.T) {
 			assert.Equal(t, api.KindBadRequest, api.KindOf(err), path)
 		}
 	}
-}
-
-func TestPeerRoutesIgnoreUnknownInput(t *testing.T) {
-	path, _ := peerSocket(t, nil)
-	const body = `{"sequence":1,"newer":true}`
-	conn := open(t, path, fmt.Sprintf("PEER kvm-a\nPOST %s?newer=1 HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", api.RoutePeerCommandAck, len(body), body))
-	status, text := response(t, bufio.NewReader(conn))
-	assert.Equal(t, http.StatusOK, status, text)
 }

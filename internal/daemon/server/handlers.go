@@ -62,7 +62,7 @@ func (s *Server) hooks(r *http.Request) (any, error) {
 
 func (s *Server) activate(r *http.Request) (any, error) {
 	var req api.VolumeRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Engine.Activate(r.Context(), req, callerOf(r.Context()).String())
@@ -70,7 +70,7 @@ func (s *Server) activate(r *http.Request) (any, error) {
 
 func (s *Server) deactivate(r *http.Request) (any, error) {
 	var req api.VolumeRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Engine.Deactivate(r.Context(), req, callerOf(r.Context()).String())
@@ -78,7 +78,7 @@ func (s *Server) deactivate(r *http.Request) (any, error) {
 
 func (s *Server) fenced(r *http.Request) (any, error) {
 	var req api.FencedRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Engine.DeclareFenced(r.Context(), req, callerOf(r.Context()).String())

@@ -119,7 +119,7 @@ func TestHundredSimultaneousHookCalls(t *testing.T) {
 	client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", path)
 	}}}
-	body := fmt.Sprintf(`{"op":"prepare","xml":%q}`, strings.Repeat("A", maxSmallBody))
+	body := fmt.Sprintf(`{"op":"prepare","xml":%q}`, strings.Repeat("A", api.MaxSmallRequest))
 	var hooks sync.WaitGroup
 	for range calls {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://virtlvmd"+api.RouteHook, strings.NewReader(body))

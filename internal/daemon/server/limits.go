@@ -15,8 +15,6 @@ const MaxHeaderBytes = 4 << 10
 // Limits of one request. docs/api.md lists them.
 const (
 	maxBody         = 64 << 20 // fits a domain XML of 32 MiB in base64
-	maxCommandBody  = 1 << 20  // fits cloud-init data
-	maxSmallBody    = 64 << 10
 	defaultLimit    = 100
 	maxLimit        = 10000
 	maxWaitSeconds  = 300

@@ -43,7 +43,7 @@ func (s *Server) lockRoutes() []route {
 		{"GET " + api.RouteHosts, AccessRead, func(r *http.Request) (any, error) { return l.HostList(r.Context()) }},
 		{"POST " + api.RouteTransfer, AccessWrite, func(r *http.Request) (any, error) {
 			var req api.TransferRequest
-			if err := decode(r, maxSmallBody, &req); err != nil {
+			if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 				return nil, err
 			}
 			return l.Transfer(r.Context(), req, callerOf(r.Context()).String())

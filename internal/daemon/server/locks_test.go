@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bufio"
 	"context"
 	"log/slog"
 	"net"
@@ -51,35 +50,12 @@ func (f *fakeLocks) HostList(context.Context) ([]api.Host, error) {
 	return []api.Host{}, nil
 }
 
-// lockHandoff answers what other hosts ask about locks.
-type lockHandoff struct {
-	Handoff
-	asked []string
-}
-
-func (f *lockHandoff) PeerLocks(_ context.Context, peer string, q api.LocksQuery) (api.LocksAnswer, error) {
-	f.asked = append(f.asked, "locks "+peer+" "+q.VG)
-	return api.LocksAnswer{HostID: 2, Volumes: []api.LocalLock{}}, nil
-}
-
-func (f *lockHandoff) Release(_ context.Context, peer string, req api.ReleaseRequest) (api.ReleaseAnswer, error) {
-	f.asked = append(f.asked, "release "+peer+" "+req.Volume)
-	return api.ReleaseAnswer{}, api.NewError(api.KindInUse, "no: "+req.Volume)
-}
-
-func (f *lockHandoff) Retain(_ context.Context, peer string, req api.RetainRequest) (struct{}, error) {
-	f.asked = append(f.asked, "retain "+peer+" "+req.Volume)
-	return struct{}{}, nil
-}
-
-func (f *lockHandoff) Heard(context.Context, string) error { return nil }
-
-func lockServer() (*Server, *fakeLocks, *lockHandoff) {
-	l, h := &fakeLocks{}, &lockHandoff{}
+func lockServer() (*Server, *fakeLocks) {
+	l := &fakeLocks{}
 	return New(Options{
 		Engine: &fakeEngine{}, Journal: &fakeJournal{}, Log: slog.New(slog.DiscardHandler), Version: api.Version{Version: "1.2.3", Host: "kvm-b"},
-		Spool: func() api.SpoolSummary { return api.SpoolSummary{} }, Locks: l, Handoff: h,
-	}), l, h
+		Spool: func() api.SpoolSummary { return api.SpoolSummary{} }, Locks: l,
+	}), l
 }
 
 func TestLockRoutes(t *testing.T) {
@@ -99,7 +75,7 @@ func TestLockRoutes(t *testing.T) {
 		{"POST", "/v1/locks/transfer", `{`, 400, "cannot read the request", ""},
 	} {
 		for _, writable := range []bool{true, false} {
-			s, locks, _ := lockServer()
+			s, locks := lockServer()
 			path := filepath.Join(t.TempDir(), "s")
 			l, err := net.Listen("unix", path)
 			require.NoError(t, err)
@@ -121,45 +97,4 @@ func TestLockRoutes(t *testing.T) {
 			require.NoError(t, srv.Close())
 		}
 	}
-}
-
-// Another host may ask what it needs, and no more.
-func TestLockRoutesOfPeers(t *testing.T) {
-	s, locks, handoff := lockServer()
-	path := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", path)
-	require.NoError(t, err)
-	srv := s.HTTPPeer()
-	go func() { _ = srv.Serve(PeerListener(l)) }()
-	t.Cleanup(func() { _ = srv.Close() })
-	conn := open(t, path, "PEER kvm-a\n")
-	r := bufio.NewReader(conn)
-	post := func(path, body string) (int, string) {
-		req, err := http.NewRequestWithContext(t.Context(), "POST", "http://virtlvm"+path, strings.NewReader(body))
-		require.NoError(t, err)
-		require.NoError(t, req.Write(conn))
-		return response(t, r)
-	}
-	status, body := post(api.RoutePeerHello, "{}")
-	assert.Equal(t, http.StatusOK, status)
-	assert.Contains(t, body, `"host":"kvm-b"`)
-	assert.Contains(t, body, `"now":"20`)
-	status, body = post(api.RoutePeerLocks, `{"vg":"vg_san"}`)
-	assert.Equal(t, http.StatusOK, status)
-	assert.Contains(t, body, `"host_id":2`)
-	status, body = post(api.RoutePeerRelease, `{"volume":"vg_san/vm1"}`)
-	assert.Equal(t, http.StatusConflict, status)
-	assert.Contains(t, body, "no: vg_san/vm1")
-	status, _ = post(api.RoutePeerRetain, `{"volume":"vg_san/vm1"}`)
-	assert.Equal(t, http.StatusOK, status)
-	assert.Equal(t, []string{"locks kvm-a vg_san", "release kvm-a vg_san/vm1", "retain kvm-a vg_san/vm1"}, handoff.asked, "by the name of its key")
-	for _, path := range []string{api.RouteTransfer} {
-		status, _ = post(path, `{"volumes":["vg_san/vm1"],"to":"kvm-a"}`)
-		assert.Equal(t, http.StatusForbidden, status)
-	}
-	for _, path := range []string{api.RouteLocks, api.RouteLock, api.RouteWhere, api.RouteStale, api.RouteHosts} {
-		status, _ = request(t, conn, r, "GET", path)
-		assert.Equal(t, http.StatusForbidden, status)
-	}
-	assert.Empty(t, locks.asked)
 }

@@ -39,7 +39,7 @@ func (s *Server) notifyRoutes() []route {
 func posted[Q, A any](n Notifier, method func(Notifier, context.Context, Q) (A, error)) func(*http.Request) (any, error) {
 	return func(r *http.Request) (any, error) {
 		var q Q
-		if err := decode(r, maxSmallBody, &q); err != nil {
+		if err := decode(r, api.MaxSmallRequest, &q); err != nil {
 			return nil, err
 		}
 		return method(n, r.Context(), q)

@@ -21,8 +21,8 @@ func TestOnlyTheAlarmsOfAKnownHostNeedNoLockspace(t *testing.T) {
 		ctx := context.WithValue(t.Context(), callerKey{}, caller{known: true, uid: uid, peer: &peerConn{name: host}})
 		return s.may((&http.Request{Pattern: "POST " + route}).WithContext(ctx), AccessPeer) == nil
 	}
-	assert.True(t, may("kvm-b", api.RoutePeerAlarms, 0))
-	assert.False(t, may("kvm-b", api.RoutePeerAlarms, 54321))
-	assert.False(t, may("kvm-c", api.RoutePeerAlarms, 0))
-	assert.False(t, may("kvm-b", api.RoutePeerHello, 0))
+	assert.True(t, may("kvm-b", "/v1/peer/alarms", 0))
+	assert.False(t, may("kvm-b", "/v1/peer/alarms", 54321))
+	assert.False(t, may("kvm-c", "/v1/peer/alarms", 0))
+	assert.False(t, may("kvm-b", api.CallHello.Path, 0))
 }

@@ -189,3 +189,28 @@ func (s *Server) peers(r *http.Request) (any, error) {
 	}
 	return s.Peers(r.Context())
 }
+
+func (s *Server) peerRoutes() (routes []route) {
+	for _, p := range s.PeerRoutes {
+		routes = append(routes, route{"POST " + p.Path, AccessPeer, func(r *http.Request) (any, error) {
+			return p.Handle(r.Context(), callerOf(r.Context()).peerName(), func(q any) error { return decode(r, p.MaxBody, q) })
+		}})
+	}
+	return routes
+}
+
+// heard wraps a handler so that every request from a peer is first reported. The handler of claims records the contact
+// itself, together with the caller's boot ID.
+func (s *Server) heard(r route) func(*http.Request) (any, error) {
+	if s.Heard == nil || r.pattern == "POST "+api.CallClaims.Path {
+		return r.handle
+	}
+	return func(req *http.Request) (any, error) {
+		if peer := callerOf(req.Context()).peerName(); peer != "" {
+			if err := s.Heard(req.Context(), peer); err != nil {
+				return nil, err
+			}
+		}
+		return r.handle(req)
+	}
+}

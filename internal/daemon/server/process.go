@@ -16,7 +16,7 @@ type Processes interface {
 // holdForProcess takes the PID from the socket, because the caller may be in another PID namespace.
 func (s *Server) holdForProcess(r *http.Request) (any, error) {
 	var req api.ProcessHoldRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	c := callerOf(r.Context())
@@ -25,7 +25,7 @@ func (s *Server) holdForProcess(r *http.Request) (any, error) {
 
 func (s *Server) releaseProcess(r *http.Request) (any, error) {
 	var req api.ProcessReleaseRequest
-	if err := decode(r, maxSmallBody, &req); err != nil {
+	if err := decode(r, api.MaxSmallRequest, &req); err != nil {
 		return nil, err
 	}
 	return s.Engine.ReleaseProcess(r.Context(), req.PID)

@@ -41,8 +41,7 @@ type Options struct {
 	Commands Commands
 	Journal  Journal
 	Version  api.Version
-	BootID   string
-	// Drained reports whether this host is out of placement. It may be nil.
+	// Drained reports whether this host is out of placement.
 	Drained func() bool
 	// Directory lists the guests of all hosts.
 	Directory func(context.Context) (api.GuestDirectory, error)
@@ -73,13 +72,15 @@ type Options struct {
 	// PeerAllowed returns an error if a host may not use the peer socket. If nil, every authenticated host may.
 	PeerAllowed func(ctx context.Context, name string) error
 	PeerConns   func(host string, open int) // receives a peer's number of open connections
-	Handoff     Handoff
-	Overview    Overview
-	Notifier    Notifier
-	Locks       Locks
-	Metrics     func(context.Context, io.Writer) error // writes the Prometheus text format
-	Checker     Checker
-	Log         *slog.Logger
+	// Heard records contact with a peer. An error refuses its request.
+	Heard      func(ctx context.Context, peer string) error
+	PeerRoutes []api.PeerRoute
+	Overview   Overview
+	Notifier   Notifier
+	Locks      Locks
+	Metrics    func(context.Context, io.Writer) error // writes the Prometheus text format
+	Checker    Checker
+	Log        *slog.Logger
 }
 
 // Access is the privilege that a route requires.
@@ -145,7 +146,6 @@ func (s *Server) routes() []route {
 		{"POST " + api.RoutePeerConsole, AccessPeer, s.console},
 		{"GET " + api.RouteSelftest, AccessRead, func(*http.Request) (any, error) { return s.Selftest() }},
 		{"POST " + api.RouteReport, AccessRoot, s.report},
-		{"POST " + api.RoutePeerReport, AccessPeer, s.report},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},
 		{"GET " + api.RouteCommand, AccessRead, s.command},
@@ -163,7 +163,7 @@ func (s *Server) routes() []route {
 		{"POST " + api.RouteProcessHold, AccessWrite, s.holdForProcess},
 		{"POST " + api.RouteProcessRelease, AccessWrite, s.releaseProcess},
 		{"POST " + api.RouteFenced, AccessRoot, s.fenced},
-	}, s.handoffRoutes(), s.lockRoutes(), s.peerCommandRoutes(), s.checkRoutes(), s.overviewRoutes(), s.notifyRoutes())
+	}, s.lockRoutes(), s.checkRoutes(), s.overviewRoutes(), s.notifyRoutes(), s.peerRoutes())
 }
 
 // may returns an error unless the caller has the required access.

@@ -57,8 +57,7 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 				return refused
 			}
 			short, cancel := context.WithTimeout(ctx, releaseTimeout)
-			var answer api.ReleaseAnswer
-			err := aq.Remote.Call(short, h.Host, api.RoutePeerRelease, api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV}, &answer)
+			err := api.CallRelease.Send(short, aq.Remote, h.Host, api.ReleaseRequest{Volume: v.Name(), VGUUID: v.ID.VG, LVUUID: v.ID.LV})
 			cancel()
 			if err != nil {
 				return keptByPeer(v, h.Host, h.Text(aq.Now()), refused, err)
@@ -111,11 +110,10 @@ func (aq *Acquirer) askSharers(ctx context.Context, vg string, vols []model.Volu
 }
 
 func (aq *Acquirer) askWriter(ctx context.Context, host string, v model.Volume) error {
-	var answer api.WritersAnswer
 	q := api.WritersQuery{Volumes: []api.LentVolume{{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()}}}
-	err := aq.Remote.Call(ctx, host, api.RoutePeerWriters, q, &answer)
+	answer, err := api.CallWriters.Do(ctx, aq.Remote, host, q)
 	for err != nil && executor.Unreachable(err) && aq.Boot.RetryAutostart(ctx) {
-		err = aq.Remote.Call(ctx, host, api.RoutePeerWriters, q, &answer)
+		answer, err = api.CallWriters.Do(ctx, aq.Remote, host, q)
 	}
 	if err != nil {
 		return api.NewError(api.KindUnknown, fmt.Sprintf("%s is shared with %s, which did not report whether a guest there writes to it: %s; retry when that host responds ('virtlvm volume template %s' then exempts a volume that is only used in shared mode from this check)",

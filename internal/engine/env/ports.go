@@ -84,8 +84,3 @@ type Guests interface {
 	Observe() (running.Snapshot, error)
 	WriteLocked(pid int) (running.Images, error)
 }
-
-// Peers reaches the daemons of other hosts. A failed call is an *api.Error.
-type Peers interface {
-	Call(ctx context.Context, host, path string, in, out any) error
-}

@@ -81,7 +81,7 @@ func TestOnlyUnknownOutcomeIsRetried(t *testing.T) {
 	for kind, want := range map[api.Kind]int{api.KindUnknown: 2, api.KindUnreachable: 1, api.KindHeld: 1} {
 		h, calls := enginetest.NewHost(), 0
 		h.Answer = func(string, any) error { calls++; return api.NewError(kind, "failed") }
-		require.Error(t, (&Remote{Env: h.Env, Peers: h}).CallIdempotent(t.Context(), "kvm-b", "", nil, nil))
+		require.Error(t, (&Remote{Env: h.Env, Peers: h}).Idempotent().Call(t.Context(), "kvm-b", "", nil, nil))
 		assert.Equal(t, want, calls, kind)
 	}
 }

@@ -16,7 +16,7 @@ import (
 // Remote calls the daemons of other hosts and journals the calls.
 type Remote struct {
 	*env.Env
-	Peers env.Peers
+	Peers api.Caller
 }
 
 // Configured reports whether this host can call other hosts.
@@ -50,23 +50,19 @@ func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) erro
 	return err
 }
 
-// CallIdempotent is Call with one retry if the outcome is unknown, for example because the other daemon restarted.
-func (rm *Remote) CallIdempotent(ctx context.Context, host, path string, in, out any) error {
-	err := rm.Call(ctx, host, path, in, out)
-	if api.KindOf(err) == api.KindUnknown && !Answered(err) && ctx.Err() == nil {
-		err = rm.Call(ctx, host, path, in, out)
-	}
-	return err
+// Idempotent returns a caller that retries once if the outcome is unknown, for example because the other daemon restarted.
+func (rm *Remote) Idempotent() api.Caller {
+	return api.CallerFunc(func(ctx context.Context, host, path string, in, out any) error {
+		err := rm.Call(ctx, host, path, in, out)
+		if api.KindOf(err) == api.KindUnknown && !api.Answered(err) && ctx.Err() == nil {
+			err = rm.Call(ctx, host, path, in, out)
+		}
+		return err
+	})
 }
 
 // ErrNoPeers is returned for a call on a host without peers.
 var ErrNoPeers = errors.New("no peers are configured; see 'virtlvm peer authorize'")
-
-// Answered reports whether an error came from the other daemon, which proves that its host is up.
-func Answered(err error) bool {
-	var remote interface{ Answered() }
-	return errors.As(err, &remote)
-}
 
 // PeerMessage returns the text of a failed call without the host name prefix.
 func PeerMessage(err error) string {

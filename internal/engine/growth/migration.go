@@ -42,21 +42,20 @@ func (x *Extender) extendMigrating(ctx context.Context, h model.Hold, size int64
 	}
 	calling, cancel := context.WithTimeout(ctx, destinationTimeout)
 	defer cancel()
-	var answer api.ExtendAnswer
 	request := api.ExtendRequest{UUID: h.Owner, VGUUID: h.Volume.VG, LVUUID: h.Volume.LV, Volume: h.Name, Size: size}
-	switch err := x.Remote.CallIdempotent(calling, h.Grant.Peer, api.RoutePeerExtend, request, &answer); {
+	switch answer, err := api.CallExtend.Do(calling, x.Remote.Idempotent(), h.Grant.Peer, request); {
 	case err == nil && answer.Unused:
 		return x.extendHere(ctx, h.Target(), size)
 	case err == nil:
 		return x.run(ctx, "refresh", lvm.RefreshCmd(h.Name), h.Target(), answer.Size)
-	case !executor.Answered(err), executor.Unreachable(err), api.Outdated(err):
+	case !api.Answered(err), executor.Unreachable(err), api.Outdated(err):
 		return 0, fmt.Errorf("%w: %w", ErrDestination, err)
 	default:
 		return 0, err
 	}
 }
 
-// ExtendIncoming answers api.RoutePeerExtend.
+// ExtendIncoming answers api.CallExtend.
 func (x *Extender) ExtendIncoming(ctx context.Context, peer string, q api.ExtendRequest) (a api.ExtendAnswer, err error) {
 	if q.Command != "" {
 		a.Size, err = x.extendCopy(ctx, q)

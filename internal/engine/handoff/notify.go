@@ -16,8 +16,7 @@ func (hs *History) notifyPeer(uuid string, grant model.Grant) {
 	go func() {
 		ctx, cancel := context.WithTimeout(hs.Branch(context.Background(), "tells "+grant.Peer+" of "+uuid), 10*time.Second)
 		defer cancel()
-		var none struct{}
-		if err := hs.Remote.Call(ctx, grant.Peer, api.RoutePeerNotice, api.PeerNotice{UUID: uuid}, &none); err != nil {
+		if err := api.CallNotice.Send(ctx, hs.Remote, grant.Peer, api.PeerNotice{UUID: uuid}); err != nil {
 			hs.Log.Debug("cannot notify a peer", "peer", grant.Peer, "err", err)
 		}
 	}()

@@ -115,10 +115,10 @@ func otherSide(s *Record, answer api.HandoffAnswer, err error) api.HandoffSide {
 }
 
 func (hs *History) askHandoff(ctx context.Context, peer, uuid string) (api.HandoffAnswer, error) {
-	var answer api.HandoffAnswer
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := hs.Remote.Call(ctx, peer, api.RoutePeerHandoff, api.HandoffQuery{UUID: uuid}, &answer); err != nil {
+	answer, err := api.CallHandoff.Do(ctx, hs.Remote, peer, api.HandoffQuery{UUID: uuid})
+	if err != nil {
 		return answer, err
 	}
 	ahead := answer.Now.Sub(hs.Now()).Round(time.Second)

@@ -70,16 +70,15 @@ func (cb *ClaimBackend) queryChunk(ctx context.Context, vg string, lvs []string)
 func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.ClaimsQuery) (claims []api.Claim, err error) {
 	short, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	var answer api.ClaimsAnswer
-	err = cb.Remote.Call(short, host, api.RoutePeerClaims, q, &answer)
-	if err == nil || executor.Answered(err) {
+	answer, err := api.CallClaims.Do(short, cb.Remote, host, q)
+	if err == nil || api.Answered(err) {
 		if err := cb.Fencing.recordContact(ctx, host, answer.BootID); err != nil {
 			return nil, err
 		}
 	}
 	switch kind := api.KindOf(err); {
 	case err == nil:
-	case executor.Answered(err), kind != api.KindUnreachable && kind != api.KindUnknown:
+	case api.Answered(err), kind != api.KindUnreachable && kind != api.KindUnknown:
 		return nil, api.NewError(kind, fmt.Sprintf("%s, a member of %s, refused the request: %s", host, q.VG, executor.PeerMessage(err)))
 	case cb.Fencing.isFenced(ctx, host):
 		return nil, ErrFenced

@@ -102,7 +102,8 @@ func (d *DLM) ask(ctx context.Context, vg string, h lease.Host) (a memberAnswer)
 	case h.Name == "":
 		a.err = api.NewError(api.KindLocking, fmt.Sprintf("dlm node %d has no name; set it in the node list of corosync.conf", h.ID))
 	default:
-		if err := d.Remote.Call(d.Branch(ctx, "locks of "+h.Name), h.Name, api.RoutePeerLockd, q, &a.LockdAnswer); err != nil {
+		var err error
+		if a.LockdAnswer, err = api.CallLockd.Do(d.Branch(ctx, "locks of "+h.Name), d.Remote, h.Name, q); err != nil {
 			a.err = api.NewError(api.KindLocking, fmt.Sprintf("%s is in the lockspace of %s, but did not report its locks: %s", h.Name, vg, executor.PeerMessage(err)))
 		}
 	}
@@ -128,4 +129,4 @@ func (d *DLM) answer(ctx context.Context, _ string, q api.LockdQuery) (api.Lockd
 }
 
 // PeerRoute returns the request that other members send.
-func (d *DLM) PeerRoute() api.PeerRoute { return api.NewPeerRoute(api.RoutePeerLockd, d.answer) }
+func (d *DLM) PeerRoute() api.PeerRoute { return api.CallLockd.Handle(d.answer) }

@@ -130,9 +130,8 @@ func (fe *Fencing) mayBeFenced(ctx context.Context, host string) error {
 func (fe *Fencing) Unreachable(ctx context.Context, host string) bool {
 	short, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	var answer api.Hello
-	err := fe.Remote.Call(short, host, api.RoutePeerHello, struct{}{}, &answer)
-	return err != nil && !executor.Answered(err) && executor.Unreachable(err)
+	err := api.CallHello.Send(short, fe.Remote, host, api.None{})
+	return err != nil && !api.Answered(err) && executor.Unreachable(err)
 }
 
 // FencedHosts lists the hosts that are declared powered off.
@@ -209,8 +208,7 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	}
 	short, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
-	var there api.Hello
-	err := fe.Remote.Call(short, host, api.RoutePeerHello, struct{}{}, &there)
+	there, err := api.CallHello.Do(short, fe.Remote, host, api.None{})
 	switch {
 	case err != nil:
 		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))

@@ -104,12 +104,11 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 			dst.History.AddStep(ctx, t.Owner, model.StepRefused, err.Error())
 		}
 	}()
-	var shared api.LendAnswer
 	wait := dst.resolveAsync(ctx, t, d, source, found)
-	err = dst.Remote.CallIdempotent(asking, source, api.RoutePeerLend, api.LendRequest{
+	shared, err := api.CallLend.Do(asking, dst.Remote.Idempotent(), source, api.LendRequest{
 		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt, VerifiesCopy: true, Extends: true, CopyChecked: len(arrival.Disks) > 0,
 		Patience: max(time.Second, shareTimeout-dst.Now().Sub(began)-shareReserve),
-	}, &shared)
+	})
 	here := wait()
 	if here.err != nil {
 		return nil, here.err
@@ -304,9 +303,7 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 
 // askGrant asks the source whether a migration is still in progress. prepare is set for the hook.
 func (dst *Destination) askGrant(ctx context.Context, uuid string, grant model.Grant, prepare bool) (api.GrantAnswer, error) {
-	var answer api.GrantAnswer
-	err := dst.Remote.CallIdempotent(ctx, grant.Peer, api.RoutePeerGrant, api.GrantQuery{UUID: uuid, Grant: grant.ID, Prepare: prepare}, &answer)
-	return answer, err
+	return api.CallGrant.Do(ctx, dst.Remote.Idempotent(), grant.Peer, api.GrantQuery{UUID: uuid, Grant: grant.ID, Prepare: prepare})
 }
 
 // setAttempt binds the incoming holds to their prepare hook.

@@ -126,8 +126,9 @@ func (dst *Destination) runsElsewhere(ctx context.Context, uuid string, found []
 		}
 	}
 	hosts := slices.Sorted(maps.Keys(names))
-	answers := env.Map(hosts, func(host string) (a api.GuestAnswer) {
-		if err := dst.Remote.Call(dst.Branch(ctx, "asks "+host), host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &a); err != nil {
+	answers := env.Map(hosts, func(host string) api.GuestAnswer {
+		a, err := api.CallGuest.Do(dst.Branch(ctx, "asks "+host), dst.Remote, host, api.GuestQuery{UUID: uuid})
+		if err != nil {
 			dst.Log.Warn("cannot determine whether a guest is running on another host", "guest", uuid, "host", host, "err", err)
 		}
 		return a

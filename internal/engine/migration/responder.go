@@ -96,9 +96,10 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 }
 
 // Notice handles a peer's hint that it has released locks which a local guest awaits.
-func (re *Responder) Notice(peer string, n api.PeerNotice) {
+func (re *Responder) Notice(_ context.Context, peer string, n api.PeerNotice) (api.None, error) {
 	re.Signals.Urgent.Set()
 	re.Signals.Kick()
 	c := &executor.Cause{Text: "peer " + peer, Record: true}
-	re.Executor.RecordPeer(context.Background(), c, "notice "+n.UUID, re.Now(), struct{}{}, nil)
+	re.Executor.RecordPeer(context.Background(), c, "notice "+n.UUID, re.Now(), api.None{}, nil)
+	return api.None{}, nil
 }

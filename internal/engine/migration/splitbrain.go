@@ -58,8 +58,7 @@ func (mo *Monitor) guestRuns(uuid string) bool {
 func (mo *Monitor) splitBrainError(ctx context.Context, uuid, guest, host string, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	var there api.GuestAnswer
-	err := mo.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: uuid}, &there)
+	there, err := api.CallGuest.Do(ctx, mo.Remote, host, api.GuestQuery{UUID: uuid})
 	switch {
 	case err == nil && there.Runs && mo.isolated(ctx, uuid):
 		return fmt.Errorf("guest %s is running on %s, and its stale source domain on this host was resumed; the stale domain is isolated from its volumes and cannot write: run 'virsh destroy %s' on %s", message.Quote(guest), host, message.Quote(guest), mo.Host)

@@ -70,11 +70,7 @@ func (mo *Monitor) checkResumedSource(ctx context.Context, h model.Hold) {
 func (mo *Monitor) askDestination(ctx context.Context, peer, uuid, attempt string) (api.GuestAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	var there api.GuestAnswer
-	if err := mo.Remote.Call(ctx, peer, api.RoutePeerGuest, api.GuestQuery{UUID: uuid, Attempt: attempt}, &there); err != nil {
-		return api.GuestAnswer{}, err
-	}
-	return there, nil
+	return api.CallGuest.Do(ctx, mo.Remote, peer, api.GuestQuery{UUID: uuid, Attempt: attempt})
 }
 
 // markStale gives a guest's exclusive holds a StaleGrant, and reports whether it did. It does nothing if isolation is

@@ -208,8 +208,8 @@ func (ins *Inspector) peerUses(ctx context.Context, host string, passive bool, v
 	for _, v := range vols {
 		q.Volumes = append(q.Volumes, api.LentVolume{VGUUID: v.ID.VG, LVUUID: v.ID.LV, Name: v.Name()})
 	}
-	var a api.WritersAnswer
-	if err := ins.Remote.Call(ctx, host, api.RoutePeerNamed, q, &a); err != nil {
+	a, err := api.CallNamed.Do(ctx, ins.Remote, host, q)
+	if err != nil {
 		return nil, err
 	}
 	if len(a.Uses) == 0 && a.Guest != "" { // the oldest release reports one guest and no details
@@ -242,8 +242,11 @@ func (ins *Inspector) runsOnOtherHost(ctx context.Context, u api.VolumeUse, peer
 		return true
 	}
 	return slices.ContainsFunc(peers, func(host string) bool {
-		var a api.GuestAnswer
-		return host != u.Host && ins.Remote.Call(ctx, host, api.RoutePeerGuest, api.GuestQuery{UUID: u.UUID}, &a) == nil && a.Present && a.State != "unknown"
+		if host == u.Host {
+			return false
+		}
+		a, err := api.CallGuest.Do(ctx, ins.Remote, host, api.GuestQuery{UUID: u.UUID})
+		return err == nil && a.Present && a.State != "unknown"
 	})
 }
 

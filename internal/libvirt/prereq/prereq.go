@@ -46,6 +46,9 @@ type Need struct {
 	Salt  string `json:"salt,omitempty"`
 }
 
+// Call asks another host whether a guest could start there.
+var Call = api.PeerCall[Query, Answer]{Path: "/v1/peer/guest/prerequisites", Feature: api.FeatureThin}
+
 // Query is the request of api.RoutePeerPrerequisites.
 type Query struct {
 	UUID  string `json:"uuid"`
