@@ -10,9 +10,9 @@ import (
 
 // pruneArchives limits LVM's archive of the managed VGs until ctx ends.
 func (d *Daemon) pruneArchives(ctx context.Context) {
-	root := d.config.Load().Paths.Root
+	root := d.Config().Paths.Root
 	repeat(ctx, 2*time.Minute, func() time.Duration {
-		if groups := d.engine.Reporter.Spaces(); len(groups) > 0 {
+		if groups := d.Engine.Reporter.Spaces(); len(groups) > 0 {
 			settings, err := lvm.New(d.exec, root+"/sys").Config(ctx, "backup/archive_dir")
 			for _, g := range groups {
 				if dir := settings["archive_dir"]; dir != "" {
@@ -20,7 +20,7 @@ func (d *Daemon) pruneArchives(ctx context.Context) {
 				}
 			}
 			if err != nil && ctx.Err() == nil {
-				d.log.Warn("cannot prune LVM's metadata archive; will retry", "err", err)
+				d.Log.Warn("cannot prune LVM's metadata archive; will retry", "err", err)
 			}
 		}
 		return 10 * time.Minute

@@ -17,29 +17,20 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/check"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/status"
 	"virtlvm/internal/journal"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/relay"
-	"virtlvm/internal/san/lease"
-	"virtlvm/internal/san/lvm"
 )
 
 // checkTime bounds the checks of one host without a daemon.
 const checkTime = 3 * time.Minute
-
-// checkParts are the dependencies that the engine and the checks share.
-type checkParts struct {
-	lvm      *lvm.LVM
-	leases   *lease.Reader
-	resolver *domain.Resolver
-	looks    run.Runner
-	bootID   string
-}
 
 // Check runs the checks without a daemon and writes the report as JSON: for `virtlvm
 // check` where virtlvmd cannot be reached. It changes nothing, the database included.
@@ -47,7 +38,7 @@ func Check(configPath string, out io.Writer) error {
 	if os.Geteuid() != 0 {
 		return errors.New("-check must be run as root")
 	}
-	d := &Daemon{configPath: configPath, log: slog.New(slog.DiscardHandler)}
+	d := &Daemon{configPath: configPath}
 	cfg, err := config.Load(configPath)
 	if err != nil {
 		cfg = config.Default() // the report includes the error
@@ -57,13 +48,13 @@ func Check(configPath string, out io.Writer) error {
 		return fmt.Errorf("cannot create a directory for command output: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(d.scratch) }() // a private temporary directory
-	if d.engine, err = d.newEngine(); err != nil {
+	if err := d.assemble(nil, slog.New(slog.DiscardHandler)); err != nil {
 		return err
 	}
 	defer d.peers.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), checkTime)
 	defer cancel()
-	report, err := d.newChecker(true).Check(ctx)
+	report, err := d.checker.Check(ctx)
 	if err != nil {
 		return err
 	}
@@ -72,40 +63,44 @@ func Check(configPath string, out io.Writer) error {
 
 // newChecker wires the checks to this host. alone: without a daemon.
 func (d *Daemon) newChecker(alone bool) *check.Checker {
-	cfg := d.config.Load()
-	return check.New(check.Sources{
-		LVM: d.parts.lvm, Leases: d.parts.leases, Engine: checkAPI(d.engine), Guests: d.observer, Resolver: d.parts.resolver,
-		Peers: d.peers, Runner: d.parts.looks,
+	cfg := d.Config()
+	sources := check.Sources{
+		LVM: d.LVM, Leases: d.Leases, Engine: checkAPI(d.Engine), Guests: d.Guests, Resolver: d.Resolver,
+		Peers: d.peers, Runner: d.Looks,
 		Journal: func() (check.Journal, error) {
 			return journal.Inspect(filepath.Join(cfg.Paths.StateDir, "virtlvm.db"))
 		},
 		Root: os.DirFS(filepath.Join("/", cfg.Paths.Root)), Proc: os.DirFS(cfg.Paths.Proc), Sys: os.DirFS(cfg.Paths.Sys),
 		Have: haveIn(cfg.Paths.Tools), Stat: os.Stat, Version: d.askSocket, Space: space,
 		Label: func(path string) (string, error) { return label(filepath.Join("/", cfg.Paths.Root, path)) },
-		Alone: alone, Host: d.host, BootID: d.parts.bootID, Now: time.Now, Uptime: uptime,
+		Alone: alone, Host: d.Host, BootID: d.BootID, Now: time.Now, Uptime: uptime,
 		Pause:   func() { time.Sleep(2 * time.Second) },
-		Scope:   func() []string { return d.config.Load().NamedVGs() },
-		Members: func() map[string][]string { return d.config.Load().Claims() },
-		Keep:    func() time.Duration { return d.config.Load().Journal.Keep },
+		Scope:   func() []string { return d.Config().NamedVGs() },
+		Members: func() map[string][]string { return d.Config().Claims() },
+		Keep:    func() time.Duration { return d.Config().Journal.Keep },
 		Config: func() error {
 			_, err := config.Load(d.configPath)
 			return err
 		},
 		RunDir: cfg.Paths.RunDir, StateDir: cfg.Paths.StateDir,
 		BreakGlass: func() string {
-			if !d.settings().BreakGlass() {
+			if !d.Engine.Settings().BreakGlass() {
 				return ""
 			}
 			return cfg.Paths.BreakGlass
 		},
-		Spool: d.countSpool, Registered: d.auditRegistered, Ties: d.hardwareTies, Differing: d.differingDefinitions, Ports: d.ports().Test,
-		Untuned: func(ctx context.Context) []string { return d.kindDeps(d.jobs).Untuned(view.New(ctx)) },
+		Spool: d.CountSpool, Ports: d.Ports().Test,
+		Untuned: func(ctx context.Context) []string { return d.Deps().Untuned(view.New(ctx)) },
 		Transport: func(at time.Time) error {
-			m := d.config.Load().Migration
-			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.host, at)
+			m := d.Config().Migration
+			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.Host, at)
 			return err
 		},
-	}, d.peers)
+	}
+	if !alone { // the registry and the peers need the daemon
+		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
+	}
+	return check.New(sources, d.peers)
 }
 
 // haveIn returns a function that searches dirs, or the standard directories, for a program.
@@ -132,7 +127,7 @@ func (d *Daemon) askSocket(ctx context.Context, path string) error {
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
 		if err == nil && filepath.Base(path) == filepath.Base(api.PeerSocketPath) {
-			if err = relay.Introduce(conn, d.host); err != nil {
+			if err = relay.Introduce(conn, d.Host); err != nil {
 				err = errors.Join(err, conn.Close())
 			}
 		}
@@ -174,4 +169,12 @@ func label(path string) (string, error) {
 		return "", err
 	}
 	return strings.TrimRight(string(buffer[:n]), "\x00"), nil
+}
+
+func checkAPI(e *engine.Engine) check.Engine {
+	return struct {
+		*status.Reporter
+		*locking.ClaimBackend
+		*activation.Operator
+	}{e.Reporter, e.ClaimBackend, e.Operator}
 }

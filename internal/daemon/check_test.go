@@ -53,11 +53,11 @@ func TestAskSocket(t *testing.T) {
 		return path
 	}
 	plain := func(l net.Listener) net.Listener { return l }
-	d := &Daemon{host: "kvm-a"}
+	d := host(t, false, nil)
 	assert.NoError(t, d.askSocket(t.Context(), serve("virtlvm.sock", 200, plain)))
 	assert.NoError(t, d.askSocket(t.Context(), serve("peer.sock", 200, server.PeerListener)))
 	assert.ErrorContains(t, d.askSocket(t.Context(), serve("bad.sock", 500, plain)), "500")
 	assert.Error(t, d.askSocket(t.Context(), filepath.Join(dir, "none.sock")))
-	d.host = ""
+	d.Host = ""
 	assert.Error(t, d.askSocket(t.Context(), filepath.Join(dir, "peer.sock")), "an unnamed host is no peer")
 }

@@ -23,7 +23,7 @@ const (
 // fenceStatus runs the configured program, if any, for a host. Exit code 0 means powered off, 1 means
 // not powered off, and anything else is an error.
 func (d *Daemon) fenceStatus(ctx context.Context, host string) (off bool, err error) {
-	command := d.config.Load().Peers.FenceStatus
+	command := d.Config().Peers.FenceStatus
 	if command == "" {
 		return false, nil
 	}

@@ -157,14 +157,14 @@ func TestFenceStatusOfTheConfiguration(t *testing.T) {
 // Requests of all kinds are counted, those of `virtlvm check` as well.
 func TestRequestsToHostsAreCounted(t *testing.T) {
 	d := host(t, false, nil)
-	d.config.Load().Peers.Hosts["kvm-b"] = "unix://" + filepath.Join(t.TempDir(), "none.sock")
+	d.Config().Peers.Hosts["kvm-b"] = "unix://" + filepath.Join(t.TempDir(), "none.sock")
 	d.counters = newCounters()
-	d.peers = d.newPeers()
+	d.peers = d.newPeers(d.Host, d.Log)
 	t.Cleanup(d.peers.Close)
 	_, err := d.peers.Probe(t.Context(), "kvm-b") // check
 	require.Error(t, err)
 	require.Error(t, d.peers.Do(t.Context(), "kvm-b", "GET", api.RoutePeerCheck, nil, nil)) // check --cluster
-	require.Error(t, caller{d}.Call(t.Context(), "kvm-b", api.CallHello.Path, struct{}{}, nil))
+	require.Error(t, api.CallHello.Send(t.Context(), transport{d.peers}, "kvm-b", api.None{}))
 	var b strings.Builder
 	require.NoError(t, writeText(&b, d.counters.registry))
 	assert.Contains(t, b.String(), `virtlvm_peer_errors_total{host="kvm-b",kind="unreachable"} 3`+"\n")
@@ -190,21 +190,19 @@ func TestAnswersEndADeclaration(t *testing.T) {
 	t.Cleanup(func() { _ = srv.Close() })
 
 	d := host(t, false, nil)
-	d.config.Load().Peers.Hosts["kvm-b"] = "unix://" + l.Addr().String()
-	d.counters, d.store = newCounters(), journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
-	d.peers = d.newPeers()
+	d.Config().Peers.Hosts["kvm-b"] = "unix://" + l.Addr().String()
+	d.Config().Paths.RunDir = dir
+	t.Setenv("VIRTLVM_HOST_NAME", "kvm-a")
+	require.NoError(t, d.assemble(journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")}), d.Log))
 	t.Cleanup(d.peers.Close)
-	require.NoError(t, d.store.Open(t.Context()))
-	t.Cleanup(func() { _ = d.store.Close() })
-	require.NoError(t, d.store.PutFenced(t.Context(), model.Fenced{Host: "kvm-b", Here: "boot", By: "tester", At: 1}))
-	d.engine = engine.New(engine.Deps{
-		Journal: d.store, BootID: "boot", Now: time.Now, Log: d.log, Settings: func() env.Settings { return env.Settings{} },
-	})
-	d.engine.Load(t.Context())
-	require.Len(t, d.engine.Fencing.FencedHosts(), 1)
-	require.ErrorContains(t, caller{d}.Call(t.Context(), "kvm-b", api.CallHello.Path, struct{}{}, nil), "no such route")
-	assert.Empty(t, d.engine.Fencing.FencedHosts())
-	left, err := d.store.Fenced(t.Context())
+	require.NoError(t, d.Store.Open(t.Context()))
+	t.Cleanup(func() { _ = d.Store.Close() })
+	require.NoError(t, d.Store.PutFenced(t.Context(), model.Fenced{Host: "kvm-b", Here: d.BootID, By: "tester", At: 1}))
+	d.Engine.Load(t.Context())
+	require.Len(t, d.Engine.Fencing.FencedHosts(), 1)
+	require.ErrorContains(t, d.Peers.Call(t.Context(), "kvm-b", api.CallHello.Path, struct{}{}, nil), "no such route")
+	assert.Empty(t, d.Engine.Fencing.FencedHosts())
+	left, err := d.Store.Fenced(t.Context())
 	require.NoError(t, err)
 	assert.Empty(t, left)
 }

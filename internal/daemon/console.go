@@ -14,7 +14,7 @@ import (
 func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWriteCloser, error) {
 	ctx, cancel := context.WithTimeout(view.New(ctx), time.Minute)
 	defer cancel()
-	k := d.kindDeps(d.jobs)
+	k := d.Deps()
 	if !server.FromPeer(ctx) {
 		g, err := k.Lookup().Resolve(ctx, q.Guest)
 		if err == nil {
@@ -23,7 +23,7 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 		if err != nil {
 			return nil, err
 		}
-		if q.Guest = g.Name; g.Running() && g.Host != d.host {
+		if q.Guest = g.Name; g.Running() && g.Host != d.Host {
 			if err := k.Require(ctx, api.FeatureSettings, g.Host); err != nil {
 				return nil, err
 			}
@@ -34,8 +34,8 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 	case !runs:
 		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start'")
 	case q.VNC:
-		return d.newVirt().Display(ctx, dom.UUID)
+		return d.virt.Display(ctx, dom.UUID)
 	default:
-		return d.newVirt().Serial(ctx, dom.UUID, q.Force)
+		return d.virt.Serial(ctx, dom.UUID, q.Force)
 	}
 }

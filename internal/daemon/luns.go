@@ -10,23 +10,23 @@ import (
 
 // watchLUNs follows the changes of the SAN that this host has missed, and reports a manual pvmove, until ctx ends.
 func (d *Daemon) watchLUNs(ctx context.Context) {
-	if d.engine.Signals.AwaitReady(ctx) != nil {
+	if d.Engine.Signals.AwaitReady(ctx) != nil {
 		return
 	}
-	k := d.kindDeps(d.jobs)
+	k := d.Deps()
 	go repeat(ctx, 2*time.Second, func() time.Duration {
-		if mirrors, _ := filepath.Glob(filepath.Join(d.config.Load().Paths.Root, "/dev/mapper/*-pvmove[0-9]*")); len(mirrors) == 0 {
-			d.engine.Health.Set("pvmove", nil)
+		if mirrors, _ := filepath.Glob(filepath.Join(d.Config().Paths.Root, "/dev/mapper/*-pvmove[0-9]*")); len(mirrors) == 0 {
+			d.Engine.Health.Set("pvmove", nil)
 			return 2 * time.Second
 		}
-		d.engine.Health.Set("pvmove", vg.ManualMoves(ctx, k))
+		d.Engine.Health.Set("pvmove", vg.ManualMoves(ctx, k))
 		return 5 * time.Second
 	})
 	const shortest, longest = 15 * time.Second, 10 * time.Minute
 	pause := shortest
 	repeat(ctx, pause, func() time.Duration {
-		compared, problems := vg.CatchUp(ctx, k, d.config.Load().Scope.Includes)
-		d.engine.Health.Set("LUNs", problems)
+		compared, problems := vg.CatchUp(ctx, k, d.Config().Scope.Includes)
+		d.Engine.Health.Set("LUNs", problems)
 		switch pause = min(pause+shortest, longest); {
 		case problems != nil:
 			return min(pause, time.Minute)

@@ -133,13 +133,13 @@ func (d *Daemon) writeTextfiles(ctx context.Context) {
 	said := ""
 	for {
 		problem := ""
-		if path := d.config.Load().Metrics.Textfile; path != "" {
+		if path := d.Config().Metrics.Textfile; path != "" {
 			if err := d.writeTextfile(ctx, path); err != nil && ctx.Err() == nil {
 				problem = err.Error()
 			}
 		}
 		if problem != said && problem != "" {
-			d.log.Warn("cannot write metrics.textfile", "err", problem)
+			d.Log.Warn("cannot write metrics.textfile", "err", problem)
 		}
 		said = problem
 		select {

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/version"
+	"virtlvm/internal/cluster/ha"
 )
 
 // scrape is a registry for the values that are read anew on each request.
@@ -28,8 +29,8 @@ func (s scrape) gauge(name, help string, value float64) {
 // writeMetrics writes all metrics; it runs no program.
 func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	s := scrape{prometheus.NewRegistry()}
-	s.gauges("virtlvm_info", "Version and host name of the daemon.", "version", "host").WithLabelValues(version.Version, validLabel(d.host)).Set(1)
-	now := d.engine.Reporter.Summary()
+	s.gauges("virtlvm_info", "Version and host name of the daemon.", "version", "host").WithLabelValues(version.Version, validLabel(d.Host)).Set(1)
+	now := d.Engine.Reporter.Summary()
 	s.gauge("virtlvm_ready", "1 once the first reconciliation pass has finished.", flag(now.Ready))
 	holds := s.gauges("virtlvm_holds", "Holds on this host by wanted mode; retained is a subset of ex.", "mode")
 	for mode, n := range map[string]int{"ex": now.Holds.Exclusive, "sh": now.Holds.Shared, "off": now.Holds.Ending, "retained": now.Holds.Retained} {
@@ -37,12 +38,12 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	}
 	s.pending(now.Pending, time.Now())
 	// The engine already counts an unreadable journal as a problem.
-	_, unresolved, _ := d.commands.Summary(ctx)
-	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(now.Problems+len(unresolved)+len(d.engine.Reporter.SpaceWarnings())))
-	s.space(d.engine.Reporter)
-	s.backups(d.backups.LastStatus())
-	s.restarts(d.supervisor)
-	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without protection.", flag(d.settings().BreakGlass()))
+	_, unresolved, _ := d.Commands().Summary(ctx)
+	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(now.Problems+len(unresolved)+len(d.Engine.Reporter.SpaceWarnings())))
+	s.space(d.Engine.Reporter)
+	s.backups(d.Backups().LastStatus())
+	s.restarts(d.Supervisor)
+	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without protection.", flag(d.Engine.Settings().BreakGlass()))
 	passes := newCounter(s, "virtlvm_reconcile_passes_total", "Reconciliation passes by outcome.", "outcome")
 	for outcome, n := range now.Passes {
 		passes.WithLabelValues(outcome).Add(float64(n))
@@ -51,11 +52,11 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	for k, n := range now.Changes {
 		changes.WithLabelValues(k.Kind, k.Cause, k.State).Add(float64(n))
 	}
-	spool := d.countSpool()
+	spool := d.CountSpool()
 	files := s.gauges("virtlvm_spool_events", "Spooled hook events that are waiting or unreadable.", "state")
 	files.WithLabelValues("waiting").Set(float64(spool.Waiting))
 	files.WithLabelValues("broken").Set(float64(spool.Broken))
-	if rows, err := d.store.Rows(ctx); err == nil {
+	if rows, err := d.Store.Rows(ctx); err == nil {
 		tables := s.gauges("virtlvm_journal_rows", "Number of journal rows by table.", "table")
 		for table, n := range rows {
 			tables.WithLabelValues(table).Set(float64(n))
@@ -101,4 +102,34 @@ func flag(b bool) float64 {
 		return 1
 	}
 	return 0
+}
+
+// backups reports the guests of the whole cluster that have a policy, so that the loss of a host hides none.
+func (s scrape) backups(all []api.BackupStatus) {
+	succeeded := s.gauges("virtlvm_backup_last_success_timestamp_seconds", "Time of a guest's last scheduled backup; 0 if it has none.", "guest", "policy")
+	verified := s.gauges("virtlvm_backup_last_verified_timestamp_seconds", "Time of the last successful scheduled verification; 0 if there was none.", "guest", "policy")
+	overdue := s.gauges("virtlvm_backup_overdue", "1 while a scheduled backup is overdue.", "guest", "policy")
+	failed := s.gauges("virtlvm_backup_failed", "1 if the last scheduled backup, prune, verification or test has failed.", "guest", "policy")
+	booted := s.gauges("virtlvm_backup_last_booted_timestamp_seconds", "Time at which a guest last booted from its backup, as its agent confirmed; 0 if never.", "guest")
+	for _, b := range all {
+		if booted.WithLabelValues(validLabel(b.Guest)).Set(float64(max(0, b.LastBooted.Unix()))); b.Policy == "" {
+			continue
+		}
+		labels := []string{validLabel(b.Guest), b.Policy}
+		succeeded.WithLabelValues(labels...).Set(float64(max(0, b.LastSuccess.Unix())))
+		verified.WithLabelValues(labels...).Set(float64(max(0, b.LastVerified.Unix())))
+		overdue.WithLabelValues(labels...).Set(flag(b.Overdue))
+		failed.WithLabelValues(labels...).Set(flag(b.State == api.BackupFailed))
+	}
+}
+
+// restarts reports the automatic restarts of this host, and the state of all guests that have them enabled.
+func (s scrape) restarts(from *ha.Supervisor) {
+	total := newCounter(s, "virtlvm_ha_restarts_total", "Automatic restarts that this host has attempted, by outcome.", "outcome")
+	total.WithLabelValues("ok").Add(float64(from.Restarted.Load()))
+	total.WithLabelValues("failed").Add(float64(from.Failed.Load()))
+	states := s.gauges("virtlvm_ha_guest_state", "1 for the current state of a guest with automatic restart.", "guest", "state")
+	for guest, state := range from.States() {
+		states.WithLabelValues(validLabel(guest), state).Set(1)
+	}
 }

@@ -11,20 +11,20 @@ import (
 // surveySpace keeps the capacity in status and metrics current, and logs its warnings.
 func (d *Daemon) surveySpace(ctx context.Context) {
 	const shortestPause = 5 * time.Second
-	if d.engine.Signals.AwaitReady(ctx) != nil {
+	if d.Engine.Signals.AwaitReady(ctx) != nil {
 		return
 	}
 	for warned := map[string]bool{}; ; {
-		d.engine.Reporter.SurveySpace(ctx)
-		for _, g := range d.engine.Reporter.Spaces() {
+		d.Engine.Reporter.SurveySpace(ctx)
+		for _, g := range d.Engine.Reporter.Spaces() {
 			text := cmp.Or(g.Warning(), g.Metadata.Warning(g.Name))
 			if text != "" && !warned[g.Name] {
-				d.log.Warn("problem", "topic", "capacity", "problem", text)
+				d.Log.Warn("problem", "topic", "capacity", "problem", text)
 			}
 			warned[g.Name] = text != ""
 		}
 		select {
-		case <-time.After(max(shortestPause, d.config.Load().Reconcile.Interval)):
+		case <-time.After(max(shortestPause, d.Config().Reconcile.Interval)):
 		case <-ctx.Done():
 			return
 		}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,12 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/run/runtest"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command"
 	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/autobackup"
-	"virtlvm/internal/engine"
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
 )
 
@@ -58,15 +54,12 @@ func TestTextfile(t *testing.T) {
 	dir := t.TempDir()
 	cfg := config.Default()
 	cfg.Paths.StateDir = dir
-	d := &Daemon{
-		host: "kvm-a", counters: newCounters(), store: journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")}),
-		engine: engine.New(engine.Deps{Now: time.Now, Settings: func() env.Settings { return env.Settings{} }}),
-	}
-	d.supervisor = &ha.Supervisor{}
-	d.backups = autobackup.New(autobackup.Options{Env: d.engine.Env})
+	cfg.Paths.RunDir = dir
+	d := &Daemon{}
 	d.config.Store(cfg)
-	d.commands = command.New(command.Options{Journal: d.store})
-	require.NoError(t, d.store.Open(t.Context()))
+	t.Setenv("VIRTLVM_HOST_NAME", "kvm-a")
+	require.NoError(t, d.assemble(journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")}), slog.New(slog.DiscardHandler)))
+	require.NoError(t, d.Store.Open(t.Context()))
 	cfg.Paths.BreakGlass = filepath.Join(dir, "break-glass")
 	require.NoError(t, os.WriteFile(cfg.Paths.BreakGlass, nil, 0o600))
 	path := filepath.Join(dir, "virtlvm.prom")
@@ -89,7 +82,7 @@ func TestTextfile(t *testing.T) {
 	assert.Empty(t, left)
 	require.Error(t, d.writeTextfile(t.Context(), filepath.Join(dir, "nowhere", "virtlvm.prom")))
 	// An unavailable database omits only the row counts.
-	require.NoError(t, d.store.Close())
+	require.NoError(t, d.Store.Close())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.NoError(t, d.writeTextfile(ctx, path))

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"os"
@@ -39,20 +40,20 @@ func ourHostName(path string) string {
 }
 
 // newPeers creates the peer client without opening connections.
-func (d *Daemon) newPeers() *peer.Peers {
+func (d *Daemon) newPeers(host string, log *slog.Logger) *peer.Peers {
 	return peer.New(peer.Options{
-		Self: func() string { return d.host },
+		Self: func() string { return host },
 		Discover: func(ctx context.Context) ([]string, error) {
-			live, err := d.engine.Cluster.LiveHosts(ctx)
+			live, err := d.Engine.Cluster.LiveHosts(ctx)
 			if len(live) > 0 {
 				err = nil // 'virtlvm status' reports the unreadable lockspace
 			}
-			return append(live, members(d.config.Load())...), err
+			return append(live, members(d.Config())...), err
 		},
 		Observe: d.counters.called,
-		Log:     d.log,
+		Log:     log,
 		Config: func() peer.Config {
-			cfg := d.config.Load().Peers
+			cfg := d.Config().Peers
 			return peer.Config{
 				Discover: cfg.Discover, Hosts: cfg.Hosts, SSHDir: cfg.SSHDir,
 				ConnectTimeout: cfg.ConnectTimeout, CallTimeout: cfg.CallTimeout, Parallel: cfg.Parallel,
@@ -74,12 +75,12 @@ func (d *Daemon) connectPeers(ctx context.Context) {
 	}
 }
 
-// caller sends peer requests for the engine and the lock manager.
-type caller struct{ d *Daemon }
+// transport implements holders.Peers.
+type transport struct{ *peer.Peers }
 
 // Names implements holders.Peers.
-func (c caller) Names(ctx context.Context) ([]string, error) {
-	peers, err := c.d.peers.List(ctx)
+func (t transport) Names(ctx context.Context) ([]string, error) {
+	peers, err := t.List(ctx)
 	names := make([]string, len(peers))
 	for i, p := range peers {
 		names[i] = p.Name
@@ -87,36 +88,24 @@ func (c caller) Names(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// Each implements holders.Peers.
-func (c caller) Each(ctx context.Context, names []string, fn func(context.Context, string) error) map[string]error {
-	return c.d.peers.Each(ctx, names, fn)
-}
-
-// Call implements activation.Peers.
-func (c caller) Call(ctx context.Context, host, path string, in, out any) error {
-	err := c.d.peers.Do(ctx, host, http.MethodPost, path, in, out)
-	// The engine handles claim responses itself, because they include the boot ID.
-	if path != api.CallClaims.Path && (err == nil || api.Answered(err)) {
-		if herr := c.d.engine.Fencing.Heard(ctx, host); herr != nil {
-			c.d.log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", herr)
-		}
-	}
-	return err
+// Call implements api.Caller.
+func (t transport) Call(ctx context.Context, host, path string, in, out any) error {
+	return t.Do(ctx, host, http.MethodPost, path, in, out)
 }
 
 // listPeers lists the other hosts.
 func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 	peers, err := d.peers.List(ctx)
-	if err != nil && !d.engine.Signals.Ready() { // the first pass finds the lockspaces
+	if err != nil && !d.Engine.Signals.Ready() { // the first pass finds the lockspaces
 		starting, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
-		if d.engine.Signals.AwaitReady(starting) == nil {
+		if d.Engine.Signals.AwaitReady(starting) == nil {
 			peers, err = d.peers.List(ctx)
 		}
 	}
-	cfg := d.config.Load().Peers
+	cfg := d.Config().Peers
 	answer := api.Peers{
-		Host: d.host, Peers: peers, SSHDir: cfg.SSHDir,
+		Host: d.Host, Peers: peers, SSHDir: cfg.SSHDir,
 		ConnectTimeout: cfg.ConnectTimeout, CallTimeout: cfg.CallTimeout, Discover: cfg.Discover,
 	}
 	if err != nil {
@@ -128,17 +117,17 @@ func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 // peerAllowed accepts a host that is configured or is alive in a local lockspace. A key alone is not
 // sufficient after a host has left the cluster.
 func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
-	if name == d.host {
+	if name == d.Host {
 		return api.NewError(api.KindForbidden, name+" is this host's own name; correct --peer in authorized_keys, or rename the "+
 			"calling host")
 	}
-	cfg := d.config.Load()
+	cfg := d.Config()
 	if _, listed := cfg.Peers.Hosts[name]; listed || slices.Contains(members(cfg), name) {
 		return nil
 	}
 	live, err := d.liveHosts(ctx, liveFor)
 	// The host may have just joined, or this daemon may have just started.
-	if !slices.Contains(live, name) && (err == nil || d.engine.Signals.AwaitReady(ctx) == nil) {
+	if !slices.Contains(live, name) && (err == nil || d.Engine.Signals.AwaitReady(ctx) == nil) {
 		live, err = d.liveHosts(ctx, unknownHostFor)
 	}
 	switch {
@@ -147,7 +136,7 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	case err != nil:
 		return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", name, err))
 	}
-	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.host, strings.Join(live, ", ")))
+	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.Host, strings.Join(live, ", ")))
 }
 
 // forgetPeer deletes the keys of a removed host. The daemon's sandbox protects these files, so a transient unit does it.
@@ -158,7 +147,7 @@ func (d *Daemon) forgetPeer(ctx context.Context, host string) error {
 			return fmt.Errorf("cannot delete the keys of %s: %w", host, err)
 		}
 	}
-	if _, listed := d.config.Load().Peers.Hosts[host]; listed {
+	if _, listed := d.Config().Peers.Hosts[host]; listed {
 		return fmt.Errorf("delete %s from [peers.hosts] in %s", host, d.configPath)
 	}
 	return nil
@@ -167,20 +156,20 @@ func (d *Daemon) forgetPeer(ctx context.Context, host string) error {
 // alone explains why no guest can migrate from this host: there are no configured or live peers, or
 // they cannot request its volumes. Otherwise it returns "".
 func (d *Daemon) alone(ctx context.Context) string {
-	cfg := d.config.Load()
+	cfg := d.Config()
 	live, err := d.liveHosts(ctx, liveFor)
 	if err != nil && len(live) == 0 {
-		d.log.Warn("the peer list is incomplete", "err", err)
+		d.Log.Warn("the peer list is incomplete", "err", err)
 	}
-	if len(live) > 0 && err == nil && !slices.Contains(live, d.host) {
-		return "this host is not in the lockspace as " + d.host + ", so other hosts cannot request its volumes; set our_host_name " +
+	if len(live) > 0 && err == nil && !slices.Contains(live, d.Host) {
+		return "this host is not in the lockspace as " + d.Host + ", so other hosts cannot request its volumes; set our_host_name " +
 			"or the corosync node name (see 'virtlvm check')"
 	}
 	names := append(slices.Collect(maps.Keys(cfg.Peers.Hosts)), members(cfg)...)
 	if cfg.Peers.Discover {
 		names = append(names, live...)
 	}
-	if !slices.ContainsFunc(names, func(name string) bool { return name != d.host }) {
+	if !slices.ContainsFunc(names, func(name string) bool { return name != d.Host }) {
 		return "no other hosts are known; see 'virtlvm peer test'"
 	}
 	return ""
@@ -201,9 +190,32 @@ func (d *Daemon) liveHosts(ctx context.Context, age time.Duration) ([]string, er
 	if time.Since(d.live.at) < age {
 		return d.live.names, d.live.more
 	}
-	names, err := d.engine.Cluster.LiveHosts(ctx)
+	names, err := d.Engine.Cluster.LiveHosts(ctx)
 	if err == nil || len(names) > 0 {
 		d.live.names, d.live.more, d.live.at = names, err, time.Now()
 	}
 	return names, err
+}
+
+// libvirtURI returns the non-interactive qemu+ssh URI for another host, based on its peer address.
+func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
+	all, err := d.peers.List(ctx)
+	for _, p := range all {
+		if p.Name != host {
+			continue
+		}
+		t, err := api.ParseTarget(p.URL)
+		if t.Socket != "" && d.platform.LibvirtURI != nil {
+			return d.platform.LibvirtURI(host), nil
+		}
+		if err != nil || t.Socket != "" {
+			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("the address of host %s (%s) cannot be used for libvirt; "+
+				"specify a libvirt URI with --uri", host, p.URL))
+		}
+		return "qemu+" + t.String() + "/system?no_tty=1", nil
+	}
+	if err != nil {
+		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", host, err))
+	}
+	return "", api.NewError(api.KindNotFound, fmt.Sprintf("unknown host %s; see 'virtlvm host list'", host))
 }

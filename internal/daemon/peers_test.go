@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
@@ -26,7 +27,8 @@ import (
 // host is kvm-a, in a lockspace with some live hosts and a configuration with others.
 func host(t *testing.T, discover bool, live []string, listed ...string) *Daemon {
 	t.Helper()
-	d := &Daemon{host: "kvm-a", log: slog.New(slog.DiscardHandler)}
+	d := &Daemon{}
+	d.Node = &node.Node{System: node.System{Host: "kvm-a", Config: d.config.Load, Log: slog.New(slog.DiscardHandler)}}
 	cfg := config.Default()
 	cfg.Peers.Discover = discover
 	for _, name := range listed {
@@ -56,8 +58,8 @@ func TestWhoIsAPeer(t *testing.T) {
 func TestListPeersTellsOfDiscovery(t *testing.T) {
 	for _, discover := range []bool{true, false} {
 		d := host(t, discover, nil, "kvm-c")
-		d.engine = engine.New(engine.Deps{Now: time.Now})
-		d.peers = d.newPeers()
+		d.Engine = engine.New(engine.Deps{Now: time.Now})
+		d.peers = d.newPeers(d.Host, d.Log)
 		ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer done()
 		known, err := d.listPeers(ctx)
@@ -70,7 +72,7 @@ func TestListPeersTellsOfDiscovery(t *testing.T) {
 func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 	d := host(t, true, nil)
 	d.live.at = time.Time{}
-	d.engine = engine.New(engine.Deps{Now: time.Now})
+	d.Engine = engine.New(engine.Deps{Now: time.Now})
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer done()
 	err := d.peerAllowed(ctx, "kvm-b")
@@ -84,7 +86,7 @@ func TestWhoIsAPeerIsNotKnownYet(t *testing.T) {
 // If a lockspace is unreadable, membership is unknown rather than denied.
 func TestWhoIsAPeerIsKnownInPart(t *testing.T) {
 	d := host(t, true, []string{"kvm-a", "kvm-b"})
-	d.engine = engine.New(engine.Deps{Now: time.Now})
+	d.Engine = engine.New(engine.Deps{Now: time.Now})
 	d.live.more = api.NewError(api.KindLocking, "cannot read the hosts of volume group vg_two")
 	require.NoError(t, d.peerAllowed(t.Context(), "kvm-b"))
 	ctx, done := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -126,10 +128,10 @@ func startingHost(t *testing.T, san *lockspace) *Daemon {
 	t.Helper()
 	d := host(t, true, nil)
 	d.live.at = time.Time{}
-	d.store = journal.New(journal.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
-	t.Cleanup(func() { _ = d.store.Close() })
-	d.engine = engine.New(engine.Deps{
-		Journal: d.store, LVM: oneVG{}, Leases: san, Guests: running.New(t.TempDir(), t.TempDir()), Log: d.log, Host: "kvm-a",
+	d.Store = journal.New(journal.Options{Path: filepath.Join(t.TempDir(), "virtlvm.db")})
+	t.Cleanup(func() { _ = d.Store.Close() })
+	d.Engine = engine.New(engine.Deps{
+		Journal: d.Store, LVM: oneVG{}, Leases: san, Guests: running.New(t.TempDir(), t.TempDir()), Log: d.Log, Host: "kvm-a",
 		Now: time.Now, Uptime: func() time.Duration { return time.Hour },
 		Settings: func() env.Settings { return env.Settings{Scope: func(string) bool { return true }} },
 	})
@@ -139,8 +141,8 @@ func startingHost(t *testing.T, san *lockspace) *Daemon {
 func TestListPeersWaitsForTheFirstPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := startingHost(t, &lockspace{hosts: []string{"kvm-a", "kvm-b"}})
-		d.peers = d.newPeers()
-		time.AfterFunc(5*time.Second, func() { d.engine.Run(t.Context(), time.Hour) })
+		d.peers = d.newPeers(d.Host, d.Log)
+		time.AfterFunc(5*time.Second, func() { d.Engine.Run(t.Context(), time.Hour) })
 		known, err := d.listPeers(t.Context())
 		require.NoError(t, err)
 		assert.Empty(t, known.Problem)
@@ -156,8 +158,8 @@ func TestPeerThatHasJustJoined(t *testing.T) {
 		d := startingHost(t, san)
 		ctx, done := context.WithCancel(t.Context())
 		defer done()
-		go d.engine.Run(ctx, time.Hour)
-		require.NoError(t, d.engine.Signals.AwaitReady(ctx))
+		go d.Engine.Run(ctx, time.Hour)
+		require.NoError(t, d.Engine.Signals.AwaitReady(ctx))
 		san.read = 0
 		for range 100 {
 			require.ErrorContains(t, d.peerAllowed(ctx, "kvm-x"), "not a live host in any lockspace")

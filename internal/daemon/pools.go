@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,18 +18,10 @@ type poolDriver struct {
 	*rpc.Autostarts
 }
 
-func (d *Daemon) newPoolDriver() poolDriver {
-	paths := d.config.Load().Paths
-	return poolDriver{
-		rpc.NewStorage(filepath.Dir(paths.LibvirtRun), d.exec, d.log),
-		&rpc.Autostarts{Virt: d.newVirt(), Links: filepath.Join(paths.Definitions, "autostart"), Log: d.log},
-	}
-}
-
 // watchPools detects the LVM commands of libvirt's storage driver, which has no hook and reports neither a new volume
 // nor a failed pool start. Every LVM command opens its configuration long before it activates anything.
 func (d *Daemon) watchPools(ctx context.Context) {
-	paths := d.config.Load().Paths
+	paths := d.Config().Paths
 	var following sync.Map // by PID
 	err := watch.Opens(ctx, paths.Root+"/etc/lvm", func() {
 		for _, a := range d.pools.Activations(os.DirFS(paths.Proc)) {
@@ -43,7 +34,7 @@ func (d *Daemon) watchPools(ctx context.Context) {
 		}
 	})
 	if err != nil {
-		d.log.Warn("volumes that a libvirt storage pool activates will not be released", "err", err)
+		d.Log.Warn("volumes that a libvirt storage pool activates will not be released", "err", err)
 	}
 }
 
@@ -51,7 +42,7 @@ func (d *Daemon) collect(ctx context.Context, a rpc.Activation) {
 	const poll = 20 * time.Millisecond
 	start, err := run.ProcessStart(a.PID)
 	if err == nil {
-		err = d.engine.Collector.Collect(ctx, pool.Command{
+		err = d.Engine.Collector.Collect(ctx, pool.Command{
 			VG: a.VG, LV: a.LV,
 			AwaitExit: func() {
 				for run.ProcessAlive(a.PID, start) {
@@ -62,6 +53,6 @@ func (d *Daemon) collect(ctx context.Context, a rpc.Activation) {
 		})
 	}
 	if err != nil && ctx.Err() == nil {
-		d.log.Warn("volumes that a libvirt storage pool has activated may remain locked; see 'virtlvm check'", "vg", a.VG, "err", err)
+		d.Log.Warn("volumes that a libvirt storage pool has activated may remain locked; see 'virtlvm check'", "vg", a.VG, "err", err)
 	}
 }

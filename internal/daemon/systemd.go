@@ -21,7 +21,7 @@ import (
 // notify sends a state to systemd (sd_notify(3)). Without systemd it does nothing.
 func (d *Daemon) notify(state string) {
 	if _, err := sd.SdNotify(false, state); err != nil {
-		d.log.Warn("cannot notify systemd", "state", state, "err", err)
+		d.Log.Warn("cannot notify systemd", "state", state, "err", err)
 	}
 }
 
@@ -41,7 +41,7 @@ func (d *Daemon) watchdog(ctx context.Context) {
 	for {
 		select {
 		case <-ticks.C:
-			d.engine.Holds.Pulse()
+			d.Engine.Holds.Pulse()
 			d.notify(sd.SdNotifyWatchdog)
 		case <-ctx.Done():
 			return
@@ -67,13 +67,13 @@ func (d *Daemon) endBootWindow(ctx context.Context) {
 	}
 	d.booted.Store(true)
 	if err := d.writeHookSettings(); err != nil {
-		d.log.Error("cannot write the hook settings", "err", err)
+		d.Log.Error("cannot write the hook settings", "err", err)
 	}
 }
 
 // writeHookSettings writes the settings that the hook needs even if the daemon is unavailable.
 func (d *Daemon) writeHookSettings() error {
-	cfg := d.config.Load()
+	cfg := d.Config()
 	deadline := cfg.Hook.Deadline
 	if !d.booted.Load() {
 		deadline += cfg.Boot.Wait

@@ -30,20 +30,23 @@ func TestStopWithTheHost(t *testing.T) {
 			d, dir := host(t, false, nil), t.TempDir()
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\n[ $1 = is-system-running ] || exit 3\n"+tt.systemctl+"\n"), 0o700))
 			var log bytes.Buffer
-			d.log = slog.New(slog.NewTextHandler(&log, nil))
-			cfg := d.config.Load()
+			cfg := d.Config()
 			cfg.Paths.StateDir, cfg.Paths.RunDir, cfg.Paths.LibvirtRun = dir, dir, dir
 			cfg.Paths.Tools = []string{dir}
 			require.NoError(t, os.Mkdir(d.outDir(), 0o700))
-			d.store = journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
-			var err error
-			d.engine, err = d.newEngine()
-			require.NoError(t, err)
-			d.jobs = d.newJobs()
-			d.commands = d.newCommands()
+			store := journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
+			require.NoError(t, d.assemble(store, slog.New(slog.NewTextHandler(&log, nil))))
 			d.looked = make(chan struct{}) // a command that does not end
 			require.NoError(t, d.stop(func() {}, time.Millisecond))
 			assert.Equal(t, tt.down, bytes.Contains(log.Bytes(), []byte("host is shutting down")), "%s", log.String())
 		})
 	}
+}
+
+func TestGuestsRun(t *testing.T) {
+	d, dir := host(t, false, nil), t.TempDir()
+	d.Config().Paths.LibvirtRun = dir
+	assert.False(t, d.guestsRun())
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "vm1.xml"), nil, 0o600))
+	assert.True(t, d.guestsRun())
 }

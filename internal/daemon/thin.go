@@ -18,10 +18,10 @@ import (
 // guestMonitors returns the function that passes each observation to the monitors of the guests' disks.
 func (d *Daemon) guestMonitors(e *engine.Engine) func(context.Context, running.Snapshot) {
 	growth := d.newThinMonitor(e)
-	pacer := &pace.Pacer{Libvirt: d.newVirt(), Event: e.Health.Event, Log: d.log, Commanded: func(ctx context.Context, uuid string) bool {
-		return d.commands.WorksOn(ctx, model.VolumeID{LV: uuid})
+	pacer := &pace.Pacer{Libvirt: d.virt, Event: e.Health.Event, Log: d.Log, Commanded: func(ctx context.Context, uuid string) bool {
+		return d.Commands().WorksOn(ctx, model.VolumeID{LV: uuid})
 	}}
-	pulls := &flush.Monitor{Status: growth.Status, Flush: d.newVirt().FlushDisks, Log: d.log}
+	pulls := &flush.Monitor{Status: growth.Status, Flush: d.virt.FlushDisks, Log: d.Log}
 	return func(ctx context.Context, s running.Snapshot) {
 		pulls.Update(ctx, s)
 		growth.Update(ctx, s)
@@ -34,8 +34,8 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 	resolver := e.Resolver.Disks.Resolver
 	device := func(v model.Volume) string { return resolver.Root + "/dev/" + v.Name() }
 	return &thin.Monitor{
-		Libvirt: d.newVirt(), Volumes: e.Extender, Health: e.Health, Log: d.log, Resolve: resolver.Resolve,
-		Policy: func() capacity.Policy { return d.config.Load().Thin },
+		Libvirt: d.virt, Volumes: e.Extender, Health: e.Health, Log: d.Log, Resolve: resolver.Resolve,
+		Policy: func() capacity.Policy { return d.Config().Thin },
 		Free:   func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
 		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := e.Tracker.ReadStatus(g)

@@ -16,7 +16,7 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		for {
 			select {
 			case <-changed:
-				d.engine.Drift.DevicesChanged(ctx)
+				d.Engine.Drift.DevicesChanged(ctx)
 			case <-ctx.Done():
 				return
 			}
@@ -30,10 +30,10 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.log.Error("cannot watch devices; falling back to polling", "err", err)
+		d.Log.Error("cannot watch devices; falling back to polling", "err", err)
 		select {
 		case <-time.After(pause):
-			d.engine.Drift.DevicesChanged(ctx) // catch up on missed events
+			d.Engine.Drift.DevicesChanged(ctx) // catch up on missed events
 		case <-ctx.Done():
 			return
 		}

@@ -112,7 +112,7 @@ func (s *adminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) 
 }
 
 func (x *disturber) submit(waiting context.Context, r admin.Request, cancellable bool) api.Command {
-	m := x.s.managerOf(x.s.c.Hosts[r.Host])
+	m := x.s.c.Hosts[r.Host].Node().Commands()
 	c, err := m.Request(waiting, command.NewRequest(r.Kind, "", r.Args), "operator uid 0")
 	if err != nil {
 		return api.Command{Error: err.Error()}
@@ -172,20 +172,13 @@ func (s *adminSim) Unfinished() (open []string) {
 		tasks, err := h.Store().Tasks(ctx)
 		require.NoError(s.t, err)
 		for _, task := range tasks {
-			if c, _ := s.managerOf(h).View(ctx, task.ID, false); c.Finished.IsZero() && !strings.Contains(c.Cause, "backup policy") {
+			if c, _ := h.Node().Commands().View(ctx, task.ID, false); c.Finished.IsZero() && !strings.Contains(c.Cause, "backup policy") {
 				open = append(open, fmt.Sprintf("%s on %s is %s: %s %+v", c.Kind, h.Name, c.State, c.Why, c.Progress))
 			}
 		}
 	}
 	return open
 }
-
-// liveness is command.Hosts by the host table.
-type liveness struct{ d *Daemon }
-
-func (liveness) Generation(context.Context, string) string { return "" }
-
-func (l liveness) Dead(ctx context.Context, host, _ string) bool { return l.d.engine.Off(ctx, host) }
 
 // pointLUNs makes a point of each change to a VG.
 type pointLUNs struct {

@@ -19,12 +19,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
-	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/command/snapshot"
-	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/test/admin"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -73,7 +70,6 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		}
 	}
 	s.images = &realImages{r: s.rig}
-	c.Net.Set(direct{c, s.routes})
 	for _, host := range hosts {
 		h := c.Hosts[host]
 		h.abortBlockJob.Set(virtOf{h, s.rig}.AbortBlockJob)
@@ -81,6 +77,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		s.setMemory(h, 1024)
 		s.putFile(h, "/dev/urandom", "") // a new guest needs it to migrate
 	}
+	c.Commands.Set(s.connect)
 	for _, host := range hosts {
 		s.launch(c.Hosts[host])
 	}
@@ -93,7 +90,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		}
 		time.Sleep(time.Hour) // lets all timers expire
 		for _, d := range s.daemons {
-			_ = d.store.Close() // a call that was in progress at a power cut opens the journal again
+			_ = d.Node.Store.Close() // a call that was in progress at a power cut opens the journal again
 		}
 	})
 	return s
@@ -103,30 +100,19 @@ func (s *adminSim) launch(h *Host) {
 	h.StartDaemon()
 	d := h.Daemon()
 	s.daemons = append(s.daemons, d)
-	s.newAlarms(h, &inbox{})
 	m := s.manageOn(h, peers{d}, time.After)
 	loops, cancel := context.WithCancel(ctx)
-	d.registry.Recover = func(ctx context.Context, uuid string) (bool, error) {
-		return recovery.Guest(ctx, s.deps(h, d, s.kill), uuid)
-	}
-	d.registry.Finish = s.deps(h, d, s.kill).Updater().Finish
-	d.registry.Yield = func(ctx context.Context, guest string) bool {
-		return backup.Yield(ctx, s.deps(h, d, s.kill), backup.Claim{Guest: guest, For: api.KindGuestStart})
-	}
-	go autobackup.SweepScratch(loops, d.supervisor.Env, s.deps(h, d, s.kill))
 	go func() {
 		<-d.dead
 		cancel()
 	}()
-	go d.registry.Run(loops, time.Minute)
-	go d.supervisor.Run(loops, nil)
-	go (&autobackup.Restores{Env: d.supervisor.Env, Health: d.supervisor.Health, Deps: s.deps(h, d, s.kill)}).Run(loops)
+	go d.Node.Registry.Run(loops, time.Minute)
+	go d.Node.Supervisor.Run(loops, nil)
+	go d.Node.TendBackups(loops)
 	go func() {
 		select {
 		case <-s.scheduling:
-			scheduler := s.newScheduler(h)
-			scheduler.Env = d.supervisor.Env
-			scheduler.Run(loops)
+			s.newScheduler(h).Run(loops)
 		case <-loops.Done():
 		}
 	}()
@@ -136,7 +122,7 @@ func (s *adminSim) launch(h *Host) {
 func (s *adminSim) Submit(host, kind string, args any) api.Command {
 	doc, err := json.Marshal(args)
 	require.NoError(s.t, err)
-	m := s.managerOf(s.c.Hosts[host])
+	m := s.c.Hosts[host].Node().Commands()
 	c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
 	if err != nil {
 		return api.Command{Error: err.Error()}
@@ -151,7 +137,7 @@ func (s *adminSim) Submit(host, kind string, args any) api.Command {
 
 func (s *adminSim) Request(host, route string, body, answer any) (err error) {
 	var result any
-	switch n := s.alarmsOf(s.c.Hosts[host], nil); route {
+	switch n := s.c.Hosts[host].Node().Alarms; route {
 	case api.RouteAlarms:
 		result = n.Alarms(ctx)
 	case api.RouteSilences:
@@ -217,7 +203,7 @@ func (s *adminSim) Write(host, guest, target string, offset int64, value byte) {
 
 func (s *adminSim) Snapshots(host, guest string) ([]api.GuestSnapshot, error) {
 	h := s.c.Hosts[host]
-	return snapshot.Lister(s.deps(h, h.Daemon(), s.kill))(ctx, guest)
+	return snapshot.Lister(s.deps(h.Daemon(), s.kill))(ctx, guest)
 }
 
 func (s *adminSim) Observe() admin.State {
@@ -297,7 +283,7 @@ func (s *adminSim) Fail(host string) {
 
 func (s *adminSim) Reinstall(host string, definitions []admin.Domain) {
 	h := s.c.Hosts[host]
-	for _, dir := range []string{"state", "alarms.json", "runs", "receipts", "files", "etc/libvirt/qemu"} {
+	for _, dir := range []string{"state", "files", "etc/libvirt/qemu"} {
 		require.NoError(s.t, os.RemoveAll(filepath.Join(h.dir, dir)))
 	}
 	require.NoError(s.t, os.Mkdir(h.dir+"/etc/libvirt/qemu", 0o755))

@@ -48,8 +48,8 @@ func TestPolicyYear(t *testing.T) {
 				s.must(api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: there.Name})
 				here, there = there, here
 			case 4: // the host dies after the backup, but before it has stored the result
-				s.scheduler(here).Pass(ctx)
-				s.scheduler(here).Wait()
+				here.Node().Backups().Pass(ctx)
+				here.Node().Backups().Wait()
 				fallthrough
 			case 8:
 				s.Fail(here.Name)
@@ -91,12 +91,12 @@ func TestPolicyRunsOnce(t *testing.T) {
 
 		// Both hosts find the run due, because the guest migrates before its result is stored.
 		s.offset.Add(int64(oneDay))
-		s.scheduler(s.a).Pass(ctx)
-		s.scheduler(s.a).Wait()
+		s.a.Node().Backups().Pass(ctx)
+		s.a.Node().Backups().Wait()
 		s.must(api.KindGuestMigrate, migrateArgs)
 		s.newScheduler(s.a)
-		s.scheduler(s.b).Pass(ctx)
-		s.scheduler(s.b).Wait()
+		s.b.Node().Backups().Pass(ctx)
+		s.b.Node().Backups().Wait()
 		s.after(0)
 		assert.Len(t, s.backups("vm1"), 4)
 		assert.Equal(t, api.BackupOK, s.status()["vm1"].State)
@@ -161,7 +161,7 @@ func TestPolicyProblemsAreReported(t *testing.T) {
 		reported(api.BackupOverdue, "overdue")
 		s.recover(s.a)
 		s.startOn(s.a)
-		s.outdated.Store(s.a)
+		s.a.release.Set(secondRelease)
 		s.after(0)
 		reported(api.BackupFailed, "upgrade that host")
 	})
@@ -218,7 +218,7 @@ func TestPolicySetCrashes(t *testing.T) {
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: t.TempDir()}).end()
 		require.Equal(t, done, v.Outcome, v.Reason)
-		d, err := r.deps(r.b, r.b.Daemon(), &killer{}).Policies().Read(ctx)
+		d, err := r.deps(r.b.Daemon(), &killer{}).Policies().Read(ctx)
 		require.NoError(t, err)
 		assert.Contains(t, d.Policies, "nightly")
 		r.released(r.a)

@@ -49,7 +49,7 @@ func TestGuestInterruptsScheduledBackup(t *testing.T) {
 				require.NoError(t, err)
 				s.offset.Add(int64(13 * time.Hour))
 				for _, h := range slices.Repeat(s.live(), 2) {
-					s.scheduler(h).Pass(ctx)
+					h.Node().Backups().Pass(ctx)
 				}
 				time.Sleep(5 * time.Second)
 				require.NotEmpty(t, append(s.a.Engine().Holding(), s.b.Engine().Holding()...))
@@ -173,7 +173,7 @@ func TestRestoreChecksReferences(t *testing.T) {
 		define(t, s.b, "vm2", 2, Disk{Path: "common"})
 		outcome := s.must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.dir}).Outcome
 		assert.Regexp(t, "vdb is left out.*belongs to guest vm2.*vdc is left out.*no longer exists", outcome)
-		e, _ := s.a.Daemon().registry.Lookup("vm1")
+		e, _ := s.a.Node().Registry.Lookup("vm1")
 		assert.Equal(t, 7, e.Policy().Priority, outcome)
 		s.startOn(s.b)
 	})

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -15,12 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backup/calendar"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/daemon/autobackup"
-	"virtlvm/internal/engine/env"
 )
 
 var (
@@ -28,35 +23,10 @@ var (
 	excludeVDA    = api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}}
 )
 
-// clusterGuests is api.RouteClusterGuests.
-func (r *rig) clusterGuests(ctx context.Context, h *Host) (api.ClusterGuests, error) {
-	directory := api.GuestDirectory{Host: h.Name}
-	for _, name := range sortedKeys(r.c.Hosts) {
-		other := r.c.Hosts[name]
-		if other.Daemon() == nil {
-			directory.Unreachable = append(directory.Unreachable, name)
-			continue
-		}
-		copies, err := r.lookupOn(other).Copies(lookup.Query{})
-		if err != nil {
-			return api.ClusterGuests{}, err
-		}
-		for _, c := range copies {
-			directory.Guests = append(directory.Guests, api.GuestEntry{Name: c.Name, UUID: c.UUID, Host: name, State: cmp.Or(c.State, api.GuestShutOff)})
-		}
-	}
-	return ha.Overview(ctx, h.Daemon().registry, directory), nil
-}
-
 // newScheduler replaces the scheduler of a host, as a restart of its daemon does.
 func (r *rig) newScheduler(h *Host) *autobackup.Scheduler {
-	d := r.deps(h, h.Daemon(), r.kill)
-	s := autobackup.New(autobackup.Options{
-		Env: &env.Env{Host: h.Name, Now: d.Now}, Health: h.Engine().Reporter.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
-		Commands: r.managerOf(h), Lookup: d.Lookup(), Guests: func(ctx context.Context) (api.ClusterGuests, error) { return r.clusterGuests(ctx, h) },
-	})
-	r.schedulers.Store(h, s)
-	return s
+	h.Node().RenewBackups()
+	return h.Node().Backups()
 }
 
 // backupSim is two hosts whose wall clock can be set without the daemons living through the time in between.
@@ -83,15 +53,10 @@ func (s *backupSim) now() time.Time { return time.Now().Add(time.Duration(s.offs
 
 func (s *backupSim) setClock(to time.Time) { s.offset.Store(int64(time.Until(to))) }
 
-func (s *backupSim) scheduler(h *Host) *autobackup.Scheduler {
-	found, _ := s.schedulers.Load(h)
-	return found.(*autobackup.Scheduler)
-}
-
 // live returns the hosts that are up and run policies.
 func (s *backupSim) live() (hosts []*Host) {
 	for _, h := range []*Host{s.a, s.b} {
-		if h.Daemon() != nil && s.outdated.Load() != h {
+		if h.Daemon() != nil && h.release.Get() == "" {
 			hosts = append(hosts, h)
 		}
 	}
@@ -103,10 +68,10 @@ func (s *backupSim) after(d time.Duration) {
 	s.offset.Add(int64(d))
 	for range 4 {
 		for _, h := range s.live() {
-			s.scheduler(h).Pass(ctx)
+			h.Node().Backups().Pass(ctx)
 		}
 		for _, h := range s.live() {
-			s.scheduler(h).Wait()
+			h.Node().Backups().Wait()
 		}
 	}
 }
@@ -147,7 +112,7 @@ func (s *backupSim) backups(guest string) []api.Backup {
 
 func (s *backupSim) status() map[string]api.BackupStatus {
 	s.t.Helper()
-	all, err := s.scheduler(s.live()[0]).Status(ctx)
+	all, err := s.live()[0].Node().Backups().Status(ctx)
 	require.NoError(s.t, err)
 	byGuest := map[string]api.BackupStatus{}
 	for _, g := range all {

@@ -382,7 +382,7 @@ func TestClaimsOfManyVolumes(t *testing.T) {
 	}
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	var most atomic.Int64
-	c.Net.Set(measured{direct{c: c}, &most})
+	c.Net.Set(measured{direct{c}, &most})
 	vols, err := a.Engine().Volumes(ctx, "vg_plain")
 	require.NoError(t, err)
 	assert.Len(t, vols, 601)

@@ -19,6 +19,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
@@ -60,6 +62,10 @@ type Cluster struct {
 	// Pause is told where several operations may go on at the same time: when a daemon has
 	// died, or a hook has waited long enough. It may wait. Nil: nobody is told.
 	Pause func(ctx context.Context, what string)
+	// Commands connects the commands of a daemon to fakes; nil in a test without commands.
+	Commands Setting[func(*Daemon, *deps.Deps)]
+	// Inbox receives the notifications of all hosts.
+	Inbox Inbox
 	// Net carries the calls between hosts; nil: they go straight to the other engine.
 	Net Setting[Net]
 	o   Options
@@ -107,6 +113,7 @@ type Host struct {
 	Skew Setting[time.Duration]
 
 	c        *Cluster
+	node     Setting[*node.Node]
 	dir      string
 	qemus    *fakevirt.InProcess
 	boot     int
@@ -126,12 +133,13 @@ type Host struct {
 	retain atomic.Bool     // [locks] release = "retain"
 	alone  Setting[string] // why it knows no other host, "" if it does
 	report atomic.Bool     // [migration] leftover = "report"
-	// unguarded: it has no watchdog. goingDown: it is shutting down. ancient: its release predates registration.
-	unguarded, goingDown, ancient atomic.Bool
+	// unguarded: it has no watchdog. goingDown: it is shutting down.
+	unguarded, goingDown atomic.Bool
+	// release is the commit of an earlier release whose peer protocol it speaks, or "".
+	release Setting[string]
 	// abortJob is its libvirt's, for a test to stand before it.
 	abortJob      Setting[func(ctx context.Context, uuid string) error]
 	abortBlockJob Setting[func(ctx context.Context, uuid, target string) error]
-	ahead         Setting[time.Duration] // of the clock that it tells others
 	// members of each VG with unsafe_claims; fenceStatus is the site's command.
 	members     map[string][]string
 	fenceStatus Setting[func(host string) (bool, error)]
@@ -250,11 +258,14 @@ func (h *Host) Engine() *Engine {
 func (h *Host) Locks() *holders.Locks {
 	d := h.Daemon()
 	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
-	return d.locks
+	return d.Node.Locks
 }
 
+// Node returns the components of the latest daemon, which may be dead.
+func (h *Host) Node() *node.Node { return h.node.Get() }
+
 // Store of the running daemon.
-func (h *Host) Store() *journal.Store { return h.Daemon().store }
+func (h *Host) Store() *journal.Store { return h.Node().Store }
 
 // Daemon is the running daemon, nil where it is down.
 func (h *Host) Daemon() *Daemon {

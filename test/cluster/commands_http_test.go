@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -32,9 +31,9 @@ type door struct {
 	peers string // the peer socket
 }
 
-func (r *rig) door(m *manager) *door {
+func (r *rig) door() *door {
 	r.t.Helper()
-	s := server.New(server.Options{Commands: m.Manager, PeerRoutes: m.PeerRoutes(), Log: slog.New(slog.DiscardHandler), Version: api.Version{Host: r.a.Name}})
+	s := server.New(r.a.Node().ServerOptions())
 	dir := r.t.TempDir()
 	d := &door{t: r.t, r: r, peers: filepath.Join(dir, "peer")}
 	rw := filepath.Join(dir, "rw")
@@ -127,13 +126,14 @@ func (d *door) refused(status int, want string, ask func() (int, string)) {
 func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	r.c.Cut.Set(func(_, _, path string) bool { return path == api.CallCommandNotice.Path }) // the test is the origin
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(open)
 	r.jobs["kvm-a"].Gate = func(string, int) { <-gate }
 	m := r.manage()
 	defer m.stop()
-	d := r.door(m)
+	d := r.door()
 
 	// One of this host, and one that kvm-b has asked for. Both run.
 	here := m.ask(t, api.KindVolumeCopy, copyArgs)

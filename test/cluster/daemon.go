@@ -2,47 +2,34 @@ package cluster
 
 import (
 	"context"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/cluster/guestsync"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/cluster/holders"
-	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/engine"
-	"virtlvm/internal/engine/env"
-	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/engine/status"
-	"virtlvm/internal/journal"
-	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/rpc"
-	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/san/lvm"
 )
 
-// Daemon is one life of a host's virtlvmd. All that it is given goes through it, so that
-// when it is killed nothing of it goes on: what it does next ends its goroutine.
+// Daemon is one process of a host's virtlvmd, with the components of the real one. All its dependencies pass through
+// it, so that after Kill each of its goroutines ends at its next access.
 type Daemon struct {
 	Host *Host
+	Node *node.Node
 
-	c          *Cluster
-	engine     *Engine
-	registry   *guestsync.Registry
-	supervisor *ha.Supervisor
-	restarted  Setting[func(guest, text string)]
-	locks      *holders.Locks // nil where the journal is in memory
-	store      *journal.Store // nil: the journal is in memory
-	stop       context.CancelFunc
-	done       chan struct{} // closed when its loop has ended
-	serving    chan struct{} // closed when it takes calls
-	dead       chan struct{} // closed by kill
+	c       *Cluster
+	engine  *Engine
+	routes  []api.PeerRoute // for a cluster without commands
+	stop    context.CancelFunc
+	done    chan struct{} // closed when its loop has ended
+	serving chan struct{} // closed when it accepts requests
+	dead    chan struct{} // closed by Kill
 }
 
 // Launch starts the daemon and waits for nothing.
@@ -57,21 +44,13 @@ func (h *Host) Launch() *Daemon {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	require.Nil(t, h.daemon, "the daemon of %s runs", h.Name)
-	deps := d.deps()
-	if h.c.o.Break != nil {
-		h.c.o.Break(d, &deps)
+	d.Node = node.New(d.system())
+	d.Node.Supervisor.Evaluate = func(_ context.Context, guests ...placement.Guest) []placement.Fit { // every host has room
+		return slices.Repeat([]placement.Fit{{Memory: 1, Free: 100}}, len(guests))
 	}
-	d.engine = newEngine(deps)
-	e := d.engine.Engine
-	d.wireRegistry(deps)
-	if d.store != nil {
-		d.locks = holders.New(holders.Options{
-			Catalog: e.Catalog, Scope: e.Scope, Fencing: e.Fencing, Local: e.Reporter, Transfers: e.Transfers,
-			Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: peers{d}, Hints: d.store, Attr: deps.LVM.(*lvm.LVM).Attr,
-			Log: slog.New(slog.NewTextHandler(h.log, nil)), Host: h.Name, Version: "1.2.3", Now: h.c.Now, Monotonic: h.uptime,
-		})
-	}
+	d.engine, d.routes = newEngine(d.Node.Engine), d.Node.PeerRoutes()
 	h.daemon = d
+	h.node.Set(d.Node)
 	close(h.up)
 	go d.run(ctx)
 	return d
@@ -122,87 +101,6 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 		h.mu.Unlock()
 		any = true
 	}
-}
-
-// deps are the engine's, each bound to this life.
-func (d *Daemon) deps() engine.Deps {
-	h := d.Host
-	looks := executor.Recorder{
-		Runner: runner{d, "look"}, Now: h.now, BootID: h.bootID(), Timeout: h.timeout.Get,
-	}
-	deps := engine.Deps{
-		Records: record.Search,
-		Journal: pointJournal{d.openJournal(), d},
-		Peers:   peers{d}, Alone: func(context.Context) string { return h.alone.Get() },
-		LVM:    h.volumes(looks),
-		Leases: leases{h.leases(looks), d},
-		Guests: observer{running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")), d},
-		Disks: &domain.Walker{
-			Resolver:  &domain.Resolver{Root: h.dir, PoolDirs: []string{"/etc/libvirt/storage"}},
-			Inspector: &domain.Inspector{Runner: looks},
-		},
-		Definitions: func() ([]*domain.Domain, error) {
-			all, err := domain.ReadDefinitions(filepath.Join(h.dir, "etc/libvirt/qemu"))
-			if err != nil {
-				return nil, err
-			}
-			return all, domain.MarkSaved(all, h.savedDir())
-		},
-		Lockspaces: filepath.Join(h.dir, "run", h.bootID()),
-		Runs:       running.RunsIn(h.dir),
-		Saved:      func(guest string) (bool, error) { return domain.IsSaved(h.savedDir(), guest) },
-		Runner:     runner{d, "change"},
-		Log:        slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Host:       h.Name, BootID: h.bootID(), Now: h.now, Uptime: h.uptime,
-		Alive: d.isAlive, Find: d.find, After: d.after,
-		Resumed: func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) },
-		Branch: func(ctx context.Context, what string) context.Context {
-			ctx = h.c.named(ctx, h.Name+" "+what)
-			if strings.HasPrefix(what, env.WorkerLabel) {
-				h.c.pause(ctx, "starts") // the schedule decides the order of workers
-				d.alive()
-			}
-			return ctx
-		},
-		Unopened:      h.unopened,
-		AbortJob:      func(ctx context.Context, uuid string) error { return h.abortJob.Get()(ctx, uuid) },
-		SetPaused:     h.setPaused,
-		AbortBlockJob: func(ctx context.Context, uuid, target string) error { return h.abortBlockJob.Get()(ctx, uuid, target) },
-		Snapshots:     func(guest string) (int, error) { return domain.CountSnapshots(filepath.Join(h.dir, "snapshot"), guest) },
-		FenceStatus:   func(_ context.Context, host string) (bool, error) { return h.fenceStatus.Get()(host) },
-		Settings: func() env.Settings {
-			return env.Settings{
-				Scope: h.scope.Get(), CommandTimeout: h.timeout.Get(), LockstartRetry: 50 * time.Millisecond,
-				JournalKeep: time.Hour, BreakGlass: h.glass.Load, IsolateLeftovers: !h.report.Load(), Retain: h.retain.Load(),
-				Claims: h.claims(),
-			}
-		},
-	}
-	if h.c.o.Memory {
-		deps.LVM = devices{deps.LVM.(*lvm.LVM), h.LVM}
-	}
-	if h.mortal != nil {
-		deps.Runner, deps.Journal = h.mortal.runner(deps.Runner), h.mortal.journal(deps.Journal)
-	}
-	return deps
-}
-
-// unopened reads libvirt's journal as the daemon does, with the real code.
-func (h *Host) unopened(ctx context.Context, since time.Time) ([]status.Unopened, error) {
-	found, err := rpc.UnopenedSince(ctx, journalctl{h}, since)
-	all := make([]status.Unopened, 0, len(found))
-	for _, u := range found {
-		all = append(all, status.Unopened(u))
-	}
-	return all, err
-}
-
-// journalctl is that of a host.
-type journalctl struct{ *Host }
-
-func (j journalctl) Run(context.Context, run.Cmd) (run.Result, error) {
-	lines, err := j.Virt.Journal()
-	return run.Result{Stdout: []byte(lines)}, err
 }
 
 // isAlive knows the processes of this host: its libvirtd, which is the test's own process,
@@ -270,8 +168,8 @@ func (h *Host) StopDaemon() {
 	}
 	d.Kill()
 	<-d.done
-	if d.store != nil {
-		_ = d.store.Close()
+	if d.Node.Store != nil {
+		_ = d.Node.Store.Close()
 	}
 }
 
@@ -307,21 +205,8 @@ func (d *Daemon) alive() {
 // savedDir is where libvirt keeps managed-save images.
 func (h *Host) savedDir() string { return filepath.Join(h.dir, "var/lib/libvirt/qemu/save") }
 
-// setPaused suspends a guest by its UUID. The engine never resumes one.
-func (h *Host) setPaused(ctx context.Context, uuid string, _ bool) error {
-	var guest string
-	h.c.watch.Lock()
-	for name, change := range h.c.runs[h.Name] {
-		if change.UUID == uuid {
-			guest = name
-		}
-	}
-	h.c.watch.Unlock()
-	return h.Virt.Suspend(ctx, guest)
-}
-
 func (h *Host) volumes(runner run.Runner) *lvm.LVM {
 	l := lvm.New(runner, h.LVM.SysDir())
-	l.DataStart = func(context.Context, string) (int64, error) { return 0, nil } // simulated volumes have no label
+	l.DataStart = noLabel
 	return l
 }

@@ -77,7 +77,7 @@ func TestStartRepairsTheRecord(t *testing.T) {
 		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/vm1", Size: 1 << 20, Format: "raw"})
 		define(t, s.a, "vm1", 1, Disk{Path: "vm1"})
 		s.must(api.KindGuestRegister, map[string]string{"guest": "vm1"})
-		registry := s.a.Daemon().registry
+		registry := s.a.Node().Registry
 		require.NoError(t, registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
 			broken := strings.Replace(g.Definition.XML, "<driver ", "<driver "+keepsClusters+"='on' ", 1)
 			require.Contains(t, broken, keepsClusters)

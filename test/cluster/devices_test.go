@@ -105,7 +105,7 @@ func TestLibvirtSnapshotPreventsMigration(t *testing.T) {
 			<disk type='block'><driver cache='none'/><source dev='/dev/vg_san/vm1'/></disk></devices>`))
 		reconcile(a)
 		assert.Empty(t, guestOf(t, a).CannotMigrate)
-		dir := filepath.Join(a.dir, "snapshot/vm1")
+		dir := filepath.Join(a.dir, "var/lib/libvirt/qemu/snapshot/vm1")
 		require.NoError(t, os.MkdirAll(dir, 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "s.xml"), nil, 0o600))
 		assert.Regexp(t, "with snapshots", guestOf(t, a).CannotMigrate)

@@ -22,7 +22,7 @@ import (
 
 // diskOf returns the first disk of a guest on host a.
 func (r *rig) diskOf(guest string) domain.Disk {
-	dom, _, err := r.deps(r.a, r.a.Daemon(), &killer{}).Local().Find(guest)
+	dom, _, err := r.deps(r.a.Daemon(), &killer{}).Local().Find(guest)
 	require.NoError(r.t, err)
 	return dom.Disks[slices.IndexFunc(dom.Disks, domain.Disk.Drive)]
 }

@@ -175,7 +175,7 @@ func TestGuestCommandsTakeRetainedLocks(t *testing.T) {
 			w.snapshot("one")
 			w.backUp()
 			top := w.layerFiles("vm1")[0].Volume
-			_, err := w.a.Daemon().locks.Transfer(ctx, api.TransferRequest{Volumes: []string{top}, To: "kvm-b"}, "test")
+			_, err := w.a.Node().Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{top}, To: "kvm-b"}, "test")
 			require.NoError(t, err)
 			require.Equal(t, "ex", w.state(w.b, top))
 			run(w)

@@ -46,8 +46,7 @@ type Engine struct {
 	*status.Reporter
 }
 
-func newEngine(deps engine.Deps) *Engine {
-	e := engine.New(deps)
+func newEngine(e *engine.Engine) *Engine {
 	return &Engine{
 		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
 		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,

@@ -250,7 +250,7 @@ func TestCancelledMovesCanBeRepeated(t *testing.T) {
 		cancelAndRepeat := func(kind string, args any) {
 			doc, err := json.Marshal(args)
 			require.NoError(t, err)
-			m := s.managerOf(s.a)
+			m := s.a.Node().Commands()
 			c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
 			require.NoError(t, err)
 			time.Sleep(time.Millisecond) // a step is waiting for its job

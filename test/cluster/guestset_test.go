@@ -54,7 +54,7 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 		assert.Regexp(t, `(?s)<tag id=.42.*portgroup=.dmz`, s.definitionOf(s.a, "web"))
 		s.must(api.KindGuestReboot, api.StopArgs{Guest: "web"})
 		assert.Equal(t, "nothing changed: guest web already has these settings", s.must(api.KindGuestSet, set).Outcome)
-		e, _ := s.b.Daemon().registry.Lookup("web")
+		e, _ := s.b.Node().Registry.Lookup("web")
 		assert.True(t, e.Guest.Run.Open && e.Guest.Run.Wanted)
 		assert.Empty(t, e.Guest.Run.Attempts, "a reboot is no failure")
 

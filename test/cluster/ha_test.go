@@ -30,8 +30,8 @@ func (r *rig) supervise(d time.Duration) {
 		for _, name := range sortedKeys(r.c.Hosts) {
 			if d := r.c.Hosts[name].Daemon(); d != nil {
 				d.engine.Kick()
-				d.registry.Flush(ctx)
-				d.supervisor.Pass(ctx)
+				d.Node.Registry.Flush(ctx)
+				d.Node.Supervisor.Pass(ctx)
 			}
 		}
 		r.c.Advance(step)
@@ -59,7 +59,7 @@ func (r *rig) restarted() *Host {
 }
 
 func (r *rig) haStatus(h *Host) api.ClusterGuest {
-	return ha.Overview(ctx, h.Daemon().registry, api.GuestDirectory{}).Guests[0]
+	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}).Guests[0]
 }
 
 func TestHAPowerCut(t *testing.T) {
@@ -150,7 +150,7 @@ func TestHALeavesAlone(t *testing.T) {
 			r.a.StopDaemon()
 			require.NoError(r.t, r.a.Virt.Destroy(ctx, "vm1"))
 			r.a.StartDaemon()
-			r.b.Daemon().supervisor.Pass(ctx)
+			r.b.Node().Supervisor.Pass(ctx)
 			r.sync()
 		}, "stopped"},
 		"destroyed right after a migration": {func(r *rig) {
@@ -171,7 +171,7 @@ func TestHALeavesAlone(t *testing.T) {
 		}, "blocked"},
 		"stopped before the restart": {func(r *rig) {
 			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
-			require.NoError(r.t, r.b.Daemon().registry.SetStopped(ctx, UUID(1)))
+			require.NoError(r.t, r.b.Node().Registry.SetStopped(ctx, UUID(1)))
 		}, "stopped"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -60,7 +60,7 @@ func TestHostRemove(t *testing.T) {
 			_, forgotten := f.forgotten.Load(h.Name + " kvm-c")
 			assert.True(t, forgotten)
 		}
-		db, _ := f.a.Daemon().registry.Lookup("db")
+		db, _ := f.a.Node().Registry.Lookup("db")
 		assert.Equal(t, []string{"kvm-a", "kvm-b"}, db.Policy().Hosts)
 		assert.Equal(t, 5, db.Policy().Priority)
 		assert.Empty(t, f.Submit("kvm-a", api.KindHostRemove, args).Error, "it can be repeated")

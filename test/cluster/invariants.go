@@ -212,7 +212,7 @@ func (h *Host) openEnds(ctx context.Context, d *Daemon) (all []string) {
 	if h.c.o.Memory {
 		return h.memory.left()
 	}
-	open, err := d.store.OpenCommands(ctx)
+	open, err := d.Node.Store.OpenCommands(ctx)
 	if err != nil {
 		return []string{err.Error()}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
 )
 
@@ -30,10 +29,10 @@ var emptyJournal = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(path)
 })
 
-func (d *Daemon) openJournal() env.Journal {
-	h := d.Host
+// openJournal returns nil if the journal is in memory.
+func (h *Host) openJournal() *journal.Store {
 	if h.c.o.Memory {
-		return h.memory
+		return nil
 	}
 	path := filepath.Join(h.dir, "state", "virtlvm.db")
 	if err := os.Mkdir(filepath.Dir(path), 0o750); !errors.Is(err, os.ErrExist) {
@@ -42,6 +41,5 @@ func (d *Daemon) openJournal() env.Journal {
 		require.NoError(h.c.T, err)
 		require.NoError(h.c.T, os.WriteFile(path, empty, 0o600))
 	}
-	d.store = journal.New(journal.Options{Path: path, Now: h.now})
-	return d.store
+	return journal.New(journal.Options{Path: path, Now: h.now})
 }

@@ -106,7 +106,7 @@ func TestPlacementByHardware(t *testing.T) {
 		assert.Contains(t, f.submit(api.KindGuestStart, api.StartArgs{Guest: "db", On: "kvm-b"}).Error, "the machine 'pc' is not supported")
 
 		f.must(api.KindHAEnable, api.HAArgs{Guest: "db", Hosts: &[]string{"kvm-a", "kvm-c"}})
-		d := f.deps(f.a, f.a.Daemon(), f.kill)
+		d := f.deps(f.a.Daemon(), f.kill)
 		ties := d.Placement().Ties(ctx, d.Peers, sortedKeys(f.c.Hosts), func(uuid string) placement.Rules { return d.Rules(uuid, d.Members(ctx)) })
 		assert.Contains(t, ties.Model, "Nehalem")
 		require.Len(t, ties.Warnings, 4)
@@ -169,15 +169,15 @@ func TestClusterShutdownSurvivesItsDaemon(t *testing.T) {
 	withFleet(t, func(t *testing.T, f *fleet) {
 		before, h := f.places(), f.hosts[2]
 		for _, kind := range []string{api.KindClusterShutdown, api.KindClusterStart} {
-			c := (&manager{Manager: f.managerOf(h)}).ask(t, kind, struct{}{})
+			c := (&manager{Manager: h.Node().Commands()}).ask(t, kind, struct{}{})
 			for range 3 {
 				time.Sleep(700 * time.Millisecond)
 				f.stop[h]()
 				h.StopDaemon()
 				f.launch(h)
 			}
-			f.managerOf(h).AwaitEnd(ctx, c.ID)
-			c, err := f.managerOf(h).View(ctx, c.ID, false)
+			h.Node().Commands().AwaitEnd(ctx, c.ID)
+			c, err := h.Node().Commands().View(ctx, c.ID, false)
 			require.NoError(t, err)
 			require.Empty(t, c.Error, kind)
 		}

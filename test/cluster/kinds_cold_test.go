@@ -66,15 +66,15 @@ func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
 }
 
 type mortalPeers struct {
-	peers
+	api.Caller
 	k *killer
 }
 
 func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) error {
 	if path != "/v1/peer/guest/state" && path != "/v1/peer/guest/withdraw" {
-		return m.peers.Call(ctx, host, path, in, out)
+		return m.Caller.Call(ctx, host, path, in, out)
 	}
-	return guardedErr(m.k, path, func() error { return m.peers.Call(ctx, host, path, in, out) })
+	return guardedErr(m.k, path, func() error { return m.Caller.Call(ctx, host, path, in, out) })
 }
 
 const (
@@ -268,7 +268,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 func TestColdMoveToOlderRelease(t *testing.T) {
 	t.Parallel()
 	r := coldRig(t)
-	r.outdated.Store(r.b)
+	r.b.release.Set(firstRelease)
 	_, err := r.ask(r.a, api.KindGuestMove, coldMove)
 	require.ErrorContains(t, err, "virtlvm on kvm-b is too old")
 	require.NoError(t, errors.Join(os.RemoveAll(r.a.dir+coldTPMDir), os.Remove(r.a.dir+coldNVRAM)))
@@ -359,9 +359,9 @@ func TestMigrationPrerequisites(t *testing.T) {
 			r.startVM1() // only the definition has the needs
 		}
 		for _, kind := range []string{"snapshot", "checkpoint"} {
-			r.putFile(r.a, "/"+kind+"/vm1/one.xml", "")
+			r.putFile(r.a, "/var/lib/libvirt/qemu/"+kind+"/vm1/one.xml", "")
 			refused("metadata of 1 " + kind)
-			require.NoError(t, os.RemoveAll(r.a.dir+"/"+kind))
+			require.NoError(t, os.RemoveAll(r.a.dir+"/var/lib/libvirt/qemu/"+kind))
 		}
 		for _, tt := range cases {
 			r.extendVM1(r.a, tt.firmware, tt.device)

@@ -43,7 +43,7 @@ func (r *rig) volumeNames() (names []string) {
 
 // traces lists the files of a host that are named after vm1 or its UUID.
 func traces(h *Host) (paths []string) {
-	for _, dir := range []string{"etc", "var/lib/libvirt", "state", "runs", "receipts", "bitmaps"} {
+	for _, dir := range []string{"etc", "var/lib/libvirt", "state"} {
 		_ = filepath.WalkDir(filepath.Join(h.dir, dir), func(path string, e fs.DirEntry, err error) error {
 			if err == nil && (strings.Contains(e.Name(), "vm1") || strings.Contains(e.Name(), UUID(1))) {
 				paths = append(paths, strings.TrimPrefix(path, h.dir))
@@ -300,8 +300,8 @@ func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte)
 func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.c.Net.Set(olderUses{direct{r.c, r.routes}})
-	r.outdated.Store(r.b)
+	r.c.Net.Set(olderUses{direct{r.c}})
+	r.b.release.Set(firstRelease)
 	r.undefine(r.b)
 	r.volume("vg_san", "both", rigSize)
 	define(t, r.a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "both"})
@@ -337,7 +337,7 @@ func TestGuestDeleteRefuses(t *testing.T) {
 		"running":           {(*rig).startVM1, deleteVM1, "it is running on kvm-a"},
 		"running elsewhere": {func(r *rig) { r.startOn(r.b) }, deleteVM1, "it is running on kvm-b"},
 		"silent host":       {func(r *rig) { r.b.StopDaemon() }, deleteVM1, "cannot ask kvm-b"},
-		"older host":        {func(r *rig) { r.outdated.Store(r.b) }, deleteVM1, "older release"},
+		"older host":        {func(r *rig) { r.b.release.Set(firstRelease) }, deleteVM1, "older release"},
 		"saved":             {func(r *rig) { r.startVM1(); r.saveVM1(r.a) }, keepVM1, "managed-save image"},
 		"other volumes":     {func(*rig) {}, api.GuestDeleteArgs{Guest: "vm1", Confirmed: "0"}, "since the deletion was confirmed"},
 		"disputed":          {func(r *rig) { define(r.t, r.b, "vm1", 1) }, deleteVM1, "virtlvm guest resolve"},

@@ -93,8 +93,8 @@ func (r *rig) definitionOf(h *Host, guest string) string {
 // created checks that a new guest exists completely, with the given volumes, or that nothing of it does.
 func (r *rig) created(want bool, guest string, volumes ...string) {
 	r.t.Helper()
-	r.b.Daemon().registry.Rescan(ctx)
-	require.NoError(r.t, r.b.Daemon().registry.Refresh(ctx, guest))
+	r.b.Node().Registry.Rescan(ctx)
+	require.NoError(r.t, r.b.Node().Registry.Refresh(ctx, guest))
 	all, err := r.b.Engine().ManagedVolumes(ctx)
 	require.NoError(r.t, err)
 	assert.Equal(r.t, want, slices.ContainsFunc(all, func(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }), "the record")
@@ -176,7 +176,7 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	assert.Regexp(t, `(?s)machine=.pc-q35-7.2.*>Nehalem<.*network=.default`, doc)
 	assert.NotContains(t, doc, "discard_no_unref")
 
-	r.outdated.Store(r.b)
+	r.b.release.Set(firstRelease)
 	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
 }
 
@@ -365,7 +365,7 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 				}
 				return nil
 			}))
-			all, err := r.managerOf(h).List(ctx, api.CommandFilter{Limit: 1000})
+			all, err := h.Node().Commands().List(ctx, api.CommandFilter{Limit: 1000})
 			require.NoError(t, err)
 			text, err := json.Marshal(all)
 			require.NoError(t, err)

@@ -27,7 +27,7 @@ func withSnapshot(r *rig) { r.completes(api.KindSnapshotCreate, ofVM1("one")) }
 
 func (r *rig) listed(h *Host) []api.GuestSnapshot {
 	r.t.Helper()
-	all, err := snapshot.Lister(r.deps(h, h.Daemon(), &killer{}))(ctx, "vm1")
+	all, err := snapshot.Lister(r.deps(h.Daemon(), &killer{}))(ctx, "vm1")
 	require.NoError(r.t, err)
 	return all
 }

@@ -45,20 +45,6 @@ func (r *rig) power(ctx context.Context, h *Host, argv []string, stderr io.Write
 	return 0
 }
 
-func (r *rig) managerOf(h *Host) *command.Manager {
-	stored, _ := r.managers.Load(h)
-	m, _ := stored.(*command.Manager)
-	return m
-}
-
-func (r *rig) commandRoutes(h *Host) []api.PeerRoute {
-	m := r.managerOf(h)
-	if m == nil {
-		return nil
-	}
-	return m.PeerRoutes()
-}
-
 // setMemory sets the available memory of a host. Each guest needs 48 MiB.
 func (r *rig) setMemory(h *Host, mib int) {
 	require.NoError(r.t, os.MkdirAll(filepath.Join(h.dir, "proc"), 0o755))
@@ -191,7 +177,7 @@ func TestHostingStartAndStop(t *testing.T) {
 	assert.Regexp(t, "^refused: .*neither running nor defined", start(api.StartArgs{Guest: "none"}))
 	assert.Regexp(t, "^refused: .*neither running nor defined", stop(api.StopArgs{Guest: "none"}))
 
-	r.outdated.Store(r.b)
+	r.b.release.Set(firstRelease)
 	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
 	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "vm1", Force: true}))
 	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
@@ -228,15 +214,15 @@ func TestHostingWithASilentHostAndARegistry(t *testing.T) {
 func TestHostingDrainAndRestore(t *testing.T) {
 	t.Parallel()
 	r := newHostingRig(t, "vm1", "vm2", "vm3", "vm4")
-	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir)
+	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir+"/state")
 	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
 		r.do(r.b, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
-	r.outdated.Store(r.b)
+	r.b.release.Set(firstRelease)
 	r.setMemory(r.third, 0)
 	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.do(r.a, api.KindHostDrain, drain))
 	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
-	r.outdated.Store(nil)
+	r.b.release.Set("")
 
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm4"))
 	assert.Contains(t, r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm4", On: "kvm-a"}), "it is drained")
@@ -296,7 +282,7 @@ func TestHostingDrainInterrupted(t *testing.T) {
 			tt.disturb(r, id, open)
 			c := r.await(r.a, id)
 			assert.Regexp(t, tt.want, c.Error+c.Outcome)
-			assert.True(t, placement.MarkIn(r.a.dir).Drained())
+			assert.True(t, placement.MarkIn(r.a.dir+"/state").Drained())
 		})
 	}
 }
@@ -332,5 +318,5 @@ func TestHostingInvestigated(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, notDone, v.Outcome)
 	assert.Contains(t, v.Reason, "guest vm1 is not running on kvm-a")
-	assert.True(t, placement.MarkIn(r.a.dir).Drained())
+	assert.True(t, placement.MarkIn(r.a.dir+"/state").Drained())
 }

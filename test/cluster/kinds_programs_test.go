@@ -38,9 +38,9 @@ type cost struct {
 var budgets = map[string]cost{
 	"backup.create":           {2, 2, 11, 0},
 	"backup.delete":           {3, 0, 2, 0},
-	"backup.exclude":          {4, 2, 9, 0},
-	"backup.policy-delete":    {5, 2, 13, 0},
-	"backup.policy-set":       {3, 2, 8, 0},
+	"backup.exclude":          {2, 2, 9, 1},
+	"backup.policy-delete":    {3, 2, 13, 1},
+	"backup.policy-set":       {3, 2, 8, 1},
 	"backup.prune":            {0, 0, 2, 0},
 	"backup.restore":          {10, 5, 18, 0},
 	"backup.test":             {6, 4, 11, 0},

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
@@ -19,7 +18,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
 	"virtlvm/test/fakevirt"
 )
 
@@ -42,16 +40,14 @@ func (r *rig) manage() *manager {
 // manageOn is manage for any host whose daemon runs.
 func (r *rig) manageOn(h *Host, others api.Caller, after func(time.Duration) <-chan time.Time) *manager {
 	r.t.Helper()
-	var hosts command.Hosts = noHosts{}
-	if r.sim != nil {
-		hosts = liveness{h.Daemon()}
-	}
-	m := command.New(command.Options{
-		Journal: h.Store(), Peers: others, Hosts: hosts, Kinds: r.kinds(h),
-		Holds: deps.Holds{Engine: h.Engine(), Jobs: r.jobs[h.Name]}, Host: h.Name, BootID: h.bootID(),
-		Log: slog.New(slog.NewTextHandler(h.log, nil)), Now: time.Now, Interval: time.Minute, After: after,
+	d := h.Daemon()
+	d.Node.RenewCommands(func(o *command.Options) {
+		o.Kinds, o.Now, o.After = all.All(r.deps(d, r.kill)), time.Now, after
+		if r.sim == nil {
+			o.Peers, o.Hosts = others, noHosts{}
+		}
 	})
-	r.managers.Store(h, m)
+	m := d.Node.Commands()
 	require.NoError(r.t, m.Resume(ctx))
 	within, cancel := context.WithCancel(context.WithValue(ctx, tracedKey{}, true))
 	done := make(chan struct{})
@@ -60,14 +56,6 @@ func (r *rig) manageOn(h *Host, others api.Caller, after func(time.Duration) <-c
 		m.Run(within)
 	}()
 	return &manager{m, func() { cancel(); <-done }}
-}
-
-func (r *rig) kinds(h *Host) map[string]command.Kind {
-	kinds := map[string]command.Kind{}
-	for name := range all.All(deps.Deps{}) {
-		kinds[name] = r.kind(h, name)
-	}
-	return kinds
 }
 
 func (m *manager) ask(t *testing.T, kind string, args any) api.Command {

@@ -100,7 +100,7 @@ func TestGuestRenameRefuses(t *testing.T) {
 		"running":     {func(r *rig) { r.startOn(r.b) }, "new", "it is running on kvm-b"},
 		"saved":       {func(r *rig) { r.startOn(r.b); r.saveVM1(r.b) }, "new", "managed-save image on kvm-b"},
 		"silent host": {func(r *rig) { r.b.StopDaemon() }, "new", "cannot ask kvm-b"},
-		"older host":  {func(r *rig) { r.outdated.Store(r.b) }, "new", "kvm-b"},
+		"older host":  {func(r *rig) { r.b.release.Set(firstRelease) }, "new", "kvm-b"},
 		"NVRAM in use": {func(r *rig) {
 			withNVRAM(r)
 			r.defineOn(r.a, []byte(strings.NewReplacer(">vm1<", ">other<", UUID(1), UUID(2), "vm1_VARS", "new_VARS").Replace(hostFile(r.a, vm1Definition))))

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,17 +23,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/job/jobtest"
-	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/alarms"
-	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
@@ -87,19 +81,12 @@ type rig struct {
 	detached func()
 	// unreadable: no definition can be read.
 	unreadable atomic.Bool
-	// outdated is a host whose release predates all.PeerRoutes.
-	outdated atomic.Pointer[Host]
 	// beforeUndefine, if set, is called before a guest is undefined.
 	beforeUndefine func()
 	// zeroFirst is the volume group with zero_on_delete.
 	zeroFirst string
 	// asked counts the commands: each has a key of its own, the first ends in 7.
 	asked int
-	// managers maps a host to its latest *command.Manager.
-	managers sync.Map
-	// schedulers maps a host to its latest *autobackup.Scheduler.
-	schedulers sync.Map
-	alarms     sync.Map // *alarms.Service by *Daemon
 	// registry, if set, replaces the daemon's.
 	registry deps.Registry
 	array    array
@@ -118,7 +105,6 @@ func newRig(t *testing.T, more ...string) *rig {
 	t.Helper()
 	c := New(t, append([]string{"kvm-a", "kvm-b"}, more...)...)
 	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}}
-	c.Net.Set(direct{c, r.routes})
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	r.volume("vg_san", "vm1", rigSize)
 	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), patternData, 0o600))
@@ -127,6 +113,7 @@ func newRig(t *testing.T, more ...string) *rig {
 		require.NoError(t, err)
 		r.jobs[h.Name] = &jobtest.InProcess{Run: r.program(h)}
 	}
+	c.Commands.Set(r.connect)
 	t.Cleanup(func() {
 		r.kill.revive()
 		for _, j := range r.jobs {
@@ -251,66 +238,44 @@ func nameOf(h *Host, uuid string) string {
 // kind makes a kind as the daemon that runs now has it.
 func (r *rig) kind(h *Host, name string) command.Kind {
 	r.t.Helper()
-	return all.All(r.deps(h, h.Daemon(), r.kill))[name]
+	return all.All(r.deps(h.Daemon(), r.kill))[name]
 }
 
-// routes are the peer routes of the commands on a host.
-func (r *rig) routes(h *Host) []api.PeerRoute {
-	d := h.Daemon()
-	if d == nil || r.outdated.Load() == h {
-		hello := func(context.Context, string, api.None) (api.Hello, error) {
-			return api.Hello{Version: api.Version{Version: "0.1.0-5282abb", Extends: true}, Now: h.c.Now(), BootID: h.bootID()}, nil
-		}
-		return append(r.commandRoutes(h), api.CallHello.Handle(hello))
-	}
-	routes := append(all.PeerRoutes(r.deps(h, d, &killer{})), r.commandRoutes(h)...)
-	if r.managerOf(h) != nil {
-		routes = append(routes, r.overview(h, d).PeerRoutes()...)
-	} else { // it has no commands to interrupt
-		routes = slices.DeleteFunc(routes, func(route api.PeerRoute) bool { return route.Path == backup.PeerRoute(deps.Deps{}).Path })
-	}
-	if s, ok := r.alarms.Load(d); ok {
-		routes = append(routes, s.(*alarms.Service).PeerRoutes()...)
-	}
-	if s, ok := r.schedulers.Load(h); ok {
-		routes = append(routes, s.(*autobackup.Scheduler).PeerRoute())
-	}
-	return routes
+// deps returns the dependencies of the commands on a host, which kill can interrupt.
+func (r *rig) deps(d *Daemon, kill *killer) deps.Deps {
+	k := d.Node.UnwrappedDeps()
+	r.connectWith(d, &k, kill)
+	return k
 }
 
-func (r *rig) deps(h *Host, d *Daemon, kill *killer) deps.Deps {
-	runner := h.LVM.Runner()
+// connect is Cluster.Commands.
+func (r *rig) connect(d *Daemon, k *deps.Deps) { r.connectWith(d, k, &killer{}) }
+
+func (r *rig) connectWith(d *Daemon, k *deps.Deps, kill *killer) {
+	h, runner, definitions := d.Host, d.Host.LVM.Runner(), k.Definitions
 	if r.images != nil {
 		runner = r.images
 	}
-	deps := deps.Deps{
-		Engine: mortalEngine{d.engine, kill},
-		Jobs:   mortalJobs{r.jobs[h.Name], kill},
-		Virt:   mortalVirt{virtOf{h, r}, kill},
-		Guests: running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
-		Definitions: func() ([]*domain.Domain, error) {
-			if r.unreadable.Load() {
-				return nil, errors.New("input/output error")
-			}
-			all, err := domain.ReadDefinitions(filepath.Join(h.dir, "etc/libvirt/qemu"))
-			return all, errors.Join(err, domain.MarkSaved(all, h.savedDir()))
-		},
-		LUNs: arrayPort{&r.array, h, r.c, kill}, Lockspaces: d.engine.Lockspaces,
-		Resolver: &domain.Resolver{Root: h.dir},
-		Images:   qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner},
-		Peers:    mortalPeers{peers{d}, kill}, Locks: mortalLocks{d.locks, kill}, Host: h.Name,
-		URI:       func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
-		ZeroFirst: func(vg string) bool { return vg == r.zeroFirst }, Now: h.now, Files: r.files(h), FileDirs: func() []string { return []string{os.TempDir()} },
-		ForgetPeer:        func(_ context.Context, host string) error { r.forgotten.Store(h.Name+" "+host, true); return nil },
-		MigrationSettings: func() config.Migration { return config.Default().Migration },
-		Dirs:              deps.Dirs{Definitions: h.dir + "/etc/libvirt/qemu", Metadata: h.dir, State: h.dir, Receipts: h.dir + "/receipts", Selftest: h.dir + "/selftest"}, Virsh: virtOf{h, r},
-		TestPorts: func(context.Context, []string) ports.Result { return ports.Result{} },
-		Log:       slog.New(slog.NewTextHandler(h.log, nil)), Registry: cmp.Or[deps.Registry](r.registry, d.registry), Commands: func() *command.Manager { return r.managerOf(h) },
+	k.Engine, k.Peers, k.Locks = mortalEngine{k.Engine, kill}, mortalPeers{k.Peers, kill}, mortalLocks{k.Locks, kill}
+	k.Jobs, k.LUNs, k.Files = mortalJobs{r.jobs[h.Name], kill}, arrayPort{&r.array, h, r.c, kill}, r.files(h)
+	k.Virt, k.Virsh = mortalVirt{virtOf{h, r}, kill}, virtOf{h, r}
+	k.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: runner}, Runner: runner}
+	k.Definitions = func() ([]*domain.Domain, error) {
+		if r.unreadable.Load() {
+			return nil, errors.New("input/output error")
+		}
+		return definitions()
 	}
+	k.ZeroFirst = func(vg string) bool { return vg == r.zeroFirst }
+	k.ForgetPeer = func(_ context.Context, host string) error {
+		r.forgotten.Store(h.Name+" "+host, true)
+		return nil
+	}
+	k.TestPorts = func(context.Context, []string) ports.Result { return ports.Result{} }
+	k.Registry = cmp.Or(r.registry, k.Registry)
 	if r.adapt != nil {
-		r.adapt(h, &deps)
+		r.adapt(h, k)
 	}
-	return deps
 }
 
 // virtOf is libvirt's RPC on a fake libvirt.
@@ -577,7 +542,7 @@ func (m mortalJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error
 }
 
 type mortalEngine struct {
-	*Engine
+	deps.Engine
 	k *killer
 }
 
@@ -614,7 +579,7 @@ func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
 }
 
 type mortalLocks struct {
-	*holders.Locks
+	deps.Locks
 	k *killer
 }
 

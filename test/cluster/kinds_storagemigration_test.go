@@ -222,7 +222,7 @@ func TestStorageMigrationToDirectory(t *testing.T) {
 func TestStorageMigrationRefusals(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(*rig, *api.GuestMoveArgs){
-		"lacks the feature thin-volumes": func(r *rig, _ *api.GuestMoveArgs) { r.outdated.Store(r.b) },
+		"lacks the feature thin-volumes": func(r *rig, _ *api.GuestMoveArgs) { r.b.release.Set(firstRelease) },
 		"vg_two/vm1 already exists":      func(r *rig, _ *api.GuestMoveArgs) { r.volume("vg_two", "vm1", rigSize) },
 		"vg_san/vm1 already exists":      func(_ *rig, a *api.GuestMoveArgs) { a.ToVG = "vg_san" },
 		"vg_none":                        func(_ *rig, a *api.GuestMoveArgs) { a.ToVG, a.Disks = "vg_none", nil },

@@ -19,16 +19,18 @@ func (l leases) Local(ctx context.Context) (lease.Local, error) {
 	return l.Reader.Local(ctx)
 }
 
-// leases reads the locks of the host. Names of devices are as on a real one, for commands; which
-// there are the SAN knows.
+// leases reads the locks of the host.
 func (h *Host) leases(r run.Runner) *lease.Reader {
 	reader := lease.New(r, "/dev", h.uptime)
-	reader.Mapper = func() (names []string, err error) {
-		devices, err := h.LVM.Devices()
-		for _, d := range devices {
-			names = append(names, d.Name)
-		}
-		return names, err
-	}
+	reader.Mapper = h.mappedDevices
 	return reader
+}
+
+// mappedDevices replaces the listing of /dev/mapper.
+func (h *Host) mappedDevices() (names []string, err error) {
+	devices, err := h.LVM.Devices()
+	for _, d := range devices {
+		names = append(names, d.Name)
+	}
+	return names, err
 }

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/command"
 )
 
-func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h, h.Daemon(), &killer{}).Lookup() }
+func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h.Daemon(), &killer{}).Lookup() }
 
 // defineOn is 'virsh define' of vm1 on one host.
 func (r *rig) defineOn(h *Host, doc []byte) {
@@ -91,7 +91,7 @@ func TestGuestWithoutRecordedRuns(t *testing.T) {
 	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
 	r := newRig(t)
 	r.runOnce(r.b)
-	require.NoError(t, os.RemoveAll(r.b.dir+"/runs"))
+	require.NoError(t, os.RemoveAll(r.b.dir+"/state/runs"))
 	r.putFile(r.a, nvram, "older")
 	r.putFile(r.b, nvram, "newer")
 	r.edit(r.a, 64)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -22,13 +21,6 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/diagnostics"
-	"virtlvm/internal/cluster/ha"
-	guestcommand "virtlvm/internal/command/guest"
-	"virtlvm/internal/command/provision"
-	"virtlvm/internal/command/selftest"
-	"virtlvm/internal/command/snapshot"
-	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
 )
 
@@ -68,29 +60,10 @@ func newSpecServer(t *testing.T, r *rig) *specServer {
 	}
 	m := r.manage()
 	t.Cleanup(m.stop)
-	srv := server.New(server.Options{
-		Engine: r.a.Engine(), Commands: m.Manager, Journal: r.a.Store(), Locks: r.a.Locks(), Checker: fixedChecker{},
-		Log:          slog.New(slog.DiscardHandler),
-		Spool:        func() api.SpoolSummary { return api.SpoolSummary{} },
-		Metrics:      func(context.Context, io.Writer) error { return nil },
-		Addresses:    guestcommand.Addresses(r.deps(r.a, r.a.Daemon(), r.kill)),
-		Settings:     provision.Settings(r.deps(r.a, r.a.Daemon(), r.kill)),
-		VolumeGroups: vg.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
-		Overview:     r.overview(r.a, r.a.Daemon()),
-		Notifier:     r.newAlarms(r.a, &inbox{}),
-		Backups:      r.newScheduler(r.a),
-		Snapshots:    snapshot.Lister(r.deps(r.a, r.a.Daemon(), r.kill)),
-		Selftest:     func() (api.SelftestResult, error) { return selftest.Last(r.deps(r.a, r.a.Daemon(), r.kill)) },
-		Report: func(ctx context.Context, q api.ReportRequest) (api.ReportPart, error) {
-			return diagnostics.Host{Definitions: r.a.dir + "/etc/libvirt/qemu"}.Part(ctx, q.File)
-		},
-		Cluster: func(ctx context.Context) (api.ClusterGuests, error) {
-			return ha.Overview(ctx, r.a.Daemon().registry, api.GuestDirectory{}), nil
-		},
-		Directory: func(context.Context) (api.GuestDirectory, error) {
-			return api.GuestDirectory{Guests: []api.GuestEntry{{Name: "vm1"}}}, nil
-		},
-	}).HTTP(true)
+	r.newScheduler(r.a)
+	o := r.a.Node().ServerOptions()
+	o.Checker, o.Metrics = fixedChecker{}, func(context.Context, io.Writer) error { return nil }
+	srv := server.New(o).HTTP(true)
 	s, mux := &specServer{t: t, spec: spec, socket: filepath.Join(t.TempDir(), "s")}, http.NewServeMux()
 	for path, item := range spec.Paths.Map() {
 		for method, op := range item.Operations() {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"os"
 	"testing"
 
@@ -9,29 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/daemon/overview"
 )
-
-func (r *rig) overview(h *Host, d *Daemon) *overview.Cluster {
-	return &overview.Cluster{
-		Deps: r.deps(h, d, &killer{}), Registry: d.registry, Volumes: d.engine.Volumes,
-		Meters: overview.Meters{
-			Hosts: func(ctx context.Context) ([]string, error) { return d.engine.LiveHosts(ctx) },
-			Guests: func(context.Context) (map[string]api.LoadCounters, error) {
-				return map[string]api.LoadCounters{h.Name: {Epoch: "1", Disk: &api.Traffic{In: 1}}}, nil
-			},
-		},
-		Guests: func(ctx context.Context) (api.ClusterGuests, error) {
-			return ha.Overview(ctx, d.registry, api.GuestDirectory{}), nil
-		},
-	}
-}
 
 func TestOverviewOfAnotherHost(t *testing.T) {
 	t.Parallel()
 	r := newHostingRig(t, "only")
-	o := r.overview(r.b, r.b.Daemon())
+	o := r.b.Node().Overview()
 	describe := func() api.GuestResources {
 		all, err := o.Resources(ctx, "only")
 		require.NoError(t, err)
@@ -47,7 +29,7 @@ func TestOverviewOfAnotherHost(t *testing.T) {
 
 	assert.Contains(t, o.Load(ctx)[0].Guests, "kvm-a")
 
-	r.outdated.Store(r.a)
+	r.a.release.Set(firstRelease)
 	assert.Contains(t, o.Load(ctx)[0].Problem, "too old")
 	assert.Contains(t, o.Commands(ctx, 10, true)[1].Problem, "too old")
 	assert.Equal(t, api.Unknown, o.Capacity(ctx)[0].Takeover)
@@ -61,7 +43,7 @@ func TestOverviewOfAnotherHost(t *testing.T) {
 func TestOverviewListsACommandOnceAndCancelsIt(t *testing.T) {
 	t.Parallel()
 	r := newHostingRig(t, "vm1")
-	o := r.overview(r.third, r.third.Daemon())
+	o := r.third.Node().Overview()
 	require.Contains(t, r.do(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"}), "stopped on kvm-a")
 	counts := map[string]int{}
 	for _, h := range o.Commands(ctx, 10, true) {
@@ -98,7 +80,7 @@ func TestOverviewFindsTheBackupsOfADeletedGuest(t *testing.T) {
 	require.NotRegexp(t, "^(failed|refused)", r.do(r.a, api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"}))
 	count := func(uuid, other string) map[string]int {
 		found := map[string]int{}
-		for _, d := range r.overview(r.b, r.b.Daemon()).Backups(ctx, uuid, other, "operator uid 0") {
+		for _, d := range r.b.Node().Overview().Backups(ctx, uuid, other, "operator uid 0") {
 			assert.Empty(t, d.Problem)
 			found[d.Host] += len(d.Backups)
 		}

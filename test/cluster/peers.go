@@ -43,15 +43,11 @@ func (c *Cluster) net() Net {
 	if net := c.Net.Get(); net != nil {
 		return net
 	}
-	return direct{c: c}
+	return direct{c}
 }
 
 // direct is a network without delay.
-type direct struct {
-	c *Cluster
-	// routes lists what a host serves in addition to the engine's routes; may be nil.
-	routes func(*Host) []api.PeerRoute
-}
+type direct struct{ c *Cluster }
 
 func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	host, known := n.c.Hosts[to]
@@ -59,11 +55,7 @@ func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([
 		return nil, unreachable(to)
 	}
 	work, back := n.c.child(view.With(ctx, nil), path+" on "+to)
-	var routes []api.PeerRoute
-	if n.routes != nil {
-		routes = n.routes(host)
-	}
-	answer, err := host.serve(work, from, path, body, routes...)
+	answer, err := host.serve(work, from, path, body)
 	back()
 	if lost := n.c.Lost.Get(); lost != nil && lost(from, to, path) {
 		return nil, brokenOff(to)
@@ -81,7 +73,7 @@ func brokenOff(host string) error {
 }
 
 // serve takes a request of another host, as virtlvmd does on its peer socket.
-func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes ...api.PeerRoute) ([]byte, error) {
+func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byte, error) {
 	d := h.Daemon()
 	if _, off := os.Stat(h.Virt.RunDir()); d == nil && off == nil && h.c.o.Patience > 0 {
 		// The socket is systemd's: who comes while the daemon is started again waits.
@@ -106,17 +98,7 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 		}
 		d.alive()
 		var r result
-		routes = append(d.engine.Engine.PeerRoutes(), routes...)
-		if !h.ancient.Load() {
-			routes = append(d.registry.PeerRoutes(), routes...)
-		}
-		if path == api.CallHello.Path && !slices.ContainsFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }) {
-			r.data, r.err = h.answer(path)(api.Hello{Version: api.Version{Version: "1.2.4", Host: h.Name, Extends: true, Features: api.Features()}, Now: h.c.Now().Add(h.ahead.Get()), BootID: h.bootID()}, nil)
-		} else if i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path }); i >= 0 {
-			r.data, r.err = h.answer(path)(routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) }))
-		} else {
-			r.data, r.err = h.answer(path)(nil, api.NewError(api.KindNotFound, "no route "+path))
-		}
+		r.data, r.err = h.answer(path)(d.handle(ctx, from, path, body))
 		d.at(ctx, Point{Kind: "answer", What: path})
 		answered <- r
 	}()
@@ -127,6 +109,31 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte, routes
 	case <-ctx.Done():
 	}
 	return nil, brokenOff(h.Name)
+}
+
+// Values of Host.release.
+const (
+	firstRelease  = "553d5dd"
+	secondRelease = "5282abb"
+)
+
+// handle passes a request to its route, unless the host's release lacks it.
+func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (any, error) {
+	routes, release := d.routes, d.Host.release.Get()
+	if d.c.Commands.Get() != nil { // a test changes their dependencies at any time
+		routes = d.Node.PeerRoutes()
+	}
+	earlier := api.Version{Commit: release, Host: d.Host.Name, Extends: release != firstRelease}
+	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
+	if i < 0 || release != "" && routes[i].Feature != "" && !earlier.Has(routes[i].Feature) {
+		return nil, api.NewError(api.KindNotFound, "no route "+path)
+	}
+	answer, err := routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) })
+	if hello, ok := answer.(api.Hello); ok && release != "" {
+		hello.Version = earlier
+		return hello, err
+	}
+	return answer, err
 }
 
 // answer makes what goes back of what the engine said.

@@ -140,6 +140,11 @@ type runner struct {
 }
 
 func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error) {
+	if cmd.Name == "journalctl" {
+		r.d.alive()
+		lines, err := r.d.Host.Virt.Journal()
+		return run.Result{Stdout: []byte(lines)}, err
+	}
 	what := strings.Join(cmd.Argv(), " ")
 	err = around(ctx, r.d, r.kind, what, func() error {
 		work, back := r.d.c.child(ctx, what)

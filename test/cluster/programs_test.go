@@ -133,9 +133,9 @@ func TestProgramsOfAMigration(t *testing.T) {
 				ran := h.programs.take()
 				assert.Equal(t, 2, ran["lvchange"], "%s: %v", h.Name, ran)
 				assert.LessOrEqual(t, ran["lvs"]+ran["sanlock"], 12, "%s: %v", h.Name, ran)
-				// On the source what was read after the start is still true, and on the destination
-				// it is read for the hook, and when the guest has come.
-				assert.LessOrEqual(t, ran["lvs"], map[*Host]int{a: 0, b: 2}[h], "%s: %v", h.Name, ran)
+				// The source lists again only after a pass that has overlapped the start. The destination lists for the
+				// hook, and when the guest has arrived.
+				assert.LessOrEqual(t, ran["lvs"], map[*Host]int{a: 1, b: 2}[h], "%s: %v", h.Name, ran)
 			}
 			atMost(t, b, "migrate", map[string]int{"lvs": 1, "sanlock": 3, "lvmlockctl": 2, "lvchange": 1})
 			atMost(t, b, "prepare", nil)

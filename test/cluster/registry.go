@@ -2,45 +2,13 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/guestsync"
-	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/engine"
 	"virtlvm/test/fakevirt"
 )
-
-// wireRegistry adds the registry and the supervisor. Their loops do not run: a test calls Sync and Pass.
-func (d *Daemon) wireRegistry(deps engine.Deps) {
-	h, e := d.Host, d.engine.Engine
-	watchdog := func(context.Context) error {
-		if h.unguarded.Load() {
-			return errors.New("watchdog: disabled in sanlock")
-		}
-		return nil
-	}
-	d.registry = guestsync.New(e, guestsync.Options{
-		Libvirt: registryVirt{d}, Guests: deps.Guests, Resolver: deps.Disks.Resolver, Watchdog: watchdog, GoingDown: h.goingDown.Load,
-		Defined: deps.Definitions, Definitions: filepath.Join(h.dir, "etc/libvirt/qemu"), Dir: filepath.Join(h.dir, "state/registry"), State: h.dir,
-		Restarted: func(guest, text string) {
-			if tell := d.restarted.Get(); tell != nil {
-				tell(guest, text)
-			}
-		},
-		Recover: func(context.Context, string) (bool, error) { return false, nil }, // a test with commands replaces it
-	})
-	d.supervisor = &ha.Supervisor{
-		Env: e.Env, Health: e.Health, Registry: d.registry, Unable: watchdog,
-		Evaluate: func(_ context.Context, guests ...placement.Guest) []placement.Fit {
-			return slices.Repeat([]placement.Fit{{Memory: 1, Free: 100}}, len(guests))
-		},
-	}
-}
 
 // registryVirt is guestsync.Libvirt on a fake libvirt.
 type registryVirt struct{ d *Daemon }

@@ -176,7 +176,7 @@ func TestUnreachableRecordIsNotAbandoned(t *testing.T) {
 	t.Parallel()
 	r, _ := registeredRig(t)
 	r.sync()
-	err := r.a.Daemon().registry.Abandon(ctx, UUID(1), "vg_san")
+	err := r.a.Node().Registry.Abandon(ctx, UUID(1), "vg_san")
 	require.ErrorContains(t, err, "which kvm-b can access")
 	assert.NotEmpty(t, hostFile(r.a, vm1Note))
 }

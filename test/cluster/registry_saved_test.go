@@ -38,7 +38,7 @@ func TestSavedGuestStartsNowhereElse(t *testing.T) {
 		"unregistered": func(t *testing.T) *rig { return newRig(t) },
 		"older release": func(t *testing.T) *rig {
 			r := newRig(t)
-			r.a.ancient.Store(true)
+			r.a.release.Set(firstRelease)
 			return r
 		},
 	} {

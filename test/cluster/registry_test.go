@@ -60,7 +60,7 @@ func (r *rig) sync() {
 		for _, name := range sortedKeys(r.c.Hosts) {
 			if d := r.c.Hosts[name].Daemon(); d != nil {
 				d.engine.Kick()
-				d.registry.Sync(ctx)
+				d.Node.Registry.Sync(ctx)
 			}
 		}
 	}
@@ -77,8 +77,8 @@ func (r *rig) until(what string, reached func() bool) {
 
 func (r *rig) registration(h *Host) *registration.Guest {
 	r.t.Helper()
-	h.Daemon().registry.Rescan(ctx)
-	e, ok := h.Daemon().registry.Lookup(UUID(1))
+	h.Node().Registry.Rescan(ctx)
+	e, ok := h.Node().Registry.Lookup(UUID(1))
 	require.True(r.t, ok)
 	require.NoError(r.t, e.Err)
 	return e.Guest
@@ -115,7 +115,10 @@ func TestRegisteredEditIsNeverIgnored(t *testing.T) {
 	t.Parallel()
 	for name, between := range map[string]func(r *rig){
 		"before the editor has stored it": func(*rig) {},
-		"before the starter has read it":  func(r *rig) { r.c.Cut.Set(func(_, _, _ string) bool { return true }); r.a.Daemon().registry.Sync(ctx) },
+		"before the starter has read it": func(r *rig) {
+			r.c.Cut.Set(func(_, _, _ string) bool { return true })
+			r.a.Node().Registry.Sync(ctx)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, c := registeredRig(t)
@@ -139,7 +142,7 @@ func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	r.edit(r.a, 51)
-	r.a.Daemon().registry.Sync(ctx)
+	r.a.Node().Registry.Sync(ctx)
 	r.edit(r.a, 52)
 	r.sync()
 	r.hasVersion(52, r.a, r.b, c)
@@ -302,9 +305,9 @@ func TestRegisterRefuses(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.rejects(api.KindGuestRegister, api.RegisterArgs{Guest: "nobody"}, "neither running nor defined")
-	r.b.ancient.Store(true)
+	r.b.release.Set(firstRelease)
 	r.rejects(api.KindGuestRegister, vm1Args, "also defined on kvm-b, whose virtlvm is too old")
-	r.b.ancient.Store(false)
+	r.b.release.Set("")
 	r.edit(r.a, 50)
 	r.startOn(r.b)
 	r.rejects(api.KindGuestRegister, vm1Args, "is running on kvm-b")
@@ -406,8 +409,8 @@ func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
 	c.StopDaemon()
 	require.NoError(t, c.LVM.LockStop("vg_san"))
 	c.StartDaemon()
-	require.ErrorContains(t, c.Daemon().registry.Discover(ctx), "cannot list the registered guests of volume group vg_san")
+	require.ErrorContains(t, c.Node().Registry.Discover(ctx), "cannot list the registered guests of volume group vg_san")
 	require.NoError(t, c.LVM.LockStart("vg_san"))
-	require.NoError(t, c.Daemon().registry.Discover(ctx))
+	require.NoError(t, c.Node().Registry.Discover(ctx))
 	assert.Equal(t, "vm1", r.haStatus(c).Name)
 }

@@ -96,7 +96,7 @@ func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminS
 			assert.Empty(t, h.Defined, name)
 			assert.Empty(t, h.Running, name)
 		}
-		d := s.deps(s.a, s.a.Daemon(), s.kill)
+		d := s.deps(s.a.Daemon(), s.kill)
 		_, err := os.Stat(d.Dirs.Selftest)
 		require.ErrorIs(t, err, os.ErrNotExist)
 		dirs, err := d.RecentBackupDirs().List()
@@ -108,7 +108,7 @@ func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminS
 func unchanged(*Host, *deps.Deps) {}
 
 func (s *adminSim) lastSelftest() api.SelftestResult {
-	r, err := selftest.Last(s.deps(s.a, s.a.Daemon(), s.kill))
+	r, err := selftest.Last(s.deps(s.a.Daemon(), s.kill))
 	require.NoError(s.t, err)
 	return r
 }
@@ -158,7 +158,7 @@ func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 		}
 	}
 	withSelftest(t, signal, func(s *adminSim) {
-		m := s.managerOf(s.a)
+		m := s.a.Node().Commands()
 		request := api.CommandRequest{Kind: api.KindClusterSelftest, Args: []byte("{}")}
 		_, err := m.Request(ctx, request, "operator uid 0")
 		require.NoError(t, err)

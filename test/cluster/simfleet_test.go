@@ -53,7 +53,7 @@ func (s *fleetSim) repair() {
 		}
 	}
 	for guest, host := range s.awaitRunning(len(s.policies)) {
-		r := s.c.Hosts[host].Daemon().registry
+		r := s.c.Hosts[host].Node().Registry
 		e, _ := r.Lookup(guest)
 		s.eventually(func() error {
 			return r.Change(ctx, e.UUID, func(g *registration.Guest) error { g.Run.Attempts = nil; return nil })
@@ -85,7 +85,7 @@ func (s *fleetSim) anyHost() *Host { return s.hosts[s.rand.IntN(len(s.hosts))] }
 // begin submits a command, and lets it run for a moment.
 func (s *fleetSim) begin(kind string, args any, longest time.Duration) {
 	doc, _ := json.Marshal(args)
-	_, err := s.managerOf(s.anyHost()).Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	_, err := s.anyHost().Node().Commands().Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
 	require.NoError(s.t, err)
 	time.Sleep(time.Duration(s.rand.Int64N(int64(longest))))
 }

@@ -106,7 +106,7 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	for i, name := range names {
 		h := s.Hosts[name]
 		if i == 2 && s.rand.IntN(3) == 0 {
-			h.ancient.Store(true)
+			h.release.Set(firstRelease)
 		} else {
 			s.hosts = append(s.hosts, h)
 		}
@@ -137,7 +137,7 @@ func (s *haSim) require(ok bool, format string, args ...any) {
 	}
 	for _, h := range s.hosts {
 		if d := h.Daemon(); d != nil {
-			if e, _ := d.registry.Lookup(UUID(1)); e.Guest != nil {
+			if e, _ := d.Node.Registry.Lookup(UUID(1)); e.Guest != nil {
 				s.say("%s knows %+v with tags %v", h.Name, e.Guest.Run, e.Volume.Tags)
 			}
 			s.say("%s reports: %s", h.Name, problemsOf(h))
@@ -157,9 +157,9 @@ func onDaemon(h *Host, f func(*Daemon)) {
 
 func (s *haSim) register(h *Host) {
 	d, w := h.Daemon(), activation.Work{Key: "register", Guest: UUID(1)}
-	err := d.registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
+	err := d.Node.Registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
 	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
-	require.NoError(s.t, d.registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
+	require.NoError(s.t, d.Node.Registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
 		g.HA = &registration.Policy{MaxRestarts: 1000}
 		return nil
 	}))
@@ -225,13 +225,13 @@ func (s *haSim) tick(d time.Duration) {
 	time.Sleep(d)
 	for _, i := range s.rand.Perm(len(s.hosts)) {
 		onDaemon(s.hosts[i], func(d *Daemon) {
-			if len(d.registry.Entries()) == 0 {
-				d.registry.Rescan(ctx)
+			if len(d.Node.Registry.Entries()) == 0 {
+				d.Node.Registry.Rescan(ctx)
 			} else if scans { // the part of the periodic scan that restarts depend on
-				_ = d.registry.Reread(ctx, "vg_san")
+				_ = d.Node.Registry.Reread(ctx, "vg_san")
 			}
-			d.registry.Flush(ctx)
-			d.supervisor.Pass(ctx)
+			d.Node.Registry.Flush(ctx)
+			d.Node.Supervisor.Pass(ctx)
 		})
 		s.check()
 	}
@@ -316,8 +316,8 @@ func (s *haSim) converge() {
 	if h != nil {
 		s.writeState(h)
 		onDaemon(h, func(d *Daemon) {
-			d.registry.Flush(ctx)
-			require.NoError(s.t, d.registry.Change(ctx, UUID(1), func(g *registration.Guest) error { g.Run.Attempts = nil; return nil }))
+			d.Node.Registry.Flush(ctx)
+			require.NoError(s.t, d.Node.Registry.Change(ctx, UUID(1), func(g *registration.Guest) error { g.Run.Attempts = nil; return nil }))
 		})
 		s.stored = s.written
 	}
@@ -329,7 +329,7 @@ func (s *haSim) settled() bool {
 	if h == nil {
 		return false
 	}
-	e, _ := h.Daemon().registry.Lookup(UUID(1))
+	e, _ := h.Node().Registry.Lookup(UUID(1))
 	return h.Mode(model.RecordLV(UUID(1))) == "ex" && e.Guest != nil && e.Guest.Run.Open && e.Guest.Run.Host.Boot == h.bootID() &&
 		!h.Daemon().engine.Any(func(h model.Hold) bool { return h.Phase != model.PhaseHeld })
 }
@@ -435,7 +435,7 @@ func (s *haSim) shareAndCut(h *Host) {
 		wr, err := record.Store{Engine: e, Root: h.dir}.Open(context.Background(), w, UUID(1), "vm1", "")
 		require.NoError(s.t, err)
 		s.writeState(h)
-		onDaemon(h, func(d *Daemon) { d.registry.Flush(ctx) })
+		onDaemon(h, func(d *Daemon) { d.Node.Registry.Flush(ctx) })
 		s.stored, wr.Sections["merge"] = s.written, []byte(strconv.Itoa(s.written))
 		require.NoError(s.t, wr.Save(ctx))
 	}
@@ -461,7 +461,7 @@ func (s *haSim) overwrite(offsets ...int64) {
 func (s *haSim) tearAndCut(h *Host) {
 	if s.settled() {
 		s.writeState(h)
-		onDaemon(h, func(d *Daemon) { d.registry.Flush(ctx) })
+		onDaemon(h, func(d *Daemon) { d.Node.Registry.Flush(ctx) })
 		s.stored = s.written
 		s.overwrite(60 + 4096*s.rand.Int64N(2))
 	}
@@ -478,7 +478,7 @@ func (s *haSim) corrupt(h *Host) {
 	s.tick(30 * time.Second)
 	s.require(s.runner() == nil, "the guest starts with a corrupt record")
 	d, w := h.Daemon(), activation.Work{Key: "unregister", Guest: UUID(1)}
-	err := d.registry.Unregister(ctx, w, UUID(1), vm1Record)
+	err := d.Node.Registry.Unregister(ctx, w, UUID(1), vm1Record)
 	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
 	s.wanted = false
 	s.register(h)

@@ -77,7 +77,7 @@ func TestVanishedRecordIsNoError(t *testing.T) {
 	v, err := r.b.Engine().Lookup(ctx, record.VolumeName("vg_san", UUID(1)))
 	require.NoError(t, err)
 	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
-	_, err = r.deps(r.b, r.b.Daemon(), r.kill).Records().ReadChanged(ctx, v, nil, 0)
+	_, err = r.deps(r.b.Daemon(), r.kill).Records().ReadChanged(ctx, v, nil, 0)
 	assert.ErrorIs(t, err, record.ErrNone)
 }
 
@@ -186,7 +186,7 @@ func TestLiveOnlyChangesAreReported(t *testing.T) {
 		s.must(api.KindGuestRegister, vm1Args)
 		s.volume("vg_two", "data", rigSize)
 		s.startOn(s.b)
-		changes := func() []string { return s.deps(s.b, s.b.Daemon(), s.kill).Local().DiskChanges()["vm1"] }
+		changes := func() []string { return s.deps(s.b.Daemon(), s.kill).Local().DiskChanges()["vm1"] }
 		attach, detach := api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc"}, api.DetachArgs{Guest: "vm1", Disk: "vdc"}
 
 		c := s.must(api.KindGuestAttach, attach)

@@ -87,7 +87,7 @@ func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
 		refused(api.KindVGCreate, api.VGDeviceArgs{VG: "--force", Device: spareLUN}, "--force")
 		refused(api.KindVGReduce, extendSAN, "is not a LUN of")
 		refused(api.KindVGReduce, api.VGDeviceArgs{VG: "vg_san", Device: "vg_san"}, "vg evacuate")
-		s.outdated.Store(s.b)
+		s.b.release.Set(firstRelease)
 		refused(api.KindVGExtend, extendSAN, "lacks the feature")
 		refused(api.KindVGEvacuate, evacuateSAN, "lacks the feature")
 		refused(api.KindVGRemove, api.VGArgs{VG: "vg_two"}, "lacks the feature")
@@ -102,7 +102,7 @@ func TestReturningHostReportsAMissingLUN(t *testing.T) {
 		assert.Contains(t, s.must(api.KindVGExtend, extendSAN).Outcome, "kvm-b is down")
 		s.recover(s.b)
 		catchUp := func() error {
-			_, err := vg.CatchUp(ctx, s.deps(s.b, s.b.Daemon(), s.kill), func(string) bool { return true })
+			_, err := vg.CatchUp(ctx, s.deps(s.b.Daemon(), s.kill), func(string) bool { return true })
 			return err
 		}
 		require.ErrorContains(t, catchUp(), "cannot use LUN spare of volume group vg_san")
@@ -118,7 +118,7 @@ func TestManualPVMoveIsReported(t *testing.T) {
 	require.NoError(t, err)
 	define(t, r.a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
-	require.ErrorContains(t, vg.ManualMoves(ctx, r.deps(r.a, r.a.Daemon(), r.kill)), "guest vm2 cannot migrate")
+	require.ErrorContains(t, vg.ManualMoves(ctx, r.deps(r.a.Daemon(), r.kill)), "guest vm2 cannot migrate")
 }
 
 func TestVGChangesCrash(t *testing.T) {

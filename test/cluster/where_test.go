@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/version"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/san"
 )
@@ -65,15 +66,15 @@ func TestHostList(t *testing.T) {
 	c, a, b, o := three(t, "vm1", "base")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	b.ahead.Set(3 * time.Second)
+	b.Skew.Set(3 * time.Second)
 	a.StopDaemon()
 	all, err := o.Locks().HostList(ctx)
 	require.NoError(t, err)
 	require.Len(t, all, 3)
 	for i, want := range []api.Host{
 		{Name: "kvm-a", HostID: 1, VGs: []string{"vg_san"}, State: "live", Problem: "cannot reach kvm-a: no answer"},
-		{Name: "kvm-b", HostID: 2, VGs: []string{"vg_san"}, State: "live", Exclusive: 1, Shared: 1, Daemon: &api.HostDaemon{Version: "1.2.4"}},
-		{Name: "kvm-c", HostID: 3, VGs: []string{"vg_san"}, State: "live", Self: true, Daemon: &api.HostDaemon{Version: "1.2.3"}},
+		{Name: "kvm-b", HostID: 2, VGs: []string{"vg_san"}, State: "live", Exclusive: 1, Shared: 1, Daemon: &api.HostDaemon{Version: version.Version}},
+		{Name: "kvm-c", HostID: 3, VGs: []string{"vg_san"}, State: "live", Self: true, Daemon: &api.HostDaemon{Version: version.Version}},
 	} {
 		got := all[i]
 		if want.Name == "kvm-b" {

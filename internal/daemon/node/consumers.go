@@ -1,8 +1,7 @@
-package daemon
+package node
 
 import (
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
@@ -27,14 +26,6 @@ func serverAPI(e *engine.Engine) server.Engine {
 		*activation.Processes
 		*locking.Fencing
 	}{e.Hooks, e.Reporter, e.History, e.Operator, e.Processes, e.Fencing}
-}
-
-func checkAPI(e *engine.Engine) check.Engine {
-	return struct {
-		*status.Reporter
-		*locking.ClaimBackend
-		*activation.Operator
-	}{e.Reporter, e.ClaimBackend, e.Operator}
 }
 
 func commandAPI(e *engine.Engine) deps.Engine {

@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"context"
@@ -39,18 +39,18 @@ func (s *definitionSurvey) latest() (problems []string, fresh bool) {
 	return s.problems, time.Since(s.at) < surveyMaxAge
 }
 
-// differingDefinitions describes the guests whose disks differ between hosts. If ctx ends first, it returns the previous
+// DifferingDefinitions describes the guests whose disks differ between hosts. If ctx ends first, it returns the previous
 // result, and the survey continues for the next caller.
-func (d *Daemon) differingDefinitions(ctx context.Context) []string {
-	s := &d.survey
-	if problems, fresh := s.latest(); fresh || d.registry == nil { // without a registry, no daemon runs
+func (n *Node) DifferingDefinitions(ctx context.Context) []string {
+	s := &n.survey
+	if problems, fresh := s.latest(); fresh {
 		return problems
 	}
 	select {
 	case <-s.flight.DoChan("", func() (any, error) {
 		ctx, cancel := context.WithTimeout(view.New(context.Background()), surveyTimeout)
 		defer cancel()
-		problems, err := d.kindDeps(d.jobs).Lookup().Survey(ctx) // the check guests.definitions reports unreadable ones
+		problems, err := n.Deps().Lookup().Survey(ctx) // the check guests.definitions reports unreadable ones
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.problems, s.at = problems, time.Now()
@@ -65,13 +65,13 @@ func (d *Daemon) differingDefinitions(ctx context.Context) []string {
 // surveyingEngine adds the differing definitions to the status.
 type surveyingEngine struct {
 	server.Engine
-	d *Daemon
+	n *Node
 }
 
 // Status implements server.Engine.
 func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	status := e.Engine.Status(ctx)
-	changes := e.d.kindDeps(e.d.jobs).Local().DiskChanges()
+	changes := e.n.Deps().Local().DiskChanges()
 	for _, guest := range slices.Sorted(maps.Keys(changes)) {
 		status.Problems = append(status.Problems, fmt.Sprintf("the disks of guest %s change at its next start: %s; align them with 'virtlvm guest attach' or 'virtlvm guest detach'",
 			message.Quote(guest), strings.Join(changes[guest], "; ")))
@@ -79,13 +79,14 @@ func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	if status.Ready && !server.FromPeer(ctx) { // a host that asks all others has its own survey
-		status.Problems = append(status.Problems, e.d.differingDefinitions(ctx)...)
+		status.Problems = append(status.Problems, e.n.DifferingDefinitions(ctx)...)
 	}
 	return status
 }
 
-func (d *Daemon) pruneRuns() error {
-	here := d.kindDeps(d.jobs).Local()
+// PruneRuns forgets the runs of guests that this host no longer has.
+func (n *Node) PruneRuns() error {
+	here := n.Deps().Local()
 	copies, err := here.Copies(lookup.Query{})
 	if err != nil {
 		return err

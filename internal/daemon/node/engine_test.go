@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"os"
@@ -10,17 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/config"
 	"virtlvm/internal/engine/status"
 )
 
 // journalctl is used if it is installed; otherwise nothing is found.
 func TestUnopened(t *testing.T) {
 	dir := t.TempDir()
-	cfg := config.Default()
-	cfg.Paths.LibvirtRun = dir
-	d := &Daemon{exec: run.NewExec(run.ExecOptions{Dirs: []string{dir}, OutDir: dir})}
-	d.config.Store(cfg)
+	d := &Node{System: System{Runner: run.NewExec(run.ExecOptions{Dirs: []string{dir}, OutDir: dir})}}
 	since := time.Unix(1_800_000_000, 0)
 	_, err := d.unopened(t.Context(), since)
 	require.Error(t, err)
@@ -32,8 +28,4 @@ echo '{"__REALTIME_TIMESTAMP":"1800000020000000","MESSAGE":"Cannot access storag
 	found, err := d.unopened(t.Context(), since)
 	require.NoError(t, err)
 	assert.Equal(t, []status.Unopened{{At: since.Add(20 * time.Second), Path: "/dev/vg_two/data"}}, found)
-
-	assert.False(t, d.guestsRun())
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "vm1.xml"), nil, 0o600))
-	assert.True(t, d.guestsRun())
 }

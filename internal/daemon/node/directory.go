@@ -1,4 +1,4 @@
-package daemon
+package node
 
 import (
 	"cmp"
@@ -19,16 +19,21 @@ import (
 const directoryTimeout = 3 * time.Second
 
 // guestDirectory answers api.RouteGuestDirectory.
-func (d *Daemon) guestDirectory(ctx context.Context) (api.GuestDirectory, error) {
-	local, err := d.localGuests(ctx, d.host, struct{}{})
+func (n *Node) guestDirectory(ctx context.Context) (api.GuestDirectory, error) {
+	local, err := n.localGuests(ctx, n.Host, struct{}{})
 	if err != nil {
 		return api.GuestDirectory{}, err
 	}
-	directory := api.GuestDirectory{Host: d.host, Guests: local}
+	directory := api.GuestDirectory{Host: n.Host, Guests: local}
 	var mu sync.Mutex
-	names := d.peers.Names(ctx)
-	failed := d.peers.EachWithin(ctx, directoryTimeout, names, func(ctx context.Context, name string) error {
-		entries, err := api.CallGuestDirectory.Do(ctx, caller{d}, name, api.None{})
+	names, err := n.Peers.Names(ctx)
+	if err != nil {
+		n.Log.Warn("the peer list is incomplete", "err", err)
+	}
+	failed := n.Peers.Each(ctx, names, func(ctx context.Context, name string) error {
+		ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
+		defer cancel()
+		entries, err := api.CallGuestDirectory.Do(ctx, n.Peers, name, api.None{})
 		if err != nil {
 			return err
 		}
@@ -45,16 +50,16 @@ func (d *Daemon) guestDirectory(ctx context.Context) (api.GuestDirectory, error)
 }
 
 // localGuests answers api.CallGuestDirectory.
-func (d *Daemon) localGuests(context.Context, string, struct{}) ([]api.GuestEntry, error) {
-	defined, err := d.definitions()
+func (n *Node) localGuests(context.Context, string, struct{}) ([]api.GuestEntry, error) {
+	defined, err := n.Definitions()
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the guest definitions on %s: %w", d.host, err)
+		return nil, fmt.Errorf("cannot read the guest definitions on %s: %w", n.Host, err)
 	}
-	snapshot, err := d.observer.Observe()
+	snapshot, err := n.Guests.Observe()
 	if err != nil {
-		return nil, fmt.Errorf("cannot list the running guests on %s: %w", d.host, err)
+		return nil, fmt.Errorf("cannot list the running guests on %s: %w", n.Host, err)
 	}
-	entries, changes := guestEntries(d.host, defined, snapshot), d.kindDeps(d.jobs).Local().DiskChanges()
+	entries, changes := guestEntries(n.Host, defined, snapshot), n.Deps().Local().DiskChanges()
 	for i := range entries {
 		entries[i].DiskChanges = changes[entries[i].Name]
 	}

@@ -1,0 +1,46 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/job"
+)
+
+// sweepJobs periodically removes the jobs of commands that have reached a final state, and the runs of removed guests.
+func (d *Daemon) sweepJobs(ctx context.Context, jobs *job.Jobs) {
+	const pause = 10 * time.Minute
+	for {
+		if err := d.collectJobs(ctx, jobs); err != nil && ctx.Err() == nil {
+			d.Log.Warn("cannot clean up finished jobs; will retry", "err", err)
+		}
+		if err := d.PruneRuns(); err != nil {
+			d.Log.Warn("cannot clean up the runs of removed guests; will retry", "err", err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (d *Daemon) collectJobs(ctx context.Context, jobs *job.Jobs) error {
+	ids, err := jobs.List()
+	for _, id := range ids {
+		origin, sequence, ours := command.ParseKey(command.KeyOfJob(id))
+		if !ours {
+			continue
+		}
+		// Keep a job without a row: the journal may have been recreated.
+		e, found, entryErr := d.Store.EntryOf(ctx, origin, sequence)
+		if entryErr != nil || !found || !e.State.Final() {
+			err = errors.Join(err, entryErr)
+			continue
+		}
+		err = errors.Join(err, jobs.Collect(ctx, id))
+	}
+	return err
+}

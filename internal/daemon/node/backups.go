@@ -1,0 +1,27 @@
+package node
+
+import (
+	"context"
+
+	"virtlvm/internal/backup/calendar"
+	"virtlvm/internal/daemon/autobackup"
+)
+
+// Backups returns the scheduler of the backup policies.
+func (n *Node) Backups() *autobackup.Scheduler { return n.backups.Load() }
+
+// RenewBackups creates the scheduler. A simulation calls it again instead of a restart.
+func (n *Node) RenewBackups() {
+	d, clock := n.Deps(), *n.Engine.Env
+	clock.Now = d.Now // that of the backups
+	n.backups.Store(autobackup.New(autobackup.Options{
+		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
+		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests,
+	}))
+}
+
+// TendBackups completes restores and removes the scratch volumes of backups until ctx ends.
+func (n *Node) TendBackups(ctx context.Context) {
+	go autobackup.SweepScratch(ctx, n.Engine.Env, n.Deps())
+	(&autobackup.Restores{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}).Run(ctx)
+}

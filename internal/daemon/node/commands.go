@@ -1,0 +1,108 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/all"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/crash"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lun"
+)
+
+// Commands returns the command manager.
+func (n *Node) Commands() *command.Manager { return n.commands.Load() }
+
+// RenewCommands creates the command manager. A simulation calls it again, with other options, instead of a restart.
+func (n *Node) RenewCommands(change func(*command.Options)) {
+	d := n.Deps()
+	o := command.Options{
+		Journal: n.Store, Peers: n.Peers, Hosts: lockspaces{n.Engine.Cluster}, Kinds: all.All(d),
+		Holds: deps.Holds{Engine: d.Engine, Jobs: d.Jobs}, Crashes: n.crashes().During,
+		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now, Interval: n.Config().Reconcile.Interval,
+	}
+	change(&o)
+	n.commands.Store(command.New(o))
+}
+
+// Deps returns the dependencies of the command types.
+func (n *Node) Deps() deps.Deps {
+	d := n.UnwrappedDeps()
+	if n.WrapCommands != nil {
+		n.WrapCommands(&d)
+	}
+	return d
+}
+
+// UnwrappedDeps is Deps without WrapCommands.
+func (n *Node) UnwrappedDeps() deps.Deps {
+	paths := n.Config().Paths
+	return deps.Deps{
+		Host: n.Host, Log: n.Log, Now: n.Now,
+		ZeroFirst:         func(vg string) bool { return n.Config().Volumes.ZeroFirst(vg) },
+		MigrationSettings: func() config.Migration { return n.Config().Migration },
+		FileDirs:          func() []string { return n.Config().Volumes.SnapshotDirs },
+		Engine:            commandAPI(n.Engine), Lockspaces: n.Engine.Lockspaces, Locks: n.Locks, Registry: n.Registry, Commands: n.Commands,
+		Virt: n.Virt, Virsh: n.Runner, Guests: n.Guests, Definitions: n.Definitions, Resolver: n.Resolver,
+		Jobs: n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
+		Images: qemuimg.Tool{Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner},
+		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.ForgetPeer, TestPorts: n.Ports().Test,
+		Dirs: deps.Dirs{
+			Definitions: paths.Definitions,
+			Metadata:    filepath.Join(paths.ManagedSave, ".."),
+			State:       paths.StateDir,
+			Receipts:    filepath.Join(paths.StateDir, "receipts"),
+			Selftest:    filepath.Join(paths.StateDir, "selftest"),
+		},
+	}
+}
+
+func (n *Node) crashes() crash.Finder {
+	return crash.Finder{Host: n.Host, Root: n.Config().Paths.Root, Observe: n.Guests.Observe, Peers: n.Peers}
+}
+
+// lockspaces tells from sanlock whether another host is dead.
+type lockspaces struct{ cluster *locking.Cluster }
+
+// Generation implements command.Hosts: "VG=GENERATION" of each lockspace that the host is in.
+func (l lockspaces) Generation(ctx context.Context, host string) string {
+	// A lockspace that cannot be read says nothing, now and later.
+	hosts, _ := l.cluster.Hosts(ctx)
+	var all []string
+	for _, vg := range slices.Sorted(maps.Keys(hosts[host])) {
+		if h := hosts[host][vg]; h.State != model.HostDead {
+			all = append(all, fmt.Sprintf("%s=%d", vg, h.Gen))
+		}
+	}
+	return strings.Join(all, ",")
+}
+
+// Dead implements command.Hosts: sanlock calls the host dead in each lockspace that it was in,
+// and it has not joined one again. One that was in none is dead when it counts as fenced.
+func (l lockspaces) Dead(ctx context.Context, host, generation string) bool {
+	if generation == "" {
+		return l.cluster.Off(ctx, host)
+	}
+	hosts, err := l.cluster.Hosts(ctx)
+	if err != nil {
+		return false
+	}
+	for _, was := range strings.Split(generation, ",") {
+		vg, gen, _ := strings.Cut(was, "=")
+		h, listed := hosts[host][vg]
+		if !listed || fmt.Sprint(h.Gen) != gen || h.State != model.HostDead {
+			return false
+		}
+	}
+	return true
+}

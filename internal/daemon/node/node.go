@@ -1,0 +1,131 @@
+// Package node assembles the components of one host from a System. It opens no sockets and starts no goroutines, so the
+// daemon and the simulated hosts of the tests share it.
+package node
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/alarms"
+	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/pool"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
+)
+
+// System is everything outside the daemon that the components use.
+type System struct {
+	Host, BootID string
+	Config       func() *config.Config // the current one; its paths never change
+	Log          *slog.Logger
+
+	Now       func() time.Time
+	Uptime    func() time.Duration // since boot
+	Monotonic func() time.Duration // sanlock's clock
+
+	Store  *journal.Store
+	Runner run.Runner
+	Jobs   deps.Jobs
+	Files  func() *hostfile.FS
+	Notify func(context.Context, notify.Target, notify.Message) error
+
+	Virt         deps.Virt
+	RegistryVirt guestsync.Libvirt // has time for a start
+	Pools        pool.Libvirt      // optional
+	GuestLoad    func(context.Context) (map[string]api.LoadCounters, error)
+
+	Transport holders.Peers
+	// LiveHosts returns the hosts of the lockspaces from a cache.
+	LiveHosts func(context.Context) ([]string, error)
+	// The following functions are described in engine.Deps, deps.Deps and guestsync.Options.
+	Alone       func(context.Context) string
+	FenceStatus func(ctx context.Context, host string) (off bool, err error)
+	URI         func(ctx context.Context, host string) (string, error)
+	ForgetPeer  func(ctx context.Context, host string) error
+	Watchdog    func(context.Context) error
+	GoingDown   func() bool
+	// CompleteStatus is server.Server.CompleteStatus.
+	CompleteStatus func(context.Context, api.Status) api.Status
+	// Report returns a file of this host for a bug report.
+	Report func(ctx context.Context, file string) (api.ReportPart, error)
+
+	// WrapEngine and WrapCommands let a simulation inject faults. They are optional.
+	WrapEngine   func(*engine.Deps)
+	WrapCommands func(*deps.Deps)
+}
+
+// Node contains the components of a host.
+type Node struct {
+	System
+
+	Looks    run.Runner // runs the programs that change nothing, and journals them
+	LVM      *lvm.LVM
+	Leases   *lease.Reader // the only one, because it serializes the calls of lvmlockctl
+	Guests   *running.Observer
+	Resolver *domain.Resolver
+	Peers    holders.Peers
+
+	Engine     *engine.Engine
+	Locks      *holders.Locks
+	Registry   *guestsync.Registry
+	Supervisor *ha.Supervisor
+	Alarms     *alarms.Service
+
+	commands atomic.Pointer[command.Manager]
+	backups  atomic.Pointer[autobackup.Scheduler]
+	defined  domain.Definitions
+	survey   definitionSurvey
+}
+
+// New assembles a host. Call Engine.Load and Commands().Resume before it takes requests.
+func New(s System) *Node {
+	n, paths := &Node{System: s}, s.Config().Paths
+	timeout := func() time.Duration { return s.Config().LVM.Timeout }
+	n.Looks = executor.Recorder{Runner: s.Runner, Now: s.Now, BootID: s.BootID, Timeout: timeout}
+	n.LVM = lvm.New(n.Looks, paths.Sys)
+	n.Leases = lease.New(n.Looks, paths.Dev, s.Monotonic)
+	n.Guests = running.New(paths.LibvirtRun, paths.Proc)
+	n.Resolver = &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs}
+	n.Peers = caller{s.Transport, n}
+
+	ports := n.engineDeps()
+	n.Engine = engine.New(ports)
+	n.Locks = n.newLocks()
+	n.Alarms = n.newAlarms()
+	n.Registry = n.newRegistry(ports.Guests)
+	n.Supervisor = n.newSupervisor()
+	n.RenewCommands(func(*command.Options) {})
+	n.RenewBackups()
+	return n
+}
+
+func (n *Node) newAlarms() *alarms.Service {
+	local := &alarms.Local{
+		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names,
+		Status: func(ctx context.Context) api.Status {
+			return n.CompleteStatus(ctx, n.Engine.Reporter.StatusWithoutEvents(ctx))
+		},
+	}
+	return alarms.New(alarms.Options{
+		Host: n.Host, Path: filepath.Join(n.Config().Paths.StateDir, "alarms.json"),
+		Observe: local.Observe, Removed: n.Engine.Scope.Removed, Peers: n.Peers, Send: n.Notify, Now: n.Now, Log: n.Log,
+	})
+}

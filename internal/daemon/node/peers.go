@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/ports"
+	"virtlvm/internal/command/all"
+)
+
+// caller records the contact with each host that answers.
+type caller struct {
+	holders.Peers
+	n *Node
+}
+
+// Call implements api.Caller.
+func (c caller) Call(ctx context.Context, host, path string, in, out any) error {
+	err := c.Peers.Call(ctx, host, path, in, out)
+	// The engine records the answer to a claim itself, together with the boot ID.
+	if path != api.CallClaims.Path && (err == nil || api.Answered(err)) {
+		if err := c.n.Engine.Fencing.Heard(ctx, host); err != nil {
+			c.n.Log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", err)
+		}
+	}
+	return err
+}
+
+// PeerRoutes returns all calls that this host answers.
+func (n *Node) PeerRoutes() []api.PeerRoute {
+	report := func(ctx context.Context, _ string, q api.ReportRequest) (api.ReportPart, error) {
+		return n.Report(ctx, q.File)
+	}
+	return slices.Concat(
+		n.Engine.PeerRoutes(), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
+		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(),
+		[]api.PeerRoute{
+			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
+			n.crashes().PeerRoute(), n.Backups().PeerRoute(),
+		},
+	)
+}
+
+func (n *Node) hello(context.Context, string, api.None) (api.Hello, error) {
+	return api.Hello{Version: n.version(), Now: n.Now(), BootID: n.BootID, Drained: n.drained()}, nil
+}
+
+// Ports tests the migration ports.
+func (n *Node) Ports() ports.Host {
+	return ports.Host{
+		Name: n.Host, Root: os.DirFS(n.Config().Paths.Root + "/"), Peers: n.Peers,
+		Network: func() netip.Prefix { return n.Config().Migration.Network },
+		Receiving: func() bool {
+			return n.Engine.Holds.Any(func(h model.Hold) bool { return h.Phase == model.PhaseIncoming })
+		},
+	}
+}

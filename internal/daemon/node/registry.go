@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/guestsync"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/backup"
+	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/engine/env"
+)
+
+func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
+	paths := n.Config().Paths
+	return guestsync.New(n.Engine, guestsync.Options{
+		Libvirt:     n.RegistryVirt,
+		Guests:      guests,
+		Absent:      n.Guests.Absent,
+		Resolver:    n.Resolver,
+		Definitions: paths.Definitions,
+		Defined:     n.Definitions,
+		Saved:       paths.ManagedSave,
+		State:       paths.StateDir,
+		Dir:         filepath.Join(paths.StateDir, "registry"),
+		Watchdog:    n.Watchdog,
+		Finish: func(ctx context.Context, doc []byte) ([]byte, error) {
+			return n.Deps().Updater().Finish(ctx, doc)
+		},
+		Recover: func(ctx context.Context, uuid string) (bool, error) {
+			return recovery.Guest(ctx, n.Deps(), uuid)
+		},
+		Yield: func(ctx context.Context, guest string) bool {
+			return backup.Yield(ctx, n.Deps(), backup.Claim{Guest: guest, For: api.KindGuestStart})
+		},
+		GoingDown: n.GoingDown,
+		Restarted: n.Alarms.Restarted,
+	})
+}
+
+func (n *Node) newSupervisor() *ha.Supervisor {
+	return &ha.Supervisor{
+		Env: n.Engine.Env, Health: n.Engine.Health, Registry: n.Registry,
+		Evaluate: func(ctx context.Context, guests ...placement.Guest) []placement.Fit {
+			return n.Deps().Placement().Evaluate(ctx, guests...)
+		},
+		Unable: func(ctx context.Context) error {
+			if n.GoingDown() {
+				return errors.New("it is shutting down")
+			}
+			if err := n.Registry.CheckMember(ctx); err != nil {
+				return err
+			}
+			return n.Watchdog(ctx)
+		},
+	}
+}
+
+// ClusterGuests answers api.RouteClusterGuests.
+func (n *Node) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
+	directory, err := n.guestDirectory(ctx)
+	if err != nil {
+		return api.ClusterGuests{}, err
+	}
+	if err := n.Registry.Discover(ctx); err != nil {
+		return api.ClusterGuests{}, err
+	}
+	return ha.Overview(ctx, n.Registry, directory), nil
+}
+
+// AuditRegistered is check.Sources.Registered.
+func (n *Node) AuditRegistered(ctx context.Context) (guests int, warnings []string) {
+	return ha.Audit(ctx, n.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return n.Deps().Placement().Survey(ctx, n.Peers, hosts, guests...)
+	})
+}
+
+// HardwareTies is check.Sources.Ties.
+func (n *Node) HardwareTies(ctx context.Context) placement.Ties {
+	k := n.Deps()
+	hosts, _ := k.Engine.LiveHosts(ctx) // other checks report that
+	groups := k.Members(ctx)
+	return k.Placement().Ties(ctx, k.Peers, hosts, func(uuid string) placement.Rules { return k.Rules(uuid, groups) })
+}

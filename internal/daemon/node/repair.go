@@ -1,0 +1,46 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+)
+
+// RepairDefinitions corrects the definitions that an earlier release has left unable to start. It returns when it has
+// examined them all.
+func (n *Node) RepairDefinitions(ctx context.Context) {
+	if n.Engine.Signals.AwaitReady(ctx) != nil {
+		return
+	}
+	done := map[string]bool{}
+	for pause := 2 * time.Second; !n.repairRemaining(view.New(ctx), done); pause = min(2*pause, time.Hour) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// repairRemaining reports whether no guest remains.
+func (n *Node) repairRemaining(ctx context.Context, done map[string]bool) bool {
+	defined, err := n.Definitions()
+	if err != nil || len(defined) > 0 && n.Registry.Discover(ctx) != nil { // a registered guest is repaired in its record
+		return false
+	}
+	complete := true
+	for _, dom := range defined {
+		if done[dom.UUID] || dom.Err != nil {
+			continue
+		}
+		if !n.Commands().WorksOn(ctx, model.VolumeID{LV: dom.UUID}) {
+			reporting := api.WithWarnings(ctx, func(w api.Warning) { n.Engine.Health.Event(api.EventGuest, dom.Name, w.Message) })
+			done[dom.UUID] = n.Deps().Updater().Repair(reporting, dom.UUID) == nil // a start reports the error
+		}
+		complete = complete && done[dom.UUID]
+	}
+	return complete
+}

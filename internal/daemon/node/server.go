@@ -1,0 +1,70 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/diagnostics"
+	"virtlvm/internal/base/version"
+	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/selftest"
+	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/vg"
+	"virtlvm/internal/daemon/overview"
+	"virtlvm/internal/daemon/server"
+	"virtlvm/internal/journal"
+	"virtlvm/internal/journal/spool"
+)
+
+// ServerOptions returns what the API serves. The daemon adds what only a real host has, such as its checks and metrics.
+func (n *Node) ServerOptions() server.Options {
+	d := n.Deps()
+	return server.Options{
+		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
+		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: n.Locks, Notifier: n.Alarms,
+		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
+		Snapshots: snapshot.Lister(d), Settings: provision.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
+		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart,
+		Heard: n.Engine.Fencing.Heard, PeerRoutes: n.PeerRoutes(),
+	}
+}
+
+func (n *Node) version() api.Version {
+	return api.Version{
+		Version: version.Version, Commit: version.Commit, Schema: journal.SchemaVersion(),
+		ProtocolMajor: api.ProtocolMajor, ProtocolMinor: api.ProtocolMinor, Host: n.Host, Extends: true, Features: api.Features(),
+	}
+}
+
+// Overview answers the queries that concern all hosts.
+func (n *Node) Overview() *overview.Cluster {
+	return &overview.Cluster{
+		Deps: n.Deps(), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
+		Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
+	}
+}
+
+// reportPart answers api.RouteReport.
+func (n *Node) reportPart(ctx context.Context, q api.ReportRequest) (api.ReportPart, error) {
+	if q.Host == "" || q.Host == n.Host {
+		return n.Report(ctx, q.File)
+	}
+	ctx, cancel := context.WithTimeout(ctx, diagnostics.Timeout+time.Minute)
+	defer cancel()
+	return api.CallReport.Do(ctx, n.Peers, q.Host, q)
+}
+
+// SpoolDir is where the hook leaves the events that it cannot deliver.
+func (n *Node) SpoolDir() string { return filepath.Join(n.Config().Paths.StateDir, "spool") }
+
+// CountSpool counts the events in SpoolDir.
+func (n *Node) CountSpool() api.SpoolSummary {
+	l, err := spool.List(n.SpoolDir())
+	if err != nil {
+		n.Log.Warn("cannot list the spool", "err", err)
+	}
+	return api.SpoolSummary{Waiting: len(l.Waiting), Broken: len(l.Broken)}
+}

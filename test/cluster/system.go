@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/diagnostics"
+	"virtlvm/internal/base/summary"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/config"
+	"virtlvm/internal/daemon/node"
+	"virtlvm/internal/disk/capacity"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/engine"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lvm"
+)
+
+// system connects a daemon to the fakes of its host.
+func (d *Daemon) system() node.System {
+	h := d.Host
+	return node.System{
+		Host: h.Name, BootID: h.bootID(), Config: h.config(), Now: h.now, Uptime: h.uptime, Monotonic: h.uptime,
+		Log:   slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
+		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.goingDown.Load,
+		WrapEngine: d.injectFaults,
+
+		WrapCommands: func(k *deps.Deps) {
+			if wire := h.c.Commands.Get(); wire != nil {
+				wire(d, k)
+			}
+		},
+		Files:       func() *hostfile.FS { return &hostfile.FS{} },
+		Alone:       func(context.Context) string { return h.alone.Get() },
+		URI:         func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
+		LiveHosts:   func(ctx context.Context) ([]string, error) { return d.engine.LiveHosts(ctx) },
+		FenceStatus: func(_ context.Context, host string) (bool, error) { return h.fenceStatus.Get()(host) },
+		Watchdog: func(context.Context) error {
+			if h.unguarded.Load() {
+				return errors.New("watchdog: disabled in sanlock")
+			}
+			return nil
+		},
+		GuestLoad: func(context.Context) (map[string]api.LoadCounters, error) {
+			return map[string]api.LoadCounters{h.Name: {Epoch: "1", Disk: &api.Traffic{In: 1}}}, nil
+		},
+		Notify: h.c.Inbox.send,
+		Report: diagnostics.Host{Definitions: h.dir + "/etc/libvirt/qemu"}.Part,
+		CompleteStatus: func(_ context.Context, s api.Status) api.Status {
+			s.Alarms = summary.OfStatus(s)
+			return s
+		},
+	}
+}
+
+// config returns the function that reads the configuration during the current boot.
+func (h *Host) config() func() *config.Config {
+	fixed := config.Default()
+	fixed.LVM.LockstartRetry, fixed.Journal.Keep, fixed.Boot.Wait = 50*time.Millisecond, time.Hour, 0
+	fixed.Thin, fixed.Volumes.SnapshotDirs = capacity.Policy{}, []string{os.TempDir()}
+	fixed.Paths = config.Paths{
+		Root: h.dir, StateDir: h.dir + "/state", RunDir: h.dir + "/run/" + h.bootID(), Proc: h.dir + "/proc", Sys: h.LVM.SysDir(), Dev: "/dev",
+		LibvirtRun: h.Virt.RunDir(), Definitions: h.dir + "/etc/libvirt/qemu", ManagedSave: h.savedDir(),
+		PoolDirs: []string{"/etc/libvirt/storage"},
+	}
+	return func() *config.Config {
+		c := *fixed
+		c.LVM.Timeout, c.Migration.Isolate, c.Locks.Retain = h.timeout.Get(), !h.report.Load(), h.retain.Load()
+		return &c
+	}
+}
+
+// injectFaults puts a Point before and after each access of the engine, and replaces the processes and timers.
+func (d *Daemon) injectFaults(e *engine.Deps) {
+	h, volumes, reader, settings := d.Host, e.LVM.(*lvm.LVM), e.Leases.(*lease.Reader), e.Settings
+	volumes.DataStart, reader.Mapper = noLabel, h.mappedDevices
+	if h.c.o.Memory {
+		e.Journal, e.LVM = h.memory, devices{volumes, h.LVM}
+	}
+	e.Journal, e.Runner = pointJournal{e.Journal, d}, runner{d, "change"}
+	e.Leases, e.Guests = leases{reader, d}, observer{e.Guests.(*running.Observer), d}
+	if h.mortal != nil {
+		e.Runner, e.Journal = h.mortal.runner(e.Runner), h.mortal.journal(e.Journal)
+	}
+	e.Settings = func() env.Settings {
+		s := settings()
+		s.Scope, s.BreakGlass, s.Claims = h.scope.Get(), h.glass.Load, h.claims()
+		return s
+	}
+	e.Alive, e.Find, e.After = d.isAlive, d.find, d.after
+	e.Resumed = func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) }
+	e.Branch = func(ctx context.Context, what string) context.Context {
+		ctx = h.c.named(ctx, h.Name+" "+what)
+		if strings.HasPrefix(what, env.WorkerLabel) {
+			h.c.pause(ctx, "starts") // the schedule decides the order of workers
+			d.alive()
+		}
+		return ctx
+	}
+	if h.c.o.Break != nil {
+		h.c.o.Break(d, e)
+	}
+}
+
+// noLabel is lvm.LVM.DataStart: simulated volumes have no label.
+func noLabel(context.Context, string) (int64, error) { return 0, nil }
+
+// engineVirt has the calls of libvirt that the engine makes. A test of commands supplies the others.
+type engineVirt struct {
+	deps.Virt
+	h *Host
+}
+
+func (v engineVirt) AbortJob(ctx context.Context, uuid string) error {
+	return v.h.abortJob.Get()(ctx, uuid)
+}
+
+func (v engineVirt) AbortBlockJob(ctx context.Context, uuid, target string) error {
+	return v.h.abortBlockJob.Get()(ctx, uuid, target)
+}
+
+// SetPaused only suspends, because the engine never resumes a guest.
+func (v engineVirt) SetPaused(ctx context.Context, uuid string, _ bool) error {
+	h, guest := v.h, ""
+	h.c.watch.Lock()
+	for name, change := range h.c.runs[h.Name] {
+		if change.UUID == uuid {
+			guest = name
+		}
+	}
+	h.c.watch.Unlock()
+	return h.Virt.Suspend(ctx, guest)
+}
