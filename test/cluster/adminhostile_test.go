@@ -128,6 +128,7 @@ func (x *disturber) submit(waiting context.Context, r admin.Request, cancellable
 	}
 	m.AwaitEnd(waiting, c.ID)
 	result, _ := m.View(ctx, c.ID, false) // the host may have lost power
+	checkSchemas(x.s.t, r.Args, result)
 	return result
 }
 

@@ -132,6 +132,7 @@ func (s *adminSim) Submit(host, kind string, args any) api.Command {
 	m.AwaitEnd(waiting, c.ID)
 	c, err = m.View(ctx, c.ID, false)
 	require.NoError(s.t, err)
+	checkSchemas(s.t, args, c)
 	return c
 }
 

@@ -116,13 +116,6 @@ func (r *programRig) provisionStory() {
 	r.count("guest.import", rawSource(r.t, nicWith(importedMAC, "default")))
 }
 
-func (s *specServer) useProvisioning(r *rig) {
-	r.addTemplate()
-	s.run(api.KindGuestCreate, createArgs())
-	s.run(api.KindGuestImport, rawSource(r.t, ""))
-	s.call(200, api.RouteGuestAddresses+"?guest=vm1", nil)
-}
-
 func TestGuestCreateFromEachSource(t *testing.T) {
 	t.Parallel()
 	file := t.TempDir() + "/disk.img"

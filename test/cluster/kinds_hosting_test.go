@@ -51,21 +51,6 @@ func (r *rig) setMemory(h *Host, mib int) {
 	require.NoError(r.t, os.WriteFile(filepath.Join(h.dir, "proc/meminfo"), fmt.Appendf(nil, "MemAvailable: %d kB\n", mib<<10), 0o600))
 }
 
-func (s *specServer) useHosting(r *rig) {
-	r.setMemory(r.a, 100)
-	r.volume("vg_san", "vm9", rigSize)
-	define(s.t, r.a, "vm9", 9, Disk{Path: "vm9"})
-	s.run(api.KindGuestStart, api.StartArgs{Guest: "vm9"})
-	s.run(api.KindGuestStop, api.StopArgs{Guest: "vm9", Force: true})
-	s.run(api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
-	s.run(api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
-	require.NoError(s.t, r.b.Virt.Destroy(ctx, "vm1")) // kvm-b runs no commands
-	s.run(api.KindClusterBalance, api.BalanceArgs{})
-	s.run(api.KindClusterShutdown, api.ShutdownArgs{})
-	s.run(api.KindClusterStart, api.ClusterStartArgs{})
-	require.NoError(s.t, r.b.Virt.Start(ctx, "vm1"))
-}
-
 // hostingRig has three hosts with command managers. kvm-b has room for two guests and kvm-c for one.
 type hostingRig struct {
 	*rig

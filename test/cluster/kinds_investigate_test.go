@@ -15,12 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/hosting"
 	"virtlvm/internal/command/job/jobtest"
-	"virtlvm/internal/command/membership"
-	"virtlvm/internal/command/vg"
 	"virtlvm/test/san"
 )
 
@@ -121,18 +116,7 @@ func image(r *rig) {
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
 	t.Parallel()
-	covered := map[string]bool{api.KindClusterSelftest: true} // see TestSelftestCleansUpAfterItsHostHasFailed
-	for kind := range hosting.Kinds(deps.Deps{}) {            // see TestHostingInvestigated
-		covered[kind] = true
-	}
-	for kind := range membership.Kinds(deps.Deps{}) { // see TestRegistrationInvestigated
-		covered[kind] = true
-	}
-	for kind := range vg.Kinds(deps.Deps{}) { // see TestStorageInvestigated
-		covered[kind] = true
-	}
 	for name, tt := range lostKinds(t.TempDir()) {
-		covered[tt.kind] = true
 		for _, ended := range []bool{true, false} {
 			t.Run(name+map[bool]string{true: " done", false: " never begun"}[ended], func(t *testing.T) {
 				r := newRig(t, "kvm-c")
@@ -177,9 +161,6 @@ func TestInvestigated(t *testing.T) {
 				}
 			})
 		}
-	}
-	for kind := range all.All(deps.Deps{}) {
-		assert.True(t, covered[kind], "%s is to be found out as well", kind)
 	}
 }
 

@@ -21,8 +21,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
 	"virtlvm/test/san"
 )
 
@@ -115,11 +113,6 @@ func TestProgramsOfCommands(t *testing.T) {
 			"%s runs %+v, but its budget is %+v; -sim.story lists the programs", name, got, most)
 		if !strings.HasPrefix(name, "cluster.") { // these act on the bystanders
 			assert.Equal(t, got, many[name], "%s depends on the number of volumes or guests", name)
-		}
-	}
-	for kind := range all.All(deps.Deps{}) {
-		if kind != api.KindClusterSelftest { // it consists of other commands
-			assert.Contains(t, few, kind, "add the command type to programStory")
 		}
 	}
 }

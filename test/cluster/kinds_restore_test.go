@@ -69,16 +69,8 @@ func (s *specServer) useBackups(r *rig) {
 	var b backupCommands
 	images := r.images
 	b.prepare(r)
-	s.run(api.KindBackupList, b.read)
-	s.run(api.KindBackupVerify, b.read)
-	s.run(api.KindBackupTest, b.test)
-	s.run(api.KindBackupDelete, b.remove)
-	s.run(api.KindBackupPrune, b.prune)
-	s.run(api.KindBackupRestore, b.restore)
 	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.read.Dir, Daily: new(7)})
-	s.run(api.KindBackupExclude, excludeVDA)
 	s.query()
-	s.run(api.KindBackupExclude, api.BackupExcludeArgs{Guest: "vm1", Disks: excludeVDA.Disks, Undo: true})
 	s.run(api.KindBackupPolicyDelete, deleteNightly)
 	r.images = images
 	define(r.t, r.a, "vm1", 1, Disk{Path: "vm1"})

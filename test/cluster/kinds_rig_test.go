@@ -853,5 +853,5 @@ func (m mortalEngine) RemoveIdle(ctx context.Context, w activation.Work, v model
 }
 
 func needsRoot(kind string) bool {
-	return kind == api.KindBackupRestore || kind == api.KindBackupTest || kind == api.KindVolumePVMove || kind == api.KindHostRemove || strings.HasPrefix(kind, "backup.policy-") || strings.HasPrefix(kind, "vg.")
+	return slices.ContainsFunc(all.Types(deps.Deps{}), func(t deps.Type) bool { return t.Name == kind && !t.Access.Members })
 }

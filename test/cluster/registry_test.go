@@ -389,20 +389,6 @@ func TestRegistrationInvestigated(t *testing.T) {
 	investigate(api.KindGuestUnregister, vm1Args)
 }
 
-// useRegistry continues useHosting, which has defined vm9.
-func (s *specServer) useRegistry(r *rig) {
-	vm9 := api.RegisterArgs{Guest: "vm9"}
-	s.run(api.KindGuestRegister, vm9)
-	s.run(api.KindHAEnable, api.HAArgs{Guest: "vm9", Priority: new(1), Hosts: &[]string{"kvm-a"}})
-	s.call(200, api.RouteClusterGuests, nil)
-	s.run(api.KindHADisable, vm9)
-	r.tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
-	s.run(api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
-	s.run(api.KindGuestUnregister, vm9)
-	r.defineOn(r.a, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
-	s.run(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm8", TPM: true})
-}
-
 func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
 	t.Parallel()
 	r, c := registeredRig(t)

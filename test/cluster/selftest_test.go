@@ -185,5 +185,4 @@ func (s *specServer) useSelftest() {
 	require.NoError(s.t, json.Unmarshal(s.call(202, api.RouteCommands, request), &c))
 	s.call(200, fmt.Sprintf("/v1/commands/%d?wait=60", c.ID), nil)
 	assert.Contains(s.t, string(s.call(200, api.RouteSelftest, nil)), "remove everything") // the type of the command's result
-	s.called.Store(api.KindClusterSelftest, true)
 }

@@ -3,58 +3,82 @@
 package all
 
 import (
+	"cmp"
 	"context"
-	"maps"
+	"encoding/json"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
-	"virtlvm/internal/command/clone"
-	"virtlvm/internal/command/deletion"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/hosting"
-	"virtlvm/internal/command/importer"
-	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/command/move"
 	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
-	"virtlvm/internal/command/rename"
-	"virtlvm/internal/command/restore"
-	"virtlvm/internal/command/selftest"
-	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
-	"virtlvm/internal/command/volume"
 )
 
-// All returns every command type by its name.
+// All returns every command type by its name, with its access and priority enforced.
 func All(d deps.Deps) map[string]command.Kind {
-	all := volume.Kinds(d)
-	maps.Copy(all, backup.Kinds(d))
-	maps.Copy(all, restore.Kinds(d))
-	maps.Copy(all, policies.Kinds(d))
-	maps.Copy(all, clone.Kinds(d))
-	maps.Copy(all, deletion.Kinds(d))
-	maps.Copy(all, importer.Kinds(d))
-	maps.Copy(all, provision.Kinds(d))
-	maps.Copy(all, guest.Kinds(d))
-	maps.Copy(all, hosting.Kinds(d))
-	maps.Copy(all, membership.Kinds(d))
-	maps.Copy(all, move.Kinds(d))
-	maps.Copy(all, rename.Kinds(d))
-	maps.Copy(all, selftest.Kinds(d))
-	maps.Copy(all, snapshot.Kinds(d))
-	maps.Copy(all, vg.Kinds(d))
-	return prioritize(d, restrict(all))
+	all := map[string]command.Kind{}
+	for _, t := range Types(d) {
+		kind := t.Kind.(typed)
+		if !t.Access.Members {
+			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
+		}
+		if t.Preempts {
+			kind = urgent{kind, d, t.Name}
+		}
+		all[t.Name] = kind
+	}
+	return all
+}
+
+// typed is what deps.Typed returns.
+type typed interface {
+	command.Kind
+	command.Placer
+	command.Tender
+}
+
+type rootOnly struct {
+	typed
+	action string
+}
+
+// Plan implements command.Kind.
+func (k rootOnly) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
+	if !command.ByRoot(ctx) {
+		return command.Plan{}, deps.RootOnly("%s", k.action)
+	}
+	return k.typed.Plan(ctx, args)
+}
+
+type urgent struct {
+	typed
+	deps deps.Deps
+	name string
+}
+
+// Preempt implements command.Preempter.
+func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
+	var a struct{ Guest, Host string }
+	if json.Unmarshal(args, &a) == nil && (a.Guest+a.Host != "" || k.name == api.KindClusterShutdown) {
+		backup.Yield(ctx, k.deps, backup.Claim{Guest: a.Guest, Host: a.Host, For: k.name})
+	}
 }
 
 // PeerRoutes lists the requests that commands on other hosts send to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	routes := slices.Concat(d.Placement().PeerRoutes(), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d), d.Updater().PeerRoutes(),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), policies.PeerRoute(d)})
+	routes := slices.Concat(
+		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
+		hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d),
+		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), policies.PeerRoute(d)},
+	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {
 			return route.Handle(view.New(ctx), peer, decode)

@@ -3,15 +3,14 @@ package backup
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindBackupCreate:   deps.Typed(backupCreate{d}),
-		api.KindVolumeSnapshot: deps.Typed(volumeSnapshot{d}),
-		api.KindVolumeExport:   deps.Typed(volumeExport{volumeSnapshot{d}}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindBackupCreate, Access: deps.Members, Kind: deps.Typed(backupCreate{d})},
+		{Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: deps.Typed(volumeSnapshot{d})},
+		{Name: api.KindVolumeExport, Access: deps.Members, Kind: deps.Typed(volumeExport{volumeSnapshot{d}})},
 	}
 }

@@ -19,9 +19,11 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindGuestClone: produce.Kind(d, guestClone{d})}
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindGuestClone, Access: deps.Members, Kind: produce.Kind(d, guestClone{d})},
+	}
 }
 
 type guestClone struct{ deps.Deps }

@@ -25,9 +25,11 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindGuestDelete: deps.Typed(deleter{d})}
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deps.Typed(deleter{d})},
+	}
 }
 
 type deleter struct{ deps.Deps }

@@ -3,17 +3,16 @@ package guest
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindGuestMigrate: deps.Typed(Migration{d}),
-		api.KindGuestAttach:  deps.Typed(guestAttach{d}),
-		api.KindGuestDetach:  deps.Typed(guestDetach{d}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindGuestMigrate, Access: deps.Members, Preempts: true, Kind: deps.Typed(Migration{d})},
+		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Typed(guestAttach{d})},
+		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Typed(guestDetach{d})},
 	}
 }
 

@@ -12,24 +12,23 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
 	c := cluster{d}
-	return map[string]command.Kind{
-		api.KindGuestStart:  deps.Typed(start{c}),
-		api.KindGuestStop:   deps.Typed(stop{c}),
-		api.KindGuestReboot: deps.Typed(reboot{c}),
-		api.KindHostDrain:   deps.Typed(drain{migrations(c, recordDrain)}),
-		api.KindHostRestore: deps.Typed(restore{migrations(c, recordRestore)}),
-		api.KindHostRemove:  deps.Typed(remove{c}),
+	return []deps.Type{
+		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c})},
+		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c})},
+		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c})},
+		{Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{migrations(c, recordDrain)})},
+		{Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{migrations(c, recordRestore)})},
+		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Typed(remove{c})},
 
-		api.KindClusterBalance:  deps.Typed(balance{migrations(c, nil)}),
-		api.KindClusterShutdown: deps.Typed(newShutdown(c)),
-		api.KindClusterStart:    deps.Typed(newStartup(c)),
+		{Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{migrations(c, nil)})},
+		{Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c))},
+		{Name: api.KindClusterStart, Access: deps.Members, Kind: deps.Typed(newStartup(c))},
 	}
 }
 

@@ -15,9 +15,11 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindVolumeImport: produce.Kind(d, volumeImport{d})}
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindVolumeImport, Access: deps.Members, Kind: produce.Kind(d, volumeImport{d})},
+	}
 }
 
 type volumeImport struct{ deps.Deps }

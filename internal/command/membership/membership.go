@@ -12,16 +12,16 @@ import (
 	"virtlvm/internal/command/deps"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
 	b := base{d}
-	return map[string]command.Kind{
-		api.KindGuestRegister:   deps.Typed(register{b}),
-		api.KindGuestUnregister: deps.Typed(unregister{b}),
-		api.KindGuestResolve:    deps.Typed(resolve{b}),
-		api.KindGuestResetState: deps.Typed(reset{b}),
-		api.KindHAEnable:        deps.Typed(enable{b}),
-		api.KindHADisable:       deps.Typed(disable{b}),
+	return []deps.Type{
+		{Name: api.KindGuestRegister, Access: deps.Members, Kind: deps.Typed(register{b})},
+		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: deps.Typed(unregister{b})},
+		{Name: api.KindGuestResolve, Access: deps.Members, Kind: deps.Typed(resolve{b})},
+		{Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Typed(reset{b})},
+		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Typed(enable{b})},
+		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Typed(disable{b})},
 	}
 }
 

@@ -5,16 +5,15 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindVolumeMove:     deps.Typed(volumeMove{mover{d}}),
-		api.KindVolumeRelocate: deps.Typed(relocator{mover{d}}),
-		api.KindGuestMove:      deps.Typed(guestMove{mover{d}}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindVolumeMove, Access: deps.Members, Kind: deps.Typed(volumeMove{mover{d}})},
+		{Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(relocator{mover{d}})},
+		{Name: api.KindGuestMove, Access: deps.Members, Kind: deps.Typed(guestMove{mover{d}})},
 	}
 }
 

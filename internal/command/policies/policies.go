@@ -17,12 +17,18 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindBackupPolicySet:    deps.Typed(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
-		api.KindBackupPolicyDelete: deps.Typed(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
-		api.KindBackupExclude:      deps.Typed(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindBackupPolicySet, Access: deps.Root("set a backup policy, because it runs as root"),
+			Kind: deps.Typed(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
+		},
+		{
+			Name: api.KindBackupPolicyDelete, Access: deps.Root("delete a backup policy"),
+			Kind: deps.Typed(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
+		},
+		{Name: api.KindBackupExclude, Access: deps.Members, Kind: deps.Typed(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}})},
 	}
 }
 

@@ -22,12 +22,12 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindGuestCreate: produce.Kind(d, guestCreate{base{d}}),
-		api.KindGuestImport: produce.Kind(d, guestImport{base{d}}),
-		api.KindGuestSet:    deps.Typed(guestSet{base{d}}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}})},
+		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}})},
+		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{base{d}})},
 	}
 }
 

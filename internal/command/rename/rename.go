@@ -23,9 +23,11 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindGuestRename: deps.Typed(renamer{d})}
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Typed(renamer{d})},
+	}
 }
 
 type renamer struct{ deps.Deps }

@@ -8,20 +8,25 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/produce"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindBackupList:    deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
-		api.KindBackupVerify:  deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
-		api.KindBackupPrune:   deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
-		api.KindBackupDelete:  deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}}),
-		api.KindBackupTest:    deps.Typed(tester{d}),
-		api.KindBackupRestore: produce.Kind(d, restorer{d}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindBackupList, Access: deps.Members, Kind: deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}})},
+		{Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}})},
+		{Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}})},
+		{Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}})},
+		{
+			Name: api.KindBackupTest, Access: deps.Root("test a backup, because that runs its guest definition"),
+			Kind: deps.Typed(tester{d}),
+		},
+		{
+			Name: api.KindBackupRestore, Access: deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
+			Kind: produce.Kind(d, restorer{d}),
+		},
 	}
 }
 

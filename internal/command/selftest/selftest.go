@@ -16,9 +16,14 @@ import (
 	"virtlvm/internal/command/deps"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{api.KindClusterSelftest: deps.Typed(selftest{d})}
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindClusterSelftest, Access: deps.Root("run the self-test, because it restores a backup"),
+			Kind: deps.Typed(selftest{d}),
+		},
+	}
 }
 
 type selftest struct{ deps.Deps }

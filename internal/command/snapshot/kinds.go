@@ -6,19 +6,18 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
 
 // base is what the command types share.
 type base struct{ deps.Deps }
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	return map[string]command.Kind{
-		api.KindSnapshotCreate: deps.Typed(creation{switcher{base{d}}, new(sync.Map)}),
-		api.KindSnapshotRevert: deps.Typed(reversion{switcher{base{d}}}),
-		api.KindSnapshotDelete: deps.Typed(deletion{base{d}}),
-		api.KindSnapshotRepair: deps.Typed(repair{switcher{base{d}}}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{Name: api.KindSnapshotCreate, Access: deps.Members, Kind: deps.Typed(creation{switcher{base{d}}, new(sync.Map)})},
+		{Name: api.KindSnapshotRevert, Access: deps.Members, Kind: deps.Typed(reversion{switcher{base{d}}})},
+		{Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deps.Typed(deletion{base{d}})},
+		{Name: api.KindSnapshotRepair, Access: deps.Members, Kind: deps.Typed(repair{switcher{base{d}}})},
 	}
 }

@@ -15,17 +15,17 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
-	s := newSAN(d)
-	return map[string]command.Kind{
-		api.KindVGCreate:     deps.Typed(adder{change[api.VGDeviceArgs]{s}, true}),
-		api.KindVGExtend:     deps.Typed(adder{change[api.VGDeviceArgs]{s}, false}),
-		api.KindVGGrow:       deps.Typed(grower{change[api.VGArgs]{s}}),
-		api.KindVGReduce:     deps.Typed(reducer{change[api.VGDeviceArgs]{s}}),
-		api.KindVGEvacuate:   deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}}),
-		api.KindVGRemove:     deps.Typed(remover{change[api.VGArgs]{s}}),
-		api.KindVolumePVMove: deps.Typed(extentMover{d}),
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	s, root := newSAN(d), deps.Root("change a volume group")
+	return []deps.Type{
+		{Name: api.KindVGCreate, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, true})},
+		{Name: api.KindVGExtend, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, false})},
+		{Name: api.KindVGGrow, Access: root, Kind: deps.Typed(grower{change[api.VGArgs]{s}})},
+		{Name: api.KindVGReduce, Access: root, Kind: deps.Typed(reducer{change[api.VGDeviceArgs]{s}})},
+		{Name: api.KindVGEvacuate, Access: root, Kind: deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}})},
+		{Name: api.KindVGRemove, Access: root, Kind: deps.Typed(remover{change[api.VGArgs]{s}})},
+		{Name: api.KindVolumePVMove, Access: root, Kind: deps.Typed(extentMover{d})},
 	}
 }
 

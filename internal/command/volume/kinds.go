@@ -3,22 +3,21 @@ package volume
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/produce"
 )
 
-// Kinds returns the command types of this package by name.
-func Kinds(d deps.Deps) map[string]command.Kind {
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
 	marks := newMarks()
-	return map[string]command.Kind{
-		api.KindVolumeCreate:   deps.Typed(volumeCreate{d}),
-		api.KindVolumeResize:   deps.Typed(volumeResize{d}),
-		api.KindVolumeCompact:  deps.Typed(compactor{volumeCompact{d}}),
-		api.KindVolumeFlatten:  deps.Typed(volumeFlatten{d}),
-		api.KindVolumeCopy:     produce.Kind(d, volumeCopy{d}),
-		api.KindVolumeTemplate: deps.Typed(volumeTemplate{d}),
-		api.KindVolumeErase:    deps.Typed(volumeErase{d, false, marks}),
-		api.KindVolumeDelete:   deps.Typed(volumeErase{d, true, marks}),
+	return []deps.Type{
+		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d})},
+		{Name: api.KindVolumeResize, Access: deps.Members, Kind: deps.Typed(volumeResize{d})},
+		{Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}})},
+		{Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d})},
+		{Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d})},
+		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Typed(volumeTemplate{d})},
+		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks})},
+		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks})},
 	}
 }

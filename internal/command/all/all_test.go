@@ -1,10 +1,8 @@
 package all
 
 import (
-	"maps"
 	"os"
 	"regexp"
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,15 +13,14 @@ import (
 	"virtlvm/internal/command/deps"
 )
 
-func TestEveryTypeHasStatedRights(t *testing.T) {
-	require.ElementsMatch(t, slices.Collect(maps.Keys(All(deps.Deps{}))), slices.Collect(maps.Keys(rights())))
-}
-
 func TestRightsAreEnforced(t *testing.T) {
-	for name, kind := range All(deps.Deps{}) {
+	kinds := All(deps.Deps{})
+	require.Len(t, kinds, len(Types(deps.Deps{})), "a type is declared twice")
+	for _, declared := range Types(deps.Deps{}) {
+		name, kind := declared.Name, kinds[declared.Name]
 		for _, root := range []bool{false, true} {
 			want := api.KindBadRequest
-			if !root && rights()[name] != "" {
+			if !root && !declared.Access.Members {
 				want = api.KindForbidden
 			}
 			_, err := kind.Plan(command.WithRoot(t.Context(), root), []byte("invalid"))
@@ -43,8 +40,8 @@ func TestSecurityPageStatesTheRights(t *testing.T) {
 			}
 		}
 	}
-	for name, action := range rights() {
-		stated[name] = action != ""
+	for _, declared := range Types(deps.Deps{}) {
+		stated[declared.Name] = !declared.Access.Members
 	}
 	require.Equal(t, stated, documented)
 }

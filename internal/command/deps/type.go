@@ -1,0 +1,26 @@
+package deps
+
+import "virtlvm/internal/command"
+
+// Type declares a command type. Package all registers the results of every exported function of a command package that
+// has the signature func(Deps) []Type.
+type Type struct {
+	Name   string
+	Kind   command.Kind
+	Access Access
+	// Preempts lets the type interrupt the scheduled backups of the guest or host in its arguments.
+	Preempts bool
+}
+
+// Access states who may submit a command type; the zero value admits only root. Rights to files and options depend on the
+// arguments, and are checked by each type.
+type Access struct {
+	Members bool   // of the group virtlvm
+	Action  string // completes the sentence "only root may"
+}
+
+// Members admits root and the group virtlvm.
+var Members = Access{Members: true}
+
+// Root admits only root to an action.
+func Root(action string) Access { return Access{Action: action} }
