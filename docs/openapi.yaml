@@ -1806,14 +1806,14 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a busy guest at once, instead of raising the downtime first
+          description: Throttle a busy guest at once, instead of raising the downtime first.
           type: boolean
         bandwidth:
-          description: MiB/s per migration; unlimited by default
+          description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
         max_downtime_ms:
-          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
           format: int64
         parallel:
@@ -2569,16 +2569,16 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a busy guest at once, instead of raising the downtime first
+          description: Throttle a busy guest at once, instead of raising the downtime first.
           type: boolean
         bandwidth:
-          description: MiB/s per migration; unlimited by default
+          description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
         host:
           type: string
         max_downtime_ms:
-          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
           format: int64
         parallel:
@@ -3287,11 +3287,14 @@ components:
       required: [guest]
       additionalProperties: false
       properties:
+        auto_converge:
+          description: Throttle a busy guest at once, instead of raising the downtime first.
+          type: boolean
         backing:
           description: with to_vg, also copy the templates and other backing images
           type: boolean
         bandwidth:
-          description: MiB/s per disk; unlimited by default
+          description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
         disks:
@@ -3306,7 +3309,7 @@ components:
           description: name
           type: string
         max_downtime_ms:
-          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
           format: int64
         name:
@@ -4158,16 +4161,16 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a busy guest at once, instead of raising the downtime first
+          description: Throttle a busy guest at once, instead of raising the downtime first.
           type: boolean
         bandwidth:
-          description: MiB/s per migration; unlimited by default
+          description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
         host:
           type: string
         max_downtime_ms:
-          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
           format: int64
         parallel:
@@ -4446,17 +4449,17 @@ components:
       additionalProperties: false
       properties:
         auto_converge:
-          description: throttle a busy guest at once, instead of raising the downtime first
+          description: Throttle a busy guest at once, instead of raising the downtime first.
           type: boolean
         bandwidth:
-          description: MiB/s; unlimited by default
+          description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
         guest:
           description: name
           type: string
         max_downtime_ms:
-          description: longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+          description: Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
           type: integer
           format: int64
         offline:

@@ -8,6 +8,16 @@ const (
 	KindGuestMove    = "guest.move"    // GuestMoveArgs -> MoveResult
 )
 
+// MigrationOptions are the limits of a live migration.
+type MigrationOptions struct {
+	// Throttle a busy guest at once, instead of raising the downtime first.
+	AutoConverge bool `json:"auto_converge,omitempty"`
+	// Longest pause of a busy guest, in milliseconds; migration.max_downtime by default.
+	MaxDowntime int64 `json:"max_downtime_ms,omitempty"`
+	// MiB/s for each migration and each disk; unlimited by default.
+	Bandwidth int64 `json:"bandwidth,omitempty"`
+}
+
 // MigrateArgs migrates a guest from the executor to another host.
 type MigrateArgs struct {
 	Guest          string `json:"guest"`                     // name
@@ -16,9 +26,7 @@ type MigrateArgs struct {
 	Persistent     bool   `json:"persistent,omitempty"`      // define the guest on the destination
 	UndefineSource bool   `json:"undefine_source,omitempty"` // undefine the guest on the source
 	Offline        bool   `json:"offline,omitempty"`         // migrate the definition of a guest that is shut off
-	AutoConverge   bool   `json:"auto_converge,omitempty"`   // throttle a busy guest at once, instead of raising the downtime first
-	MaxDowntime    int64  `json:"max_downtime_ms,omitempty"` // longest pause of a busy guest, in milliseconds; migration.max_downtime by default
-	Bandwidth      int64  `json:"bandwidth,omitempty"`       // MiB/s; unlimited by default
+	MigrationOptions
 }
 
 // CopyArgs copies one volume to another. No running guest may use either.
@@ -47,17 +55,16 @@ type MoveArgs struct {
 
 // GuestMoveArgs moves a guest's disks to a volume group or directory, the guest to another host, or both.
 type GuestMoveArgs struct {
-	Guest       string   `json:"guest"`                     // name
-	ToVG        string   `json:"to_vg,omitempty"`           // destination volume group
-	ToDir       string   `json:"to_dir,omitempty"`          // destination directory, an absolute path
-	ToHost      string   `json:"to_host,omitempty"`         // destination host
-	Name        string   `json:"name,omitempty"`            // of the new volume or file, for a single disk; by default derived from the source
-	Disks       []string `json:"disks,omitempty"`           // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
-	Format      string   `json:"format,omitempty"`          // new format, one of "raw", "qcow2"; unchanged by default
-	Bandwidth   int64    `json:"bandwidth,omitempty"`       // MiB/s per disk; unlimited by default
-	Thin        bool     `json:"thin,omitempty"`            // create thin volumes; by default only for thin sources
-	Backing     bool     `json:"backing,omitempty"`         // with to_vg, also copy the templates and other backing images
-	MaxDowntime int64    `json:"max_downtime_ms,omitempty"` // longest pause of a busy guest, in milliseconds; migration.max_downtime by default
+	Guest   string   `json:"guest"`             // name
+	ToVG    string   `json:"to_vg,omitempty"`   // destination volume group
+	ToDir   string   `json:"to_dir,omitempty"`  // destination directory, an absolute path
+	ToHost  string   `json:"to_host,omitempty"` // destination host
+	Name    string   `json:"name,omitempty"`    // of the new volume or file, for a single disk; by default derived from the source
+	Disks   []string `json:"disks,omitempty"`   // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
+	Format  string   `json:"format,omitempty"`  // new format, one of "raw", "qcow2"; unchanged by default
+	Thin    bool     `json:"thin,omitempty"`    // create thin volumes; by default only for thin sources
+	Backing bool     `json:"backing,omitempty"` // with to_vg, also copy the templates and other backing images
+	MigrationOptions
 }
 
 // Tiers of a move, cheapest first.

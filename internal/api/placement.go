@@ -56,21 +56,17 @@ type StopResult struct {
 
 // DrainArgs takes a host out of placement and migrates its running guests to other hosts.
 type DrainArgs struct {
-	Host         string `json:"host"`
-	To           string `json:"to,omitempty"`              // the only destination; by default one is chosen for each guest
-	Parallel     int    `json:"parallel,omitempty"`        // number of simultaneous migrations, at most 64; 4 by default
-	AutoConverge bool   `json:"auto_converge,omitempty"`   // throttle a busy guest at once, instead of raising the downtime first
-	MaxDowntime  int64  `json:"max_downtime_ms,omitempty"` // longest pause of a busy guest, in milliseconds; migration.max_downtime by default
-	Bandwidth    int64  `json:"bandwidth,omitempty"`       // MiB/s per migration; unlimited by default
+	Host     string `json:"host"`
+	To       string `json:"to,omitempty"`       // the only destination; by default one is chosen for each guest
+	Parallel int    `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
+	MigrationOptions
 }
 
 // HostRestoreArgs returns a drained host to service and migrates its guests back.
 type HostRestoreArgs struct {
-	Host         string `json:"host"`
-	Parallel     int    `json:"parallel,omitempty"`        // number of simultaneous migrations, at most 64; 4 by default
-	AutoConverge bool   `json:"auto_converge,omitempty"`   // throttle a busy guest at once, instead of raising the downtime first
-	MaxDowntime  int64  `json:"max_downtime_ms,omitempty"` // longest pause of a busy guest, in milliseconds; migration.max_downtime by default
-	Bandwidth    int64  `json:"bandwidth,omitempty"`       // MiB/s per migration; unlimited by default
+	Host     string `json:"host"`
+	Parallel int    `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
+	MigrationOptions
 }
 
 // HostRemoveArgs retires a host that is down.
@@ -80,10 +76,8 @@ type HostRemoveArgs struct {
 
 // BalanceArgs separates the members of keep-apart groups and evens out the memory of the hosts.
 type BalanceArgs struct {
-	Parallel     int   `json:"parallel,omitempty"`        // number of simultaneous migrations, at most 64; 4 by default
-	AutoConverge bool  `json:"auto_converge,omitempty"`   // throttle a busy guest at once, instead of raising the downtime first
-	MaxDowntime  int64 `json:"max_downtime_ms,omitempty"` // longest pause of a busy guest, in milliseconds; migration.max_downtime by default
-	Bandwidth    int64 `json:"bandwidth,omitempty"`       // MiB/s per migration; unlimited by default
+	Parallel int `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
+	MigrationOptions
 }
 
 // ShutdownArgs stops all guests of all hosts, the lowest priority first.

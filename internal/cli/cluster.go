@@ -67,7 +67,7 @@ func (p *program) clusterBalanceCommand() *cli.Command {
 		flags:   batchFlags(),
 		run: func(c *cli.Context, _ []string) error {
 			return p.submit(c, api.KindClusterBalance, api.BalanceArgs{
-				Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+				Parallel: c.Int("parallel"), MigrationOptions: migrationOptions(c),
 			})
 		},
 	}.command()

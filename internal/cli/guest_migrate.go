@@ -28,13 +28,10 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			"This implies --persistent.",
 		example:     "virtlvm guest migrate vm1 --to-host kvm-b --persistent --undefine-source",
 		destination: "to-host",
-		flags: backgroundFlags(
+		flags: migrationFlags("the migration",
 			valueFlag("to-host", "Destination `HOST`; a libvirt URI also sets --uri", "", "to"),
 			boolFlag("persistent", "Define the guest on the destination"),
 			boolFlag("undefine-source", "With --persistent, remove the definition from the source"),
-			downtimeFlag(),
-			convergeFlag(),
-			bandwidthFlag("the migration"),
 			boolFlag("offline", "Migrate a guest that is shut off"),
 			valueFlag("uri", "libvirt `URI` of the destination", "qemu+ssh://HOST/system"),
 		),
@@ -48,7 +45,7 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			return p.submit(c, api.KindGuestMigrate, api.MigrateArgs{
 				Guest: args[0], To: c.String("to-host"), URI: c.String("uri"),
 				Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
-				AutoConverge: c.Bool("auto-converge"), Bandwidth: c.Int64("bandwidth"), Offline: c.Bool("offline"), MaxDowntime: maxDowntime(c),
+				Offline: c.Bool("offline"), MigrationOptions: migrationOptions(c),
 			})
 		},
 	}.command()
@@ -68,7 +65,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			"You can submit the command on any host.",
 		example: "virtlvm guest move vm1 --to-vg vg_two --plan",
 		needs:   "{--to-vg VG | --to-dir DIR | --to-host HOST}",
-		flags: backgroundFlags(
+		flags: migrationFlags("each transfer",
 			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
 			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
@@ -77,8 +74,6 @@ func (p *program) guestMoveCommand() *cli.Command {
 			boolFlag("with-backing", "With --to-vg, also copy templates and other backing images, and link the disks to the copies"),
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
 			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
-			bandwidthFlag("each transfer"),
-			downtimeFlag(),
 		),
 		run: func(c *cli.Context, args []string) error {
 			if given(c, "to-vg", "to-dir", "to-host") == 0 {
@@ -92,7 +87,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			}
 			move := api.GuestMoveArgs{
 				Guest: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
-				Name: c.String("name"), Format: c.String("to-format"), Bandwidth: c.Int64("bandwidth"), Backing: c.Bool("with-backing"), MaxDowntime: maxDowntime(c),
+				Name: c.String("name"), Format: c.String("to-format"), Backing: c.Bool("with-backing"), MigrationOptions: migrationOptions(c),
 			}
 			for _, disk := range c.StringSlice("disk") {
 				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {
@@ -108,10 +103,6 @@ func (p *program) guestMoveCommand() *cli.Command {
 	}.command()
 }
 
-func convergeFlag() cli.Flag {
-	return boolFlag("auto-converge", "Throttle a busy guest at once, instead of raising the downtime first")
-}
-
 func downtimeFlag() cli.Flag {
 	return &cli.StringFlag{
 		Name: "max-downtime", Usage: "Pause a busy guest for at most `DURATION` to complete its migration", DefaultText: "migration.max_downtime",
@@ -125,4 +116,14 @@ func downtimeFlag() cli.Flag {
 	}
 }
 
-func maxDowntime(c *cli.Context) int64 { return c.Duration("max-downtime").Milliseconds() }
+// migrationFlags adds the options of api.MigrationOptions. limited names what --bandwidth applies to.
+func migrationFlags(limited string, flags ...cli.Flag) []cli.Flag {
+	converge := boolFlag("auto-converge", "Throttle a busy guest at once, instead of raising the downtime first")
+	return backgroundFlags(append(flags, downtimeFlag(), converge, bandwidthFlag(limited))...)
+}
+
+func migrationOptions(c *cli.Context) api.MigrationOptions {
+	return api.MigrationOptions{
+		AutoConverge: c.Bool("auto-converge"), MaxDowntime: c.Duration("max-downtime").Milliseconds(), Bandwidth: c.Int64("bandwidth"),
+	}
+}

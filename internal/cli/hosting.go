@@ -76,7 +76,7 @@ func batchFlags(flags ...cli.Flag) []cli.Flag {
 		}
 		return nil
 	}}
-	return backgroundFlags(append(flags, parallel, downtimeFlag(), convergeFlag(), bandwidthFlag("each migration"))...)
+	return migrationFlags("each migration", append(flags, parallel)...)
 }
 
 func (p *program) hostDrainCommand() *cli.Command {
@@ -92,7 +92,7 @@ func (p *program) hostDrainCommand() *cli.Command {
 		flags:   batchFlags(valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest")),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindHostDrain, api.DrainArgs{
-				Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+				Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), MigrationOptions: migrationOptions(c),
 			})
 		},
 	}.command()
@@ -110,7 +110,7 @@ func (p *program) hostRestoreCommand() *cli.Command {
 		flags:   batchFlags(),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindHostRestore, api.HostRestoreArgs{
-				Host: args[0], Parallel: c.Int("parallel"), AutoConverge: c.Bool("auto-converge"), MaxDowntime: maxDowntime(c), Bandwidth: c.Int64("bandwidth"),
+				Host: args[0], Parallel: c.Int("parallel"), MigrationOptions: migrationOptions(c),
 			})
 		},
 	}.command()

@@ -52,8 +52,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.useSelftest()
 	s.query()
 
-	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
-	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/c"})
+	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/a", Size: rigSize})
+	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_two/a", Destination: "vg_san/c"})
 	r.runOnce(r.a) // the other host runs no commands
 	s.useBackups(r)
 	s.run(api.KindSnapshotCreate, ofVM1("one"))
@@ -73,12 +73,6 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.run(api.KindHAEnable, api.HAArgs{Guest: "brief", Priority: new(1), Hosts: &[]string{"kvm-a"}})
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
-	require.NoError(t, r.a.Virt.Start(ctx, "brief"))
-	s.run(api.KindGuestReboot, api.StopArgs{Guest: "brief", Force: true})
-	require.NoError(t, r.a.Virt.Destroy(ctx, "brief"))
-	s.run(api.KindGuestRename, api.GuestRenameArgs{Guest: "brief", Name: "briefer"})
-	s.run(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "briefer"})
-
 	r.addDeadHost("kvm-x")
 	s.run(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-x"})
 

@@ -7,12 +7,12 @@ import (
 	"virtlvm/internal/config"
 )
 
-// CheckDowntime validates --max-downtime, which is 0 for the configured limit.
-func CheckDowntime(milliseconds int64) error {
-	if milliseconds < 0 || milliseconds > config.MaxDowntime.Milliseconds() {
-		return BadRequest("invalid downtime of %d ms; specify at most %s", milliseconds, config.Short(config.MaxDowntime))
+// CheckMigration validates the limits of a migration.
+func CheckMigration(o api.MigrationOptions) error {
+	if o.MaxDowntime < 0 || o.MaxDowntime > config.MaxDowntime.Milliseconds() {
+		return BadRequest("invalid downtime of %d ms; specify at most %s", o.MaxDowntime, config.Short(config.MaxDowntime))
 	}
-	return nil
+	return CheckBandwidth(o.Bandwidth)
 }
 
 // MigrationTimes describes the duration and the downtime of a migration.

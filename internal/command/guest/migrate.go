@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -63,7 +62,7 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if err := api.CheckHostName(p.To); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
-	if err := cmp.Or(deps.CheckBandwidth(p.Bandwidth), deps.CheckDowntime(p.MaxDowntime)); err != nil {
+	if err := deps.CheckMigration(p.MigrationOptions); err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.authorizeURI(ctx, a); err != nil {

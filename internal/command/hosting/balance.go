@@ -28,7 +28,7 @@ type mobility struct {
 
 // Plan implements deps.Command. Only the guests that would move are examined; a refusal repeats the choice.
 func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, k.Host, a.Parallel, api.MigrateArgs{AutoConverge: a.AutoConverge, MaxDowntime: a.MaxDowntime, Bandwidth: a.Bandwidth})
+	p, err := k.newPlan(ctx, k.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -40,12 +40,10 @@ type action struct {
 }
 
 type batchPlan struct {
-	Host         string `json:"host"`
-	Parallel     int    `json:"parallel"`
-	AutoConverge bool   `json:"auto_converge,omitempty"`
-	MaxDowntime  int64  `json:"max_downtime_ms,omitempty"`
-	Bandwidth    int64  `json:"bandwidth,omitempty"`
-	Moves        []move `json:"moves"` // sorted by stage
+	Host     string `json:"host"`
+	Parallel int    `json:"parallel"`
+	api.MigrationOptions
+	Moves []move `json:"moves"` // sorted by stage
 	// Timeout and Force are those of api.ShutdownArgs.
 	Timeout int64    `json:"timeout,omitempty"`
 	Force   bool     `json:"force,omitempty"`

@@ -25,7 +25,7 @@ func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return 
 
 // Plan implements deps.Command.
 func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, a.Host, a.Parallel, api.MigrateArgs{AutoConverge: a.AutoConverge, MaxDowntime: a.MaxDowntime, Bandwidth: a.Bandwidth})
+	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}

@@ -31,7 +31,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 		noun: "migration", verb: "move", ongoing: "migrating", past: "migrated",
 		request: func(p batchPlan, m move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{
-				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, AutoConverge: p.AutoConverge, MaxDowntime: p.MaxDowntime, Bandwidth: p.Bandwidth,
+				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, MigrationOptions: p.MigrationOptions,
 			})
 		},
 		// Parallel migrations can fail merely because they overload a host.
@@ -46,7 +46,7 @@ func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) b
 	return k
 }
 
-func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.MigrateArgs) (batchPlan, error) {
+func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.MigrationOptions) (batchPlan, error) {
 	const most = 64
 	switch {
 	case host != k.Host:
@@ -60,8 +60,7 @@ func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
-	return batchPlan{Host: host, Parallel: parallel, AutoConverge: each.AutoConverge, MaxDowntime: each.MaxDowntime, Bandwidth: each.Bandwidth},
-		cmp.Or(deps.CheckBandwidth(each.Bandwidth), deps.CheckDowntime(each.MaxDowntime))
+	return batchPlan{Host: host, Parallel: parallel, MigrationOptions: each}, deps.CheckMigration(each)
 }
 
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.

@@ -21,7 +21,7 @@ func TestMigrationsLeaveWorkersToLibvirt(t *testing.T) {
 		warned := false
 		ctx := api.WithWarnings(t.Context(), func(api.Warning) { warned = true })
 		k := migrations(cluster{deps.Deps{Host: "kvm-a", Resolver: &domain.Resolver{Root: root}}}, nil)
-		p, err := k.newPlan(ctx, "kvm-a", 64, api.MigrateArgs{})
+		p, err := k.newPlan(ctx, "kvm-a", 64, api.MigrationOptions{})
 		require.NoError(t, err)
 		assert.Equal(t, want, p.Parallel, conf)
 		assert.Equal(t, want < 64, warned, conf)

@@ -30,7 +30,7 @@ func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
 
 // Plan implements deps.Command.
 func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, a.Host, a.Parallel, api.MigrateArgs{AutoConverge: a.AutoConverge, MaxDowntime: a.MaxDowntime, Bandwidth: a.Bandwidth})
+	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}

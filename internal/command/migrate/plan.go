@@ -150,8 +150,9 @@ func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
 	for _, im := range p.Images {
 		paths = append(paths, im.Layer.Path)
 	}
+	a.AutoConverge = a.AutoConverge && pl.live
 	out, err := pl.migration().PlanWithout(ctx, api.MigrateArgs{
-		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime,
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, MigrationOptions: a.MigrationOptions,
 	}, paths)
 	if err = cmp.Or(err, json.Unmarshal(out.Record, &p.MigrationPlan)); err != nil {
 		return command.Plan{}, err

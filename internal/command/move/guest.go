@@ -33,8 +33,8 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 		return command.Plan{}, deps.BadRequest("no destination for guest %s; specify --to-vg, --to-dir or --to-host", a.Guest)
 	case a.ToVG != "" && a.ToDir != "":
 		return command.Plan{}, deps.BadRequest("--to-vg and --to-dir cannot be used together")
-	case a.MaxDowntime != 0 && a.ToHost == "":
-		return command.Plan{}, deps.BadRequest("--max-downtime requires --to-host")
+	case (a.MaxDowntime != 0 || a.AutoConverge) && a.ToHost == "":
+		return command.Plan{}, deps.BadRequest("--max-downtime and --auto-converge require --to-host")
 	case a.Thin && a.ToVG == "":
 		return command.Plan{}, deps.BadRequest("--thin requires --to-vg")
 	case a.Backing && (a.ToVG == "" || a.ToHost != ""):
@@ -72,8 +72,9 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	if err != nil {
 		return command.Plan{}, err
 	}
+	a.AutoConverge = a.AutoConverge && running
 	plan, err := guest.Migration(k.mover).Plan(ctx, api.MigrateArgs{
-		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime,
+		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, MigrationOptions: a.MigrationOptions,
 	})
 	if err == nil {
 		plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"migration": plan.Record})

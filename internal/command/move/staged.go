@@ -21,8 +21,8 @@ func (k guestMove) planStages(ctx context.Context, a api.GuestMoveArgs) (plan co
 	if e, _ := k.Registry.Lookup(a.Guest); e.Guest == nil || e.Guest.HA == nil {
 		return plan, nil
 	}
-	disks, host := a, api.GuestMoveArgs{Guest: a.Guest, ToHost: a.ToHost, Bandwidth: a.Bandwidth, MaxDowntime: a.MaxDowntime}
-	disks.ToHost, disks.MaxDowntime = "", 0
+	disks, host := a, api.GuestMoveArgs{Guest: a.Guest, ToHost: a.ToHost, MigrationOptions: a.MigrationOptions}
+	disks.ToHost, disks.MaxDowntime, disks.AutoConverge = "", 0, false
 	if a.ToVG != "" && len(a.Disks) > 0 {
 		first, err := k.Plan(ctx, disks)
 		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil {
