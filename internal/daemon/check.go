@@ -18,6 +18,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/command/provision"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/engine"
@@ -90,7 +91,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 			return cfg.Paths.BreakGlass
 		},
 		Spool: d.CountSpool, Ports: d.Ports().Test,
-		Untuned: func(ctx context.Context) []string { return d.Deps().Untuned(view.New(ctx)) },
+		Untuned: func(ctx context.Context) []string { return provision.Untuned(view.New(ctx), d.Deps()) },
 		Transport: func(at time.Time) error {
 			m := d.Config().Migration
 			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.Host, at)

@@ -126,10 +126,10 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 }
 
 func (k backupCreate) selectDirectory(ctx context.Context, a api.BackupCreateArgs, src source) (backupdir.Repo, error) {
-	if _, _, err := k.BackupMount(ctx, a.Dir, cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount); err != nil {
+	if _, _, err := k.BackupRoots().BackupMount(ctx, a.Dir, cmp.Or(a.Scheduled, &api.ScheduledBackup{}).Mount); err != nil {
 		return backupdir.Repo{}, err
 	}
-	return k.BackupDir(ctx, a.Dir, src.Name, src.UUID)
+	return k.BackupRoots().BackupDir(ctx, a.Dir, src.Name, src.UUID)
 }
 
 // manifest returns that of the command's backup. For a scheduled one, another command may have created it.
@@ -190,7 +190,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	}
 	r.Socket = filepath.Join(src.privateDir, "backup.sock")
 	copier := step.GuestBackup{Request: r, Freeze: p.Agent, QEMUDir: k.Files.QEMUDir, Bandwidth: p.Bandwidth}
-	return k.StartJob(ctx, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
+	return deps.StartJob(ctx, k.Jobs, c.Key, fmt.Sprintf("back up guest %s to %s", p.Guest, p.Dir), job.Steps("copying", copier.Step()))
 }
 
 // definition returns the persistent definition with the disks that are in the backup, or the live one of a transient guest.

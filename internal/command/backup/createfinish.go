@@ -36,7 +36,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 		err = k.releaseGuest(ctx, c.Key, p)
 	}
 	if err == nil && p.Running {
-		err = k.RemoveScratch(ctx, activation.Work{Key: c.Key})
+		err = k.Scratch().RemoveScratch(ctx, activation.Work{Key: c.Key})
 	}
 	if err != nil {
 		return command.Verdict{}, err

@@ -41,7 +41,7 @@ func (k backupCreate) createScratch(ctx context.Context, w activation.Work, src 
 				return nil, err
 			}
 		}
-		v, err := k.CreateScratch(ctx, w, deps.VGOf(d.Source), d.Target, image)
+		v, err := k.Scratch().CreateScratch(ctx, w, deps.VGOf(d.Source), d.Target, image)
 		if r.Push && api.KindOf(err) == api.KindBadRequest {
 			err = fmt.Errorf("%w; this QEMU needs room for a copy of disk %s because the guest has an I/O thread; "+
 				"you can also back up the guest while it is shut off, or restart it without the thread", err, d.Target)
@@ -65,7 +65,7 @@ func (k backupCreate) pushedSize(ctx context.Context, uuid string, d sourceDisk,
 	if err != nil {
 		return 0, err
 	}
-	return k.ImageSize(ctx, d.VirtualSize, data, nil)
+	return k.Sizer().ImageSize(ctx, d.VirtualSize, data, nil)
 }
 
 // diskData returns an upper bound for the data in all layers of a running guest's disk.
@@ -75,7 +75,7 @@ func (k backupCreate) diskData(ctx context.Context, uuid string, d sourceDisk) (
 		if l.File != nil {
 			data += k.fileData(ctx, l, d.VirtualSize)
 		} else {
-			data += k.LayerData(ctx, l.Path[len("/dev/"):], l.Format, d.VirtualSize, nil)
+			data += k.Sizer().LayerData(ctx, l.Path[len("/dev/"):], l.Format, d.VirtualSize, nil)
 		}
 	}
 	written, err := k.Virt.Written(ctx, uuid, d.Target) // the tables on the storage lack what is not flushed

@@ -116,7 +116,7 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	}
 	if p.toFile() {
 		var t hostfile.Target
-		t, err = k.PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
+		t, err = k.UserFiles().PlanFile(ctx, p.To, 0, p.running()) // the file is sparse, so its size is unknown
 		p.To, p.FSType = t.Path, t.FSType
 	} else {
 		var dst command.Target
@@ -204,7 +204,7 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 	// The size of what is on a qcow2 volume is not known before it is read.
 	if p.Format == deps.FormatRaw && p.ToFormat == deps.FormatRaw {
 		if need := deps.RoundUp(p.Size, extent); need > free {
-			return command.Target{}, k.NoRoom(ctx, vg, need, free)
+			return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 		}
 		if err := p.fits(p.Size, extent); err != nil {
 			return command.Target{}, err
@@ -231,7 +231,7 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 	if err != nil {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, p.action(), steps)
+	return deps.StartJob(ctx, k.Jobs, c.Key, p.action(), steps)
 }
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
@@ -280,7 +280,7 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 	need := content.VirtualSize()
 	switch {
 	case deps.IsThin(p.Tags):
-		need, err = k.ThinCopySize(ctx, deps.VGOf(p.To), deps.ThinSource{Volume: content, UUID: p.UUID, Target: p.Target, Flatten: true})
+		need, err = k.Sizer().ThinCopySize(ctx, deps.VGOf(p.To), deps.ThinSource{Volume: content, UUID: p.UUID, Target: p.Target, Flatten: true})
 	case p.ToFormat == deps.FormatQcow2:
 		need, err = k.Images.Measure(ctx, need, content.Image.Header.Options...)
 		need += deps.KeySpace(content.Image)

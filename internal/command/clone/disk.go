@@ -157,10 +157,10 @@ func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Vo
 	d.Format, d.Backing, d.Virtual = deps.FormatQcow2, deps.Device(d.From), content.VirtualSize()
 	if thin {
 		d.Copy.Tags = deps.WithThin(d.Copy.Tags, d.Virtual)
-		d.Need, err = k.ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(qemuimg.ImageSpec{Size: d.Virtual}))
+		d.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(qemuimg.ImageSpec{Size: d.Virtual}))
 		return err
 	}
-	d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+	d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
 	return err
 }
 
@@ -171,7 +171,7 @@ func (k guestClone) planCopy(ctx context.Context, d *disk, content storage.Volum
 	}
 	if !d.Copy.Bytewise() {
 		d.Virtual, d.Copy.Chain = content.VirtualSize(), qemuimg.ChainName(content.Image, content.Backing)
-		d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+		d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
 		return err
 	}
 	d.Virtual, d.Need = content.Size, content.Size
@@ -180,7 +180,7 @@ func (k guestClone) planCopy(ctx context.Context, d *disk, content storage.Volum
 	}
 	if d.File != nil {
 		d.Copy.Chain = d.File.Ref()
-		d.Need, err = k.FileVolumeSize(ctx, content, d.Format, 0)
+		d.Need, err = k.Sizer().FileVolumeSize(ctx, content, d.Format, 0)
 	}
 	return err
 }
@@ -200,10 +200,10 @@ func (k guestClone) planThinCopy(ctx context.Context, d *disk, content storage.V
 	case !src.Bytewise:
 		d.Copy.Chain = qemuimg.ChainName(content.Image, content.Backing)
 	case d.File == nil:
-		d.head = k.ImageEnd(ctx, content.Volume)
+		d.head = k.Sizer().ImageEnd(ctx, content.Volume)
 		d.Copy.Chain = deps.Head(d.From, d.head)
 	}
 	d.Copy.Tags = deps.WithThin(d.Copy.Tags, content.VirtualSize())
-	d.Need, err = k.ThinCopySize(ctx, deps.VGOf(d.To), src)
+	d.Need, err = k.Sizer().ThinCopySize(ctx, deps.VGOf(d.To), src)
 	return err
 }

@@ -138,7 +138,7 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 		vg := deps.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if need[vg] += deps.RoundUp(d.Need, extent); err != nil || need[vg] > free {
-			return cmp.Or(err, k.NoRoom(ctx, vg, need[vg], free))
+			return cmp.Or(err, k.Sizer().NoRoom(ctx, vg, need[vg], free))
 		}
 	}
 	return nil

@@ -251,7 +251,7 @@ func (k deleter) zero(ctx context.Context, c command.Command, p plan, doomed []m
 				steps = append(steps, step.ZeroSteps(deps.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, false)...)
 			}
 		}
-		if err = k.StartJob(ctx, c.Key, "zero the volumes of guest "+p.Guest, steps); err == nil {
+		if err = deps.StartJob(ctx, k.Jobs, c.Key, "zero the volumes of guest "+p.Guest, steps); err == nil {
 			return deps.ErrZeroing
 		}
 	}

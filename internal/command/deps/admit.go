@@ -53,29 +53,13 @@ func undeclarable(l storage.Layer, trusted bool) string {
 // admitBacking returns a path to a backing image that the caller cannot redirect.
 func (d Deps) admitBacking(ctx context.Context, l storage.Layer) (string, error) {
 	if l.Volume == "" {
-		return d.GuestFile(ctx, l.Path)
+		return d.UserFiles().GuestFile(ctx, l.Path)
 	}
 	_, err := d.Engine.Lookup(ctx, l.Volume)
 	if api.KindOf(err) == api.KindOutOfScope && command.ByRoot(ctx) {
 		err = nil
 	}
 	return Device(l.Volume), err
-}
-
-// GuestFile checks that the caller of Plan may let a guest read a file, and returns the path to use.
-func (d Deps) GuestFile(ctx context.Context, path string) (string, error) {
-	if command.ByRoot(ctx) {
-		return path, nil
-	}
-	f, err := d.SourceFile(ctx, path)
-	if err != nil {
-		return "", err
-	}
-	top, err := d.authorize(ctx, f.Path, path)
-	if err == nil && d.Files.Protected(ctx, top, f.Path) != nil {
-		err = RootOnly("give a guest %s, because other users may be able to change or replace it", path)
-	}
-	return f.Path, err
 }
 
 // AdmitPortable is Admit for a volume that every host must be able to open. Even root may use only managed volumes.

@@ -17,39 +17,48 @@ type backupRoot struct {
 	entries []fs.DirEntry
 }
 
-func (d Deps) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err error) {
+// BackupRoots finds the backups of guests in the directories that the caller of Plan may use.
+type BackupRoots struct {
+	UserFiles
+	Lookup lookup.Lookup
+}
+
+// BackupRoots finds backups on this host.
+func (d Deps) BackupRoots() BackupRoots { return BackupRoots{d.UserFiles(), d.Lookup()} }
+
+func (br BackupRoots) openBackupRoot(ctx context.Context, dir string) (r backupRoot, err error) {
 	if !validPath(dir) {
 		return r, BadRequest("invalid backup directory %q: specify an absolute path", dir)
 	}
-	if r.path, err = d.Files.Resolve(ctx, dir); err == nil {
-		_, err = d.authorize(ctx, r.path+"/", dir)
+	if r.path, err = br.Files.Resolve(ctx, dir); err == nil {
+		_, err = br.authorize(ctx, r.path+"/", dir)
 	}
 	if err == nil {
-		r.entries, err = d.Files.List(ctx, r.path)
+		r.entries, err = br.Files.List(ctx, r.path)
 	}
 	if IsNotFound(err) {
-		err = BadRequest("the backup directory %s does not exist on %s; create or mount it", dir, d.Host)
+		err = BadRequest("the backup directory %s does not exist on %s; create or mount it", dir, br.Host)
 	}
 	return r, Refusal(err)
 }
 
 // BackupMount resolves a backup directory, and returns the mount point of its file system. That is empty for the root
 // file system. It fails if the directory should be on another one, such as that at expected.
-func (d Deps) BackupMount(ctx context.Context, dir, expected string) (path, mount string, err error) {
-	root, err := d.openBackupRoot(ctx, dir)
+func (br BackupRoots) BackupMount(ctx context.Context, dir, expected string) (path, mount string, err error) {
+	root, err := br.openBackupRoot(ctx, dir)
 	if err == nil {
-		mount, err = d.Files.CheckMounted(ctx, root.path, expected)
+		mount, err = br.Files.CheckMounted(ctx, root.path, expected)
 	}
 	return root.path, strings.TrimSuffix(mount, "/"), Refusal(err)
 }
 
 // subdirectories identifies the guest of each subdirectory that passes a test.
-func (d Deps) subdirectories(ctx context.Context, root backupRoot, selected func(name string) bool) (all []backupdir.Owned, err error) {
+func (br BackupRoots) subdirectories(ctx context.Context, root backupRoot, selected func(name string) bool) (all []backupdir.Owned, err error) {
 	for _, e := range root.entries {
 		if !e.IsDir() || e.Name() == "lost+found" || !selected(e.Name()) {
 			continue
 		}
-		o, err := backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, e.Name())}.Owner(ctx)
+		o, err := backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, e.Name())}.Owner(ctx)
 		if err != nil {
 			return nil, Refusal(err)
 		}
@@ -60,12 +69,12 @@ func (d Deps) subdirectories(ctx context.Context, root backupRoot, selected func
 
 // ownDir finds the subdirectory with the backups of a guest: under its name or, after a rename, under an earlier one. It
 // does not take an administrator's copy of a subdirectory for the original.
-func (d Deps) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (own backupdir.Owned, found bool, err error) {
+func (br BackupRoots) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (own backupdir.Owned, found bool, err error) {
 	named := func(name string) bool {
 		return name == backupdir.GuestDir(guest) || name == backupdir.NamesakeDir(guest, uuid)
 	}
 	for _, selected := range []func(string) bool{named, func(name string) bool { return !named(name) }} {
-		all, err := d.subdirectories(ctx, root, selected)
+		all, err := br.subdirectories(ctx, root, selected)
 		if err != nil {
 			return own, false, err
 		}
@@ -78,14 +87,14 @@ func (d Deps) ownDir(ctx context.Context, root backupRoot, guest, uuid string) (
 
 // BackupDir returns the subdirectory for a guest's next backup, if the caller of Plan may use it. That is never one with
 // the backups of another guest.
-func (d Deps) BackupDir(ctx context.Context, dir, guest, uuid string) (backupdir.Repo, error) {
-	root, err := d.openBackupRoot(ctx, dir)
+func (br BackupRoots) BackupDir(ctx context.Context, dir, guest, uuid string) (backupdir.Repo, error) {
+	root, err := br.openBackupRoot(ctx, dir)
 	if err != nil {
 		return backupdir.Repo{}, err
 	}
-	own, found, err := d.ownDir(ctx, root, guest, uuid)
+	own, found, err := br.ownDir(ctx, root, guest, uuid)
 	if err == nil && !found {
-		if own, err = (backupdir.Repo{FS: d.Files, Path: filepath.Join(root.path, backupdir.GuestDir(guest))}).Owner(ctx); own.UUID != "" {
+		if own, err = (backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, backupdir.GuestDir(guest))}).Owner(ctx); own.UUID != "" {
 			own.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
 		}
 	}
@@ -114,25 +123,25 @@ func (b Backups) Preferred() []backupdir.Owned {
 func (b Backups) All() []backupdir.Owned { return slices.Concat(b.Own, b.Earlier) }
 
 // BackupDirs finds the backups of a guest, which need not exist. If guest is empty, all subdirectories count as earlier ones.
-func (d Deps) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err error) {
-	root, err := d.openBackupRoot(ctx, dir)
+func (br BackupRoots) BackupDirs(ctx context.Context, dir, guest string) (b Backups, err error) {
+	root, err := br.openBackupRoot(ctx, dir)
 	if err != nil {
 		return b, err
 	}
 	if guest != "" {
-		if g, err := d.Lookup().Resolve(ctx, guest); err == nil { // a recovery must not depend on the cluster
+		if g, err := br.Lookup.Resolve(ctx, guest); err == nil { // a recovery must not depend on the cluster
 			b.UUID, b.Disks = g.UUID, disksOf(g)
 		}
 	}
 	if b.UUID != "" {
-		own, found, err := d.ownDir(ctx, root, guest, b.UUID)
+		own, found, err := br.ownDir(ctx, root, guest, b.UUID)
 		if err != nil {
 			return b, err
 		} else if found {
 			b.Own = append(b.Own, own)
 		}
 	}
-	all, err := d.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
+	all, err := br.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
 	b.Earlier = slices.DeleteFunc(all, func(o backupdir.Owned) bool {
 		return guest != "" && filepath.Base(o.Path) != backupdir.GuestDir(guest) && (!o.Original || o.Guest != guest && o.UUID != guest)
 	})

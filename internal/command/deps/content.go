@@ -104,7 +104,7 @@ func (d Deps) AcquireLayers(ctx context.Context, w activation.Work, chain []stor
 // chain if it is to be flattened. It returns the number of bytes to copy and the space that the copy needs.
 func (d Deps) OpenSource(ctx context.Context, w activation.Work, p *CopyPlan, src model.Volume) (virtual, need int64, err error) {
 	if p.Bytewise() && IsThin(p.Tags) && !src.Thin() && !p.CreatesDestination() {
-		end := d.ImageEnd(ctx, src)
+		end := d.Sizer().ImageEnd(ctx, src)
 		p.Chain = Head(src.Name(), end)
 		return end, end, nil
 	}
@@ -126,7 +126,7 @@ func (d Deps) OpenSource(ctx context.Context, w activation.Work, p *CopyPlan, sr
 	}
 	if IsThin(p.Tags) && !filepath.IsAbs(p.Destination) {
 		p.Options = content.Image.Header.Options
-		need, err = d.ThinCopySize(ctx, VGOf(p.Destination), ThinSource{Volume: content, Flatten: true})
+		need, err = d.Sizer().ThinCopySize(ctx, VGOf(p.Destination), ThinSource{Volume: content, Flatten: true})
 		return virtual, need, err
 	}
 	need, err = d.Images.Measure(ctx, virtual)
@@ -175,7 +175,7 @@ func RunningUse(v storage.Volume, guest string) (api.VolumeUse, error) {
 
 // StoredBacking returns the backing image that the qcow2 header of a volume names, or "".
 func (d Deps) StoredBacking(ctx context.Context, v model.Volume) (string, error) {
-	start, err := d.Reader(ctx, v)(storage.Range{Length: min(v.Size, 2*Mebibyte)})
+	start, err := d.Sizer().Reader(ctx, v)(storage.Range{Length: min(v.Size, 2*Mebibyte)})
 	if err != nil {
 		return "", err
 	}

@@ -41,16 +41,3 @@ func (d Deps) ReadFileImage(ctx context.Context, v *storage.Volume, f hostfile.F
 	}
 	return nil
 }
-
-// FileVolumeSize returns the size of the volume for a source file, which unlike the file cannot grow on demand.
-func (d Deps) FileVolumeSize(ctx context.Context, content storage.Volume, format string, extent int64) (int64, error) {
-	header := content.Image.Header
-	if format == FormatRaw {
-		return RoundUp(content.VirtualSize()+header.Keys.Length, extent), nil
-	}
-	size, err := d.VolumeSize(ctx, FormatQcow2, content.VirtualSize(), 0, header.Options...)
-	if size += KeySpace(content.Image); header.Snapshots > 0 {
-		size += content.Size // the snapshots keep their clusters when the guest overwrites them
-	}
-	return RoundUp(max(size, content.Size), extent), err
-}

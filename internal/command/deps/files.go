@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // RootOnly returns the error for a request that only root may make.
@@ -25,44 +26,55 @@ func validPath(path string) bool {
 	return filepath.IsAbs(path) && !strings.ContainsFunc(path, func(r rune) bool { return unicode.IsControl(r) || r == unicode.ReplacementChar })
 }
 
+// UserFiles checks the paths that the caller of Plan names.
+type UserFiles struct {
+	Host     string
+	Files    *hostfile.FS
+	FileDirs func() []string
+	Resolver *domain.Resolver
+}
+
+// UserFiles checks paths on this host.
+func (d Deps) UserFiles() UserFiles { return UserFiles{d.Host, d.Files, d.FileDirs, d.Resolver} }
+
 // authorize returns the allowed directory that contains a resolved path. A guest controls the content of its disk,
 // so a user who could export it to /etc/cron.d, or import /etc/shadow, would gain root access.
-func (d Deps) authorize(ctx context.Context, resolved, requested string) (string, error) {
+func (u UserFiles) authorize(ctx context.Context, resolved, requested string) (string, error) {
 	if command.ByRoot(ctx) {
 		return "/", nil
 	}
-	allowed := slices.Concat(d.FileDirs(), d.Resolver.PoolDirectories())
+	allowed := slices.Concat(u.FileDirs(), u.Resolver.PoolDirectories())
 	contains := func(top string) bool { return strings.HasPrefix(resolved, strings.TrimSuffix(top, "/")+"/") }
 	if i := slices.IndexFunc(allowed, contains); i >= 0 { // without waiting for unrelated mounts
 		return filepath.Clean(allowed[i]), nil
 	}
 	for _, top := range allowed {
-		if top, err := d.Files.Resolve(ctx, top+"/"); err == nil && contains(top) {
+		if top, err := u.Files.Resolve(ctx, top+"/"); err == nil && contains(top) {
 			return top, nil
 		}
 	}
-	return "", RootOnly("use %s, which is outside volumes.snapshot_dirs and libvirt's directory pools on %s %q", requested, d.Host, allowed)
+	return "", RootOnly("use %s, which is outside volumes.snapshot_dirs and libvirt's directory pools on %s %q", requested, u.Host, allowed)
 }
 
 // SourcePath resolves a path that the caller of Plan wants to read, and checks that it may read the directory that contains it.
-func (d Deps) SourcePath(ctx context.Context, path string) (string, error) {
+func (u UserFiles) SourcePath(ctx context.Context, path string) (string, error) {
 	if !validPath(path) {
 		return "", BadRequest("invalid source %q: specify the absolute path of a file or block device", path)
 	}
-	resolved, err := d.Files.Resolve(ctx, path)
+	resolved, err := u.Files.Resolve(ctx, path)
 	if err == nil {
-		_, err = d.authorize(ctx, resolved, path)
+		_, err = u.authorize(ctx, resolved, path)
 	}
 	return resolved, Refusal(err)
 }
 
 // SourceFile is SourcePath for a file or block device.
-func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
-	resolved, err := d.SourcePath(ctx, path)
+func (u UserFiles) SourceFile(ctx context.Context, path string) (hostfile.File, error) {
+	resolved, err := u.SourcePath(ctx, path)
 	if err != nil {
 		return hostfile.File{}, err
 	}
-	f, err := d.Files.StatResolved(ctx, resolved)
+	f, err := u.Files.StatResolved(ctx, resolved)
 	if f.Device != 0 && !command.ByRoot(ctx) {
 		return hostfile.File{}, RootOnly("read the block device %s", path)
 	}
@@ -71,25 +83,25 @@ func (d Deps) SourceFile(ctx context.Context, path string) (hostfile.File, error
 
 // PlanFile checks that the caller of Plan may create a file, that its name is unused, and that need bytes are free.
 // forQEMU means that a guest will open the file.
-func (d Deps) PlanFile(ctx context.Context, path string, need int64, forQEMU bool) (t hostfile.Target, err error) {
+func (u UserFiles) PlanFile(ctx context.Context, path string, need int64, forQEMU bool) (t hostfile.Target, err error) {
 	invalid := BadRequest("invalid destination %q: specify the absolute path of a file", path)
 	dir, name := filepath.Split(path)
 	if !validPath(path) || name == "" || name == "." || name == ".." {
 		return t, invalid
 	}
-	if dir, err = d.Files.Resolve(ctx, dir); err != nil {
+	if dir, err = u.Files.Resolve(ctx, dir); err != nil {
 		return t, Refusal(err)
 	}
 	resolved := filepath.Join(dir, name)
 	if strings.HasPrefix(resolved, "/dev/") {
 		return t, invalid
 	}
-	top, err := d.authorize(ctx, resolved, path)
+	top, err := u.authorize(ctx, resolved, path)
 	if err == nil {
-		t, err = d.Files.Plan(ctx, resolved, need, forQEMU)
+		t, err = u.Files.Plan(ctx, resolved, need, forQEMU)
 	}
 	if err == nil && forQEMU && !command.ByRoot(ctx) {
-		err = d.Files.Protected(ctx, top, dir)
+		err = u.Files.Protected(ctx, top, dir)
 	}
 	return t, Refusal(err)
 }
@@ -113,4 +125,20 @@ func (d Deps) CreateFileTarget(ctx context.Context, src storage.Volume, t hostfi
 		size = src.VirtualSize() + src.Image.Header.Keys.Length
 	}
 	return d.Files.Create(ctx, t, key, size, header)
+}
+
+// GuestFile checks that the caller of Plan may let a guest read a file, and returns the path to use.
+func (u UserFiles) GuestFile(ctx context.Context, path string) (string, error) {
+	if command.ByRoot(ctx) {
+		return path, nil
+	}
+	f, err := u.SourceFile(ctx, path)
+	if err != nil {
+		return "", err
+	}
+	top, err := u.authorize(ctx, f.Path, path)
+	if err == nil && u.Files.Protected(ctx, top, f.Path) != nil {
+		err = RootOnly("give a guest %s, because other users may be able to change or replace it", path)
+	}
+	return f.Path, err
 }

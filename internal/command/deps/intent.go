@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -30,22 +32,37 @@ func (i Intent) Save(ctx context.Context) error {
 	return record.Intents.Save(ctx, i.writer, i.Intent)
 }
 
+// Intents stores the intents of commands in the guests' records, so that any host can finish them.
+type Intents struct {
+	Records  record.Store
+	Local    lookup.Host
+	Engine   Engine
+	Registry Registry
+	VolumeOf func(context.Context, *domain.Domain, domain.Disk) (model.Volume, bool, error)
+	Log      *slog.Logger
+}
+
+// Intents returns those of this host.
+func (d Deps) Intents() Intents {
+	return Intents{d.Records(), d.Local(), d.Engine, d.Registry, d.VolumeOf, d.Log}
+}
+
 // Intend locks a guest's record and stores the intent of a command in it, or returns the stored one. A missing record is
 // created beside one of the given volumes. The command calls EndIntent once the guest can start again.
-func (d Deps) Intend(ctx context.Context, w activation.Work, g User, kind string, plan any, volumes []string) (i Intent, err error) {
+func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind string, plan any, volumes []string) (i Intent, err error) {
 	i.Intent = &record.Intent{}
 	if g.UUID == "" {
 		return i, nil
 	}
-	i.writer, err = d.Records().Open(ctx, w, g.UUID, "", "")
+	i.writer, err = in.Records.Open(ctx, w, g.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		for _, name := range volumes {
-			if i.writer, err = d.Records().Open(ctx, w, g.UUID, g.Guest, VGOf(name)); err == nil || Retryable(ctx, err) {
+			if i.writer, err = in.Records.Open(ctx, w, g.UUID, g.Guest, VGOf(name)); err == nil || Retryable(ctx, err) {
 				break
 			}
 		}
 		if err != nil && !Retryable(ctx, err) {
-			d.Log.Warn("cannot create a guest record, so only this host can finish the command", "guest", g.Guest, "command", w.Key, "err", err)
+			in.Log.Warn("cannot create a guest record, so only this host can finish the command", "guest", g.Guest, "command", w.Key, "err", err)
 			return i, nil
 		}
 	}
@@ -55,10 +72,10 @@ func (d Deps) Intend(ctx context.Context, w activation.Work, g User, kind string
 	switch {
 	case err != nil, i.Command == w.Key:
 		return i, err
-	case i.Command != "" && kind != api.KindBackupRestore && w.Guest == "" && d.blocked(ctx, g): // otherwise that intent is obsolete
+	case i.Command != "" && kind != api.KindBackupRestore && w.Guest == "" && in.blocked(ctx, g): // otherwise that intent is obsolete
 		return i, CheckFinished(i.writer.Record)
 	}
-	*i.Intent = record.Intent{Version: i.Version, Command: w.Key, Kind: kind, Host: d.Host}
+	*i.Intent = record.Intent{Version: i.Version, Command: w.Key, Kind: kind, Host: in.Local.Name}
 	if i.Plan, err = EncodePlan(plan); err != nil {
 		return i, err
 	}
@@ -66,34 +83,34 @@ func (d Deps) Intend(ctx context.Context, w activation.Work, g User, kind string
 }
 
 // blocked reports whether the tags of a disk may keep a guest from starting.
-func (d Deps) blocked(ctx context.Context, g User) bool {
-	dom, _ := d.Local().Definition(g.Guest, g.UUID)
+func (in Intents) blocked(ctx context.Context, g User) bool {
+	dom, _ := in.Local.Definition(g.Guest, g.UUID)
 	return dom == nil || slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool {
-		v, _, err := d.VolumeOf(ctx, dom, disk)
+		v, _, err := in.VolumeOf(ctx, dom, disk)
 		return err != nil || CheckCurrent(v) != nil
 	})
 }
 
 // HoldsRecord reports whether a command holds the record of a guest.
-func (d Deps) HoldsRecord(w activation.Work, uuid string) bool {
-	return slices.ContainsFunc(d.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool {
+func (in Intents) HoldsRecord(w activation.Work, uuid string) bool {
+	return slices.ContainsFunc(in.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Target().LV == model.RecordLV(uuid)
 	})
 }
 
 // EndIntent removes the intent of a command, and a record that has existed only for it. If the guest runs elsewhere by
 // now, its next start does so.
-func (d Deps) EndIntent(ctx context.Context, w activation.Work, uuid string) error {
+func (in Intents) EndIntent(ctx context.Context, w activation.Work, uuid string) error {
 	if uuid == "" {
 		return nil
 	}
-	if !d.HoldsRecord(w, uuid) {
-		rec, _ := d.Records().Read(ctx, uuid, "") // an obsolete intent is harmless
+	if !in.HoldsRecord(w, uuid) {
+		rec, _ := in.Records.Read(ctx, uuid, "") // an obsolete intent is harmless
 		if intent, _ := record.Intents.Read(rec); intent.Command != w.Key && (rec.Volume.VG == "" || len(rec.Sections) > 0) {
 			return nil
 		}
 	}
-	wr, err := d.Records().Open(ctx, w, uuid, "", "")
+	wr, err := in.Records.Open(ctx, w, uuid, "", "")
 	if err == nil {
 		err = record.Intents.Update(ctx, wr, func(i *record.Intent) error {
 			if i.Command == w.Key {
@@ -120,16 +137,21 @@ func CheckFinished(rec record.Record) error {
 // Recovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
 type Recovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
 
+// With binds a recovery to its dependencies, for TakeOver.
+func (r Recovery) With(ctx context.Context, d Deps) func(activation.Work, *record.Intent) error {
+	return func(w activation.Work, intent *record.Intent) error { return r(ctx, d, w, intent) }
+}
+
 // TakeOver runs the recovery of the command with a key, if that is still unfinished, and releases all its holds. The
 // lock of the record proves that its executor has stopped working on it.
-func (d Deps) TakeOver(ctx context.Context, uuid, key string, finish Recovery) error {
-	err := d.takeOver(ctx, activation.Work{Key: key, Guest: uuid}, finish)
-	_, unreleased := ReleaseHolds(context.WithoutCancel(ctx), d.Engine, key)
+func (in Intents) TakeOver(ctx context.Context, uuid, key string, finish func(activation.Work, *record.Intent) error) error {
+	err := in.takeOver(ctx, activation.Work{Key: key, Guest: uuid}, finish)
+	_, unreleased := ReleaseHolds(context.WithoutCancel(ctx), in.Engine, key)
 	return cmp.Or(err, unreleased)
 }
 
-func (d Deps) takeOver(ctx context.Context, w activation.Work, finish Recovery) error {
-	wr, err := d.Records().Open(ctx, w, w.Guest, "", "")
+func (in Intents) takeOver(ctx context.Context, w activation.Work, finish func(activation.Work, *record.Intent) error) error {
+	wr, err := in.Records.Open(ctx, w, w.Guest, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
 	} else if err != nil {
@@ -139,11 +161,11 @@ func (d Deps) takeOver(ctx context.Context, w activation.Work, finish Recovery) 
 	if err != nil || intent.Command != w.Key {
 		return err
 	}
-	if err := d.Registry.Overrule(ctx, wr.Volume, intent.Host); err != nil {
+	if err := in.Registry.Overrule(ctx, wr.Volume, intent.Host); err != nil {
 		return err
 	}
-	if err := finish(ctx, d, w, intent); err != nil {
+	if err := finish(w, intent); err != nil {
 		return err
 	}
-	return d.EndIntent(ctx, w, w.Guest)
+	return in.EndIntent(ctx, w, w.Guest)
 }

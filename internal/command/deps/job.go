@@ -14,8 +14,8 @@ import (
 )
 
 // StartJob starts the job of a command. action describes it, as in "copy vg/a to vg/b".
-func (d Deps) StartJob(ctx context.Context, key, action string, steps []job.Step) error {
-	return d.Jobs.Start(ctx, job.Job{ID: key, Description: "virtlvm: " + action, Steps: steps})
+func StartJob(ctx context.Context, jobs Jobs, key, action string, steps []job.Step) error {
+	return jobs.Start(ctx, job.Job{ID: key, Description: "virtlvm: " + action, Steps: steps})
 }
 
 // Cancel implements Command for the types whose only background work is their job.

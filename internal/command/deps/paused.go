@@ -19,20 +19,20 @@ func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
 	if _, err := d.Local().Running(g.Name); err != nil {
 		return err
 	}
-	if d.inHandoff(uuid) { // a guest that has just arrived
+	if inHandoff(d.Engine.HoldsBy(uuid)) { // a guest that has just arrived
 		if err := d.Engine.Settle(ctx, uuid); err != nil {
 			return err
 		}
 	}
-	if d.inHandoff(uuid) {
+	if inHandoff(d.Engine.HoldsBy(uuid)) {
 		return InUse("the migration of guest %s has not completed; retry later", g.Name)
 	}
 	return d.Virt.ActivateDisks(ctx, uuid)
 }
 
-// inHandoff reports whether another host may write an image of the guest.
-func (d Deps) inHandoff(uuid string) bool {
-	return slices.ContainsFunc(d.Engine.HoldsBy(uuid), func(h model.Hold) bool {
+// inHandoff reports whether another host may write an image that a guest holds.
+func inHandoff(holds []model.Hold) bool {
+	return slices.ContainsFunc(holds, func(h model.Hold) bool {
 		return h.Phase == model.PhaseLent || h.Phase == model.PhaseIncoming
 	})
 }

@@ -29,56 +29,67 @@ type ScratchImage struct {
 	Content int64
 }
 
+// Scratch manages the temporary volumes of commands.
+type Scratch struct {
+	Engine    Engine
+	ZeroFirst func(vg string) bool
+	sizer     Sizer
+	zeroer    Zeroer
+}
+
+// Scratch manages them on this host.
+func (d Deps) Scratch() Scratch { return Scratch{d.Engine, d.ZeroFirst, d.Sizer(), d.Zeroer()} }
+
 // ScratchSpace selects the VG and the initial size of a scratch volume for an image. preferred may be empty.
-func (d Deps) ScratchSpace(ctx context.Context, preferred string, image ScratchImage) (vg string, size int64, failed error) {
+func (s Scratch) ScratchSpace(ctx context.Context, preferred string, image ScratchImage) (vg string, size int64, failed error) {
 	const ample = 4 << 30 // each scattered write of a guest takes a whole cluster, and an extension takes seconds
 	fits := func(name string) bool {
-		g, err := d.Engine.Space(ctx, name)
+		g, err := s.Engine.Space(ctx, name)
 		vg, size = name, g.ThinSize(image.Size, EmptySize(image.ImageSpec)+image.Content)
 		if err == nil && size > g.Available() {
-			err = d.NoRoom(ctx, vg, size, g.Available())
+			err = s.sizer.NoRoom(ctx, vg, size, g.Available())
 		}
-		if failed = cmp.Or(failed, err); err == nil && !d.ZeroFirst(vg) {
+		if failed = cmp.Or(failed, err); err == nil && !s.ZeroFirst(vg) {
 			spare := min(ample, (g.Available()-image.Content)/8)
 			size = max(size, RoundUp(min(image.Content+spare, image.Size+size-image.Content), g.Extent))
 		}
 		return err == nil
 	}
-	if preferred != "" && !d.Engine.Evacuating(ctx, preferred) && fits(preferred) {
+	if preferred != "" && !s.Engine.Evacuating(ctx, preferred) && fits(preferred) {
 		return vg, size, nil
 	}
-	others, err := d.Engine.ManagedVGs(ctx, "")
-	if slices.ContainsFunc(others, func(vg string) bool { return !d.Engine.Evacuating(ctx, vg) && fits(vg) }) {
+	others, err := s.Engine.ManagedVGs(ctx, "")
+	if slices.ContainsFunc(others, func(vg string) bool { return !s.Engine.Evacuating(ctx, vg) && fits(vg) }) {
 		return vg, size, nil
 	}
 	return "", 0, BadRequest("cannot create a scratch volume: %v", cmp.Or(failed, err, errors.New("no volume group takes new volumes")))
 }
 
 // CreateScratch creates a volume that the command holds until RemoveScratch.
-func (d Deps) CreateScratch(ctx context.Context, w activation.Work, preferred, target string, image ScratchImage) (model.Volume, error) {
-	vg, size, err := d.ScratchSpace(ctx, preferred, image)
+func (s Scratch) CreateScratch(ctx context.Context, w activation.Work, preferred, target string, image ScratchImage) (model.Volume, error) {
+	vg, size, err := s.ScratchSpace(ctx, preferred, image)
 	if err != nil {
 		return model.Volume{}, err
 	}
-	return d.Engine.CreateComplete(ctx, w, ScratchName(vg, w.Key, target), size, model.TagScratch)
+	return s.Engine.CreateComplete(ctx, w, ScratchName(vg, w.Key, target), size, model.TagScratch)
 }
 
 // RemoveScratch removes the scratch volumes of a command. It returns only the errors that require a retry, because the
 // daemons remove what remains.
-func (d Deps) RemoveScratch(ctx context.Context, w activation.Work) error {
-	if len(d.Engine.HoldsBy(w.Owner())) == 0 { // after a crash, the latest listings may lack them
-		_, _ = d.Engine.ManagedVolumes(ctx)
+func (s Scratch) RemoveScratch(ctx context.Context, w activation.Work) error {
+	if len(s.Engine.HoldsBy(w.Owner())) == 0 { // after a crash, the latest listings may lack them
+		_, _ = s.Engine.ManagedVolumes(ctx)
 	}
-	for _, v := range d.Engine.CachedTagged(model.TagScratch) {
+	for _, v := range s.Engine.CachedTagged(model.TagScratch) {
 		if !v.HasTag(model.TagCommand + w.Key) {
 			continue
 		}
 		var err error
-		if d.ZeroFirst(v.VG) {
-			err = d.zeroScratch(ctx, w, v)
+		if s.ZeroFirst(v.VG) {
+			err = s.zeroScratch(ctx, w, v)
 		}
 		if err == nil {
-			err = d.Engine.RemoveOwned(ctx, w, v)
+			err = s.Engine.RemoveOwned(ctx, w, v)
 		}
 		if OutcomeUnknown(ctx, err) {
 			return err
@@ -89,10 +100,10 @@ func (d Deps) RemoveScratch(ctx context.Context, w activation.Work) error {
 	return nil
 }
 
-func (d Deps) zeroScratch(ctx context.Context, w activation.Work, v model.Volume) error {
-	now, err := d.Engine.Acquire(ctx, w, v.Name(), model.RoleMirror)
-	if err = cmp.Or(err, Unreplaced(now, v.ID), d.Engine.SoleUser(ctx, w, now)); err != nil {
+func (s Scratch) zeroScratch(ctx context.Context, w activation.Work, v model.Volume) error {
+	now, err := s.Engine.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	if err = cmp.Or(err, Unreplaced(now, v.ID), s.Engine.SoleUser(ctx, w, now)); err != nil {
 		return err
 	}
-	return d.ZeroRange(ctx, now, 0)
+	return s.zeroer.ZeroRange(ctx, now, 0)
 }

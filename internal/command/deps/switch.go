@@ -3,7 +3,10 @@ package deps
 import (
 	"cmp"
 	"context"
+	"log/slog"
+	"time"
 
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -11,7 +14,10 @@ import (
 // pivot until the result is on the shared storage. If this host fails before that, the old disks have all writes, and
 // afterwards the new ones. No LVM command runs during the pause.
 type Switch struct {
-	Deps
+	Virt   Virt
+	Guests lookup.Guests
+	Log    *slog.Logger
+
 	UUID string
 	// Paused points into the state that Save writes to the guest's record. Without a record it is nil.
 	Paused *bool
@@ -21,7 +27,7 @@ type Switch struct {
 // Run pivots the disks, calls commit and resumes the guest. commit records which disks have switched, also after a refused
 // pivot. Run must be repeated after an error, with the disks that still have a job, or be followed by Resume.
 func (s Switch) Run(ctx context.Context, targets []string, commit func(context.Context) error) error {
-	began := s.Now()
+	began := time.Now()
 	if err := s.pause(ctx, targets); err != nil {
 		return err
 	}
@@ -37,7 +43,7 @@ func (s Switch) Run(ctx context.Context, targets []string, commit func(context.C
 	}
 	err := cmp.Or(s.Resume(ctx), refused)
 	if err == nil && len(targets) > 0 {
-		s.Log.Info("switched disks", "guest", s.UUID, "disks", targets, "pause", s.Now().Sub(began))
+		s.Log.Info("switched disks", "guest", s.UUID, "disks", targets, "pause", time.Since(began))
 	}
 	return err
 }

@@ -9,12 +9,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// ThinSize returns the size of a thin volume in a VG for an image that takes used bytes, including the headroom.
-func (d Deps) ThinSize(ctx context.Context, vg string, virtual, used int64) (int64, error) {
-	g, err := d.Engine.Space(ctx, vg)
-	return g.ThinSize(virtual, used), err
-}
-
 // EmptySize returns an upper bound for the space that a new image takes.
 func EmptySize(spec qemuimg.ImageSpec) int64 {
 	cluster := storage.ClusterSize(spec.Options)

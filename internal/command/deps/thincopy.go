@@ -28,10 +28,11 @@ func ThinFormat(thin bool, format *string) error {
 	return nil
 }
 
-func isThinTag(tag string) bool { return tag == model.TagThin || strings.HasPrefix(tag, model.TagSize) }
+// IsThinTag reports whether only thin volumes have a tag.
+func IsThinTag(tag string) bool { return tag == model.TagThin || strings.HasPrefix(tag, model.TagSize) }
 
 // WithoutThin returns the tags of a copy that is not thin.
-func WithoutThin(tags []string) []string { return slices.DeleteFunc(slices.Clone(tags), isThinTag) }
+func WithoutThin(tags []string) []string { return slices.DeleteFunc(slices.Clone(tags), IsThinTag) }
 
 // WithThin returns the tags of a thin copy. They are unchanged unless they declare qcow2.
 func WithThin(tags []string, virtual int64) []string {
@@ -56,69 +57,69 @@ type ThinSource struct {
 
 // CopySize returns an upper bound for the end of the copied qcow2 image. For a bytewise copy, it is the number of bytes
 // to copy.
-func (d Deps) CopySize(ctx context.Context, s ThinSource) (int64, error) {
+func (z Sizer) CopySize(ctx context.Context, s ThinSource) (int64, error) {
 	if s.Bytewise {
 		if s.File.Path != "" {
 			return s.Size, nil
 		}
-		return d.ImageEnd(ctx, s.Volume.Volume), nil
+		return z.ImageEnd(ctx, s.Volume.Volume), nil
 	}
 	virtual, options := s.VirtualSize(), s.Image.Header.Options
-	data, err := d.topData(ctx, s)
+	data, err := z.topData(ctx, s)
 	if err != nil {
 		return 0, err
 	}
 	if s.Flatten {
 		for _, l := range s.Backing {
-			data += d.LayerData(ctx, l.Volume, l.Format, virtual, options)
+			data += z.LayerData(ctx, l.Volume, l.Format, virtual, options)
 		}
 	}
-	size, err := d.ImageSize(ctx, virtual, data, options)
+	size, err := z.ImageSize(ctx, virtual, data, options)
 	return size + KeySpace(s.Image), err
 }
 
 // ThinCopySize returns the size of the volume for a thin copy.
-func (d Deps) ThinCopySize(ctx context.Context, vg string, s ThinSource) (int64, error) {
-	used, err := d.CopySize(ctx, s)
+func (z Sizer) ThinCopySize(ctx context.Context, vg string, s ThinSource) (int64, error) {
+	used, err := z.CopySize(ctx, s)
 	if err != nil {
 		return 0, err
 	}
-	return d.ThinSize(ctx, vg, s.VirtualSize(), used)
+	return z.ThinSize(ctx, vg, s.VirtualSize(), used)
 }
 
 // ImageSize returns an upper bound for a qcow2 image that contains data bytes.
-func (d Deps) ImageSize(ctx context.Context, virtual, data int64, options []string) (int64, error) {
-	full, err := d.Images.Measure(ctx, virtual, options...)
+func (z Sizer) ImageSize(ctx context.Context, virtual, data int64, options []string) (int64, error) {
+	full, err := z.Images.Measure(ctx, virtual, options...)
 	return full - max(0, virtual-data), err
 }
 
-func (d Deps) topData(ctx context.Context, s ThinSource) (data int64, err error) {
+func (z Sizer) topData(ctx context.Context, s ThinSource) (data int64, err error) {
 	switch options := s.Image.Header.Options; {
 	case s.File.Path == "":
-		data = d.LayerData(ctx, s.Image.Volume, s.Image.Format, s.VirtualSize(), options)
+		data = z.LayerData(ctx, s.Image.Volume, s.Image.Format, s.VirtualSize(), options)
 	case s.UUID != "" && s.Image.Format == FormatQcow2: // unlike qemu-img, a block job copies preallocated clusters
-		read := func(r storage.Range) ([]byte, error) { return d.Files.Read(ctx, s.File, r.Offset, r.Length) }
+		read := func(r storage.Range) ([]byte, error) { return z.Files.Read(ctx, s.File, r.Offset, r.Length) }
 		data, err = storage.MappedSize(read, storage.ClusterSize(options))
 	case s.Image.Encrypted():
 		data = s.Size
 	default:
-		data, err = imagefile.Image{File: s.File, Format: s.Image.Format}.DataSize(ctx, d.Files, storage.ClusterSize(options))
+		data, err = imagefile.Image{File: s.File, Format: s.Image.Format}.DataSize(ctx, z.Files, storage.ClusterSize(options))
 	}
 	if err != nil || s.UUID == "" {
 		return data, err
 	}
-	written, err := d.Virt.Written(ctx, s.UUID, s.Target) // the tables on the storage lack what is not flushed
+	written, err := z.Virt.Written(ctx, s.UUID, s.Target) // the tables on the storage lack what is not flushed
 	return max(data, written), err
 }
 
 // LayerData returns an upper bound for the data that a volume adds to a copy with the given size and creation options.
-func (d Deps) LayerData(ctx context.Context, volume, format string, virtual int64, options []string) int64 {
-	v, err := d.Engine.Lookup(ctx, volume)
+func (z Sizer) LayerData(ctx context.Context, volume, format string, virtual int64, options []string) int64 {
+	v, err := z.Engine.Lookup(ctx, volume)
 	if err != nil { // not a managed volume
 		return virtual
 	}
 	if format == FormatQcow2 {
-		if data, err := storage.MappedSize(d.Reader(ctx, v), storage.ClusterSize(options)); err == nil {
+		if data, err := storage.MappedSize(z.Reader(ctx, v), storage.ClusterSize(options)); err == nil {
 			return data
 		}
 	}
@@ -126,16 +127,16 @@ func (d Deps) LayerData(ctx context.Context, volume, format string, virtual int6
 }
 
 // Reader reads a volume, which need not be active.
-func (d Deps) Reader(ctx context.Context, v model.Volume) storage.Reader {
-	if len(d.Engine.HoldsOf(v.ID)) > 0 {
-		return func(r storage.Range) ([]byte, error) { return storage.Read(ctx, d.Resolver.Root+Device(v.Name()), r) }
+func (z Sizer) Reader(ctx context.Context, v model.Volume) storage.Reader {
+	if len(z.Engine.HoldsOf(v.ID)) > 0 {
+		return func(r storage.Range) ([]byte, error) { return storage.Read(ctx, z.Resolver.Root+Device(v.Name()), r) }
 	}
-	return d.Engine.Readers(ctx, d.Resolver.Root, v.VG)(v.LV)
+	return z.Engine.Readers(ctx, z.Resolver.Root, v.VG)(v.LV)
 }
 
 // ImageEnd returns the end of the qcow2 image on an idle volume in whole MiB, or the volume's size if that is unknown.
-func (d Deps) ImageEnd(ctx context.Context, v model.Volume) int64 {
-	u, err := storage.ParseUsage(d.Reader(ctx, v))
+func (z Sizer) ImageEnd(ctx context.Context, v model.Volume) int64 {
+	u, err := storage.ParseUsage(z.Reader(ctx, v))
 	if err != nil {
 		return v.Size
 	}
@@ -154,12 +155,12 @@ func (d Deps) Trim(ctx context.Context, w activation.Work, v model.Volume, virtu
 		return err
 	}
 	g.Free += v.Size
-	size := g.ThinSize(virtual, d.ImageEnd(ctx, v))
+	size := g.ThinSize(virtual, d.Sizer().ImageEnd(ctx, v))
 	if size >= v.Size {
 		return nil
 	}
 	if wipe {
-		if err := d.ZeroRange(ctx, v, size); err != nil {
+		if err := d.Zeroer().ZeroRange(ctx, v, size); err != nil {
 			return err
 		}
 	}
@@ -178,18 +179,4 @@ func (d Deps) TrimCopy(ctx context.Context, w activation.Work, v model.Volume, t
 		return nil
 	}
 	return err
-}
-
-// MarkThin tags a qcow2 volume as thin, and replaces its tagged size.
-func (d Deps) MarkThin(ctx context.Context, w activation.Work, v model.Volume, virtual int64) error {
-	add := append(model.ThinTags(virtual), model.TagFormat+FormatQcow2)
-	return d.Engine.Retag(ctx, w, v, add, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-		return !isThinTag(tag) || slices.Contains(add, tag)
-	}))
-}
-
-// NoRoom is NoSpace for a shortage according to Engine.ExtentSize, which may be due to the reserve.
-func (d Deps) NoRoom(ctx context.Context, vg string, need, free int64) error {
-	g, _ := d.Engine.Space(ctx, vg) // only the wording depends on it
-	return cmp.Or(g.CheckReserve(need), NoSpace(vg, need, free))
 }

@@ -30,7 +30,7 @@ func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
 	}
 	if missing := s.Size - v.Size; missing > 0 {
 		if _, free, err := d.Engine.ExtentSize(ctx, v.VG); err != nil || missing > free {
-			return Target{}, cmp.Or(err, d.NoRoom(ctx, v.VG, missing, free))
+			return Target{}, cmp.Or(err, d.Sizer().NoRoom(ctx, v.VG, missing, free))
 		}
 		if v, err = d.MakeRoom(ctx, d.Work, v, s.Size); err != nil {
 			return Target{}, err

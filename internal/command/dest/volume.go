@@ -49,7 +49,7 @@ func (d Volume) Create(ctx context.Context, s Spec) (Target, error) {
 		const largestCluster = 2 * deps.Mebibyte
 		head := v
 		head.Size = min(v.Size, deps.RoundUp(deps.RoundUp(s.Copied+largestCluster, deps.Mebibyte), extent))
-		err = d.ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
+		err = d.Zeroer().ZeroRange(ctx, head, s.Copied/deps.Mebibyte*deps.Mebibyte)
 	}
 	return volumeTarget(v), err
 }
@@ -109,7 +109,7 @@ func (d Volume) Discard(ctx context.Context) (note string, err error) {
 	var wipe func(model.Volume) error
 	if d.ZeroFirst(deps.VGOf(d.Name)) {
 		wipe = func(v model.Volume) error {
-			err := d.ZeroRange(ctx, v, 0)
+			err := d.Zeroer().ZeroRange(ctx, v, 0)
 			if err != nil && !deps.OutcomeUnknown(ctx, err) {
 				return deps.InUse("%v", err)
 			}

@@ -226,7 +226,7 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			api.Warn(ctx, api.WarnOther, "", "%v", err)
 		}
 	}
-	return k.StartJob(ctx, c.Key, "start "+p.Guest, job.Steps("starting", p.virsh("start")))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, job.Steps("starting", p.virsh("start")))
 }
 
 // Status implements deps.Command.

@@ -163,7 +163,7 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	case p.Restarts && !p.Deaf:
 		lines = slices.Insert(lines, 0, p.setAction("poweroff", "destroy"))
 	}
-	return k.StartJob(ctx, c.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "stop "+p.Guest, job.Steps("stopping", lines...))
 }
 
 // Status implements deps.Command. It also waits for the release of the volumes, so that a start elsewhere can follow.

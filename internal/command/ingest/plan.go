@@ -161,7 +161,7 @@ func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefi
 	if err := p.setSize(size); err != nil {
 		return err
 	}
-	if p.Need, err = k.VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...); err != nil {
+	if p.Need, err = k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...); err != nil {
 		return err
 	}
 	if p.Bytewise {
@@ -180,7 +180,7 @@ func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefi
 		return err
 	}
 	if need := deps.RoundUp(p.Need, p.Extent); need > free {
-		return k.NoRoom(ctx, deps.VGOf(p.Volume), need, free)
+		return k.Sizer().NoRoom(ctx, deps.VGOf(p.Volume), need, free)
 	}
 	return nil
 }
@@ -200,13 +200,13 @@ func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
 			data += size
 		}
 		for _, t := range p.Templates {
-			data += k.LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
+			data += k.Sizer().LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
 		}
-		if used, err = k.ImageSize(ctx, p.Size, data, p.Options); err != nil {
+		if used, err = k.Sizer().ImageSize(ctx, p.Size, data, p.Options); err != nil {
 			return err
 		}
 	}
 	p.Tags = deps.WithThin(p.Tags, p.Size)
-	p.Need, err = k.ThinSize(ctx, deps.VGOf(p.Volume), p.Size, used)
+	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, used)
 	return err
 }

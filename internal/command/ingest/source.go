@@ -106,7 +106,7 @@ func (p Plan) external(image hostfile.File, role, name string) (string, error) {
 
 // IdleFile resolves a source that nothing is writing to. A managed volume must not be read without its lock.
 func (k Planner) IdleFile(ctx context.Context, path string) (hostfile.File, error) {
-	f, fileErr := k.SourceFile(ctx, path)
+	f, fileErr := k.UserFiles().SourceFile(ctx, path)
 	switch v, managed, err := k.managedVolume(ctx, cmp.Or(f.Path, path)); {
 	case managed:
 		return f, deps.BadRequest("%s is the managed volume %s; use 'virtlvm volume copy'", path, v.Name())

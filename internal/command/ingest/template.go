@@ -50,7 +50,7 @@ func thinPlan(volume string, size int64) Plan {
 
 func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
 	p.Tags = deps.WithThin(p.Tags, p.Size)
-	p.Need, err = k.ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(p.emptyImage()))
+	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(p.emptyImage()))
 	return err
 }
 

@@ -120,7 +120,7 @@ func (k Mover) acquire(ctx context.Context, c command.Command, im image) error {
 		role = model.RoleBacking
 	}
 	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, im.Layer.Volume, role)
-	if err == nil && (v.Size != im.Copy.Size || im.Copy.Length < v.Size && k.ImageEnd(ctx, v) > im.Copy.Length) {
+	if err == nil && (v.Size != im.Copy.Size || im.Copy.Length < v.Size && k.Sizer().ImageEnd(ctx, v) > im.Copy.Length) {
 		return deps.InUse("%s was resized or written after the command was submitted; repeat the command", v.Name())
 	}
 	return cmp.Or(err, deps.Unreplaced(v, im.ID), deps.CheckCurrent(v))

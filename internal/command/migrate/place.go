@@ -76,7 +76,7 @@ func (r *receiver) placeVolumes(ctx context.Context, q placement) error {
 		need += c.Space
 	}
 	if need > free {
-		return r.NoRoom(ctx, q.VG, need, free)
+		return r.Sizer().NoRoom(ctx, q.VG, need, free)
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) er
 	if deps.IsThin(c.Tags) && !c.Template {
 		var err error
 		c.Length = deps.RoundUp(c.Space, chunkSize)
-		c.Space, err = r.ThinSize(ctx, deps.VGOf(c.Volume), model.Volume{Tags: c.Tags}.TaggedSize(), c.Length)
+		c.Space, err = r.Sizer().ThinSize(ctx, deps.VGOf(c.Volume), model.Volume{Tags: c.Tags}.TaggedSize(), c.Length)
 		return err
 	}
 	c.Space = deps.RoundUp(c.Space, extent)
@@ -110,16 +110,16 @@ func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) er
 
 func (r *receiver) placeFiles(ctx context.Context, q placement) error {
 	if len(q.Copies) == 0 { // still report a mistyped directory
-		_, err := r.PlanFile(ctx, filepath.Join(q.Dir, ".virtlvm"), 0, true)
+		_, err := r.UserFiles().PlanFile(ctx, filepath.Join(q.Dir, ".virtlvm"), 0, true)
 		return err
 	}
 	var need int64
 	for i := range q.Copies {
 		c := &q.Copies[i]
-		t, err := r.PlanFile(ctx, c.File.Path, need+c.Space, true)
+		t, err := r.UserFiles().PlanFile(ctx, c.File.Path, need+c.Space, true)
 		if c.Template && api.KindOf(err) == api.KindInUse {
 			var f hostfile.File
-			f, err = r.SourceFile(ctx, c.File.Path)
+			f, err = r.UserFiles().SourceFile(ctx, c.File.Path)
 			t.Path = f.Path
 			reuse(c, f.Size)
 		}

@@ -168,7 +168,7 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		if c.Mirrored {
 			from.UUID, from.Target = pl.dom.UUID, im.Disk
 		}
-		if c.Space, err = pl.CopySize(ctx, from); c.Mirrored && src.Thin() {
+		if c.Space, err = pl.Sizer().CopySize(ctx, from); c.Mirrored && src.Thin() {
 			c.Space = max(c.Space, c.Size) // see growCopies
 		}
 		if !src.Thin() && c.Space > src.VirtualSize()/2 {
@@ -178,7 +178,7 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 	case pl.args.Thin:
 		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, and convert the disk in a separate move", im.name())
 	case !im.managed():
-		c.Space, err = pl.FileVolumeSize(ctx, src, c.Format, 0)
+		c.Space, err = pl.Sizer().FileVolumeSize(ctx, src, c.Format, 0)
 	}
 	return err
 }

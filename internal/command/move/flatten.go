@@ -81,7 +81,7 @@ func (k guestMove) checkBackingFiles(ctx context.Context, backing []storage.Laye
 		if l.Volume != "" {
 			continue
 		}
-		if _, err := k.SourceFile(ctx, l.Path); err != nil {
+		if _, err := k.UserFiles().SourceFile(ctx, l.Path); err != nil {
 			return err
 		}
 	}

@@ -88,10 +88,10 @@ func (k mover) newSize(ctx context.Context, running string, d moveDisk, content 
 	case deps.IsThin(d.Tags):
 		return k.thinSize(ctx, running, d, content)
 	case d.fromFile():
-		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
+		return k.Sizer().FileVolumeSize(ctx, content, d.ToFormat, extent)
 	case d.Format == d.ToFormat:
 	case d.ToFormat == deps.FormatQcow2:
-		return k.VolumeSize(ctx, deps.FormatQcow2, virtual, extent)
+		return k.Sizer().VolumeSize(ctx, deps.FormatQcow2, virtual, extent)
 	case extent <= 0 || virtual%extent != 0:
 		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so a raw volume would change it; resize the disk first", d.Volume, virtual, deps.VGOf(d.Dest), extent)
 	default:

@@ -217,7 +217,7 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 	if toVG != "" && (len(p.Disks) > 1 || p.Relocation != nil) {
 		_, free, err := k.Engine.ExtentSize(ctx, toVG)
 		if err != nil || need > free {
-			return command.Plan{}, cmp.Or(err, k.NoRoom(ctx, toVG, need, free))
+			return command.Plan{}, cmp.Or(err, k.Sizer().NoRoom(ctx, toVG, need, free))
 		}
 	}
 	for _, u := range p.users() {
@@ -323,7 +323,7 @@ func (k mover) finishDisks(ctx context.Context, c command.Command, p movePlan, s
 	if err != nil || v.Outcome == command.NotYet {
 		return v, err
 	}
-	return v, k.EndIntent(ctx, p.work(c.Key), p.Owner.UUID)
+	return v, k.Intents().EndIntent(ctx, p.work(c.Key), p.Owner.UUID)
 }
 
 // Cancel implements deps.Command. A copy that is not there any more needs no end.

@@ -53,7 +53,7 @@ func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan, 
 			rebases = append(rebases, step.WithFiles(job.Steps("", rebase), to.File)...)
 		}
 	}
-	return k.StartJob(ctx, c.Key, "move "+fromTo(p.Disks), append(copies, rebases...))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+fromTo(p.Disks), append(copies, rebases...))
 }
 
 // acquireSource locks a source volume, and repeats the checks of the plan.
@@ -87,7 +87,7 @@ func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan deps.Cop
 	}
 	if deps.IsThin(d.Tags) {
 		if plan.Options = content.Image.Header.Options; plan.Bytewise() && !d.fromFile() {
-			virtual = k.ImageEnd(ctx, content.Volume)
+			virtual = k.Sizer().ImageEnd(ctx, content.Volume)
 			plan.Chain = deps.Head(d.Volume, virtual)
 		}
 	}

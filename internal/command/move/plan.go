@@ -181,7 +181,7 @@ func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src
 	case !d.fromFile() && d.ToFormat == deps.FormatRaw && d.Format == deps.FormatRaw && (extent <= 0 || src.Size%extent != 0):
 		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
 	case d.room > free:
-		return k.NoRoom(ctx, vg, d.room, free)
+		return k.Sizer().NoRoom(ctx, vg, d.room, free)
 	}
 	switch v, err := k.Engine.Lookup(ctx, d.Dest); {
 	case err == nil:
@@ -198,10 +198,10 @@ func (k mover) destRoom(ctx context.Context, p movePlan, d moveDisk, content sto
 		return k.thinSize(ctx, p.UUID, d, content)
 	}
 	if d.fromFile() {
-		return k.FileVolumeSize(ctx, content, d.ToFormat, extent)
+		return k.Sizer().FileVolumeSize(ctx, content, d.ToFormat, extent)
 	}
 	if d.Format == deps.FormatRaw && d.ToFormat == deps.FormatQcow2 {
-		return k.VolumeSize(ctx, deps.FormatQcow2, d.Size, extent)
+		return k.Sizer().VolumeSize(ctx, deps.FormatQcow2, d.Size, extent)
 	}
 	if content.Thin() {
 		return deps.RoundUp(content.VirtualSize(), extent), nil
@@ -215,5 +215,5 @@ func (k mover) thinSize(ctx context.Context, running string, d moveDisk, content
 	if d.Sparse {
 		s.UUID = ""
 	}
-	return k.ThinCopySize(ctx, deps.VGOf(d.Dest), s)
+	return k.Sizer().ThinCopySize(ctx, deps.VGOf(d.Dest), s)
 }

@@ -111,7 +111,7 @@ func (k mover) planDestFile(ctx context.Context, p movePlan, d *moveDisk, conten
 	for _, other := range p.Disks {
 		need += other.room
 	}
-	d.Target, err = k.PlanFile(ctx, path, need, true)
+	d.Target, err = k.UserFiles().PlanFile(ctx, path, need, true)
 	d.Dest = d.Target.Path
 	return err
 }

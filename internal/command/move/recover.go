@@ -145,7 +145,7 @@ func (k mover) recoverOwn(ctx context.Context, key string, p movePlan) error {
 		!p.running() && slices.Contains(k.Engine.Holding(), key) || !k.intended(ctx, key, p) {
 		return err
 	}
-	if err = k.TakeOver(ctx, p.Owner.UUID, key, Recover); record.Locked(err) {
+	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.Recovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
 		if g, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID}); g.Running() { // the intent is obsolete
 			return nil
 		}

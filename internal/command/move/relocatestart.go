@@ -44,7 +44,7 @@ func (k mover) startRelocation(ctx context.Context, c command.Command, p movePla
 	if err := k.startRunning(ctx, c, p); err != nil || len(steps) == 0 {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, "copy "+r.Images[len(r.Images)-1].Volume+" with its backing images", steps)
+	return deps.StartJob(ctx, k.Jobs, c.Key, "copy "+r.Images[len(r.Images)-1].Volume+" with its backing images", steps)
 }
 
 // prepareImage locks an image and creates its copy. It returns the steps that fill and verify that.
@@ -55,7 +55,7 @@ func (k mover) prepareImage(ctx context.Context, w activation.Work, guest string
 	}
 	length := src.Size
 	if im.Format == deps.FormatQcow2 {
-		length = k.ImageEnd(ctx, src)
+		length = k.Sizer().ImageEnd(ctx, src)
 	}
 	if im.Copied {
 		return k.verifyCopy(ctx, w, im, src, length)
@@ -85,8 +85,8 @@ func (k mover) verifyCopy(ctx context.Context, w activation.Work, im image, src 
 		return nil, err
 	}
 	head := storage.Range{Length: min(length, deps.Mebibyte) / 2}
-	want, err := k.Reader(ctx, src)(head)
-	got, unread := k.Reader(ctx, dst)(head)
+	want, err := k.Sizer().Reader(ctx, src)(head)
+	got, unread := k.Sizer().Reader(ctx, dst)(head)
 	if err = cmp.Or(err, unread); err == nil && im.Backing != "" {
 		err = storage.SetBacking(want, im.Backing)
 	}

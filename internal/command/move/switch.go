@@ -17,7 +17,7 @@ func (k mover) intend(ctx context.Context, w activation.Work, p movePlan) (deps.
 	for _, d := range p.Disks {
 		volumes = append(volumes, d.Dest, d.Volume)
 	}
-	return k.Intend(ctx, w, p.Owner, api.KindVolumeMove, p, volumes)
+	return k.Intents().Intend(ctx, w, p.Owner, api.KindVolumeMove, p, volumes)
 }
 
 // pivot switches the disks that have a synchronized copy. It first tags both volumes of each, so that no guest can start
@@ -52,8 +52,8 @@ func (k mover) pivot(ctx context.Context, w activation.Work, p movePlan, disks [
 
 // commitSwitch pivots some disks, records all that are on their destinations and resumes the guest. It updates disks.
 func (k mover) commitSwitch(ctx context.Context, w activation.Work, p movePlan, disks []observedDisk, targets []string) (err error) {
-	intent, s := deps.Intent{Intent: &record.Intent{}}, deps.Switch{Deps: k.Deps, UUID: p.UUID}
-	if k.HoldsRecord(w, p.Owner.UUID) {
+	intent, s := deps.Intent{Intent: &record.Intent{}}, deps.Switch{Virt: k.Virt, Guests: k.Guests, Log: k.Log, UUID: p.UUID}
+	if k.Intents().HoldsRecord(w, p.Owner.UUID) {
 		if intent, err = k.intend(ctx, w, p); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 
 // run creates and removes a file as a backup would.
 func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
-	dir, _, err := d.BackupMount(ctx, p.Dir, p.Mount)
+	dir, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
 	if err == nil {
 		var f hostfile.File
 		f, err = d.Files.CreateFile(ctx, hostfile.Target{Path: filepath.Join(dir, ".virtlvm-probe-"+rand.Text()), ForQEMU: true}, []byte("\n"))

@@ -149,8 +149,8 @@ func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err 
 	case dir == "":
 		return nil
 	}
-	if p.New.Dir, p.New.Mount, err = k.BackupMount(ctx, dir, ""); err == nil && p.New.Dir == p.Old.Dir {
-		_, _, err = k.BackupMount(ctx, dir, p.Old.Mount)
+	if p.New.Dir, p.New.Mount, err = k.BackupRoots().BackupMount(ctx, dir, ""); err == nil && p.New.Dir == p.Old.Dir {
+		_, _, err = k.BackupRoots().BackupMount(ctx, dir, p.Old.Mount)
 	}
 	if p.New.Mount == "" {
 		api.Warn(ctx, api.WarnOther, k.Host, "%s is on the root file system of %s; if it should be a share, mount that and repeat the command", dir, k.Host)

@@ -110,7 +110,7 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		if note, err = k.publisher.Withdraw(ctx, w, p); err != nil {
 			return command.Verdict{}, err
 		}
-		if err := k.EndIntent(ctx, w, product.Guest); err != nil {
+		if err := k.Intents().EndIntent(ctx, w, product.Guest); err != nil {
 			return command.Verdict{}, err
 		}
 		return product.Conclude(ctx, k.Deps, c, failure+note)
@@ -123,7 +123,7 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 		_, lost, err = product.commit(ctx, k.Deps, c)
 	}
 	if !deps.Retryable(ctx, err) {
-		err = cmp.Or(k.EndIntent(ctx, w, product.Guest), err)
+		err = cmp.Or(k.Intents().EndIntent(ctx, w, product.Guest), err)
 	}
 	switch {
 	case deps.Retryable(ctx, err):

@@ -70,7 +70,7 @@ func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error
 	if err != nil || product.NoJob {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, product.Action, steps)
+	return deps.StartJob(ctx, k.Jobs, c.Key, product.Action, steps)
 }
 
 // Status implements deps.Command.

@@ -194,7 +194,7 @@ func (k base) checkVolumes(ctx context.Context, p plan) error {
 		need += deps.RoundUp(d.Need, extent)
 	}
 	if need > free {
-		return k.NoRoom(ctx, p.VG, need, free)
+		return k.Sizer().NoRoom(ctx, p.VG, need, free)
 	}
 	return nil
 }

@@ -140,7 +140,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 
 // read describes a source that the caller may read.
 func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance.Guest, error) {
-	path, err := k.SourcePath(ctx, a.Source)
+	path, err := k.UserFiles().SourcePath(ctx, a.Source)
 	if err != nil {
 		return appliance.Guest{}, err
 	}
@@ -192,7 +192,7 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 		return p, err
 	}
 	// The amount of data is unknown, and nothing extends the volume while it is written. It is trimmed when it is committed.
-	full, err := k.VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
+	full, err := k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...)
 	if p.Bytewise {
 		full += p.Need
 	}

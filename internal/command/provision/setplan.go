@@ -94,7 +94,7 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 	}
 	if err == nil && a.TuneDisks {
 		host, _ := k.Virt.Platform(ctx) // an unknown QEMU gets no I/O thread
-		p.Edit.Tuning, err = k.Tuning(ctx, dom, host)
+		p.Edit.Tuning, err = tuning(ctx, k.Deps, dom, host)
 	}
 	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
 		err = k.planHardware(ctx, p, before, h, a)

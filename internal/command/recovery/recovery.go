@@ -48,7 +48,8 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 			return true, deps.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)
 		}
 		last = intent.Command
-		if err := inTurn(ctx, d, last, intent.Kind, func() error { return d.TakeOver(ctx, uuid, last, recoveries[intent.Kind]) }); err != nil {
+		takeOver := func() error { return d.Intents().TakeOver(ctx, uuid, last, recoveries[intent.Kind].With(ctx, d)) }
+		if err := inTurn(ctx, d, last, intent.Kind, takeOver); err != nil {
 			return true, err
 		}
 	}

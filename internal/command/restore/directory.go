@@ -44,7 +44,7 @@ func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p dir
 	if p.Step == nil {
 		return nil
 	}
-	return k.StartJob(ctx, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
+	return deps.StartJob(ctx, k.Jobs, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
 }
 
 // Status implements deps.Command.

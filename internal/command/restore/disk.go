@@ -109,7 +109,7 @@ func (k restorer) mostData(ctx context.Context, c backupdir.Chain) (int64, error
 	for _, image := range c.Images {
 		files += image.Size
 	}
-	return k.ImageSize(ctx, c.VirtualSize, files, nil)
+	return k.Sizer().ImageSize(ctx, c.VirtualSize, files, nil)
 }
 
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
@@ -148,11 +148,11 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 				return d, err
 			}
 		}
-		d.Need, err = k.ThinSize(ctx, deps.VGOf(name), d.Virtual, used)
+		d.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(name), d.Virtual, used)
 	case d.Format == deps.FormatRaw:
 		d.Need, err = k.reader().RawSize(ctx, c)
 	default:
-		d.Need, err = k.VolumeSize(ctx, d.Format, d.Virtual, 0)
+		d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
 		d.Need += deps.KeySpace(d.layer())
 	}
 	return d, err
@@ -177,7 +177,7 @@ func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c back
 			data, err = k.mostData(ctx, c)
 		}
 		if err == nil {
-			spec.Size, err = k.ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
+			spec.Size, err = k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
 		}
 		if err != nil {
 			return model.Volume{}, err

@@ -74,7 +74,7 @@ func only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdi
 
 // locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
 func locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
-	if all, err = d.BackupDirs(ctx, dir, guest); err != nil {
+	if all, err = d.BackupRoots().BackupDirs(ctx, dir, guest); err != nil {
 		return all, r, err
 	}
 	found, err := containing(ctx, all, id)

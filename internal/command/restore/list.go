@@ -17,7 +17,7 @@ type lister struct {
 
 // Plan implements deps.Command.
 func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
-	repos, err := k.BackupDirs(ctx, a.Dir, a.Guest)
+	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -67,7 +67,7 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 
 // Browse lists the backups of a guest in a directory or, without a UUID, the latest backup of each guest.
 func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backup, _ error) {
-	repos, err := d.BackupDirs(ctx, dir, "")
+	repos, err := d.BackupRoots().BackupDirs(ctx, dir, "")
 	for _, r := range repos.All() {
 		if uuid != "" && r.UUID != uuid {
 			continue

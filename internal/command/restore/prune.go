@@ -31,7 +31,7 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if err := cmp.Or(retention.Check(a.Retention), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, err
 	}
-	found, err := k.BackupDirs(ctx, a.Dir, a.Guest)
+	found, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}

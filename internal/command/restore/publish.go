@@ -33,7 +33,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		return "", nil
 	}
 	if !p.New {
-		if _, err := k.Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupRestore, p, p.oldNames()); err != nil {
+		if _, err := k.Intents().Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupRestore, p, p.oldNames()); err != nil {
 			return "", err
 		}
 	}

@@ -103,7 +103,7 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 		if c.Target == gueststate.NVRAM {
 			return deps.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
 		}
-		vg, _, err := k.ScratchSpace(ctx, deps.VGOf(c.Source), deps.ScratchImage{ImageSpec: c.Spec()})
+		vg, _, err := k.Scratch().ScratchSpace(ctx, deps.VGOf(c.Source), deps.ScratchImage{ImageSpec: c.Spec()})
 		if err == nil && c.Encrypted() {
 			_, err = k.Virt.SecretUUID(ctx, c.Encryption)
 		}

@@ -52,7 +52,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		return err
 	}
 	boot := step.BootBackup{Dir: p.Dir, ID: p.Backup, Definition: k.definitionFile(p), Timeout: p.Timeout}
-	return k.StartJob(ctx, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
 }
 
 func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string, c backupdir.Chain) (string, error) {
@@ -61,7 +61,7 @@ func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string,
 	}
 	image := c.Spec()
 	image.Backing, image.BackingFormat = c.Images[0].File.Path, deps.FormatQcow2
-	v, err := k.CreateScratch(ctx, w, vg, c.Target, deps.ScratchImage{ImageSpec: image})
+	v, err := k.Scratch().CreateScratch(ctx, w, vg, c.Target, deps.ScratchImage{ImageSpec: image})
 	if err == nil {
 		err = k.Images.Create(ctx, deps.Device(v.Name()), image)
 	}
@@ -135,7 +135,7 @@ func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) erro
 	if err != nil {
 		api.Warn(ctx, api.WarnLeftover, k.Host, "files of the test guest remain: %v", err)
 	}
-	if err := k.RemoveScratch(ctx, activation.Work{Key: c.Key, Guest: p.UUID}); err != nil {
+	if err := k.Scratch().RemoveScratch(ctx, activation.Work{Key: c.Key, Guest: p.UUID}); err != nil {
 		return err
 	}
 	_, err = deps.ReleaseHolds(ctx, k.Engine, c.Key)

@@ -16,7 +16,7 @@ type verifier struct {
 
 // Plan implements deps.Command.
 func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
-	repos, err := k.BackupDirs(ctx, a.Dir, a.Guest)
+	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}

@@ -58,7 +58,7 @@ func (k base) dispose(ctx context.Context, s *subject, l chain.Layer) (note stri
 			return "", err
 		}
 	}
-	return "", k.RemoveLayer(ctx, s.work, v)
+	return "", k.dropLayer(ctx, s.work, v)
 }
 
 func (s *subject) layerTags() []string {

@@ -46,7 +46,7 @@ func (m *merger) contentOf(ctx context.Context, l chain.Layer) (v storage.Volume
 // measure returns the size that the volume of a qcow2 base needs.
 func (m *merger) measure(ctx context.Context, top, below storage.Volume) (int64, error) {
 	options := below.Image.Header.Options
-	full, err := m.VolumeSize(ctx, deps.FormatQcow2, m.Size, 0, options...)
+	full, err := m.Sizer().VolumeSize(ctx, deps.FormatQcow2, m.Size, 0, options...)
 	if err != nil {
 		return 0, err
 	}
@@ -70,7 +70,7 @@ func (m *merger) measure(ctx context.Context, top, below storage.Volume) (int64,
 		return need, nil
 	}
 	// The guest keeps writing, but a nearly full VG must not prevent the merge that frees space in it.
-	wanted, err := m.ThinSize(ctx, below.VG, m.Size, need+m.unflushed(ctx, disk.Target))
+	wanted, err := m.Sizer().ThinSize(ctx, below.VG, m.Size, need+m.unflushed(ctx, disk.Target))
 	return max(need, min(wanted, full, below.Size+below.VGFree)), err
 }
 

@@ -67,7 +67,7 @@ func (k base) createOverlay(ctx context.Context, s *subject, target string, l ch
 	if err != nil {
 		return id, err
 	}
-	size, err := k.ThinSize(ctx, deps.VGOf(l.Volume), spec.Size, deps.EmptySize(spec))
+	size, err := k.Sizer().ThinSize(ctx, deps.VGOf(l.Volume), spec.Size, deps.EmptySize(spec))
 	if err != nil {
 		return id, err
 	}

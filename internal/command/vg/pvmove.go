@@ -75,7 +75,7 @@ func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan)
 	if err := cmp.Or(err, k.obstacle(ctx, v)); err != nil {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))
 }
 
 // Status implements deps.Command.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -101,7 +102,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, p *compactPlan, v model.
 	if err != nil {
 		return err
 	}
-	need, err := k.CopySize(ctx, deps.ThinSource{Volume: content})
+	need, err := k.Sizer().CopySize(ctx, deps.ThinSource{Volume: content})
 	const bitmapShare = 1 << 15 // at a granularity of 4 KiB
 	h := content.Image.Header
 	need = deps.RoundUp(need+deps.Mebibyte+int64(h.Bitmaps)*(h.Size/bitmapShare+4*storage.ClusterSize(h.Options)), extent)
@@ -150,7 +151,7 @@ func (k volumeCompact) Start(ctx context.Context, c command.Command, p compactPl
 	if err != nil {
 		return err
 	}
-	return k.StartJob(ctx, c.Key, "compact "+p.Volume, rewriteSteps(content, to, p.Bandwidth))
+	return deps.StartJob(ctx, k.Jobs, c.Key, "compact "+p.Volume, rewriteSteps(content, to, p.Bandwidth))
 }
 
 func rewriteSteps(v storage.Volume, to model.Volume, bandwidth int64) []job.Step {
@@ -173,4 +174,12 @@ func (k volumeCompact) Status(ctx context.Context, c command.Command, p compactP
 	}
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
+}
+
+// markThin tags a qcow2 volume as thin, and replaces its tagged size.
+func markThin(ctx context.Context, d deps.Deps, w activation.Work, v model.Volume, virtual int64) error {
+	add := append(model.ThinTags(virtual), model.TagFormat+deps.FormatQcow2)
+	return d.Engine.Retag(ctx, w, v, add, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
+		return !deps.IsThinTag(tag) || slices.Contains(add, tag)
+	}))
 }

@@ -106,10 +106,10 @@ func (k volumeCompact) reduce(ctx context.Context, w activation.Work, p compactP
 	}
 	content, err := k.compactable(ctx, v, p.Format)
 	if err == nil {
-		_, err = storage.ParseUsage(k.Reader(ctx, v))
+		_, err = storage.ParseUsage(k.Sizer().Reader(ctx, v))
 	}
 	if err == nil {
-		err = k.MarkThin(ctx, w, v, content.VirtualSize())
+		err = markThin(ctx, k.Deps, w, v, content.VirtualSize())
 	}
 	if err != nil {
 		return err

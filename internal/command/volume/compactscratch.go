@@ -88,7 +88,7 @@ func (k volumeCompact) copyBack(ctx context.Context, w activation.Work, v model.
 	device := func(v model.Volume) string { return k.Resolver.Root + "/dev/disk/by-id/dm-uuid-" + v.ID.DMUUID() }
 	u, err := storage.ReadUsage(ctx, device(s.Volume))
 	end := deps.RoundUp(u.End, deps.Mebibyte)
-	if err != nil || !s.pending && end >= k.ImageEnd(ctx, v) {
+	if err != nil || !s.pending && end >= k.Sizer().ImageEnd(ctx, v) {
 		return err
 	}
 	marks := []string{model.TagIncomplete + s.key, model.TagCompacting}

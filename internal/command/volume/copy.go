@@ -104,7 +104,7 @@ func (k volumeCopy) planNew(ctx context.Context, p *deps.CopyPlan) (command.Targ
 		return command.Target{}, err
 	}
 	if need := deps.RoundUp(p.Size, extent); p.Bytewise() && need > free {
-		return command.Target{}, k.NoRoom(ctx, vg, need, free)
+		return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 	}
 	return deps.PlannedTarget(p.Destination), nil
 }

@@ -61,7 +61,7 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 			return command.Plan{}, err
 		}
 		if p.Room > free {
-			return command.Plan{}, k.NoRoom(ctx, vg, p.Room, free)
+			return command.Plan{}, k.Sizer().NoRoom(ctx, vg, p.Room, free)
 		}
 	}
 	rec, err := deps.EncodePlan(p)
@@ -71,9 +71,9 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 // room returns the size of the volume.
 func (k volumeCreate) room(ctx context.Context, p createPlan, extent int64) (int64, error) {
 	if p.Thin {
-		return k.ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(qemuimg.ImageSpec{Size: p.Size}))
+		return k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(qemuimg.ImageSpec{Size: p.Size}))
 	}
-	return k.VolumeSize(ctx, p.Format, p.Size, extent)
+	return k.Sizer().VolumeSize(ctx, p.Format, p.Size, extent)
 }
 
 // planBacking validates the size, the formats and the template.
@@ -159,8 +159,8 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 	}
 	if p.Format == deps.FormatQcow2 {
 		err = k.format(ctx, p)
-	} else if k.WantsZeros(v, p.Zeroing) {
-		err = k.ZeroTail(ctx, c, v, 0, func() error { return nil })
+	} else if k.Zeroer().WantsZeros(v, p.Zeroing) {
+		err = k.Zeroer().ZeroTail(ctx, c, v, 0, func() error { return nil })
 	}
 	if err != nil {
 		return err
@@ -210,7 +210,7 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 
 // Status implements deps.Command.
 func (k volumeCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
-	return k.ZeroingStatus(ctx, c.Key, 0, p.Room), nil
+	return k.Zeroer().ZeroingStatus(ctx, c.Key, 0, p.Room), nil
 }
 
 // Place implements deps.Command: a volume is created on the host that was asked.

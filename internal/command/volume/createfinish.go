@@ -64,7 +64,7 @@ func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createP
 		return command.Verdict{}, err
 	}
 	if p.Format == deps.FormatRaw {
-		k.WarnUnzeroed(ctx, v, p.Zeroing)
+		k.Zeroer().WarnUnzeroed(ctx, v, p.Zeroing)
 	}
 	return deps.WithResult(deps.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), p.result(v))
 }

@@ -149,7 +149,7 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 		return err
 	}
 	k.marks.written(c.Key, p.From, k.Now())
-	return k.StartJob(ctx, c.Key, "fill "+p.Volume+" with zeros", p.steps())
+	return deps.StartJob(ctx, k.Jobs, c.Key, "fill "+p.Volume+" with zeros", p.steps())
 }
 
 // Status implements deps.Command.

@@ -158,7 +158,7 @@ func (k volumeFlatten) checkReadable(ctx context.Context, v storage.Volume) erro
 			return deps.Unsupported("the backing chain of %s contains %s, whose location, format or secret only libvirt supports; flatten the volume while its guest runs", v.Name(), layerNames([]storage.Layer{l})[0])
 		case k.managed(ctx, l):
 		default: // a header can name any file on the host
-			if _, err := k.SourceFile(ctx, l.Path); err != nil {
+			if _, err := k.UserFiles().SourceFile(ctx, l.Path); err != nil {
 				return api.NewError(api.KindOf(err), fmt.Sprintf("cannot read the backing image of %s: %v", v.Name(), err))
 			}
 		}
@@ -191,7 +191,7 @@ func (k volumeFlatten) managed(ctx context.Context, l storage.Layer) bool {
 // backingData returns an upper bound for the data that the chain adds to the volume.
 func (k volumeFlatten) backingData(ctx context.Context, v storage.Volume) (data int64) {
 	for _, l := range v.Backing {
-		size := k.LayerData(ctx, l.Volume, l.Format, v.VirtualSize(), v.Image.Header.Options)
+		size := k.Sizer().LayerData(ctx, l.Volume, l.Format, v.VirtualSize(), v.Image.Header.Options)
 		if l.Format == deps.FormatQcow2 && l.Header.Size > 0 {
 			size = min(size, l.Header.Size)
 		}
@@ -208,15 +208,15 @@ func (k volumeFlatten) backingData(ctx context.Context, v storage.Volume) (data 
 // the extension monitor.
 func (k volumeFlatten) room(ctx context.Context, p flattenPlan, v storage.Volume) (int64, error) {
 	virtual, options := v.VirtualSize(), v.Image.Header.Options
-	full, err := k.VolumeSize(ctx, deps.FormatQcow2, virtual, 0, options...)
+	full, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, virtual, 0, options...)
 	if full += deps.KeySpace(v.Image); err != nil || !v.Thin() {
 		return full, err
 	}
-	added, err := k.ImageSize(ctx, virtual, p.Bytes, options)
-	need := k.ImageEnd(ctx, v.Volume) + added
+	added, err := k.Sizer().ImageSize(ctx, virtual, p.Bytes, options)
+	need := k.Sizer().ImageEnd(ctx, v.Volume) + added
 	if err == nil && p.User != nil { // the guest keeps writing
 		written, _ := k.Virt.Written(ctx, p.User.UUID, p.User.Target) // the pull fails safely if it runs out of space
-		need, err = k.ThinSize(ctx, v.VG, virtual, max(need, written+added))
+		need, err = k.Sizer().ThinSize(ctx, v.VG, virtual, max(need, written+added))
 	}
 	return min(need, full), err
 }
@@ -228,7 +228,7 @@ func (k volumeFlatten) checkRoom(ctx context.Context, p flattenPlan, v storage.V
 	}
 	extent, free, err := k.Engine.ExtentSize(ctx, v.VG)
 	if need = deps.RoundUp(need, extent) - v.Size; err == nil && need > free {
-		return k.NoRoom(ctx, v.VG, need, free)
+		return k.Sizer().NoRoom(ctx, v.VG, need, free)
 	}
 	return err
 }

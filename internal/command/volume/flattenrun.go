@@ -55,7 +55,7 @@ func (k volumeFlatten) startOffline(ctx context.Context, w activation.Work, v st
 		return err
 	}
 	copying := job.Step{Argv: step.FlattenStep(v, p.Bytes, cmp.Or(p.Bandwidth, v.RestoringRate())), Phase: "copying", Bytes: p.Bytes}
-	return k.StartJob(ctx, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), copying))
+	return deps.StartJob(ctx, k.Jobs, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), copying))
 }
 
 func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth int64) error {

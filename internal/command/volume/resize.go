@@ -132,7 +132,7 @@ func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Vol
 	case sees == p.Size && !p.Resumes:
 		return deps.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
 	case p.Room-v.Size > free:
-		return k.NoRoom(ctx, v.VG, p.Room-v.Size, free)
+		return k.Sizer().NoRoom(ctx, v.VG, p.Room-v.Size, free)
 	}
 	return checkDirection(*p, v, user)
 }
@@ -152,10 +152,10 @@ func (k volumeResize) planRoom(ctx context.Context, p *resizePlan, v storage.Vol
 	p.Size = deps.RoundUp(p.Size, deps.Sector)
 	if v.Thin() { // only the tables grow
 		tables := deps.EmptySize(qemuimg.ImageSpec{Size: p.Size, Options: h.Options}) + deps.Mebibyte
-		p.Room = max(v.Size, deps.RoundUp(k.ImageEnd(ctx, v.Volume)+tables, extent))
+		p.Room = max(v.Size, deps.RoundUp(k.Sizer().ImageEnd(ctx, v.Volume)+tables, extent))
 		return v.VGFree, nil
 	}
-	room, err := k.VolumeSize(ctx, deps.FormatQcow2, p.Size, 1, h.Options...)
+	room, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, p.Size, 1, h.Options...)
 	if h.Snapshots > 0 { // they keep the space that they have
 		room = max(room, v.Size+p.Size-h.Size)
 	}
@@ -199,5 +199,5 @@ func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan
 
 // Status implements deps.Command.
 func (k volumeResize) Status(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
-	return k.ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
+	return k.Zeroer().ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
 }

@@ -37,7 +37,7 @@ func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePla
 		how, err = k.resize(ctx, c, p, v, s.Began)
 	}
 	if err == nil && v.Thin() && p.Format == deps.FormatQcow2 {
-		err = k.MarkThin(ctx, w, v, p.Size)
+		err = markThin(ctx, k.Deps, w, v, p.Size)
 	}
 	if deps.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
@@ -209,7 +209,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	room, err := k.VolumeSize(ctx, p.Format, p.Size, extent)
+	room, err := k.Sizer().VolumeSize(ctx, p.Format, p.Size, extent)
 	room, zeroing := cmp.Or(p.Room, room), v.HasTag(model.TagIncomplete+c.Key)
 	switch {
 	case err != nil:

@@ -15,9 +15,9 @@ import (
 // incomplete, so that no guest can start with the new size and write where zeros are still to come.
 func (k volumeResize) extend(ctx context.Context, c command.Command, p resizePlan, v model.Volume) error {
 	raw := p.Format == deps.FormatRaw && p.Room > p.Old
-	err := k.enlarge(ctx, c, p, v, raw && k.WantsZeros(v, p.Zeroing))
+	err := k.enlarge(ctx, c, p, v, raw && k.Zeroer().WantsZeros(v, p.Zeroing))
 	if err == nil && raw {
-		k.WarnUnzeroed(ctx, v, p.Zeroing)
+		k.Zeroer().WarnUnzeroed(ctx, v, p.Zeroing)
 	}
 	return err
 }
@@ -50,7 +50,7 @@ func (k volumeResize) zeroAdded(ctx context.Context, c command.Command, p resize
 	w := activation.Work{Key: c.Key}
 	var failed error
 	if v.Size > p.Old {
-		failed = k.ZeroTail(ctx, c, v, p.Old, func() error { return k.unused(ctx, w, p, v) })
+		failed = k.Zeroer().ZeroTail(ctx, c, v, p.Old, func() error { return k.unused(ctx, w, p, v) })
 	}
 	if deps.OutcomeUnknown(ctx, failed) {
 		return failed

@@ -39,7 +39,7 @@ func removeAbandoned(ctx context.Context, d deps.Deps, v model.Volume) {
 	}
 	defer leave()
 	if w := (activation.Work{Key: key}); d.Engine.Free(ctx, w, v, model.RoleMirror) == nil {
-		if err := errors.Join(d.RemoveScratch(ctx, w), d.Engine.ReleaseHolds(ctx, key)); err != nil {
+		if err := errors.Join(d.Scratch().RemoveScratch(ctx, w), d.Engine.ReleaseHolds(ctx, key)); err != nil {
 			d.Log.Warn("cannot remove a scratch volume; will retry", "volume", v.Name(), "err", err)
 		}
 	}

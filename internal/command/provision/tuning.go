@@ -1,0 +1,60 @@
+package provision
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/command/definition"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/message"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// tuning returns all settings for the disks of a guest that are on managed volumes. host is this one.
+func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.Host) (derive.Tuning, error) {
+	t := derive.Tuning{Caches: map[string]int64{}, Thread: host.ThreadSafeNBD()}
+	for _, disk := range dom.Disks {
+		if !disk.Drive() || disk.Device == "cdrom" {
+			continue
+		}
+		_, ours, err := d.VolumeOf(ctx, dom, disk)
+		if ours {
+			var layers []storage.Layer
+			layers, err = d.Engine.Chain(ctx, disk)
+			t.Caches[disk.Target] = definition.MetadataCache(layers...)
+			if definition.Version2(layers...) {
+				t.Version2 = append(t.Version2, disk.Target)
+			}
+		}
+		if err != nil {
+			return t, deps.Refusal(err)
+		}
+	}
+	return t, nil
+}
+
+// Untuned describes the disks on this host that would gain from tuning. Of a guest that is not registered, only the metadata
+// cache counts. Other checks report what cannot be read.
+func Untuned(ctx context.Context, d deps.Deps) (all []string) {
+	defined, _ := d.Definitions()
+	var host platform.Host
+	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
+		host, _ = d.Virt.Platform(ctx)
+	}
+	for _, dom := range defined {
+		t, _ := tuning(ctx, d, dom, host)
+		t.CacheOnly = !d.Registered(dom.UUID)
+		doc, _ := d.Lookup().Document(dom.Name)
+		_, added, _ := derive.Tuned(doc, t)
+		for _, target := range slices.Sorted(maps.Keys(added)) {
+			all = append(all, fmt.Sprintf("guest %s: disk %s lacks: %s", message.Quote(dom.Name), target, strings.Join(added[target], ", ")))
+		}
+	}
+	return all
+}
