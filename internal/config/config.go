@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pelletier/go-toml/v2"
+
 	"virtlvm/internal/disk/capacity"
 )
 
@@ -92,8 +94,6 @@ type LVM struct {
 
 // Boot configures guest starts during boot.
 type Boot struct {
-	// Wait is how long `prepare` waits for a lockspace; 0 disables waiting. The default exceeds the 162
-	// s for which sanlock delays a host without our_host_name after a power failure.
 	Wait time.Duration
 }
 
@@ -180,41 +180,20 @@ type Paths struct {
 
 // Default is the configuration of an empty file.
 func Default() *Config {
-	return &Config{
-		Scope:     Scope{VolumeGroups: []string{}, Exclude: []string{}},
-		VGs:       map[string]VG{},
-		Hook:      Hook{Deadline: time.Minute, MaxWait: 10 * time.Minute},
-		LVM:       LVM{Timeout: 40 * time.Second, LockstartRetry: 5 * time.Second},
-		Boot:      Boot{Wait: 4 * time.Minute},
-		Reconcile: Reconcile{Interval: time.Minute},
-		Journal:   Journal{Keep: 30 * 24 * time.Hour},
-		Log:       Log{Level: slog.LevelInfo},
-		Migration: Migration{Isolate: true, MaxDowntime: 2 * time.Second, Connections: 1},
-		Peers: Peers{
-			Discover: true, Hosts: map[string]string{}, SSHDir: "/etc/virtlvm/ssh",
-			ConnectTimeout: 5 * time.Second, CallTimeout: 15 * time.Second, Parallel: 64,
-		},
-		Volumes: Volumes{
-			ZeroOnDelete: []string{},
-			// Common backup locations, from which no program loads code or configuration.
-			SnapshotDirs: []string{"/srv", "/mnt", "/media", "/var/backups"},
-		},
-		Thin: capacity.Policy{Step: capacity.DefaultStep, ReservePercent: capacity.DefaultReservePercent, WarnPercent: capacity.DefaultWarnPercent},
-		Paths: Paths{
-			StateDir:    "/var/lib/virtlvm",
-			RunDir:      "/run/virtlvm",
-			LibvirtRun:  "/run/libvirt/qemu",
-			Definitions: "/etc/libvirt/qemu",
-			ManagedSave: "/var/lib/libvirt/qemu/save",
-			PoolDirs:    []string{"/run/libvirt/storage", "/etc/libvirt/storage"},
-			Proc:        "/proc",
-			Sys:         "/sys",
-			Dev:         "/dev",
-			Tools:       []string{},
-			BreakGlass:  "/etc/virtlvm/break-glass",
-			SocketGroup: "virtlvm",
-		},
+	c := &Config{VGs: map[string]VG{}}
+	for _, s := range Sections {
+		for _, k := range s.Keys {
+			var doc struct{ Value any }
+			err := toml.Unmarshal([]byte("value = "+k.Default), &doc)
+			if err == nil && k.set != nil {
+				err = k.set(c, doc.Value)
+			}
+			if err != nil {
+				panic(fmt.Sprintf("invalid default of %s.%s: %v", s.Name, k.Name, err))
+			}
+		}
 	}
+	return c
 }
 
 // Load reads the configuration at path; a missing file means all defaults. A file with
@@ -245,3 +224,6 @@ func read(path string) ([]byte, error) {
 	}
 	return data, nil
 }
+
+// MaxDowntime limits Migration.MaxDowntime.
+const MaxDowntime = 10 * time.Minute

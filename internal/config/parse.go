@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -55,7 +54,8 @@ func (p *parser) document(doc map[string]any) {
 			p.volumeGroups(value)
 			continue
 		}
-		if !slices.ContainsFunc(settings, func(s setting) bool { return s.section == name }) {
+		i := slices.IndexFunc(Sections, func(s Section) bool { return s.Name == name && s.Keys[0].set != nil })
+		if i < 0 {
 			p.report(name, "unknown section or key %q; known sections: %s", name, strings.Join(sections(), ", "))
 			continue
 		}
@@ -64,19 +64,19 @@ func (p *parser) document(doc map[string]any) {
 			p.report(name, "%s must be a section; write [%s] on a separate line", name, name)
 			continue
 		}
-		p.section(name, table)
+		p.section(Sections[i], table)
 	}
 }
 
-func (p *parser) section(section string, table map[string]any) {
+func (p *parser) section(section Section, table map[string]any) {
 	for key, value := range table {
-		path := section + "." + key
-		i := slices.IndexFunc(settings, func(s setting) bool { return s.section == section && s.key == key })
+		path := section.Name + "." + key
+		i := slices.IndexFunc(section.Keys, func(k Key) bool { return k.Name == key })
 		if i < 0 {
-			p.report(path, "unknown key %q in [%s]; known keys: %s", key, section, strings.Join(keys(section), ", "))
+			p.report(path, "unknown key %q in [%s]; known keys: %s", key, section.Name, strings.Join(section.names(), ", "))
 			continue
 		}
-		err := settings[i].set(p.cfg, value)
+		err := section.Keys[i].set(p.cfg, value)
 		var element *elementError
 		if errors.As(err, &element) {
 			p.report(path+element.at, "%s: %v", path, element.err)
@@ -136,20 +136,16 @@ func runeAt(data []byte, line, column int) rune {
 	return c
 }
 
-func sections() []string {
-	seen := map[string]bool{vgSection: true}
-	for _, s := range settings {
-		seen[s.section] = true
+func sections() (names []string) {
+	for _, s := range Sections {
+		names = append(names, strings.TrimSuffix(s.Name, ".NAME"))
 	}
-	return slices.Sorted(maps.Keys(seen))
+	return slices.Sorted(slices.Values(names))
 }
 
-func keys(section string) []string {
-	var out []string
-	for _, s := range settings {
-		if s.section == section {
-			out = append(out, s.key)
-		}
+func (s Section) names() (names []string) {
+	for _, k := range s.Keys {
+		names = append(names, k.Name)
 	}
-	return out
+	return names
 }

@@ -11,27 +11,6 @@ import (
 	"virtlvm/internal/config/parse"
 )
 
-func setDiscover(c *Config, value any) error {
-	on, ok := value.(bool)
-	if !ok {
-		return errors.New("must be true or false, without quotes")
-	}
-	c.Peers.Discover = on
-	return nil
-}
-
-// maxParallel keeps a wrong number from starting thousands of ssh at once.
-const maxParallel = 256
-
-func setParallel(c *Config, value any) error {
-	n, ok := value.(int64)
-	if !ok || n < 1 || n > maxParallel {
-		return fmt.Errorf("must be a number from 1 to %d, without quotes", maxParallel)
-	}
-	c.Peers.Parallel = int(n)
-	return nil
-}
-
 func setHosts(c *Config, value any) error {
 	const form = `must be a table such as { kvm-b = "ssh://root@kvm-b:22" }`
 	table, ok := value.(map[string]any)

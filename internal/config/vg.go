@@ -54,7 +54,7 @@ func (p *parser) volumeGroup(name string, section map[string]any) {
 			vg.UnsafeClaims = on
 		case "members":
 			var c Config
-			err = list(func(*Config) *[]string { return &vg.Members }, api.CheckHostName)(&c, value)
+			err = list(func(*Config) *[]string { return &vg.Members }, api.CheckHostName).set(&c, value)
 			slices.Sort(vg.Members)
 		default:
 			p.report(at, "unknown key %q in [%s.%s]; known keys: unsafe_claims, members", key, vgSection, name)

@@ -1,4 +1,4 @@
-// Command gendocs generates virtlvm(8) and docs/reference/cli.md from internal/cli and manual.md.tmpl.
+// Command gendocs generates the references and man pages of the CLI and the configuration, and the default configuration file.
 //
 //	gendocs DIR          write the files; DIR is the packaging directory
 //	gendocs -check DIR   fail if a file is out of date
@@ -59,5 +59,11 @@ func run(dir string, check bool) error {
 func generate() (map[string][]byte, error) {
 	page, pageErr := markdown(cli.Describe(), true)
 	text, textErr := markdown(cli.Describe(), false)
-	return map[string][]byte{manPage: roff(page), reference: text}, errors.Join(pageErr, textErr)
+	file, fileErr := configuration("file")
+	keysPage, keysPageErr := configuration("man")
+	keys, keysErr := configuration("reference")
+	return map[string][]byte{
+		manPage: roff(page), reference: text,
+		"virtlvm.toml": file, "man/virtlvm.toml.5": roff(keysPage), "../docs/reference/configuration.md": keys,
+	}, errors.Join(pageErr, textErr, fileErr, keysPageErr, keysErr)
 }

@@ -8,12 +8,8 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// Defaults of the configuration.
-const (
-	DefaultStep           = 512 << 20
-	DefaultReservePercent = 5
-	DefaultWarnPercent    = 80
-)
+// DefaultStep is the default of thin.min_step.
+const DefaultStep = 512 << 20
 
 // minHeadroom is the least that Headroom is scaled down to.
 const minHeadroom = 8 << 20
