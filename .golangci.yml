@@ -463,6 +463,11 @@ linters:
             - virtlvm/internal/command/produce
             - virtlvm/internal/command/guest
             - virtlvm/internal/command/migrate
+        libvirt-xml:
+          files: ["**/internal/**", "!$test", "!**/internal/libvirt/**", "!**/disk/appliance/*.go", "!**/diagnostics/redact.go", "!**/step/v2v.go"]
+          list-mode: lax
+          deny:
+            - {pkg: encoding/xml, desc: "add an accessor to libvirt/domain or libvirt/running"}
         programs-never-imported:
           files: ["$all", "!$test", "!**/cmd/**/*.go", "!**/test/demo/simulated/*.go"]
           list-mode: lax

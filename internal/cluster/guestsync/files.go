@@ -51,7 +51,7 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 		c.state, paths[0] = gueststate.Locations(c.domain, f.resolver), f.path(c.domain.Name)
 		paths = append(paths, f.imagePath(c.domain.Name))
 	}
-	if _, uefi := c.definition.Firmware(); !uefi { // a file with the default name belongs to another guest
+	if o, _ := domain.ReadOutline([]byte(c.definition.XML)); !o.UEFI { // a file with the default name belongs to another guest
 		c.state = slices.DeleteFunc(c.state, func(l gueststate.Location) bool { return l.Implicit })
 	}
 	for _, l := range c.state {

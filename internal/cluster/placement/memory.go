@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"encoding/xml"
 	"fmt"
 	"os"
 	"strings"
@@ -40,20 +39,9 @@ func (l Local) Memory() (Memory, error) {
 // RequiredMemory returns the bytes that a guest has at boot, and whether they are huge pages of the default size. It
 // returns 0 for pages of an explicit size, which meminfo may not count.
 func RequiredMemory(definition []byte) (size int64, huge bool, err error) {
-	var doc struct {
-		Memory struct {
-			Unit  string `xml:"unit,attr"`
-			Value int64  `xml:",chardata"`
-		} `xml:"memory"`
-		Huge *struct {
-			Pages []struct{} `xml:"page"`
-		} `xml:"memoryBacking>hugepages"`
+	o, err := domain.ReadOutline(definition)
+	if err != nil || o.SizedPages {
+		return 0, false, err
 	}
-	if err := xml.Unmarshal(definition, &doc); err != nil {
-		return 0, false, fmt.Errorf("cannot read the guest's memory size: %w", err)
-	}
-	if doc.Huge != nil && len(doc.Huge.Pages) > 0 {
-		return 0, false, nil
-	}
-	return domain.MemoryBytes(doc.Memory.Value, doc.Memory.Unit), doc.Huge != nil, nil
+	return o.Memory, o.HugePages, nil
 }

@@ -1,12 +1,9 @@
 package hosting
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -65,7 +62,7 @@ func (k cluster) load() (placement.Load, error) {
 	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained()}
 	for _, g := range snap.ByUUID {
 		if g.Alive != running.Gone {
-			definition, _ := liveDefinition(g.XML) // examine reports the error
+			definition, _ := g.Definition() // examine reports the error
 			size, huge, _ := placement.RequiredMemory(definition)
 			l.Guests = append(l.Guests, placement.Resident{Name: g.Name, UUID: g.UUID, Memory: size, Huge: huge})
 		}
@@ -103,24 +100,6 @@ func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest
 	if err != nil {
 		return live, err
 	}
-	definition, err := liveDefinition(g.XML)
+	definition, err := g.Definition()
 	return liveGuest{k.Placement().Live(ctx, name, definition), defined != nil}, err
-}
-
-// liveDefinition returns the <domain> element of a status document.
-func liveDefinition(status []byte) ([]byte, error) {
-	for d, depth := xml.NewDecoder(bytes.NewReader(status)), 0; ; {
-		begin := d.InputOffset()
-		token, err := d.Token()
-		if e, ok := token.(xml.StartElement); ok {
-			if depth++; depth > 1 {
-				if err = d.Skip(); e.Name.Local == "domain" {
-					return status[begin:d.InputOffset()], err
-				}
-			}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot read its status file: %w", err)
-		}
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
@@ -56,7 +55,7 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 // selected returns the names of the state to reset. It refuses state that the guest does not keep in files.
 func (k reset) selected(dom *domain.Domain, a api.ResetStateArgs) (names []string, err error) {
 	text, _ := k.Local().Document(dom.Name) // it has just been parsed
-	if _, uefi := (registration.Definition{XML: string(text)}).Firmware(); a.NVRAM && !uefi {
+	if o, _ := domain.ReadOutline(text); a.NVRAM && !o.UEFI {
 		return nil, deps.BadRequest("it does not use UEFI; omit --nvram")
 	}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {

@@ -87,7 +87,7 @@ func (t *trial) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	how := "emulated, because KVM is not available"
-	if now, _ := t.Local().Running(t.Guest); strings.Contains(string(now.XML), "<domain type='kvm'") {
+	if now, _ := t.Local().Running(t.Guest); now.KVM {
 		how = "with KVM"
 	}
 	return fmt.Sprintf("on %s, %s", t.Host, how), t.awaitWrites(ctx)

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -114,69 +113,36 @@ func (s *Sources) named(f *Facts, source domain.Source) (vg, lv string, ok bool,
 	return ref.VG, ref.LV, true, nil
 }
 
-// statusJobs is the part of a status file that identifies block job targets
-// (qemuDomainObjPrivateXMLFormatBlockjobs in libvirt's qemu_domain.c). The base of a commit is a node
-// such as "libvirt-11-format", whose number is the image index.
-type statusJobs struct {
-	Jobs []struct {
-		Type   string `xml:"type,attr"`
-		Broken string `xml:"brokentype,attr"`
-		Disk   struct {
-			Dst string `xml:"dst,attr"`
-		} `xml:"disk"`
-		Base struct {
-			Node string `xml:"node,attr"`
-		} `xml:"base"`
-	} `xml:"blockjobs>blockjob"`
-	Disks []struct {
-		Target struct {
-			Dev string `xml:"dev,attr"`
-		} `xml:"target"`
-		Backing *backingXML `xml:"backingStore"`
-	} `xml:"domain>devices>disk"`
-}
-
-type backingXML struct {
-	Index  string `xml:"index,attr"`
-	Source struct {
-		Dev    string `xml:"dev,attr"`
-		File   string `xml:"file,attr"`
-		Pool   string `xml:"pool,attr"`
-		Volume string `xml:"volume,attr"`
-	} `xml:"source"`
-	Backing *backingXML `xml:"backingStore"`
-}
-
 func (s *Sources) gatherJobs(f *Facts) {
 	for _, uuid := range slices.Sorted(maps.Keys(f.Running.Value.ByUUID)) {
 		g := f.Running.Value.ByUUID[uuid]
 		if !g.BlockJobs || g.Alive == running.Gone {
 			continue
 		}
-		var x statusJobs
-		if err := xml.Unmarshal(g.XML, &x); err != nil {
+		x, err := g.Details()
+		if err != nil {
 			f.Jobs = append(f.Jobs, BlockJob{Guest: g.Name, Type: "unknown", Disk: "unknown", Err: errors.New("cannot parse the status file")})
 			continue
 		}
 		for _, j := range x.Jobs {
 			kind := j.Type
-			if kind == "broken" && j.Broken != "" {
-				kind = j.Broken
+			if kind == "broken" && j.BrokenType != "" {
+				kind = j.BrokenType
 			}
 			switch kind {
 			case "commit", "active-commit", "broken", "":
 			default:
 				continue // pull, copy and backup write images that are held exclusively
 			}
-			job := BlockJob{Guest: g.Name, Disk: j.Disk.Dst, Type: kind}
-			job.Base, job.Err = s.base(f, x, j.Disk.Dst, j.Base.Node)
+			job := BlockJob{Guest: g.Name, Disk: j.Disk.Target, Type: kind}
+			job.Base, job.Err = s.base(f, x, j.Disk.Target, j.Base.Node)
 			f.Jobs = append(f.Jobs, job)
 		}
 	}
 }
 
 // base finds the volume of the image that a commit writes into.
-func (s *Sources) base(f *Facts, x statusJobs, disk, node string) (Disk, error) {
+func (s *Sources) base(f *Facts, x running.Details, disk, node string) (Disk, error) {
 	index := strings.TrimPrefix(node, "libvirt-")
 	index, _, _ = strings.Cut(index, "-")
 	if _, err := strconv.Atoi(index); err != nil {

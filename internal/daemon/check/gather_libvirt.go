@@ -2,12 +2,13 @@ package check
 
 import (
 	"context"
-	"encoding/xml"
 	"errors"
 	"io/fs"
 	"maps"
 	"path"
 	"slices"
+
+	"virtlvm/internal/libvirt/domain"
 )
 
 func (s *Sources) gatherLibvirt(_ context.Context, f *Facts) {
@@ -30,18 +31,6 @@ const (
 	poolsRunning = "run/libvirt/storage"
 )
 
-// poolXML is a subset of a pool definition (libvirt's formatstorage). An active pool is wrapped in
-// <poolstate>.
-type poolXML struct {
-	XMLName xml.Name
-	Type    string `xml:"type,attr"`
-	Name    string `xml:"name"`
-	Source  struct {
-		Name string `xml:"name"`
-	} `xml:"source"`
-	Pool *poolXML `xml:"pool"`
-}
-
 func (s *Sources) pools() ([]Pool, error) {
 	found := map[string]*Pool{}
 	var failed error
@@ -59,28 +48,23 @@ func (s *Sources) pools() ([]Pool, error) {
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
 			}
-			var x poolXML
+			var name, vg string
 			if err == nil {
-				err = xml.Unmarshal(data, &x)
+				name, vg, err = domain.LogicalPool(data)
 			}
 			if err != nil {
 				failed = errors.Join(failed, errors.New("the definition /"+file+" cannot be read: "+err.Error()))
 				continue
 			}
-			if x.Pool != nil {
-				x = *x.Pool
-			}
-			if x.Type != "logical" || x.Name == "" {
+			if name == "" {
 				continue
 			}
-			p := found[x.Name]
+			p := found[name]
 			if p == nil {
-				p = &Pool{Name: x.Name}
-				found[x.Name] = p
+				p = &Pool{Name: name}
+				found[name] = p
 			}
-			if p.VG = x.Source.Name; p.VG == "" {
-				p.VG = x.Name // libvirt's default
-			}
+			p.VG = vg
 			_, err = fs.Lstat(s.Root, poolsAuto+"/"+e.Name())
 			p.Autostart = p.Autostart || err == nil
 		}

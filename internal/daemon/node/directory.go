@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,24 +77,11 @@ func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapsh
 	for _, g := range snapshot.ByUUID {
 		switch g.Alive {
 		case running.Alive:
-			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: g.State, ID: domainID(g.XML)}
+			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: g.State, ID: g.ID}
 		case running.Unknown:
 			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.Unknown}
 		case running.Gone:
 		}
 	}
 	return slices.AppendSeq([]api.GuestEntry{}, maps.Values(byName))
-}
-
-// domainID returns the ID in a libvirt status document, or 0.
-func domainID(status []byte) int {
-	var doc struct {
-		Domain struct {
-			ID int `xml:"id,attr"`
-		} `xml:"domain"`
-	}
-	if xml.Unmarshal(status, &doc) != nil {
-		return 0
-	}
-	return max(doc.Domain.ID, 0)
 }

@@ -11,13 +11,12 @@ import (
 )
 
 func TestGuestEntries(t *testing.T) {
-	status := []byte(`<domstatus><vcpus><vcpu id='0'/></vcpus><domain type='kvm' id='7'/></domstatus>`)
 	entries := guestEntries("kvm-a",
 		[]*domain.Domain{{Name: "web", UUID: "1"}, {Name: "crashed", UUID: "2"}, {Name: "idle", UUID: "3"}},
 		running.Snapshot{ByUUID: map[string]running.Guest{
-			"1": {Name: "web", UUID: "1", State: "running", Alive: running.Alive, XML: status},
-			"2": {Name: "crashed", UUID: "2", State: "running", Alive: running.Gone, XML: status},
-			"4": {Name: "transient", UUID: "4", State: "running", Alive: running.Unknown, XML: status},
+			"1": {Name: "web", UUID: "1", State: "running", Alive: running.Alive, ID: 7},
+			"2": {Name: "crashed", UUID: "2", State: "running", Alive: running.Gone, ID: 7},
+			"4": {Name: "transient", UUID: "4", State: "running", Alive: running.Unknown, ID: 7},
 		}})
 	assert.ElementsMatch(t, []api.GuestEntry{
 		{Name: "web", UUID: "1", Host: "kvm-a", State: "running", ID: 7},

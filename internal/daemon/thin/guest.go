@@ -99,7 +99,7 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 		return false
 	}
 	if im.scratch() && g.Free != nil && target-im.size > im.vgFree/2 {
-		if g.pushing() {
+		if g.PushesBackup() { // its volumes were created with room for the copies
 			return false
 		}
 		im.failed = fmt.Errorf("the remaining space in %s is left to the guests' disks", im.volume.VG)
@@ -108,7 +108,7 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 	}
 	size, err := g.Volumes.Extend(ctx, im.volume, target)
 	if im.failed = err; err != nil {
-		if im.scratch() && !g.pushing() && api.KindOf(err) != api.KindBusy {
+		if im.scratch() && !g.PushesBackup() && api.KindOf(err) != api.KindBusy {
 			g.abortBackup(ctx, im)
 		}
 		if errors.Is(err, growth.ErrDestination) && !im.sufficient() {

@@ -1,9 +1,7 @@
 package thin
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/xml"
 	"slices"
 
 	"virtlvm/internal/base/model"
@@ -67,10 +65,6 @@ func (v view) pausedByError() bool { return v.State == "paused" && v.Reason == "
 
 func (v view) migratingOut() bool { return v.Job.Async == "migration out" }
 
-// pushing reports whether a backup copies the disks. Its volumes were created with room for that, so to extend them is only a
-// precaution.
-func (v view) pushing() bool { return bytes.Contains(v.XML, []byte("<domainbackup mode='push'")) }
-
 // savingMemory reports whether a snapshot is writing the guest's memory, possibly into an image.
 func (v view) savingMemory() bool { return v.State == "paused" && v.Job.Async == "snapshot" }
 
@@ -79,9 +73,6 @@ func (v view) arriving() bool { return v.Job.Async == "start" || v.Job.Async == 
 
 // memory returns the size of the guest's memory in bytes, or 0 if it is unknown.
 func (v view) memory() int64 {
-	var status struct {
-		KiB int64 `xml:"domain>memory"`
-	}
-	_ = xml.Unmarshal(v.XML, &status)
-	return status.KiB << 10
+	d, _ := v.Details() // the engine reports an unreadable status file
+	return d.Memory << 10
 }

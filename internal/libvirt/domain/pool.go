@@ -134,3 +134,12 @@ func parsePool(doc []byte) (*libvirtxml.StoragePool, error) {
 	}
 	return pool, err
 }
+
+// LogicalPool reads a pool's definition or state. vg is empty for a pool of another type.
+func LogicalPool(doc []byte) (name, vg string, err error) {
+	pool, err := parsePool(doc)
+	if err != nil || pool.Type != "logical" {
+		return "", "", err
+	}
+	return pool.Name, sourceVG(pool), nil
+}

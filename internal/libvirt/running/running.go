@@ -48,7 +48,9 @@ type Guest struct {
 	Name, UUID string // the UUID in lower case with dashes
 	// State and Reason are libvirt's values, such as "paused" and "starting up".
 	State, Reason string
-	PID           int // of its QEMU; 0 if libvirt reports none
+	ID            int  // libvirt's, or 0
+	KVM           bool // it is not emulated
+	PID           int  // of its QEMU; 0 if libvirt reports none
 	// Start is the start time of that process in clock ticks since boot, or 0 if it was never confirmed to belong to
 	// this guest.
 	Start uint64

@@ -128,7 +128,7 @@ func TestRunningGuest(t *testing.T) {
 	assert.Equal(t, h.status(), string(g.XML))
 	g.XML, g.seen = nil, 0
 	assert.Equal(t, Guest{
-		Name: "vm1", UUID: uuid1, State: "running", Reason: "restored", PID: 3600, Start: 777, Alive: Alive,
+		Name: "vm1", UUID: uuid1, State: "running", Reason: "restored", ID: 5, PID: 3600, Start: 777, Alive: Alive,
 		Job: Job{Type: "none", Async: "none"}, DropsCache: true,
 	}, g)
 	assert.Equal(t, Alive, s.Liveness(uuid1, "vm1"))

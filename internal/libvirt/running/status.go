@@ -42,6 +42,8 @@ func parseStatus(doc []byte) (Guest, error) {
 		switch child.Name.Local {
 		case "domain":
 			domains++
+			id, _ := strconv.Atoi(attr(child, "id"))
+			g.ID, g.KVM = max(id, 0), attr(child, "type") == "kvm"
 			err = g.parseDomain(dec)
 		case "job":
 			jobErr = g.parseJob(child)
@@ -235,17 +237,4 @@ func canonicalUUID(s string) string {
 		}
 	}
 	return s
-}
-
-// PrivateDir returns the directory in which the guest's QEMU may create sockets, also when it is confined.
-func (g Guest) PrivateDir() (string, error) {
-	var status struct {
-		Dir struct {
-			Path string `xml:"path,attr"`
-		} `xml:"libDir"`
-	}
-	if err := xml.Unmarshal(g.XML, &status); err != nil || status.Dir.Path == "" {
-		return "", fmt.Errorf("the status file of guest %s does not name its private directory", g.Name)
-	}
-	return status.Dir.Path, nil
 }

@@ -2,11 +2,12 @@ package registration
 
 import (
 	"crypto/sha256"
-	"encoding/xml"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"virtlvm/internal/libvirt/domain"
 )
 
 // maxEarlier bounds Guest.Earlier. An edit that was stored longer ago is reported as a conflict.
@@ -68,19 +69,15 @@ var Foreign = Base{Stored: "foreign"}
 // Superseded returns the Base of a copy that is older than whatever the record has.
 func Superseded(digest string) Base { return Base{Stored: "superseded", Local: digest} }
 
-// Name returns the name of the guest, or "" if the definition is unreadable.
-func (d Definition) Name() string {
-	var doc struct {
-		Name string `xml:"name"`
-	}
-	_ = xml.Unmarshal([]byte(d.XML), &doc)
-	return doc.Name
-}
-
 // CanTake reports whether a definition can replace the stored one now. libvirt cannot rename a guest on the host where
 // it is running or saved.
 func (g *Guest) CanTake(d Definition) bool {
-	return !g.Run.Open && g.Run.SavedOn() == "" || d.Name() == g.Definition.Name()
+	if !g.Run.Open && g.Run.SavedOn() == "" {
+		return true
+	}
+	offered, err := domain.ReadOutline([]byte(d.XML))
+	stored, storedErr := domain.ReadOutline([]byte(g.Definition.XML))
+	return err == nil && storedErr == nil && offered.Name == stored.Name
 }
 
 // Relate is Base.Compare for a definition, which also has a history.

@@ -2,9 +2,8 @@ package registration
 
 import (
 	"cmp"
-	"encoding/xml"
-	"strings"
 
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -19,29 +18,10 @@ type Firmware struct {
 	Format   string `json:"format,omitempty"`
 }
 
-// Firmware returns the firmware that a definition selects, and whether that is UEFI.
-func (d Definition) Firmware() (f Firmware, uefi bool) {
-	type element struct {
-		Path     string `xml:",chardata"`
-		Type     string `xml:"type,attr"`
-		Template string `xml:"template,attr"`
-		Format   string `xml:"format,attr"`
-	}
-	var doc struct {
-		OS struct {
-			Firmware string  `xml:"firmware,attr"`
-			Loader   element `xml:"loader"`
-			NVRAM    element `xml:"nvram"`
-			Varstore element `xml:"varstore"`
-		} `xml:"os"`
-	}
-	_ = xml.Unmarshal([]byte(d.XML), &doc) // an unreadable definition selects nothing
-	os := doc.OS
-	f = Firmware{Loader: strings.TrimSpace(os.Loader.Path), Template: cmp.Or(os.NVRAM.Template, os.Varstore.Template)}
-	if f.Loader != "" {
-		f.Format = cmp.Or(os.NVRAM.Format, os.Loader.Format, "raw")
-	}
-	return f, os.Firmware == "efi" || os.Loader.Type == "pflash"
+// Firmware returns the firmware that a definition selects.
+func (d Definition) Firmware() (Firmware, error) {
+	o, err := domain.ReadOutline([]byte(d.XML))
+	return Firmware{o.Loader, o.NVRAMTemplate, o.NVRAMFormat}, err
 }
 
 func (f Firmware) matches(other Firmware) bool {
@@ -49,13 +29,17 @@ func (f Firmware) matches(other Firmware) bool {
 	return same(f.Loader, other.Loader) && same(f.Template, other.Template) && same(f.Format, other.Format)
 }
 
-// AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition.
+// AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition. That of an unreadable one
+// matches any.
 func (g *Guest) AdoptFirmware(d Definition) { g.Firmware, _ = d.Firmware() }
 
 // FollowFirmware withdraws NVRAM that belongs to another firmware than the definition's. It remains in the record, and
 // returns if the change is undone. The caller must know that the guest is neither running nor saved.
 func (g *Guest) FollowFirmware(s Sections) error {
-	now, _ := g.Definition.Firmware()
+	now, err := g.Definition.Firmware()
+	if err != nil {
+		return err
+	}
 	if g.Firmware.matches(now) {
 		g.Firmware = Firmware{cmp.Or(now.Loader, g.Firmware.Loader), cmp.Or(now.Template, g.Firmware.Template), cmp.Or(now.Format, g.Firmware.Format)}
 		return nil

@@ -1,0 +1,49 @@
+package domain
+
+import (
+	"cmp"
+	"encoding/xml"
+	"fmt"
+	"strconv"
+)
+
+// Outline is what a <domain> document says apart from its devices. Unlike Parse, ReadOutline accepts any devices.
+type Outline struct {
+	Name   string
+	Memory int64 // bytes at boot
+	// HugePages is set if huge pages back the memory, and SizedPages if the document specifies their size.
+	HugePages, SizedPages bool
+	UEFI                  bool
+	// Loader and NVRAMTemplate are paths, and empty if libvirt chooses them at the start.
+	Loader, NVRAMTemplate string
+	NVRAMFormat           string // empty without a Loader
+}
+
+// ReadOutline reads a <domain> document.
+func ReadOutline(doc []byte) (Outline, error) {
+	var dom *element
+	d, err := newDocument(doc)
+	if err == nil {
+		err = d.root(func(e xml.StartElement) (err error) {
+			dom, err = d.element(e)
+			return err
+		})
+	}
+	if err != nil {
+		return Outline{}, fmt.Errorf("cannot read <domain> document: %w", err)
+	}
+	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64) // as in Domain
+	o := Outline{
+		Memory:    MemoryBytes(memory, dom.get("memory@unit")),
+		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,
+		UEFI:   dom.get("os@firmware") == "efi" || dom.get("os/loader@type") == "pflash",
+		Loader: dom.get("os/loader"), NVRAMTemplate: cmp.Or(dom.get("os/nvram@template"), dom.get("os/varstore@template")),
+	}
+	if name := dom.first("name"); name != nil {
+		o.Name = string(name.content) // with its white space
+	}
+	if o.Loader != "" {
+		o.NVRAMFormat = cmp.Or(dom.get("os/nvram@format"), dom.get("os/loader@format"), "raw")
+	}
+	return o, nil
+}
