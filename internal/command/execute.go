@@ -159,7 +159,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 	if e.Planned {
 		return e, nil
 	}
-	plan, err := kind.Plan(WithCause(ctx, e.Cause), e.Args)
+	plan, record, err := Prepare(WithCause(ctx, e.Cause), kind, e.Args)
 	if err != nil {
 		return e, err
 	}
@@ -167,7 +167,7 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 		return e, api.NewError(api.KindUnknown, "cannot determine the outcome: the journal has no record of the initial state")
 	}
 	return m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
-		e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
+		e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
 		if !e.Backend && e.Cancelled == "" {
 			e.Cancelled = "missing from this journal when " + e.Origin + " requested its status"
 		}

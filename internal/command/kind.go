@@ -62,8 +62,8 @@ type Tender interface {
 type Plan struct {
 	// Targets exclude other unfinished commands with the same target, unless both only read it.
 	Targets []Target
-	// Record contains what the type needs later, such as a guest's UUID. Both hosts store it as Command.Plan.
-	Record json.RawMessage
+	// Record contains what the type needs later, such as a guest's UUID. Both hosts store its JSON as Command.Plan.
+	Record any
 	// Volumes, Guests and Backups describe what the command would do, for --plan.
 	Volumes []api.PlannedVolume
 	Guests  []api.PlannedGuest
@@ -78,6 +78,14 @@ type Plan struct {
 	Once bool
 	// Backend means that the work continues outside the daemon after Start, and survives a restart.
 	Backend bool
+}
+
+// Prepare calls Kind.Plan, and also returns the encoded Plan.Record.
+func Prepare(ctx context.Context, kind Kind, args json.RawMessage) (plan Plan, record json.RawMessage, err error) {
+	if plan, err = kind.Plan(ctx, args); err == nil && plan.Record != nil {
+		record, err = json.Marshal(plan.Record)
+	}
+	return plan, record, err
 }
 
 // Placer is a Kind that selects the executor of a request that names none; "" means this host. Place changes nothing. Its
@@ -136,8 +144,6 @@ const (
 type Status struct {
 	Where    Where
 	Progress model.Progress
-	// Record is the exit record as the kind understands it; it is given to Finish.
-	Record json.RawMessage
 	// Reason is one line on why Where is Unknown, or how the backend ended.
 	Reason string
 	// Busy: Tend itself does the work, a part at a time, and is called again without a pause.

@@ -36,12 +36,12 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
-	plan, err := kind.Plan(api.CollectWarnings(WithCause(ctx, by), &e.Warnings), e.Args)
+	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, by), &e.Warnings), kind, e.Args)
 	if err != nil {
 		return api.Command{}, err
 	}
 	e.Side, e.State, e.Why, e.Acknowledged = model.SideLocal, model.StateStarted, "accepted", true
-	e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
+	e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
 	if e, _, err = m.Journal.AddEntry(ctx, e); err != nil {
 		return api.Command{}, err
 	}

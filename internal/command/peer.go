@@ -49,13 +49,13 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	}
 	ctx = view.New(WithConfidential(ctx, q.Confidential))
 	var warnings []api.Warning
-	plan, err := kind.Plan(api.CollectWarnings(WithCause(ctx, q.Cause), &warnings), q.Args)
+	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, q.Cause), &warnings), kind, q.Args)
 	if err != nil {
 		return api.PeerReport{}, err
 	}
 	e := m.peerEntry(ctx, peer, q)
 	e.State, e.Why, e.Warnings = model.StateStarted, "accepted", warnings
-	e.Planned, e.Plan, e.Targets, e.Backend = true, plan.Record, plan.Targets, plan.Backend
+	e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
 	return m.accept(ctx, e, q)
 }
 

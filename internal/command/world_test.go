@@ -161,7 +161,7 @@ func (k fakeKind) Status(_ context.Context, c Command) (Status, error) {
 	case b.running:
 		return Status{Where: Running, Progress: model.Progress{Done: b.done, Total: total}}, nil
 	}
-	return Status{Where: Ended, Record: json.RawMessage(`{"exit":0}`)}, nil
+	return Status{Where: Ended}, nil
 }
 
 func (k fakeKind) Finish(_ context.Context, c Command, s Status) (v Verdict, err error) {

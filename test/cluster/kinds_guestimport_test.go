@@ -92,9 +92,9 @@ func newImportRig(t *testing.T) *rig {
 func (r *rig) planImport(a api.GuestImportArgs, byRoot bool) (command.Plan, *work, error) {
 	doc, err := json.Marshal(a)
 	require.NoError(r.t, err)
-	p, err := r.kind(r.a, api.KindGuestImport).Plan(command.WithRoot(ctx, byRoot), doc)
+	p, stored, err := command.Prepare(command.WithRoot(ctx, byRoot), r.kind(r.a, api.KindGuestImport), doc)
 	r.asked++
-	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.asked), Kind: api.KindGuestImport, Args: doc, Plan: p.Record, Executor: "kvm-a", State: model.StateBackend}
+	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.asked), Kind: api.KindGuestImport, Args: doc, Plan: stored, Executor: "kvm-a", State: model.StateBackend}
 	return p, &work{r: r, h: r.a, kind: c.Kind, c: c}, err
 }
 

@@ -42,11 +42,11 @@ func exportedTo(a *api.ExportArgs) func(*rig) {
 func (r *rig) importAsRoot(a api.ImportArgs) string {
 	doc, err := json.Marshal(a)
 	require.NoError(r.t, err)
-	p, err := r.kind(r.a, api.KindVolumeImport).Plan(command.WithRoot(ctx, true), doc)
+	_, stored, err := command.Prepare(command.WithRoot(ctx, true), r.kind(r.a, api.KindVolumeImport), doc)
 	if err != nil {
 		return err.Error()
 	}
-	c := command.Command{Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: p.Record, State: model.StateBackend}
+	c := command.Command{Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: stored, State: model.StateBackend}
 	return (&work{r: r, h: r.a, kind: c.Kind, c: c}).end().Reason
 }
 

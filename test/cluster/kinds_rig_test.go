@@ -681,13 +681,13 @@ func (r *rig) ask(h *Host, kind string, args any) (*work, error) {
 	doc, err := json.Marshal(args)
 	require.NoError(r.t, err)
 	var warnings []api.Warning
-	p, err := r.kind(h, kind).Plan(command.WithRoot(api.CollectWarnings(ctx, &warnings), needsRoot(kind)), doc)
+	p, stored, err := command.Prepare(command.WithRoot(api.CollectWarnings(ctx, &warnings), needsRoot(kind)), r.kind(h, kind), doc)
 	if err != nil {
 		return nil, err
 	}
 	r.asked++
 	return &work{r: r, h: h, kind: kind, warnings: warnings, c: command.Command{
-		Key: fmt.Sprint(h.Name, "-", 6+r.asked), ID: 7, Kind: kind, Args: doc, Plan: p.Record, Targets: p.Targets, Origin: h.Name, Executor: h.Name,
+		Key: fmt.Sprint(h.Name, "-", 6+r.asked), ID: 7, Kind: kind, Args: doc, Plan: stored, Targets: p.Targets, Origin: h.Name, Executor: h.Name,
 		State: model.StateBackend,
 	}}, nil
 }

@@ -89,8 +89,8 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 			Reason: "backup; an increment copies only the changed blocks",
 		})
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // selectSource reads the guest without the disks that the request or the cluster's settings exclude.

@@ -126,10 +126,9 @@ func (k volumeSnapshot) plan(ctx context.Context, p snapshotPlan) (command.Plan,
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: []api.PlannedVolume{
+	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: []api.PlannedVolume{
 		{Volume: p.Volume, Guest: p.Guest, Disk: p.Target, Tier: api.TierFull, To: p.To, Bytes: p.Size, Reason: "point-in-time copy" + p.Note},
-	}}, err
+	}}, nil
 }
 
 // planSource requires that the volume is idle, or is written by one running guest on this host.

@@ -91,8 +91,8 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 		out.Targets, out.Volumes = append(out.Targets, deps.PlannedTarget(d.To)), append(out.Volumes, d.planned(a.Guest))
 	}
 	out.Volumes = append(out.Volumes, kept...)
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // planDisks adds the disks that get a new volume to the plan, and returns those that both guests will use.

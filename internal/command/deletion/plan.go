@@ -115,8 +115,8 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 			out.Targets = append(out.Targets, command.Target{Volume: im.ID, Name: im.Name})
 		}
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // survey checks that a guest can be deleted, and determines what goes and what stays.

@@ -3,6 +3,7 @@ package deps
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -76,7 +77,7 @@ func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind st
 		return i, CheckFinished(i.writer.Record)
 	}
 	*i.Intent = record.Intent{Version: i.Version, Command: w.Key, Kind: kind, Host: in.Local.Name}
-	if i.Plan, err = EncodePlan(plan); err != nil {
+	if i.Plan, err = json.Marshal(plan); err != nil {
 		return i, err
 	}
 	return i, i.Save(ctx)

@@ -127,12 +127,3 @@ func DecodePlanOrArgs(c command.Command, plan, args any) error {
 	}
 	return DecodePlan(c, plan)
 }
-
-// EncodePlan serializes a plan for the journal.
-func EncodePlan(plan any) (json.RawMessage, error) {
-	doc, err := json.Marshal(plan)
-	if err != nil {
-		return nil, api.NewError(api.KindInternal, err.Error())
-	}
-	return doc, nil
-}

@@ -76,8 +76,7 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err := k.planSlot(&p, s); err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
 }
 
 // fit returns nil if the volume's tags permit the requested access.

@@ -109,8 +109,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest) {
 		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec}, err
+	return command.Plan{Targets: targets, Record: p}, nil
 }
 
 // planBoth finds the disk in the definition, if it is also detached from the running guest. The two can differ.

@@ -109,10 +109,9 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: rec, Backend: true, Volumes: append(k.goWith(p), state...),
-	}, err
+		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p, Backend: true, Volumes: append(k.goWith(p), state...),
+	}, nil
 }
 
 // CheckDeparture refuses a guest whose host is unknown, and one that is to move to the executor. advice follows the message

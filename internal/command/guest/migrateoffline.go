@@ -80,8 +80,7 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 			return command.Plan{}, err
 		}
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: append(volumes, state...)}, err
+	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: append(volumes, state...)}, nil
 }
 
 // holdersBut lists the holders of a volume other than host.

@@ -72,12 +72,11 @@ func (m move) planned() bool { return m.To != "" || m.Stops }
 
 // plan has the host as its target, so that its batches exclude each other.
 func (p batchPlan) plan() (command.Plan, error) {
-	rec, err := deps.EncodePlan(p)
-	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: rec, Backend: true, Once: true, Notes: p.Notes}
+	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: p, Backend: true, Once: true, Notes: p.Notes}
 	for _, m := range p.Moves {
 		plan.Guests = append(plan.Guests, m.PlannedGuest)
 	}
-	return plan, err
+	return plan, nil
 }
 
 // inParallel calls do with 0 to n-1, a few at a time.

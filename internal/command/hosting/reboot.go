@@ -81,8 +81,8 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 		api.Warn(ctx, api.WarnLiveOnly, "", "the reboot applies the disks of the definition: %s", change)
 	}
 	out.Targets, out.Guests[0].To, out.Guests[0].Reason = []command.Target{rebootTarget(g.UUID, g.Name)}, k.Host, out.Guests[0].Reason+", and started again"
-	out.Record, err = deps.EncodePlan(rebootPlan{a, g.UUID})
-	return out, err
+	out.Record = rebootPlan{a, g.UUID}
+	return out, nil
 }
 
 // check refuses a guest that would not stop, or not start again.

@@ -54,8 +54,7 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 		}
 	}
 	k.warnStranded(ctx, a.Host)
-	rec, err := deps.EncodePlan(a)
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("removal of "+a.Host, a.Host)}, Record: rec, Notes: notes, Once: true}, err
+	return command.Plan{Targets: []command.Target{deps.GuestTarget("removal of "+a.Host, a.Host)}, Record: a, Notes: notes, Once: true}, nil
 }
 
 func without(hosts []string, host string) []string {

@@ -76,11 +76,10 @@ func runsAlready(guest string, hosts []string) error {
 }
 
 func (p startPlan) plan(reason string) (command.Plan, error) {
-	rec, err := deps.EncodePlan(p)
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: rec, Backend: true, Once: true,
+		Targets: []command.Target{deps.GuestTarget(cmp.Or(p.UUID, p.Guest), p.Guest)}, Record: p, Backend: true, Once: true,
 		Guests: []api.PlannedGuest{{Guest: p.Guest, To: p.Host, Reason: reason, Hosts: p.Hosts}},
-	}, err
+	}, nil
 }
 
 // choose selects a host for a guest that runs nowhere. Before a reboot, present is the XML of the guest, which still runs on a.On.

@@ -108,8 +108,7 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	}
 	target := deps.GuestTarget("stop "+p.Guest, p.Guest)
 	target.Shared = true
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{target}, Record: rec, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, err
+	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, nil
 }
 
 func checkShutdownTimeout(seconds int64) error {

@@ -42,10 +42,9 @@ func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan,
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: p.Targets(), Record: rec, Backend: true, Volumes: []api.PlannedVolume{
+	return command.Plan{Targets: p.Targets(), Record: p, Backend: true, Volumes: []api.PlannedVolume{
 		{Volume: p.Source, Tier: api.TierFull, To: p.Volume, Bytes: p.Size, Reason: "the source is " + p.SourceFormat() + p.Note},
-	}}, err
+	}}, nil
 }
 
 // Prepare implements produce.Producer.

@@ -45,8 +45,7 @@ type plan struct {
 }
 
 func (p plan) encode() (command.Plan, error) {
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: rec}, err
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
 }
 
 // find returns a registered guest, whose record may be unreadable.

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -201,7 +202,7 @@ func (k Mover) Investigate(ctx context.Context, c command.Command, p Plan) (_ co
 	if err != nil || there.Defined || there.Running {
 		return deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; wait for that host, or check the guest and run 'virtlvm command resolve'", p.Guest, p.To, p.From), err
 	}
-	if c.Plan, err = deps.EncodePlan(p.MigrationPlan); err != nil {
+	if c.Plan, err = json.Marshal(p.MigrationPlan); err != nil {
 		return command.Verdict{}, err
 	}
 	v, err := k.migration().Investigate(ctx, c)

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -154,9 +153,10 @@ func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
 	out, err := pl.migration().PlanWithout(ctx, api.MigrateArgs{
 		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, MigrationOptions: a.MigrationOptions,
 	}, paths)
-	if err = cmp.Or(err, json.Unmarshal(out.Record, &p.MigrationPlan)); err != nil {
+	if err != nil {
 		return command.Plan{}, err
 	}
+	p.MigrationPlan = out.Record.(guest.MigrationPlan)
 	p.Stateful = p.Stateful || p.Offline // so that virsh does not undefine the guest before the last checks
 	for _, im := range p.Images {
 		p.Volumes = slices.DeleteFunc(p.Volumes, func(name string) bool { return name == im.name() })
@@ -166,8 +166,8 @@ func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
 		}
 	}
 	out.Once = true
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 func (p Plan) row(im image) api.PlannedVolume {

@@ -46,9 +46,7 @@ func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan,
 			return plan, err
 		}
 		plan, err := k.withVolumes().Plan(ctx, a)
-		if err == nil {
-			plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"with_volumes": plan.Record})
-		}
+		plan.Record = map[string]any{"with_volumes": plan.Record}
 		return plan, err
 	case a.ToHost != "":
 		return k.toHost(ctx, a)
@@ -76,9 +74,7 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	plan, err := guest.Migration(k.mover).Plan(ctx, api.MigrateArgs{
 		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !running, MigrationOptions: a.MigrationOptions,
 	})
-	if err == nil {
-		plan.Record, err = deps.EncodePlan(map[string]json.RawMessage{"migration": plan.Record})
-	}
+	plan.Record = map[string]any{"migration": plan.Record}
 	return plan, err
 }
 

@@ -27,11 +27,10 @@ func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (
 		return command.Plan{}, err
 	}
 	p.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
-	rec, err := deps.EncodePlan(p)
 	return command.Plan{
-		Targets: []command.Target{deps.VolumeTarget(src, false)}, Record: rec,
+		Targets: []command.Target{deps.VolumeTarget(src, false)}, Record: p,
 		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: p.Tier, To: p.ToHost, Reason: reason}},
-	}, err
+	}, nil
 }
 
 // transferred determines the outcome of a transfer from the lease.
@@ -98,8 +97,7 @@ func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume
 			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", p.ToPool, src.VG),
 		})
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Volumes: volumes}, err
+	return command.Plan{Targets: targets, Record: p, Volumes: volumes}, nil
 }
 
 // rename changes the name in the definitions.

@@ -223,8 +223,7 @@ func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.Pl
 	for _, u := range p.users() {
 		targets, p.Owner = append(targets, deps.GuestTarget(u.UUID, u.Guest)), cmp.Or(p.Owner, deps.User(u))
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec, Backend: true, Volumes: volumes}, err
+	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: volumes}, nil
 }
 
 // users are the guests of all disks, each once.

@@ -36,9 +36,8 @@ func (k guestMove) planStages(ctx context.Context, a api.GuestMoveArgs) (plan co
 // stagedPlan leaves the guest free, because it is the target of the stages.
 func stagedPlan(p guestMovePlan, volumes []api.PlannedVolume) (command.Plan, error) {
 	guest := p.Stages[0].Guest
-	rec, err := deps.EncodePlan(p)
 	targets := []command.Target{deps.GuestTarget("move of "+guest, guest)}
-	return command.Plan{Targets: targets, Record: rec, Volumes: volumes, Backend: true, Once: true}, err
+	return command.Plan{Targets: targets, Record: p, Volumes: volumes, Backend: true, Once: true}, nil
 }
 
 // finishStages submits the next stage, or combines the results of all.

@@ -43,8 +43,7 @@ type edit interface {
 type editor[A any, P edit] struct{ deps.Deps }
 
 func encode(p edit, name string) (command.Plan, error) {
-	record, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("backup settings "+name, name)}, Record: record, Notes: []string{p.summary()}, Once: true}, err
+	return command.Plan{Targets: []command.Target{deps.GuestTarget("backup settings "+name, name)}, Record: p, Notes: []string{p.summary()}, Once: true}, nil
 }
 
 // warnUnprotected names the guests that an edit leaves without scheduled backups. It changes d.

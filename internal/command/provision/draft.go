@@ -177,8 +177,8 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 		}
 		out.Targets, out.Volumes = append(out.Targets, disk.Targets()...), append(out.Volumes, v)
 	}
-	out.Record, err = deps.EncodePlan(d.plan)
-	return out, err
+	out.Record = d.plan
+	return out, nil
 }
 
 func (k base) checkVolumes(ctx context.Context, p plan) error {

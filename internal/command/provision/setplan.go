@@ -54,8 +54,8 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 	if len(out.Guests) == 0 {
 		out.Guests = []api.PlannedGuest{{Guest: p.Guest, Reason: "its definition already has these settings"}}
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // editable returns this host's definition of a guest, if it is the current one and can change now.

@@ -77,8 +77,8 @@ func (k renamer) Plan(ctx context.Context, a api.GuestRenameArgs) (command.Plan,
 		Targets: []command.Target{deps.GuestTarget(p.UUID, p.From), deps.GuestTarget("name "+p.To, p.To)},
 		Guests:  []api.PlannedGuest{{Guest: p.From, Reason: fmt.Sprintf("it is renamed to %s on %s; its volumes keep their names", p.To, strings.Join(hosts, ", "))}},
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 func writable(g lookup.Guest) (images []string) {

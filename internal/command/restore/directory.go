@@ -32,8 +32,7 @@ type directoryPlan struct {
 func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
 	target := deps.GuestTarget("backups "+guest, cmp.Or(guest, dir))
 	target.Shared = true
-	record, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{target}, Record: record, Backend: p.Step != nil}, err
+	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Step != nil}, nil
 }
 
 // Place implements deps.Command.

@@ -116,8 +116,8 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: d.To, Bytes: d.Virtual, Reason: "backup " + p.Backup,
 		})
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // planGuest completes the plan for a whole guest, and returns its targets except for the new volumes.

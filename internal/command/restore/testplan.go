@@ -54,11 +54,10 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 		return command.Plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
 	}
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
-	record, err := deps.EncodePlan(p)
 	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: record, Backend: true,
+		Targets: []command.Target{deps.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: p, Backend: true,
 		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, r.Path, p.Timeout)},
-	}, err
+	}, nil
 }
 
 // selectBackup searches the directories of the policies and of this host's manual backups, unless one is specified.

@@ -53,9 +53,8 @@ func (k selftest) Plan(ctx context.Context, a api.SelftestArgs) (command.Plan, e
 	if err := k.planHosts(ctx, &p); err != nil {
 		return command.Plan{}, err
 	}
-	record, err := deps.EncodePlan(p)
 	note := fmt.Sprintf("guest %s is created in %s, runs on %s, and is deleted", p.Guest, p.VG, strings.Join(p.Hosts, ", "))
-	return command.Plan{Targets: []command.Target{target}, Record: record, Notes: []string{note}}, err
+	return command.Plan{Targets: []command.Target{target}, Record: p, Notes: []string{note}}, nil
 }
 
 func removal(guest string) string {

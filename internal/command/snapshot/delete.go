@@ -70,8 +70,7 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 		v, _, _ := k.volumeOf(ctx, step.Top) // without it only the progress is missing
 		p.Size = max(p.Size, v.Size)
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: s.targets(), Record: rec, Backend: true, Notes: notes}, err
+	return command.Plan{Targets: s.targets(), Record: p, Backend: true, Notes: notes}, nil
 }
 
 // Start implements deps.Command.

@@ -30,8 +30,7 @@ type switchPlan struct {
 
 func (k switcher) accept(s *subject, p switchPlan) (command.Plan, error) {
 	p.Guest, p.UUID, p.VG = s.Guest, s.UUID, s.vg
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: s.targets(), Record: rec, Once: true}, cmp.Or(err, s.checkNoDeletion())
+	return command.Plan{Targets: s.targets(), Record: p, Once: true}, s.checkNoDeletion()
 }
 
 // attempt calls do with the record locked, unless the command has already taken effect.

@@ -42,8 +42,7 @@ func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, 
 			p.Guest, targets = h.Owner, append(targets, deps.GuestTarget(h.Owner, h.Guest))
 		}
 	}
-	record, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: record, Backend: true, Once: true}, cmp.Or(err, k.obstacle(ctx, v))
+	return command.Plan{Targets: targets, Record: p, Backend: true, Once: true}, k.obstacle(ctx, v)
 }
 
 func (k extentMover) obstacle(ctx context.Context, v model.Volume) error {

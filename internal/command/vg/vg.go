@@ -47,8 +47,7 @@ type plan struct {
 }
 
 func (p plan) encode(target string, notes ...string) (command.Plan, error) {
-	record, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: record, Notes: notes, Once: true}, err
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(target+" "+p.VG, p.VG)}, Record: p, Notes: notes, Once: true}, nil
 }
 
 // Targets in a VG. They differ so that space can be added while volumes move.

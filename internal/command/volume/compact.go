@@ -52,8 +52,7 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: rec, Backend: p.Scratch > 0}, err
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p, Backend: p.Scratch > 0}, nil
 }
 
 // compactable describes a volume that may become smaller than its disk.

@@ -38,9 +38,8 @@ func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, e
 	} else if content.Image.Header.Snapshots > 0 {
 		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first", v.Name())
 	}
-	rec, err := deps.EncodePlan(compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true})
 	// The volume itself is the target of the steps.
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("compaction of "+a.Volume, a.Volume)}, Record: rec, Backend: true, Once: true}, err
+	return command.Plan{Targets: []command.Target{deps.GuestTarget("compaction of "+a.Volume, a.Volume)}, Record: compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true}, Backend: true, Once: true}, nil
 }
 
 // Start implements deps.Command.

@@ -44,12 +44,11 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
 	note := fmt.Sprintf("%s is copied to %s", src.Name(), dst.Name)
 	if dst != deps.PlannedTarget(dst.Name) {
 		note += ", whose data is lost"
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(src, true), dst}, Record: rec, Backend: true, Notes: []string{note}}, err
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(src, true), dst}, Record: p, Backend: true, Notes: []string{note}}, nil
 }
 
 // planDestination checks the destination. With asIs no format was requested, and the destination keeps the format

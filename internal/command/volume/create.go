@@ -64,8 +64,7 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 			return command.Plan{}, k.Sizer().NoRoom(ctx, vg, p.Room, free)
 		}
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: targets, Record: rec}, err
+	return command.Plan{Targets: targets, Record: p}, nil
 }
 
 // room returns the size of the volume.

@@ -74,9 +74,8 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
 	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", p.Volume, api.FormatSize(p.Size), k.verb())
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: rec, Backend: p.Zero, Notes: []string{note}}, err
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p, Backend: p.Zero, Notes: []string{note}}, nil
 }
 
 func (k volumeErase) arguments(args json.RawMessage) (erasePlan, error) {

@@ -70,8 +70,8 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	if p.User != nil {
 		out.Targets = append(out.Targets, deps.GuestTarget(p.User.UUID, p.User.Guest))
 	}
-	out.Record, err = deps.EncodePlan(p)
-	return out, err
+	out.Record = p
+	return out, nil
 }
 
 // needsCopy is also true if a definition hides the backing image that the header names.

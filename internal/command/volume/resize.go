@@ -76,12 +76,11 @@ func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan,
 	if err := k.planSize(ctx, &p, content, user); err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
 	note := fmt.Sprintf("the disk on %s gets a size of %s", p.Volume, api.FormatSize(p.Size))
 	if p.Shrink {
 		note += ", and any data beyond that is lost"
 	}
-	return command.Plan{Targets: targets, Record: rec, Once: true, Notes: []string{note}}, err
+	return command.Plan{Targets: targets, Record: p, Once: true, Notes: []string{note}}, nil
 }
 
 // resizable describes a volume whose size may change.

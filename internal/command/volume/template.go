@@ -61,8 +61,7 @@ func (k volumeTemplate) Plan(ctx context.Context, a api.TemplateArgs) (command.P
 	if err != nil {
 		return command.Plan{}, err
 	}
-	rec, err := deps.EncodePlan(p)
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: rec}, err
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p}, nil
 }
 
 // check validates the change and determines the format to record, which must outlive the guest that declares it.
