@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"time"
 )
 
@@ -41,7 +40,7 @@ type BackupPolicy struct {
 
 // NoBackupPolicy is the error for a policy that does not exist.
 func NoBackupPolicy(name string) error {
-	return NewError(KindNotFound, fmt.Sprintf("backup policy %q does not exist; see 'virtlvm backup policy list'", name))
+	return Errorf(KindNotFound, "backup policy %q does not exist; see 'virtlvm backup policy list'", name)
 }
 
 // BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.

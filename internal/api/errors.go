@@ -1,6 +1,9 @@
 package api
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Kind classifies an error for programs. Each kind has one HTTP status and one exit
 // code; both are stable.
@@ -53,6 +56,11 @@ func (e *Error) Error() string { return e.Message }
 
 // NewError returns an error of the given kind.
 func NewError(kind Kind, message string) *Error { return &Error{Kind: kind, Message: message} }
+
+// Errorf is NewError with a formatted message.
+func Errorf(kind Kind, format string, args ...any) *Error {
+	return NewError(kind, fmt.Sprintf(format, args...))
+}
 
 // WrapError returns an error that keeps its cause for errors.Is and errors.As. The cause is neither displayed nor
 // sent, so the message must be complete.

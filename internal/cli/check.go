@@ -76,7 +76,7 @@ func (p *program) reports(c *cli.Context) ([]api.CheckReport, error) {
 	}
 	alone, aloneErr := checkStandalone(c.Context)
 	if aloneErr != nil {
-		return nil, api.NewError(api.KindUnreachable, fmt.Sprintf("%v; checking without the daemon also failed: %v", err, aloneErr))
+		return nil, api.Errorf(api.KindUnreachable, "%v; checking without the daemon also failed: %v", err, aloneErr)
 	}
 	return alone, nil
 }

@@ -44,7 +44,7 @@ func reportError(err error, stderr io.Writer, asJSON bool) int {
 }
 
 func usageError(format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindBadRequest, format, args...)
 }
 
 // misuse is a usage error followed by the command's synopsis.
@@ -52,9 +52,7 @@ func misuse(c *cli.Context, format string, args ...any) error {
 	return usageError("%s; usage: %s", fmt.Sprintf(format, args...), c.Command.UsageText)
 }
 
-func notFound(format string, args ...any) error {
-	return api.NewError(api.KindNotFound, fmt.Sprintf(format, args...))
-}
+func notFound(format string, args ...any) error { return api.Errorf(api.KindNotFound, format, args...) }
 
 // onUsageError rewords the errors of package flag, which writes long options with one hyphen.
 func onUsageError(c *cli.Context, err error, _ bool) error {

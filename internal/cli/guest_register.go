@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -71,7 +70,7 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 			}
 		}
 		if len(failed) > 0 {
-			return api.NewError(api.KindInternal, fmt.Sprintf("the command failed for %d of %d guests: %s", len(failed), len(guests), strings.Join(failed, "; also, ")))
+			return api.Errorf(api.KindInternal, "the command failed for %d of %d guests: %s", len(failed), len(guests), strings.Join(failed, "; also, "))
 		}
 		return nil
 	}

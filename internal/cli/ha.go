@@ -111,7 +111,7 @@ func (p *program) haStatusCommand() *cli.Command {
 					return len(args) == 0 && g.HA == nil || len(args) > 0 && g.Name != args[0]
 				})
 				if err == nil && len(args) > 0 && len(selected) == 0 {
-					err = api.NewError(api.KindNotFound, fmt.Sprintf("guest %s was not found; see `virtlvm guest list --cluster`", args[0]))
+					err = api.Errorf(api.KindNotFound, "guest %s was not found; see `virtlvm guest list --cluster`", args[0])
 				}
 				return selected, err
 			}, p.haGuests)

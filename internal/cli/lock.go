@@ -123,7 +123,7 @@ func (p *program) lockShowCommand() *cli.Command {
 			if err := show(p, c, k, p.lock); err != nil || k.Known != api.KnownUnknown {
 				return err
 			}
-			return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine which host holds %s; run `virtlvm check`", k.Volume))
+			return api.Errorf(api.KindUnknown, "cannot determine which host holds %s; run `virtlvm check`", k.Volume)
 		},
 	}.command()
 }

@@ -71,7 +71,7 @@ func (r *remote) dial(ctx context.Context) (net.Conn, error) {
 func (r *remote) explain(err error) error {
 	var failed *relay.DialError
 	if !errors.As(err, &failed) {
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %v", r.target.Host, err))
+		return api.Errorf(api.KindUnreachable, "cannot reach %s: %v", r.target.Host, err)
 	}
 	message := fmt.Sprintf("cannot reach %s: %v", r.target.Host, failed)
 	if fix := failed.Fix(r.target); fix != "" {

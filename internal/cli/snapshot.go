@@ -59,7 +59,7 @@ func (p *program) snapshotListCommand() *cli.Command {
 					return all, err
 				}
 				if all = slices.DeleteFunc(all, func(s api.GuestSnapshot) bool { return s.Name != args[1] }); len(all) == 0 {
-					err = api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no snapshot %q", args[0], args[1]))
+					err = api.Errorf(api.KindNotFound, "guest %s has no snapshot %q", args[0], args[1])
 				}
 				return all, err
 			}, p.snapshots)

@@ -40,7 +40,7 @@ func (p *program) vgShowCommand() *cli.Command {
 				if i := slices.IndexFunc(all, func(g api.VolumeGroup) bool { return g.Name == args[0] }); i >= 0 {
 					return all[i], nil
 				}
-				return api.VolumeGroup{}, cmp.Or(err, error(api.NewError(api.KindNotFound, fmt.Sprintf("there is no managed volume group %q; see `virtlvm vg list`", args[0]))))
+				return api.VolumeGroup{}, cmp.Or(err, error(api.Errorf(api.KindNotFound, "there is no managed volume group %q; see `virtlvm vg list`", args[0])))
 			}, p.volumeGroup)
 		},
 	}.command()

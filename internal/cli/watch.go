@@ -115,5 +115,5 @@ func (w *watcher) leave(id int64) error {
 	if w.host != "" {
 		again += " --host " + w.host
 	}
-	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d continues in the background; follow it with `%s`", id, again))
+	return api.Errorf(api.KindUnknown, "command %d continues in the background; follow it with `%s`", id, again)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -107,7 +106,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 	}
 	req, err := newRequest(ctx, http.MethodGet, api.RouteEvents, query, nil)
 	if err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot build the request: %v", err))
+		return api.Errorf(api.KindInternal, "cannot build the request: %v", err)
 	}
 	resp, err := c.read.http.Do(req)
 	if err != nil {
@@ -130,7 +129,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 		}
 		var e api.Event
 		if err := json.Unmarshal([]byte(data), &e); err != nil {
-			return api.NewError(api.KindInternal, fmt.Sprintf("cannot decode an event from virtlvmd: %v", err))
+			return api.Errorf(api.KindInternal, "cannot decode an event from virtlvmd: %v", err)
 		}
 		if err := each(e); err != nil {
 			return err

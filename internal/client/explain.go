@@ -29,7 +29,7 @@ func (d *pool) explain(ctx context.Context, changed bool, err error) error {
 		why = "had not responded when the request was interrupted"
 	}
 	if !changed {
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd%s %s; see `systemctl status virtlvmd`%s", d.where, why, d.where))
+		return api.Errorf(api.KindUnreachable, "virtlvmd%s %s; see `systemctl status virtlvmd`%s", d.where, why, d.where)
 	}
 	return api.WrapError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list`", d.where, why), errBroken)
 }
@@ -40,11 +40,11 @@ func (e *dialError) explain() error {
 	case errors.As(e.err, &typed):
 		return typed
 	case errors.Is(e.err, fs.ErrPermission):
-		return api.NewError(api.KindForbidden, fmt.Sprintf("permission denied on %s: run as root or as a member of its group", e.socket))
+		return api.Errorf(api.KindForbidden, "permission denied on %s: run as root or as a member of its group", e.socket)
 	case errors.Is(e.err, fs.ErrNotExist):
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: %s does not exist; run `systemctl start virtlvmd.socket virtlvmd.service`", e.socket))
+		return api.Errorf(api.KindUnreachable, "virtlvmd cannot be reached: %s does not exist; run `systemctl start virtlvmd.socket virtlvmd.service`", e.socket)
 	case errors.Is(e.err, syscall.ECONNREFUSED):
-		return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: connection refused on %s; run `systemctl restart virtlvmd.socket virtlvmd.service`", e.socket))
+		return api.Errorf(api.KindUnreachable, "virtlvmd cannot be reached: connection refused on %s; run `systemctl restart virtlvmd.socket virtlvmd.service`", e.socket)
 	}
-	return api.NewError(api.KindUnreachable, fmt.Sprintf("virtlvmd cannot be reached: %v; see `systemctl status virtlvmd.socket virtlvmd.service`", e.Error()))
+	return api.Errorf(api.KindUnreachable, "virtlvmd cannot be reached: %v; see `systemctl status virtlvmd.socket virtlvmd.service`", e.Error())
 }

@@ -91,7 +91,7 @@ func roundTrip[T any](ctx context.Context, d *pool, method, route string, query 
 	var out T
 	req, err := newRequest(ctx, method, route, query, body)
 	if err != nil {
-		return out, api.NewError(api.KindInternal, fmt.Sprintf("cannot build the request: %v", err))
+		return out, api.Errorf(api.KindInternal, "cannot build the request: %v", err)
 	}
 	maps.Copy(req.Header, header)
 	// Nothing is sent without a connection, and another is taken only where nothing was written
@@ -114,7 +114,7 @@ func roundTrip[T any](ctx context.Context, d *pool, method, route string, query 
 		return out, refusal(resp, data)
 	}
 	if err := json.Unmarshal(data, &out); err != nil {
-		return out, api.NewError(api.KindInternal, fmt.Sprintf("cannot decode the response of virtlvmd to %s %s: %v", method, route, err))
+		return out, api.Errorf(api.KindInternal, "cannot decode the response of virtlvmd to %s %s: %v", method, route, err)
 	}
 	return out, nil
 }
@@ -149,7 +149,7 @@ func refusal(resp *http.Response, data []byte) error {
 	}
 	what := fmt.Sprintf("%s to %s %s", resp.Status, resp.Request.Method, resp.Request.URL.Path)
 	if resp.StatusCode == http.StatusNotFound && !strings.HasPrefix(resp.Header.Get("Content-Type"), "application/json") {
-		return api.NewError(api.KindInternal, fmt.Sprintf("virtlvmd responded with %s: the daemon may be a different version; see `virtlvm version`", what))
+		return api.Errorf(api.KindInternal, "virtlvmd responded with %s: the daemon may be a different version; see `virtlvm version`", what)
 	}
-	return api.NewError(api.KindInternal, fmt.Sprintf("virtlvmd responded with %s without an error message; see `journalctl -u virtlvmd`", what))
+	return api.Errorf(api.KindInternal, "virtlvmd responded with %s without an error message; see `journalctl -u virtlvmd`", what)
 }

@@ -274,7 +274,7 @@ func conclude(e *journal.Entry, v Verdict) error {
 		next = model.StateReconciled
 	case model.StateStarted:
 		if next == model.StateCompleted { // nothing can be done that has not begun
-			return api.NewError(api.KindInternal, fmt.Sprintf("command %d cannot complete because it has not started", e.ID))
+			return api.Errorf(api.KindInternal, "command %d cannot complete because it has not started", e.ID)
 		}
 	}
 	e.Next, e.Acknowledged = time.Time{}, e.Side == model.SideLocal

@@ -35,8 +35,8 @@ func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string
 	case !found:
 		return m.submit(ctx, req, by, digest)
 	case e.RequestDigest != digest:
-		return api.Command{}, api.NewError(api.KindKeyReused, fmt.Sprintf(
-			"this %s was already used for a different request, command %d (%s); use a new key for each command", api.HeaderIdempotencyKey, e.ID, e.Kind))
+		return api.Command{}, api.Errorf(api.KindKeyReused,
+			"this %s was already used for a different request, command %d (%s); use a new key for each command", api.HeaderIdempotencyKey, e.ID, e.Kind)
 	}
 	return m.View(ctx, e.ID, false)
 }

@@ -121,7 +121,7 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, Ki
 		req.Args = json.RawMessage(`{}`)
 	}
 	if !isObject(req.Args) {
-		return journal.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("args must be a JSON object of at most %d bytes", maxArgs))
+		return journal.Entry{}, nil, api.Errorf(api.KindBadRequest, "args must be a JSON object of at most %d bytes", maxArgs)
 	}
 	on, err := disconnect(req.OnDisconnect)
 	if err != nil {
@@ -132,7 +132,7 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, Ki
 		timeout = time.Duration(req.Timeout) * time.Second
 	}
 	if req.Timeout < 0 || req.Timeout > int64(longestTimeout.Seconds()) {
-		return journal.Entry{}, nil, api.NewError(api.KindBadRequest, fmt.Sprintf("timeout must be between 0 and %s", longestTimeout))
+		return journal.Entry{}, nil, api.Errorf(api.KindBadRequest, "timeout must be between 0 and %s", longestTimeout)
 	}
 	if !m.resumed() {
 		return journal.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
@@ -154,7 +154,7 @@ func disconnect(word string) (model.Disconnect, error) {
 	case model.DisconnectContinue, model.DisconnectCancel:
 		return d, nil
 	}
-	return "", api.NewError(api.KindBadRequest, fmt.Sprintf("invalid on-disconnect value %q: use %s or %s", word, model.DisconnectContinue, model.DisconnectCancel))
+	return "", api.Errorf(api.KindBadRequest, "invalid on-disconnect value %q: use %s or %s", word, model.DisconnectContinue, model.DisconnectCancel)
 }
 
 // runElsewhere hands a command to another host. What may or may not have arrived is no
@@ -213,9 +213,9 @@ func (m *Manager) cancel(ctx context.Context, e journal.Entry, why string) (jour
 	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		switch {
 		case e.State.Final():
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d has ended (%s); there is nothing to cancel", e.ID, e.State))
+			return api.Errorf(api.KindBadRequest, "command %d has ended (%s); there is nothing to cancel", e.ID, e.State)
 		case lost(e.State):
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot cancel command %d: it is not known to be running (%s); see 'virtlvm command show %d'", e.ID, e.State, e.ID))
+			return api.Errorf(api.KindBadRequest, "cannot cancel command %d: it is not known to be running (%s); see 'virtlvm command show %d'", e.ID, e.State, e.ID)
 		}
 		if e.Cancelled == "" {
 			e.Cancelled = why
@@ -242,7 +242,7 @@ func (m *Manager) cancelElsewhere(ctx context.Context, e journal.Entry) error {
 		_, err = m.heard(ctx, e, report)
 		return err
 	}
-	return api.NewError(api.KindUnknown, fmt.Sprintf("command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, oneLine(err.Error())))
+	return api.Errorf(api.KindUnknown, "command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, oneLine(err.Error()))
 }
 
 // tellBackend passes the wish on to the kind.
@@ -302,7 +302,7 @@ func checkWord(as ResolveAs) error {
 	if as == DoneWord || as == FailedWord {
 		return nil
 	}
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("a command can be resolved as %s or as %s, not as %q", DoneWord, FailedWord, as))
+	return api.Errorf(api.KindBadRequest, "a command can be resolved as %s or as %s, not as %q", DoneWord, FailedWord, as)
 }
 
 // Resolve ends a command whose outcome could not be found out.
@@ -332,10 +332,10 @@ func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest,
 func (m *Manager) settle(ctx context.Context, e journal.Entry, as ResolveAs, why string) (journal.Entry, error) {
 	e, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error {
 		if !lost(e.State) {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is %s: only a command whose outcome is not known can be resolved", e.ID, e.State))
+			return api.Errorf(api.KindBadRequest, "command %d is %s: only a command whose outcome is not known can be resolved", e.ID, e.State)
 		}
 		if e.State == model.StateReconciling {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is being reconciled; try again", e.ID))
+			return api.Errorf(api.KindBadRequest, "command %d is being reconciled; try again", e.ID)
 		}
 		if isReconcile(e.State) {
 			if err := e.Become(model.StateReconcileSkip, why); err != nil {

@@ -185,10 +185,10 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 		}
 		state := model.CommandState(r.State)
 		if !state.Known() {
-			return api.NewError(api.KindInternal, fmt.Sprintf("%s reports command %d in the unknown state %q", e.Executor, r.ID, r.State))
+			return api.Errorf(api.KindInternal, "%s reports command %d in the unknown state %q", e.Executor, r.ID, r.State)
 		}
 		if r.Final != state.Final() {
-			return api.NewError(api.KindInternal, fmt.Sprintf("%s reports command %d as %s with a contradictory final flag", e.Executor, r.ID, state))
+			return api.Errorf(api.KindInternal, "%s reports command %d as %s with a contradictory final flag", e.Executor, r.ID, state)
 		}
 		if e.PeerState == "" {
 			// The executor's clock decides; this one waits a little longer.

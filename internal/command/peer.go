@@ -138,7 +138,7 @@ func (m *Manager) again(ctx context.Context, e journal.Entry, q api.PeerCommand,
 		return api.PeerReport{}, err
 	}
 	if e.Side != model.SideExecutor || e.Kind != q.Kind || !sameJSON(e.Args, q.Args) {
-		return api.PeerReport{}, api.NewError(api.KindBadRequest, fmt.Sprintf("a different command, %d, has the same origin and sequence number (%s)", e.ID, e.Kind))
+		return api.PeerReport{}, api.Errorf(api.KindBadRequest, "a different command, %d, has the same origin and sequence number (%s)", e.ID, e.Kind)
 	}
 	if q.Cancelled != "" && e.Cancelled == "" && !e.State.Final() {
 		if e, err = m.cancel(ctx, e, q.Cancelled); err != nil {
@@ -194,7 +194,7 @@ func (m *Manager) PeerAck(ctx context.Context, peer string, q api.PeerAck) error
 	m.contradicted(ctx, e, q)
 	if !e.State.Final() {
 		if q.Found == "" {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d has not ended on %s (%s)", e.ID, m.Host, e.State))
+			return api.Errorf(api.KindBadRequest, "command %d has not ended on %s (%s)", e.ID, m.Host, e.State)
 		}
 		if e, err = m.settle(ctx, e, ResolveAs(q.Found), peer+" determined the outcome"+colon(q.Why)); err != nil {
 			return err
@@ -286,5 +286,5 @@ func sameJSON(a, b json.RawMessage) bool {
 }
 
 func unknownKind(kind, host string) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("virtlvmd on %s does not support the command type %q", host, kind))
+	return api.Errorf(api.KindBadRequest, "virtlvmd on %s does not support the command type %q", host, kind)
 }

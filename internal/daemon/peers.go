@@ -134,9 +134,9 @@ func (d *Daemon) peerAllowed(ctx context.Context, name string) error {
 	case slices.Contains(live, name):
 		return nil
 	case err != nil:
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", name, err))
+		return api.Errorf(api.KindLocking, "cannot determine whether %s is a cluster host: %v", name, err)
 	}
-	return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.Host, strings.Join(live, ", ")))
+	return api.Errorf(api.KindForbidden, "%s is not a live host in any lockspace of %s (live hosts: %s)", name, d.Host, strings.Join(live, ", "))
 }
 
 // forgetPeer deletes the keys of a removed host. The daemon's sandbox protects these files, so a transient unit does it.
@@ -209,13 +209,13 @@ func (d *Daemon) libvirtURI(ctx context.Context, host string) (string, error) {
 			return d.platform.LibvirtURI(host), nil
 		}
 		if err != nil || t.Socket != "" {
-			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("the address of host %s (%s) cannot be used for libvirt; "+
-				"specify a libvirt URI with --uri", host, p.URL))
+			return "", api.Errorf(api.KindBadRequest, "the address of host %s (%s) cannot be used for libvirt; "+
+				"specify a libvirt URI with --uri", host, p.URL)
 		}
 		return "qemu+" + t.String() + "/system?no_tty=1", nil
 	}
 	if err != nil {
-		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s is a cluster host: %v", host, err))
+		return "", api.Errorf(api.KindLocking, "cannot determine whether %s is a cluster host: %v", host, err)
 	}
-	return "", api.NewError(api.KindNotFound, fmt.Sprintf("unknown host %s; see 'virtlvm host list'", host))
+	return "", api.Errorf(api.KindNotFound, "unknown host %s; see 'virtlvm host list'", host)
 }

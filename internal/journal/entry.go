@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"strings"
 	"time"
@@ -64,7 +63,7 @@ type step struct {
 // kind bad_request.
 func (e *Entry) Become(next model.CommandState, why string) error {
 	if !e.State.CanBecome(next) {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("command %d is %s and cannot become %s", e.ID, e.State, next))
+		return api.Errorf(api.KindBadRequest, "command %d is %s and cannot become %s", e.ID, e.State, next)
 	}
 	e.steps = append(e.steps, step{e.State, next, text(why)})
 	e.State = next
@@ -151,7 +150,7 @@ func (s *Store) Change(ctx context.Context, id int64, fn func(*Entry) error) (ch
 }
 
 func noEntry(id int64) error {
-	return api.NewError(api.KindNotFound, fmt.Sprintf("there is no background command %d; see 'virtlvm command list'", id))
+	return api.Errorf(api.KindNotFound, "there is no background command %d; see 'virtlvm command list'", id)
 }
 
 func (s *Store) writeEntry(ctx context.Context, tx *sql.Tx, e *Entry, targets bool) error {
@@ -218,7 +217,7 @@ func taken(ctx context.Context, tx *sql.Tx, e Entry) error {
 		if err != nil {
 			return err
 		}
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s is in use by command %d (%s, %s), which has not ended; wait for it, or see 'virtlvm command show %d'", t.Name, id, kind, state, id))
+		return api.Errorf(api.KindInUse, "%s is in use by command %d (%s, %s), which has not ended; wait for it, or see 'virtlvm command show %d'", t.Name, id, kind, state, id)
 	}
 	return nil
 }

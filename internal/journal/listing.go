@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -54,7 +53,7 @@ func statesOf(names []string) (string, error) {
 		case state.Known():
 			wanted[state] = true
 		default:
-			return "", api.NewError(api.KindBadRequest, fmt.Sprintf("unknown command state %q: use %s, or %q for all unfinished commands", name, listOf(model.CommandStates()), api.StateOpen))
+			return "", api.Errorf(api.KindBadRequest, "unknown command state %q: use %s, or %q for all unfinished commands", name, listOf(model.CommandStates()), api.StateOpen)
 		}
 	}
 	condition := `state IN (` + quoted(func(s model.CommandState) bool { return wanted[s] }) + `)`
@@ -79,7 +78,7 @@ func (s *Store) Command(ctx context.Context, id int64) (api.Command, error) {
 		return api.Command{}, err
 	}
 	if len(all) == 0 {
-		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("there is no command %d in the journal; see 'virtlvm command list'", id))
+		return api.Command{}, api.Errorf(api.KindNotFound, "there is no command %d in the journal; see 'virtlvm command list'", id)
 	}
 	all[0].History, err = s.history(ctx, id)
 	return all[0], err

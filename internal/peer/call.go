@@ -56,7 +56,7 @@ func (p *Peers) Do(ctx context.Context, name, method, path string, in, out any) 
 	var body []byte
 	if in != nil {
 		if body, err = json.Marshal(in); err != nil {
-			return api.NewError(api.KindInternal, fmt.Sprintf("cannot create the request to %s: %v", name, err))
+			return api.Errorf(api.KindInternal, "cannot create the request to %s: %v", name, err)
 		}
 	}
 	answer, err := l.once(ctx, method, path, body)
@@ -102,7 +102,7 @@ func (l *link) once(ctx context.Context, method, path string, body []byte) ([]by
 	}
 	req, err := http.NewRequestWithContext(httptrace.WithClientTrace(ctx, trace), method, "http://virtlvmd"+path, content)
 	if err != nil {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot create the request to %s: %v", l.name, err))
+		return nil, api.Errorf(api.KindInternal, "cannot create the request to %s: %v", l.name, err)
 	}
 	req.ContentLength = int64(len(body))
 	req.Header.Set("Content-Type", "application/json")

@@ -53,7 +53,7 @@ func (w where) open(ctx context.Context) (net.Conn, error) {
 	}
 	cmd, err := relay.SSH(w.target, w.connect, sshOptions(w.sshDir), "virtlvm", "relay", "--peer", w.self)
 	if err != nil {
-		return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot reach %s: %v", w.name, err))
+		return nil, api.Errorf(api.KindBadRequest, "cannot reach %s: %v", w.name, err)
 	}
 	cmd.Env = sshEnv()
 	conn, err := relay.Dial(ctx, cmd)
@@ -132,18 +132,18 @@ func (w where) noVersion(ctx context.Context, err error) error {
 func (w where) judge(v api.Version) error {
 	switch {
 	case !api.Compatible(v.ProtocolMajor, v.ProtocolMinor):
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s runs virtlvmd %s with protocol %d.%d, but this host uses "+
+		return api.Errorf(api.KindUnsupported, "%s runs virtlvmd %s with protocol %d.%d, but this host uses "+
 			"%d.%d; install the same release on both hosts",
-			w.name, tidy(v.Version), v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor))
+			w.name, tidy(v.Version), v.ProtocolMajor, v.ProtocolMinor, api.ProtocolMajor, api.ProtocolMinor)
 	case v.Host != w.name:
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s (%s) identifies itself as %s; correct peers.hosts in "+
-			"virtlvm.toml, or the name of that host", w.name, w.target, named(v.Host)))
+		return api.Errorf(api.KindForbidden, "%s (%s) identifies itself as %s; correct peers.hosts in "+
+			"virtlvm.toml, or the name of that host", w.name, w.target, named(v.Host))
 	case v.Peer == "":
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not recognize this host as a peer; its authorized_keys must "+
-			"contain command=\"virtlvm relay --peer %s\" (see 'virtlvm peer authorize')", w.name, w.self))
+		return api.Errorf(api.KindForbidden, "%s does not recognize this host as a peer; its authorized_keys must "+
+			"contain command=\"virtlvm relay --peer %s\" (see 'virtlvm peer authorize')", w.name, w.self)
 	case v.Peer != w.self:
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s identifies this host (%s) as %s; correct --peer in its "+
-			"authorized_keys (see 'virtlvm peer authorize')", w.name, w.self, named(v.Peer)))
+		return api.Errorf(api.KindForbidden, "%s identifies this host (%s) as %s; correct --peer in its "+
+			"authorized_keys (see 'virtlvm peer authorize')", w.name, w.self, named(v.Peer))
 	}
 	return nil
 }

@@ -127,21 +127,21 @@ func (p *Peers) target(name string, cfg Config) (api.Target, error) {
 	}
 	switch self := p.Self(); {
 	case self == "" || api.CheckHostName(self) != nil:
-		return api.Target{}, api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: this host has no valid name (%q); "+
-			"run 'virtlvm setup' to set our_host_name", name, self))
+		return api.Target{}, api.Errorf(api.KindUnreachable, "cannot reach %s: this host has no valid name (%q); "+
+			"run 'virtlvm setup' to set our_host_name", name, self)
 	case self == name:
 		return api.Target{}, api.NewError(api.KindBadRequest, "cannot reach "+name+" as a peer: it is this host")
 	}
 	url, listed := cfg.Hosts[name]
 	if !listed {
 		if !cfg.Discover {
-			return api.Target{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s is not a peer; add it to peers.hosts in virtlvm.toml", name))
+			return api.Target{}, api.Errorf(api.KindNotFound, "%s is not a peer; add it to peers.hosts in virtlvm.toml", name)
 		}
 		url = DiscoveredURL(name)
 	}
 	target, err := api.ParseTarget(url)
 	if err != nil {
-		return api.Target{}, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot reach %s: %v; correct peers.hosts in virtlvm.toml", name, err))
+		return api.Target{}, api.Errorf(api.KindBadRequest, "cannot reach %s: %v; correct peers.hosts in virtlvm.toml", name, err)
 	}
 	return target, nil
 }

@@ -27,9 +27,7 @@ type Repo struct {
 	Path string // without symbolic links
 }
 
-func refuse(format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
-}
+func refuse(format string, args ...any) error { return api.Errorf(api.KindBadRequest, format, args...) }
 
 func notFound(err error) bool { return err != nil && api.KindOf(err) == api.KindNotFound }
 

@@ -91,7 +91,7 @@ func (c *Calendar) nextOnWallClock(ctx context.Context, event string, after time
 	match := elapse.FindSubmatch(res.Stdout)
 	switch {
 	case strings.Contains(string(res.Stderr), "Failed to parse"):
-		return time.Time{}, api.NewError(api.KindBadRequest, fmt.Sprintf("invalid schedule %q; specify a calendar event such as 'daily' or 'Mon..Fri 02:00' (see systemd.time(7))", event))
+		return time.Time{}, api.Errorf(api.KindBadRequest, "invalid schedule %q; specify a calendar event such as 'daily' or 'Mon..Fri 02:00' (see systemd.time(7))", event)
 	case err != nil:
 		return time.Time{}, fmt.Errorf("cannot evaluate the schedule %q: %w", event, err)
 	case match == nil:

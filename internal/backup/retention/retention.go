@@ -33,7 +33,7 @@ func rules(k api.Retention) []rule {
 func Check(k api.Retention) error {
 	for _, r := range rules(k) {
 		if r.count < api.KeepUnlimited {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid value %d for --keep-%s; specify a positive number, or unlimited", r.count, r.name))
+			return api.Errorf(api.KindBadRequest, "invalid value %d for --keep-%s; specify a positive number, or unlimited", r.count, r.name)
 		}
 	}
 	return nil

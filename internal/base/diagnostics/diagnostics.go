@@ -87,7 +87,7 @@ func (h Host) Part(ctx context.Context, name string) (api.ReportPart, error) {
 		return api.ReportPart{Files: slices.Sorted(maps.Keys(all))}, nil
 	}
 	if all[name] == nil {
-		return api.ReportPart{}, api.NewError(api.KindBadRequest, fmt.Sprintf("a report has no file %q; omit the file to list them", name))
+		return api.ReportPart{}, api.Errorf(api.KindBadRequest, "a report has no file %q; omit the file to list them", name)
 	}
 	text := redact(all[name](ctx))
 	if len(text) > MaxSize {

@@ -30,7 +30,7 @@ func (p *planner) readGroups(ctx context.Context) error {
 	}
 	for _, vg := range p.shared {
 		if len(byName[vg.Name]) > 1 {
-			return refuse(api.KindUnsupported, "more than one volume group is named %s; rename one with vgrename(8) or hide its devices from this host", vg.Name)
+			return api.Errorf(api.KindUnsupported, "more than one volume group is named %s; rename one with vgrename(8) or hide its devices from this host", vg.Name)
 		}
 	}
 	switch existing := byName[p.opts.VG]; {
@@ -39,7 +39,7 @@ func (p *planner) readGroups(ctx context.Context) error {
 	case len(existing) > 0:
 		return p.checkJoinable(existing[0])
 	case len(p.opts.Devices) == 0:
-		return refuse(api.KindNotFound, "volume group %s was not found; check that its storage is attached and passes the filter in lvm.conf, or create it with --device", p.opts.VG)
+		return api.Errorf(api.KindNotFound, "volume group %s was not found; check that its storage is attached and passes the filter in lvm.conf, or create it with --device", p.opts.VG)
 	}
 	p.create = true
 	return p.luns().RequireBlank(ctx, p.opts.Devices, true)
@@ -77,13 +77,13 @@ func (p *planner) listGroups(ctx context.Context) ([]lvm.Layout, error) {
 func (p *planner) checkJoinable(vg lvm.Layout) error {
 	switch {
 	case vg.LockType != "sanlock":
-		return refuse(api.KindUnsupported, "volume group %s exists but its lock type is %s, not sanlock; to convert it, see /usr/share/doc/virtlvm/how-to/set-up-hosts.md", vg.Name, cmp.Or(vg.LockType, "none"))
+		return api.Errorf(api.KindUnsupported, "volume group %s exists but its lock type is %s, not sanlock; to convert it, see /usr/share/doc/virtlvm/how-to/set-up-hosts.md", vg.Name, cmp.Or(vg.LockType, "none"))
 	case exported(vg):
-		return refuse(api.KindUnsupported, "volume group %s is exported; see vgimport(8)", vg.Name)
+		return api.Errorf(api.KindUnsupported, "volume group %s is exported; see vgimport(8)", vg.Name)
 	}
 	for _, device := range p.opts.Devices {
 		if !slices.ContainsFunc(vg.PVs, func(pv string) bool { return p.luns().Resolve(pv) == p.luns().Resolve(device) }) {
-			return refuse(api.KindBadRequest, "volume group %s already exists on %s and does not include %s; omit --device to join it, or use 'virtlvm vg extend' to add the device", vg.Name, strings.Join(vg.PVs, ", "), device)
+			return api.Errorf(api.KindBadRequest, "volume group %s already exists on %s and does not include %s; omit --device to join it, or use 'virtlvm vg extend' to add the device", vg.Name, strings.Join(vg.PVs, ", "), device)
 		}
 	}
 	return nil
@@ -153,7 +153,7 @@ func (h *Host) requireJoined(ctx context.Context, vg string) error {
 			return nil
 		}
 	}
-	return cmp.Or(err, refuse(api.KindLocking, "the lockspace of %s did not start; see 'journalctl -u lvmlockd -u sanlock -u wdmd'", vg))
+	return cmp.Or[error](err, api.Errorf(api.KindLocking, "the lockspace of %s did not start; see 'journalctl -u lvmlockd -u sanlock -u wdmd'", vg))
 }
 
 func (h *Host) luns() lun.Host { return lun.Host{Runner: h.Runner, Root: h.Root} }

@@ -36,7 +36,7 @@ func (p *planner) chooseName(context.Context) error {
 	}
 	name := cmp.Or(p.opts.Name, sanlockValue(text, "our_host_name"), running, p.Hostname)
 	if short, _, _ := strings.Cut(name, "."); api.CheckHostName(name) != nil || len(name) > lease.MaxName || short == "localhost" {
-		return refuse(api.KindBadRequest, "cannot use %q as the host name; specify the name at which the other hosts reach this one with --name (at most %d letters, digits, dots and hyphens)", name, lease.MaxName)
+		return api.Errorf(api.KindBadRequest, "cannot use %q as the host name; specify the name at which the other hosts reach this one with --name (at most %d letters, digits, dots and hyphens)", name, lease.MaxName)
 	}
 	p.plan.Name = name
 	return nil
@@ -48,23 +48,23 @@ func (p *planner) chooseHostID(ctx context.Context) error {
 	id := cmp.Or(p.opts.HostID, configured)
 	for vg, space := range p.sanlock.Spaces {
 		if id = cmp.Or(id, space.HostID); id != space.HostID {
-			return refuse(api.KindInUse, "cannot use host_id %d: this host has joined %s with host_id %d; keep it with --host-id %[3]d, or %s", id, vg, space.HostID, releaseLocks)
+			return api.Errorf(api.KindInUse, "cannot use host_id %d: this host has joined %s with host_id %d; keep it with --host-id %[3]d, or %s", id, vg, space.HostID, releaseLocks)
 		}
 	}
 	id = cmp.Or(id, p.formerHostID())
 	automatic := id == 0
 	switch {
 	case automatic && unreadable != nil:
-		return refuse(api.KindLocking, "cannot determine a free host_id: %v; check the storage, or specify an unused ID with --host-id", unreadable)
+		return api.Errorf(api.KindLocking, "cannot determine a free host_id: %v; check the storage, or specify an unused ID with --host-id", unreadable)
 	case automatic && len(p.shared) == 0 && !p.create:
-		return refuse(api.KindBadRequest, "cannot determine a free host_id: no shared volume group is visible; create one with --vg and --device, or specify an unused ID with --host-id")
+		return api.Errorf(api.KindBadRequest, "cannot determine a free host_id: no shared volume group is visible; create one with --vg and --device, or specify an unused ID with --host-id")
 	case automatic:
 		id = p.freeHostID()
 	case unreadable != nil:
 		p.warn("Cannot verify that host_id %d is unique: %v.", id, unreadable)
 	}
 	if id < 1 || id > MaxHostID {
-		return refuse(api.KindBadRequest, "host_id %d is out of range; specify an unused ID from 1 to %d with --host-id", id, MaxHostID)
+		return api.Errorf(api.KindBadRequest, "host_id %d is out of range; specify an unused ID from 1 to %d with --host-id", id, MaxHostID)
 	}
 	p.plan.HostID = id
 	for _, vg := range p.shared {
@@ -122,9 +122,9 @@ func (p *planner) checkSlot(ctx context.Context, vg lvm.Layout, slot lease.Slot,
 	formerName := configured && (slot.Name == p.sanlock.HostName || generatedName.MatchString(slot.Name))
 	switch {
 	case sameID && !sameName && !formerName:
-		return refuse(api.KindHeld, "host_id %d belongs to host %s in volume group %s; use --host-id %d, which is free", slot.ID, slot.Name, vg.Name, p.freeHostID())
+		return api.Errorf(api.KindHeld, "host_id %d belongs to host %s in volume group %s; use --host-id %d, which is free", slot.ID, slot.Name, vg.Name, p.freeHostID())
 	case sameName && automatic:
-		return refuse(api.KindHeld, "volume group %s already has a host named %s; if this host replaces it, use --host-id %d, otherwise choose a unique name with --name", vg.Name, slot.Name, slot.ID)
+		return api.Errorf(api.KindHeld, "volume group %s already has a host named %s; if this host replaces it, use --host-id %d, otherwise choose a unique name with --name", vg.Name, slot.Name, slot.ID)
 	case !sameID && !sameName, slot.Timestamp == 0:
 		return nil
 	}
@@ -136,7 +136,7 @@ func (p *planner) checkSlot(ctx context.Context, vg lvm.Layout, slot lease.Slot,
 	}
 	later, err := p.hostTable(ctx, vg)
 	if err == nil && !slices.Contains(later, slot) {
-		return refuse(api.KindHeld, "another running host uses the name %s and host_id %d in volume group %s; use --host-id %d and a unique --name", slot.Name, slot.ID, vg.Name, p.freeHostID())
+		return api.Errorf(api.KindHeld, "another running host uses the name %s and host_id %d in volume group %s; use --host-id %d and a unique --name", slot.Name, slot.ID, vg.Name, p.freeHostID())
 	}
 	return err
 }

@@ -52,7 +52,7 @@ func decodeKeys(text string) (keys hostKeys, err error) {
 	data, err := hex.DecodeString(strings.TrimPrefix(encodedKeys.FindString(text), keysPrefix))
 	invalid := func(key string) bool { return key == "" || publicKey.FindString(key) != key }
 	if err != nil || json.Unmarshal(data, &keys) != nil || api.CheckHostName(keys.Host) != nil || invalid(keys.Daemon) || slices.ContainsFunc(keys.Server, invalid) {
-		return hostKeys{}, refuse(api.KindBadRequest, "the other host did not send valid public keys")
+		return hostKeys{}, api.Errorf(api.KindBadRequest, "the other host did not send valid public keys")
 	}
 	return keys, nil
 }

@@ -47,7 +47,7 @@ func (h *Host) readLVMFile(name string) (*lvmSyntax, error) {
 	}
 	syntax, err := parseLVM(text)
 	if err != nil {
-		return nil, refuse(api.KindBadRequest, "cannot read %s: %v", name, err)
+		return nil, api.Errorf(api.KindBadRequest, "cannot read %s: %v", name, err)
 	}
 	return syntax, nil
 }

@@ -17,7 +17,7 @@ const ForgetFlag = "forget-keys"
 // Forget deletes the keys of a removed host.
 func (h *Host) Forget(name string) error {
 	if err := api.CheckHostName(name); err != nil {
-		return refuse(api.KindBadRequest, "%v", err)
+		return api.Errorf(api.KindBadRequest, "%v", err)
 	}
 	lock, err := h.lock()
 	if err != nil {

@@ -52,7 +52,7 @@ func (p *planner) planSanlockConfig(context.Context) error {
 		return err
 	}
 	if strings.ContainsRune(before, 0) {
-		return refuse(api.KindBadRequest, "cannot read %s: it is not a text file; save it as plain UTF-8", sanlockConf)
+		return api.Errorf(api.KindBadRequest, "cannot read %s: it is not a text file; save it as plain UTF-8", sanlockConf)
 	}
 	after, details := setSanlock(before, "our_host_name", p.plan.Name), []string{"our_host_name = " + p.plan.Name}
 	if sanlockValue(before, "use_watchdog") != "" { // on by default

@@ -34,9 +34,9 @@ func (p *planner) readServices(ctx context.Context) error {
 		switch state := p.units[name]["LoadState"]; state {
 		case "loaded":
 		case "masked":
-			return refuse(api.KindUnsupported, "the required service %s is masked; run 'systemctl unmask %[1]s'", name)
+			return api.Errorf(api.KindUnsupported, "the required service %s is masked; run 'systemctl unmask %[1]s'", name)
 		default:
-			return refuse(api.KindNotFound, "the required service %s cannot be loaded (%s); reinstall its package and run 'systemctl daemon-reload'", name, state)
+			return api.Errorf(api.KindNotFound, "the required service %s cannot be loaded (%s); reinstall its package and run 'systemctl daemon-reload'", name, state)
 		}
 	}
 	if p.sanlock, err = p.leases().Daemon(ctx); err != nil {
@@ -44,9 +44,9 @@ func (p *planner) readServices(ctx context.Context) error {
 	}
 	switch {
 	case p.units["sanlock"].active() && !p.sanlock.Running:
-		return refuse(api.KindLocking, "cannot determine whether sanlock holds locks: the service is active but does not respond; see 'journalctl -u sanlock'")
+		return api.Errorf(api.KindLocking, "cannot determine whether sanlock holds locks: the service is active but does not respond; see 'journalctl -u sanlock'")
 	case len(p.sanlock.Spaces) > 0 && !p.units["lvmlockd"].active():
-		return refuse(api.KindLocking, "sanlock holds LVM lockspaces but the lvmlockd service is not running; run 'virtlvm check' for recovery instructions")
+		return api.Errorf(api.KindLocking, "sanlock holds LVM lockspaces but the lvmlockd service is not running; run 'virtlvm check' for recovery instructions")
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (h *Host) requireIdleSanlock(ctx context.Context) error {
 	for line := range strings.Lines(out) {
 		if kind, rest, _ := strings.Cut(line, " "); kind == "s" || kind == "r" {
 			lockspace, _, _ := strings.Cut(rest, ":")
-			return refuse(api.KindInUse, "sanlock must be restarted to apply its host name and watchdog settings, but it holds locks in lockspace %s; %s", lockspace, releaseLocks)
+			return api.Errorf(api.KindInUse, "sanlock must be restarted to apply its host name and watchdog settings, but it holds locks in lockspace %s; %s", lockspace, releaseLocks)
 		}
 	}
 	return nil

@@ -118,7 +118,7 @@ func (h *Host) lock() (*os.File, error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		_ = f.Close()
-		return nil, refuse(api.KindInUse, "another 'virtlvm setup' is running on this host; wait for it to finish")
+		return nil, api.Errorf(api.KindInUse, "another 'virtlvm setup' is running on this host; wait for it to finish")
 	}
 	return f, nil
 }
@@ -126,13 +126,13 @@ func (h *Host) lock() (*os.File, error) {
 func (p *planner) checkOptions(context.Context) error {
 	switch o := p.opts; {
 	case o.VG == "" && len(o.Devices) > 0:
-		return refuse(api.KindBadRequest, "--device requires --vg with the name of the volume group to create")
+		return api.Errorf(api.KindBadRequest, "--device requires --vg with the name of the volume group to create")
 	case o.VG == "":
 		return nil
 	case len("lvm_"+o.VG) > lease.MaxName:
-		return refuse(api.KindBadRequest, "volume group name %q is too long for sanlock; use at most %d characters", o.VG, lease.MaxName-len("lvm_"))
+		return api.Errorf(api.KindBadRequest, "volume group name %q is too long for sanlock; use at most %d characters", o.VG, lease.MaxName-len("lvm_"))
 	case !p.Config.Scope.Includes(o.VG):
-		return refuse(api.KindOutOfScope, "volume group %s is not managed by virtlvm; change [scope] in %s", o.VG, config.DefaultPath)
+		return api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm; change [scope] in %s", o.VG, config.DefaultPath)
 	}
 	return lvm.CheckVG(p.opts.VG)
 }
@@ -147,8 +147,4 @@ func (p *planner) addCommand(summary string, argv ...string) {
 
 func (p *planner) warn(format string, args ...any) {
 	p.plan.Warnings = append(p.plan.Warnings, fmt.Sprintf(format, args...))
-}
-
-func refuse(kind api.Kind, format string, args ...any) error {
-	return api.NewError(kind, fmt.Sprintf(format, args...))
 }

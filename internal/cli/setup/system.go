@@ -93,5 +93,5 @@ func (p *planner) checkPrograms(context.Context) error {
 	if p.program("apt") == "" && p.program("dnf") != "" {
 		installer = "dnf"
 	}
-	return refuse(api.KindNotFound, "required packages are not installed; run '%s install %s'", installer, strings.Join(missing, " "))
+	return api.Errorf(api.KindNotFound, "required packages are not installed; run '%s install %s'", installer, strings.Join(missing, " "))
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -154,7 +153,7 @@ func (r *Registry) Resolve(ctx context.Context, uuid, host string) error {
 			}
 		}
 		if len(g.Conflicts) > 0 && !g.Resolve(host) && (host != g.Definition.Host || !g.Resolve("")) {
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("there is no conflicting edit from %s", host))
+			return api.Errorf(api.KindBadRequest, "there is no conflicting edit from %s", host)
 		}
 		return nil
 	})

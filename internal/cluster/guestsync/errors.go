@@ -1,8 +1,6 @@
 package guestsync
 
 import (
-	"fmt"
-
 	"github.com/google/uuid"
 
 	"virtlvm/internal/api"
@@ -17,17 +15,15 @@ const (
 )
 
 func undetermined(format string, args ...any) error {
-	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindUnknown, format, args...)
 }
 
-func inUse(format string, args ...any) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
-}
+func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }
 
 // checkUUID validates a UUID from another host, because it becomes part of file names.
 func checkUUID(s string) error {
 	if parsed, err := uuid.Parse(s); err != nil || parsed.String() != s {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid guest UUID %q", s))
+		return api.Errorf(api.KindBadRequest, "invalid guest UUID %q", s)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -286,7 +285,7 @@ func (r *Registry) conflictError(name string, g *registration.Guest) error {
 	for _, c := range g.Conflicts {
 		files = append(files, r.copyPath(name, c))
 	}
-	return api.NewError(api.KindInUse, fmt.Sprintf(
+	return api.Errorf(api.KindInUse,
 		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
-		name, strings.Join(g.ConflictHosts(), " and "), strings.Join(files, " and "), name, api.KeepStored))
+		name, strings.Join(g.ConflictHosts(), " and "), strings.Join(files, " and "), name, api.KeepStored)
 }

@@ -100,7 +100,7 @@ func (l *Locks) askEach(ctx context.Context, vg string, names []string) map[stri
 	all := make(map[string]reply, len(names))
 	if l.Peers == nil {
 		for _, name := range names {
-			all[name] = reply{err: refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
+			all[name] = reply{err: api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", name)}
 		}
 		return all
 	}
@@ -156,9 +156,9 @@ func whichHost(vg string, hosts map[int]lease.Host, name string, hostID int) err
 	slices.Sort(ids)
 	switch {
 	case len(ids) > 1:
-		return refused(api.KindLocking, "two hosts in the lockspace of %s are named %s (host_id %d and %d); set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", vg, name, ids[0], ids[1])
+		return api.Errorf(api.KindLocking, "two hosts in the lockspace of %s are named %s (host_id %d and %d); set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", vg, name, ids[0], ids[1])
 	case len(ids) == 1 && hostID != 0 && hostID != ids[0]:
-		return refused(api.KindLocking, "the host that responds as %s has host_id %d in the lockspace of %s, but %s is host_id %d; correct [peers] hosts in virtlvm.toml, or our_host_name in /etc/sanlock/sanlock.conf on that host", name, hostID, vg, name, ids[0])
+		return api.Errorf(api.KindLocking, "the host that responds as %s has host_id %d in the lockspace of %s, but %s is host_id %d; correct [peers] hosts in virtlvm.toml, or our_host_name in /etc/sanlock/sanlock.conf on that host", name, hostID, vg, name, ids[0])
 	}
 	return nil
 }

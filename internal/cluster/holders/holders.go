@@ -11,7 +11,6 @@ package holders
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -127,8 +126,4 @@ func (l *Locks) pause(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-func refused(kind api.Kind, format string, args ...any) *api.Error {
-	return api.NewError(kind, fmt.Sprintf(format, args...))
 }

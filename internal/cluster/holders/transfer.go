@@ -31,7 +31,7 @@ const parallel = 8
 func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error) {
 	result := api.TransferResult{To: req.To, Volumes: []api.Transfer{}}
 	if err := api.CheckHostName(req.To); err != nil {
-		return result, refused(api.KindBadRequest, "%v", err)
+		return result, api.Errorf(api.KindBadRequest, "%v", err)
 	}
 	vols, err := l.wanted(ctx, req)
 	if err != nil {
@@ -64,11 +64,11 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 func (l *Locks) wanted(ctx context.Context, req api.TransferRequest) ([]model.Volume, error) {
 	switch {
 	case req.Guest != "" && len(req.Volumes) > 0:
-		return nil, refused(api.KindBadRequest, "specify either volumes or a guest, not both")
+		return nil, api.Errorf(api.KindBadRequest, "specify either volumes or a guest, not both")
 	case req.Guest != "":
 		return l.ofGuest(ctx, req.Guest)
 	case len(req.Volumes) == 0:
-		return nil, refused(api.KindBadRequest, "specify the volumes to transfer, or a guest")
+		return nil, api.Errorf(api.KindBadRequest, "specify the volumes to transfer, or a guest")
 	}
 	var vols []model.Volume
 	for _, name := range req.Volumes {
@@ -99,7 +99,7 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 		r.self(ctx)
 		r.askAll(ctx)
 		if !r.complete() {
-			return nil, refused(api.KindUnknown, "cannot find all volumes held for guest %s in %s: not every host responded%s; specify the volumes instead", guest, vg, unreachableNote(r.silent()))
+			return nil, api.Errorf(api.KindUnknown, "cannot find all volumes held for guest %s in %s: not every host responded%s; specify the volumes instead", guest, vg, unreachableNote(r.silent()))
 		}
 		held := map[string]bool{} // LV UUIDs
 		for _, answer := range r.replies {
@@ -118,7 +118,7 @@ func (l *Locks) ofGuest(ctx context.Context, guest string) ([]model.Volume, erro
 		}
 	}
 	if len(found) == 0 {
-		return nil, refused(api.KindNotFound, "no host holds a volume for guest %s; specify the volumes instead", guest)
+		return nil, api.Errorf(api.KindNotFound, "no host holds a volume for guest %s; specify the volumes instead", guest)
 	}
 	return found, nil
 }
@@ -175,7 +175,7 @@ func (l *Locks) enter(ctx context.Context, v model.Volume) (leave func(), err er
 	case turn <- struct{}{}:
 		return func() { <-turn }, nil
 	case <-ctx.Done():
-		return nil, refused(api.KindUnknown, "timed out waiting for another transfer of %s; nothing was changed", v.Name())
+		return nil, api.Errorf(api.KindUnknown, "timed out waiting for another transfer of %s; nothing was changed", v.Name())
 	}
 }
 
@@ -222,11 +222,11 @@ func (l *Locks) move(ctx context.Context, v model.Volume, req api.TransferReques
 func transferable(v model.Volume) error {
 	switch {
 	case v.LockType == "none":
-		return refused(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, or run 'virtlvm volume deactivate %s' on one host and 'virtlvm volume activate' on the other", v.Name(), v.Name())
+		return api.Errorf(api.KindUnsupported, "%s is in a volume group without lvmlockd, and claims cannot be transferred; migrate the guest, or run 'virtlvm volume deactivate %s' on one host and 'virtlvm volume activate' on the other", v.Name(), v.Name())
 	case v.LockLV != v.ID.LV || !v.HasLock():
-		return refused(api.KindUnsupported, "%s has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.Name(), v.SegType)
+		return api.Errorf(api.KindUnsupported, "%s has no lock of its own (type %s) and is protected by the lock of its pool or origin", v.Name(), v.SegType)
 	case v.HasTag(model.TagShared):
-		return refused(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively; run 'virtlvm volume activate %s --shared' on the destination host", v.Name(), model.TagShared, v.Name())
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively; run 'virtlvm volume activate %s --shared' on the destination host", v.Name(), model.TagShared, v.Name())
 	}
 	return nil
 }
@@ -252,9 +252,9 @@ func (l *Locks) ready(ctx context.Context, v model.Volume, to string) error {
 	}
 	switch {
 	case answer.err != nil:
-		return api.NewError(api.KindOf(answer.err), fmt.Sprintf("%s was not transferred: %v", v.Name(), answer.err))
+		return api.Errorf(api.KindOf(answer.err), "%s was not transferred: %v", v.Name(), answer.err)
 	case !answer.Started:
-		return refused(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' on that host", v.Name(), v.VG, to, v.VG)
+		return api.Errorf(api.KindLocking, "%s was not transferred: the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' on that host", v.Name(), v.VG, to, v.VG)
 	}
 	return nil
 }
@@ -285,9 +285,9 @@ func (l *Locks) release(ctx context.Context, v model.Volume, h model.Holder) (an
 	case h.Self:
 		answer, err = l.Transfers.ReleaseIdle(ctx, req)
 	case h.Host == "":
-		return answer, refused(api.KindUnknown, "%s is held by host_id %d, which has no name and cannot be contacted; set our_host_name in /etc/sanlock/sanlock.conf on that host", v.Name(), h.HostID)
+		return answer, api.Errorf(api.KindUnknown, "%s is held by host_id %d, which has no name and cannot be contacted; set our_host_name in /etc/sanlock/sanlock.conf on that host", v.Name(), h.HostID)
 	case l.Peers == nil:
-		return answer, refused(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
+		return answer, api.Errorf(api.KindUnreachable, "%s is held by %s, which is not a peer of this host; see 'virtlvm peer authorize'", v.Name(), h.Host)
 	default:
 		answer, err = api.CallRelease.Do(ctx, l.Peers, h.Host, req)
 	}
@@ -307,7 +307,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case host == l.Host:
 		err = l.Transfers.Keep(asked, req)
 	case l.Peers == nil:
-		err = refused(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", host)
+		err = api.Errorf(api.KindUnreachable, "%s is not a peer of this host; see 'virtlvm peer authorize'", host)
 	default:
 		err = api.CallRetain.Send(asked, l.Peers, host, req)
 	}
@@ -322,7 +322,7 @@ func (l *Locks) take(ctx context.Context, v model.Volume, host string, req api.R
 	case there:
 		return nil
 	case err == nil:
-		return refused(api.KindLocking, "%s reports that it holds %s, but the lease does not confirm it; run 'sanlock client status' on that host", host, v.Name())
+		return api.Errorf(api.KindLocking, "%s reports that it holds %s, but the lease does not confirm it; run 'sanlock client status' on that host", host, v.Name())
 	}
 	return err
 }
@@ -349,7 +349,7 @@ func (l *Locks) rollBack(ctx context.Context, v model.Volume, all []given, why e
 	if len(text) == 0 {
 		return why
 	}
-	return api.NewError(api.KindOf(why), fmt.Sprintf("%v; %s", why, strings.Join(text, "; ")))
+	return api.Errorf(api.KindOf(why), "%v; %s", why, strings.Join(text, "; "))
 }
 
 func lastGuest(all []given) string {

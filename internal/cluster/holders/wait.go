@@ -22,7 +22,7 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 	for try := 1; ; {
 		holders, err := l.Leases.Holders(ctx, v)
 		if err != nil {
-			return nil, refused(api.KindLocking, "%s was not transferred: cannot determine who holds it: %v", v.Name(), err)
+			return nil, api.Errorf(api.KindLocking, "%s was not transferred: cannot determine who holds it: %v", v.Name(), err)
 		}
 		silent := slices.IndexFunc(holders, func(h model.Holder) bool { return h.State != model.HostLive })
 		pause := convertPause
@@ -33,18 +33,18 @@ func (l *Locks) reliable(ctx context.Context, v model.Volume, wait bool) ([]mode
 			h := holders[silent]
 			text := v.Name() + " is held " + h.Text(l.Now())
 			if !wait {
-				return nil, refused(api.KindHeld, "%s; locks are never forced, so use 'virtlvm lock transfer --wait' to wait for it", text)
+				return nil, api.Errorf(api.KindHeld, "%s; locks are never forced, so use 'virtlvm lock transfer --wait' to wait for it", text)
 			}
 			if pause = silentPause; h.FreeIn > 0 {
 				pause = min(pause, time.Duration(h.FreeIn)*time.Second)
 			}
 			if l.pause(ctx, pause) != nil {
-				return nil, refused(api.KindHeld, "%s; stopped waiting for the lock", text)
+				return nil, api.Errorf(api.KindHeld, "%s; stopped waiting for the lock", text)
 			}
 			continue
 		}
 		if try++; try > convertTries || l.pause(ctx, pause) != nil {
-			return nil, refused(api.KindHeld, "%s is being converted to exclusive mode by one of %s; try again", v.Name(), labels(holders))
+			return nil, api.Errorf(api.KindHeld, "%s is being converted to exclusive mode by one of %s; try again", v.Name(), labels(holders))
 		}
 	}
 }

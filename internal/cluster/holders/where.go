@@ -22,7 +22,7 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	switch op {
 	case api.OpRead, api.OpWrite, api.OpResize, api.OpSnapshot, api.OpDelete:
 	default:
-		return api.Endpoint{}, refused(api.KindBadRequest, "unknown operation %q; use read, write, resize, snapshot or delete", op)
+		return api.Endpoint{}, api.Errorf(api.KindBadRequest, "unknown operation %q; use read, write, resize, snapshot or delete", op)
 	}
 	v, err := l.Catalog.Lookup(ctx, name)
 	if err != nil {
@@ -48,9 +48,9 @@ func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, e
 	seen := l.observe(ctx, v.VG, []model.Volume{v}, askNobody)[0]
 	switch {
 	case seen.Known == api.KnownUnknown:
-		return api.Endpoint{}, refused(api.KindUnknown, "cannot determine who holds %s: %s%s", v.Name(), seen.Problem, unreachableNote(seen.Silent))
+		return api.Endpoint{}, api.Errorf(api.KindUnknown, "cannot determine who holds %s: %s%s", v.Name(), seen.Problem, unreachableNote(seen.Silent))
 	case seen.Converting:
-		return api.Endpoint{}, refused(api.KindUnknown, "the lock of %s is being converted; try again", v.Name())
+		return api.Endpoint{}, api.Errorf(api.KindUnknown, "the lock of %s is being converted; try again", v.Name())
 	}
 	found, err := l.holderFor(e, seen, hosts)
 	if err != nil || found.Host != "" {
@@ -92,7 +92,7 @@ func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease
 			continue
 		case h.State != string(model.HostLive):
 			silent := model.Holder{HostID: h.HostID, Host: h.Host, Mode: model.LockMode(h.Mode), State: model.HostState(h.State), FreeIn: h.FreeIn}
-			return e, refused(api.KindHeld, "%s is held %s", e.Volume, silent.Text(l.Now()))
+			return e, api.Errorf(api.KindHeld, "%s is held %s", e.Volume, silent.Text(l.Now()))
 		case h.Mode == string(model.ModeEX):
 			return endpoint(e, hosts[h.HostID], api.ReasonHolder, h.Host+" holds it exclusively"), nil
 		}
@@ -110,7 +110,7 @@ func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease
 		}
 	}
 	if len(sharing) > 1 && e.Op != api.OpRead {
-		return e, refused(api.KindHeld, "%s is shared by %s; the %s operation requires exclusive access", e.Volume, strings.Join(names, ", "), e.Op)
+		return e, api.Errorf(api.KindHeld, "%s is shared by %s; the %s operation requires exclusive access", e.Volume, strings.Join(names, ", "), e.Op)
 	}
 	return endpoint(e, hosts[chosen.HostID], api.ReasonHolder, chosen.Host+" holds it in shared mode"), nil
 }
@@ -140,7 +140,7 @@ func (l *Locks) idleHost(ctx context.Context, e api.Endpoint, v model.Volume, ho
 			return endpoint(e, h, api.ReasonUp, "no host holds it; "+h.Name+" is the first live host in "+v.VG+unreachableNote(r.silent())), nil
 		}
 	}
-	return e, refused(api.KindLocking, "the lockspace of %s has no live host", v.VG)
+	return e, api.Errorf(api.KindLocking, "the lockspace of %s has no live host", v.VG)
 }
 
 func endpoint(e api.Endpoint, h lease.Host, reason, text string) api.Endpoint {
@@ -164,11 +164,11 @@ func member(vg string, hosts map[int]lease.Host, name string) (lease.Host, error
 		case h.Name == name && h.State == model.HostLive:
 			return h, nil
 		case h.Name == name:
-			return h, refused(api.KindUnreachable, "%s is a member of %s but is not responding", name, vg)
+			return h, api.Errorf(api.KindUnreachable, "%s is a member of %s but is not responding", name, vg)
 		}
 	}
 	slices.Sort(names)
-	return lease.Host{}, refused(api.KindNotFound, "%s is not a member of %s; members: %s", name, vg, strings.Join(names, ", "))
+	return lease.Host{}, api.Errorf(api.KindNotFound, "%s is not a member of %s; members: %s", name, vg, strings.Join(names, ", "))
 }
 
 // up finds the one live host of that name in a lockspace.
@@ -191,11 +191,11 @@ func up(vg string, hosts map[int]lease.Host, name string) (lease.Host, error) {
 	case model.HostLive:
 		return found, nil
 	case model.HostDead:
-		return found, refused(api.KindLocking, "%s is not active in the lockspace of %s: the host is down or has not started the lockspace ('vgchange --lockstart %s')", name, vg, vg)
+		return found, api.Errorf(api.KindLocking, "%s is not active in the lockspace of %s: the host is down or has not started the lockspace ('vgchange --lockstart %s')", name, vg, vg)
 	case model.HostFail:
-		return found, refused(api.KindLocking, "%s is not renewing its leases in the lockspace of %s (sanlock: fail)", name, vg)
+		return found, api.Errorf(api.KindLocking, "%s is not renewing its leases in the lockspace of %s (sanlock: fail)", name, vg)
 	case model.HostUnknown:
-		return found, refused(api.KindLocking, "sanlock on this host has not yet determined whether %s is alive; try again in a minute", name)
+		return found, api.Errorf(api.KindLocking, "sanlock on this host has not yet determined whether %s is alive; try again in a minute", name)
 	}
-	return found, refused(api.KindNotFound, "host %s is not in the lockspace of %s; live hosts: %s", name, vg, strings.Join(names, ", "))
+	return found, api.Errorf(api.KindNotFound, "host %s is not in the lockspace of %s; live hosts: %s", name, vg, strings.Join(names, ", "))
 }

@@ -1,7 +1,6 @@
 package lookup
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -139,16 +138,12 @@ func (h Host) State(guest *domain.Domain) (gueststate.Bundle, error) {
 }
 
 func undetermined(format string, args ...any) error {
-	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindUnknown, format, args...)
 }
 
-func inUse(format string, args ...any) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
-}
+func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }
 
-func notFound(format string, args ...any) error {
-	return api.NewError(api.KindNotFound, fmt.Sprintf(format, args...))
-}
+func notFound(format string, args ...any) error { return api.Errorf(api.KindNotFound, format, args...) }
 
 type observer func() (running.Snapshot, error)
 

@@ -70,8 +70,8 @@ func (l Lookup) Place(ctx context.Context, name string) (string, error) {
 	switch local, _ := g.On(l.Name); {
 	case g.Running() && (g.Host == l.Name || !slices.ContainsFunc(g.namesakes, Copy.Running)):
 	case len(g.namesakes) > 0:
-		return "", api.NewError(api.KindBadRequest, fmt.Sprintf("different guests are named %s on %s and %s; select one of the hosts with --host, or rename one with 'virsh domrename'",
-			name, g.Host, g.namesakes[0].Host))
+		return "", api.Errorf(api.KindBadRequest, "different guests are named %s on %s and %s; select one of the hosts with --host, or rename one with 'virsh domrename'",
+			name, g.Host, g.namesakes[0].Host)
 	case !g.Saved && local.same(g.Copy):
 		return "", nil
 	}

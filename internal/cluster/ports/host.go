@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -80,7 +79,7 @@ func (h Host) listen(ctx context.Context, _ string, q listenRequest) (offer, err
 		open(o.Migration.First, 1)
 	}
 	if len(o.Ports) == 0 {
-		return o, api.NewError(api.KindInUse, fmt.Sprintf("the TCP ports %d to %d are all in use", o.Migration.First, o.Migration.Last))
+		return o, api.Errorf(api.KindInUse, "the TCP ports %d to %d are all in use", o.Migration.First, o.Migration.Last)
 	}
 	return o, nil
 }

@@ -64,7 +64,7 @@ func (wr *Writer) destination(ctx context.Context, vg string) (model.Volume, err
 	}
 	for _, v := range all { // there must be only one successor
 		if v.CopyOf(wr.Volume) {
-			return v, api.NewError(api.KindInUse, fmt.Sprintf("an interrupted move has left %s; move the record to %s first, or remove that volume with lvremove", v.Name(), v.VG))
+			return v, api.Errorf(api.KindInUse, "an interrupted move has left %s; move the record to %s first, or remove that volume with lvremove", v.Name(), v.VG)
 		}
 	}
 	return e.CreateComplete(ctx, wr.work, name, roundUp(InitialSize, extent), model.TagCopyOf+wr.Volume.ID.LV, model.TagShared)
@@ -76,7 +76,7 @@ func (s Store) Successor(ctx context.Context, old model.Volume) (model.Volume, e
 	all, err := s.Engine.ManagedVolumes(ctx)
 	i := slices.IndexFunc(all, func(v model.Volume) bool { return v.CopyOf(old) })
 	if i < 0 {
-		return old, cmp.Or(err, error(api.NewError(api.KindLocking, fmt.Sprintf("the record %s has moved to a volume group that this host lacks; %s", old.Name(), seeManual))))
+		return old, cmp.Or(err, error(api.Errorf(api.KindLocking, "the record %s has moved to a volume group that this host lacks; %s", old.Name(), seeManual)))
 	}
 	v := all[i]
 	if _, tagged := v.HasTagOf(model.TagRecord); tagged {

@@ -77,8 +77,8 @@ func (s Store) Find(ctx context.Context, guest string) (Record, error) {
 		}
 	}
 	if len(found) > 1 {
-		return Record{}, api.NewError(api.KindBadRequest, fmt.Sprintf("several records belong to a guest %q (%s); specify the guest's UUID",
-			guest, strings.Join(model.Names(found), ", ")))
+		return Record{}, api.Errorf(api.KindBadRequest, "several records belong to a guest %q (%s); specify the guest's UUID",
+			guest, strings.Join(model.Names(found), ", "))
 	}
 	return s.read(ctx, found[0])
 }
@@ -125,9 +125,9 @@ func (s Store) locate(ctx context.Context, uuid, vg string) (v model.Volume, err
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return v, api.NewError(api.KindInUse, fmt.Sprintf("guest %s has several records (%s); %s", uuid, strings.Join(model.Names(found), ", "), seeManual))
+		return v, api.Errorf(api.KindInUse, "guest %s has several records (%s); %s", uuid, strings.Join(model.Names(found), ", "), seeManual)
 	case len(layers) > 0:
-		return v, api.NewError(api.KindLocking, fmt.Sprintf("%s is a snapshot layer of guest %s, whose record is in no volume group of this host; %s", layers[0].Name(), uuid, seeManual))
+		return v, api.Errorf(api.KindLocking, "%s is a snapshot layer of guest %s, whose record is in no volume group of this host; %s", layers[0].Name(), uuid, seeManual)
 	}
 	return v, ErrNone
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -114,7 +113,7 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, definiti
 		return err
 	}
 	if v.HasTag(model.TagIncomplete+intent.Command) && slices.Contains(intent.Switched, v.Name()) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s has the newest data of guest %s, whose move is unfinished; run 'virtlvm guest start %[2]s' to complete it", v.Name(), r.Name))
+		return api.Errorf(api.KindInUse, "%s has the newest data of guest %s, whose move is unfinished; run 'virtlvm guest start %[2]s' to complete it", v.Name(), r.Name)
 	}
 	if tree.Pending != nil && v.HasTag(model.TagLayer+r.UUID) {
 		out.Layer = r.Name

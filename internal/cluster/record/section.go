@@ -47,8 +47,8 @@ func (s Section[T]) Read(r Record) (*T, error) {
 		err = fmt.Errorf("format %d", stored.Version)
 	}
 	if err = cmp.Or(err, decoder.Decode(doc)); err != nil {
-		return s.New(r), api.NewError(api.KindUnsupported, fmt.Sprintf(
-			"cannot read the %s in %s (%v); if a newer version of virtlvm has written that record, upgrade this host", s.What, r.Volume.Name(), err))
+		return s.New(r), api.Errorf(api.KindUnsupported,
+			"cannot read the %s in %s (%v); if a newer version of virtlvm has written that record, upgrade this host", s.What, r.Volume.Name(), err)
 	}
 	return doc, nil
 }

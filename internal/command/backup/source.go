@@ -81,7 +81,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		default:
 			d, err := k.readDisk(ctx, s, from)
 			if err != nil {
-				return s, api.NewError(api.KindOf(err), fmt.Sprintf("cannot back up disk %s of guest %s: %v", from.Target, guest, err))
+				return s, api.Errorf(api.KindOf(err), "cannot back up disk %s of guest %s: %v", from.Target, guest, err)
 			}
 			s.disks = append(s.disks, d)
 		}

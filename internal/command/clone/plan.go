@@ -110,7 +110,7 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 		}
 		d, needed, err := k.planDisk(ctx, p.CloneArgs, src, from)
 		if err != nil {
-			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot clone disk %s of guest %s: %v", from.Target, src.Name, err))
+			return nil, api.Errorf(api.KindOf(err), "cannot clone disk %s of guest %s: %v", from.Target, src.Name, err)
 		}
 		if needed {
 			p.Disks = append(p.Disks, d)

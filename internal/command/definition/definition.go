@@ -3,7 +3,6 @@ package definition
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 
@@ -111,7 +110,7 @@ func (u Updater) PeerRoutes() []api.PeerRoute {
 func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{}, err error) {
 	for target, images := range c.Disks {
 		if len(images) == 0 {
-			return none, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %s of guest %s has no image", target, c.Guest))
+			return none, api.Errorf(api.KindBadRequest, "disk %s of guest %s has no image", target, c.Guest)
 		}
 	}
 	return none, u.apply(ctx, c, false)
@@ -173,6 +172,4 @@ func (u Updater) rewrite(ctx context.Context, dom *domain.Domain, change func([]
 	return false, err
 }
 
-func inUse(format string, args ...any) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
-}
+func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }

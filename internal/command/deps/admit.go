@@ -31,7 +31,7 @@ func (d Deps) Admit(ctx context.Context, chain []storage.Layer, trusted int) (de
 			l.Path, err = d.admitBacking(ctx, l)
 		}
 		if err != nil {
-			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("backing image %q of %s: %v", chain[i].Path, subject, err))
+			return nil, api.Errorf(api.KindOf(err), "backing image %q of %s: %v", chain[i].Path, subject, err)
 		}
 		declared = append(declared, l.Image)
 	}

@@ -3,7 +3,6 @@ package deps
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -94,7 +93,7 @@ func (d Deps) AcquireLayers(ctx context.Context, w activation.Work, chain []stor
 			continue
 		}
 		if _, err := d.Engine.Acquire(ctx, w, l.Volume, model.RoleBacking); err != nil {
-			return api.NewError(api.KindOf(err), fmt.Sprintf("backing image %s: %v", l.Volume, err))
+			return api.Errorf(api.KindOf(err), "backing image %s: %v", l.Volume, err)
 		}
 	}
 	return nil
@@ -158,7 +157,7 @@ func (d Deps) CreateTarget(ctx context.Context, src storage.Volume, path, format
 		path = d.Resolver.Root + path
 	}
 	if err := storage.CopyKeys(ctx, d.Resolver.Root+src.Image.Path, path, header); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot copy the encryption header of %s: %v", src.Name(), err))
+		return api.Errorf(api.KindInternal, "cannot copy the encryption header of %s: %v", src.Name(), err)
 	}
 	return nil
 }

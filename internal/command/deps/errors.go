@@ -15,17 +15,15 @@ func NoSpace(vg string, need, free int64) error {
 
 // BadRequest returns an error for invalid arguments.
 func BadRequest(format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindBadRequest, format, args...)
 }
 
 // InUse returns an error for an object that is in use.
-func InUse(format string, args ...any) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf(format, args...))
-}
+func InUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }
 
 // Undetermined is the error of a method that must be called again.
 func Undetermined(format string, args ...any) error {
-	return api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindUnknown, format, args...)
 }
 
 // KeptNote explains why an incomplete volume could not be removed. It returns the error instead if a retry may help.
@@ -65,7 +63,7 @@ func OutcomeUnknown(ctx context.Context, err error) bool {
 
 // Unsupported returns an error for a request that virtlvm cannot serve.
 func Unsupported(format string, args ...any) error {
-	return api.NewError(api.KindUnsupported, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindUnsupported, format, args...)
 }
 
 // NoDisk is the refusal of a target that a guest does not have.

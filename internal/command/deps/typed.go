@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
@@ -106,7 +105,7 @@ func DecodeArgs(args json.RawMessage, into any) error {
 // DecodePlan decodes the stored plan of a command.
 func DecodePlan(c command.Command, into any) error {
 	if err := json.Unmarshal(c.Plan, into); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot read the plan of command %s: %v", c.Key, err))
+		return api.Errorf(api.KindInternal, "cannot read the plan of command %s: %v", c.Key, err)
 	}
 	return nil
 }

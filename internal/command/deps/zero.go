@@ -3,7 +3,6 @@ package deps
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -125,7 +124,7 @@ func (z Zeroer) ZeroRange(ctx context.Context, v model.Volume, from int64) error
 	for ; from < v.Size; from += step.ZeroUnit {
 		// By UUID, so that a rename cannot redirect the writes.
 		if err := z.Images.Zero(ctx, "/dev/disk/by-id/dm-uuid-"+v.ID.DMUUID(), from, min(step.ZeroUnit, v.Size-from)); err != nil {
-			return api.NewError(api.KindOf(err), fmt.Sprintf("cannot zero %s: %v", v.Name(), err))
+			return api.Errorf(api.KindOf(err), "cannot zero %s: %v", v.Name(), err)
 		}
 	}
 	return SyncPath(z.Resolver.Root + Device(v.Name()))

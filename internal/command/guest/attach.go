@@ -100,7 +100,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
 		if h.Owner != p.UUID && model.IsGuest(h.Owner) && (!p.ReadOnly || h.Mode == model.ModeEX) {
-			return api.NewError(api.KindHeld, fmt.Sprintf("%s is in use on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role))
+			return api.Errorf(api.KindHeld, "%s is in use on this host (%s) by %s as a %s disk", v.Name(), k.Host, h.Subject(), h.Role)
 		}
 	}
 	content, err := k.attachable(ctx, *p, v)
@@ -146,7 +146,7 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 		return deps.BadRequest("%s is encrypted; specify its libvirt secret with --secret", v.Name())
 	}
 	if p.Secret, err = k.Virt.SecretUUID(ctx, secret); err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err))
+		return api.Errorf(api.KindOf(err), "%s is encrypted, and %s %v; see 'virsh secret-define'", v.Name(), k.Host, err)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	case err == nil:
 		targets = slices.Insert(targets, 0, command.Target{Volume: p.ID, Name: p.Volume})
 	case drive.Empty:
-		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("drive %s of guest %s is empty", p.Disk, p.Guest))
+		return command.Plan{}, api.Errorf(api.KindNotFound, "drive %s of guest %s is empty", p.Disk, p.Guest)
 	case drive.Device == deviceCDROM:
 		p.Target = p.Disk // the medium is a file, or its volume no longer exists
 	default:
@@ -199,7 +199,7 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 	if driveOf(doc, p.Disk).Target != "" {
 		return deps.Unsupported("disk %s of guest %s is not a logical volume; detach it with 'virsh detach-disk'", p.Disk, p.Guest)
 	}
-	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host))
+	return api.Errorf(api.KindNotFound, "guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host)
 }
 
 // Start implements deps.Command: Finish does it all.

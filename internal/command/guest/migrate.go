@@ -83,7 +83,7 @@ func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []
 	}
 	p.UUID, p.Paused = g.UUID, g.State == deps.StatePaused
 	if err := k.Engine.Shareable(ctx, p.UUID); err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s live: %v", p.Guest, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s live: %v", p.Guest, err)
 	}
 	if err := k.destinationFree(ctx, &p); err != nil {
 		return command.Plan{}, err
@@ -149,7 +149,7 @@ func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
 func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
 	there, err := api.CallGuest.Do(ctx, k.Peers, p.To, api.GuestQuery{UUID: p.UUID})
 	if err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
+		return api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", p.Guest, p.To, err)
 	}
 	if there.Present {
 		return deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", p.Guest, p.To, there.State)

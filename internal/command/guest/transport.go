@@ -2,7 +2,6 @@ package guest
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"os"
 	"strconv"
@@ -40,7 +39,7 @@ func (k Migration) transport(ctx context.Context, p MigrationPlan) (options []st
 		address, err = callTransport.Do(ctx, k.Peers, p.To, t)
 	}
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err))
+		return nil, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", p.Guest, p.To, err)
 	}
 	if address.IsValid() {
 		host := strings.TrimSuffix(netip.AddrPortFrom(address, 0).String(), ":0")

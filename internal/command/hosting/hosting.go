@@ -4,7 +4,6 @@ package hosting
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -54,7 +53,7 @@ func (m members) check(host string) error {
 	if slices.Contains(m.names, host) {
 		return nil
 	}
-	return api.NewError(api.KindNotFound, fmt.Sprintf("host %q is unknown or down; the live hosts are %s", host, strings.Join(m.names, ", ")))
+	return api.Errorf(api.KindNotFound, "host %q is unknown or down; the live hosts are %s", host, strings.Join(m.names, ", "))
 }
 
 // whereabouts is what the hosts know about a guest.
@@ -158,7 +157,7 @@ func (k cluster) outdated(ctx context.Context, host string) bool {
 }
 
 func unknownGuest(name string) error {
-	return api.NewError(api.KindNotFound, fmt.Sprintf("guest %q is neither running nor defined on any host that answers; see 'virtlvm guest list --all'", name))
+	return api.Errorf(api.KindNotFound, "guest %q is neither running nor defined on any host that answers; see 'virtlvm guest list --all'", name)
 }
 
 // instance is a guest on one host, as virsh on the executor addresses it.

@@ -103,7 +103,7 @@ func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error
 		return deps.InUse("another command is working on guest %s; see 'virtlvm command list'", a.Guest)
 	}
 	if err := k.checkStart(ctx, g, dom); err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("guest %s was not shut down, because it could not start again: %v", a.Guest, err))
+		return api.Errorf(api.KindOf(err), "guest %s was not shut down, because it could not start again: %v", a.Guest, err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 		restricted, err = k.restricted(ctx, a.Host)
 	}
 	if err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot remove host %s: %v", a.Host, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot remove host %s: %v", a.Host, err)
 	}
 	notes := []string{fmt.Sprintf("%s is marked as removed in %s, and the other hosts delete its peer keys", a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
 	for _, e := range restricted {

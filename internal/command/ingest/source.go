@@ -3,7 +3,6 @@ package ingest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,7 +67,7 @@ func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Descri
 		err = deps.Unsupported("%s is encrypted; merge the chain with 'qemu-img convert' first", path)
 	}
 	if err != nil {
-		err = api.NewError(api.KindOf(err), fmt.Sprintf("backing file of %s: %v", above.File.Path, err))
+		err = api.Errorf(api.KindOf(err), "backing file of %s: %v", above.File.Path, err)
 	}
 	return d, err
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/atomicfile"
 )
 
 // record is job.json.
@@ -69,13 +71,13 @@ func (d directory) create(r record, found [][]string) error {
 			return err
 		}
 	}
-	if err := syncDir(string(temp)); err != nil {
+	if err := atomicfile.Sync(string(temp)); err != nil {
 		return err
 	}
 	if err := os.Rename(string(temp), string(d)); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(string(d)))
+	return atomicfile.Sync(filepath.Dir(string(d)))
 }
 
 func writeSynced(path, content string) error {
@@ -85,14 +87,6 @@ func writeSynced(path, content string) error {
 	}
 	_, err = file.WriteString(content)
 	return errors.Join(err, file.Sync(), file.Close())
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 func (d directory) read() (record, error) {

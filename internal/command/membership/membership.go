@@ -4,7 +4,6 @@ package membership
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
@@ -60,7 +59,7 @@ func (k base) find(ctx context.Context, guest string) (registration.Entry, error
 			return e, nil
 		}
 	}
-	return registration.Entry{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest))
+	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest)
 }
 
 // readable is find for a command that needs the content of the record.

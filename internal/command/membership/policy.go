@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -55,7 +54,7 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 		err = k.checkHosts(ctx, e, p.Policy)
 	}
 	if err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot enable automatic restart of %s: %v", e.Name, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot enable automatic restart of %s: %v", e.Name, err)
 	}
 	if run := e.Guest.Run; p.Policy.Apart != "" && run.Open {
 		if others := k.Registry.Members(ctx).Beside(p.Policy.Apart, e.Name, run.Host.Name); len(others) > 0 {

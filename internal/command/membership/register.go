@@ -3,7 +3,6 @@ package membership
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -58,7 +57,7 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	}
 	disks, err := k.eligible(ctx, dom, running)
 	if err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot register %s: %v", a.Guest, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot register %s: %v", a.Guest, err)
 	}
 	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -47,7 +46,7 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 		p.State, err = k.selected(dom, a)
 	}
 	if err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot reset the state of %s: %v", dom.Name, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
 	}
 	return p.encode()
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"slices"
 
@@ -45,7 +44,7 @@ func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, err
 	}
 	pl := &planner{Mover: k, args: a, dom: dom, live: live, unmatched: slices.Clone(a.Disks)}
 	if err := deps.Refusal(pl.images(ctx)); err != nil {
-		return command.Plan{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot migrate %s to %s: %v", a.Guest, a.ToHost, err))
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", a.Guest, a.ToHost, err)
 	}
 	return pl.complete(ctx)
 }
@@ -71,7 +70,7 @@ func (pl *planner) images(ctx context.Context) error {
 	}
 	for _, disk := range pl.dom.Disks {
 		if err := pl.disk(ctx, disk); err != nil {
-			return api.NewError(api.KindOf(err), fmt.Sprintf("disk %s: %v", disk.Target, err))
+			return api.Errorf(api.KindOf(err), "disk %s: %v", disk.Target, err)
 		}
 	}
 	if len(pl.unmatched) > 0 {

@@ -193,7 +193,7 @@ func movableVolume(v model.Volume) error {
 	case v.HasTag(model.TagSuperseded):
 		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", v.Name(), model.TagSuperseded)
 	case v.Template():
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared))
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -45,7 +44,7 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 		err = k.planProtection(ctx, &p, g, *a.Protect)
 	}
 	if err != nil {
-		return out, api.NewError(api.KindOf(err), fmt.Sprintf("cannot change guest %s: %v", a.Guest, err))
+		return out, api.Errorf(api.KindOf(err), "cannot change guest %s: %v", a.Guest, err)
 	}
 	out = command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}}
 	for _, change := range p.Changes {

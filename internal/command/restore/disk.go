@@ -55,7 +55,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		}
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
 		if err != nil {
-			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%v; select a volume group with --to-vg", err))
+			return nil, api.Errorf(api.KindOf(err), "%v; select a volume group with --to-vg", err)
 		}
 		name := deps.DiskVolumeName(vg, p.Name, c.Target) + suffix
 		if suffix == "" {
@@ -63,7 +63,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		}
 		d, err := k.planDisk(ctx, a, c, name)
 		if err != nil {
-			return nil, api.NewError(api.KindOf(err), fmt.Sprintf("cannot restore disk %s: %v", c.Target, err))
+			return nil, api.Errorf(api.KindOf(err), "cannot restore disk %s: %v", c.Target, err)
 		}
 		if need[vg] += deps.RoundUp(d.Need, extent); need[vg] > free {
 			return nil, deps.NoSpace(vg, need[vg], free)

@@ -25,7 +25,7 @@ func resultFile(d deps.Deps) string { return d.Dirs.Selftest + ".json" }
 func load(d deps.Deps) (s stored, _ error) {
 	text, err := os.ReadFile(resultFile(d))
 	if errors.Is(err, fs.ErrNotExist) {
-		return s, api.NewError(api.KindNotFound, fmt.Sprintf("no self-test has run on %s; run 'virtlvm selftest'", d.Host))
+		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run 'virtlvm selftest'", d.Host)
 	}
 	if err == nil && (json.Unmarshal(text, &s) != nil || s.Version != resultVersion) {
 		return stored{}, fmt.Errorf("cannot read %s: it is damaged or belongs to a newer release; run 'virtlvm selftest' again", resultFile(d))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record"
@@ -25,7 +24,7 @@ func (k base) load(ctx context.Context, guest string) (*subject, error) {
 	var r record.Record
 	if dom == nil {
 		if r, err = k.Records().Find(ctx, guest); errors.Is(err, record.ErrNone) {
-			err = api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", guest, k.Host))
+			err = api.Errorf(api.KindNotFound, "guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", guest, k.Host)
 		}
 	} else {
 		s.vg = k.homeVG(ctx, dom)

@@ -31,7 +31,7 @@ func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.P
 		return command.Plan{}, err
 	}
 	if a.Name == "" && (s.Current == "" || s.Pending != nil) {
-		return command.Plan{}, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", s.Guest))
+		return command.Plan{}, api.Errorf(api.KindNotFound, "guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", s.Guest)
 	}
 	p := switchPlan{Op: chain.Revert}
 	if p.Name = cmp.Or(a.Name, s.Current); s.Pending == nil { // otherwise Start checks the settled state

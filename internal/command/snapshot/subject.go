@@ -3,7 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -35,7 +34,7 @@ func (s *subject) snapshot(name string) (*chain.Snapshot, error) {
 	if found := s.Find(name); found != nil {
 		return found, nil
 	}
-	return nil, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s has no snapshot %q; see 'virtlvm snapshot list %[1]s'", s.Guest, name))
+	return nil, api.Errorf(api.KindNotFound, "guest %s has no snapshot %q; see 'virtlvm snapshot list %[1]s'", s.Guest, name)
 }
 
 func (s *subject) targets() []command.Target {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -182,7 +181,7 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 		return api.NewError(api.KindInternal, deps.OneLine(err.Error()))
 	}
 	if h.Size != virtual || (h.Backing != nil) != (p.Backing != "") {
-		return api.NewError(api.KindInternal, fmt.Sprintf("the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image", p.Volume, h.Size, virtual))
+		return api.Errorf(api.KindInternal, "the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image", p.Volume, h.Size, virtual)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -159,7 +158,7 @@ func (k volumeFlatten) checkReadable(ctx context.Context, v storage.Volume) erro
 		case k.managed(ctx, l):
 		default: // a header can name any file on the host
 			if _, err := k.UserFiles().SourceFile(ctx, l.Path); err != nil {
-				return api.NewError(api.KindOf(err), fmt.Sprintf("cannot read the backing image of %s: %v", v.Name(), err))
+				return api.Errorf(api.KindOf(err), "cannot read the backing image of %s: %v", v.Name(), err)
 			}
 		}
 	}

@@ -103,7 +103,7 @@ func passphrase(ctx context.Context, d deps.Deps, v storage.Volume, verb string)
 	}
 	key, err := d.Virt.Passphrase(ctx, e)
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s is encrypted, and %s %v; select a host that has the secret with --host, or %s it while its guest runs", v.Name(), d.Host, err, verb))
+		return nil, api.Errorf(api.KindOf(err), "%s is encrypted, and %s %v; select a host that has the secret with --host, or %s it while its guest runs", v.Name(), d.Host, err, verb)
 	}
 	return key, nil
 }

@@ -41,7 +41,7 @@ func (d document) silences(now time.Time) []api.Silence {
 // Silence answers api.RouteSilence.
 func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replication, error) {
 	refuse := func(why string) error {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot silence %q: %s", q.Key, why))
+		return api.Errorf(api.KindBadRequest, "cannot silence %q: %s", q.Key, why)
 	}
 	switch {
 	case !keyForm.MatchString(q.Key):
@@ -62,7 +62,7 @@ func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replic
 func (s *Service) Unsilence(ctx context.Context, q api.UnsilenceRequest) (api.Replication, error) {
 	return s.change(ctx, func(d *document, now time.Time) error {
 		if d.silencedUntil(q.Key, now).IsZero() {
-			return api.NewError(api.KindNotFound, fmt.Sprintf("the alarm %q is not silenced; see 'virtlvm alarm list'", q.Key))
+			return api.Errorf(api.KindNotFound, "the alarm %q is not silenced; see 'virtlvm alarm list'", q.Key)
 		}
 		d.Silences.put(q.Key, nil, s.Host, now)
 		return nil
@@ -97,7 +97,7 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 	return s.change(ctx, func(d *document, now time.Time) error {
 		if d.Targets[t.Name].Value == nil {
 			if len(d.Targets.keys()) >= maxTargets {
-				return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot set the notification target %s: there are %d already; delete one first", t.Name, maxTargets))
+				return api.Errorf(api.KindBadRequest, "cannot set the notification target %s: there are %d already; delete one first", t.Name, maxTargets)
 			}
 			for _, key := range d.Announced.keys() {
 				if d.silencedUntil(key, now).IsZero() {
@@ -169,7 +169,7 @@ func (d document) target(name string) (notify.Target, error) {
 		return *t, nil
 	}
 	known := cmp.Or(strings.Join(d.Targets.keys(), ", "), "none")
-	return notify.Target{}, api.NewError(api.KindNotFound, fmt.Sprintf("notification target %q not found; known targets: %s", name, known))
+	return notify.Target{}, api.Errorf(api.KindNotFound, "notification target %q not found; known targets: %s", name, known)
 }
 
 // change edits the document, and sends it to all hosts.

@@ -55,9 +55,9 @@ func (s *store) load() error {
 	}
 	switch {
 	case loaded.Version > formatVersion:
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("cannot read %s: it has version %d, from a newer release; upgrade virtlvm on this host", s.path, loaded.Version))
+		return api.Errorf(api.KindUnsupported, "cannot read %s: it has version %d, from a newer release; upgrade virtlvm on this host", s.path, loaded.Version)
 	case err != nil:
-		return api.NewError(api.KindDatabase, fmt.Sprintf("cannot read %s: %v; delete it, and this host copies the settings of the others", s.path, err))
+		return api.Errorf(api.KindDatabase, "cannot read %s: %v; delete it, and this host copies the settings of the others", s.path, err)
 	}
 	loaded.document = loaded.clone()
 	s.state = &loaded

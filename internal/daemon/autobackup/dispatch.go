@@ -106,7 +106,7 @@ func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) er
 	defer cancel()
 	err := policy.CallNotice.Send(ctx, s.Lookup.Peers, host, n)
 	if api.Outdated(err) {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("the guest is on %s, whose release does not run backup policies; upgrade that host, or migrate the guest", host))
+		return api.Errorf(api.KindUnsupported, "the guest is on %s, whose release does not run backup policies; upgrade that host, or migrate the guest", host)
 	}
 	return err
 }

@@ -2,7 +2,6 @@ package check
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -116,7 +115,7 @@ func (c *Checker) Fix(ctx context.Context, id, by string) (api.Command, error) {
 	}
 	r, needed := find(f, id)
 	if !needed {
-		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("repair %q is not currently needed; see 'virtlvm check'", id))
+		return api.Command{}, api.Errorf(api.KindNotFound, "repair %q is not currently needed; see 'virtlvm check'", id)
 	}
 	return c.sources.Engine.Repair(ctx, r.Repair, by, func(ctx context.Context) error {
 		f, err := c.facts(ctx, peersAsked{})

@@ -7,7 +7,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"time"
 
 	"virtlvm/internal/api"
@@ -41,7 +40,7 @@ func Check(t Target) error {
 		err = checkWebhook(*t.Webhook)
 	}
 	if err != nil {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("cannot set the notification target %s: %v", t.Name, err))
+		return api.Errorf(api.KindBadRequest, "cannot set the notification target %s: %v", t.Name, err)
 	}
 	return nil
 }

@@ -67,11 +67,11 @@ func (c *Cluster) Cancel(ctx context.Context, host string, id int64, req api.Can
 
 func (c *Cluster) command(ctx context.Context, host string, q commandQuery) (api.Command, error) {
 	if host != c.Deps.Host && !slices.Contains(c.liveHosts(ctx), host) { // a user must not make the daemon connect elsewhere
-		return api.Command{}, api.NewError(api.KindNotFound, fmt.Sprintf("%q is not a live host; see 'virtlvm host list'", host))
+		return api.Command{}, api.Errorf(api.KindNotFound, "%q is not a live host; see 'virtlvm host list'", host)
 	}
 	r := ask(ctx, c.Deps, host, callCommand, c.localCommand, q)
 	if r.err == nil && r.answer.ID == 0 {
-		r.err = api.NewError(api.KindNotFound, fmt.Sprintf("the journal of %s has no command %d", host, q.ID))
+		r.err = api.Errorf(api.KindNotFound, "the journal of %s has no command %d", host, q.ID)
 	}
 	return r.answer, r.err
 }

@@ -70,7 +70,7 @@ func (c caller) may(need Access) error {
 	case !c.known:
 		return api.NewError(api.KindForbidden, "permission denied: cannot read the caller's credentials")
 	case need == AccessRoot && !c.isRoot():
-		return api.NewError(api.KindForbidden, fmt.Sprintf("permission denied for uid %d: this operation requires root", c.uid))
+		return api.Errorf(api.KindForbidden, "permission denied for uid %d: this operation requires root", c.uid)
 	}
 	return nil
 }

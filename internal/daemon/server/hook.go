@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"strconv"
 	"sync"
@@ -23,7 +22,7 @@ func (s *Server) hook(r *http.Request) (any, error) {
 	}
 	millis, err := strconv.ParseInt(header, 10, 32)
 	if err != nil || millis <= 0 {
-		return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("header %s must be a positive number, not %q", api.HeaderHookTimeout, header))
+		return nil, api.Errorf(api.KindBadRequest, "header %s must be a positive number, not %q", api.HeaderHookTimeout, header)
 	}
 	return stream(func(w http.ResponseWriter) {
 		s.superviseHook(r.Context(), w, call, time.Duration(millis)*time.Millisecond)
@@ -45,8 +44,8 @@ func (s *Server) superviseHook(ctx context.Context, w http.ResponseWriter, call 
 			return
 		}
 		cancel()
-		busy := api.NewError(api.KindStuck, fmt.Sprintf("virtlvmd is busy: the request made no progress within hook.deadline (waited %v); %s",
-			timeout.Round(time.Second), api.BusyAdvice))
+		busy := api.Errorf(api.KindStuck, "virtlvmd is busy: the request made no progress within hook.deadline (waited %v); %s",
+			timeout.Round(time.Second), api.BusyAdvice)
 		s.sendJSON(w, busy.Kind.HTTPStatus(), busy)
 		s.Log.Warn("hook call timed out", "op", call.Op, "guest", call.Guest, "timeout", timeout)
 	})

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -144,6 +143,4 @@ func (q *queue) count(uid uint32, delta int) *userQueue {
 	return user
 }
 
-func busy(format string, args ...any) error {
-	return api.NewError(api.KindBusy, fmt.Sprintf(format, args...))
-}
+func busy(format string, args ...any) error { return api.Errorf(api.KindBusy, format, args...) }

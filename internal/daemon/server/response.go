@@ -96,5 +96,5 @@ func refuse(conn net.Conn, why error) {
 }
 
 func badRequest(format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindBadRequest, format, args...)
 }

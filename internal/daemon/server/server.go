@@ -4,7 +4,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -120,7 +119,7 @@ func New(o Options) *Server {
 		s.mux.HandleFunc(r.pattern, s.guard(r.access, s.heard(r)))
 	}
 	s.mux.HandleFunc("/", s.guard(AccessAny, func(r *http.Request) (any, error) {
-		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("unknown route %s %q (protocol %d.%d); see GET /v1/openapi.yaml", r.Method, r.URL.Path, api.ProtocolMajor, api.ProtocolMinor))
+		return nil, api.Errorf(api.KindNotFound, "unknown route %s %q (protocol %d.%d); see GET /v1/openapi.yaml", r.Method, r.URL.Path, api.ProtocolMajor, api.ProtocolMinor)
 	}))
 	return s
 }

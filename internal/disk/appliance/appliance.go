@@ -173,7 +173,7 @@ func nicModel(name string) string {
 }
 
 func invalid(format string, args ...any) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindBadRequest, format, args...)
 }
 
 // printable makes text from a source fit for a one-line message.

@@ -34,6 +34,6 @@ func (g Group) CheckReserve(need int64) error {
 	if g.Reserve() == 0 || need <= g.Available() {
 		return nil
 	}
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("not enough free space in volume group %s: %s required, %s free, of which %s is reserved for thin volumes (thin.reserve_percent); %s",
-		g.Name, api.FormatSize(need), api.FormatSize(g.Free), api.FormatSize(min(g.Free, g.Reserve())), Remedy))
+	return api.Errorf(api.KindBadRequest, "not enough free space in volume group %s: %s required, %s free, of which %s is reserved for thin volumes (thin.reserve_percent); %s",
+		g.Name, api.FormatSize(need), api.FormatSize(g.Free), api.FormatSize(min(g.Free, g.Reserve())), Remedy)
 }

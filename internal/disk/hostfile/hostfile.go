@@ -70,7 +70,7 @@ func bounded[T any](ctx context.Context, h *FS, verb, path string, do func() (T,
 		}
 		h.abandon(done, dir)
 	}
-	return none, api.NewError(api.KindUnknown, fmt.Sprintf("cannot %s %s: the file system does not respond; check its mount and server", verb, path))
+	return none, api.Errorf(api.KindUnknown, "cannot %s %s: the file system does not respond; check its mount and server", verb, path)
 }
 
 // await reports whether a call ends before ctx does.

@@ -3,7 +3,6 @@ package hostfile
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,7 +46,7 @@ func (h *FS) CheckMounted(ctx context.Context, path, expected string) (string, e
 		}
 	}
 	if len(expected) > 1 && !strings.HasPrefix(actual+"/", expected+"/") {
-		return "", api.NewError(api.KindBadRequest, fmt.Sprintf("cannot use %s: nothing is mounted on %s; mount its file system", path, expected))
+		return "", api.Errorf(api.KindBadRequest, "cannot use %s: nothing is mounted on %s; mount its file system", path, expected)
 	}
 	return actual, nil
 }

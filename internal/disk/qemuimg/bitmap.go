@@ -2,7 +2,6 @@ package qemuimg
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/storage"
@@ -11,7 +10,7 @@ import (
 // RemoveBitmap implements deps.Images.
 func (q Tool) RemoveBitmap(ctx context.Context, image storage.Layer, bitmap string, key []byte) error {
 	if _, err := q.run(ctx, key, []string{"bitmap", "--remove", "--", ChainName(image, nil), bitmap}); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot remove the dirty bitmap %s from %s: %v", bitmap, image.Path, err))
+		return api.Errorf(api.KindInternal, "cannot remove the dirty bitmap %s from %s: %v", bitmap, image.Path, err)
 	}
 	return nil
 }

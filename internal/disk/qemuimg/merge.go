@@ -3,7 +3,6 @@ package qemuimg
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -30,7 +29,7 @@ func (q Tool) Bitmaps(ctx context.Context, path string) ([]Bitmap, error) {
 		err = json.Unmarshal(res.Stdout, &info)
 	}
 	if err != nil {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot list the dirty bitmaps of %s: %v", path, err))
+		return nil, api.Errorf(api.KindInternal, "cannot list the dirty bitmaps of %s: %v", path, err)
 	}
 	return info.Specific.Data.Bitmaps, nil
 }
@@ -38,7 +37,7 @@ func (q Tool) Bitmaps(ctx context.Context, path string) ([]Bitmap, error) {
 // Rebase changes only the backing image in the header of an overlay. key is nil unless the overlay is encrypted.
 func (q Tool) Rebase(ctx context.Context, overlay api.Image, backing, format string, key []byte) error {
 	if _, err := q.run(ctx, key, []string{"rebase", "-u", "-t", "none", "-F", format, "-b", backing, ChainName(storage.Layer{Image: overlay}, nil)}); err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot change the backing image of %s: %v", overlay.Path, err))
+		return api.Errorf(api.KindInternal, "cannot change the backing image of %s: %v", overlay.Path, err)
 	}
 	return nil
 }

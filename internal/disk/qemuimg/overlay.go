@@ -28,7 +28,7 @@ func (q Tool) continueBitmaps(ctx context.Context, path string, spec ImageSpec, 
 		}
 	}
 	if err != nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("cannot continue the dirty bitmaps of %s: %v", spec.Backing, err))
+		return api.Errorf(api.KindInternal, "cannot continue the dirty bitmaps of %s: %v", spec.Backing, err)
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (q Tool) Create(ctx context.Context, path string, spec ImageSpec) error {
 		}
 		// Before QEMU 10, the PBKDF benchmark fails at random on a fast CPU.
 		if attempt == 20 || !bytes.Contains(res.Stderr, []byte("accurate CPU usage")) {
-			return api.NewError(api.KindInternal, fmt.Sprintf("cannot create an image on %s: %v", path, err))
+			return api.Errorf(api.KindInternal, "cannot create an image on %s: %v", path, err)
 		}
 	}
 }
@@ -140,13 +140,13 @@ func (q Tool) Resize(ctx context.Context, name string, size int64, smaller bool,
 func (q Tool) Measure(ctx context.Context, size int64, options ...string) (int64, error) {
 	res, err := q.run(ctx, nil, withOptions([]string{"measure", "--output=json", "-O", storage.Qcow2, "--size", strconv.FormatInt(size, 10)}, options))
 	if err != nil {
-		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: %v", err))
+		return 0, api.Errorf(api.KindInternal, "cannot measure a qcow2 image: %v", err)
 	}
 	var answer struct {
 		Full int64 `json:"fully-allocated"`
 	}
 	if err := json.Unmarshal(res.Stdout, &answer); err != nil || answer.Full < size {
-		return 0, api.NewError(api.KindInternal, fmt.Sprintf("cannot measure a qcow2 image: qemu-img printed %q", res.Stdout))
+		return 0, api.Errorf(api.KindInternal, "cannot measure a qcow2 image: qemu-img printed %q", res.Stdout)
 	}
 	return answer.Full, nil
 }

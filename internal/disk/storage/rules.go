@@ -114,7 +114,7 @@ func (v Volume) Check(op Operation) error {
 			continue
 		}
 		if property := r.has(v); property != "" {
-			return api.NewError(r.kind, fmt.Sprintf("%s %s; %s", v.Name(), property, r.remedy))
+			return api.Errorf(r.kind, "%s %s; %s", v.Name(), property, r.remedy)
 		}
 	}
 	running := slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Running })
@@ -124,7 +124,7 @@ func (v Volume) Check(op Operation) error {
 	case v.FormatErr != nil && op&interpret&^Copy != 0: // a byte-for-byte copy is right in any format
 		return v.FormatErr
 	case v.HeaderErr != nil && op&interpret != 0:
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("%s: %v; check the image and its declared format", v.Name(), v.HeaderErr))
+		return api.Errorf(api.KindBadRequest, "%s: %v; check the image and its declared format", v.Name(), v.HeaderErr)
 	}
 	return nil
 }

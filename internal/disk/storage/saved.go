@@ -1,8 +1,6 @@
 package storage
 
 import (
-	"fmt"
-
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 )
@@ -22,17 +20,17 @@ func (v Volume) SavedUse() (api.VolumeUse, bool) {
 func (v Volume) CheckLockable(host string) error {
 	u, saved := v.SavedUse()
 	if saved && u.Host != host {
-		return api.NewError(api.KindInUse, fmt.Sprintf(
+		return api.Errorf(api.KindInUse,
 			"%s is a disk of guest %s, which has a managed-save image on %s and could not resume after %s had locked the volume; use it with --host %[3]s, or run 'virsh managedsave-remove %[2]s' there",
-			v.Name(), u.Guest, u.Host, host))
+			v.Name(), u.Guest, u.Host, host)
 	}
 	if saved {
 		return nil
 	}
 	if u, saved = (Volume{Uses: v.records().Registered}).SavedUse(); saved {
-		return api.NewError(api.KindInUse, fmt.Sprintf(
+		return api.Errorf(api.KindInUse,
 			"%s is a disk of guest %s, which has a managed-save image according to its record, and could not resume after "+
-				"%s had locked the volume; wait until its host responds, or run 'virtlvm guest start %[2]s --discard-saved'", v.Name(), u.Guest, host))
+				"%s had locked the volume; wait until its host responds, or run 'virtlvm guest start %[2]s --discard-saved'", v.Name(), u.Guest, host)
 	}
 	return nil
 }

@@ -97,11 +97,11 @@ func (v *Volume) declaration(requested string) (api.VolumeUse, error) {
 	}
 	first := all[0]
 	if requested != "" {
-		return first, api.NewError(api.KindBadRequest, fmt.Sprintf("%s is %s, not %s, according to %s", v.Name(), first.Format, requested, origin(first)))
+		return first, api.Errorf(api.KindBadRequest, "%s is %s, not %s, according to %s", v.Name(), first.Format, requested, origin(first))
 	}
 	if i := slices.IndexFunc(all, func(u api.VolumeUse) bool { return u.Format != first.Format }); i >= 0 {
-		return first, api.NewError(api.KindInUse, fmt.Sprintf("%s is %s according to %s, but %s according to %s; correct one of them, or specify the format",
-			v.Name(), first.Format, origin(first), all[i].Format, origin(all[i])))
+		return first, api.Errorf(api.KindInUse, "%s is %s according to %s, but %s according to %s; correct one of them, or specify the format",
+			v.Name(), first.Format, origin(first), all[i].Format, origin(all[i]))
 	}
 	return first, nil
 }
@@ -110,7 +110,7 @@ func (v *Volume) declaration(requested string) (api.VolumeUse, error) {
 func (v *Volume) undeclared() error {
 	for _, u := range v.Uses {
 		if u.Part != api.PartUnreadableChain {
-			return api.NewError(api.KindUnknown, fmt.Sprintf("the format of %s cannot be determined: it %s; specify the format", v.Name(), Describe(u)))
+			return api.Errorf(api.KindUnknown, "the format of %s cannot be determined: it %s; specify the format", v.Name(), Describe(u))
 		}
 	}
 	return v.Incomplete

@@ -4,7 +4,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -127,8 +126,8 @@ func addHolds(tx *hold.Tx, t Request, vg string, needs []model.Need, before inve
 			return nil, err
 		}
 		if a.Orphan {
-			return nil, api.NewError(api.KindLocking, fmt.Sprintf(
-				"the lock of %s is orphaned on this host (lvmlockd exited while holding it); start lvmlockd with '--adopt 1', or reboot this host", n.Volume.Name()))
+			return nil, api.Errorf(api.KindLocking,
+				"the lock of %s is orphaned on this host (lvmlockd exited while holding it); start lvmlockd with '--adopt 1', or reboot this host", n.Volume.Name())
 		}
 	}
 	all := make([]Acquired, 0, len(needs))

@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -88,7 +87,7 @@ func (cm *ClaimProtocol) beginClaim(owner string, needs []model.Need) (unlock fu
 	defer cm.mu.Unlock()
 	for _, n := range needs {
 		if cm.claiming[hold.Key{Owner: owner, Volume: n.Volume.ID}] {
-			return nil, api.NewError(api.KindInUse, fmt.Sprintf("another claim for %s on this host is still waiting for the other members; try again", n.Volume.Name()))
+			return nil, api.Errorf(api.KindInUse, "another claim for %s on this host is still waiting for the other members; try again", n.Volume.Name())
 		}
 	}
 	for _, n := range needs {
@@ -173,7 +172,7 @@ func (cm *ClaimProtocol) recordClaims(asked []model.Hold) (change journal.HoldCh
 		for _, h := range asked {
 			now, ok := tx.Get(h.Owner, h.Volume)
 			if !ok || now.Phase != h.Phase || now.Since != h.Since || now.Wanted() != h.Wanted() {
-				err = api.NewError(api.KindInUse, fmt.Sprintf("%s was released on this host while its claim was pending; try again", h.Name))
+				err = api.Errorf(api.KindInUse, "%s was released on this host while its claim was pending; try again", h.Name)
 				return
 			}
 		}
@@ -340,7 +339,7 @@ func (cm *ClaimProtocol) share(ctx context.Context, vg string, holds []model.Hol
 	}
 	for _, h := range holds {
 		if a := now.OfHold(h); !a.Is(model.ModeSH) {
-			return api.NewError(api.KindLocking, fmt.Sprintf("cannot convert %s to shared mode: its state is %s on %s", h.Name, a, cm.Host))
+			return api.Errorf(api.KindLocking, "cannot convert %s to shared mode: its state is %s on %s", h.Name, a, cm.Host)
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -175,7 +174,7 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 		}
 	}
 	for _, names := range co.commandVGs(key) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", ")))
+		return api.Errorf(api.KindInUse, "cannot deactivate %s on this host yet; see 'virtlvm status'", strings.Join(names, ", "))
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (vf *Verifier) refuseReadOnly(ctx context.Context, vols []model.Volume, now
 			continue
 		}
 		if why := vf.LVM.WhyReadOnly(ctx, v.Name(), now.Devices[v.ID.DMUUID()]); why != "" {
-			return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is not writable on %s: %s, or mark the disk <readonly/>", v.Name(), vf.Host, why))
+			return api.Errorf(api.KindUnsupported, "%s is not writable on %s: %s, or mark the disk <readonly/>", v.Name(), vf.Host, why)
 		}
 	}
 	return nil
@@ -54,7 +54,7 @@ func (vf *Verifier) refuseUnmanagedUsers(ctx context.Context, owner string, need
 		}
 		// udev briefly opens a device after a writer, such as a stopping guest, closes it.
 		if try == 12 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is open on this host (%s), but not by a known guest: %s", open.Name(), vf.Host, vf.usedBy(open)))
+			return api.Errorf(api.KindInUse, "%s is open on this host (%s), but not by a known guest: %s", open.Name(), vf.Host, vf.usedBy(open))
 		}
 		<-vf.After(250 * time.Millisecond)
 	}
@@ -74,7 +74,7 @@ func (vf *Verifier) openUnheld(ctx context.Context, owner string, needs []model.
 		if counts == nil {
 			var err error
 			if counts, err = vf.LVM.OpenCounts(ctx); err != nil {
-				return model.Volume{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open: %v", n.Volume.Name(), err))
+				return model.Volume{}, api.Errorf(executor.KindOf(err), "cannot determine whether %s is open: %v", n.Volume.Name(), err)
 			}
 		}
 		if counts[n.Volume.ID.DMUUID()] > 0 {
@@ -89,7 +89,7 @@ func (vf *Verifier) MustBeClosed(ctx context.Context, vols ...model.Volume) erro
 	for try := 0; ; try++ {
 		open, err := vf.LVM.OpenCounts(ctx)
 		if err != nil {
-			return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine whether %s is open on %s: %v", vols[0].Name(), vf.Host, err))
+			return api.Errorf(executor.KindOf(err), "cannot determine whether %s is open on %s: %v", vols[0].Name(), vf.Host, err)
 		}
 		i := slices.IndexFunc(vols, func(v model.Volume) bool { return open[v.ID.DMUUID()] > 0 })
 		if i < 0 {
@@ -127,10 +127,10 @@ func (vf *Verifier) refuseIsolated(ctx context.Context, needs []model.Need, befo
 		}
 		table, _, err := vf.TableOf(ctx, model.Hold{Volume: n.Volume.ID})
 		if err != nil {
-			return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether %s can be used: %v", n.Volume.Name(), err))
+			return api.Errorf(api.KindLocking, "cannot determine whether %s can be used: %v", n.Volume.Name(), err)
 		}
 		if table.All(lvm.TargetError) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is isolated on this host (its device has an error table, which blocks I/O from a stale source domain after a migration); to clear this state, see 'virtlvm status' or deactivate it with 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name()))
+			return api.Errorf(api.KindInUse, "%s is isolated on this host (its device has an error table, which blocks I/O from a stale source domain after a migration); to clear this state, see 'virtlvm status' or deactivate it with 'lvchange -an %s'", n.Volume.Name(), n.Volume.Name())
 		}
 	}
 	return nil

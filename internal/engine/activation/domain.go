@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -103,25 +102,25 @@ const afterHostFailure = " (if a host failed during a command, 'virtlvm guest st
 // checkContent refuses to start a guest from an incomplete or outdated volume.
 func checkContent(v model.Volume, role model.Role) error {
 	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest))
+		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
-		return api.NewError(api.KindHeld, fmt.Sprintf(
+		return api.Errorf(api.KindHeld,
 			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it%s",
-			v.Name(), afterHostFailure))
+			v.Name(), afterHostFailure)
 	}
 	if v.HasTag(model.TagCompacting) {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name()))
+		return api.Errorf(api.KindHeld, "%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
 	}
 	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return api.NewError(api.KindHeld, fmt.Sprintf(
+		return api.Errorf(api.KindHeld,
 			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
-			v.Name(), key, afterHostFailure))
+			v.Name(), key, afterHostFailure)
 	}
 	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
-		return api.NewError(api.KindHeld, fmt.Sprintf(
+		return api.Errorf(api.KindHeld,
 			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",
-			v.Name(), model.TagSuperseded, afterHostFailure))
+			v.Name(), model.TagSuperseded, afterHostFailure)
 	}
 	return nil
 }
@@ -138,7 +137,7 @@ func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model
 func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
 	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error {
 		if was := n.Volume; now.ID != was.ID {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s was replaced or removed while the guest was starting; try again", was.Name()))
+			return api.Errorf(api.KindInUse, "%s was replaced or removed while the guest was starting; try again", was.Name())
 		}
 		return nil
 	})
@@ -173,16 +172,16 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 		}
 		last, self, err := history.LastOwner(ctx, v)
 		if err != nil {
-			return api.NewError(api.KindLocking, fmt.Sprintf("cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest)))
+			return api.Errorf(api.KindLocking, "cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest))
 		}
 		if !self {
 			holders, err := aq.Locks.Holders(ctx, v)
 			if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self }) {
 				return aq.Locks.ExplainHeld(ctx, v)
 			}
-			return api.NewError(api.KindInUse, fmt.Sprintf(
+			return api.Errorf(api.KindInUse,
 				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %s was only read there, or only shared for a migration that failed before the save, run 'virtlvm volume activate %s' and 'virtlvm volume deactivate %s' instead)",
-				last, v.Name(), message.Quote(t.Guest), v.Name(), v.Name(), v.Name()))
+				last, v.Name(), message.Quote(t.Guest), v.Name(), v.Name(), v.Name())
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package activation
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -208,7 +207,7 @@ func (lp *LockdProtocol) shareBatch(ctx context.Context, vg string, members []*m
 		slices.SortFunc(m.holds, func(a, b model.Hold) int { return cmp.Compare(a.Name, b.Name) })
 		for _, h := range m.holds {
 			if !lp.Holds.Unchanged(h) {
-				return api.NewError(api.KindInUse, fmt.Sprintf("cannot convert %s to shared mode: guest %s has stopped on %s", h.Name, message.Quote(h.Guest), lp.Host))
+				return api.Errorf(api.KindInUse, "cannot convert %s to shared mode: guest %s has stopped on %s", h.Name, message.Quote(h.Guest), lp.Host)
 			}
 			if v := h.Target(); !before.OfVolume(v).Is(model.ModeSH) {
 				m.wanting[model.ModeSH] = append(m.wanting[model.ModeSH], v)

@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -42,7 +41,7 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 	case string(model.ModeSH):
 		mode = model.ModeSH
 	default:
-		return api.Command{}, api.NewError(api.KindBadRequest, fmt.Sprintf("invalid mode %q; use ex or sh", req.Mode))
+		return api.Command{}, api.Errorf(api.KindBadRequest, "invalid mode %q; use ex or sh", req.Mode)
 	}
 	argv := []string{"virtlvm", "activate", req.Volume}
 	role := model.RoleWritable
@@ -51,7 +50,7 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 	}
 	return op.operate(ctx, req.Volume, by, argv, func(ctx context.Context, v model.Volume) (string, error) {
 		if mode == model.ModeEX && v.HasTag(model.TagShared) {
-			return "", api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s: activate it with --shared", v.Name(), model.TagShared))
+			return "", api.Errorf(api.KindUnsupported, "%s is tagged %s: activate it with --shared", v.Name(), model.TagShared)
 		}
 		if mode == model.ModeSH && v.Alone() {
 			return "", cannotShare(v.Name(), v.SegType)
@@ -119,14 +118,14 @@ func (op *Operator) deactivatable(ctx context.Context, v model.Volume) error {
 		}
 	}
 	if user != "" {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s is used on this host by %s", v.Name(), user))
+		return api.Errorf(api.KindInUse, "%s is used on this host by %s", v.Name(), user)
 	}
 	now, err := op.Observer.Observe(ctx)
 	if err != nil {
 		return err
 	}
 	if a := now.OfVolume(v); !mine && !a.Is(model.ModeOff) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s was not activated by virtlvm (%s); to deactivate it, run 'lvchange -an %s'", v.Name(), a, v.Name()))
+		return api.Errorf(api.KindInUse, "%s was not activated by virtlvm (%s); to deactivate it, run 'lvchange -an %s'", v.Name(), a, v.Name())
 	}
 	return nil
 }
@@ -149,7 +148,7 @@ func (op *Operator) operate(ctx context.Context, name, by string, argv []string,
 func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 	children, err := op.Catalog.Children(ctx, v)
 	if err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("cannot list the overlays of %s: %v", v.Name(), err))
+		return api.Errorf(api.KindOf(err), "cannot list the overlays of %s: %v", v.Name(), err)
 	}
 	for _, child := range children {
 		holders, err := op.Locks.HoldersOf(ctx, child.VG, []model.Volume{child}, locking.Hints{})
@@ -164,7 +163,7 @@ func (op *Operator) noOverlayInUse(ctx context.Context, v model.Volume) error {
 			texts = append(texts, h.Text(op.Now()))
 		}
 		if len(texts) > 0 {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s is the backing image of %s, which is held %s; stop the guest that uses the overlay first", v.Name(), child.Name(), strings.Join(texts, " and ")))
+			return api.Errorf(api.KindInUse, "%s is the backing image of %s, which is held %s; stop the guest that uses the overlay first", v.Name(), child.Name(), strings.Join(texts, " and "))
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package activation
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -69,5 +68,5 @@ func (rc *Reconciler) pending(j target, actual string) api.Unwanted {
 
 func (rc *Reconciler) stillActiveError(v model.Volume, now inventory.Observation) error {
 	reason := cmp.Or(rc.Health.Failure(v), now.OfVolume(v).String())
-	return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s yet: %s; virtlvm retries automatically", v.Name(), reason))
+	return api.Errorf(api.KindInUse, "cannot deactivate %s yet: %s; virtlvm retries automatically", v.Name(), reason)
 }

@@ -49,7 +49,7 @@ type DiskSelector interface {
 func (ps *Processes) HoldForPID(ctx context.Context, pid int, req api.ProcessHoldRequest, by string) (api.Command, error) {
 	start, err := run.ProcessStart(pid)
 	if err != nil {
-		return api.Command{}, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot hold volumes for the calling process: %v; use 'virtlvm volume activate'", err))
+		return api.Command{}, api.Errorf(api.KindUnsupported, "cannot hold volumes for the calling process: %v; use 'virtlvm volume activate'", err)
 	}
 	return ps.HoldForProcess(ctx, run.Process{PID: pid, Start: start}, req, by)
 }
@@ -106,7 +106,7 @@ func (ps *Processes) acquire(ctx context.Context, t Request, disks []domain.Disk
 	for _, d := range disks {
 		sources, err := ps.Selector.Sources(ctx, d)
 		if err != nil {
-			return all, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine the backing chain of %s: %v", d.Source, err))
+			return all, api.Errorf(api.KindUnknown, "cannot determine the backing chain of %s: %v", d.Source, err)
 		}
 		d.Source, d.Backing, d.StartupPolicy = sources[0], sources[1:], "optional"
 		chains = append(chains, d)

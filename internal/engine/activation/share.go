@@ -2,7 +2,6 @@ package activation
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -58,7 +57,7 @@ func (aq *Acquirer) ShareGuest(ctx context.Context, uuid string, grant model.Gra
 
 // AlreadyMigrating returns the refusal for a second migration of a guest.
 func AlreadyMigrating(h model.Hold) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf("guest %s is already being migrated to %s", message.Quote(h.Guest), h.Grant.Peer))
+	return api.Errorf(api.KindInUse, "guest %s is already being migrated to %s", message.Quote(h.Guest), h.Grant.Peer)
 }
 
 // Reclaim ends an outgoing migration, so that the guest's holds want exclusive locks again.

@@ -113,7 +113,7 @@ func (tf *Transfers) releasable(v model.Volume, a model.Actual, operator bool) (
 				return h, usageError(api.KindInUse, v, "is used", tf.Host, "by "+h.Subject(), "")
 			}
 			if h.Phase == model.PhaseIncoming {
-				return h, api.NewError(api.KindInUse, fmt.Sprintf("guest %s is being migrated to %s; if the migration has just finished, try again in a moment", message.Quote(h.Guest), tf.Host))
+				return h, api.Errorf(api.KindInUse, "guest %s is being migrated to %s; if the migration has just finished, try again in a moment", message.Quote(h.Guest), tf.Host)
 			}
 			return h, usageError(api.KindInUse, v, "is used", tf.Host, "by guest "+message.Quote(h.Guest), "stop or migrate that guest")
 		}
@@ -155,7 +155,7 @@ func (tf *Transfers) Keep(ctx context.Context, req api.RetainRequest) error {
 		}
 	}
 	if role.Mode() == model.ModeEX && v.HasTag(model.TagShared) {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is tagged %s and cannot be locked exclusively", v.Name(), model.TagShared))
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s and cannot be locked exclusively", v.Name(), model.TagShared)
 	}
 	now, err := tf.Observer.Observe(ctx)
 	if err != nil {

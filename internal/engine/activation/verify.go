@@ -43,7 +43,7 @@ func (vf *Verifier) verify(ctx context.Context, e *executor.Effect, want model.L
 func (vf *Verifier) compare(ctx context.Context, e *executor.Effect, want model.LockMode, vols []model.Volume) (after *inventory.Observation, wrong []model.Volume, err error) {
 	if e.TimedOut() {
 		vf.Executor.Finish(ctx, e, false, "unknown until the command exits")
-		return nil, nil, api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
+		return nil, nil, api.Errorf(api.KindUnknown, "%v; virtlvm checks the result when the command exits", e.Err)
 	}
 	now, err := vf.Observer.Observe(ctx)
 	if err != nil {
@@ -70,7 +70,7 @@ func (vf *Verifier) refresh(ctx context.Context, mode model.LockMode, vols []mod
 		return err
 	}
 	if e.Err != nil {
-		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot refresh active volume %s: %v", vols[0].Name(), e.Err))
+		return api.Errorf(executor.KindOf(e.Err), "cannot refresh active volume %s: %v", vols[0].Name(), e.Err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (vf *Verifier) explain(ctx context.Context, e *executor.Effect, wrong []mod
 		return api.NewError(le.Kind(), fmt.Sprintf("%s: %v", wrong[0].Name(), le))
 	}
 	if e.Err != nil {
-		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s: %v", wrong[0].Name(), e.Err))
+		return api.Errorf(executor.KindOf(e.Err), "%s: %v", wrong[0].Name(), e.Err)
 	}
 	return vf.explainSkipped(ctx, e, wrong[0], after.OfVolume(wrong[0]))
 }
@@ -98,27 +98,27 @@ func (vf *Verifier) explainFailure(ctx context.Context, v model.Volume, f lvm.Fa
 	case lvm.HeldElsewhere:
 		return vf.Locks.ExplainHeld(ctx, v)
 	case lvm.InUse:
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot deactivate %s: it is open on this host: %s", v.Name(), vf.usedBy(v)))
+		return api.Errorf(api.KindInUse, "cannot deactivate %s: it is open on this host: %s", v.Name(), vf.usedBy(v))
 	case lvm.SharedNotPossible:
 		return cannotShare(v.Name(), f.Type)
 	case lvm.LockdDown:
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s: lvmlockd is not running on this host; start it, with '--adopt 1' if it left orphaned locks", v.Name()))
+		return api.Errorf(api.KindLocking, "%s: lvmlockd is not running on this host; start it, with '--adopt 1' if it left orphaned locks", v.Name())
 	default:
 	}
 	return api.NewError(le.Kind(), le.Error())
 }
 
 func cannotShare(name, segType string) error {
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("cannot activate %s in shared mode: LVM does not support shared activation of type %s", name, segType))
+	return api.Errorf(api.KindUnsupported, "cannot activate %s in shared mode: LVM does not support shared activation of type %s", name, segType)
 }
 
 // explainSkipped explains an lvchange that reported success and left a volume in the wrong state.
 func (vf *Verifier) explainSkipped(ctx context.Context, e *executor.Effect, v model.Volume, state model.Actual) error {
 	activating := e.Kind != "deactivate"
 	if why := vf.LVM.WhySkipped(ctx, activating && !state.Active); why != "" {
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why))
+		return api.Errorf(api.KindLocking, "cannot %s %s on %s: %s", e.Kind, v.Name(), vf.Host, why)
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command show %d'", e.Kind, v.Name(), state, e.ID))
+	return api.Errorf(api.KindLocking, "cannot %s %s: lvchange reported success, but its state is: %s; see 'virtlvm command show %d'", e.Kind, v.Name(), state, e.ID)
 }
 
 // confirmLeases verifies that the backend confirms the locks that lvmlockd lists for this host.
@@ -132,7 +132,7 @@ func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
 	}
 	holders, err := vf.Locks.HoldersAll(ctx, all[0].vg, vols)
 	if err != nil {
-		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd lists the locks, but the lock manager cannot confirm them: %v", err))
+		return api.Errorf(api.KindLocking, "lvmlockd lists the locks, but the lock manager cannot confirm them: %v", err)
 	}
 	for _, t := range all {
 		confirmed := false
@@ -140,7 +140,7 @@ func (vf *Verifier) confirmLeases(ctx context.Context, all []Acquired) error {
 			confirmed = confirmed || h.Self && h.Mode.Covers(t.hold.Wanted())
 		}
 		if !confirmed {
-			return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd reports a lock on %s that the on-disk lease does not confirm; see 'sanlock client status' and 'lvmlockctl --info'", t.volume.Name()))
+			return api.Errorf(api.KindLocking, "lvmlockd reports a lock on %s that the on-disk lease does not confirm; see 'sanlock client status' and 'lvmlockctl --info'", t.volume.Name())
 		}
 	}
 	return nil

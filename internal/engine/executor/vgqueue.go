@@ -80,7 +80,7 @@ func (qs *Queues) Lock(ctx context.Context, vg string) (unlock func(), err error
 	case <-q.lock:
 		return qs.locked(vg, q)
 	case <-ctx.Done():
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s is busy: timed out waiting for another operation on the volume group; see 'virtlvm command list' and try again", vg))
+		return nil, api.Errorf(api.KindUnknown, "%s is busy: timed out waiting for another operation on the volume group; see 'virtlvm command list' and try again", vg)
 	}
 }
 
@@ -155,7 +155,7 @@ func (qs *Queues) Changes() map[string]uint64 {
 // Check fails if an LVM command hangs on a VG.
 func (qs *Queues) Check(vg string) error {
 	if text := qs.Stuck(vg); text != "" {
-		return api.NewError(api.KindStuck, fmt.Sprintf("%s is stuck: %s", vg, text))
+		return api.Errorf(api.KindStuck, "%s is stuck: %s", vg, text)
 	}
 	return nil
 }

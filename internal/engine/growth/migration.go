@@ -74,7 +74,7 @@ func (x *Extender) ExtendIncoming(ctx context.Context, peer string, q api.Extend
 			return api.ExtendAnswer{Unused: true}, nil
 		}
 	}
-	return a, api.NewError(api.KindBusy, fmt.Sprintf("%s does not hold %s for a migration from %s", x.Host, q.Volume, peer))
+	return a, api.Errorf(api.KindBusy, "%s does not hold %s for a migration from %s", x.Host, q.Volume, peer)
 }
 
 // extendCopy extends a volume into which a migration copies a disk.

@@ -1,8 +1,6 @@
 package hold
 
 import (
-	"fmt"
-
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/message"
@@ -29,26 +27,26 @@ func (s Set) refusal(h model.Hold, owner string) error {
 		return s.heldByProcess(h)
 	}
 	if h.Owner == model.OwnerOperator {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name))
+		return api.Errorf(api.KindHeld, "%s is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate %s' first", h.Name, h.Name)
 	}
 	if key, _, ok := model.CommandOf(h.Owner); ok {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key))
+		return api.Errorf(api.KindHeld, "%s is held on this host (%s) by command %s; wait for the command to finish, or cancel it (see 'virtlvm command list')", h.Name, s.env.Host, key)
 	}
 	if h.Phase == model.PhaseEnding {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest)))
+		return api.Errorf(api.KindInUse, "%s of stopped guest %s has not been released on this host yet; see 'virtlvm status' and try again", h.Name, message.Quote(h.Guest))
 	}
 	advice := "stop that guest"
 	if !model.IsProcess(owner) {
 		advice += ", or detach the disk from one of the two guests"
 	}
-	return api.NewError(api.KindHeld, fmt.Sprintf("%s is used on this host (%s) by guest %s as a %s disk; %s", h.Name, s.env.Host, message.Quote(h.Guest), h.Role, advice))
+	return api.Errorf(api.KindHeld, "%s is used on this host (%s) by guest %s as a %s disk; %s", h.Name, s.env.Host, message.Quote(h.Guest), h.Role, advice)
 }
 
 func (s Set) heldByProcess(h model.Hold) error {
 	if h.Phase == model.PhaseEnding {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, s.env.Host, h.Subject()))
+		return api.Errorf(api.KindInUse, "%s has not been released on %s since %s exited and may still be open; see 'virtlvm status' and try again", h.Name, s.env.Host, h.Subject())
 	}
-	return api.NewError(api.KindHeld, fmt.Sprintf("%s is held on %s by %s; wait for that program to exit", h.Name, s.env.Host, h.Subject()))
+	return api.Errorf(api.KindHeld, "%s is held on %s by %s; wait for that program to exit", h.Name, s.env.Host, h.Subject())
 }
 
 // Pinned returns an error if a process holds one of a guest's volumes exclusively, which prevents its migration.

@@ -5,7 +5,6 @@ package inventory
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -127,7 +126,7 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 		ct.Queues.MarkStuck(vg, te, began)
 	}
 	if err != nil {
-		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
+		return nil, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
 	}
 	if len(missing) > 0 {
 		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
@@ -182,7 +181,7 @@ func (ct *Catalog) Forget(ctx context.Context, gone model.Volume) {
 func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {
 	vgs, err := ct.Groups(ctx)
 	if err != nil {
-		return "", api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", name, err))
+		return "", api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", name, err)
 	}
 	for _, vg := range vgs {
 		if vg.Name == name {
@@ -236,10 +235,10 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 	}
 	v, found := inv.ByName[lv]
 	if !ours && (found || inv.lockType == "none") {
-		return model.Volume{}, api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType))
+		return model.Volume{}, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, inv.lockType)
 	}
 	if !found {
-		return model.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("volume %s does not exist in volume group %s", lv, vg))
+		return model.Volume{}, api.Errorf(api.KindNotFound, "volume %s does not exist in volume group %s", lv, vg)
 	}
 	return v, nil
 }
@@ -248,7 +247,7 @@ func (ct *Catalog) ResolveName(ctx context.Context, name string) (model.Volume, 
 func (ct *Catalog) FindByID(ctx context.Context, name, vgUUID, lvUUID string) (model.Volume, error) {
 	v, err := ct.ResolveName(ctx, name)
 	if err == nil && v.ID != (model.VolumeID{VG: vgUUID, LV: lvUUID}) {
-		err = api.NewError(api.KindLocking, fmt.Sprintf("%s is a different volume on %s (UUID %s, expected %s)", v.Name(), ct.Host, v.ID.LV, lvUUID))
+		err = api.Errorf(api.KindLocking, "%s is a different volume on %s (UUID %s, expected %s)", v.Name(), ct.Host, v.ID.LV, lvUUID)
 	}
 	return v, err
 }
@@ -263,7 +262,7 @@ func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume,
 		return model.Volume{}, false, MissingVG(vg)
 	}
 	if inv.Unlocked {
-		return model.Volume{}, false, api.NewError(api.KindLocking, fmt.Sprintf("volume group %s could only be read without its lock; its metadata may be out of date", vg))
+		return model.Volume{}, false, api.Errorf(api.KindLocking, "volume group %s could only be read without its lock; its metadata may be out of date", vg)
 	}
 	v, found := inv.ByName[lv]
 	return v, found, nil
@@ -278,7 +277,7 @@ func (e *MissingVGError) Unwrap() error { return e.err }
 
 // MissingVG returns a MissingVGError.
 func MissingVG(vg string) error {
-	return &MissingVGError{api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))}
+	return &MissingVGError{api.Errorf(api.KindNotFound, "volume group %s was not found on this host", vg)}
 }
 
 // IsGone reports whether err proves that a volume does not exist.

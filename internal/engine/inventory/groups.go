@@ -3,7 +3,6 @@ package inventory
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -87,20 +86,20 @@ func (ct *Catalog) ManagedVGs(ctx context.Context, only string) ([]string, error
 func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error) {
 	vgs, err := ct.Groups(ctx)
 	if err != nil {
-		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups: %v", err))
+		return nil, api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
 	}
 	var all []string
 	for _, vg := range vgs {
 		ours, _ := ct.Scope.Manages(vg.Name, vg.LockType)
 		if only != "" && vg.Name == only && !ours {
-			return nil, api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s)", only, vg.LockType))
+			return nil, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s)", only, vg.LockType)
 		}
 		if ours && (only == "" || vg.Name == only) {
 			all = append(all, vg.Name)
 		}
 	}
 	if only != "" && len(all) == 0 {
-		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", only))
+		return nil, api.Errorf(api.KindNotFound, "volume group %s was not found on this host", only)
 	}
 	return all, nil
 }
@@ -116,10 +115,10 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 		}
 		var err error
 		if known, err = ct.Groups(ctx); err != nil { // it may be new
-			return "", api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups of %s: %v", ct.Host, err))
+			return "", api.Errorf(executor.KindOf(err), "cannot list the volume groups of %s: %v", ct.Host, err)
 		}
 	}
-	return "", api.NewError(api.KindNotFound, fmt.Sprintf("%s has no managed volume group %s", ct.Host, vg))
+	return "", api.Errorf(api.KindNotFound, "%s has no managed volume group %s", ct.Host, vg)
 }
 
 // groupOf returns a list that contains the VG if it exists. A listing of its volumes, which callers need anyway,

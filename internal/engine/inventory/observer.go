@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -72,7 +71,7 @@ func (ob *Observer) observe(ctx context.Context) (Observation, error) {
 	}
 	devices, err := ob.LVM.Devices()
 	if err != nil {
-		return Observation{}, api.NewError(api.KindLocking, fmt.Sprintf("cannot read this host's devices: %v", err))
+		return Observation{}, api.Errorf(api.KindLocking, "cannot read this host's devices: %v", err)
 	}
 	// Clear these problems now; the next full pass may be an interval away.
 	ob.Health.Set("locks", nil)
@@ -97,10 +96,10 @@ func (l Observation) UsableOn(host, vg string) error {
 		if len(l.Locks.Orphans) > 0 {
 			advice = "its orphaned locks still protect their volumes: restart it with 'lvmlockd --adopt 1', or reboot " + host
 		}
-		return api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd is not running on %s; %s", host, advice))
+		return api.Errorf(api.KindLocking, "lvmlockd is not running on %s; %s", host, advice)
 	}
 	if g, ok := l.Locks.VGs[vg]; !ok || !g.Started {
-		return api.NewError(api.KindLocking, fmt.Sprintf("the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg))
+		return api.Errorf(api.KindLocking, "the lockspace of %s is not started on %s; run 'vgchange --lockstart %s' and check for 'lvm_%s' in 'lvmlockctl --info'", vg, host, vg, vg)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -104,8 +103,8 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 		}
 	}
 	if inv == nil && v.VG == "" {
-		return nil, api.NewError(api.KindLocking, fmt.Sprintf("the guest is registered in volume group %s, which was not found on this host; "+
-			"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest on this host", vg))
+		return nil, api.Errorf(api.KindLocking, "the guest is registered in volume group %s, which was not found on this host; "+
+			"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest on this host", vg)
 	}
 	if !v.HasTag(model.TagRegistered) {
 		return nil, nil

@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -67,7 +66,7 @@ func (rs *Resolver) Next(ctx context.Context, walks []Walk) ([]Image, error) {
 		}
 		for _, f := range found {
 			if f.Err != nil && rs.mayBeManaged(ctx, f) {
-				return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("disk %q: %v", w.Disk, f.Err))
+				return nil, api.Errorf(api.KindBadRequest, "disk %q: %v", w.Disk, f.Err)
 			}
 			all = append(all, Image{Found: f, Disk: w.Disk})
 		}
@@ -136,12 +135,12 @@ func (rs *Resolver) WithNames(ref domain.Ref) (domain.Ref, error) {
 	}
 	dev, ok := devices[ref.DMUUID]
 	if !ok {
-		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf(
-			"a disk refers to device UUID %s, which is not active on this host; specify the disk as /dev/VG/LV", ref.DMUUID))
+		return ref, api.Errorf(api.KindBadRequest,
+			"a disk refers to device UUID %s, which is not active on this host; specify the disk as /dev/VG/LV", ref.DMUUID)
 	}
 	vg, lv, ok := lvm.SplitMapperName(dev.Name)
 	if !ok {
-		return ref, api.NewError(api.KindBadRequest, fmt.Sprintf("disk device %s is not a regular logical volume", dev.Name))
+		return ref, api.Errorf(api.KindBadRequest, "disk device %s is not a regular logical volume", dev.Name)
 	}
 	return domain.Ref{VG: vg, LV: lv, DMUUID: ref.DMUUID}, nil
 }
@@ -158,22 +157,22 @@ func (rs *Resolver) needFor(inv *Listing, im *Image) (model.Need, bool, error) {
 		return model.Need{}, false, nil
 	}
 	if !ok {
-		return model.Need{}, false, api.NewError(api.KindNotFound, fmt.Sprintf("volume %s/%s (disk %s) does not exist", ref.VG, ref.LV, im.Disk))
+		return model.Need{}, false, api.Errorf(api.KindNotFound, "volume %s/%s (disk %s) does not exist", ref.VG, ref.LV, im.Disk)
 	}
 	if ref.DMUUID != "" && v.ID.DMUUID() != ref.DMUUID {
-		return model.Need{}, false, api.NewError(api.KindLocking, fmt.Sprintf(
-			"the active device of %s belongs to a different volume than LVM reports under that name; compare 'dmsetup info' and 'lvs -o+lv_uuid' before you start the guest again", v.Name()))
+		return model.Need{}, false, api.Errorf(api.KindLocking,
+			"the active device of %s belongs to a different volume than LVM reports under that name; compare 'dmsetup info' and 'lvs -o+lv_uuid' before you start the guest again", v.Name())
 	}
 	if backend := rs.Locks.For(inv.VG); !backend.Capabilities().Lockd {
 		if err := claimTypes(inv, v); err != nil {
 			return model.Need{}, false, err
 		}
 	} else if v.LockLV == v.ID.LV && !backend.Protects(v) {
-		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf("%s has no lock of its own (type %s); virtlvm cannot protect it", v.Name(), v.SegType))
+		return model.Need{}, false, api.Errorf(api.KindUnsupported, "%s has no lock of its own (type %s); virtlvm cannot protect it", v.Name(), v.SegType)
 	}
 	if im.Role.Mode() == model.ModeEX && v.Template() {
-		return model.Need{}, false, api.NewError(api.KindUnsupported, fmt.Sprintf(
-			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk))
+		return model.Need{}, false, api.Errorf(api.KindUnsupported,
+			"%s is tagged %s (a template or cluster disk), but disk %s is writable; clone the guest, mark the disk read-only, or run 'virtlvm volume template --undo %[1]s'", v.Name(), model.TagShared, im.Disk)
 	}
 	return model.Need{Volume: v, Role: im.Role, Disk: im.Disk, Source: im.Source.String()}, true, nil
 }
@@ -198,8 +197,8 @@ func MergeNeeds(found []Image) ([]model.Need, error) {
 			continue
 		}
 		if old.Role.Mode() == model.ModeEX || f.Need.Role.Mode() == model.ModeEX {
-			return nil, api.NewError(api.KindBadRequest, fmt.Sprintf(
-				"%s is used twice (disk %s as %s, disk %s as %s), and writing to one would corrupt the other; remove one of the disks", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role))
+			return nil, api.Errorf(api.KindBadRequest,
+				"%s is used twice (disk %s as %s, disk %s as %s), and writing to one would corrupt the other; remove one of the disks", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role)
 		}
 	}
 	needs := make([]model.Need, 0, len(merged))
@@ -257,7 +256,7 @@ func (rs *Resolver) AwaitStorage(ctx context.Context, found []Image) error {
 // claimTypes refuses volume types with on-disk metadata of their own, which claims cannot protect.
 func claimTypes(inv *Listing, v model.Volume) error {
 	if is := inv.Unshareable(v); is != "" {
-		return api.NewError(api.KindUnsupported, fmt.Sprintf("%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", v.Name(), is, v.VG))
+		return api.Errorf(api.KindUnsupported, "%s is %s, which virtlvm does not protect in a volume group without lvmlockd; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", v.Name(), is, v.VG)
 	}
 	return nil
 }
@@ -266,7 +265,7 @@ func claimTypes(inv *Listing, v model.Volume) error {
 func (rs *Resolver) checkVanished(ref domain.Ref) error {
 	devices, err := rs.LVM.Devices()
 	if err != nil {
-		return api.NewError(api.KindLocking, fmt.Sprintf("cannot read this host's devices: %v", err))
+		return api.Errorf(api.KindLocking, "cannot read this host's devices: %v", err)
 	}
 	known := false
 	for _, d := range devices {
@@ -281,5 +280,5 @@ func (rs *Resolver) checkVanished(ref domain.Ref) error {
 	if !known {
 		return nil
 	}
-	return api.NewError(api.KindLocking, fmt.Sprintf("LVM cannot find volume group %s, although it has active devices or was previously visible on this host; check its storage paths and the devices file or filter in lvm.conf ('vgs %s')", ref.VG, ref.VG))
+	return api.Errorf(api.KindLocking, "LVM cannot find volume group %s, although it has active devices or was previously visible on this host; check its storage paths and the devices file or filter in lvm.conf ('vgs %s')", ref.VG, ref.VG)
 }

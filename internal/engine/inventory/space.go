@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -22,7 +21,7 @@ func (ct *Catalog) ExtentSize(ctx context.Context, vg string) (extent, free int6
 func (ct *Catalog) Space(ctx context.Context, vg string) (capacity.Group, error) {
 	vgs, err := ct.groupOf(ctx, vg)
 	if err != nil {
-		return capacity.Group{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read volume group %s: %v", vg, err))
+		return capacity.Group{}, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
 	}
 	for _, g := range vgs {
 		if g.Name != vg {
@@ -30,14 +29,14 @@ func (ct *Catalog) Space(ctx context.Context, vg string) (capacity.Group, error)
 		}
 		ours, err := ct.Scope.Manages(vg, g.LockType)
 		if err == nil && !ours {
-			err = api.NewError(api.KindOutOfScope, fmt.Sprintf("volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, g.LockType))
+			err = api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s); see [scope] in virtlvm.toml", vg, g.LockType)
 		}
 		if err == nil {
 			err = ct.Scope.CheckMutable(vg)
 		}
 		return ct.KnownSpace(g), err
 	}
-	return capacity.Group{}, api.NewError(api.KindNotFound, fmt.Sprintf("volume group %s was not found on this host", vg))
+	return capacity.Group{}, api.Errorf(api.KindNotFound, "volume group %s was not found on this host", vg)
 }
 
 // LastListing returns the latest listing of a VG without any I/O. It is empty if there is none.

@@ -169,13 +169,13 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 	snap, err := hk.Guests.Observe()
 	if err != nil {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether the guest is already running on this host: %v", err))
+		return api.Errorf(api.KindUnknown, "cannot determine whether the guest is already running on this host: %v", err)
 	}
 	switch snap.Liveness(d.UUID, d.Name) {
 	case running.Gone:
 		return nil
 	case running.Alive:
-		return api.NewError(api.KindHeld, fmt.Sprintf("the guest already has a QEMU process on this host (pid %d); that process must exit first", snap.ByUUID[d.UUID].PID))
+		return api.Errorf(api.KindHeld, "the guest already has a QEMU process on this host (pid %d); that process must exit first", snap.ByUUID[d.UUID].PID)
 	case running.Unknown:
 	}
 	return api.NewError(api.KindUnknown, "cannot determine whether the guest already has a QEMU process on this host; check its status file in /run/libvirt/qemu and its process")

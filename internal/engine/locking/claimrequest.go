@@ -3,7 +3,6 @@ package locking
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -44,7 +43,7 @@ func (cb *ClaimBackend) queryAll(ctx context.Context, vg string, lvs []string) (
 func (cb *ClaimBackend) queryChunk(ctx context.Context, vg string, lvs []string) (map[string][]api.Claim, error) {
 	members := cb.Settings().Claims[vg]
 	if !slices.Contains(members, cb.Host) || len(members) < 2 {
-		return nil, api.NewError(api.KindLocking, fmt.Sprintf("this host (%s) is not among the members of %s in virtlvm.toml (%s)", cb.Host, vg, strings.Join(members, ", ")))
+		return nil, api.Errorf(api.KindLocking, "this host (%s) is not among the members of %s in virtlvm.toml (%s)", cb.Host, vg, strings.Join(members, ", "))
 	}
 	q := api.ClaimsQuery{VG: vg, Members: members, BootID: cb.BootID, LVs: lvs}
 	type answer struct {
@@ -79,15 +78,15 @@ func (cb *ClaimBackend) queryMember(ctx context.Context, host string, q api.Clai
 	switch kind := api.KindOf(err); {
 	case err == nil:
 	case api.Answered(err), kind != api.KindUnreachable && kind != api.KindUnknown:
-		return nil, api.NewError(kind, fmt.Sprintf("%s, a member of %s, refused the request: %s", host, q.VG, executor.PeerMessage(err)))
+		return nil, api.Errorf(kind, "%s, a member of %s, refused the request: %s", host, q.VG, executor.PeerMessage(err))
 	case cb.Fencing.isFenced(ctx, host):
 		return nil, ErrFenced
 	default:
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf(
-			"%s, a member of %s, did not report its claims (%v), so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, run 'virtlvm host fenced %s' on %s", host, q.VG, err, host, cb.Host))
+		return nil, api.Errorf(api.KindUnknown,
+			"%s, a member of %s, did not report its claims (%v), so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, run 'virtlvm host fenced %s' on %s", host, q.VG, err, host, cb.Host)
 	}
 	if !validAnswer(answer) {
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("%s, a member of %s, reported invalid claims; compare 'virtlvm version' on both hosts", host, q.VG))
+		return nil, api.Errorf(api.KindUnknown, "%s, a member of %s, reported invalid claims; compare 'virtlvm version' on both hosts", host, q.VG)
 	}
 	cb.Fencing.recordBoot(host, answer.BootID)
 	return answer.Claims, nil
@@ -188,11 +187,11 @@ func claimRefusal(v model.Volume, host string, c api.Claim) error {
 	}
 	switch {
 	case c.Claimed == string(model.ModeOff) && c.Active && c.By == "":
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is active on %s but was not activated by virtlvm; to deactivate it, run 'lvchange -an %s' on %s", v.Name(), host, v.Name(), host))
+		return api.Errorf(api.KindHeld, "%s is active on %s but was not activated by virtlvm; to deactivate it, run 'lvchange -an %s' on %s", v.Name(), host, v.Name(), host)
 	case onlyIntent(c):
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is about to be activated on %s%s; try again if that activation fails", v.Name(), host, by))
+		return api.Errorf(api.KindHeld, "%s is about to be activated on %s%s; try again if that activation fails", v.Name(), host, by)
 	case c.Claimed == string(model.ModeSH):
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is claimed in shared mode by %s%s; stop the guest or command that uses it there", v.Name(), host, by))
+		return api.Errorf(api.KindHeld, "%s is claimed in shared mode by %s%s; stop the guest or command that uses it there", v.Name(), host, by)
 	}
-	return api.NewError(api.KindHeld, fmt.Sprintf("%s is claimed exclusively by %s%s; stop the guest that uses it there, or migrate it", v.Name(), host, by))
+	return api.Errorf(api.KindHeld, "%s is claimed exclusively by %s%s; stop the guest that uses it there, or migrate it", v.Name(), host, by)
 }

@@ -3,7 +3,6 @@ package locking
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -55,12 +54,12 @@ func (cb *ClaimBackend) sameMembers(peer string, q api.ClaimsQuery) error {
 	members := cb.Settings().Claims[q.VG]
 	switch {
 	case !cb.Scope.claimed(q.VG):
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s does not manage volume group %s with claims; this requires unsafe_claims in virtlvm.toml and a volume group without lvmlockd", cb.Host, q.VG))
+		return api.Errorf(api.KindLocking, "%s does not manage volume group %s with claims; this requires unsafe_claims in virtlvm.toml and a volume group without lvmlockd", cb.Host, q.VG)
 	case !slices.Equal(members, q.Members):
-		return api.NewError(api.KindLocking, fmt.Sprintf("the members of %s are %s on %s, but %s on %s; configure the same members in virtlvm.toml on all hosts",
-			q.VG, strings.Join(q.Members, ", "), peer, strings.Join(members, ", "), cb.Host))
+		return api.Errorf(api.KindLocking, "the members of %s are %s on %s, but %s on %s; configure the same members in virtlvm.toml on all hosts",
+			q.VG, strings.Join(q.Members, ", "), peer, strings.Join(members, ", "), cb.Host)
 	case !slices.Contains(members, peer):
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s is not a member of %s (%s)", peer, q.VG, strings.Join(members, ", ")))
+		return api.Errorf(api.KindForbidden, "%s is not a member of %s (%s)", peer, q.VG, strings.Join(members, ", "))
 	}
 	return nil
 }
@@ -70,7 +69,7 @@ func (cb *ClaimBackend) sameMembers(peer string, q api.ClaimsQuery) error {
 func (cb *ClaimBackend) localClaims(vg string, lvs []string) ([]api.Claim, error) {
 	devices, err := cb.LVM.Devices()
 	if err != nil {
-		return nil, api.NewError(api.KindLocking, fmt.Sprintf("cannot read the devices of %s: %v", cb.Host, err))
+		return nil, api.Errorf(api.KindLocking, "cannot read the devices of %s: %v", cb.Host, err)
 	}
 	found := map[string]*api.Claim{}
 	of := func(lv string) *api.Claim {

@@ -3,7 +3,6 @@ package locking
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -100,11 +99,11 @@ func (d *DLM) ask(ctx context.Context, vg string, h lease.Host) (a memberAnswer)
 	case h.Self:
 		a.LockdAnswer, a.err = d.answer(ctx, d.Host, q)
 	case h.Name == "":
-		a.err = api.NewError(api.KindLocking, fmt.Sprintf("dlm node %d has no name; set it in the node list of corosync.conf", h.ID))
+		a.err = api.Errorf(api.KindLocking, "dlm node %d has no name; set it in the node list of corosync.conf", h.ID)
 	default:
 		var err error
 		if a.LockdAnswer, err = api.CallLockd.Do(d.Branch(ctx, "locks of "+h.Name), d.Remote, h.Name, q); err != nil {
-			a.err = api.NewError(api.KindLocking, fmt.Sprintf("%s is in the lockspace of %s, but did not report its locks: %s", h.Name, vg, executor.PeerMessage(err)))
+			a.err = api.Errorf(api.KindLocking, "%s is in the lockspace of %s, but did not report its locks: %s", h.Name, vg, executor.PeerMessage(err))
 		}
 	}
 	return a
@@ -117,7 +116,7 @@ func (d *DLM) answer(ctx context.Context, _ string, q api.LockdQuery) (api.Lockd
 		return api.LockdAnswer{}, err
 	}
 	if !local.VGs[q.VG].Started { // dlm keeps the locks of an lvmlockd that has exited
-		return api.LockdAnswer{}, api.NewError(api.KindLocking, fmt.Sprintf("lvmlockd on %s is stopped or has not started the lockspace of %s", d.Host, q.VG))
+		return api.LockdAnswer{}, api.Errorf(api.KindLocking, "lvmlockd on %s is stopped or has not started the lockspace of %s", d.Host, q.VG)
 	}
 	answer := api.LockdAnswer{Modes: map[string]string{}}
 	for lv, mode := range local.VGs[q.VG].Locks {

@@ -105,7 +105,7 @@ func (fe *Fencing) withdrawFenced(ctx context.Context, host string) error {
 	case names == "":
 		names = "none"
 	}
-	return api.NewError(api.KindNotFound, fmt.Sprintf("%s is not declared fenced on %s; fenced hosts: %s", host, fe.Host, names))
+	return api.Errorf(api.KindNotFound, "%s is not declared fenced on %s; fenced hosts: %s", host, fe.Host, names)
 }
 
 // mayBeFenced refuses this host, non-members and reachable hosts.
@@ -177,7 +177,7 @@ func (fe *Fencing) recordContact(ctx context.Context, host, bootID string) error
 	}
 	// Complete the write even if the caller has gone.
 	if err := fe.dropFenced(context.WithoutCancel(ctx), f); err != nil {
-		return api.NewError(api.KindOf(err), fmt.Sprintf("%s is back online, but its fenced status cannot be cleared in the journal: %v", host, err))
+		return api.Errorf(api.KindOf(err), "%s is back online, but its fenced status cannot be cleared in the journal: %v", host, err)
 	}
 	declaration := fmt.Sprintf("%s was declared fenced (by %s, at %s)", host, f.By, time.UnixMilli(f.At).Format("15:04:05"))
 	text := host + " is back online and no longer considered fenced"
@@ -211,9 +211,9 @@ func (fe *Fencing) sameHost(ctx context.Context, host, bootID string) error {
 	there, err := api.CallHello.Do(short, fe.Remote, host, api.None{})
 	switch {
 	case err != nil:
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host))
+		return api.Errorf(api.KindUnknown, "%s cannot connect back to %s to verify that the host name is unique (%s); run 'virtlvm peer test %s' on %s", fe.Host, host, executor.PeerMessage(err), host, fe.Host)
 	case there.BootID != "" && there.BootID != bootID: // older versions send none
-		return api.NewError(api.KindLocking, fmt.Sprintf("two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host))
+		return api.Errorf(api.KindLocking, "two hosts are named %s: the one that contacted %s is not the one reachable under that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", host, fe.Host)
 	}
 	fe.recordBoot(host, bootID)
 	return nil

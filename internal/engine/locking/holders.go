@@ -45,7 +45,7 @@ const (
 func (lk *Locks) ExplainHeld(ctx context.Context, v model.Volume) error {
 	holders, err := lk.winner(ctx, v)
 	if err != nil {
-		return api.NewError(api.KindHeld, fmt.Sprintf("%s is locked by another host, which cannot be identified (%v)", v.Name(), err))
+		return api.Errorf(api.KindHeld, "%s is locked by another host, which cannot be identified (%v)", v.Name(), err)
 	}
 	return lk.HeldBy(v, holders)
 }
@@ -68,7 +68,7 @@ func (lk *Locks) HeldBy(v model.Volume, holders []model.Holder) error {
 		}
 	}
 	if len(others) == 0 && len(holders) > 0 {
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s has an orphaned lease from a previous lvmlockd process on this host; start lvmlockd with '--adopt 1', or reboot this host", v.Name()))
+		return api.Errorf(api.KindLocking, "%s has an orphaned lease from a previous lvmlockd process on this host; start lvmlockd with '--adopt 1', or reboot this host", v.Name())
 	}
 	if len(others) == 0 {
 		return api.WrapError(api.KindHeld, fmt.Sprintf("%s was locked by another host a moment ago, but is now free; try again", v.Name()), ErrUnsettled)

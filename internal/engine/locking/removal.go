@@ -1,7 +1,6 @@
 package locking
 
 import (
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -32,5 +31,5 @@ func (sc *Scope) CheckMember() error {
 	if !sc.Removed(sc.Host) {
 		return nil
 	}
-	return api.NewError(api.KindForbidden, fmt.Sprintf("%s was removed from the cluster, so it starts no guest on the shared storage; to join again, run 'virtlvm setup'", sc.Host))
+	return api.Errorf(api.KindForbidden, "%s was removed from the cluster, so it starts no guest on the shared storage; to join again, run 'virtlvm setup'", sc.Host)
 }

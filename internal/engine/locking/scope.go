@@ -1,7 +1,6 @@
 package locking
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 
@@ -81,8 +80,8 @@ func (sc *Scope) Manages(vg, lockType string) (bool, error) {
 	case "": // gone since it was listed
 		return false, nil
 	}
-	return false, api.NewError(api.KindUnsupported, fmt.Sprintf(
-		"volume group %s uses lock type %s, which virtlvm does not support yet; add it to [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType))
+	return false, api.Errorf(api.KindUnsupported,
+		"volume group %s uses lock type %s, which virtlvm does not support yet; add it to [scope] exclude in virtlvm.toml to start guests on it unprotected", vg, lockType)
 }
 
 // IsManaged is Manages with the lock type that LVM last reported.
@@ -127,7 +126,7 @@ func (sc *Scope) CheckMutable(vg string) error {
 	if !sc.claimed(vg) {
 		return nil
 	}
-	return api.NewError(api.KindUnsupported, fmt.Sprintf("volume group %s does not use lvmlockd, so virtlvm cannot create, resize, tag or remove its volumes: two hosts could modify the metadata concurrently; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", vg, vg))
+	return api.Errorf(api.KindUnsupported, "volume group %s does not use lvmlockd, so virtlvm cannot create, resize, tag or remove its volumes: two hosts could modify the metadata concurrently; to convert the volume group, deactivate its volumes on all hosts and run 'vgchange --lock-type sanlock %s' (prerequisites: /usr/share/doc/virtlvm/how-to/set-up-hosts.md)", vg, vg)
 }
 
 // KnownVGs returns the managed VGs with a lockspace, as of the last full pass.

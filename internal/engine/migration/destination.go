@@ -90,7 +90,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		}
 	}
 	if !dst.Remote.Configured() {
-		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("its volumes are held by %s, but %s", source, executor.ErrNoPeers))
+		return nil, api.Errorf(api.KindUnsupported, "its volumes are held by %s, but %s", source, executor.ErrNoPeers)
 	}
 	if err := dst.awaitEnded(ctx, t); err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		return nil, here.err
 	}
 	if err != nil {
-		return nil, api.NewError(api.KindOf(err), fmt.Sprintf("%s holds its volumes and did not share them: %s", source, executor.PeerMessage(err)))
+		return nil, api.Errorf(api.KindOf(err), "%s holds its volumes and did not share them: %s", source, executor.PeerMessage(err))
 	}
 	if !shared.Migrating {
 		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source+" reports no live migration of the guest in progress")
@@ -124,7 +124,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		return nil, err
 	}
 	if !handoff.ValidID(shared.Grant) {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant)))
+		return nil, api.Errorf(api.KindInternal, "%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant))
 	}
 	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: shared.Grant, Peer: source}, here.seen
 	if err := dst.acquireShared(ctx, t, here.found, shared, arrival); err != nil {
@@ -163,7 +163,7 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 			return nil
 		}
 		if !dst.Retry(ctx, end, time.Second) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again", left[0].Name, left[0].Phase))
+			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again", left[0].Name, left[0].Phase)
 		}
 	}
 }
@@ -211,7 +211,7 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 		v, known := byName[l.Name]
 		if !known {
 			if v, err = dst.Catalog.ResolveName(ctx, l.Name); err != nil {
-				return api.NewError(api.KindOf(err), fmt.Sprintf("a volume of the guest is unavailable on the destination host: %v", err))
+				return api.Errorf(api.KindOf(err), "a volume of the guest is unavailable on the destination host: %v", err)
 			}
 		}
 		need, err := sharedNeed(v, l)
@@ -223,7 +223,7 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 	}
 	for _, f := range found {
 		if f.Managed && !offered[f.Need.Volume.ID] && !arrival.provides(f) {
-			return api.NewError(api.KindHeld, fmt.Sprintf("the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer))
+			return api.Errorf(api.KindHeld, "the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer)
 		}
 	}
 	return dst.acquireAll(ctx, t, needs)
@@ -250,13 +250,13 @@ func (dst *Destination) acquireAll(ctx context.Context, t activation.Request, ne
 // sharedNeed returns the need for a volume that the source shares, after verifying its UUIDs and role.
 func sharedNeed(v model.Volume, l api.LentVolume) (model.Need, error) {
 	if v.ID != (model.VolumeID{VG: l.VGUUID, LV: l.LVUUID}) {
-		return model.Need{}, api.NewError(api.KindLocking, fmt.Sprintf("%s is a different volume on this host (UUID %s) than on the source host (UUID %s)", l.Name, v.ID.LV, l.LVUUID))
+		return model.Need{}, api.Errorf(api.KindLocking, "%s is a different volume on this host (UUID %s) than on the source host (UUID %s)", l.Name, v.ID.LV, l.LVUUID)
 	}
 	role := model.Role(l.Role)
 	switch role {
 	case model.RoleWritable, model.RoleShareable, model.RoleReadOnly, model.RoleBacking, model.RoleMirror:
 	default:
-		return model.Need{}, api.NewError(api.KindUnsupported, fmt.Sprintf("the source host uses %s in role %q, which this version does not support", l.Name, l.Role))
+		return model.Need{}, api.Errorf(api.KindUnsupported, "the source host uses %s in role %q, which this version does not support", l.Name, l.Role)
 	}
 	return model.Need{Volume: v, Role: role}, nil
 }
@@ -280,14 +280,14 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 		return false, err
 	}
 	if !ok || carried.ID != grant.ID {
-		return false, api.NewError(api.KindHeld, fmt.Sprintf("guest %s is being migrated to this host from %s; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)", message.Quote(t.Guest), grant.Peer))
+		return false, api.Errorf(api.KindHeld, "guest %s is being migrated to this host from %s; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)", message.Quote(t.Guest), grant.Peer)
 	}
 	// Allow a busy source more than the default timeout.
 	asking, done := context.WithTimeout(ctx, settleTimeout)
 	defer done()
 	answer, err := dst.askGrant(asking, t.Owner, grant, true)
 	if err != nil {
-		err = api.NewError(api.KindUnknown, fmt.Sprintf("%s did not confirm that the migration is still in progress: %v", grant.Peer, err))
+		err = api.Errorf(api.KindUnknown, "%s did not confirm that the migration is still in progress: %v", grant.Peer, err)
 		dst.History.AddStep(ctx, t.Owner, model.StepFailed, err.Error())
 		return false, err
 	}
@@ -384,9 +384,9 @@ func (dst *Destination) notSaved(guest string) error {
 		return api.NewError(api.KindUnknown, err.Error())
 	}
 	if saved {
-		return api.NewError(api.KindInUse, fmt.Sprintf(
+		return api.Errorf(api.KindInUse,
 			"the guest has an outdated managed-save image on %s, and restoring it at the next start would corrupt its disks; run 'virsh managedsave-remove %s' on %s first",
-			dst.Host, message.Quote(guest), dst.Host))
+			dst.Host, message.Quote(guest), dst.Host)
 	}
 	return nil
 }

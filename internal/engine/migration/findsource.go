@@ -86,7 +86,7 @@ func (dst *Destination) confirmSource(ctx context.Context, t activation.Request,
 	}
 	source, err := dst.sourceOf(ctx, t, found, locking.Hints{})
 	if err == nil && source != "" && source != guessed {
-		err = api.NewError(api.KindHeld, fmt.Sprintf("its volumes are now held by %s instead of %s; try again", source, guessed))
+		err = api.Errorf(api.KindHeld, "its volumes are now held by %s instead of %s; try again", source, guessed)
 	}
 	return found, err
 }
@@ -167,13 +167,13 @@ func (dst *Destination) sourceAmong(ctx context.Context, t activation.Request, v
 	for _, h := range holders {
 		switch {
 		case h.Self && dst.runsHere(t.Owner):
-			return "", api.NewError(api.KindHeld, fmt.Sprintf("guest %s is already running on this host", message.Quote(t.Guest)))
+			return "", api.Errorf(api.KindHeld, "guest %s is already running on this host", message.Quote(t.Guest))
 		case h.Self:
 			// Later steps wait for an earlier migration's release and refuse an operator's hold.
 		case h.State != model.HostLive && h.State != model.HostUnknown: // an answer will prove that it is alive
 			return "", dst.Locks.ExplainHeld(ctx, v)
 		case h.Twin:
-			return "", api.NewError(api.KindLocking, fmt.Sprintf("its volumes are held by %s, but two hosts have that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", h.Label()))
+			return "", api.Errorf(api.KindLocking, "its volumes are held by %s, but two hosts have that name; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host", h.Label())
 		case source != "" && source != h.Label():
 			return "", api.WrapError(api.KindHeld, fmt.Sprintf("its volumes are held by two hosts, %s and %s; check where the guest is running and that virtlvmd is running on both hosts", source, h.Label()), errTwoHolders)
 		default:

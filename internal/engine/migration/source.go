@@ -3,7 +3,6 @@ package migration
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -82,7 +81,7 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 		if src.Monitor.mayBeStale(h) {
 			src.Monitor.checkStaleSource(ctx, uuid, h)
 			if src.Holds.Unchanged(h) || len(src.Monitor.staleHolds(uuid)) > 0 {
-				return api.NewError(api.KindHeld, fmt.Sprintf("guest %s was left paused on %s by its migration to %s; run 'virtlvm status' on the source host for instructions", message.Quote(h.Guest), src.Host, h.Grant.Peer))
+				return api.Errorf(api.KindHeld, "guest %s was left paused on %s by its migration to %s; run 'virtlvm status' on the source host for instructions", message.Quote(h.Guest), src.Host, h.Grant.Peer)
 			}
 			return nil // all holds of a guest have the same grant
 		}
@@ -140,14 +139,14 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*runn
 	for {
 		snap, err := src.Guests.Observe()
 		if err != nil {
-			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether guest %s is migrating: %v", message.Quote(req.Guest), err))
+			return nil, api.Errorf(api.KindUnknown, "cannot determine whether guest %s is migrating: %v", message.Quote(req.Guest), err)
 		}
 		g, listed := snap.ByUUID[req.UUID]
 		switch snap.Liveness(req.UUID, "") {
 		case running.Gone:
 			return nil, nil //nolint:nilnil // no migration is an answer, not an error
 		case running.Unknown:
-			return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest)))
+			return nil, api.Errorf(api.KindUnknown, "cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest))
 		case running.Alive:
 		}
 		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
@@ -188,7 +187,7 @@ func (src *Source) awaitShareable(ctx context.Context, s lifecycle.Snapshot, g r
 			return seen, src.Preflight.Shareable(read, g.UUID)
 		}
 		if !src.Retry(ctx, end, time.Second) {
-			return nil, api.NewError(api.KindLocking, fmt.Sprintf("%s of guest %s is not yet held exclusively on %s; try again in a moment, or run 'virtlvm status' on that host", waiting, message.Quote(g.Name), src.Host))
+			return nil, api.Errorf(api.KindLocking, "%s of guest %s is not yet held exclusively on %s; try again in a moment, or run 'virtlvm status' on that host", waiting, message.Quote(g.Name), src.Host)
 		}
 	}
 }

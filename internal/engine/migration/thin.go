@@ -2,7 +2,6 @@ package migration
 
 import (
 	"context"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -18,13 +17,13 @@ func (src *Source) admitThin(ctx context.Context, peer string, req api.LendReque
 			continue
 		}
 		if h.IsRecord() {
-			return api.NewError(api.KindUnsupported, fmt.Sprintf("virtlvm on %s is too old to keep the record of a registered guest; upgrade it first", peer))
+			return api.Errorf(api.KindUnsupported, "virtlvm on %s is too old to keep the record of a registered guest; upgrade it first", peer)
 		}
 		switch v, err := src.Extender.Describe(ctx, h.Target()); {
 		case err != nil:
 			return err
 		case v.Thin():
-			return api.NewError(api.KindUnsupported, fmt.Sprintf("virtlvm on %s is too old to extend the thin volume %s; upgrade it first", peer, h.Name))
+			return api.Errorf(api.KindUnsupported, "virtlvm on %s is too old to extend the thin volume %s; upgrade it first", peer, h.Name)
 		}
 	}
 	return nil

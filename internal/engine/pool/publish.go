@@ -132,7 +132,7 @@ func (p *Publisher) submit(ctx context.Context, pool string, r *request) error {
 	case err != nil:
 		return err
 	}
-	return api.NewError(api.KindNotFound, fmt.Sprintf("storage pool %q does not list the active volume %s", pool, message.List(r.missing)))
+	return api.Errorf(api.KindNotFound, "storage pool %q does not list the active volume %s", pool, message.List(r.missing))
 }
 
 func (p *Publisher) serve(ctx context.Context, pool string, requests []*request) error {

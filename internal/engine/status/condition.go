@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -44,7 +43,7 @@ type VolumeCondition struct {
 func (rp *Reporter) Conditions(ctx context.Context) ([]Condition, error) {
 	vgs, err := rp.Catalog.Groups(ctx)
 	if err != nil {
-		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot list the volume groups: %v", err))
+		return nil, api.Errorf(executor.KindOf(err), "cannot list the volume groups: %v", err)
 	}
 	now, observeErr := rp.Observer.Observe(ctx)
 	all := make([]Condition, 0, len(vgs))

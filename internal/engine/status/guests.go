@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"sort"
 
 	"virtlvm/internal/api"
@@ -15,7 +14,7 @@ import (
 func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 	snap, err := rp.Guests.Observe()
 	if err != nil {
-		return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot read the state of the guests: %v", err))
+		return nil, api.Errorf(api.KindInternal, "cannot read the state of the guests: %v", err)
 	}
 	now, observeErr := rp.Observer.Observe(ctx)
 	byUUID := map[string]*api.Guest{}

@@ -2,7 +2,6 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -28,11 +27,11 @@ func (rp *Reporter) LocksHere(ctx context.Context, q api.LocksQuery) (api.LocksA
 		return api.LocksAnswer{}, err
 	}
 	if now.Locks.SanlockDown && !now.Claimed[q.VG] {
-		return api.LocksAnswer{}, api.NewError(api.KindLocking, fmt.Sprintf("neither lvmlockd nor sanlock is responding on %s, so its locks cannot be determined", rp.Host))
+		return api.LocksAnswer{}, api.Errorf(api.KindLocking, "neither lvmlockd nor sanlock is responding on %s, so its locks cannot be determined", rp.Host)
 	}
 	open, err := rp.LVM.OpenCounts(ctx)
 	if err != nil {
-		return api.LocksAnswer{}, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine which volumes are open on %s: %v", rp.Host, err))
+		return api.LocksAnswer{}, api.Errorf(executor.KindOf(err), "cannot determine which volumes are open on %s: %v", rp.Host, err)
 	}
 	answer := api.LocksAnswer{Started: now.Started(q.VG), Volumes: rp.localLocks(q.VG, vgUUID, now, open)}
 	if now.Claimed[q.VG] {

@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sort"
@@ -45,7 +44,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 	}
 	open, err := rp.LVM.OpenCounts(ctx)
 	if err != nil {
-		return nil, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot determine which volumes are open: %v", err))
+		return nil, api.Errorf(executor.KindOf(err), "cannot determine which volumes are open: %v", err)
 	}
 	all := []api.Volume{}
 	if inv == nil {
@@ -123,7 +122,7 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 	}
 	i := slices.IndexFunc(link(all), func(view api.Volume) bool { return view.UUID == v.ID.LV })
 	if i < 0 {
-		return api.Volume{}, api.NewError(api.KindNotFound, fmt.Sprintf("%s no longer exists", v.Name()))
+		return api.Volume{}, api.Errorf(api.KindNotFound, "%s no longer exists", v.Name())
 	}
 	view, content := all[i], rp.Inspector.Inspect(ctx, v, "", true)
 	view.Children, view.VirtualSize, view.Encrypted = content.Overlays, content.VirtualSize(), content.Image.Encrypted()

@@ -37,7 +37,7 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 func (ed *Editor) reread(ctx context.Context, v model.Volume) (model.Volume, error) {
 	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
 	if err == nil && (!found || now.ID != v.ID) {
-		err = api.NewError(api.KindNotFound, fmt.Sprintf("volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV))
+		err = api.Errorf(api.KindNotFound, "volume %s (UUID %s) no longer exists", v.Name(), v.ID.LV)
 	}
 	return now, err
 }
@@ -101,7 +101,7 @@ func (ed *Editor) changeTags(ctx context.Context, vols []model.Volume, add, del 
 		return nil
 	}
 	err = cmp.Or(e.Err, err, errors.New("LVM reported success, but the tags were not updated"))
-	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err))
+	return api.Errorf(executor.KindOf(err), "cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err)
 }
 
 // Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the
@@ -120,7 +120,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 		return nil
 	}
 	if now.Size != v.Size { // an intended extension could truncate it
-		return api.NewError(api.KindUnknown, fmt.Sprintf("the size of %s changed during the operation", v.Name()))
+		return api.Errorf(api.KindUnknown, "the size of %s changed during the operation", v.Name())
 	}
 	if err := ed.resizable(ctx, w, now, size < now.Size); err != nil {
 		return err
@@ -131,12 +131,12 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	}
 	if e.TimedOut() {
 		ed.Executor.Finish(ctx, e, false, "unknown until the command exits")
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
+		return api.Errorf(api.KindUnknown, "%v; virtlvm checks the result when the command exits", e.Err)
 	}
 	now, found, err := ed.Catalog.FindLocked(ctx, v.VG, v.LV)
 	if err != nil {
 		ed.Executor.Finish(ctx, e, false, "cannot verify the result: "+err.Error())
-		return api.NewError(api.KindUnknown, fmt.Sprintf("cannot determine whether %s was resized: %v", v.Name(), err))
+		return api.Errorf(api.KindUnknown, "cannot determine whether %s was resized: %v", v.Name(), err)
 	}
 	done := found && now.Size == size
 	ed.Executor.Finish(ctx, e, done, fmt.Sprintf("%s has %d bytes", v.Name(), now.Size))
@@ -146,7 +146,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	case e.Err != nil:
 		return api.NewError(executor.KindOf(e.Err), message.OneLine(e.Err.Error()))
 	}
-	return api.NewError(api.KindInternal, fmt.Sprintf("cannot resize %s: LVM reported success, but the volume does not have the requested size", v.Name()))
+	return api.Errorf(api.KindInternal, "cannot resize %s: LVM reported success, but the volume does not have the requested size", v.Name())
 }
 
 // resizable checks the preconditions of Resize. The caller holds the VG lock.
@@ -156,7 +156,7 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 		return err
 	}
 	if a := now.OfVolume(v); !a.Is(model.ModeEX) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot resize %s: it is not held exclusively on this host (%s)", v.Name(), a))
+		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held exclusively on this host (%s)", v.Name(), a)
 	}
 	holds := ed.Holds.HoldsOf(v.ID)
 	ours := func(h model.Hold) bool { return h.Owner == w.Owner() }
@@ -164,14 +164,14 @@ func (ed *Editor) resizable(ctx context.Context, w activation.Work, v model.Volu
 		return ours(h) || model.IsGuest(h.Owner) && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 	}
 	if !slices.ContainsFunc(holds, users) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot resize %s: it is not held by command %s or by a guest on this host", v.Name(), w.Key))
+		return api.Errorf(api.KindInUse, "cannot resize %s: it is not held by command %s or by a guest on this host", v.Name(), w.Key)
 	}
 	if !shrink {
 		return nil
 	}
 	for _, h := range holds {
 		if !ours(h) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("cannot shrink %s while it is used on this host by %s", v.Name(), h.Subject()))
+			return api.Errorf(api.KindInUse, "cannot shrink %s while it is used on this host by %s", v.Name(), h.Subject())
 		}
 	}
 	return ed.Verifier.MustBeClosed(ctx, v)

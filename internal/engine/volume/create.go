@@ -4,7 +4,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -59,7 +58,7 @@ func (ed *Editor) CreateComplete(ctx context.Context, w activation.Work, name st
 	}
 	v, created, err := ed.create(ctx, w, vg, lv, size, tags)
 	if err == nil && v.Size != size && (created || v.Size < size && !v.Thin()) { // an existing one may have been extended, or sized for other free space
-		err = api.NewError(api.KindInternal, fmt.Sprintf("%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size))
+		err = api.Errorf(api.KindInternal, "%s was created with the wrong size: expected %d bytes, found %d", name, size, v.Size)
 	}
 	if err != nil || created {
 		return v, err
@@ -81,7 +80,7 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 	}
 	incomplete := model.TagIncomplete + w.Key
 	if err == nil && (!v.HasTag(model.TagCommand+w.Key) || v.HasTag(incomplete) != slices.Contains(tags, incomplete)) {
-		return v, false, api.NewError(api.KindInUse, fmt.Sprintf("%s already exists; choose another name", v.Name()))
+		return v, false, api.Errorf(api.KindInUse, "%s already exists; choose another name", v.Name())
 	}
 	now, unusable := ed.Observer.Observe(ctx)
 	if unusable == nil {
@@ -95,8 +94,8 @@ func (ed *Editor) create(ctx context.Context, w activation.Work, vg, lv string, 
 
 func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string) (model.Volume, error) {
 	if ed.Catalog.Evacuating(ctx, want.VG) {
-		return model.Volume{}, api.NewError(api.KindInUse, fmt.Sprintf(
-			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG))
+		return model.Volume{}, api.Errorf(api.KindInUse,
+			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG)
 	}
 	if err := cmp.Or(ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size), ed.Catalog.CheckMetadata(ctx, want.VG)); err != nil {
 		return model.Volume{}, err
@@ -118,16 +117,16 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 
 func (ed *Editor) createError(e *executor.Effect, name string) error {
 	if e.TimedOut() {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("%v; virtlvm checks the result when the command exits", e.Err))
+		return api.Errorf(api.KindUnknown, "%v; virtlvm checks the result when the command exits", e.Err)
 	}
 	if e.Err == nil {
-		return api.NewError(api.KindInternal, fmt.Sprintf("LVM reported that %s was created, but the volume does not exist; see 'virtlvm command show %d'", name, e.ID))
+		return api.Errorf(api.KindInternal, "LVM reported that %s was created, but the volume does not exist; see 'virtlvm command show %d'", name, e.ID)
 	}
 	vg, _, _ := strings.Cut(name, "/")
 	if strings.Contains(string(e.Res.Stderr), "xtend sanlock LV") {
-		return api.NewError(api.KindLocking, fmt.Sprintf("%s: the lease area (%s/lvmlock) is full and LVM could not extend it; free some space in %s, or delete volumes (%v)", name, vg, vg, e.Err))
+		return api.Errorf(api.KindLocking, "%s: the lease area (%s/lvmlock) is full and LVM could not extend it; free some space in %s, or delete volumes (%v)", name, vg, vg, e.Err)
 	}
-	return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("%s: %v", name, e.Err))
+	return api.Errorf(executor.KindOf(e.Err), "%s: %v", name, e.Err)
 }
 
 func outcome(name string, there bool) string {

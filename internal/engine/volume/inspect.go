@@ -77,7 +77,7 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 		if out.Overlays = s.Overlays(ctx, all, v); err == nil {
 			out.Records = func() storage.Records { return records()[i] }
 		} else if out.Incomplete == nil {
-			out.Incomplete = api.NewError(api.KindOf(err), fmt.Sprintf("cannot determine which volumes depend on %s: %v", v.Name(), err))
+			out.Incomplete = api.Errorf(api.KindOf(err), "cannot determine which volumes depend on %s: %v", v.Name(), err)
 		}
 		described = append(described, out)
 	}
@@ -163,7 +163,7 @@ func (ins *Inspector) usesOf(ctx context.Context, s *storage.Scanner, passive bo
 		return ins.localUses(ctx, s, vols)
 	}
 	unknown := func(format string, args ...any) {
-		incomplete = cmp.Or(incomplete, error(api.NewError(api.KindUnknown, fmt.Sprintf(format, args...))))
+		incomplete = cmp.Or(incomplete, error(api.Errorf(api.KindUnknown, format, args...)))
 	}
 	var hosts []string
 	for _, group := range byVG(vols) {
@@ -255,7 +255,7 @@ func (ins *Inspector) localUses(ctx context.Context, s *storage.Scanner, vols []
 	defined, err := ins.Definitions()
 	guests, observeErr := ins.Guests.Observe()
 	if err = cmp.Or(err, observeErr); err != nil {
-		return nil, api.NewError(api.KindUnknown, fmt.Sprintf("cannot read the guest definitions on %s: %v", ins.Host, err))
+		return nil, api.Errorf(api.KindUnknown, "cannot read the guest definitions on %s: %v", ins.Host, err)
 	}
 	var uses []api.VolumeUse
 	for _, d := range defined {
@@ -343,7 +343,7 @@ func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string
 	case err != nil:
 		return "", err
 	case inv == nil || inv.Unlocked:
-		return "", api.NewError(api.KindLocking, fmt.Sprintf("cannot lock volume group %s to read its metadata", v.VG))
+		return "", api.Errorf(api.KindLocking, "cannot lock volume group %s to read its metadata", v.VG)
 	case !v.HasLock() || v.LockLV != v.ID.LV || v.Pool != "" || v.Origin != "":
 		return fmt.Sprintf("has no lock of its own (type %s) and is protected by the lock of its pool or origin; use the LVM commands directly", v.SegType), nil
 	}

@@ -99,7 +99,7 @@ func (ed *Editor) removeGroup(ctx context.Context, w activation.Work, vols []mod
 			return err
 		}
 		if !now.HasTag(tag) {
-			return api.NewError(api.KindInUse, fmt.Sprintf("%s changed during the operation and was not removed", v.Name()))
+			return api.Errorf(api.KindInUse, "%s changed during the operation and was not removed", v.Name())
 		}
 	}
 	if err := ed.SoleUser(ctx, w, vols...); err != nil {
@@ -126,5 +126,5 @@ func (ed *Editor) removeGroup(ctx context.Context, w activation.Work, vols []mod
 		return nil
 	}
 	err = cmp.Or(e.Err, err, errors.New("LVM reported success, but the volumes still exist"))
-	return api.NewError(executor.KindOf(err), fmt.Sprintf("cannot remove %s: %v", strings.Join(left, ", "), err))
+	return api.Errorf(executor.KindOf(err), "cannot remove %s: %v", strings.Join(left, ", "), err)
 }

@@ -24,7 +24,7 @@ func (ed *Editor) Properties(ctx context.Context, v model.Volume) (p model.Prope
 		p, err = lvm.ParseProperties(res.Stdout)
 	}
 	if err != nil {
-		return p, api.NewError(executor.KindOf(err), fmt.Sprintf("cannot read the properties of %s: %v", v.Name(), err))
+		return p, api.Errorf(executor.KindOf(err), "cannot read the properties of %s: %v", v.Name(), err)
 	}
 	return p, nil
 }
@@ -60,7 +60,7 @@ func (ed *Editor) setProperties(ctx context.Context, v model.Volume, want model.
 		return err
 	}
 	if ed.Executor.Finish(ctx, e, e.Err == nil, fmt.Sprintf("%s should have %+v", v.Name(), want)); e.Err != nil {
-		return api.NewError(executor.KindOf(e.Err), fmt.Sprintf("cannot change %s: %v", v.Name(), e.Err))
+		return api.Errorf(executor.KindOf(e.Err), "cannot change %s: %v", v.Name(), e.Err)
 	}
 	return nil
 }

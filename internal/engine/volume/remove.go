@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -25,7 +24,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	ctx = w.Context(ctx)
 	now, err := ed.Catalog.Lookup(ctx, v.Name())
 	if err == nil && now.ID != v.ID {
-		err = api.NewError(api.KindNotFound, fmt.Sprintf("%s was replaced by a different volume", v.Name()))
+		err = api.Errorf(api.KindNotFound, "%s was replaced by a different volume", v.Name())
 	}
 	if err != nil {
 		return err
@@ -42,7 +41,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 		return err
 	}
 	if !slices.Equal(now.Tags, v.Tags) {
-		return api.NewError(api.KindUnknown, fmt.Sprintf("the tags of %s changed during the operation", v.Name()))
+		return api.Errorf(api.KindUnknown, "the tags of %s changed during the operation", v.Name())
 	}
 	if err := ed.remove(context.WithoutCancel(ctx), w, now, func(now model.Volume) bool { return now.ID == v.ID }); err != nil {
 		return err
@@ -101,7 +100,7 @@ func (ed *Editor) RemoveIncomplete(ctx context.Context, w activation.Work, name 
 		return api.NewError(api.KindForbidden, name+" was kept, because another command has started to write it")
 	}
 	if !createdBy(v, w.Key) {
-		return api.NewError(api.KindForbidden, fmt.Sprintf("%s does not have the tags of command %s and was not removed", name, w.Key))
+		return api.Errorf(api.KindForbidden, "%s does not have the tags of command %s and was not removed", name, w.Key)
 	}
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return err
@@ -179,7 +178,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 		return err
 	}
 	if now.ID != v.ID || !may(now) {
-		return api.NewError(api.KindInUse, fmt.Sprintf("%s changed during the operation and was not removed", v.Name()))
+		return api.Errorf(api.KindInUse, "%s changed during the operation and was not removed", v.Name())
 	}
 	if err := ed.SoleUser(ctx, w, v); err != nil {
 		return err
@@ -205,7 +204,7 @@ func (ed *Editor) lvremove(ctx context.Context, v model.Volume, cmd run.Cmd) (re
 		err = cmp.Or(e.Err, errors.New("LVM reported success, but the volume still exists"))
 	}
 	if err != nil {
-		err = api.NewError(executor.KindOf(err), fmt.Sprintf("cannot remove %s: %v", v.Name(), err))
+		err = api.Errorf(executor.KindOf(err), "cannot remove %s: %v", v.Name(), err)
 	}
 	return remains, err
 }
@@ -215,7 +214,7 @@ func (ed *Editor) SoleUser(ctx context.Context, w activation.Work, vols ...model
 	for _, v := range vols {
 		for _, h := range ed.Holds.HoldsOf(v.ID) {
 			if h.Owner != w.Owner() {
-				return api.NewError(api.KindInUse, fmt.Sprintf("%s is also held on this host by %s and was not removed", v.Name(), h.Subject()))
+				return api.Errorf(api.KindInUse, "%s is also held on this host by %s and was not removed", v.Name(), h.Subject())
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -18,7 +17,7 @@ func (ins *Inspector) SelectDisks(ctx context.Context, req api.ProcessHoldReques
 	case req.Guest == "" && len(req.Volumes) == 0:
 		return nil, api.NewError(api.KindBadRequest, "specify a guest or at least one volume")
 	case !slices.Contains([]string{"", storage.Raw, storage.Qcow2}, req.Format):
-		return nil, api.NewError(api.KindBadRequest, fmt.Sprintf("invalid format %q; use raw or qcow2", req.Format))
+		return nil, api.Errorf(api.KindBadRequest, "invalid format %q; use raw or qcow2", req.Format)
 	case req.Guest != "":
 		if disks, err = ins.guestDisks(req.Guest); err != nil {
 			return nil, err
@@ -48,7 +47,7 @@ func (ins *Inspector) guestDisks(name string) ([]domain.Disk, error) {
 	i := slices.IndexFunc(defined, func(d *domain.Domain) bool { return d.Name == name })
 	switch {
 	case i < 0:
-		return nil, api.NewError(api.KindNotFound, fmt.Sprintf("guest %s is not defined on %s; see 'virsh list --all', or specify its volumes", message.Quote(name), ins.Host))
+		return nil, api.Errorf(api.KindNotFound, "guest %s is not defined on %s; see 'virsh list --all', or specify its volumes", message.Quote(name), ins.Host)
 	case defined[i].Err != nil:
 		return nil, api.NewError(api.KindUnsupported, defined[i].Err.Error())
 	case defined[i].Saved:
@@ -73,7 +72,7 @@ func (ins *Inspector) volumeDisk(ctx context.Context, s *storage.Scanner, name, 
 		s.Resolve(ctx, &content, format)
 	}
 	if err := content.FormatErr; err != nil {
-		return domain.Disk{}, api.NewError(api.KindOf(err), fmt.Sprintf("cannot find the backing chain of %s without a valid --format: %v", v.Name(), err))
+		return domain.Disk{}, api.Errorf(api.KindOf(err), "cannot find the backing chain of %s without a valid --format: %v", v.Name(), err)
 	}
 	disk := domain.Disk{Target: v.LV, Role: model.RoleWritable, Source: sourceOf(content.Image), StartupPolicy: "optional"}
 	if v.HasTag(model.TagShared) {
@@ -95,5 +94,5 @@ func sourceOf(l storage.Layer) domain.Source {
 
 // savedStateError refuses readers too: their lock would erase the record of the last holder, which the restore checks.
 func savedStateError(guest, host string) error {
-	return api.NewError(api.KindInUse, fmt.Sprintf("guest %s has a managed save image on %s, so its disks must not change; start the guest and shut it down, or run 'virsh managedsave-remove %[1]s'", message.Quote(guest), host))
+	return api.Errorf(api.KindInUse, "guest %s has a managed save image on %s, so its disks must not change; start the guest and shut it down, or run 'virsh managedsave-remove %[1]s'", message.Quote(guest), host)
 }

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -104,7 +103,7 @@ func (v *Virt) RedefineDisk(ctx context.Context, uuid, target string, from, to D
 	}
 	disk, err := replaceSource(doc, target, from, to)
 	if err != nil {
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot %s: %v", what, err))
+		return api.Errorf(api.KindInUse, "cannot %s: %v", what, err)
 	}
 	return tell(ctx, v, what, uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		if err := redefineSnapshots(l, dom, target, from, to); err != nil {

@@ -169,7 +169,7 @@ func tell(ctx context.Context, v *Virt, what, uuid string, do func(*libvirt.Libv
 func parseUUID(what, uuid string) (id libvirt.UUID, err error) {
 	raw, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
 	if err != nil || len(raw) != len(id) {
-		return id, api.NewError(api.KindBadRequest, fmt.Sprintf("cannot %s: invalid UUID %q", what, uuid))
+		return id, api.Errorf(api.KindBadRequest, "cannot %s: invalid UUID %q", what, uuid)
 	}
 	return libvirt.UUID(raw), nil
 }

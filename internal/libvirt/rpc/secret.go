@@ -33,7 +33,7 @@ func (v *Virt) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error)
 		return a.value, err
 	}
 	if a.value, err = (secretFiles{unseal: unseal}).read(ctx, a.private); err != nil {
-		return nil, api.NewError(api.KindUnsupported, fmt.Sprintf("cannot %s: it is private, and %v; undefine it, and define it again with private='no'", what, err))
+		return nil, api.Errorf(api.KindUnsupported, "cannot %s: it is private, and %v; undefine it, and define it again with private='no'", what, err)
 	}
 	return a.value, nil
 }

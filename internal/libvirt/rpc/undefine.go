@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -49,7 +48,7 @@ func (v *Virt) undefine(ctx context.Context, uuid string, flags libvirt.DomainUn
 		if _, err := l.DomainDefineXML(doc); err != nil {
 			return err
 		}
-		return api.NewError(api.KindInUse, fmt.Sprintf("cannot undefine guest %s: it has been started", dom.Name))
+		return api.Errorf(api.KindInUse, "cannot undefine guest %s: it has been started", dom.Name)
 	})
 	if api.KindOf(err) == api.KindNotFound {
 		return nil

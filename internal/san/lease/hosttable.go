@@ -1,7 +1,6 @@
 package lease
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -57,7 +56,7 @@ func parseHostStatus(out, lockspace string) ([]hostStatus, error) {
 
 func notStarted(lockspace string) error {
 	vg := strings.TrimPrefix(lockspace, lockspacePrefix)
-	return api.NewError(api.KindLocking, fmt.Sprintf("its lockspace is not started on this host; run 'vgchange --lockstart %s'", vg))
+	return api.Errorf(api.KindLocking, "its lockspace is not started on this host; run 'vgchange --lockstart %s'", vg)
 }
 
 // field parses one "key=value" of a host and skips irrelevant keys.

@@ -100,7 +100,7 @@ func firstLine(s string) string {
 
 // parseError returns an error for output that cannot be parsed.
 func parseError(format string, args ...any) error {
-	return api.NewError(api.KindLocking, fmt.Sprintf(format, args...))
+	return api.Errorf(api.KindLocking, format, args...)
 }
 
 // wrapError adds context to an error and preserves its kind.

@@ -26,9 +26,9 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 		i := h.index(all, device)
 		switch {
 		case i < 0:
-			return api.NewError(api.KindNotFound, fmt.Sprintf("%q is not a block device; specify a full path as listed by 'lsblk --paths'", device))
+			return api.Errorf(api.KindNotFound, "%q is not a block device; specify a full path as listed by 'lsblk --paths'", device)
 		case seen[i]:
-			return api.NewError(api.KindBadRequest, fmt.Sprintf("device %s is specified more than once", all[i].Name))
+			return api.Errorf(api.KindBadRequest, "device %s is specified more than once", all[i].Name)
 		}
 		seen[i] = true
 		if err = cmp.Or(h.checkPaths(all, all[i]), all[i].checkUnused(all)); err == nil {

@@ -33,7 +33,7 @@ func (h Host) Find(ctx context.Context, device string) (Device, error) {
 		}
 		scanners, _ := filepath.Glob(filepath.Join(h.Root, "/sys/class/scsi_host/*/scan")) // the pattern is valid
 		if last || len(scanners) == 0 {
-			return d, api.NewError(api.KindBadRequest, fmt.Sprintf("there is no block device %s, even after a SCSI scan; check the name, and the LUN's mapping on the array", device))
+			return d, api.Errorf(api.KindBadRequest, "there is no block device %s, even after a SCSI scan; check the name, and the LUN's mapping on the array", device)
 		}
 		if attempt == 1 {
 			_ = trigger(ctx, "- - -", scanners...) // an adapter that cannot scan does not have the LUN

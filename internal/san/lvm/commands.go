@@ -2,7 +2,6 @@ package lvm
 
 import (
 	"bytes"
-	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -20,7 +19,7 @@ func ActivateCmd(mode model.LockMode, names ...string) run.Cmd {
 		return onVolumes("-asy", names)
 	}
 	cmd := onVolumes("-aey", names)
-	cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot activate a volume in mode %q; use ex or sh", mode))
+	cmd.Err = api.Errorf(api.KindBadRequest, "cannot activate a volume in mode %q; use ex or sh", mode)
 	return cmd
 }
 

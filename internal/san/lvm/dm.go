@@ -113,7 +113,7 @@ func (l *LVM) OpenCounts(ctx context.Context) (map[string]int, error) {
 		open, uuid, found := strings.Cut(line, ":")
 		n, err := strconv.Atoi(open)
 		if !found || err != nil || n < 0 {
-			return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot parse the output of dmsetup info: %q", head([]byte(line))))
+			return nil, api.Errorf(api.KindInternal, "cannot parse the output of dmsetup info: %q", head([]byte(line)))
 		}
 		if uuid != "" {
 			counts[uuid] = n

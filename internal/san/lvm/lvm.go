@@ -4,7 +4,6 @@ package lvm
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -59,7 +58,7 @@ func (l *LVM) Version(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	return "", api.NewError(api.KindInternal, fmt.Sprintf("cannot read the LVM version: lvs --version printed %q", head(res.Stdout)))
+	return "", api.Errorf(api.KindInternal, "cannot read the LVM version: lvs --version printed %q", head(res.Stdout))
 }
 
 func (l *LVM) do(ctx context.Context, cmd run.Cmd) error {

@@ -42,13 +42,13 @@ func CheckName(name string) error {
 // CheckVG returns an error of kind bad_request for an invalid VG name.
 func CheckVG(vg string) error {
 	if why := nameProblem(vg); why != "" {
-		return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid volume group %q: the name %s", short(vg), why))
+		return api.Errorf(api.KindBadRequest, "invalid volume group %q: the name %s", short(vg), why)
 	}
 	return nil
 }
 
 func refuse(name, why string) error {
-	return api.NewError(api.KindBadRequest, fmt.Sprintf("invalid logical volume %q: %s", short(name), why))
+	return api.Errorf(api.KindBadRequest, "invalid logical volume %q: %s", short(name), why)
 }
 
 func short(name string) string {

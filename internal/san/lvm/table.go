@@ -47,7 +47,7 @@ func (l *LVM) Table(ctx context.Context, name string) (Table, error) {
 		}
 		// START LENGTH TARGET ARGUMENTS..., in sectors
 		if len(f) < 3 || !isNumber(f[0]) || !isNumber(f[1]) {
-			return nil, api.NewError(api.KindInternal, fmt.Sprintf("cannot parse the output of dmsetup table: %q", head([]byte(line))))
+			return nil, api.Errorf(api.KindInternal, "cannot parse the output of dmsetup table: %q", head([]byte(line)))
 		}
 		table = append(table, f[2])
 	}

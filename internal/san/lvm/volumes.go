@@ -20,7 +20,7 @@ func CreateCmd(name string, size int64, tags ...string) run.Cmd {
 	}
 	cmd := run.Cmd{Name: "lvcreate", Args: append(args, vg), Err: err}
 	if err == nil && size <= 0 {
-		cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot create %s with %d bytes", name, size))
+		cmd.Err = api.Errorf(api.KindBadRequest, "cannot create %s with %d bytes", name, size)
 	}
 	return cmd
 }
@@ -75,7 +75,7 @@ func ResizeCmd(name string, size int64, smaller bool) run.Cmd {
 		cmd.Name, cmd.Args = "lvreduce", append([]string{"-y"}, cmd.Args...)
 	}
 	if cmd.Err == nil && size <= 0 {
-		cmd.Err = api.NewError(api.KindBadRequest, fmt.Sprintf("cannot resize %s to %d bytes", name, size))
+		cmd.Err = api.Errorf(api.KindBadRequest, "cannot resize %s to %d bytes", name, size)
 	}
 	return cmd
 }
