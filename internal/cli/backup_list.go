@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -47,7 +46,10 @@ func (p *program) fetchBackups(c *cli.Context, args api.BackupListArgs) (list ap
 		}
 		return command, err
 	})
-	if err = cmp.Or(err, verdict(command)); err == nil {
+	if err == nil {
+		err = verdict(command)
+	}
+	if err == nil {
 		err = json.Unmarshal(command.Answer, &list)
 	}
 	return list, err

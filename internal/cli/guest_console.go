@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"io"
 
@@ -49,7 +48,10 @@ func (p *program) guestConsoleCommand() *cli.Command {
 				s.Pass(c.Context, stream)
 				return nil
 			case q.VNC:
-				return cmp.Or(stream.Close(), s.Listen(c.Context, c.Int("port")))
+				if err := stream.Close(); err != nil {
+					return err
+				}
+				return s.Listen(c.Context, c.Int("port"))
 			}
 			return s.Serial(c.Context, stream)
 		},
@@ -61,5 +63,8 @@ type flushing struct{ out *bufio.Writer }
 
 func (f flushing) Write(b []byte) (int, error) {
 	n, err := f.out.Write(b)
-	return n, cmp.Or(err, f.out.Flush())
+	if err != nil {
+		return n, err
+	}
+	return n, f.out.Flush()
 }

@@ -39,7 +39,7 @@ func (p *program) reportCommand() *cli.Command {
 				return usageError("cannot create the report: %v; specify a file in a writable directory", err)
 			}
 			summary, err := writeReport(c, out, name)
-			if err = cmp.Or(err, out.Close()); err != nil {
+			if err = errors.Join(err, out.Close()); err != nil {
 				_ = os.Remove(file) // the cause matters more
 				return fmt.Errorf("cannot write the report %s: %w", file, err)
 			}

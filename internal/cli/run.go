@@ -94,7 +94,10 @@ func holdAndExec(c *cli.Context, volumes, argv []string) error {
 	}
 	_, err = ask(c, slow, func(d *client.Client, ctx context.Context) (api.Command, error) { return d.HoldForProcess(ctx, req) })
 	signal.Reset() // from here on, a signal must not be lost
-	if err := cmp.Or(err, c.Err(), os.Unsetenv(childVariable)); err != nil {
+	if err := cmp.Or(err, c.Err()); err != nil {
+		return err
+	}
+	if err := os.Unsetenv(childVariable); err != nil {
 		return err
 	}
 	return cannotExecute(argv[0], syscall.Exec(path, argv, os.Environ()))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -123,7 +122,10 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 		p.field("events", fmt.Sprintf("%d not shown; see `virtlvm status --verbose`", hidden))
 	}
 	p.printf("\n")
-	return cmp.Or(p.groups(s.VGs), p.capacity(s.VGs))
+	if err := p.groups(s.VGs); err != nil {
+		return err
+	}
+	return p.capacity(s.VGs)
 }
 
 // bullets prints a list below a heading, unless it is empty.

@@ -75,7 +75,9 @@ func (p *program) volumeGroups(all []api.VolumeGroup) error {
 	}
 	err := p.table("VG|LOCK TYPE|SIZE|FREE|VOLUMES|NOTES", groups)
 	p.printf("\n")
-	err = cmp.Or(err, p.table("LUN|VG|SIZE|USED|PATHS|NOTES", luns))
+	if err == nil {
+		err = p.table("LUN|VG|SIZE|USED|PATHS|NOTES", luns)
+	}
 	for _, problem := range problems {
 		p.paragraph("- ", cell(problem))
 	}
@@ -97,5 +99,8 @@ func (p *program) volumeGroup(g api.VolumeGroup) error {
 	}
 	err := p.volumeGroups([]api.VolumeGroup{g})
 	p.printf("\n")
-	return cmp.Or(err, p.table("LUN|HOST|DEVICE|SIZE|PATHS", rows))
+	if err != nil {
+		return err
+	}
+	return p.table("LUN|HOST|DEVICE|SIZE|PATHS", rows)
 }

@@ -16,6 +16,7 @@ import (
 func (r *rig) addDeadHost(name string) {
 	h, err := r.c.SAN.AddHost(name)
 	require.NoError(r.t, err)
+	r.a.Engine().Survey(ctx)
 	for _, vg := range r.a.Engine().KnownVGs() {
 		require.NoError(r.t, h.LockStop(vg))
 	}

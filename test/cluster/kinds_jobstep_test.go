@@ -126,7 +126,10 @@ func (l *stepLibvirt) TryBoot(_ context.Context, doc string, _ time.Duration) (r
 		_, _, _ = os.RemoveAll(link), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(strings.TrimPrefix(link, l.h.dir), link)
 	}
 	_, err = l.h.Virt.Define(ctx, []byte(doc))
-	if err := cmp.Or(err, l.h.Virt.Start(ctx, dom.Name), l.h.Virt.Undefine(ctx, dom.Name, false)); err != nil {
+	if err == nil {
+		err = l.h.Virt.Start(ctx, dom.Name)
+	}
+	if err := errors.Join(err, l.h.Virt.Undefine(ctx, dom.Name, false)); err != nil {
 		return rpc.Boot{}, err
 	}
 	boot := rpc.Boot{Screen: []byte("P6 0 0 255\n"), Agent: l.r.boots != nil && l.r.boots(l.job, doc)}

@@ -1,7 +1,6 @@
 package fakevirt
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -160,7 +159,11 @@ func (m *migration) run(ctx context.Context) error {
 	defer abort()
 	m.src.migrations.Store(m.xml.UUID, abort)
 	defer m.src.migrations.Delete(m.xml.UUID)
-	switch err := cmp.Or(replaceDomain(&m.xml, m.o.XML), m.step(ctx, StepBegun)); {
+	err := replaceDomain(&m.xml, m.o.XML)
+	if err == nil {
+		err = m.step(ctx, StepBegun)
+	}
+	switch {
 	case errors.Is(err, ErrClientGone):
 		return errors.Join(err, m.forget(work))
 	case err != nil:
@@ -174,7 +177,10 @@ func (m *migration) run(ctx context.Context) error {
 	} else if err != nil {
 		return m.cancel(work, err)
 	}
-	err := cmp.Or(m.mirrorDisks(), m.step(ctx, StepStartedHook))
+	err = m.mirrorDisks()
+	if err == nil {
+		err = m.step(ctx, StepStartedHook)
+	}
 	if err == nil {
 		err = m.perform(ctx, work)
 	}

@@ -1,7 +1,6 @@
 package fakevirt
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,7 +65,10 @@ func (m *migration) takeOver() error {
 		if errors.Is(err, errNotFound) {
 			def, err = m.src.migratable(m.out.Domain), nil
 		}
-		if err = cmp.Or(err, replaceDomain(&def, m.o.PersistentXML)); err != nil {
+		if err == nil {
+			err = replaceDomain(&def, m.o.PersistentXML)
+		}
+		if err != nil {
 			return err
 		}
 		if err := m.dst.keep(def, m.to); err != nil {

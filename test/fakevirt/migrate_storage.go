@@ -1,7 +1,6 @@
 package fakevirt
 
 import (
-	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -46,7 +45,10 @@ func replaceDomain(dom **libvirtxml.Domain, file string) error {
 	}
 	text, err := os.ReadFile(file)
 	*dom = &libvirtxml.Domain{}
-	return cmp.Or(err, (*dom).Unmarshal(string(text)))
+	if err != nil {
+		return err
+	}
+	return (*dom).Unmarshal(string(text))
 }
 
 // mirrorDisks copies the selected disks byte for byte.

@@ -220,7 +220,10 @@ func checkSize(f hostfile.File, want int64) error {
 
 func (c Checker) file(ctx context.Context, name string, want Checksum) error {
 	f, err := c.repo.stat(ctx, name)
-	if err := cmp.Or(err, checkSize(f, want.Size)); err != nil {
+	if err == nil {
+		err = checkSize(f, want.Size)
+	}
+	if err != nil {
 		return err
 	}
 	return c.content(ctx, name, func() error { return c.repo.verifyFile(ctx, f, want) })

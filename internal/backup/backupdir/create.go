@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -138,7 +139,7 @@ func (r Repo) Abort(ctx context.Context, id string) error {
 	names, err := r.files(ctx)
 	for _, name := range names {
 		if idOf(name) == id {
-			err = cmp.Or(err, r.remove(ctx, name))
+			err = errors.Join(err, r.remove(ctx, name))
 		}
 	}
 	return err

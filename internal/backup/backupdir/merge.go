@@ -57,7 +57,10 @@ func (r Repo) merge(ctx context.Context, reader Reader, id, target string) error
 // prepareMerge checks that a merge can succeed. It stores the sums of the blocks of the base that will not change.
 func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (stable Checksum, err error) {
 	top, base := c.Images[0], c.Images[1]
-	err = cmp.Or(r.FS.Unlocked(ctx, top.File), r.FS.Unlocked(ctx, base.File))
+	err = r.FS.Unlocked(ctx, top.File)
+	if err == nil {
+		err = r.FS.Unlocked(ctx, base.File)
+	}
 	if err == nil && c.Encrypted() { // this opens the images with the passphrase
 		err = reader.run(ctx, c, io.Discard, []string{"qemu-img", "map", "--output=json", "--max-length=512", "-f", storage.Qcow2, c.name()})
 	}
@@ -90,7 +93,10 @@ func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (stable 
 	if err != nil {
 		return stable, r.mark(ctx, base.name(), err)
 	}
-	return stable, cmp.Or(r.FS.Unshare(ctx, top.File, top.File.Path+tempSuffix), r.FS.Unshare(ctx, base.File, base.File.Path+tempSuffix))
+	if err := r.FS.Unshare(ctx, top.File, top.File.Path+tempSuffix); err != nil {
+		return stable, err
+	}
+	return stable, r.FS.Unshare(ctx, base.File, base.File.Path+tempSuffix)
 }
 
 func (r Repo) footprint(ctx context.Context, top, base Link) (f storage.Footprint, err error) {

@@ -3,6 +3,7 @@ package backupdir
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,15 +30,18 @@ func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now ti
 	}
 	before := r.usage(ctx)
 	for _, p := range policy.Released {
-		err = cmp.Or(err, r.Unpin(ctx, p))
+		err = errors.Join(err, r.Unpin(ctx, p))
 	}
 	for _, b := range slices.Backward(s.all) {
 		if err == nil && s.damage[b.ID] != nil && slices.Contains(policy.Delete, b.ID) && !s.needs(b.ID) { // the sweep may stop at damage
 			err = r.discard(ctx, b.Manifest)
 		}
 	}
-	if err = cmp.Or(err, r.sweep(ctx, s, now)); err == nil && len(s.merges()) > 0 { // the sweep frees space for the merges
-		err = cmp.Or(r.mergeAll(ctx, reader, s.merges()), r.sweep(ctx, s, now))
+	if err == nil {
+		err = r.sweep(ctx, s, now)
+	}
+	if err == nil && len(s.merges()) > 0 { // the sweep frees space for the merges
+		err = errors.Join(r.mergeAll(ctx, reader, s.merges()), r.sweep(ctx, s, now))
 	}
 	left, listErr := r.IDs(ctx)
 	result, unusable := s.result(left)
@@ -144,7 +148,10 @@ func (r Repo) discard(ctx context.Context, m Manifest) error {
 	if err := r.FS.SyncDirectory(ctx, r.Path); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.remove(ctx, m.fileName()), r.FS.SyncDirectory(ctx, r.Path)); err != nil {
+	if err := r.remove(ctx, m.fileName()); err != nil {
+		return err
+	}
+	if err := r.FS.SyncDirectory(ctx, r.Path); err != nil {
 		return err
 	}
 	return r.Abort(ctx, m.ID)
@@ -155,7 +162,7 @@ func (r Repo) removeObsolete(ctx context.Context, m Manifest, names []string) (e
 	for _, name := range names {
 		current := slices.ContainsFunc(m.Disks, func(d Disk) bool { return name == sumsName(m.ID, d.Target, d.Checksum) })
 		if strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, sumsSuffix) && !current {
-			err = cmp.Or(err, r.remove(ctx, name))
+			err = errors.Join(err, r.remove(ctx, name))
 		}
 	}
 	return err

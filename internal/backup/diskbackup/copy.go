@@ -187,7 +187,9 @@ func blocksAt(at int64, disk *nbd.Conn, bitmaps []*nbd.Conn) (blocks []block, _ 
 	}
 	var err error
 	for _, c := range bitmaps {
-		err = cmp.Or(err, mark(c, changed))
+		if err == nil {
+			err = mark(c, changed)
+		}
 	}
 	if len(bitmaps) == 0 {
 		err = mark(disk, changed|filled)

@@ -58,7 +58,7 @@ func Write(ctx context.Context, w io.Writer, dir string, hosts []string, fetch F
 	if slices.Sort(a.summary.Missing); err == nil && len(a.summary.Missing) > 0 {
 		err = a.add("missing.txt", []byte(strings.Join(a.summary.Missing, "\n")+"\n"))
 	}
-	return a.summary, cmp.Or(err, a.out.Close(), packed.Close())
+	return a.summary, errors.Join(err, a.out.Close(), packed.Close())
 }
 
 func (a *archive) addHost(ctx context.Context, host string) error {

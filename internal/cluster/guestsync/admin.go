@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -160,7 +161,8 @@ func (r *Registry) Resolve(ctx context.Context, uuid, host string) error {
 	if tags := tagsWith(e.Volume, model.TagEdited); err == nil && len(tags) > 0 {
 		err = r.retag(ctx, e, nil, tags)
 	}
-	return cmp.Or(err, r.Refresh(ctx, uuid))
+	refreshed := r.Refresh(ctx, uuid)
+	return cmp.Or(err, refreshed)
 }
 
 func tagsWith(v model.Volume, prefix string) []string {
@@ -258,7 +260,10 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 	}
 	warnHosts(ctx, r.notify(ctx, v.VG, syncRequest{UUID: uuid, Scan: true, Withdraw: true}), "may still have a copy of its definition")
 	registration.Remove(wr.Sections)
-	if err := cmp.Or(wr.Save(ctx), r.settle(ctx, uuid)); err != nil {
+	if err := wr.Save(ctx); err != nil {
+		return err
+	}
+	if err := r.settle(ctx, uuid); err != nil {
 		return err
 	}
 	if _, held := r.recordHold(uuid); held { // a job of the guest postpones the release; an empty record is harmless
@@ -290,7 +295,7 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 		}
 	}
 	e := r.memory(uuid).entry
-	if err := cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e)); err != nil {
+	if err := errors.Join(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e)); err != nil {
 		return err
 	}
 	return r.inTurn(ctx, uuid, func() error {
@@ -301,7 +306,10 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 		if err != nil {
 			return err
 		}
-		return cmp.Or(r.installState(d, local, c), r.agree(uuid, c, nil))
+		if err := r.installState(d, local, c); err != nil {
+			return err
+		}
+		return r.agree(uuid, c, nil)
 	})
 }
 

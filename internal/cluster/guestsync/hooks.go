@@ -115,7 +115,10 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	if !resumes {
 		err = d.FollowFirmware(d.sections)
 	}
-	if err = cmp.Or(err, r.installState(d, local, c)); err != nil {
+	if err == nil {
+		err = r.installState(d, local, c)
+	}
+	if err != nil {
 		return c, err
 	}
 	if automatic {

@@ -1,7 +1,6 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/base/model"
@@ -21,7 +20,10 @@ func (r *Registry) MoveRecord(ctx context.Context, w activation.Work, uuid, vg s
 		if err != nil || wr.Volume.VG == vg {
 			return err
 		}
-		if err := cmp.Or(r.records.RemoveSuperseded(ctx, w, uuid), r.rehost(ctx, wr, vg)); err != nil {
+		if err := r.records.RemoveSuperseded(ctx, w, uuid); err != nil {
+			return err
+		}
+		if err := r.rehost(ctx, wr, vg); err != nil {
 			return err
 		}
 		defer r.Scan(ctx, wr.Volume.VG, vg)

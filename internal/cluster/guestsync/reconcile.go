@@ -47,7 +47,10 @@ func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error 
 	if record.Locked(stored) {
 		stored = errLater
 	}
-	return cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e), offered, kept, r.fetchState(ctx, uuid), stored)
+	dropped := r.dropOutdatedImage(ctx, e)
+	installed := r.installDefinition(ctx, e)
+	fetched := r.fetchState(ctx, uuid)
+	return cmp.Or(dropped, installed, offered, kept, fetched, stored)
 }
 
 // store writes what the record lacks, if this host can lock it.
@@ -272,7 +275,8 @@ func (r *Registry) fetchState(ctx context.Context, uuid string) error {
 			}
 			d, err := decode(uuid, rec)
 			if err != nil || rec.Generation != e.Generation {
-				return cmp.Or(err, r.adopt(uuid, rec), errLater)
+				adopted := r.adopt(uuid, rec)
+				return cmp.Or(err, adopted, errLater)
 			}
 			if err := r.installState(d, local, c); err != nil {
 				return err

@@ -1,8 +1,8 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -25,7 +25,7 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	if e.Guest == nil {
 		return api.NewError(api.KindNotFound, "the guest is not registered")
 	}
-	r.logFailure(uuid, cmp.Or(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
+	r.logFailure(uuid, errors.Join(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
 	var unrecovered error
 	if r.memory(uuid).unfinished {
 		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.e.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {

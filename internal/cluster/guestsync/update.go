@@ -112,14 +112,17 @@ func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, chan
 	if d.Definition.Digest != previous.Digest {
 		keep := r.keepEarlier(uuid, previous)
 		if slices.Contains(d.Earlier, d.Definition.Digest) { // going back may be the result of a restored backup
-			keep = cmp.Or(keep, r.keepCopy(wr.Name, previous))
+			if keep == nil {
+				keep = r.keepCopy(wr.Name, previous)
+			}
 		}
 		if keep != nil {
 			return keep
 		}
 	}
 	if !d.Run.Open && d.Run.SavedOn() == "" && !maps.EqualFunc(before, d.encoded(), bytes.Equal) {
-		refusal = cmp.Or(refusal, d.FollowFirmware(d.sections))
+		followed := d.FollowFirmware(d.sections)
+		refusal = cmp.Or(refusal, followed)
 	}
 	d.Encode(wr.Sections)
 	if !maps.EqualFunc(before, wr.Sections, bytes.Equal) {
@@ -134,7 +137,8 @@ func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, chan
 		r.with(uuid, func(g *guest) { g.announce = true })
 		r.kicked.Set()
 	}
-	return cmp.Or(refusal, r.adopt(uuid, wr.Record))
+	adopted := r.adopt(uuid, wr.Record)
+	return cmp.Or(refusal, adopted)
 }
 
 func (d *draft) encoded() registration.Sections {

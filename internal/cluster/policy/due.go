@@ -49,7 +49,8 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 					continue
 				}
 				r := Run{Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task}
-				failed = cmp.Or(failed, r.schedule(ctx, c, now))
+				scheduled := r.schedule(ctx, c, now)
+				failed = cmp.Or(failed, scheduled)
 				all = append(all, r)
 			}
 		}

@@ -3,6 +3,7 @@ package record
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -100,7 +101,7 @@ func (s Store) RemoveSuperseded(ctx context.Context, w activation.Work, uuid str
 			return err
 		}
 		old.Tags = nil // the successor has the notices
-		err = cmp.Or(err, s.Discard(ctx, w, old))
+		err = errors.Join(err, s.Discard(ctx, w, old))
 	}
 	return err
 }

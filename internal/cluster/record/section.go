@@ -2,7 +2,6 @@ package record
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -46,7 +45,10 @@ func (s Section[T]) Read(r Record) (*T, error) {
 	} else if err = json.Unmarshal(data, &stored); err == nil && stored.Version != s.Version {
 		err = fmt.Errorf("format %d", stored.Version)
 	}
-	if err = cmp.Or(err, decoder.Decode(doc)); err != nil {
+	if err == nil {
+		err = decoder.Decode(doc)
+	}
+	if err != nil {
 		return s.New(r), api.Errorf(api.KindUnsupported,
 			"cannot read the %s in %s (%v); if a newer version of virtlvm has written that record, upgrade this host", s.What, r.Volume.Name(), err)
 	}

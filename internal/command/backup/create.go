@@ -53,7 +53,10 @@ func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string
 // Plan implements deps.Command.
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err, g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+		return command.Plan{}, err
+	}
+	if err := cmp.Or(g.CheckCurrent(), g.CheckNotSavedElsewhere()); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.selectSource(ctx, a, g.UUID)

@@ -179,7 +179,10 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 // runningSource describes the disk of the running guest, and completes the plan's target and formats.
 func (k volumeSnapshot) runningSource(ctx context.Context, p *snapshotPlan, src model.Volume) (storage.Volume, error) {
 	content, err := k.Describe(ctx, src, p.Format, storage.SnapshotLive)
-	if err = cmp.Or(err, deps.CheckFormat(&p.ToFormat, content.Image.Format)); err != nil {
+	if err == nil {
+		err = deps.CheckFormat(&p.ToFormat, content.Image.Format)
+	}
+	if err != nil {
 		return content, err
 	}
 	use, err := deps.RunningUse(content, p.Guest)
@@ -235,8 +238,11 @@ func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshot
 
 // prepareIdle acquires the source, creates the destination and returns the steps of the job.
 func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
-	src, err := k.Engine.Acquire(ctx, w, p.Volume, p.copy().Role())
-	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID), p.checkSource(src)); err != nil {
+	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.SourceID, p.copy().Role())
+	if err == nil {
+		err = p.checkSource(src)
+	}
+	if err != nil {
 		return nil, err
 	}
 	plan := p.copy()
@@ -250,8 +256,8 @@ func (k volumeSnapshot) prepareIdle(ctx context.Context, w activation.Work, p sn
 
 // prepareRunning creates the image that libvirt's backup job writes to, and returns the steps of the job.
 func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p snapshotPlan) ([]job.Step, error) {
-	src, err := k.Engine.Lookup(ctx, p.Volume)
-	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID)); err != nil {
+	src, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.SourceID)
+	if err != nil {
 		return nil, err
 	}
 	content, err := k.runningSource(ctx, &p, src)
@@ -290,7 +296,10 @@ func (k volumeSnapshot) prepareRunning(ctx context.Context, w activation.Work, p
 		return nil, err
 	}
 	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(p.To))
-	if err = cmp.Or(err, p.fits(need, extent)); err != nil {
+	if err == nil {
+		err = p.fits(need, extent)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if _, err := k.output(w, p).Create(ctx, dest.Spec{Format: p.ToFormat, Size: need}); err != nil {

@@ -113,7 +113,10 @@ func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) 
 func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l storage.Layer) error {
 	v, managed, err := k.VolumeOf(ctx, s.Domain, domain.Disk{Target: d.Target, Source: domain.Source{Path: l.Path}})
 	content, top := storage.Volume{Volume: v, Image: l}, len(d.chain) == 0
-	if err = cmp.Or(err, content.Check(storage.Copy), checkLayer(l)); err != nil {
+	if err == nil {
+		err = cmp.Or(content.Check(storage.Copy), checkLayer(l))
+	}
+	if err != nil {
 		return err
 	}
 	layer := diskbackup.Layer{

@@ -76,7 +76,10 @@ func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error
 	if api.KindOf(err) == api.KindNotFound {
 		err = nil
 	}
-	return g, cmp.Or(err, clone.CheckUnique())
+	if err != nil {
+		return g, err
+	}
+	return g, clone.CheckUnique()
 }
 
 // definition returns the XML of the new guest.

@@ -1,7 +1,6 @@
 package clone
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -71,7 +70,10 @@ func (k guestClone) copyState(f stateFile, key string) error {
 	if err == nil && item.Digest != f.Digest {
 		err = changed(f.From)
 	}
-	if err = cmp.Or(err, k.checkUnused(f.To, f.Digest)); err != nil || !item.Exists() {
+	if err == nil {
+		err = k.checkUnused(f.To, f.Digest)
+	}
+	if err != nil || !item.Exists() {
 		return err
 	}
 	return gueststate.Restore(k.Resolver.Root+f.To, item, key)

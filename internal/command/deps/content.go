@@ -30,7 +30,10 @@ func PlanContent(p *CopyPlan, src storage.Volume, dir string) error {
 	if rewrite && src.FormatErr != nil {
 		return src.FormatErr
 	}
-	if err := cmp.Or(src.Check(storage.Copy), CheckFormat(&p.ToFormat, src.Image.Format)); err != nil {
+	if err := src.Check(storage.Copy); err != nil {
+		return err
+	}
+	if err := CheckFormat(&p.ToFormat, src.Image.Format); err != nil {
 		return err
 	}
 	p.Format = src.Image.Format

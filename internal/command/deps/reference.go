@@ -1,8 +1,8 @@
 package deps
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -19,8 +19,8 @@ const tagReferenced = "virtlvm.referenced"
 // the reference has removed the volume, or still could; see decision 71.
 func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name string, id model.VolumeID) error {
 	view.Refresh(ctx)
-	v, err := d.Engine.Lookup(ctx, name)
-	if err = cmp.Or(err, Unreplaced(v, id)); err != nil || v.Template() {
+	v, err := LookupPlanned(ctx, d.Engine, name, id)
+	if err != nil || v.Template() {
 		return err
 	}
 	if record.Locked(d.Engine.Free(ctx, w, v, model.RoleReadOnly)) && !d.Holds(w, v) {
@@ -30,7 +30,7 @@ func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name stri
 		}
 	}
 	tag := []string{tagReferenced}
-	err = cmp.Or(d.Engine.Retag(ctx, w, v, tag, nil), d.Engine.Retag(ctx, w, v, nil, tag))
+	err = errors.Join(d.Engine.Retag(ctx, w, v, tag, nil), d.Engine.Retag(ctx, w, v, nil, tag))
 	if IsNotFound(err) || Retryable(ctx, err) {
 		return err
 	}

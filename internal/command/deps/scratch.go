@@ -101,8 +101,11 @@ func (s Scratch) RemoveScratch(ctx context.Context, w activation.Work) error {
 }
 
 func (s Scratch) zeroScratch(ctx context.Context, w activation.Work, v model.Volume) error {
-	now, err := s.Engine.Acquire(ctx, w, v.Name(), model.RoleMirror)
-	if err = cmp.Or(err, Unreplaced(now, v.ID), s.Engine.SoleUser(ctx, w, now)); err != nil {
+	now, err := AcquirePlanned(ctx, s.Engine, w, v.Name(), v.ID, model.RoleMirror)
+	if err == nil {
+		err = s.Engine.SoleUser(ctx, w, now)
+	}
+	if err != nil {
 		return err
 	}
 	return s.zeroer.ZeroRange(ctx, now, 0)

@@ -1,12 +1,32 @@
 package deps
 
 import (
+	"context"
 	"strings"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/san/lvm"
 )
+
+// LookupPlanned is Engine.Lookup for the volume that a command was planned for.
+func LookupPlanned(ctx context.Context, e Engine, name string, id model.VolumeID) (model.Volume, error) {
+	v, err := e.Lookup(ctx, name)
+	if err != nil {
+		return v, err
+	}
+	return v, Unreplaced(v, id)
+}
+
+// AcquirePlanned is Engine.Acquire for the volume that a command was planned for.
+func AcquirePlanned(ctx context.Context, e Engine, w activation.Work, name string, id model.VolumeID, r model.Role) (model.Volume, error) {
+	v, err := e.Acquire(ctx, w, name, r)
+	if err != nil {
+		return v, err
+	}
+	return v, Unreplaced(v, id)
+}
 
 // Unreplaced returns nil if a name still belongs to the volume that the command was planned for.
 func Unreplaced(v model.Volume, planned model.VolumeID) error {

@@ -24,8 +24,8 @@ type Overwritten struct {
 
 // Create implements Dest. It extends a volume that is too small.
 func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
-	v, err := d.Engine.Lookup(ctx, d.Name)
-	if err = cmp.Or(err, deps.Unreplaced(v, d.ID)); err != nil {
+	v, err := deps.LookupPlanned(ctx, d.Engine, d.Name, d.ID)
+	if err != nil {
 		return Target{}, err
 	}
 	if missing := s.Size - v.Size; missing > 0 {

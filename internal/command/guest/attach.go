@@ -258,7 +258,10 @@ func (k guestAttach) take(ctx context.Context, c command.Command, p attachPlan) 
 	if err == nil && p.Chain == nil { // planned by an earlier release
 		_, err = k.AdmitPortable(ctx, content)
 	}
-	if err = cmp.Or(err, deps.StillAdmitted(content.Layers(), p.Chain)); err != nil {
+	if err == nil {
+		err = deps.StillAdmitted(content.Layers(), p.Chain)
+	}
+	if err != nil {
 		return err
 	}
 	return k.AcquireLayers(ctx, w, content.Backing)

@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,7 +17,10 @@ import (
 // until the guest starts.
 func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, p.Guest)
-	if err := cmp.Or(err, g.CheckCurrent()); err != nil {
+	if err == nil {
+		err = g.CheckCurrent()
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	dom, running, err := k.Local().Find(p.Guest)

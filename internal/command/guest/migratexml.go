@@ -1,7 +1,6 @@
 package guest
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -20,7 +19,10 @@ func (k Migration) finishedXML(ctx context.Context, p MigrationPlan) (options []
 		if err == nil {
 			doc, err = k.Updater().Finish(ctx, doc)
 		}
-		if err = cmp.Or(err, os.MkdirAll(k.xmlDir(p), 0o700)); err != nil {
+		if err == nil {
+			err = os.MkdirAll(k.xmlDir(p), 0o700)
+		}
+		if err != nil {
 			return err
 		}
 		file := filepath.Join(k.xmlDir(p), string(where)+".xml")

@@ -72,7 +72,14 @@ func (k Planner) File(ctx context.Context, a api.ImportArgs, size int64) (Plan, 
 }
 
 func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
-	switch err := cmp.Or(deps.CheckBandwidth(p.Bandwidth), deps.CheckFormat(&p.ToFormat, ""), deps.ThinFormat(p.Thin, &p.ToFormat)); {
+	err = deps.CheckBandwidth(p.Bandwidth)
+	if err == nil {
+		err = deps.CheckFormat(&p.ToFormat, "")
+	}
+	if err == nil {
+		err = deps.ThinFormat(p.Thin, &p.ToFormat)
+	}
+	switch {
 	case err != nil:
 		return err
 	case p.Format != "" && !imagefile.Supported(p.Format):

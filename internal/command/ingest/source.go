@@ -74,7 +74,10 @@ func (k Planner) addBacking(ctx context.Context, p *Plan, above imagefile.Descri
 
 func (k Planner) addTemplates(ctx context.Context, p *Plan, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Clone)
-	if err = cmp.Or(err, k.Readable(ctx, v, true)); err != nil {
+	if err == nil {
+		err = k.Readable(ctx, v, true)
+	}
+	if err != nil {
 		return content, err
 	}
 	if p.Chain, err = k.AdmitPortable(ctx, content); err != nil {

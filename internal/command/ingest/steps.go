@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -20,8 +19,11 @@ import (
 // source and an overlay need none.
 func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out dest.Dest) ([]job.Step, error) {
 	for _, t := range p.Templates {
-		v, err := k.Engine.Acquire(ctx, w, t.Volume, model.RoleBacking)
-		if err = cmp.Or(err, deps.Unreplaced(v, t.ID), deps.CheckCurrent(v)); err != nil {
+		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
+		if err == nil {
+			err = deps.CheckCurrent(v)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

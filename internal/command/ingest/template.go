@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -29,7 +28,10 @@ func (k Planner) Template(ctx context.Context, from model.Volume, volume string,
 		return p, err
 	}
 	p.Tags = append(p.Tags, model.TagBacking+from.ID.LV)
-	err = cmp.Or(p.setSize(content.VirtualSize()), k.planEmpty(ctx, &p))
+	err = p.setSize(content.VirtualSize())
+	if err == nil {
+		err = k.planEmpty(ctx, &p)
+	}
 	return p, err
 }
 

@@ -42,7 +42,10 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckHere(), g.CheckNotSavedElsewhere()); err != nil {
+	if err == nil {
+		err = cmp.Or(g.CheckHere(), g.CheckNotSavedElsewhere())
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	if why := g.Stale(k.Host); why != "" {

@@ -163,7 +163,11 @@ func (k Mover) checkFiles(ctx context.Context, p Plan) error {
 		if now, err := k.Files.StatResolved(ctx, im.File.Path); err != nil || now.Inode != im.File.Inode {
 			continue // already superseded, or unavailable
 		}
-		if err := cmp.Or(k.Files.Unchanged(ctx, im.File), k.Files.Unlocked(ctx, im.File)); err != nil && !deps.Retryable(ctx, err) {
+		err := k.Files.Unchanged(ctx, im.File)
+		if err == nil {
+			err = k.Files.Unlocked(ctx, im.File)
+		}
+		if err != nil && !deps.Retryable(ctx, err) {
 			return err
 		}
 	}

@@ -123,7 +123,10 @@ func (k Mover) acquire(ctx context.Context, c command.Command, im image) error {
 	if err == nil && (v.Size != im.Copy.Size || im.Copy.Length < v.Size && k.Sizer().ImageEnd(ctx, v) > im.Copy.Length) {
 		return deps.InUse("%s was resized or written after the command was submitted; repeat the command", v.Name())
 	}
-	return cmp.Or(err, deps.Unreplaced(v, im.ID), deps.CheckCurrent(v))
+	if err != nil {
+		return err
+	}
+	return cmp.Or(deps.Unreplaced(v, im.ID), deps.CheckCurrent(v))
 }
 
 // launched reports whether the migration's job may have been started.

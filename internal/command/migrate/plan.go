@@ -35,7 +35,10 @@ func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+	if err == nil {
+		err = cmp.Or(g.CheckCurrent(), g.CheckNotSaved())
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	dom, live, err := k.Local().Find(a.Guest)

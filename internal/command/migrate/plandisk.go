@@ -91,7 +91,10 @@ func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume
 		src.Size = im.File.Size
 	}
 	im.Copy = replica{Format: im.Layer.Format, Tags: append(tags, im.Layer.Tags()...), Size: src.Size, Length: src.Size, Template: template, Mirrored: pl.live && !template}
-	if err := cmp.Or(copyable(disk), pl.check(ctx, im, src)); err != nil {
+	if err := copyable(disk); err != nil {
+		return err
+	}
+	if err := pl.check(ctx, im, src); err != nil {
 		return err
 	}
 	var taken []string

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -58,7 +57,13 @@ func (w workspace) load() (at checkpoint, found bool) {
 // save does not flush: after a power failure, an older checkpoint repeats work and a lost one fails the command.
 func (w workspace) save(at checkpoint) error {
 	data, err := json.Marshal(at)
-	if err = cmp.Or(err, os.MkdirAll(string(w), 0o700), os.WriteFile(w.file("next"), data, 0o600)); err != nil {
+	if err == nil {
+		err = os.MkdirAll(string(w), 0o700)
+	}
+	if err == nil {
+		err = os.WriteFile(w.file("next"), data, 0o600)
+	}
+	if err != nil {
 		return err
 	}
 	return os.Rename(w.file("next"), w.checkpoint())

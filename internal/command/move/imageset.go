@@ -111,7 +111,10 @@ func (s *imageSet) addChain(ctx context.Context, layers []storage.Layer) (result
 				Volume: v.Name(), ID: v.ID, Dest: v.CopyName(cmp.Or(s.selected(v), v.VG)), Size: v.Size, Format: l.Format, Role: model.RoleBacking,
 				Backing: backing, Root: s.tree.Root(deps.Device(v.Name())),
 			}
-			if err := cmp.Or(storage.Volume{Volume: v, Image: l}.Check(storage.Copy), s.add(ctx, im, v)); err != nil {
+			if err := (storage.Volume{Volume: v, Image: l}).Check(storage.Copy); err != nil {
+				return nil, false, err
+			}
+			if err := s.add(ctx, im, v); err != nil {
 				return nil, false, err
 			}
 			l.Path, moved = deps.Device(im.Dest), true
@@ -126,7 +129,10 @@ func (s *imageSet) add(ctx context.Context, im image, v model.Volume) error {
 		return nil
 	}
 	extent, _, err := s.Engine.ExtentSize(ctx, deps.VGOf(im.Dest))
-	if err := cmp.Or(err, deps.CheckComplete(v), deps.CheckPlain(v)); err != nil {
+	if err == nil {
+		err = cmp.Or(deps.CheckComplete(v), deps.CheckPlain(v))
+	}
+	if err != nil {
 		return err
 	}
 	if im.Format == deps.FormatRaw && v.Size%extent != 0 {

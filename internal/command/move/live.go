@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/base/model"
@@ -32,8 +31,8 @@ func (k mover) reopen(ctx context.Context, p movePlan, d *moveDisk) (storage.Vol
 	if d.fromFile() {
 		return k.reopenFile(ctx, p, d)
 	}
-	src, err := k.Engine.Lookup(ctx, d.Volume)
-	if err = cmp.Or(err, deps.Unreplaced(src, d.SourceID)); err != nil {
+	src, err := deps.LookupPlanned(ctx, k.Engine, d.Volume, d.SourceID)
+	if err != nil {
 		return storage.Volume{}, err
 	}
 	return k.movable(ctx, p, d, src)

@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -101,7 +102,10 @@ type volumeMove struct{ mover }
 
 // Plan implements deps.Command.
 func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, error) {
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), deps.ThinFormat(a.Thin, &a.Format)); err != nil {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
+	if err := deps.ThinFormat(a.Thin, &a.Format); err != nil {
 		return command.Plan{}, err
 	}
 	src, err := k.Engine.Lookup(ctx, a.Volume)
@@ -335,7 +339,7 @@ func (k mover) Cancel(ctx context.Context, c command.Command) error {
 	case p.Tier != api.TierFull:
 		return nil // it takes only seconds
 	case p.running() && p.Relocation != nil:
-		return cmp.Or(k.abort(ctx, p), k.Jobs.Stop(ctx, c.Key))
+		return errors.Join(k.abort(ctx, p), k.Jobs.Stop(ctx, c.Key))
 	case p.running():
 		return k.abort(ctx, p)
 	}

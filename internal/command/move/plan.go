@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -39,7 +38,9 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	if to.dir == "" {
 		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
 	}
-	err = cmp.Or(err, k.planUsers(*p, d, content))
+	if err == nil {
+		err = k.planUsers(*p, d, content)
+	}
 	switch {
 	case err != nil:
 	case len(d.Users) == 0 && (d.fromFile() || to.dir != ""):

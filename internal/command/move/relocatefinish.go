@@ -124,7 +124,8 @@ func (k mover) adopt(ctx context.Context, w activation.Work, r *relocation, imag
 	}
 	for _, im := range images {
 		if im.Root != "" {
-			err = cmp.Or(err, k.retireLayer(ctx, w, r.UUID, im))
+			retired := k.retireLayer(ctx, w, r.UUID, im)
+			err = cmp.Or(err, retired)
 		}
 	}
 	return err

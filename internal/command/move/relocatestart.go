@@ -49,8 +49,11 @@ func (k mover) startRelocation(ctx context.Context, c command.Command, p movePla
 
 // prepareImage locks an image and creates its copy. It returns the steps that fill and verify that.
 func (k mover) prepareImage(ctx context.Context, w activation.Work, guest string, im image, bandwidth int64) ([]job.Step, error) {
-	src, err := k.Engine.Acquire(ctx, w, im.Volume, im.Role)
-	if err := cmp.Or(err, deps.Unreplaced(src, im.ID), deps.CheckComplete(src)); err != nil {
+	src, err := deps.AcquirePlanned(ctx, k.Engine, w, im.Volume, im.ID, im.Role)
+	if err == nil {
+		err = deps.CheckComplete(src)
+	}
+	if err != nil {
 		return nil, err
 	}
 	length := src.Size

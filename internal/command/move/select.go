@@ -27,7 +27,10 @@ func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
 
 func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domain, running bool, _ error) {
 	g, err := k.Lookup().Resolve(ctx, name)
-	if err := cmp.Or(err, g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+	if err == nil {
+		err = cmp.Or(g.CheckCurrent(), g.CheckNotSaved())
+	}
+	if err != nil {
 		return nil, false, err
 	}
 	if dom, running, err = k.Local().Find(name); err == nil && running {

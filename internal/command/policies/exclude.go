@@ -59,7 +59,10 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 		return command.Plan{}, deps.BadRequest("specify the target of a disk, such as vdb")
 	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err := cmp.Or(err, g.CheckHere()); err != nil {
+	if err == nil {
+		err = g.CheckHere()
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	dom, _, err := k.Local().Find(a.Guest)
@@ -119,8 +122,8 @@ func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, 
 		if i >= len(p.Tag) {
 			add, del = del, add
 		}
-		v, err := k.Engine.Lookup(ctx, t.Name)
-		if err = cmp.Or(err, deps.Unreplaced(v, t.Volume)); err == nil {
+		v, err := deps.LookupPlanned(ctx, k.Engine, t.Name, t.Volume)
+		if err == nil {
 			err = k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, add, del)
 		}
 		if deps.Retryable(ctx, err) {

@@ -1,9 +1,9 @@
 package policies
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -35,7 +35,7 @@ func (p probe) run(ctx context.Context, d deps.Deps) (problem string) {
 	if err == nil {
 		var f hostfile.File
 		f, err = d.Files.CreateFile(ctx, hostfile.Target{Path: filepath.Join(dir, ".virtlvm-probe-"+rand.Text()), ForQEMU: true}, []byte("\n"))
-		err = cmp.Or(err, d.Files.Remove(ctx, f))
+		err = errors.Join(err, d.Files.Remove(ctx, f))
 	}
 	if err != nil {
 		return err.Error()

@@ -64,7 +64,14 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if p.Old.Name == "" {
 		p.New.Created = p.New.Since
 	}
-	if err := cmp.Or(check(p.New), k.planSchedules(ctx, &p), k.planDirectory(ctx, &p, a.Dir)); err != nil {
+	err = check(p.New)
+	if err == nil {
+		err = k.planSchedules(ctx, &p)
+	}
+	if err == nil {
+		err = k.planDirectory(ctx, &p, a.Dir)
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	if p.New.Retention == (api.Retention{}) {

@@ -175,7 +175,13 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, band
 			return err
 		}
 		content, err := k.Describe(ctx, v, "", storage.Copy)
-		if err = cmp.Or(err, deps.CheckCurrent(v), k.UnlessRetained(ctx, v, k.Readable(ctx, v, true))); err != nil {
+		if err == nil {
+			err = deps.CheckCurrent(v)
+		}
+		if err == nil {
+			err = k.UnlessRetained(ctx, v, k.Readable(ctx, v, true))
+		}
+		if err != nil {
 			return err
 		}
 		chain, err := k.Admit(ctx, content.Layers(), 1)

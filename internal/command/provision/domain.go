@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/google/uuid"
@@ -124,7 +123,10 @@ func (d *draft) definition() (string, error) {
 	}
 	doc, _, err := derive.Tuned([]byte(text), t)
 	var tuned libvirtxml.Domain // restores the indentation
-	if err = cmp.Or(err, tuned.Unmarshal(string(doc))); err != nil {
+	if err == nil {
+		err = tuned.Unmarshal(string(doc))
+	}
+	if err != nil {
 		return "", err
 	}
 	return tuned.Marshal()

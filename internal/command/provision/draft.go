@@ -70,7 +70,14 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 	if err = cmp.Or(<-checked, err); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(d.check(s), k.checkNVRAM(s), k.checkHA(ctx, d.plan)); err != nil {
+	err = d.check(s)
+	if err == nil {
+		err = k.checkNVRAM(s)
+	}
+	if err == nil {
+		err = k.checkHA(ctx, d.plan)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if d.domain, err = d.newDomain(s); err != nil {
@@ -164,7 +171,10 @@ func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error
 	if d.Definition, err = d.definition(); err != nil {
 		return out, err
 	}
-	if err := cmp.Or(k.checkHardware(ctx, d), k.checkInterfaces(ctx, d.cluster, d.UUID, d.interfaces)); err != nil {
+	if err := k.checkHardware(ctx, d); err != nil {
+		return out, err
+	}
+	if err := k.checkInterfaces(ctx, d.cluster, d.UUID, d.interfaces); err != nil {
 		return out, err
 	}
 	api.WarnAll(ctx, api.WarnPlacement, d.warnings)

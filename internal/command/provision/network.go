@@ -112,7 +112,9 @@ func (d *draft) addInterface(text string, from api.GuestInterface) error {
 	}
 	var nic libvirtxml.DomainInterface
 	element, _, err := i.Element([]byte("<domain/>"))
-	err = cmp.Or(err, nic.Unmarshal(element))
+	if err == nil {
+		err = nic.Unmarshal(element)
+	}
 	d.domain.Devices.Interfaces, d.interfaces = append(d.domain.Devices.Interfaces, nic), append(d.interfaces, i)
 	d.Note += "; it is connected to " + i.Network + i.Segment()
 	return err
@@ -162,5 +164,8 @@ func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
 		return "", deps.BadRequest("invalid network %q: only vlan, trunk and portgroup can be specified here", text)
 	}
 	element, _, err := i.Element([]byte("<domain/>"))
-	return element, cmp.Or(err, base{d}.checkInterfaces(ctx, c, "", []derive.Interface{i}))
+	if err != nil {
+		return element, err
+	}
+	return element, base{d}.checkInterfaces(ctx, c, "", []derive.Interface{i})
 }

@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,7 +38,11 @@ func (k base) defined(p plan) (bool, error) {
 func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
 		// Every host answered at planning. One that has failed since must not block the command.
-		if err := cmp.Or(k.lostUUID(ctx, p), k.checkName(ctx, p)); err != nil && api.KindOf(err) != api.KindUnknown {
+		err := k.lostUUID(ctx, p)
+		if err == nil {
+			err = k.checkName(ctx, p)
+		}
+		if err != nil && api.KindOf(err) != api.KindUnknown {
 			return err
 		}
 		return k.Updater().Define(ctx, []byte(p.Definition))

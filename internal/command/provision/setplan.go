@@ -145,7 +145,10 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 		return err
 	}
 	d.warnings = slices.DeleteFunc(d.warnings, func(text string) bool { return strings.HasSuffix(text, withoutKVM) })
-	if err := cmp.Or(d.check(spec{cpus: a.CPUs}), d.checkTotalMemory(a.Memory)); err != nil {
+	if err := d.check(spec{cpus: a.CPUs}); err != nil {
+		return err
+	}
+	if err := d.checkTotalMemory(a.Memory); err != nil {
 		return err
 	}
 	if a.CPU != "" {
@@ -172,7 +175,10 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 	if d.Definition = string(after); err == nil && a.CPUs > now.CPUs { // the limit depends on the machine type
 		err = k.checkHardware(ctx, d)
 	}
-	return cmp.Or(err, k.checkInterfaces(ctx, d.cluster, p.UUID, p.Edit.Interfaces))
+	if err != nil {
+		return err
+	}
+	return k.checkInterfaces(ctx, d.cluster, p.UUID, p.Edit.Interfaces)
 }
 
 func (d *draft) checkTotalMemory(memory int64) error {

@@ -84,7 +84,10 @@ func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command
 		r := backupdir.Repo{FS: k.Files, Path: p.Dirs[i]}
 		owner, err := r.Owner(ctx)
 		ids, unlisted := r.IDs(ctx)
-		found, damage := cmp.Or(err, unlisted, r.Checker(backupdir.Headers).Verify(ctx, ids)), ""
+		found, damage := cmp.Or(err, unlisted), ""
+		if found == nil {
+			found = r.Checker(backupdir.Headers).Verify(ctx, ids)
+		}
 		if deps.OutcomeUnknown(ctx, found) || found == nil && failed {
 			continue
 		} else if found != nil {

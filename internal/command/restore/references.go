@@ -30,7 +30,10 @@ func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p
 		}
 	}
 	if err == nil {
-		err = cmp.Or(k.planDrives(ctx, p, source), k.planPort(ctx, p, source))
+		err = k.planDrives(ctx, p, source)
+		if err == nil {
+			err = k.planPort(ctx, p, source)
+		}
 	}
 	if err != nil {
 		return deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)

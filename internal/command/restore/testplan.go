@@ -50,7 +50,11 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
 	p := testPlan{plan: plan{Dir: r.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true}}
 	p.Original, p.Agent = deps.User{Guest: cmp.Or(name, b.Guest), UUID: b.UUID}, k.hasAgent(ctx, r.Repo, b.Manifest)
-	if err := cmp.Or(k.planOverlays(ctx, &p, b), k.planGuest(ctx, &p, b)); err != nil {
+	err = k.planOverlays(ctx, &p, b)
+	if err == nil {
+		err = k.planGuest(ctx, &p, b)
+	}
+	if err != nil {
 		return command.Plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
 	}
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)

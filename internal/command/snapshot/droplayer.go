@@ -12,10 +12,7 @@ import (
 // other holds.
 func (k base) dropLayer(ctx context.Context, w activation.Work, v model.Volume) error {
 	if k.ZeroFirst(v.VG) {
-		now, err := k.Engine.Acquire(ctx, w, v.Name(), model.RoleMirror)
-		if err == nil {
-			err = deps.Unreplaced(now, v.ID)
-		}
+		now, err := deps.AcquirePlanned(ctx, k.Engine, w, v.Name(), v.ID, model.RoleMirror)
 		if err != nil {
 			return err
 		}

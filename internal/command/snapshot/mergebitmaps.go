@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -149,7 +150,7 @@ func (m *merger) liveBitmaps(ctx context.Context, target string, below bitmaps) 
 			continue
 		}
 		valid, err := m.Virt.DefineCheckpoint(ctx, m.s.UUID, target, name)
-		if err := cmp.Or(err, m.Virt.ForgetCheckpoints(ctx, m.s.UUID, name)); err != nil {
+		if err := errors.Join(err, m.Virt.ForgetCheckpoints(ctx, m.s.UUID, name)); err != nil {
 			return top, err
 		}
 		if !valid {

@@ -168,8 +168,8 @@ func (m *merger) invalidate(ctx context.Context) error {
 // hold acquires layers exclusively.
 func (m *merger) hold(ctx context.Context, layers ...chain.Layer) error {
 	for _, l := range layers {
-		v, err := m.Engine.Acquire(ctx, m.s.work, l.Volume, model.RoleMirror)
-		if err := cmp.Or(err, deps.Unreplaced(v, l.ID)); err != nil {
+		_, err := deps.AcquirePlanned(ctx, m.Engine, m.s.work, l.Volume, l.ID, model.RoleMirror)
+		if err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,10 @@ import (
 // prepareBase repeats the checks under the locks, and makes room in the base for the content of the top layer.
 func (m *merger) prepareBase(ctx context.Context) error {
 	if m.ZeroFrom == 0 {
-		if err := cmp.Or(m.cancelled(), m.recheck(ctx, m.Step)); err != nil {
+		if err := m.cancelled(); err != nil {
+			return err
+		}
+		if err := m.recheck(ctx, m.Step); err != nil {
 			return err
 		}
 	}

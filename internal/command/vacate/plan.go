@@ -20,7 +20,11 @@ func (s Survey) Describe(ctx context.Context) (plan []api.PlannedVolume, need in
 	for _, content := range s.Engine.DescribeAll(ctx, s.Pending) {
 		v := content.Volume
 		row := api.PlannedVolume{Volume: v.Name(), Guest: strings.Join(Guests(content), ", "), Tier: api.TierFull, To: cmp.Or(s.ToVG, s.VG), Bytes: v.Size}
-		switch err := cmp.Or(pinned[v.Name()], s.obstacle(content)); {
+		err := pinned[v.Name()]
+		if err == nil {
+			err = s.obstacle(content)
+		}
+		switch {
 		case s.PV != "" && deps.PVMoveObstacle(content) == nil:
 			row.Reason = "pvmove moves it"
 		case err != nil:

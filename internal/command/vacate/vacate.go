@@ -4,8 +4,8 @@
 package vacate
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -73,7 +73,7 @@ func (s Sequence) Tend(ctx context.Context, c command.Command, _ command.Status)
 // Cancel is deps.Command.Cancel.
 func (s Sequence) Cancel(ctx context.Context, c command.Command) error {
 	_, open, err := s.steps(ctx, c)
-	return cmp.Or(err, s.Commands().Children(c).Cancel(ctx, open))
+	return errors.Join(err, s.Commands().Children(c).Cancel(ctx, open))
 }
 
 // Advance submits the next step, and is NotYet if there was one. It is Done when the goal is reached, and otherwise names

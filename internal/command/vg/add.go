@@ -134,7 +134,10 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 // writeLabel also adds the LUN to this host's devices file. Without --yes, LVM itself refuses a signature too.
 func (k adder) writeLabel(ctx context.Context, p plan, hosts cluster) (path string, _ error) {
 	d, err := k.probe(ctx, hosts, cmp.Or(p.LUN.WWID, p.LUN.Path))
-	if err := cmp.Or(err, sameSize(d, p.LUN)); err != nil {
+	if err == nil {
+		err = sameSize(d, p.LUN)
+	}
+	if err != nil {
 		return "", err
 	}
 	return d.Path, k.ChangeStorage(ctx, "pvcreate", "--uuid", p.PV, "--norestorefile", lun.MetadataOption, d.Path)

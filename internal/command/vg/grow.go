@@ -23,7 +23,10 @@ func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 		return command.Plan{}, err
 	}
 	hosts, err := k.hostsOf(ctx, p.VG)
-	if err := cmp.Or(err, hosts.tell(ctx, request{})); err != nil {
+	if err == nil {
+		err = hosts.tell(ctx, request{})
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	hosts.warn(ctx)

@@ -80,7 +80,10 @@ func (s san) serve(ctx context.Context, q request) (_ []lun.PV, err error) {
 	case opProbe:
 		var d lun.Device
 		if d, err = s.find(ctx, q.LUN.WWID); err == nil {
-			err = cmp.Or(sameSize(d, q.LUN), s.LUNs.RequireBlank(ctx, []string{d.Path}, false))
+			err = sameSize(d, q.LUN)
+			if err == nil {
+				err = s.LUNs.RequireBlank(ctx, []string{d.Path}, false)
+			}
 		}
 	case opAdmit:
 		err = s.admit(ctx, q.PV, q.LUN)
@@ -131,7 +134,10 @@ func (s san) admit(ctx context.Context, uuid string, want lun.Device) error {
 		}
 	}
 	pv, err := s.FindPV(ctx, uuid)
-	return cmp.Or(err, sameSize(pv.Device, want))
+	if err != nil {
+		return err
+	}
+	return sameSize(pv.Device, want)
 }
 
 func (s san) resize(ctx context.Context, vg string) ([]lun.PV, error) {

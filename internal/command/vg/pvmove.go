@@ -71,7 +71,10 @@ func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan)
 		return err
 	}
 	pv, err := k.FindPV(ctx, p.PV)
-	if err := cmp.Or(err, k.obstacle(ctx, v)); err != nil {
+	if err == nil {
+		err = k.obstacle(ctx, v)
+	}
+	if err != nil {
 		return err
 	}
 	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))

@@ -31,7 +31,10 @@ func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, er
 	p.PV = pv.UUID
 	now, err := k.Survey(ctx, p.Goal)
 	space, unread := k.Engine.Space(ctx, p.VG)
-	if err := cmp.Or(err, unread, k.CheckAllFollow(ctx, p.VG, p.VG)); err != nil {
+	if err := cmp.Or(err, unread); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.CheckAllFollow(ctx, p.VG, p.VG); err != nil {
 		return command.Plan{}, err
 	}
 	volumes, _ := now.Describe(ctx)

@@ -106,11 +106,17 @@ func (k remover) remove(ctx context.Context, c command.Command, p plan, hosts cl
 	if err == nil && global == "" { // an interrupted move comes before anything that can fail
 		err = k.moveGlobalLock(ctx, p)
 	}
-	if err := cmp.Or(err, cancelled(c), k.checkEmpty(ctx, p.VG)); err != nil {
+	if err := cmp.Or(err, cancelled(c)); err != nil {
+		return err
+	}
+	if err := k.checkEmpty(ctx, p.VG); err != nil {
 		return err
 	}
 	// A host that has left looks for the global lock again when it next needs it.
-	if err := cmp.Or(k.Lockspaces.Join(ctx, p.VG), hosts.others().tell(ctx, request{Op: opLeave, VG: p.VG})); err != nil {
+	if err := k.Lockspaces.Join(ctx, p.VG); err != nil {
+		return err
+	}
+	if err := hosts.others().tell(ctx, request{Op: opLeave, VG: p.VG}); err != nil {
 		return err
 	}
 	if err := k.moveGlobalLock(ctx, p); err != nil {

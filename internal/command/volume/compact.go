@@ -46,7 +46,10 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 	a.Volume = v.Name()
 	p := compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size}
 	s, err := findScratch(ctx, k.Deps, v)
-	if err = cmp.Or(err, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable)); err == nil && !s.pending {
+	if err == nil {
+		err = k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable)
+	}
+	if err == nil && !s.pending {
 		err = k.planRewrite(ctx, &p, v, s)
 	}
 	if err != nil {
@@ -59,7 +62,11 @@ func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Pla
 func (k volumeCompact) compactable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
 	content, err := k.Describe(ctx, v, format, storage.Copy)
 	use, device := content.Use(api.PartDevice, api.PartData)
-	switch err = cmp.Or(deps.CheckCurrent(v), err, content.FormatErr, content.Incomplete, content.CheckLockable(k.Host)); {
+	err = cmp.Or(deps.CheckCurrent(v), err, content.FormatErr, content.Incomplete)
+	if err == nil {
+		err = content.CheckLockable(k.Host)
+	}
+	switch {
 	case err != nil:
 	case v.Frozen():
 		err = deps.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", v.Name())
@@ -117,8 +124,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, p *compactPlan, v model.
 
 // acquire locks the planned volume.
 func (k volumeCompact) acquire(ctx context.Context, w activation.Work, p compactPlan) (model.Volume, error) {
-	v, err := k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
-	return v, cmp.Or(err, deps.Unreplaced(v, p.ID))
+	return deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.ID, model.RoleWritable)
 }
 
 // Start implements deps.Command.

@@ -69,8 +69,8 @@ func (p compactPlan) summary(v model.Volume) string {
 // volume throughout, or if the incomplete tag has kept guests away.
 func (k volumeCompact) apply(ctx context.Context, c command.Command, p compactPlan) error {
 	w := activation.Work{Key: c.Key}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err = cmp.Or(err, deps.Unreplaced(v, p.ID)); err != nil {
+	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+	if err != nil {
 		return err
 	}
 	alone, err := k.HeldExclusively(ctx, w, v)
@@ -100,8 +100,8 @@ func (k volumeCompact) apply(ctx context.Context, c command.Command, p compactPl
 
 // reduce frees the end of the volume. It is tagged as thin first, so that it never lacks room unannounced.
 func (k volumeCompact) reduce(ctx context.Context, w activation.Work, p compactPlan) error {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err = cmp.Or(err, deps.Unreplaced(v, p.ID)); err != nil {
+	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+	if err != nil {
 		return err
 	}
 	content, err := k.compactable(ctx, v, p.Format)

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -37,7 +36,10 @@ func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, err
 		return command.Plan{}, err
 	}
 	content, err := k.DescribeSource(ctx, &p, src, deps.Device(deps.VGOf(strings.TrimPrefix(p.Destination, "/dev/"))))
-	if err = cmp.Or(err, content.CheckLockable(k.Host)); err != nil {
+	if err == nil {
+		err = content.CheckLockable(k.Host)
+	}
+	if err != nil {
 		return command.Plan{}, err
 	}
 	dst, err := k.planDestination(ctx, &p, content, asIs)
@@ -84,7 +86,10 @@ func (k volumeCopy) planDestination(ctx context.Context, p *deps.CopyPlan, src s
 	if err == nil && p.Bytewise() && !deps.IsThin(p.Tags) && dst.Size < src.Size {
 		err = tooSmall(dst, src.Size)
 	}
-	if err = cmp.Or(err, replaceable(*p, src, old)); err == nil {
+	if err == nil {
+		err = replaceable(*p, src, old)
+	}
+	if err == nil {
 		err = k.admit(ctx, p, old)
 	}
 	return deps.VolumeTarget(dst, false), err
@@ -127,8 +132,11 @@ func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product 
 
 // Prepare implements produce.Producer.
 func (k volumeCopy) Prepare(ctx context.Context, w activation.Work, p deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
-	src, err := k.Engine.Acquire(ctx, w, p.Source, p.Role())
-	if err = cmp.Or(err, deps.Unreplaced(src, p.SourceID), deps.CheckComplete(src)); err != nil {
+	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Source, p.SourceID, p.Role())
+	if err == nil {
+		err = deps.CheckComplete(src)
+	}
+	if err != nil {
 		return nil, err
 	}
 	virtual, need, err := k.OpenSource(ctx, w, &p, src)
@@ -144,8 +152,8 @@ func (k volumeCopy) Prepare(ctx context.Context, w activation.Work, p deps.CopyP
 
 // acquireDestination locks the volume that is overwritten, and repeats the checks of the plan.
 func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p deps.CopyPlan, need int64) error {
-	dst, err := k.Engine.Acquire(ctx, w, p.Destination, model.RoleWritable)
-	switch err = cmp.Or(err, deps.Unreplaced(dst, p.Existed)); {
+	dst, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Destination, p.Existed, model.RoleWritable)
+	switch {
 	case err != nil:
 		return err
 	case dst.HasTag(model.TagShared):
@@ -154,7 +162,10 @@ func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p
 		return tooSmall(dst, need)
 	}
 	_, err = k.overwritable(ctx, dst)
-	return cmp.Or(err, k.readmit(ctx, p))
+	if err != nil {
+		return err
+	}
+	return k.readmit(ctx, p)
 }
 
 // Result implements produce.Producer.

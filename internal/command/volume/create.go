@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -29,7 +28,10 @@ type createPlan struct {
 // Plan implements deps.Command.
 func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
 	p := createPlan{CreateArgs: a}
-	if err := cmp.Or(deps.CheckZeroing(p.Zeroing), deps.ThinFormat(p.Thin, &p.Format)); err != nil {
+	if err := deps.CheckZeroing(p.Zeroing); err != nil {
+		return command.Plan{}, err
+	}
+	if err := deps.ThinFormat(p.Thin, &p.Format); err != nil {
 		return command.Plan{}, err
 	}
 	vg, lv, err := deps.SplitName(p.Volume)

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -63,7 +62,10 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 		return command.Plan{}, deps.BadRequest("--discard requires --zero")
 	}
 	p.From, p.Was = zeroedTo(v)
-	if err := cmp.Or(checkNotScratch(ctx, k.Deps, v), k.Engine.Expendable(ctx, v, k.remove)); err != nil {
+	if err := checkNotScratch(ctx, k.Deps, v); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.Engine.Expendable(ctx, v, k.remove); err != nil {
 		return command.Plan{}, err
 	}
 	for _, h := range k.Engine.HoldsOf(v.ID) {
@@ -132,7 +134,10 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 	}
 	v, err := k.Engine.Acquire(together, w, p.Volume, model.RoleWritable)
 	if err == nil && p.Zero {
-		err = cmp.Or(checkNotScratch(ctx, k.Deps, v), k.Engine.Expendable(ctx, v, k.remove))
+		err = checkNotScratch(ctx, k.Deps, v)
+		if err == nil {
+			err = k.Engine.Expendable(ctx, v, k.remove)
+		}
 	}
 	if err != nil {
 		return err

@@ -54,7 +54,10 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	}
 	content, err := k.flattenable(ctx, p, v)
 	if err == nil && p.User == nil {
-		err = cmp.Or(k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable)), k.checkReadable(ctx, content))
+		err = k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable))
+		if err == nil {
+			err = k.checkReadable(ctx, content)
+		}
 	}
 	if err == nil && needsCopy(content) {
 		p.Backing, p.Linked, p.Bytes = layerNames(content.Backing), content.Image.Header.Backing != "", k.backingData(ctx, content)

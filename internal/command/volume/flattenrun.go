@@ -26,7 +26,10 @@ func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPl
 	} else {
 		v, err = k.Engine.Lookup(ctx, p.Volume)
 	}
-	if err = cmp.Or(err, deps.Unreplaced(v, p.ID)); err != nil || !p.copies() {
+	if err == nil {
+		err = deps.Unreplaced(v, p.ID)
+	}
+	if err != nil || !p.copies() {
 		return err
 	}
 	content, err := k.flattenable(ctx, p, v) // checked again under the lock

@@ -63,7 +63,10 @@ func (k volumeCopy) overwritable(ctx context.Context, dst model.Volume) (storage
 	if used := old.Unreferenced(); err == nil && used != nil && dst.HasTag(model.TagSuperseded) {
 		err = deps.InUse("%s was moved elsewhere, and %v: change that definition first; if the guest is to start from the copy, keep it shut off everywhere and run 'lvchange --deltag %s %s'", dst.Name(), used, model.TagSuperseded, dst.Name())
 	}
-	return old, cmp.Or(err, checkNotScratch(ctx, k.Deps, dst))
+	if err != nil {
+		return old, err
+	}
+	return old, checkNotScratch(ctx, k.Deps, dst)
 }
 
 func sharedDestination(dst model.Volume) error {

@@ -108,8 +108,11 @@ func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePla
 			}
 			return "", err
 		}
-		v, err = k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
-		if err = cmp.Or(err, deps.Unreplaced(v, p.ID), deps.CheckCurrent(v)); err != nil {
+		v, err = deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.ID, model.RoleWritable)
+		if err == nil {
+			err = deps.CheckCurrent(v)
+		}
+		if err != nil {
 			return "", err
 		}
 	}

@@ -106,8 +106,8 @@ func (k volumeTemplate) Finish(ctx context.Context, c command.Command, p templat
 }
 
 func (k volumeTemplate) apply(ctx context.Context, c command.Command, p templatePlan) error {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err = cmp.Or(err, deps.Unreplaced(v, p.ID)); err != nil || p.reached(v) {
+	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+	if err != nil || p.reached(v) {
 		return err
 	}
 	if c.Cancelled != "" {
@@ -117,7 +117,11 @@ func (k volumeTemplate) apply(ctx context.Context, c command.Command, p template
 	if v, err = k.Engine.Acquire(ctx, w, p.Volume, p.role()); err != nil {
 		return err
 	}
-	if err := cmp.Or(deps.Unreplaced(v, p.ID), k.check(ctx, &p, v)); err != nil { // checked again under the lock
+	err = deps.Unreplaced(v, p.ID)
+	if err == nil {
+		err = k.check(ctx, &p, v)
+	}
+	if err != nil { // checked again under the lock
 		return err
 	}
 	if p.Undo {

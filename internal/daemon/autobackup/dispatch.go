@@ -96,7 +96,8 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 	}
 	host, err := s.Lookup.Place(ctx, r.Guest)
 	if host != "" {
-		err = cmp.Or(unable(host), s.notify(ctx, host, policy.Notice{Guest: r.UUID}))
+		notified := s.notify(ctx, host, policy.Notice{Guest: r.UUID})
+		err = cmp.Or(unable(host), notified)
 	}
 	return host == "" || err != nil, err
 }

@@ -117,7 +117,8 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 			next = min(next, r.At.Sub(s.Now()))
 		}
 	}
-	return next, cmp.Or(err, unstored, s.dispatch(background, ready, cluster))
+	dispatched := s.dispatch(background, ready, cluster)
+	return next, cmp.Or(err, unstored, dispatched)
 }
 
 // store writes the results of this host, and the guests that are new, renamed or deleted. If that fails, it returns

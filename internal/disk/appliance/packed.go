@@ -3,7 +3,6 @@ package appliance
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -65,7 +64,13 @@ func writeSparse(name string, in io.Reader, limit int64) error {
 	for size := int64(0); size <= limit; block.Reset() {
 		n, err := block.ReadFrom(io.LimitReader(in, 1<<20))
 		if err != nil || n == 0 {
-			return cmp.Or(err, out.Truncate(size), out.Sync())
+			if err != nil {
+				return err
+			}
+			if err := out.Truncate(size); err != nil {
+				return err
+			}
+			return out.Sync()
 		}
 		var space unix.Statfs_t
 		if unix.Statfs(name, &space) == nil && space.Bavail < min(space.Blocks/10, 1<<18) { // 1 GiB with the usual blocks

@@ -236,15 +236,21 @@ func (s *reading) readDomain(ctx context.Context) error {
 		return err
 	}
 	trusted, err := s.Files.OnlyRootWrites(ctx, s.Descriptor)
-	if err = cmp.Or(err, s.parse(content, parseDomain)); err != nil {
+	if err == nil {
+		err = s.parse(content, parseDomain)
+	}
+	if err != nil {
 		return err
 	}
-	return cmp.Or(s.inspect(ctx, func(name string) (hostfile.File, error) {
+	if err := s.inspect(ctx, func(name string) (hostfile.File, error) {
 		if trusted && s.External != nil && path.IsAbs(name) {
 			if f, err := s.External(name); api.KindOf(err) != api.KindNotFound {
 				return f, err
 			}
 		}
 		return s.findBeside(name)
-	}), s.checkDistinct())
+	}); err != nil {
+		return err
+	}
+	return s.checkDistinct()
 }

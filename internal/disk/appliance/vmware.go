@@ -1,7 +1,6 @@
 package appliance
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -13,10 +12,20 @@ func (s *reading) readVMX(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(s.checkPoweredOff(), s.checkNoSnapshots(ctx), s.parse(content, parseVMX)); err != nil {
+	err = s.checkPoweredOff()
+	if err == nil {
+		err = s.checkNoSnapshots(ctx)
+	}
+	if err == nil {
+		err = s.parse(content, parseVMX)
+	}
+	if err != nil {
 		return err
 	}
-	return cmp.Or(s.inspect(ctx, s.findBeside), s.checkDistinct())
+	if err := s.inspect(ctx, s.findBeside); err != nil {
+		return err
+	}
+	return s.checkDistinct()
 }
 
 // checkPoweredOff looks for the files that VMware keeps while a guest runs or is suspended. On NFS, its locks are

@@ -36,7 +36,10 @@ func (i Image) Check(ctx context.Context, fs *hostfile.FS) error {
 		return nil
 	case storage.Qcow2:
 		start, err := fs.Read(ctx, i.File, 0, maxHeader)
-		if err = cmp.Or(err, reaches(i.File, sector)); err != nil {
+		if err == nil {
+			err = reaches(i.File, sector)
+		}
+		if err != nil {
 			return err
 		}
 		if h, err := storage.ParseHeader(start, i.Format); err == nil && h.Keys.Length > 0 {
@@ -70,7 +73,10 @@ func (i Image) checkMap(ctx context.Context, fs *hostfile.FS) error {
 		}
 		return nil
 	})
-	return cmp.Or(err, reaches(i.Files()[len(i.Data)], end))
+	if err != nil {
+		return err
+	}
+	return reaches(i.Files()[len(i.Data)], end)
 }
 
 // checkEncrypted follows the cluster tables of a qcow2 image that qemu-img cannot open without its key. The layout
@@ -81,7 +87,10 @@ func checkEncrypted(ctx context.Context, fs *hostfile.FS, f hostfile.File, start
 	offsetIn := func(b []byte) int64 { return int64(be.Uint64(b) & offsetMask) }
 	eachEntry := func(table, length int64, entrySize int, visit func(offset int64) error) error {
 		entries, err := fs.Read(ctx, f, table, length)
-		for err = cmp.Or(err, reaches(f, table+length)); err == nil && len(entries) >= entrySize; entries = entries[entrySize:] {
+		if err == nil {
+			err = reaches(f, table+length)
+		}
+		for ; err == nil && len(entries) >= entrySize; entries = entries[entrySize:] {
 			if offset := offsetIn(entries); offset != 0 {
 				err = visit(offset)
 			}

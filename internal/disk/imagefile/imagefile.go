@@ -4,7 +4,6 @@ package imagefile
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -127,7 +126,9 @@ func (d Description) VirtualSize(ctx context.Context, fs *hostfile.FS) (int64, e
 	var info struct {
 		Size int64 `json:"virtual-size"`
 	}
-	err = cmp.Or(err, json.Unmarshal(res.Stdout, &info))
+	if err == nil {
+		err = json.Unmarshal(res.Stdout, &info)
+	}
 	return info.Size, err
 }
 

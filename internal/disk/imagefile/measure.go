@@ -1,7 +1,6 @@
 package imagefile
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -23,6 +22,8 @@ func (i Image) DataSize(ctx context.Context, fs *hostfile.FS, cluster int64) (in
 	var answer struct {
 		Required int64 `json:"required"`
 	}
-	err = cmp.Or(err, json.Unmarshal(res.Stdout, &answer))
+	if err == nil {
+		err = json.Unmarshal(res.Stdout, &answer)
+	}
 	return answer.Required, err
 }

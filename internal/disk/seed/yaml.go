@@ -36,7 +36,10 @@ func mapping(text string) (*yaml.Node, error) {
 		before, _, _ := strings.Cut(strings.Replace(text, "\t", " ", n), "\t")
 		return root, fmt.Errorf("line %d has a tab outside quoted text, which cloud-init rejects; use spaces", 1+strings.Count(before, "\n"))
 	}
-	return root, cmp.Or(err, eachNode(root, checkNode))
+	if err != nil {
+		return root, err
+	}
+	return root, eachNode(root, checkNode)
 }
 
 func parseYAML(text string) (*yaml.Node, error) {

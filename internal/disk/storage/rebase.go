@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -35,7 +34,10 @@ func RewriteBacking(ctx context.Context, path, name string) error {
 	const largestCluster = 2 << 20
 	before, err := Read(ctx, path, Range{Length: largestCluster})
 	after := bytes.Clone(before)
-	if err = cmp.Or(err, SetBacking(after, name)); err != nil || bytes.Equal(before, after) {
+	if err == nil {
+		err = SetBacking(after, name)
+	}
+	if err != nil || bytes.Equal(before, after) {
 		return err
 	}
 	f, err := directio.Open(path, os.O_RDWR)

@@ -23,7 +23,9 @@ const topicStaleSource = "stale source "
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
-		mo.Health.Set(topic, cmp.Or(mo.failedPostCopy(h), mo.abortIfDestinationFailed(ctx, h)))
+		postCopy := mo.failedPostCopy(h)
+		aborted := mo.abortIfDestinationFailed(ctx, h)
+		mo.Health.Set(topic, cmp.Or(postCopy, aborted))
 		return
 	}
 	guest, peer, attempt := message.Quote(h.Guest), h.Grant.Peer, mo.History.AttemptOf(uuid)

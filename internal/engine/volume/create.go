@@ -97,7 +97,10 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 		return model.Volume{}, api.Errorf(api.KindInUse,
 			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG)
 	}
-	if err := cmp.Or(ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size), ed.Catalog.CheckMetadata(ctx, want.VG)); err != nil {
+	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
+		return model.Volume{}, err
+	}
+	if err := ed.Catalog.CheckMetadata(ctx, want.VG); err != nil {
 		return model.Volume{}, err
 	}
 	e, err := ed.Executor.Begin(ctx, "create", lvm.CreateCmd(want.Name(), want.Size, tags...), []model.Volume{want}, journal.HoldChange{}, executor.Journalled)

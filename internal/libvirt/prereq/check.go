@@ -1,7 +1,6 @@
 package prereq
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"errors"
@@ -52,7 +51,10 @@ func (h Host) check(ctx context.Context, uuid string, n Need) error {
 	case Network:
 		return h.checkNetwork(ctx, n)
 	case Interface:
-		return cmp.Or(h.checkIn(n.Name, "it does not exist; create it", "/sys/class/net"), h.checkVLANs(ctx, n.Name, n.VLANs))
+		if err := h.checkIn(n.Name, "it does not exist; create it", "/sys/class/net"); err != nil {
+			return err
+		}
+		return h.checkVLANs(ctx, n.Name, n.VLANs)
 	case Program:
 		return h.checkIn(n.Name, "it is not installed; install it", "/usr/bin", "/usr/sbin", "/usr/local/bin", "/usr/local/sbin")
 	}

@@ -102,9 +102,9 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 	chain, err := c.Sources(ctx, disk)
 	for i, source := range chain {
 		written := i == 0 && disk.Role != model.RoleReadOnly
-		err = cmp.Or(err, c.image(ctx, disk, source, written))
+		err = errors.Join(err, c.image(ctx, disk, source, written))
 		if source.Data != nil {
-			err = cmp.Or(err, c.image(ctx, disk, *source.Data, written))
+			err = errors.Join(err, c.image(ctx, disk, *source.Data, written))
 		}
 	}
 	return err

@@ -52,7 +52,7 @@ func (h Host) checkNetwork(ctx context.Context, n Need) error {
 	}
 	text, err := h.Libvirt.Network(ctx, n.Name)
 	doc := etree.NewDocument()
-	if cmp.Or(err, doc.ReadFromString(text)) != nil || doc.Root() == nil {
+	if err != nil || doc.ReadFromString(text) != nil || doc.Root() == nil {
 		return cmp.Or(err, errors.New("its XML cannot be read"))
 	}
 	network, groups := doc.Root(), doc.FindElements("network/portgroup")

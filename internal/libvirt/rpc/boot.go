@@ -41,6 +41,7 @@ func (v *Virt) TryBoot(ctx context.Context, xml string, timeout time.Duration) (
 		var screen bytes.Buffer
 		_, _ = l.DomainScreenshot(dom, &screen, 0, 0) // go-libvirt always fails, because it decodes the end of the stream as the reply
 		b.Screen = screen.Bytes()
-		return b, cmp.Or(err, l.DomainDestroy(dom))
+		destroyed := l.DomainDestroy(dom)
+		return b, cmp.Or(err, destroyed)
 	})
 }

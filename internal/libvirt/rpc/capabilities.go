@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -21,7 +20,10 @@ func (v *Virt) probing() *Virt {
 func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
 	return call(ctx, v.probing(), "read the capabilities of the host", writeSockets, func(l *libvirt.Libvirt) (h platform.Host, _ error) {
 		host, err := l.ConnectGetCapabilities()
-		if err := cmp.Or(err, platform.CheckArch(host)); err != nil {
+		if err == nil {
+			err = platform.CheckArch(host)
+		}
+		if err != nil {
 			return h, err
 		}
 		guest, err := l.ConnectGetDomainCapabilities(nil, libvirt.OptString{platform.Arch}, libvirt.OptString{platform.Q35}, nil, 0)

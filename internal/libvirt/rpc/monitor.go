@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,7 +28,10 @@ func monitorQuery(l *libvirt.Libvirt, dom libvirt.Domain, name string, args map[
 		Return any
 		Error  *monitorError
 	}{Return: result}
-	if err = cmp.Or(err, json.Unmarshal([]byte(text), &reply)); err == nil && reply.Error != nil {
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &reply)
+	}
+	if err == nil && reply.Error != nil {
 		return reply.Error
 	}
 	return err

@@ -31,8 +31,15 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 			return api.Errorf(api.KindBadRequest, "device %s is specified more than once", all[i].Name)
 		}
 		seen[i] = true
-		if err = cmp.Or(h.checkPaths(all, all[i]), all[i].checkUnused(all)); err == nil {
-			err = cmp.Or(h.checkSignatures(ctx, device), checkHeader(h.Resolve(device)))
+		err = h.checkPaths(all, all[i])
+		if err == nil {
+			err = all[i].checkUnused(all)
+		}
+		if err == nil {
+			err = h.checkSignatures(ctx, device)
+			if err == nil {
+				err = checkHeader(h.Resolve(device))
+			}
 		}
 		if err == nil {
 			err = all[i].checkSize(forLeases)

@@ -50,7 +50,7 @@ func trigger(ctx context.Context, value string, paths ...string) error {
 			f, err := os.OpenFile(path, os.O_WRONLY, 0)
 			if err == nil {
 				_, err = f.WriteString(value)
-				err = cmp.Or(err, f.Close())
+				err = errors.Join(err, f.Close())
 			}
 			if !errors.Is(err, fs.ErrNotExist) {
 				failed = cmp.Or(failed, err)

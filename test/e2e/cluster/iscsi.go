@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -29,9 +28,14 @@ func (c *Cluster) startTarget(ctx context.Context, l *launcher) (port int, err e
 	if c.target, err = l.start(c.tgt(context.WithoutCancel(ctx), "tgtd", "-f", "--iscsi", "portal=127.0.0.1:"+strconv.Itoa(ports[0]))); err != nil {
 		return 0, err
 	}
-	err = cmp.Or(c.tgtadm(ctx, "-o new -m target -T "+targetName), c.tgtadm(ctx, "-o bind -m target -I 127.0.0.1"))
+	err = c.tgtadm(ctx, "-o new -m target -T "+targetName)
+	if err == nil {
+		err = c.tgtadm(ctx, "-o bind -m target -I 127.0.0.1")
+	}
 	for i, name := range lunFiles() {
-		err = cmp.Or(err, c.export(ctx, i+1, filepath.Join(c.opts.Dir, name)))
+		if err == nil {
+			err = c.export(ctx, i+1, filepath.Join(c.opts.Dir, name))
+		}
 	}
 	return ports[0], err
 }
@@ -64,7 +68,13 @@ func (c *Cluster) SetLUN(ctx context.Context, lun int, size int64) error {
 	} else {
 		err = os.WriteFile(file, nil, 0o600)
 	}
-	return cmp.Or(err, os.Truncate(file, size), c.export(ctx, lun, file))
+	if err != nil {
+		return err
+	}
+	if err := os.Truncate(file, size); err != nil {
+		return err
+	}
+	return c.export(ctx, lun, file)
 }
 
 // CutPaths resets a host's connections to iSCSI portals and keeps it from reconnecting.

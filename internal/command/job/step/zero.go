@@ -1,8 +1,8 @@
 package step
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -78,7 +78,7 @@ func (z zero) fill(ctx context.Context, h Host, dev Device) error {
 			err = dev.Zero(offset, length)
 		}
 		if err != nil {
-			return cmp.Or(err, checkpoint())
+			return errors.Join(err, checkpoint())
 		}
 		offset += length
 		if unsynced += max(time.Since(start), pace); unsynced >= syncInterval || offset == z.Size {

@@ -50,7 +50,17 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
 	e.Tuning.apply(root)
-	if err := cmp.Or(e.setCPUs(root, now.CPUs), e.setMemory(root, now.Memory), e.setCPU(doc), e.setBoot(root)); err != nil {
+	err = e.setCPUs(root, now.CPUs)
+	if err == nil {
+		err = e.setMemory(root, now.Memory)
+	}
+	if err == nil {
+		err = e.setCPU(doc)
+	}
+	if err == nil {
+		err = e.setBoot(root)
+	}
+	if err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
 	if e.Memory != 0 || e.CPU != "" {
