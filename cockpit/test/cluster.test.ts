@@ -33,7 +33,7 @@ test("the overview shows hosts, guests, capacity and no alarms", async () => {
   const safety = section(page, "Safety");
   await safety.getByRole("link", { name: "10 of 12" }).waitFor();
   await safety.getByRole("group", { name: "Without a recent backup" }).getByRole("link", { name: "5 guests" }).waitFor();
-  await safety.getByRole("group", { name: "A host may fail" }).getByText(/Yes$/).waitFor();
+  await safety.getByRole("group", { name: "Survives a host failure" }).getByText(/Yes$/).waitFor();
   await inspect(page, "overview");
   await safety.getByRole("group", { name: "Without HA" }).getByRole("link", { name: "4 guests" }).click();
   await page.getByText("4 rows").waitFor();

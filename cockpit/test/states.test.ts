@@ -98,7 +98,7 @@ test("the overview leads to the guests at risk, and what is unknown does not loo
   for (const [name, link, concerned] of [
     ["Running", "1 down or paused", "web"],
     ["Without a recent backup", "1 guest", "web"],
-    ["A host may fail", "No", "db"],
+    ["Survives a host failure", "No", "db"],
   ] as const) {
     await visit(page, "Overview");
     await tile(name).getByRole("link", { name: link, exact: true }).click();

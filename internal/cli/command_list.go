@@ -19,10 +19,12 @@ func (p *program) commandListCommand() *cli.Command {
 	return spec{
 		name:    "command list",
 		summary: "List the commands in the journal",
-		text:    "Lists commands with their cause and result, newest first.",
+		text: "Lists the submitted commands with their cause and result, newest first. With --all, --state or --json, also lists " +
+			"the steps that commands, libvirt and `virtlvm volume activate` cause, such as LVM commands and queries.",
 		example: "virtlvm command list --state open --since 2h",
 		flags: []cli.Flag{
 			limitFlag(),
+			boolFlag("all", "Also show the steps"),
 			&cli.StringSliceFlag{Name: "state", Usage: "Show only commands in `STATE`, such as failed, or open for all unfinished ones; can be repeated"},
 			valueFlag("since", "Show only commands since `TIME`: a duration such as 7d, a date, or a date and time", ""),
 		},
@@ -32,7 +34,12 @@ func (p *program) commandListCommand() *cli.Command {
 				return err
 			}
 			return requestList(p, c, quick, "commands", func(d *client.Client, ctx context.Context) ([]api.Command, error) {
-				return d.Commands(ctx, filter)
+				all, err := d.Commands(ctx, filter)
+				if api.KindOf(err) == api.KindBadRequest && filter.Submitted { // an older daemon
+					filter.Submitted = false
+					return d.Commands(ctx, filter)
+				}
+				return all, err
 			}, p.commandList)
 		},
 	}.command()
@@ -45,6 +52,7 @@ func stateNames() []string {
 
 func commandFilter(c *cli.Context) (filter api.CommandFilter, err error) {
 	filter = api.CommandFilter{Limit: c.Int("limit"), States: c.StringSlice("state")}
+	filter.Submitted = !c.Bool("all") && !c.Bool("json") && len(filter.States) == 0
 	for _, state := range filter.States {
 		if !slices.Contains(stateNames(), strings.ToLower(state)) {
 			return filter, usageError("invalid state %q; specify one of: %s", state, strings.Join(stateNames(), ", "))

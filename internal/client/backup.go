@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/url"
 
 	"virtlvm/internal/api"
 )
@@ -14,4 +15,9 @@ func (c *Client) BackupPolicies(ctx context.Context) ([]api.BackupPolicy, error)
 // BackupStatus lists each guest with the results of its policies.
 func (c *Client) BackupStatus(ctx context.Context) ([]api.BackupStatus, error) {
 	return get[[]api.BackupStatus](ctx, c, api.RouteBackupStatus, nil)
+}
+
+// Backups lists the backups of a guest in the directories that the hosts know.
+func (c *Client) Backups(ctx context.Context, uuid string) ([]api.BackupDirectory, error) {
+	return get[[]api.BackupDirectory](ctx, c, api.RouteBackups, url.Values{"uuid": {uuid}})
 }

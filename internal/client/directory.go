@@ -21,3 +21,8 @@ func (c *Client) ClusterGuests(ctx context.Context) (api.ClusterGuests, error) {
 func (c *Client) GuestAddresses(ctx context.Context, guest string) ([]api.GuestAddress, error) {
 	return get[[]api.GuestAddress](ctx, c, api.RouteGuestAddresses, url.Values{"guest": {guest}})
 }
+
+// GuestResources describes the CPUs, memory and disks of the guests with a name.
+func (c *Client) GuestResources(ctx context.Context, guest string) ([]api.GuestResources, error) {
+	return get[[]api.GuestResources](ctx, c, api.RouteGuestResources, url.Values{"guest": {guest}})
+}

@@ -31,7 +31,7 @@ func (d *pool) explain(ctx context.Context, changed bool, err error) error {
 	if !changed {
 		return api.Errorf(api.KindUnreachable, "virtlvmd%s %s; see `systemctl status virtlvmd`%s", d.where, why, d.where)
 	}
-	return api.WrapError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list`", d.where, why), errBroken)
+	return api.WrapError(api.KindUnknown, fmt.Sprintf("virtlvmd%s %s, so the outcome is unknown and the operation may still be running; see `virtlvm command list --all`", d.where, why), errBroken)
 }
 
 func (e *dialError) explain() error {

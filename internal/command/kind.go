@@ -123,10 +123,20 @@ type Command struct {
 	OnDisconnect model.Disconnect
 	// Cancelled is why it was asked to end; "" if it was not.
 	Cancelled string
+	// Aborted is set by a type that cancels its own work, with the failure in Cancelled.
+	Aborted bool
 	// Rebooted is set if this host was restarted after it had accepted the command.
 	Rebooted bool
 	// Progress is the last one known.
 	Progress model.Progress
+}
+
+// Cancellation is the reason why a cancelled command has failed.
+func (c Command) Cancellation() string {
+	if c.Aborted {
+		return c.Cancelled
+	}
+	return "it was cancelled: " + c.Cancelled
 }
 
 // Where is the state of a command's backend.

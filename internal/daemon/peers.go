@@ -170,7 +170,7 @@ func (d *Daemon) alone(ctx context.Context) string {
 		names = append(names, live...)
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return name != d.Host }) {
-		return "no other hosts are known; see 'virtlvm peer test'"
+		return "no other host is up; see 'virtlvm host list'"
 	}
 	return ""
 }

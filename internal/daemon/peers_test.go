@@ -173,7 +173,7 @@ func TestPeerThatHasJustJoined(t *testing.T) {
 }
 
 func TestAlone(t *testing.T) {
-	const nobody = "no other hosts are known; see 'virtlvm peer test'"
+	const nobody = "no other host is up; see 'virtlvm host list'"
 	assert.Empty(t, host(t, true, []string{"kvm-a", "kvm-b"}).alone(t.Context()))
 	assert.Equal(t, nobody, host(t, false, []string{"kvm-a", "kvm-b"}).alone(t.Context()))
 	assert.Empty(t, host(t, false, []string{"kvm-a"}, "kvm-c").alone(t.Context()))

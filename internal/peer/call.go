@@ -186,7 +186,7 @@ func (l *link) explain(ctx context.Context, method string, err error) error {
 	}
 	why += fmt.Sprintf("; run 'virtlvm peer test %s'", l.name)
 	if errors.Is(err, errUnsent) {
-		return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %s", l.name, why), err)
+		return l.unreachable(why, err)
 	}
 	return l.lost(method, why, err)
 }

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 	"time"
 
@@ -159,6 +160,19 @@ func named(s string) string {
 	return s
 }
 
-func (w where) unreachable(why string, cause error) *api.Error {
-	return api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: %s", w.name, why), cause)
+// Unreachable is in the chain of a failure to connect, for a caller that names the host itself.
+type Unreachable struct {
+	Why, Remedy string
+	cause       error
+}
+
+func (u *Unreachable) Error() string { return u.Why }
+
+// Unwrap returns the cause, if any.
+func (u *Unreachable) Unwrap() error { return u.cause }
+
+// unreachable takes a reason, which a remedy may follow after a semicolon.
+func (w where) unreachable(text string, cause error) *api.Error {
+	why, remedy, _ := strings.Cut(text, "; ")
+	return api.WrapError(api.KindUnreachable, "cannot reach "+w.name+": "+text, &Unreachable{why, remedy, cause})
 }

@@ -63,10 +63,11 @@ func (w where) explainDial(err error) error {
 		return w.unreachable(err.Error(), err)
 	}
 	message := fmt.Sprintf("cannot reach %s: %s", w.name, e)
-	if fix := w.fix(e); fix != "" {
+	fix := w.fix(e)
+	if fix != "" {
 		message += "; " + fix
 	}
-	return api.WrapError(e.ErrorKind(), message, err)
+	return api.WrapError(e.ErrorKind(), message, &Unreachable{e.Error(), fix, err})
 }
 
 // fix returns the remedy for the daemon's connection, which can differ from that for a user's.

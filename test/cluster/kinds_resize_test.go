@@ -76,14 +76,14 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	}
 	// Off, and retained here.
 	v := resize(api.ResizeArgs{Size: 10 * mib, Add: true})
-	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 16.00 MiB)", v.Reason)
+	assert.Equal(t, "resized the disk on vg_two/q to 16.00 MiB (the volume has 20.00 MiB)", v.Reason)
 	assert.EqualValues(t, 16*mib, r.sees())
 	assert.Equal(t, "ex", r.state(r.a, "vg_two/q"), "still")
 	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 8 * mib})
 	require.EqualError(t, err, "shrinking vg_two/q from 16.00 MiB to 8.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space")
 	v = resize(api.ResizeArgs{Size: 8 * mib, Shrink: true})
 	// What the guest keeps may lie anywhere on the volume, also at its end.
-	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 8.00 MiB)", v.Reason)
+	assert.Equal(t, "resized the disk on vg_two/q to 8.00 MiB (the volume has 20.00 MiB)", v.Reason)
 	assert.EqualValues(t, 20*mib, r.size("vg_two/q"))
 	assert.EqualValues(t, 8*mib, r.sees())
 
@@ -92,9 +92,9 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	settled(t, r.a)
 	v = resize(api.ResizeArgs{Size: 1, Add: true})
-	assert.Equal(t, "resized vg_two/q to 20.00 MiB (virtual size 8.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
+	assert.Equal(t, "resized the disk on vg_two/q to 8.00 MiB (the volume has 20.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
 	v = resize(api.ResizeArgs{Size: 32 * mib})
-	assert.Equal(t, "resized vg_two/q to 36.00 MiB (virtual size 32.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
+	assert.Equal(t, "resized the disk on vg_two/q to 32.00 MiB (the volume has 36.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
 	assert.EqualValues(t, 32*mib, r.sees())
 
 	// Inactive: the header is read without activating the volume.

@@ -87,7 +87,7 @@ function Tiles({ cluster }: { cluster: Schemas["ClusterGuests"] }) {
 function HostFailure({ facts, loading, protects }: { facts: Facts; loading: boolean; protects: boolean }) {
   const hosts = facts.hosts?.filter(({ state }) => state !== "dead").map(({ name }) => name) ?? [];
   const verdict = hosts.length > 0 ? worst(hosts.map((host) => mayFail(host, facts))) : "unknown";
-  const tile = { name: "A host may fail", loading };
+  const tile = { name: "Survives a host failure", loading };
   if (!protects && verdict !== "unknown") {
     return (
       <Tile {...tile} verdict="unsafe" answer={<a href={hrefOfGuests("ha")}>No</a>}>

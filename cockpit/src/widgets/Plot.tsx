@@ -17,7 +17,7 @@ export function Plot({ label, times, span, lines, top }: Props) {
       .map((value, i) => {
         if (value === undefined) return "";
         const place = `${(100 - (100 * (end - (times[i] ?? 0))) / span).toFixed(1)} ${(100 - (100 * value) / top).toFixed(1)}`;
-        return values[i - 1] === undefined ? `M${place}h0` : `L${place}`; // a single value is a dot
+        return values[i - 1] === undefined ? `M${place}` : `L${place}`; // a single value is not drawn
       })
       .join("");
   return (

@@ -119,6 +119,10 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	if err != nil {
 		return err
 	}
+	if top && l.Header.Snapshots > 0 && l.Header.Bitmaps == 0 && !slices.Contains(l.Header.Options, storage.OptionV2) {
+		api.Warn(ctx, api.WarnProtection, "", "the backup adds a dirty bitmap to disk %s, and QEMU then refuses to revert to its internal "+
+			"snapshots; remove the bitmap before 'virsh snapshot-revert'", d.Target)
+	}
 	layer := diskbackup.Layer{
 		Image: l.Image, Size: l.Header.Size, Keys: l.Header.Keys, HasBitmaps: l.Header.Bitmaps > 0,
 		Version2: slices.Contains(l.Header.Options, storage.OptionV2), Shared: v.Template() || !top && !managed,

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -15,6 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/produce"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -68,6 +70,7 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	}
 	p.Digest = src.digest()
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
+	k.warn(ctx, src, a.Name)
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	for i := 0; err == nil && i < len(p.Disks); i++ {
 		err = k.admit(ctx, &p.Disks[i])
@@ -93,6 +96,18 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 	out.Volumes = append(out.Volumes, kept...)
 	out.Record = p
 	return out, nil
+}
+
+// warn names what the clone lacks, or shares with its source.
+func (k guestClone) warn(ctx context.Context, src source, name string) {
+	if k.Registered(src.UUID) {
+		api.Warn(ctx, api.WarnProtection, "", "unlike %s, the clone is defined only on %s; run 'virtlvm guest register %s'",
+			src.Name, k.Host, message.Quote(name))
+	}
+	if o, _ := domain.ReadOutline(src.xml); len(o.Ports) > 0 { // it has just been parsed
+		api.Warn(ctx, api.WarnOther, "", "the clone also listens on port %s, so it cannot run on the same host as %s; "+
+			"change that with 'virsh edit'", strings.Join(o.Ports, ", "), src.Name)
+	}
 }
 
 // planDisks adds the disks that get a new volume to the plan, and returns those that both guests will use.

@@ -86,7 +86,7 @@ func lastMessage(stdout, stderr string) string {
 func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) string {
 	switch {
 	case c.Cancelled != "":
-		return "it was cancelled: " + c.Cancelled
+		return c.Cancellation()
 	case began != nil && (r.State == job.Gone || r.Step == 0):
 		return began.Error()
 	case r.State == job.Gone && (r.Why == job.NeverRan || r.Why == job.Missing):

@@ -109,7 +109,7 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 	}
 	switch {
 	case c.Cancelled != "":
-		why = "it was cancelled: " + c.Cancelled
+		why = c.Cancellation()
 	case s.Began != nil:
 		why = s.Began.Error()
 	}

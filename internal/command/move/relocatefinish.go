@@ -35,7 +35,7 @@ func (k mover) finishRelocation(ctx context.Context, c command.Command, p movePl
 	}
 	v := command.Verdict{Outcome: command.Done}
 	if len(p.Disks) > 0 {
-		c.Cancelled = cmp.Or(c.Cancelled, failure) // this aborts the disks, unless they have begun to switch
+		c.Aborted, c.Cancelled = c.Cancelled == "", cmp.Or(c.Cancelled, failure) // this aborts the disks, unless they have begun to switch
 		if v, err = k.finishDisks(ctx, c, p, s); err != nil || v.Outcome == command.NotYet {
 			return v, err
 		}
@@ -215,6 +215,8 @@ func (k mover) finishRest(ctx context.Context, w activation.Work, p movePlan, fa
 		note += fmt.Sprintf("; %s is a verified copy of %s", im.Dest, im.Volume)
 		if im.Root == "" && r.UUID != "" {
 			note += deps.KeptBase
+		} else if im.Root != "" {
+			note += ", which remains until you delete it"
 		}
 	}
 	if err != nil || r.Record == "" {

@@ -143,7 +143,7 @@ func (k sequence[A, P]) finishGuest(ctx context.Context, c command.Command, p P,
 // publish passes the commit point, or returns why the command has failed.
 func (k sequence[A, P]) publish(ctx context.Context, c command.Command, p P, outputs observed) (note, failure string, err error) {
 	if c.Cancelled != "" {
-		return "", "it was cancelled: " + c.Cancelled, nil
+		return "", c.Cancellation(), nil
 	}
 	w := activation.Work{Key: c.Key}
 	// Holds end with a reboot, and when a rollback begins.

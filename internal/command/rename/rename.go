@@ -215,7 +215,7 @@ func (k renamer) rename(ctx context.Context, c command.Command, p plan) (missed 
 // prepare locks the record and the disks, which excludes starts and snapshot commands, and checks the guest again.
 func (k renamer) prepare(ctx context.Context, c command.Command, p plan) error {
 	if c.Cancelled != "" {
-		return errors.New("it was cancelled: " + c.Cancelled)
+		return errors.New(c.Cancellation())
 	}
 	w := activation.Work{Key: c.Key}
 	if wr, err := k.Records().Open(ctx, w, p.UUID, "", ""); err == nil {

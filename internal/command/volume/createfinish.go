@@ -49,7 +49,7 @@ func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPla
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	why := "it was cancelled: " + c.Cancelled
+	why := c.Cancellation()
 	if failed != nil && c.Cancelled == "" {
 		why = failed.Error()
 	}

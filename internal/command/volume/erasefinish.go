@@ -49,7 +49,7 @@ func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan,
 // volume without interruption.
 func (k volumeErase) removeOnly(ctx context.Context, w activation.Work, c command.Command, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
 	if there && c.Cancelled != "" {
-		return k.refused(ctx, w, p, "it was cancelled: "+c.Cancelled)
+		return k.refused(ctx, w, p, c.Cancellation())
 	}
 	if there && began == nil {
 		alone, err := k.HeldExclusively(ctx, w, v)

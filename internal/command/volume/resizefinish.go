@@ -181,7 +181,8 @@ func (k volumeResize) resizeImage(ctx context.Context, v storage.Volume, size in
 func (k volumeResize) summary(p resizePlan, user *deps.User, room int64) string {
 	text := fmt.Sprintf("resized %s to %s", p.Volume, api.FormatSize(room))
 	if p.Format == deps.FormatQcow2 {
-		text += fmt.Sprintf(" (virtual size %s)", api.FormatSize(deps.RoundUp(p.Size, deps.Sector)))
+		size := api.FormatSize(deps.RoundUp(p.Size, deps.Sector))
+		text = fmt.Sprintf("resized the disk on %s to %s (the volume has %s)", p.Volume, size, api.FormatSize(room))
 	}
 	if user != nil {
 		text += fmt.Sprintf("; guest %s sees the new size on disk %s", user.Guest, user.Target)

@@ -1,6 +1,7 @@
 package alarms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/summary"
+	"virtlvm/internal/peer"
 )
 
 // findings are the result of a survey.
@@ -118,11 +120,15 @@ func hostAlarms(host string, m Membership, err error) []api.Alarm {
 	case m.State == model.HostFail:
 		a = summary.Critical(key, kind, host+" has stopped renewing its leases", "its volumes remain locked until the leases expire", "check its power and SAN paths")
 	case m.State == model.HostDead:
-		a = summary.Critical(key, kind, host+" is down", "", "start its guests elsewhere, and restart it or run 'virtlvm host remove "+host+"'")
+		a = summary.Critical(key, kind, host+" is down", "",
+			"restart it or run 'virtlvm host remove "+host+"'; 'virtlvm guest list --cluster' shows whether any guest needs a start")
 	case err == nil:
 		return nil
 	case !up:
-		a = summary.Warning(key, kind, host+" is unreachable", err.Error(), "check the host, and run 'virtlvm peer test'")
+		a = summary.Warning(key, kind, host+" is unreachable", err.Error(), "run 'virtlvm peer test "+host+"'")
+		if u, ok := errors.AsType[*peer.Unreachable](err); ok {
+			a.Detail, a.Remedy = u.Why, cmp.Or(u.Remedy, a.Remedy)
+		}
 	default:
 		a = summary.Undetermined(host, err)
 	}

@@ -87,7 +87,7 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	done := err == nil && table.All(lvm.TargetError)
 	mo.Executor.Finish(ctx, e, done, h.Name+" table: "+strings.Join(table, ", "))
 	if !done {
-		return errors.Join(e.Err, err, errors.New("see 'virtlvm command list'"))
+		return errors.Join(e.Err, err, errors.New("see 'virtlvm command list --all'"))
 	}
 	return nil
 }

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"encoding/xml"
 	"fmt"
+	"slices"
 	"strconv"
 )
 
-// Outline is what a <domain> document says apart from its devices. Unlike Parse, ReadOutline accepts any devices.
+// Outline is what a <domain> document says apart from its storage. Unlike Parse, ReadOutline accepts any devices.
 type Outline struct {
 	Name   string
 	Memory int64 // bytes at boot
@@ -17,6 +18,8 @@ type Outline struct {
 	// Loader and NVRAMTemplate are paths, and empty if libvirt chooses them at the start.
 	Loader, NVRAMTemplate string
 	NVRAMFormat           string // empty without a Loader
+	// Ports are the TCP and UDP ports on which character devices listen.
+	Ports []string
 }
 
 // ReadOutline reads a <domain> document.
@@ -38,6 +41,11 @@ func ReadOutline(doc []byte) (Outline, error) {
 		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,
 		UEFI:   dom.get("os@firmware") == "efi" || dom.get("os/loader@type") == "pflash",
 		Loader: dom.get("os/loader"), NVRAMTemplate: cmp.Or(dom.get("os/nvram@template"), dom.get("os/varstore@template")),
+	}
+	for _, source := range dom.all("devices/*/source") {
+		if port := source.get("@service"); source.get("@mode") == "bind" && port != "" && !slices.Contains(o.Ports, port) {
+			o.Ports = append(o.Ports, port)
+		}
 	}
 	if name := dom.first("name"); name != nil {
 		o.Name = string(name.content) // with its white space

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/client"
+)
+
+// guestDetails is the JSON of `guest show`.
+type guestDetails struct {
+	api.Guest
+	Hosts       []api.GuestEntry   `json:"hosts"`
+	Unreachable []string           `json:"unreachable,omitempty"`
+	Addresses   []api.GuestAddress `json:"addresses,omitempty"`
+
+	Settings  *api.GuestSettings `json:"settings,omitempty"`
+	Leftovers []leftover         `json:"leftovers,omitempty"`
+
+	Registered bool                `json:"registered,omitempty"`
+	HA         *api.GuestHA        `json:"ha,omitempty"`
+	Drives     []api.GuestDrive    `json:"drives,omitempty"`
+	Snapshots  []api.GuestSnapshot `json:"snapshots,omitempty"`
+	LastBackup time.Time           `json:"last_backup,omitzero"`
+	Backups    []api.BackupStatus  `json:"backup_status,omitempty"`
+	Problems   []string            `json:"problems,omitempty"`
+	// unknown names the parts that the daemon has not reported.
+	unknown map[string]bool
+
+	local bool // it runs or holds volumes on the host that answered
+}
+
+// leftover is a volume that a command has left of a guest.
+type leftover struct {
+	Volume string `json:"volume"`
+	Size   int64  `json:"size"`
+	Reason string `json:"reason"`
+}
+
+func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails, error) {
+	directory, err := guestDirectory(ctx, d)
+	if err != nil {
+		return guestDetails{}, err
+	}
+	local, err := d.Guests(ctx)
+	if err != nil {
+		return guestDetails{}, err
+	}
+	g := guestDetails{
+		Hosts:       slices.DeleteFunc(directory.Guests, func(e api.GuestEntry) bool { return e.Name != name }),
+		Unreachable: directory.Unreachable,
+	}
+	if i := slices.IndexFunc(local, func(g api.Guest) bool { return g.Name == name }); i >= 0 {
+		g.Guest, g.local = local[i], true
+		return g, nil
+	}
+	if len(g.Hosts) == 0 {
+		return g, notFound("guest %q not found%s; see `virtlvm guest list --all`", name, after("; cannot list the guests of ", list(g.Unreachable)))
+	}
+	g.Guest = api.Guest{Name: name, UUID: g.Hosts[0].UUID, State: api.GuestShutOff, Volumes: []api.GuestDisk{}}
+	if len(g.Unreachable) > 0 {
+		g.State = api.Unknown
+	}
+	for _, e := range g.Hosts {
+		if e.State != api.GuestShutOff {
+			g.UUID, g.State, g.Note = e.UUID, e.State, "add --host "+e.Host+" to show its volumes"
+		}
+	}
+	return g, nil
+}
+
+// tolerate ignores errors, so that the rest is still shown: libvirt, the storage or a host may be unresponsive, and an older
+// daemon lacks the route.
+func tolerate[T any](ctx context.Context, g *guestDetails, part string, query func(context.Context) (T, error)) T {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	answer, err := query(ctx)
+	g.unknown[part] = err != nil
+	return answer
+}
+
+func (g *guestDetails) complete(ctx context.Context, d *client.Client) {
+	g.unknown = map[string]bool{}
+	if s := tolerate(ctx, g, "settings", with(g.Name, d.GuestSettings)); !g.unknown["settings"] {
+		g.Settings = &s
+	}
+	if g.State != api.GuestShutOff {
+		g.Addresses = tolerate(ctx, g, "addresses", with(g.Name, d.GuestAddresses))
+	}
+	for _, c := range tolerate(ctx, g, "HA", d.ClusterGuests).Guests {
+		if c.UUID == g.UUID {
+			g.Registered, g.HA, g.Problems = c.Registered, c.HA, append(g.Problems, c.Problem)
+		}
+	}
+	for _, r := range tolerate(ctx, g, "disks", with(g.Name, d.GuestResources)) {
+		if r.UUID == g.UUID {
+			g.Drives, g.Problems = r.Drives, append(g.Problems, r.Problem)
+		}
+	}
+	g.Snapshots = tolerate(ctx, g, "snapshots", with(g.Name, d.Snapshots))
+	for _, v := range tolerate(ctx, g, "leftovers", with("", d.Volumes)) {
+		if reason := (model.Volume{Tags: v.Tags}).Leftover(g.UUID); reason != "" {
+			g.Leftovers = append(g.Leftovers, leftover{v.Name, v.Size, reason})
+		}
+	}
+	g.findBackups(ctx, d)
+	g.Problems = slices.DeleteFunc(g.Problems, func(text string) bool { return text == "" })
+}
+
+// findBackups takes the newest usable backup from the directories. The policies' record counts only if one is unreadable.
+func (g *guestDetails) findBackups(ctx context.Context, d *client.Client) {
+	times := []time.Time{{}}
+	for _, dir := range tolerate(ctx, g, "backup", with(g.UUID, d.Backups)) {
+		g.unknown["backup"] = g.unknown["backup"] || dir.Problem != ""
+		for _, b := range dir.Backups {
+			if b.Problem == "" {
+				times = append(times, b.Created)
+			}
+		}
+	}
+	for _, s := range tolerate(ctx, g, "policies", d.BackupStatus) {
+		if s.UUID == g.UUID && s.Policy != "" {
+			if g.Backups = append(g.Backups, s); g.unknown["backup"] {
+				times = append(times, s.LastSuccess)
+			}
+		}
+	}
+	g.LastBackup = slices.MaxFunc(times, time.Time.Compare)
+}
+
+func with[T any](name string, query func(context.Context, string) (T, error)) func(context.Context) (T, error) {
+	return func(ctx context.Context) (T, error) { return query(ctx, name) }
+}
