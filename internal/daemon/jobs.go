@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
 )
@@ -19,9 +20,7 @@ func (d *Daemon) sweepJobs(ctx context.Context, jobs *job.Jobs) {
 		if err := d.PruneRuns(); err != nil {
 			d.Log.Warn("cannot clean up the runs of removed guests; will retry", "err", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}

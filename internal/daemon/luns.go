@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/vg"
 )
 
@@ -39,12 +40,7 @@ func (d *Daemon) watchLUNs(ctx context.Context) {
 
 // repeat calls pass after a pause, and again after each pause that it returns.
 func repeat(ctx context.Context, pause time.Duration, pass func() time.Duration) {
-	for {
-		select {
-		case <-time.After(pause):
-			pause = pass()
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, pause) {
+		pause = pass()
 	}
 }

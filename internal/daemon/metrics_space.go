@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/engine/status"
 )
 
@@ -23,9 +24,7 @@ func (d *Daemon) surveySpace(ctx context.Context) {
 			}
 			warned[g.Name] = text != ""
 		}
-		select {
-		case <-time.After(max(shortestPause, d.Config().Reconcile.Interval)):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, max(shortestPause, d.Config().Reconcile.Interval)) {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/peer"
 )
@@ -66,12 +67,10 @@ func (d *Daemon) newPeers(host string, log *slog.Logger) *peer.Peers {
 // together need a second or third attempt. More could make a site's intrusion prevention ban a host that has no key yet.
 func (d *Daemon) connectPeers(ctx context.Context) {
 	for _, pause := range []time.Duration{10 * time.Second, 20 * time.Second, time.Minute} {
-		select {
-		case <-time.After(pause):
-			d.peers.Connect(ctx)
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
+		d.peers.Connect(ctx)
 	}
 }
 

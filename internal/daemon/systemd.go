@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/engine/inventory"
 )
 
@@ -60,9 +61,7 @@ func (d *Daemon) hostGoesDown() bool {
 
 // endBootWindow ends the extension of the hook's deadline that lets autostart guests wait for their storage.
 func (d *Daemon) endBootWindow(ctx context.Context) {
-	select {
-	case <-time.After(inventory.BootWindow - uptime()):
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, inventory.BootWindow-uptime()) {
 		return
 	}
 	d.booted.Store(true)

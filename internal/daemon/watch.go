@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/daemon/watch"
 )
 
@@ -31,11 +32,9 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 			return
 		}
 		d.Log.Error("cannot watch devices; falling back to polling", "err", err)
-		select {
-		case <-time.After(pause):
-			d.Engine.Drift.DevicesChanged(ctx) // catch up on missed events
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
+		d.Engine.Drift.DevicesChanged(ctx) // catch up on missed events
 	}
 }

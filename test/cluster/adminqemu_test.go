@@ -61,7 +61,7 @@ func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Wri
 	case "virtlvmd":
 		return step.Host{
 			Libvirt: qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
-			Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
+			Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
 		}.Run(ctx, argv[2:])
 	case "qemu-img", "qemu-io":
 		return q.tools().exec(argv, stdout, stderr)

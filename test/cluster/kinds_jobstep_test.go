@@ -26,7 +26,7 @@ import (
 func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
 	return step.Host{
 		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx}, Files: r.files(h),
-		Sleep: func(context.Context, time.Duration) {}, Stdout: stdout, Stderr: stderr, Secrets: virtOf{r: r, h: h},
+		Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{r: r, h: h},
 	}.Run(ctx, args)
 }
 

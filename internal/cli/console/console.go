@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"virtlvm/internal/base/duplex"
+	"virtlvm/internal/base/wait"
 )
 
 // Session is the user's side.
@@ -99,12 +100,10 @@ func (s Session) relay(ctx context.Context, stream io.ReadWriteCloser, keys <-ch
 // reopen returns neither a stream nor an error if ctx ends.
 func (s Session) reopen(ctx context.Context) (stream io.ReadWriteCloser, err error) {
 	for began := time.Now(); stream == nil && time.Since(began) < reconnectTime; {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Second/2) {
 			return stream, nil
-		case <-time.After(time.Second / 2):
-			stream, err = s.Open(ctx)
 		}
+		stream, err = s.Open(ctx)
 	}
 	return stream, err
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -74,9 +75,7 @@ func (s *Stopper) Stop(ctx context.Context, vg string) error {
 			s.Say("killed %d QEMU processes and isolated %d volumes of %s", len(killed), len(devices), vg)
 			return nil
 		}
-		select {
-		case <-time.After(s.Pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, s.Pause) {
 			for _, q := range s.alive(killed) {
 				failed = errors.Join(failed, fmt.Errorf("%s is still running", q))
 			}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -41,9 +42,7 @@ func (s Store) lockCluster(ctx context.Context, w activation.Work, vgs []string,
 		if !time.Now().Before(deadline) {
 			return nil, api.WrapError(api.KindUnknown, fmt.Sprintf("the record of the cluster is being updated: %v", cmp.Or(errors.Unwrap(err), err)), err)
 		}
-		select {
-		case <-time.After(time.Second/2 + rand.N(2*time.Second)): //nolint:gosec // jitter, so that contenders drift apart
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Second/2+rand.N(2*time.Second)) { //nolint:gosec // jitter, so that contenders drift apart
 			return nil, ctx.Err()
 		}
 	}

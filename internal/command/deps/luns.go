@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/san/lun"
 )
@@ -50,9 +51,7 @@ func Retry(ctx context.Context, attempts int, try func() error, texts ...string)
 		if attempts--; err == nil || attempts == 0 || !slices.ContainsFunc(texts, func(t string) bool { return strings.Contains(err.Error(), t) }) {
 			return err
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/wait"
 )
 
 // Options configure New.
@@ -229,10 +230,8 @@ func (j *Jobs) Output(id string) (stdout, stderr string, err error) {
 func (j *Jobs) Await(ctx context.Context, id string) {
 	d, invalid := j.directory(id)
 	for {
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
 			return
-		case <-time.After(50 * time.Millisecond):
 		}
 		if _, err := os.Stat(d.path("end")); err == nil || invalid != nil {
 			return

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -103,10 +104,7 @@ func (k Mover) sendBatch(ctx context.Context, p Plan, q request, read reader, at
 		return err
 	}
 	if at.Offset = next; p.Bandwidth > 0 {
-		select {
-		case <-time.After(time.Duration(sent.Load()*int64(time.Second)/(p.Bandwidth*deps.Mebibyte)) - k.Now().Sub(began)):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, time.Duration(sent.Load()*int64(time.Second)/(p.Bandwidth*deps.Mebibyte))-k.Now().Sub(began))
 	}
 	return ctx.Err()
 }

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -99,7 +100,7 @@ func (t *trial) checkCancelled(ctx context.Context) error {
 
 // await polls until done returns true or an error.
 func (t *trial) await(ctx context.Context, failure string, done func(context.Context) (bool, error)) error {
-	for deadline := t.Now().Add(patience); t.Now().Before(deadline); pause(ctx, pollInterval) {
+	for deadline := t.Now().Add(patience); t.Now().Before(deadline); wait.Sleep(ctx, pollInterval) {
 		if err := t.checkCancelled(ctx); err != nil {
 			return err
 		}
@@ -108,13 +109,6 @@ func (t *trial) await(ctx context.Context, failure string, done func(context.Con
 		}
 	}
 	return fmt.Errorf("%s within %s", failure, patience)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func (t *trial) childKey(n int) string { return fmt.Sprintf("command %s step %d", t.c.Key, n) }
@@ -160,7 +154,7 @@ func (t *trial) cleanUp(ctx context.Context) (string, error) {
 	}
 	err := t.removeGuest(ctx)
 	for deadline := t.Now().Add(cleanUpTimeout); err != nil && ctx.Err() == nil && t.Now().Before(deadline); err = t.removeGuest(ctx) {
-		pause(ctx, 5*time.Second)
+		wait.Sleep(ctx, 5*time.Second)
 	}
 	if err != nil {
 		err = fmt.Errorf("guest %s remains: %w; %s", t.Guest, err, removal(t.Guest))

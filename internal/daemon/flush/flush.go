@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -71,10 +72,8 @@ func (m *Monitor) flush(ctx context.Context, g running.Guest) {
 		if err = m.Flush(ctx, g.UUID); err == nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 	m.Log.Warn("cannot flush the disks after a block pull", "guest", g.Name, "err", err)

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/base/wait"
 )
 
 // RepairDefinitions corrects the definitions that an earlier release has left unable to start. It returns when it has
@@ -17,9 +18,7 @@ func (n *Node) RepairDefinitions(ctx context.Context) {
 	}
 	done := map[string]bool{}
 	for pause := 2 * time.Second; !n.repairRemaining(view.New(ctx), done); pause = min(2*pause, time.Hour) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 	}

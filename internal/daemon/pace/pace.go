@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -87,10 +88,8 @@ func (p *Pacer) work(ctx context.Context, w *worker) {
 		if err != nil && ctx.Err() == nil {
 			p.Log.Warn("cannot change the write limit of a disk; retrying", "guest", w.guest, "disk", w.target, "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, interval) {
 			return
-		case <-time.After(interval):
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"virtlvm/internal/base/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -91,13 +93,10 @@ func (h *FS) throttle(ctx context.Context, n int) {
 		return
 	}
 	h.mu.Lock()
-	wait := max(time.Until(cmp.Or(h.paid, time.Now())), -time.Second) + time.Duration(int64(n)*int64(time.Second)/h.Bandwidth)
-	h.paid = time.Now().Add(wait)
+	owed := max(time.Until(cmp.Or(h.paid, time.Now())), -time.Second) + time.Duration(int64(n)*int64(time.Second)/h.Bandwidth)
+	h.paid = time.Now().Add(owed)
 	h.mu.Unlock()
-	select {
-	case <-ctx.Done():
-	case <-time.After(wait):
-	}
+	wait.Sleep(ctx, owed)
 }
 
 // ReadAt implements io.ReaderAt.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"time"
 
+	"virtlvm/internal/base/wait"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -32,10 +34,8 @@ func (h *FS) Lock(ctx context.Context, f File, exclusive bool) (unlock func(), e
 		if !errors.Is(err, unix.EAGAIN) {
 			return open.Close, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, lockRetry) {
 			return nil, ctx.Err()
-		case <-time.After(lockRetry):
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/wait"
+
 	"github.com/digitalocean/go-libvirt"
 	"golang.org/x/sys/unix"
 )
@@ -34,10 +36,8 @@ func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth fun
 			// Retry after any error.
 			_ = v.listen(ctx, ids, worth, pause, changed)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 	}
 }

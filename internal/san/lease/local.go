@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/wait"
 )
 
 // Local contains the locks of this host's lvmlockd and the orphans of a previous one.
@@ -105,10 +106,8 @@ func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, do
 		if try == tries || !strings.Contains(string(res.Stdout), "socket error") {
 			return "", false, asked("lvmlockctl", res, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return "", false, ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }

@@ -38,7 +38,7 @@ func run(args []string, root string) int {
 	case args[0] == step.Flag:
 		return step.Host{
 			Libvirt: &qemu{root: root}, Secrets: &qemu{root: root}, Devices: devices{root}, Files: &hostfile.FS{Exec: devices{root}.exec},
-			Sleep: func(context.Context, time.Duration) {}, Stdout: os.Stdout, Stderr: os.Stderr,
+			Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: os.Stdout, Stderr: os.Stderr,
 		}.Run(ctx, args[1:])
 	}
 	fmt.Fprintln(os.Stderr, "simulated: invalid arguments; run 'make demo-web'")

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/job"
 )
 
@@ -70,9 +71,7 @@ func (p Processes) Start(ctx context.Context, u job.Unit) error {
 		if _, err := p.pid(u.Name); err == nil {
 			return nil
 		}
-		select {
-		case <-time.After(time.Millisecond):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
 	}

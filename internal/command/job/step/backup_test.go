@@ -15,6 +15,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -163,7 +164,7 @@ func (slowLibvirt) BeginBackup(context.Context, string, string) error {
 func TestPullNeedsItsJobUntilTheEnd(t *testing.T) {
 	for script, want := range map[string]string{"poll:running abort poll": "<nil>", "poll": "was aborted", "poll:off": "guest stopped"} {
 		synctest.Test(t, func(t *testing.T) {
-			h := Host{Libvirt: &scriptedLibvirt{t: t, script: strings.Fields(script)}, Sleep: sleep}
+			h := Host{Libvirt: &scriptedLibvirt{t: t, script: strings.Fields(script)}, Sleep: wait.Sleep}
 			assert.Contains(t, fmt.Sprint(new(backup).pull(t.Context(), h, func(context.Context) error { return nil })), want)
 		})
 	}

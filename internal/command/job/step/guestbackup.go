@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/backup/diskbackup"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/rpc"
 )
 
@@ -48,7 +49,7 @@ func (b *backup) pull(ctx context.Context, h Host, read func(context.Context) er
 	var watcher sync.WaitGroup
 	watcher.Go(func() { // the copy may be waiting for the share
 		defer stop()
-		for sleep(reading, 5*pollInterval); reading.Err() == nil; sleep(reading, 5*pollInterval) {
+		for wait.Sleep(reading, 5*pollInterval) {
 			_ = b.thaw(ctx, h) // start has logged the failure
 			if job, err := h.Libvirt.JobStats(reading, b.UUID); err == nil && !job.Backup || rpc.NotRunning(err) {
 				return

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/apparmor"
@@ -43,7 +44,7 @@ type Host struct {
 	Devices Devices
 	Files   *hostfile.FS
 	// Sleep returns early if the context is cancelled.
-	Sleep          func(context.Context, time.Duration)
+	Sleep          func(context.Context, time.Duration) bool
 	Stdout, Stderr io.Writer
 }
 
@@ -81,7 +82,7 @@ func Main(args []string) int {
 		// The backup step sets the deadline of each call.
 		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64, Profiles: profiles}),
 		Secrets: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
-		Devices: blockDevices{sysfs: "/sys"}, Files: files, Sleep: sleep, Stdout: os.Stdout, Stderr: os.Stderr,
+		Devices: blockDevices{sysfs: "/sys"}, Files: files, Sleep: wait.Sleep, Stdout: os.Stdout, Stderr: os.Stderr,
 	}.Run(untilSignal(), args)
 }
 
@@ -130,11 +131,4 @@ func untilSignal() context.Context {
 		cancel(signalError{stop})
 	}()
 	return ctx
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

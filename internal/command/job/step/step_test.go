@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"virtlvm/internal/base/wait"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -17,7 +19,7 @@ var errInjected = errors.New("injected failure")
 
 func runStep(ctx context.Context, h Host, argv []string) (code int, stdout, stderr string) {
 	var out, log strings.Builder
-	h.Sleep, h.Stdout, h.Stderr = sleep, &out, &log
+	h.Sleep, h.Stdout, h.Stderr = wait.Sleep, &out, &log
 	code = h.Run(ctx, argv[2:])
 	return code, out.String(), log.String()
 }

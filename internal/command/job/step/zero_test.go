@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"virtlvm/internal/base/wait"
+
 	"github.com/stretchr/testify/assert"
 )
 
@@ -74,7 +76,7 @@ func TestZero(t *testing.T) {
 			defer cancel()
 			tt.dev.cancel = cancel
 			var stderr strings.Builder
-			h, start := Host{Devices: &tt.dev, Sleep: sleep, Stdout: &tt.dev, Stderr: &stderr}, time.Now()
+			h, start := Host{Devices: &tt.dev, Sleep: wait.Sleep, Stdout: &tt.dev, Stderr: &stderr}, time.Now()
 			assert.Equal(t, tt.code, h.Run(ctx, ZeroSteps("dev", "U", tt.from*mib, tt.size*mib, tt.throttle, tt.discard)[0].Argv[2:]), name)
 			assert.Equal(t, tt.want, strings.Join(tt.dev.events, " "), name)
 			assert.Equal(t, tt.code == 1, stderr.Len() > 0, name)
