@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Kind classifies an error for programs. Each kind has one HTTP status and one exit
@@ -153,3 +154,6 @@ func (k Kind) ExitCode() int {
 	}
 	return ExitError
 }
+
+// OneLine replaces each run of white space in a message, line breaks included, with one space.
+func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -58,7 +58,7 @@ func CollectWarnings(ctx context.Context, list *[]Warning) context.Context {
 // Warn adds a warning to the command of a context. host may be empty.
 func Warn(ctx context.Context, code, host, format string, args ...any) {
 	if report, ok := ctx.Value(warningKey{}).(func(Warning)); ok {
-		report(Warning{code, host, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " ")})
+		report(Warning{code, host, OneLine(fmt.Sprintf(format, args...))})
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 
+	"virtlvm/internal/api"
+
 	"github.com/urfave/cli/v2"
 )
 
@@ -41,7 +43,7 @@ func (s spec) command() *cli.Command {
 	return &cli.Command{
 		Name:        s.name[strings.LastIndexByte(s.name, ' ')+1:],
 		Usage:       s.summary,
-		UsageText:   strings.Join(strings.Fields(strings.Join(synopsis, " ")), " "),
+		UsageText:   api.OneLine(strings.Join(synopsis, " ")),
 		ArgsUsage:   s.args,
 		Description: description(s.text, s.example),
 		Flags:       s.flags,

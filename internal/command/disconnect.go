@@ -176,7 +176,7 @@ func (m *Manager) disconnect(ctx context.Context, all []journal.Entry, why strin
 		hooks.Go(func() {
 			if err := m.hook(within, e, why); err != nil {
 				m.Log.Error("a disconnect hook failed", "command_id", e.ID, "kind", e.Kind, "why", why, "err", err)
-				m.remark(context.WithoutCancel(ctx), e, "disconnect hook failed ("+why+"): "+oneLine(err.Error()))
+				m.remark(context.WithoutCancel(ctx), e, "disconnect hook failed ("+why+"): "+api.OneLine(err.Error()))
 			}
 		})
 	}

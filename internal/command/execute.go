@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -371,12 +370,10 @@ func keyFrom(origin string, sequence int64) string {
 
 func reasonOf(v Verdict, err error) string {
 	if err != nil {
-		return oneLine(err.Error())
+		return api.OneLine(err.Error())
 	}
 	return v.Reason
 }
-
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
 func colon(reason string) string {
 	if reason == "" {

@@ -180,13 +180,13 @@ func (m *Manager) runElsewhere(ctx context.Context, e journal.Entry) (api.Comman
 	switch {
 	case asked == nil:
 		if _, err := m.heard(ctx, e, report); err != nil { // it goes on there, and is asked for
-			m.remark(ctx, e, oneLine(err.Error()))
+			m.remark(ctx, e, api.OneLine(err.Error()))
 		}
 	case refused(asked), api.KindOf(asked) == api.KindUnreachable: // surely not running there
 		m.refusal(ctx, e, asked)
 		return api.Command{}, asked
 	default:
-		m.remark(ctx, e, oneLine(asked.Error()))
+		m.remark(ctx, e, api.OneLine(asked.Error()))
 	}
 	m.adopt(e)
 	return m.Journal.Command(ctx, e.ID)
@@ -200,7 +200,7 @@ func (m *Manager) Cancel(ctx context.Context, id int64, req api.CancelRequest, b
 	}
 	why := by
 	if req.Why != "" {
-		why += ": " + oneLine(req.Why)
+		why += ": " + api.OneLine(req.Why)
 	}
 	if _, err := m.cancel(ctx, e, why); err != nil {
 		return api.Command{}, err
@@ -242,7 +242,7 @@ func (m *Manager) cancelElsewhere(ctx context.Context, e journal.Entry) error {
 		_, err = m.heard(ctx, e, report)
 		return err
 	}
-	return api.Errorf(api.KindUnknown, "command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, oneLine(err.Error()))
+	return api.Errorf(api.KindUnknown, "command %d will be cancelled as soon as %s can be reached: %s", e.ID, e.Executor, api.OneLine(err.Error()))
 }
 
 // tellBackend passes the wish on to the kind.
@@ -252,7 +252,7 @@ func (m *Manager) tellBackend(ctx context.Context, e journal.Entry) error {
 		return unknownKind(e.Kind, m.Host)
 	}
 	if err := kind.Cancel(ctx, m.command(e)); err != nil {
-		m.remark(context.WithoutCancel(ctx), e, "cannot cancel: "+oneLine(err.Error()))
+		m.remark(context.WithoutCancel(ctx), e, "cannot cancel: "+api.OneLine(err.Error()))
 		return err
 	}
 	m.mu.Lock()
@@ -307,7 +307,7 @@ func checkWord(as ResolveAs) error {
 
 // Resolve ends a command whose outcome could not be found out.
 func (m *Manager) Resolve(ctx context.Context, id int64, req api.ResolveRequest, by string) (api.Command, error) {
-	as, why := ResolveAs(req.As), oneLine(req.Why)
+	as, why := ResolveAs(req.As), api.OneLine(req.Why)
 	if err := checkWord(as); err != nil {
 		return api.Command{}, err
 	}

@@ -55,14 +55,14 @@ func (m *Manager) waitFor(ctx context.Context, e journal.Entry, why string, aske
 	case m.overdue(e):
 		why := "no result from " + e.Executor + " before the deadline"
 		if asked != nil {
-			why += colon(oneLine(asked.Error()))
+			why += colon(api.OneLine(asked.Error()))
 		}
 		_, _ = m.move(ctx, e, model.StateTimedOut, why, nil)
 		return 0, true
 	}
 	if asked != nil {
-		m.noteBlocked(e, oneLine(asked.Error()))
-		m.remark(ctx, e, oneLine(asked.Error()))
+		m.noteBlocked(e, api.OneLine(asked.Error()))
+		m.remark(ctx, e, api.OneLine(asked.Error()))
 	}
 	return m.Interval, true
 }
@@ -161,7 +161,7 @@ func (m *Manager) refusal(ctx context.Context, e journal.Entry, why error) {
 		if now.State != e.State {
 			return errMoved
 		}
-		if err := conclude(now, Verdict{Outcome: NotDone, Reason: oneLine(why.Error())}); err != nil {
+		if err := conclude(now, Verdict{Outcome: NotDone, Reason: api.OneLine(why.Error())}); err != nil {
 			return err
 		}
 		now.Acknowledged = true

@@ -67,7 +67,7 @@ func (m *Manager) notePeer(ctx context.Context, peer string, argv []string, bega
 		Started: began, Duration: m.Now().Sub(began),
 	}
 	if err != nil {
-		q.State, q.Outcome, q.Error = model.StateFailed, "", oneLine(err.Error())
+		q.State, q.Outcome, q.Error = model.StateFailed, "", api.OneLine(err.Error())
 	}
 	if err := m.Journal.AddQueries(context.WithoutCancel(ctx), []journal.Query{q}); err != nil {
 		m.Log.Error("cannot record a peer's request", "request", argv[0], "host", peer, "err", err)
@@ -214,7 +214,7 @@ func (m *Manager) contradicted(ctx context.Context, e journal.Entry, q api.PeerA
 		return
 	}
 	m.Log.Warn("origin and executor disagree about a command's outcome", "command_id", e.ID, "kind", e.Kind, "host", e.Origin, "state", e.State, "err", e.Error, "there", q.Found, "why", q.Why)
-	m.remark(ctx, e, fmt.Sprintf("%s recorded the command as %s%s, which differs from the result on this host; compare both journals", e.Origin, q.Found, brackets(oneLine(q.Why))))
+	m.remark(ctx, e, fmt.Sprintf("%s recorded the command as %s%s, which differs from the result on this host; compare both journals", e.Origin, q.Found, brackets(api.OneLine(q.Why))))
 }
 
 func brackets(s string) string {

@@ -73,7 +73,7 @@ func (m *Manager) mustWait(ctx context.Context, e journal.Entry, dead bool) (jou
 		case err != nil && m.awaited(e):
 			return e, ""
 		case err != nil:
-			return e, fmt.Sprintf(down+"%s has not confirmed that the command should resume: %s", e.Origin, oneLine(err.Error()))
+			return e, fmt.Sprintf(down+"%s has not confirmed that the command should resume: %s", e.Origin, api.OneLine(err.Error()))
 		case slices.Contains(answer.Ended, e.Sequence):
 			return e, fmt.Sprintf(down+"%s is determining the outcome", e.Origin)
 		case !slices.Contains(answer.Gone, e.Sequence):
@@ -86,7 +86,7 @@ func (m *Manager) mustWait(ctx context.Context, e journal.Entry, dead bool) (jou
 	}
 	cancelled, err := m.Journal.Change(ctx, e.ID, func(e *journal.Entry) error { e.Cancelled = down + nobody; return nil })
 	if err != nil {
-		return e, oneLine(err.Error())
+		return e, api.OneLine(err.Error())
 	}
 	return cancelled, ""
 }
@@ -137,7 +137,7 @@ func (m *Manager) reconcile(ctx context.Context, e journal.Entry, look func(jour
 	}
 	next, why := model.StateReconcileRetry, v.Reason
 	if err != nil {
-		next, why = model.StateReconcileFailed, oneLine(err.Error())
+		next, why = model.StateReconcileFailed, api.OneLine(err.Error())
 	}
 	pause := pauseAfter(e.Attempts)
 	e, err = m.move(ctx, e, next, why, func(e *journal.Entry) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/config/parse"
 )
 
@@ -117,7 +118,7 @@ func syntaxProblem(name string, data []byte, err error) Problem {
 		p.Message = "the file is not valid UTF-8; convert it with iconv"
 	}
 	// The message can quote the document, but must remain one line.
-	p.Message = strings.Join(strings.Fields(p.Message), " ")
+	p.Message = api.OneLine(p.Message)
 	return p
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 )
 
@@ -49,7 +50,7 @@ func (i *Inspector) Damage(ctx context.Context) (string, error) {
 			return i.unreadable(ctx, err)
 		}
 		if text != "ok" {
-			faults = append(faults, strings.Join(strings.Fields(text), " "))
+			faults = append(faults, api.OneLine(text))
 		}
 	}
 	if err := rows.Err(); err != nil {

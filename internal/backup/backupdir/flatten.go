@@ -76,7 +76,7 @@ func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []strin
 	}
 	var stderr strings.Builder
 	code, err := r.FS.RunWithSecret(ctx, files, key, argv, stdout, &stderr)
-	switch message := strings.Join(strings.Fields(jsonName.ReplaceAllString(stderr.String(), "the image")), " "); {
+	switch message := api.OneLine(jsonName.ReplaceAllString(stderr.String(), "the image")); {
 	case code == 0:
 		return err
 	case verb == "compare" && code == 1:

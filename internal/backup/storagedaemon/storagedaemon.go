@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -54,7 +55,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 		var stderr strings.Builder
 		code, err := fs.Run(running, files, argv, io.Discard, &stderr)
 		if code != 0 {
-			err = fmt.Errorf("%s (exit code %d)", strings.Join(strings.Fields(stderr.String()), " "), code)
+			err = fmt.Errorf("%s (exit code %d)", api.OneLine(stderr.String()), code)
 		}
 		exited <- err
 	}()

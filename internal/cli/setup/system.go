@@ -35,7 +35,7 @@ func (h *Host) exists(name string) bool {
 func (h *Host) output(ctx context.Context, argv ...string) (string, error) {
 	res, err := h.Runner.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:], Timeout: commandTimeout})
 	if exit, ok := errors.AsType[*run.ExitError](err); ok {
-		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(strings.Join(strings.Fields(exit.Stderr), " "), "."))
+		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(api.OneLine(exit.Stderr), "."))
 	}
 	return string(res.Stdout), err
 }

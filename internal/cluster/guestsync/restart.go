@@ -87,7 +87,7 @@ func (r *Registry) countFailure(ctx context.Context, e registration.Entry, count
 	if err != nil {
 		return err
 	}
-	attempt := registration.Attempt{Host: r.e.Host, Error: message.OneLine(failed.Error())}
+	attempt := registration.Attempt{Host: r.e.Host, Error: api.OneLine(failed.Error())}
 	return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
 		last := len(g.Run.Attempts) - 1
 		switch {

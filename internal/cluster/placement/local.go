@@ -75,7 +75,7 @@ func (f Fit) Against(promised int64) string {
 	if len(f.Problems) == 0 && f.Free-promised < f.Memory {
 		return fmt.Sprintf("not enough memory: %s required, %s available", api.FormatSize(f.Memory), api.FormatSize(max(f.Free-promised, 0)))
 	}
-	return strings.Join(strings.Fields(strings.Join(f.Problems, "; also, ")), " ")
+	return api.OneLine(strings.Join(f.Problems, "; also, "))
 }
 
 // Local evaluates this host.

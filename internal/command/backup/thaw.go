@@ -39,7 +39,7 @@ func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 	}
 	if err != nil {
 		k.Log.Warn("cannot confirm that the guest's file systems are thawed", "guest", guest, "err", err)
-		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, deps.OneLine(err.Error()))
+		note = fmt.Sprintf("; its file systems may still be frozen: run 'virsh domfsthaw %s' (%s)", guest, api.OneLine(err.Error()))
 	}
 	return note, nil
 }

@@ -192,9 +192,6 @@ type Deps struct {
 	Commands func() *command.Manager
 }
 
-// OneLine replaces each run of white space with one space.
-func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
 // GuestTarget is a guest as a target of a command.
 func GuestTarget(uuid, name string) command.Target {
 	return command.Target{Volume: model.VolumeID{LV: uuid}, Name: name}

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/qemuimg"
@@ -25,7 +26,7 @@ func (d Deps) Cancel(ctx context.Context, c command.Command) error { return d.Jo
 func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.Report) {
 	r, err := jobs.Status(ctx, key)
 	if err != nil {
-		return command.Status{Where: command.Unknown, Reason: OneLine(err.Error())}, r
+		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}, r
 	}
 	s := command.Status{Where: command.Running, Progress: r.Progress}
 	switch r.State {
@@ -74,7 +75,7 @@ func lastMessage(stdout, stderr string) string {
 	for _, text := range []string{stderr, offset.ReplaceAllString(qemuimg.WithoutProgress(stdout), "")} {
 		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
 		for i := len(lines) - 1; i >= 0; i-- {
-			if line := OneLine(lines[i]); line != "" {
+			if line := api.OneLine(lines[i]); line != "" {
 				return line
 			}
 		}

@@ -3,6 +3,7 @@ package deps
 import (
 	"fmt"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 )
 
@@ -13,12 +14,12 @@ func Done(format string, args ...any) command.Verdict {
 
 // NotDone is the verdict on a command that has failed.
 func NotDone(format string, args ...any) command.Verdict {
-	return command.Verdict{Outcome: command.NotDone, Reason: OneLine(fmt.Sprintf(format, args...))}
+	return command.Verdict{Outcome: command.NotDone, Reason: api.OneLine(fmt.Sprintf(format, args...))}
 }
 
 // NotYet is the verdict on a command whose outcome is still open.
 func NotYet(format string, args ...any) command.Verdict {
-	return command.Verdict{Outcome: command.NotYet, Reason: OneLine(fmt.Sprintf(format, args...))}
+	return command.Verdict{Outcome: command.NotYet, Reason: api.OneLine(fmt.Sprintf(format, args...))}
 }
 
 // NeverAcknowledged is the verdict when an unavailable executor may have accepted a command that left no evidence.

@@ -25,7 +25,7 @@ func (d Deps) CheckWatchdogs(ctx context.Context, vg string, matters func(host s
 		case api.KindOf(err) == api.KindUnsupported:
 			return Unsupported("%s has no working watchdog (%v), so it could keep writing after its leases have expired; run 'virtlvm setup' there", host, err)
 		default:
-			api.Warn(ctx, api.WarnNotChecked, host, "%s was not checked (%s)", host, OneLine(err.Error()))
+			api.Warn(ctx, api.WarnNotChecked, host, "%s was not checked (%s)", host, api.OneLine(err.Error()))
 		}
 	}
 	if able < 2 {

@@ -44,7 +44,7 @@ func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domai
 	if kind == api.KindInternal {
 		kind = api.KindUnsupported
 	}
-	return nil, api.NewError(kind, deps.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
+	return nil, api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
 }
 
 func (k Migration) collect(ctx context.Context, c *prereq.Collector, p *MigrationPlan, guest *domain.Domain) error {

@@ -34,7 +34,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 	}
 	loads, missing := Loads(ctx, k.Deps)
 	for host, err := range missing {
-		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, deps.OneLine(err.Error())))
+		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, api.OneLine(err.Error())))
 	}
 	known, current := map[string]*mobility{}, placement.Groups{}
 	var hosts []string
@@ -77,7 +77,7 @@ func (k balance) check(ctx context.Context, p batchPlan, wanted placement.Move, 
 		others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
 		for _, c := range k.Placement().Survey(ctx, k.Peers, others, g.live.Guest) {
 			if g.against[c.Host] = c.Fits[0].Against(0); err != nil {
-				g.against[c.Host] = deps.OneLine(err.Error())
+				g.against[c.Host] = api.OneLine(err.Error())
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (k balance) check(ctx context.Context, p batchPlan, wanted placement.Move, 
 	}
 	if g.accepted != m.To && g.against[m.To] == "" {
 		if err := k.preview(ctx, p, m); err != nil {
-			g.against[m.To] = deps.OneLine(err.Error())
+			g.against[m.To] = api.OneLine(err.Error())
 		} else {
 			g.accepted = m.To
 		}

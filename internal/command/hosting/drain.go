@@ -52,7 +52,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		c := &candidate{move: move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
 		live, err := k.examine(ctx, k.Host, name)
 		if err != nil {
-			c.Reason = deps.OneLine(err.Error())
+			c.Reason = api.OneLine(err.Error())
 			p.Moves = append(p.Moves, c.move)
 			continue
 		}

@@ -148,7 +148,7 @@ func (k cluster) checkStopped(ctx context.Context, name string, w whereabouts) e
 			}
 		}
 	}
-	return deps.Undetermined("cannot determine whether guest %s is running: %s; see 'virtlvm host list'", name, deps.OneLine(w.unknown.Error()))
+	return deps.Undetermined("cannot determine whether guest %s is running: %s; see 'virtlvm host list'", name, api.OneLine(w.unknown.Error()))
 }
 
 // outdated reports whether a host's release predates these commands.

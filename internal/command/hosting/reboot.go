@@ -218,7 +218,7 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
 	}
 	for _, argv := range lines {
 		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
-			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start' (%s)", deps.OneLine(err.Error()))
+			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start' (%s)", api.OneLine(err.Error()))
 		}
 	}
 	return "; if it still shuts down, it boots again, but without its pending changes"

@@ -68,7 +68,7 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 	case host == k.Host:
 		return nil, deps.InUse("it is this host; drain it, power it off, and run the command on another host")
 	case err != nil:
-		return nil, api.NewError(api.KindLocking, "it cannot be determined whether it is down: "+deps.OneLine(err.Error()))
+		return nil, api.NewError(api.KindLocking, "it cannot be determined whether it is down: "+api.OneLine(err.Error()))
 	case all[host] == nil:
 		return nil, api.NewError(api.KindNotFound, "it is in no lockspace; see 'virtlvm host list', or delete it from virtlvm.toml if only that names it")
 	}
@@ -146,7 +146,7 @@ func (k remove) Finish(ctx context.Context, c command.Command, p api.HostRemoveA
 	case deps.Retryable(ctx, err) && c.Cancelled == "":
 		return command.Verdict{}, err
 	case err != nil:
-		return deps.NotDone("cannot remove host %s: %s; correct that, and repeat the command", p.Host, deps.OneLine(err.Error())), nil
+		return deps.NotDone("cannot remove host %s: %s; correct that, and repeat the command", p.Host, api.OneLine(err.Error())), nil
 	}
 	return deps.Done("removed host %s; revoke its access to the LUNs, and root's own SSH key", p.Host), nil
 }
@@ -188,7 +188,7 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 		if api.Outdated(err) {
 			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which still lists %s and keeps its keys; upgrade it, and repeat the command", live[i], p.Host)
 		} else if err != nil {
-			api.Warn(ctx, api.WarnNotUpdated, live[i], "on %s: %s; then repeat the command", live[i], deps.OneLine(err.Error()))
+			api.Warn(ctx, api.WarnNotUpdated, live[i], "on %s: %s; then repeat the command", live[i], api.OneLine(err.Error()))
 		}
 	}
 	_, down, _ := k.Engine.Membership(ctx) // tag has just read the lockspaces

@@ -44,7 +44,7 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 		g, m := mark.Guests[i], &moves[i]
 		m.Guest, m.UUID = g.Name, g.UUID
 		if err := k.planReturn(ctx, p, g, m); err != nil {
-			m.To, m.Reason = "", deps.OneLine(err.Error())
+			m.To, m.Reason = "", api.OneLine(err.Error())
 		}
 	})
 	p.Moves = slices.DeleteFunc(moves, func(m move) bool { return m.From == k.Host })

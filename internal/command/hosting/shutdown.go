@@ -61,7 +61,7 @@ func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, e
 	moves, silent := k.active(ctx)
 	p := batchPlan{Host: k.Host, Parallel: parallelPerHost * len(k.members(ctx).names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
 	for _, host := range slices.Sorted(maps.Keys(silent)) {
-		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, deps.OneLine(silent[host].Error())))
+		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, api.OneLine(silent[host].Error())))
 	}
 	return p.plan()
 }
@@ -161,7 +161,7 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 		left.failed[m.Guest] = cmp.Or(t.failed[m.Guest], "it was started during the shutdown")
 	}
 	for host, err := range silent {
-		left.failed["those of "+host] = deps.OneLine(err.Error())
+		left.failed["those of "+host] = api.OneLine(err.Error())
 	}
 	k.forget(c, p)
 	if len(left.failed) > 0 {

@@ -95,7 +95,7 @@ func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies [
 			err = current.CheckCertain()
 		}
 		if err != nil {
-			m.Reason = deps.OneLine(err.Error())
+			m.Reason = api.OneLine(err.Error())
 			return m
 		}
 		m.Guest, m.To = current.Name, current.Host

@@ -85,7 +85,7 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	}
 	all, missed := g.Hosts, map[string]string{}
 	for host, err := range all.Silent {
-		missed[host] = deps.OneLine(err.Error())
+		missed[host] = api.OneLine(err.Error())
 	}
 	for _, host := range all.Down {
 		missed[host] = "it is down"
@@ -100,7 +100,7 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	}
 	disks, _ := k.exclusiveDisks(ctx, dom) // without any, that is unknown
 	if len(disks) == 0 {
-		return nil, nil, deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", deps.OneLine(all.Err().Error()))
+		return nil, nil, deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(all.Err().Error()))
 	}
 	return all.Answered, missed, k.UnlessRetained(ctx, disks[0], k.Engine.Free(ctx, activation.Work{Guest: p.UUID}, disks[0], model.RoleWritable))
 }

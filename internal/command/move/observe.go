@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -87,7 +88,7 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	for _, d := range p.Disks {
 		at, err := k.observe(p, d, model.VolumeID{})
 		if err != nil {
-			return command.Status{Where: command.Unknown, Reason: deps.OneLine(err.Error())}
+			return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
 		}
 		gone = gone && (at.disk == noGuest || at.disk == noDisk)
 		where, mirrors = at.disk, mirrors || at.mirror

@@ -98,7 +98,7 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 	}
 	for _, host := range slices.Sorted(maps.Keys(missed)) {
 		api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
-			host, deps.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
+			host, api.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
 	}
 	for _, host := range slices.Sorted(maps.Keys(answers)) {
 		if updated := answers[host].Updated; len(updated) > 0 {

@@ -76,7 +76,7 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		case r.err != nil && i == 0:
 			return c, deps.Refusal(r.err)
 		case r.err != nil:
-			leftOut(live[i], deps.OneLine(r.err.Error()))
+			leftOut(live[i], api.OneLine(r.err.Error()))
 		case r.Type != "kvm" && replies[0].Type == "kvm":
 			leftOut(live[i], "it has no KVM")
 		default:

@@ -5,14 +5,13 @@ import (
 	"context"
 	"fmt"
 
-	"virtlvm/internal/command/volume"
-
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/move"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/command/volume"
 	"virtlvm/internal/libvirt/running"
 )
 

@@ -61,7 +61,7 @@ func (t *trial) step(ctx context.Context, name string, do func(context.Context) 
 	if _, skip := errors.AsType[skipped](err); skip {
 		s.State, s.Detail = api.CheckSkip, err.Error()
 	} else if err != nil {
-		s.State, s.Detail = api.CheckFail, deps.OneLine(err.Error())
+		s.State, s.Detail = api.CheckFail, api.OneLine(err.Error())
 	}
 	t.result.Steps = append(t.result.Steps, s)
 	t.store(ctx)

@@ -65,7 +65,7 @@ func (s san) ask(ctx context.Context, host string, q request) (a answer) {
 		a, err = callStorage.Do(ctx, s.Peers, host, q)
 	}
 	if err != nil {
-		a.Problem = deps.OneLine(err.Error())
+		a.Problem = api.OneLine(err.Error())
 	}
 	return a
 }
@@ -174,7 +174,7 @@ func (s san) hostsOf(ctx context.Context, vg string) (cluster, error) {
 		}
 	}
 	if err = cmp.Or(err, unread); err != nil {
-		err = api.NewError(api.KindLocking, "the hosts of the cluster cannot be determined: "+deps.OneLine(err.Error()))
+		err = api.NewError(api.KindLocking, "the hosts of the cluster cannot be determined: "+api.OneLine(err.Error()))
 	}
 	return c, err
 }

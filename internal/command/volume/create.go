@@ -180,7 +180,7 @@ func (k volumeCreate) format(ctx context.Context, p createPlan) error {
 	}
 	h, err := k.Images.Inspect(ctx, domain.Source{Path: deps.Device(p.Volume), Format: p.Format})
 	if err != nil {
-		return api.NewError(api.KindInternal, deps.OneLine(err.Error()))
+		return api.NewError(api.KindInternal, api.OneLine(err.Error()))
 	}
 	if h.Size != virtual || (h.Backing != nil) != (p.Backing != "") {
 		return api.Errorf(api.KindInternal, "the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image", p.Volume, h.Size, virtual)

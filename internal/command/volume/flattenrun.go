@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -113,7 +114,7 @@ func (k volumeFlatten) Status(ctx context.Context, c command.Command, p flattenP
 	default:
 		disk, job, err := k.liveDisk(ctx, p)
 		if err != nil {
-			s.Where, s.Reason = command.Unknown, deps.OneLine(err.Error())
+			s.Where, s.Reason = command.Unknown, api.OneLine(err.Error())
 		} else if pulling(disk) {
 			s.Where, s.Progress.Done, s.Progress.Total = command.Running, job.Done, job.End
 		}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -44,7 +45,7 @@ var uuidPattern = regexp.MustCompile(`^([0-9a-f]{8})([0-9a-f]{4})([0-9a-f]{4})([
 
 // UUID returns the canonical form of a libvirt UUID. Like libvirt, it ignores case, hyphens and spaces.
 func UUID(text string) (uuid string, ok bool) {
-	m := uuidPattern.FindStringSubmatch(strings.NewReplacer("-", "", " ", "").Replace(strings.ToLower(squeeze(text))))
+	m := uuidPattern.FindStringSubmatch(strings.NewReplacer("-", "", " ", "").Replace(strings.ToLower(api.OneLine(text))))
 	if m == nil {
 		return "", false
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 const (
@@ -33,7 +35,7 @@ var (
 // Size reads a size such as 20G, "1.00 GiB", <1,50g, 2048s, 5GB or 4194304. A size that is not a whole
 // number of bytes, such as 1.1G, is rounded up to a sector.
 func Size(text string) (Amount, error) {
-	m := sizePattern.FindStringSubmatch(strings.ToLower(squeeze(text)))
+	m := sizePattern.FindStringSubmatch(strings.ToLower(api.OneLine(text)))
 	if m == nil {
 		return Amount{}, fmt.Errorf("invalid size %q; specify a number and a unit, such as 20G or 512MiB", text)
 	}
@@ -90,7 +92,7 @@ func sizeUnit(suffix string) (int64, bool) {
 // Rate reads a transfer rate such as 200, 1G or "120.00 MiB/s" and rounds it down to MiB per second,
 // which is also the default unit. 0 means unlimited.
 func Rate(text string) (int64, error) {
-	size := strings.TrimSuffix(squeeze(text), "/s")
+	size := strings.TrimSuffix(api.OneLine(text), "/s")
 	if n, err := strconv.ParseInt(size, 0, 64); err == nil && n >= 0 {
 		return n, nil
 	}
@@ -118,6 +120,3 @@ func decimal(number string) (*big.Rat, error) {
 }
 
 func floor(r *big.Rat) int64 { return new(big.Int).Quo(r.Num(), r.Denom()).Int64() }
-
-// squeeze trims pasted text and reduces each run of white space to one space.
-func squeeze(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"virtlvm/internal/api"
 )
 
 var (
@@ -17,7 +19,7 @@ var (
 
 // Duration reads a duration such as 90s, 1h30m, 7d, "2 min" or 01:30:00. The default unit is seconds.
 func Duration(text string) (time.Duration, error) {
-	rest := clockPattern.ReplaceAllString(strings.TrimPrefix(squeeze(text), "<"), "${1}h${2}m${3}s")
+	rest := clockPattern.ReplaceAllString(strings.TrimPrefix(api.OneLine(text), "<"), "${1}h${2}m${3}s")
 	if plainNumber.MatchString(rest) {
 		rest += "s"
 	}
@@ -69,7 +71,7 @@ func durationUnit(name string) time.Duration {
 // Time reads a date, a time of today, both, "today", "yesterday", or a duration before now. The default
 // time zone is that of now.
 func Time(text string, now time.Time) (time.Time, error) {
-	s := squeeze(text)
+	s := api.OneLine(text)
 	switch strings.ToLower(s) {
 	case "today":
 		s = now.Format(time.DateOnly)

@@ -71,16 +71,16 @@ func find(f *Facts, id string) (Repair, bool) {
 func (c Check) repairID(r Repair) string { return c.ID + ":" + r.Key }
 
 func pass(format string, args ...any) Result {
-	return Result{State: api.CheckPass, Detail: oneLine(fmt.Sprintf(format, args...))}
+	return Result{State: api.CheckPass, Detail: api.OneLine(fmt.Sprintf(format, args...))}
 }
 
 func skip(format string, args ...any) Result {
-	return Result{State: api.CheckSkip, Detail: oneLine(fmt.Sprintf(format, args...))}
+	return Result{State: api.CheckSkip, Detail: api.OneLine(fmt.Sprintf(format, args...))}
 }
 
 // unknown reports an undetermined result whose cause no other check covers.
 func unknown(err error) Result {
-	return Result{State: api.CheckWarn, Detail: "cannot be determined: " + oneLine(err.Error())}
+	return Result{State: api.CheckWarn, Detail: "cannot be determined: " + api.OneLine(err.Error())}
 }
 
 // findings collects the results for several objects. The most severe one determines the state.
@@ -104,7 +104,7 @@ func (f *findings) fail(fix, format string, args ...any) {
 }
 
 func (f *findings) add(fix, format string, args ...any) {
-	f.details = append(f.details, oneLine(fmt.Sprintf(format, args...)))
+	f.details = append(f.details, api.OneLine(fmt.Sprintf(format, args...)))
 	if fix != "" && !slices.Contains(f.fixes, fix) {
 		f.fixes = append(f.fixes, fix)
 	}
@@ -128,5 +128,3 @@ func join(items []string, separator string) string {
 	}
 	return strings.Join(items, separator)
 }
-
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -69,7 +69,7 @@ func (f *Facts) lockless(r Result) Result {
 
 func checkManaged(f *Facts) Result {
 	if f.VGs.Err != nil {
-		return Result{State: "FAIL", Detail: oneLine(f.VGs.Err.Error()), Fix: "see 'vgs'"}
+		return Result{State: "FAIL", Detail: api.OneLine(f.VGs.Err.Error()), Fix: "see 'vgs'"}
 	}
 	var found findings
 	var names []string
@@ -152,7 +152,7 @@ func checkClaims(f *Facts) Result {
 				found.warn("start the host to clear its fenced status; if it is not powered off, run 'virtlvm host fenced "+host+" --withdraw'", "member %s of %s is "+
 					"unreachable and marked as fenced; guests start without consulting it", host, vg)
 			case err != nil:
-				found.fail("restore the host or, if it is certainly powered off, run 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "member %s of %s: %s", host, vg, oneLine(err.Error()))
+				found.fail("restore the host or, if it is certainly powered off, run 'virtlvm host fenced "+host+"'; the members must be the same on all hosts", "member %s of %s: %s", host, vg, api.OneLine(err.Error()))
 			}
 		}
 	}

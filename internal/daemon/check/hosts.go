@@ -47,7 +47,7 @@ func checkPeers(f *Facts) Result {
 func Silent(host string, err error) api.CheckReport {
 	return api.CheckReport{Host: host, Results: []api.CheckResult{{
 		ID: "hosts.answers", Group: groupHosts, Title: "host availability", State: api.CheckFail,
-		Detail: oneLine(err.Error()), Fix: "run 'virtlvm peer test " + host + "'",
+		Detail: api.OneLine(err.Error()), Fix: "run 'virtlvm peer test " + host + "'",
 	}}}
 }
 

@@ -81,7 +81,7 @@ func (c *Cluster) localCommand(ctx context.Context, caller string, q commandQuer
 	if q.Cancel == nil {
 		found, err = c.Deps.Commands().View(ctx, q.ID, q.Fresh)
 	} else {
-		found, err = c.Deps.Commands().Cancel(ctx, q.ID, *q.Cancel, deps.OneLine(q.By)+" on "+caller)
+		found, err = c.Deps.Commands().Cancel(ctx, q.ID, *q.Cancel, api.OneLine(q.By)+" on "+caller)
 	}
 	if deps.IsNotFound(err) {
 		return api.Command{}, nil

@@ -85,5 +85,5 @@ func problem(err error) string {
 	if err == nil {
 		return ""
 	}
-	return deps.OneLine(err.Error())
+	return api.OneLine(err.Error())
 }

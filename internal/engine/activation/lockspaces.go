@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
 )
@@ -91,7 +90,7 @@ func (ls *Lockspaces) startLockspace(ctx context.Context, vg, cause string) erro
 	if err == nil {
 		err = errors.Join(now.Usable(vg), e.Err)
 	}
-	return api.NewError(api.KindLocking, message.OneLine(fmt.Sprintf("%v", err)))
+	return api.NewError(api.KindLocking, api.OneLine(fmt.Sprintf("%v", err)))
 }
 
 // Survey refreshes the list of VGs and reports problems with their lockspaces.

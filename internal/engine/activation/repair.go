@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
 )
@@ -48,12 +47,12 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 	}
 	outcome := "verified"
 	if err != nil {
-		outcome = message.OneLine(err.Error())
+		outcome = api.OneLine(err.Error())
 	}
 	op.Executor.Finish(ctx, e, err == nil, outcome)
 	op.Signals.Kick()
 	if err != nil {
-		return api.Command{}, api.WrapError(executor.KindOf(err), message.OneLine(err.Error()), err)
+		return api.Command{}, api.WrapError(executor.KindOf(err), api.OneLine(err.Error()), err)
 	}
 	return op.Journal.Command(ctx, e.ID)
 }

@@ -203,7 +203,7 @@ func KindOf(err error) api.Kind {
 // AbortResult returns the journal result of a libvirt abort call.
 func AbortResult(err error) journal.Result {
 	if err != nil {
-		return journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
+		return journal.Result{State: model.StateFailed, ExitCode: -1, Error: api.OneLine(err.Error())}
 	}
 	return journal.Result{State: model.StateCompleted}
 }

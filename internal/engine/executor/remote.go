@@ -42,7 +42,7 @@ func (rm *Remote) Call(ctx context.Context, host, path string, in, out any) erro
 		Started: began, Duration: rm.Now().Sub(began),
 	}
 	if err != nil {
-		q.State, q.Outcome, q.Error = model.StateFailed, "", message.OneLine(err.Error())
+		q.State, q.Outcome, q.Error = model.StateFailed, "", api.OneLine(err.Error())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

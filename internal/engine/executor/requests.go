@@ -31,7 +31,7 @@ func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv [
 	outcome, derr := do(WithCause(ctx, c))
 	r := journal.Result{State: model.StateCompleted, ExitCode: 0, Outcome: outcome}
 	if derr != nil {
-		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(derr.Error())}
+		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: api.OneLine(derr.Error())}
 	}
 	ctx = context.WithoutCancel(ctx)
 	if err != nil {
@@ -62,7 +62,7 @@ func PeerRequest[A any](ctx context.Context, ex *Executor, peer, what string, do
 	answer, err := do(WithCause(ctx, c))
 	r := journal.Result{State: model.StateCompleted, Outcome: fmt.Sprintf("%+v", answer)}
 	if err != nil {
-		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: message.OneLine(err.Error())}
+		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: api.OneLine(err.Error())}
 	}
 	ctx = context.WithoutCancel(ctx)
 	if jerr := ex.Journal.Finish(ctx, id, r, journal.HoldChange{Steps: c.TakeSteps()}, c.TakeQueries()...); jerr != nil {
@@ -92,7 +92,7 @@ func (ex *Executor) RecordPeer(ctx context.Context, c *Cause, what string, began
 		Started: began, Duration: ex.Now().Sub(began),
 	}
 	if err != nil {
-		q.State, q.Outcome, q.Error = model.StateFailed, "", message.OneLine(err.Error())
+		q.State, q.Outcome, q.Error = model.StateFailed, "", api.OneLine(err.Error())
 	}
 	if jerr := ex.Journal.AddQueries(ctx, append(c.TakeQueries(), q)); jerr != nil {
 		ex.Log.Error("cannot record a peer's request", "request", what, "err", jerr)

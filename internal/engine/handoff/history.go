@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 )
 
@@ -123,7 +122,7 @@ func (hs *History) addStepAt(ctx context.Context, uuid, attempt string, step mod
 		return
 	}
 	t := s.HandoffStep
-	t.Step, t.Detail, t.AtMillis = step, message.OneLine(detail), at
+	t.Step, t.Detail, t.AtMillis = step, api.OneLine(detail), at
 	s.steps = append(s.steps, t)
 	if hs.open[uuid] = s.current(); hs.open[uuid] == nil {
 		delete(hs.open, uuid)

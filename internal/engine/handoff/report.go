@@ -106,7 +106,7 @@ func otherSide(s *Record, answer api.HandoffAnswer, err error) api.HandoffSide {
 	side, known := answer.Sides[s.Attempt]
 	switch {
 	case err != nil:
-		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: message.OneLine(err.Error())}
+		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: api.OneLine(err.Error())}
 	case !known:
 		return api.HandoffSide{Host: s.Peer, State: api.HandoffUnknown, Steps: []api.HandoffStep{}, Problem: s.Peer + " has no record of this migration"}
 	}

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/engine/message"
 )
 
 // maxEvents is the number of recent events that are kept.
@@ -45,7 +44,7 @@ func (b *Board) set(in map[string]string, key string, err error) (before, after 
 	before = in[key]
 	delete(in, key)
 	if err != nil {
-		in[key] = message.OneLine(err.Error())
+		in[key] = api.OneLine(err.Error())
 	}
 	return before, in[key]
 }

@@ -8,7 +8,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/message"
 )
 
 // Volume describes why a held volume is not in its wanted mode.
@@ -37,7 +36,7 @@ func (b *Board) update(id model.VolumeID, change func(*Volume)) {
 
 // SetFailure records why volumes could not be brought to their wanted mode.
 func (b *Board) SetFailure(vols []model.Volume, err error) {
-	text := message.OneLine(err.Error())
+	text := api.OneLine(err.Error())
 	for _, v := range vols {
 		if b.Volume(v.ID).failure != text {
 			b.env.Log.Warn("volume is not in the required state", "volume", v.Name(), "reason", text)
@@ -64,7 +63,7 @@ func (b *Board) SetPending(id model.VolumeID, u api.Unwanted, err error) {
 	b.update(id, func(v *Volume) {
 		u.Since, u.Reason, u.Failed = cmp.Or(v.Pending.Since, u.Since), v.failure, v.failedAt
 		if err != nil {
-			u.Reason, u.Failed = message.OneLine(err.Error()), b.env.Now()
+			u.Reason, u.Failed = api.OneLine(err.Error()), b.env.Now()
 		}
 		v.Pending = u
 	})

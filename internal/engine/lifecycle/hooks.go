@@ -361,7 +361,7 @@ func refusal(op, guest string, err error) string {
 	if verb == "" {
 		verb = "start"
 	}
-	return fmt.Sprintf("cannot %s %s: %s", verb, message.Quote(guest), message.OneLine(err.Error()))
+	return fmt.Sprintf("cannot %s %s: %s", verb, message.Quote(guest), api.OneLine(err.Error()))
 }
 
 // ReplaySpool handles an event that the hook has spooled. At startup, call it after loading and before serving the

@@ -19,9 +19,6 @@ func Quote(name string) string {
 	return name
 }
 
-// OneLine collapses all white space into single spaces.
-func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
 // Clip sanitizes program output and truncates it to keep the journal small.
 func Clip(s string) string {
 	const limit = 4096

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"virtlvm/internal/api"
+
 	"github.com/stretchr/testify/assert"
 )
 
@@ -14,7 +16,7 @@ func TestQuote(t *testing.T) {
 }
 
 func TestShortening(t *testing.T) {
-	assert.Equal(t, "a b", OneLine(" a\n\tb "))
+	assert.Equal(t, "a b", api.OneLine(" a\n\tb "))
 	assert.Equal(t, "a?", Clip("a\x00\xff"))
 	assert.Equal(t, strings.Repeat("x", 4096)+"... (5000 bytes)", Clip(strings.Repeat("x", 5000)))
 	assert.Equal(t, "a, b, c, d, e and 2 more", List(strings.Fields("a b c d e f g")))

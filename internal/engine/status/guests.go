@@ -6,7 +6,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -29,7 +28,7 @@ func (rp *Reporter) ListGuests(ctx context.Context) ([]api.Guest, error) {
 		if observeErr == nil {
 			v.CannotMigrate = rp.Preflight.Blockers(ctx, g, now)
 		} else {
-			v.CannotMigrate = []string{message.OneLine(observeErr.Error())}
+			v.CannotMigrate = []string{api.OneLine(observeErr.Error())}
 		}
 		v.CanMigrate = len(v.CannotMigrate) == 0
 		byUUID[uuid] = v

@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/domain"
@@ -65,12 +64,12 @@ func (rp *Reporter) StatusWithoutEvents(ctx context.Context) api.Status {
 		Database: "ok", Lockd: "ok", VGs: []api.VG{},
 	}
 	if err := rp.Journal.Health(ctx); err != nil {
-		s.Database = message.OneLine(err.Error())
+		s.Database = api.OneLine(err.Error())
 	}
 	now, observeErr := rp.Observer.Observe(ctx)
 	switch {
 	case observeErr != nil:
-		s.Lockd = message.OneLine(observeErr.Error())
+		s.Lockd = api.OneLine(observeErr.Error())
 	case !now.Locks.LockdRunning:
 		s.Lockd = "lvmlockd is not running"
 	}

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/message"
 )
 
 // Volumes lists the volumes of one or all managed VGs with their holders.
@@ -69,7 +68,7 @@ func (rp *Reporter) volumesOf(ctx context.Context, vg string) ([]api.Volume, err
 			view.Known = api.KnownUnknown
 		}
 		if holdersErr != nil {
-			view.Note = message.OneLine(holdersErr.Error())
+			view.Note = api.OneLine(holdersErr.Error())
 		}
 		for _, h := range held {
 			view.Holders = append(view.Holders, api.Holder{Host: h.Label(), HostID: h.HostID, Mode: string(h.Mode), State: string(h.State), FreeIn: h.FreeIn})
@@ -139,7 +138,7 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 		view.UsedBy = append(view.UsedBy, storage.Describe(u))
 	}
 	if err := cmp.Or(content.Incomplete, content.FormatErr, content.HeaderErr); err != nil && view.Note == "" {
-		view.Note = message.OneLine(err.Error())
+		view.Note = api.OneLine(err.Error())
 	}
 	return view, nil
 }

@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/executor"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
 )
@@ -144,7 +143,7 @@ func (ed *Editor) Resize(ctx context.Context, w activation.Work, v model.Volume,
 	case done:
 		return nil
 	case e.Err != nil:
-		return api.NewError(executor.KindOf(e.Err), message.OneLine(e.Err.Error()))
+		return api.NewError(executor.KindOf(e.Err), api.OneLine(e.Err.Error()))
 	}
 	return api.Errorf(api.KindInternal, "cannot resize %s: LVM reported success, but the volume does not have the requested size", v.Name())
 }

@@ -5,7 +5,6 @@ package domain
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/base/model"
 )
@@ -205,6 +204,3 @@ func expand(s Source, role model.Role) []Image {
 func (d Disk) local() bool {
 	return slices.ContainsFunc(d.Images(), func(i Image) bool { return !i.Source.Empty() })
 }
-
-// oneLine collapses an external message into one line.
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

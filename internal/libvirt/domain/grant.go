@@ -8,6 +8,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/api"
 )
 
 // GrantNamespace is the XML namespace of our element in a domain's <metadata>.
@@ -98,7 +100,7 @@ func locateMetadata(doc []byte) (metadataLayout, error) {
 			break
 		}
 		if err != nil {
-			return m, fmt.Errorf("cannot read the domain's metadata: %s", oneLine(err.Error()))
+			return m, fmt.Errorf("cannot read the domain's metadata: %s", api.OneLine(err.Error()))
 		}
 		switch t := token.(type) {
 		case xml.StartElement:

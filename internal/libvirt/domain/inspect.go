@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 )
 
@@ -81,7 +82,7 @@ func reason(err error) error {
 		return err
 	}
 	lines := strings.Split(strings.TrimSpace(exit.Stderr), "\n")
-	if last := oneLine(lines[len(lines)-1]); last != "" {
+	if last := api.OneLine(lines[len(lines)-1]); last != "" {
 		return errors.New(last)
 	}
 	return err

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"unicode/utf8"
+
+	"virtlvm/internal/api"
 )
 
 // Document limits, which bound memory and stack use. Domains with hundreds of disks stay far below them.
@@ -114,5 +116,5 @@ func (d *document) at(err error) error {
 		return err
 	}
 	number, _ := d.raw.InputPos()
-	return fmt.Errorf("line %d: %s", number, oneLine(syntax.Msg))
+	return fmt.Errorf("line %d: %s", number, api.OneLine(syntax.Msg))
 }

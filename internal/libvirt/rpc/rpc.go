@@ -121,7 +121,7 @@ func explain(what string, err error) error {
 		return err
 	}
 	kind := api.KindInternal
-	text := strings.Join(strings.Fields(err.Error()), " ")
+	text := api.OneLine(err.Error())
 	var remote libvirt.Error
 	switch {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -134,7 +134,7 @@ func explain(what string, err error) error {
 			kind = api.KindInUse
 		default:
 		}
-		text = strings.Join(strings.Fields(remote.Message), " ")
+		text = api.OneLine(remote.Message)
 	case errors.Is(err, libvirt.ErrInterrupted):
 		kind, text = api.KindUnknown, "the connection to libvirt was lost before it responded"
 	}

@@ -60,7 +60,7 @@ func (h Host) Run(ctx context.Context, argv ...string) error {
 func (h Host) output(ctx context.Context, argv ...string) (string, error) {
 	res, err := h.Runner.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:], Timeout: timeout})
 	if exit, ok := errors.AsType[*run.ExitError](err); ok {
-		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(strings.Join(strings.Fields(cmp.Or(exit.Stderr, string(res.Stdout))), " "), "."))
+		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(api.OneLine(cmp.Or(exit.Stderr, string(res.Stdout))), "."))
 	} else if _, ok := errors.AsType[*run.TimeoutError](err); ok {
 		err = api.WrapError(api.KindUnknown, err.Error(), err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
 )
 
@@ -34,7 +35,7 @@ func (s *convertGuest) run(ctx context.Context, h Host) error {
 		return errors.Join(ctx.Err(), err)
 	case code != 0:
 		return fmt.Errorf("virt-v2v failed with exit code %d: %s; correct this, or omit --convert", code, v2vError(stderr.String()))
-	case !strings.Contains(oneLine(stdout.String()+stderr.String()), virtioInstalled):
+	case !strings.Contains(api.OneLine(stdout.String()+stderr.String()), virtioInstalled):
 		return errors.New("virt-v2v found no virtio drivers for the guest; for Windows, install virtio-win on this host, or omit --convert")
 	}
 	return nil
@@ -45,7 +46,5 @@ func v2vError(stderr string) string {
 	if _, message, found := strings.Cut(stderr, ": error: "); found {
 		stderr, _, _ = strings.Cut(message, "\n\n")
 	}
-	return strings.TrimSuffix(oneLine(stderr), ".")
+	return strings.TrimSuffix(api.OneLine(stderr), ".")
 }
-
-func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
