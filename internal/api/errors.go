@@ -45,8 +45,7 @@ type Usage struct {
 
 // UsageOf returns the Usage of the first Error in the chain of err, or nil.
 func UsageOf(err error) *Usage {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Usage
 	}
 	return nil
@@ -74,8 +73,7 @@ func (e *Error) Unwrap() error { return e.cause }
 
 // KindOf finds the kind of err anywhere in its chain; KindInternal if it has none.
 func KindOf(err error) Kind {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
 	}
 	return KindInternal

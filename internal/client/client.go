@@ -3,6 +3,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/url"
@@ -38,9 +39,7 @@ func New(o Options) *Client {
 	}
 	if o.Socket == "" {
 		o.Socket = api.SocketPath
-		if o.ReadOnlySocket == "" {
-			o.ReadOnlySocket = api.ReadOnlySocketPath
-		}
+		o.ReadOnlySocket = cmp.Or(o.ReadOnlySocket, api.ReadOnlySocketPath)
 	}
 	sockets := []string{o.Socket}
 	if o.ReadOnlySocket != "" {

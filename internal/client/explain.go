@@ -17,8 +17,7 @@ var errBroken = errors.New("the connection broke")
 // explain turns a connection failure into an *api.Error with a remedy. changed means that a request which changes state
 // may have been sent; its outcome is then unknown. Otherwise the daemon is unreachable.
 func (d *pool) explain(ctx context.Context, changed bool, err error) error {
-	var dial *dialError
-	if errors.As(err, &dial) && ctx.Err() == nil {
+	if dial, ok := errors.AsType[*dialError](err); ok && ctx.Err() == nil {
 		return dial.explain()
 	}
 	why := "closed the connection"

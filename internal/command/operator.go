@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -138,9 +139,7 @@ func (m *Manager) newEntry(req api.CommandRequest, by string) (journal.Entry, Ki
 		return journal.Entry{}, nil, api.NewError(api.KindDatabase, "virtlvmd cannot accept commands until it can read its journal; see 'virtlvm status'")
 	}
 	executor := req.Executor
-	if executor == "" {
-		executor = m.Host
-	}
+	executor = cmp.Or(executor, m.Host)
 	return journal.Entry{
 		Kind: req.Kind, Args: req.Args, Origin: m.Host, Sequence: m.nextSequence(), Executor: executor, Cause: by, BootID: m.BootID,
 		Deadline: m.Now().Add(timeout), OnDisconnect: on,

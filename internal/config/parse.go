@@ -78,8 +78,7 @@ func (p *parser) section(section Section, table map[string]any) {
 			continue
 		}
 		err := section.Keys[i].set(p.cfg, value)
-		var element *elementError
-		if errors.As(err, &element) {
+		if element, ok := errors.AsType[*elementError](err); ok {
 			p.report(path+element.at, "%s: %v", path, element.err)
 		} else if err != nil {
 			p.report(path, "%s: %v", path, err)
@@ -103,8 +102,7 @@ var bareValue = regexp.MustCompile(`^\s*[\w.-]+\s*=\s*([\w/][\w/.-]*(?: \w+)*)`)
 // syntaxProblem turns an error of the TOML library into a problem with a line.
 func syntaxProblem(name string, data []byte, err error) Problem {
 	p := Problem{File: name, Line: 1, Message: strings.TrimPrefix(err.Error(), "toml: ")}
-	var decode *toml.DecodeError
-	if errors.As(err, &decode) {
+	if decode, ok := errors.AsType[*toml.DecodeError](err); ok {
 		var column int
 		p.Line, column = decode.Position()
 		// The library would name the first byte of the character.

@@ -60,8 +60,7 @@ func (p *parser) volumeGroup(name string, section map[string]any) {
 			p.report(at, "unknown key %q in [%s.%s]; known keys: unsafe_claims, members", key, vgSection, name)
 			continue
 		}
-		var element *elementError
-		if errors.As(err, &element) {
+		if element, ok := errors.AsType[*elementError](err); ok {
 			p.report(at+element.at, "%s: %v", at, element.err)
 		} else if err != nil {
 			p.report(at, "%s: %v", at, err)

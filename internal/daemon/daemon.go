@@ -136,8 +136,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 		Notice: func(text string) { log.Error("database", "notice", text) },
 	})
 	if err := store.Open(ctx); err != nil {
-		var newer *journal.NewerSchemaError
-		if errors.As(err, &newer) {
+		if _, ok := errors.AsType[*journal.NewerSchemaError](err); ok {
 			return err
 		}
 		log.Error("cannot open the journal: guest starts are refused, but volumes of stopped guests are still released", "err", err)

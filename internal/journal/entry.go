@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -104,9 +105,7 @@ func (s *Store) insertEntry(ctx context.Context, tx *sql.Tx, e Entry) (Entry, er
 		e.Created = now
 	}
 	e.Changed = now
-	if e.OnDisconnect == "" {
-		e.OnDisconnect = model.DisconnectContinue
-	}
+	e.OnDisconnect = cmp.Or(e.OnDisconnect, model.DisconnectContinue)
 	var err error
 	if e.ID, err = s.ids.next(ctx, tx, commandIDs); err != nil {
 		return Entry{}, err

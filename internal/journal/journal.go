@@ -166,8 +166,7 @@ func (s *Store) list(ctx context.Context, fn func(*sql.DB) error) error {
 // failed types an error. A database found corrupt while in use is closed, so that the
 // next use sets it aside and starts a new one.
 func (s *Store) failed(p *pools, err error) error {
-	var typed *api.Error
-	if errors.As(err, &typed) {
+	if _, ok := errors.AsType[*api.Error](err); ok {
 		return err
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {

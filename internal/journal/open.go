@@ -43,8 +43,7 @@ func openDatabase(ctx context.Context, opts Options, corrupt error) (p *pools, a
 		}
 		return nil, true, unusable(opts.Path, err)
 	}
-	var newer *NewerSchemaError
-	if errors.As(err, &newer) {
+	if _, ok := errors.AsType[*NewerSchemaError](err); ok {
 		return nil, false, err
 	}
 	return nil, false, unusable(opts.Path, err)
@@ -103,8 +102,7 @@ type corruptError struct{ detail string }
 func (e *corruptError) Error() string { return e.detail }
 
 func isCorrupt(err error) bool {
-	var found *corruptError
-	if errors.As(err, &found) {
+	if _, ok := errors.AsType[*corruptError](err); ok {
 		return true
 	}
 	var se sqlite3.Error

@@ -122,8 +122,7 @@ func (w where) noVersion(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return w.unreachable("timed out waiting for a response; see 'systemctl status virtlvmd' on that host", err)
 	}
-	var odd *oddError
-	if errors.As(err, &odd) {
+	if odd, ok := errors.AsType[*oddError](err); ok {
 		return w.unreachable(odd.what+"; the remote service is not virtlvmd", err)
 	}
 	return w.unreachable("virtlvmd is not responding; see 'systemctl status virtlvmd' on that host", err)

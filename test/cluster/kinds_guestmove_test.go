@@ -350,7 +350,7 @@ func TestGuestMoveOffAndASourceGoes(t *testing.T) {
 }
 
 func (r *rig) isDefined(h *Host) bool {
-	all, err := domain.ReadDefinitions(filepath.Join(h.dir, "etc/libvirt/qemu"))
+	all, err := new(domain.Definitions).Read(filepath.Join(h.dir, "etc/libvirt/qemu"))
 	require.NoError(r.t, err)
 	for _, d := range all {
 		if d.Name == "vm1" {

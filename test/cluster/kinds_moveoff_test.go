@@ -306,7 +306,7 @@ func TestVolumeMoveToQcow2(t *testing.T) {
 // definition of vm1 on host a.
 func (r *rig) definition() *domain.Domain {
 	r.t.Helper()
-	all, err := domain.ReadDefinitions(r.a.dir + "/etc/libvirt/qemu")
+	all, err := new(domain.Definitions).Read(r.a.dir + "/etc/libvirt/qemu")
 	require.NoError(r.t, err)
 	for _, d := range all {
 		if d.Name == "vm1" {

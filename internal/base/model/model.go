@@ -4,6 +4,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -96,12 +97,7 @@ func (v Volume) Alone() bool {
 
 // HasTag reports whether the volume carries an LVM tag.
 func (v Volume) HasTag(tag string) bool {
-	for _, t := range v.Tags {
-		if t == tag {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(v.Tags, tag)
 }
 
 // TagShared marks a volume (template, cluster disk) that several hosts may hold shared;

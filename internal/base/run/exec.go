@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,9 +60,7 @@ func NewExec(opts ExecOptions) *Exec {
 		grace:   opts.Grace,
 		observe: opts.Observe,
 	}
-	if e.grace == 0 {
-		e.grace = DefaultGrace
-	}
+	e.grace = cmp.Or(e.grace, DefaultGrace)
 	e.env = append([]string{
 		"LC_ALL=C",
 		"LVM_SUPPRESS_FD_WARNINGS=1",
@@ -154,8 +153,7 @@ func (e *Exec) await(cmd Cmd, p *Child, out *output) (Result, error) {
 		// The outcome is unknown even though the program has exited.
 		res, err := finish(cmd, p, out)
 		discard(out)
-		var exit *ExitError
-		if errors.As(err, &exit) {
+		if _, ok := errors.AsType[*ExitError](err); ok {
 			err = nil
 		}
 		return res, also(&TimeoutError{Argv: cmd.Argv(), PID: p.PID, Done: p.Ended}, err)

@@ -1,6 +1,7 @@
 package holders
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -188,9 +189,7 @@ func (r *round) silent() []string {
 		if s.err == nil {
 			continue
 		}
-		if name == "" {
-			name = r.l.Host
-		}
+		name = cmp.Or(name, r.l.Host)
 		names = append(names, name)
 	}
 	slices.Sort(names)

@@ -1,6 +1,7 @@
 package holders
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -16,9 +17,7 @@ import (
 // requested host (on), the holder, a host whose guest uses the volume, or the first live host in the VG. op defaults
 // to api.OpWrite.
 func (l *Locks) Where(ctx context.Context, name, op, on string) (api.Endpoint, error) {
-	if op == "" {
-		op = api.OpWrite
-	}
+	op = cmp.Or(op, api.OpWrite)
 	switch op {
 	case api.OpRead, api.OpWrite, api.OpResize, api.OpSnapshot, api.OpDelete:
 	default:

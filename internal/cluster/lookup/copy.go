@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -76,9 +77,7 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 	present := func(name, uuid, state string) {
 		if q.selects(name, uuid) {
 			c := byName[name]
-			if c.UUID == "" {
-				c.UUID = uuid
-			}
+			c.UUID = cmp.Or(c.UUID, uuid)
 			c.Host, c.Name, c.State, err = h.Name, name, state, nil // a running guest is found without the definitions
 			byName[name] = c
 		}

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,9 +65,7 @@ func (j *Jobs) Start(ctx context.Context, job Job) error {
 	if err := os.MkdirAll(j.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)
 	}
-	if job.StopSignal == 0 {
-		job.StopSignal = syscall.SIGTERM
-	}
+	job.StopSignal = cmp.Or(job.StopSignal, syscall.SIGTERM)
 	r := record{BootID: j.o.BootID, Created: j.o.Now(), Steps: commandLines(job.Steps), Phases: job.Steps, StopSignal: int(job.StopSignal)}
 	if err := d.create(r, found); err != nil {
 		return fmt.Errorf("cannot start job %s: %w", job.ID, err)

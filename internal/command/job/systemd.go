@@ -44,8 +44,7 @@ func (s Systemd) Start(ctx context.Context, u Unit) error {
 	return s.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		result := make(chan string, 1)
 		_, err := conn.StartTransientUnitContext(ctx, u.Name, "fail", properties(u), result)
-		var refused godbus.Error
-		if errors.As(err, &refused) && refused.Name == "org.freedesktop.systemd1.UnitExists" {
+		if refused, ok := errors.AsType[godbus.Error](err); ok && refused.Name == "org.freedesktop.systemd1.UnitExists" {
 			return nil
 		}
 		if err != nil {
@@ -171,8 +170,7 @@ func (s Systemd) Forget(ctx context.Context, name string) error {
 
 // unlessUnknown ignores NoSuchUnit errors.
 func unlessUnknown(err error) error {
-	var refused godbus.Error
-	if errors.As(err, &refused) && refused.Name == "org.freedesktop.systemd1.NoSuchUnit" {
+	if refused, ok := errors.AsType[godbus.Error](err); ok && refused.Name == "org.freedesktop.systemd1.NoSuchUnit" {
 		return nil
 	}
 	return err

@@ -57,8 +57,7 @@ func (k mover) checkDefinitions(ctx context.Context, d moveDisk) error {
 // rewrite changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
 func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.Source, to rpc.DiskSource) (note string, err error) {
 	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
-	var refused *api.Error
-	if errors.As(err, &refused) && refused.Kind == api.KindInUse {
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Kind == api.KindInUse {
 		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
 	}
 	return "", err

@@ -6,6 +6,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -92,9 +93,7 @@ type findings struct {
 }
 
 func (f *findings) warn(fix, format string, args ...any) {
-	if f.state == "" {
-		f.state = api.CheckWarn
-	}
+	f.state = cmp.Or(f.state, api.CheckWarn)
 	f.add(fix, format, args...)
 }
 

@@ -110,8 +110,7 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 	done()
 	ex.Queues.touch(e.vg, kind == "deactivate")
 	e.Res, e.Err = res, lvm.Classify(cmd, res, rerr)
-	var te *run.TimeoutError
-	if errors.As(rerr, &te) {
+	if te, ok := errors.AsType[*run.TimeoutError](rerr); ok {
 		ex.Queues.MarkStuck(e.vg, te, began)
 		go func() { // once it exits, its row is resolved as an orphan
 			<-te.Done
@@ -189,12 +188,10 @@ func KindOf(err error) api.Kind {
 	if errors.As(err, &k) {
 		return k.Kind()
 	}
-	var te *run.TimeoutError
-	if errors.As(err, &te) {
+	if _, ok := errors.AsType[*run.TimeoutError](err); ok {
 		return api.KindUnknown
 	}
-	var nf *run.NotFoundError
-	if errors.As(err, &nf) {
+	if _, ok := errors.AsType[*run.NotFoundError](err); ok {
 		return api.KindLocking
 	}
 	return api.KindOf(err)

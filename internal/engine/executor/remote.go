@@ -66,8 +66,7 @@ var ErrNoPeers = errors.New("no peers are configured; see 'virtlvm peer authoriz
 
 // PeerMessage returns the text of a failed call without the host name prefix.
 func PeerMessage(err error) string {
-	var remote *api.Error
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*api.Error](err); ok {
 		return remote.Message
 	}
 	return err.Error()

@@ -121,8 +121,7 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	}
 	began := ct.Now()
 	vols, missing, unlocked, err := ct.LVM.Inventory(ctx, vg)
-	var te *run.TimeoutError
-	if errors.As(err, &te) {
+	if te, ok := errors.AsType[*run.TimeoutError](err); ok {
 		ct.Queues.MarkStuck(vg, te, began)
 	}
 	if err != nil {

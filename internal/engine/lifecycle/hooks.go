@@ -2,6 +2,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -358,9 +359,7 @@ func (hk *Hooks) uuidOf(guest string) string {
 // refusal formats the message that libvirt shows.
 func refusal(op, guest string, err error) string {
 	verb := map[string]string{"migrate": "migrate", "restore": "restore", "attach": "attach"}[op]
-	if verb == "" {
-		verb = "start"
-	}
+	verb = cmp.Or(verb, "start")
 	return fmt.Sprintf("cannot %s %s: %s", verb, message.Quote(guest), api.OneLine(err.Error()))
 }
 

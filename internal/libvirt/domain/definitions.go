@@ -14,12 +14,9 @@ import (
 	"time"
 )
 
-// ReadDefinitions reads the persistent guests of libvirt's QEMU driver from its directory ("/etc/libvirt/qemu", one
+// Definitions reads the persistent guests of libvirt's QEMU driver from its directory ("/etc/libvirt/qemu", one
 // NAME.xml each) without calling libvirt. A missing directory means that there are none. A file that cannot be read
-// or parsed yields a Domain with Err set.
-func ReadDefinitions(dir string) ([]*Domain, error) { return new(Definitions).Read(dir) }
-
-// Definitions is ReadDefinitions with a cache. It is safe for concurrent use.
+// or parsed yields a Domain with Err set. It is safe for concurrent use.
 type Definitions struct {
 	parsed atomic.Pointer[map[fileVersion]*Domain]
 }

@@ -194,7 +194,7 @@ func TestBrokenDefinition(t *testing.T) {
 	h.link("/my disk", "/dev/vg/x")
 	h.file("/qemu/good.xml", domainWith(""))
 	mayName := func() bool {
-		all, err := ReadDefinitions(h.root + "/qemu")
+		all, err := new(Definitions).Read(h.root + "/qemu")
 		require.NoError(t, err)
 		require.Len(t, all, 2)
 		require.Equal(t, "bad", all[0].Name)

@@ -30,7 +30,7 @@ type Domain struct {
 	MigrationBlockers []string
 	// Power is set only by ParseStatus.
 	Power Power
-	// Err is set by ReadDefinitions for a file that cannot be read or parsed. Only Name is valid then; see
+	// Err is set by Definitions.Read for a file that cannot be read or parsed. Only Name is valid then; see
 	// Resolver.MayName.
 	Err error
 

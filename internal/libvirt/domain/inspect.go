@@ -2,6 +2,7 @@ package domain
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -115,9 +116,7 @@ func parseInfo(out []byte, s Source) (Header, error) {
 		if h.Backing, err = ParseReference(info.Backing, info.BackingFormat, s.Path); err != nil {
 			return Header{}, err
 		}
-		if h.Backing.Format == "" {
-			h.Backing.Format = "raw"
-		}
+		h.Backing.Format = cmp.Or(h.Backing.Format, "raw")
 	}
 	if info.Specific.Data.DataFile != "" {
 		if h.Data, err = ParseReference(info.Specific.Data.DataFile, "raw", s.Path); err != nil {

@@ -106,8 +106,7 @@ func missing(err error) bool {
 
 // pathReason removes the unquoted path from an error.
 func pathReason(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
 	return err

@@ -43,9 +43,7 @@ type Virt struct{ o Options }
 
 // New returns a client without opening a connection.
 func New(o Options) *Virt {
-	if o.Timeout == 0 {
-		o.Timeout = DefaultTimeout
-	}
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	return &Virt{o}
 }
 
@@ -116,8 +114,7 @@ func explain(what string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var typed *api.Error
-	if errors.As(err, &typed) {
+	if _, ok := errors.AsType[*api.Error](err); ok {
 		return err
 	}
 	kind := api.KindInternal

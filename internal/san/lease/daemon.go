@@ -37,8 +37,7 @@ type Space struct {
 // daemon is not an error.
 func (r *Reader) Daemon(ctx context.Context) (Daemon, error) {
 	out, err := r.sanlock(ctx, "client", "status", "-D")
-	var exit *run.ExitError
-	if errors.As(err, &exit) {
+	if _, ok := errors.AsType[*run.ExitError](err); ok {
 		return Daemon{}, nil
 	}
 	if err != nil {

@@ -143,9 +143,7 @@ func merge(table []hostStatus, seen gets) map[int]Host {
 			ID: int(s.id), Name: s.name, Gen: s.gen, State: model.HostUnknown,
 			LastLive: int(s.lastLive), IOTimeout: int(s.ioTimeout), Self: int(s.id) == seen.self,
 		}
-		if h.IOTimeout == 0 {
-			h.IOTimeout = defaultIO
-		}
+		h.IOTimeout = cmp.Or(h.IOTimeout, defaultIO)
 		other, ok := seen.hosts[h.ID]
 		switch {
 		case ok && other.gen > h.Gen:

@@ -75,8 +75,7 @@ func (r *Reader) sanlock(ctx context.Context, args ...string) (string, error) {
 
 // asked builds the error for a failed program. sanlock and lvmlockctl print their errors on stdout.
 func asked(program string, res run.Result, err error) error {
-	var late *run.TimeoutError
-	if errors.As(err, &late) {
+	if _, ok := errors.AsType[*run.TimeoutError](err); ok {
 		return api.WrapError(api.KindStuck, fmt.Sprintf("%v; check that the storage is reachable", err), err)
 	}
 	var exit *run.ExitError

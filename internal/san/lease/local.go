@@ -99,8 +99,7 @@ func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, do
 		if err == nil {
 			return string(res.Stdout), false, nil
 		}
-		var missing *run.NotFoundError
-		if errors.As(err, &missing) || strings.Contains(string(res.Stdout)+string(res.Stderr), "Cannot connect to lvmlockd") {
+		if _, ok := errors.AsType[*run.NotFoundError](err); ok || strings.Contains(string(res.Stdout)+string(res.Stderr), "Cannot connect to lvmlockd") {
 			return "", true, nil
 		}
 		if try == tries || !strings.Contains(string(res.Stdout), "socket error") {
