@@ -13,16 +13,34 @@ import (
 // Command is command.Kind and command.Placer with decoded arguments A and a decoded plan P. Cancel and Investigate
 // decode for themselves, because there may be no plan.
 type Command[A, P any] interface {
-	Place(ctx context.Context, args A) (host string, err error)
-	Plan(ctx context.Context, args A) (command.Plan, error)
+	DirectCommand[A, P]
 	Start(ctx context.Context, c command.Command, p P) error
 	Status(ctx context.Context, c command.Command, p P) (command.Status, error)
-	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
 	// Cancel must also work for a command whose plan was lost with the journal; see DecodeKnownPlan.
 	Cancel(ctx context.Context, c command.Command) error
+}
+
+// DirectCommand is a Command without a job. Finish does the work, and is repeated until it returns a verdict; it learns
+// of a cancellation from c.Cancelled.
+type DirectCommand[A, P any] interface {
+	Place(ctx context.Context, args A) (host string, err error)
+	Plan(ctx context.Context, args A) (command.Plan, error)
+	Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error)
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 	// Result returns the typed result of a command that has succeeded.
 	Result(ctx context.Context, c command.Command, p P) any
+}
+
+// Direct adapts a DirectCommand to the command framework.
+func Direct[A, P any](c DirectCommand[A, P]) command.Kind { return Typed(direct[A, P]{c}) }
+
+type direct[A, P any] struct{ DirectCommand[A, P] }
+
+func (direct[A, P]) Start(context.Context, command.Command, P) error { return nil }
+func (direct[A, P]) Cancel(context.Context, command.Command) error   { return nil }
+
+func (direct[A, P]) Status(context.Context, command.Command, P) (command.Status, error) {
+	return command.Status{Where: command.Ended}, nil
 }
 
 // Typed adapts a Command to the command framework. Every call that reads the VGs has a view: the

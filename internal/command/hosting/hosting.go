@@ -23,7 +23,7 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c})},
 		{Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{migrations(c, recordDrain)})},
 		{Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{migrations(c, recordRestore)})},
-		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Typed(remove{c})},
+		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c})},
 
 		{Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{migrations(c, nil)})},
 		{Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c))},

@@ -121,17 +121,6 @@ func (k remove) warnStranded(ctx context.Context, host string) {
 	}
 }
 
-// Start implements deps.Command.
-func (remove) Start(context.Context, command.Command, api.HostRemoveArgs) error { return nil }
-
-// Status implements deps.Command.
-func (remove) Status(context.Context, command.Command, api.HostRemoveArgs) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. The work is too short to interrupt; a cancellation only ends the retries.
-func (remove) Cancel(context.Context, command.Command) error { return nil }
-
 // Finish implements deps.Command.
 func (k remove) Finish(ctx context.Context, c command.Command, p api.HostRemoveArgs, _ command.Status) (command.Verdict, error) {
 	err := k.tag(ctx, p.Host)

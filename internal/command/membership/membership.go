@@ -15,12 +15,12 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	b := base{d}
 	return []deps.Type{
-		{Name: api.KindGuestRegister, Access: deps.Members, Kind: deps.Typed(register{b})},
-		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: deps.Typed(unregister{b})},
-		{Name: api.KindGuestResolve, Access: deps.Members, Kind: deps.Typed(resolve{b})},
-		{Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Typed(reset{b})},
-		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Typed(enable{b})},
-		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Typed(disable{b})},
+		{Name: api.KindGuestRegister, Access: deps.Members, Kind: deps.Direct(register{b})},
+		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: deps.Direct(unregister{b})},
+		{Name: api.KindGuestResolve, Access: deps.Members, Kind: deps.Direct(resolve{b})},
+		{Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Direct(reset{b})},
+		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Direct(enable{b})},
+		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Direct(disable{b})},
 	}
 }
 
@@ -115,17 +115,6 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 	}
 	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
 }
-
-// Start implements deps.Command.
-func (base) Start(context.Context, command.Command, plan) error { return nil }
-
-// Status implements deps.Command.
-func (base) Status(context.Context, command.Command, plan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. The work is too short to interrupt; a cancellation only ends the retries.
-func (base) Cancel(context.Context, command.Command) error { return nil }
 
 // Result implements deps.Command.
 func (base) Result(_ context.Context, c command.Command, p plan) any {

@@ -22,13 +22,13 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindBackupPolicySet, Access: deps.Root("set a backup policy, because it runs as root"),
-			Kind: deps.Typed(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
+			Kind: deps.Direct(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
 		},
 		{
 			Name: api.KindBackupPolicyDelete, Access: deps.Root("delete a backup policy"),
-			Kind: deps.Typed(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
+			Kind: deps.Direct(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
 		},
-		{Name: api.KindBackupExclude, Access: deps.Members, Kind: deps.Typed(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}})},
+		{Name: api.KindBackupExclude, Access: deps.Members, Kind: deps.Direct(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}})},
 	}
 }
 
@@ -65,17 +65,6 @@ func (k editor[A, P]) warnUnprotected(ctx context.Context, d policy.Document, p 
 
 // Place implements deps.Command.
 func (editor[A, P]) Place(context.Context, A) (string, error) { return "", nil }
-
-// Start implements deps.Command.
-func (editor[A, P]) Start(context.Context, command.Command, P) error { return nil }
-
-// Status implements deps.Command.
-func (editor[A, P]) Status(context.Context, command.Command, P) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. A cancellation only ends the retries.
-func (editor[A, P]) Cancel(context.Context, command.Command) error { return nil }
 
 // Result implements deps.Command.
 func (editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { return p.result() }

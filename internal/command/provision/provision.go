@@ -27,7 +27,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}})},
 		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}})},
-		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{base{d}})},
+		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Direct(guestSet{base{d}})},
 	}
 }
 

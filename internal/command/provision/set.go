@@ -33,17 +33,6 @@ type setPlan struct {
 	Changes []string     `json:"changes,omitempty"`
 }
 
-// Start implements deps.Command. Finish does the work, because it is repeated.
-func (guestSet) Start(context.Context, command.Command, setPlan) error { return nil }
-
-// Status implements deps.Command.
-func (guestSet) Status(context.Context, command.Command, setPlan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. The work is too short to interrupt.
-func (guestSet) Cancel(context.Context, command.Command) error { return nil }
-
 // Finish implements deps.Command.
 func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ command.Status) (command.Verdict, error) {
 	if c.Rebooted { // the guest may have been changed again on another host

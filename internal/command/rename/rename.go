@@ -26,7 +26,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Typed(renamer{d})},
+		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Direct(renamer{d})},
 	}
 }
 
@@ -128,17 +128,6 @@ func (k renamer) checkHere(p plan) error {
 	}
 	return err
 }
-
-// Start implements deps.Command. Finish does the work, because it is repeated.
-func (renamer) Start(context.Context, command.Command, plan) error { return nil }
-
-// Status implements deps.Command.
-func (renamer) Status(context.Context, command.Command, plan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. The work is too short to interrupt.
-func (renamer) Cancel(context.Context, command.Command) error { return nil }
 
 // committed reports whether the guest has its new name in the record or, without a registration, on this host.
 func (k renamer) committed(ctx context.Context, p plan) (bool, error) {

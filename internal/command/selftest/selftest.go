@@ -21,7 +21,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindClusterSelftest, Access: deps.Root("run the self-test, because it restores a backup"),
-			Kind: deps.Typed(selftest{d}),
+			Kind: deps.Direct(selftest{d}),
 		},
 	}
 }
@@ -89,17 +89,6 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 	}
 	return nil
 }
-
-// Start implements deps.Command. Finish does the work.
-func (selftest) Start(context.Context, command.Command, plan) error { return nil }
-
-// Status implements deps.Command.
-func (selftest) Status(context.Context, command.Command, plan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command. The steps notice the cancellation.
-func (selftest) Cancel(context.Context, command.Command) error { return nil }
 
 // Finish implements deps.Command. A test that was interrupted is not continued, because the count of the guest's writes is
 // lost. Only its clean-up runs.

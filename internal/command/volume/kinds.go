@@ -16,7 +16,7 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}})},
 		{Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d})},
 		{Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d})},
-		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Typed(volumeTemplate{d})},
+		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d})},
 		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks})},
 		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks})},
 	}

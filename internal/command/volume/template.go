@@ -160,17 +160,6 @@ func (k volumeTemplate) Place(ctx context.Context, a api.TemplateArgs) (string, 
 	return k.HolderOf(ctx, a.Volume), nil
 }
 
-// Start implements deps.Command.
-func (volumeTemplate) Start(context.Context, command.Command, templatePlan) error { return nil }
-
-// Status implements deps.Command.
-func (volumeTemplate) Status(context.Context, command.Command, templatePlan) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
-}
-
-// Cancel implements deps.Command.
-func (volumeTemplate) Cancel(context.Context, command.Command) error { return nil }
-
 // Result implements deps.Command.
 func (volumeTemplate) Result(_ context.Context, _ command.Command, p templatePlan) any {
 	return api.TemplateResult{Volume: p.Volume, Template: !p.Undo}
