@@ -172,3 +172,11 @@ const (
 	EventGuest       = "guest"       // a registered guest was restarted, or its local copy was set aside
 	EventUnopened    = "unopened"    // libvirt could not open an inactive volume
 )
+
+// YesNo returns Yes or No.
+func YesNo(b bool) string {
+	if b {
+		return Yes
+	}
+	return No
+}

@@ -122,13 +122,6 @@ func identifier(id int) string {
 	return number(id)
 }
 
-func yesNo(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}
-
 // collect applies f to each item.
 func collect[T, R any](items []T, f func(T) R) []R {
 	results := make([]R, len(items))

@@ -76,7 +76,7 @@ func (p *program) snapshots(all []api.GuestSnapshot) error {
 			state = "running"
 		}
 		disks := collect(s.Disks, func(d api.SnapshotDisk) string { return d.Target })
-		return []string{s.Name, stamp(s.Created), state, s.Parent, yesNo(s.Current), list(disks), s.Description, s.Problem}
+		return []string{s.Name, stamp(s.Created), state, s.Parent, api.YesNo(s.Current), list(disks), s.Description, s.Problem}
 	}))
 }
 

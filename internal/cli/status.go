@@ -165,7 +165,7 @@ func (p *program) groups(vgs []api.VG) error {
 	rows := make([][]string, 0, len(vgs))
 	for _, vg := range vgs {
 		rows = append(rows, []string{
-			vg.Name, vg.LockType, yesNo(vg.InScope), vg.Lockspace, number(vg.Volumes), number(vg.Held), vg.Stuck,
+			vg.Name, vg.LockType, api.YesNo(vg.InScope), vg.Lockspace, number(vg.Volumes), number(vg.Held), vg.Stuck,
 		})
 	}
 	return p.table("VG|LOCK TYPE|IN SCOPE|LOCKSPACE|VOLUMES|HELD|STUCK", rows)

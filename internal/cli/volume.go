@@ -78,7 +78,7 @@ func (p *program) localVolumes(volumes []api.Volume) error {
 	rows := make([][]string, 0, len(volumes))
 	for _, v := range volumes {
 		rows = append(rows, []string{
-			v.Name, v.Type, api.FormatSize(v.Size), v.Wanted, v.Actual, yesNo(v.Open), holders(v), list(v.Guests), v.Note,
+			v.Name, v.Type, api.FormatSize(v.Size), v.Wanted, v.Actual, api.YesNo(v.Open), holders(v), list(v.Guests), v.Note,
 		})
 	}
 	return p.table("VOLUME|TYPE|SIZE|WANTED|ACTUAL|OPEN|HOLDERS|GUESTS|NOTE", rows)
@@ -127,7 +127,7 @@ func (p *program) showVolume(v api.Volume) error {
 	p.field("holders", holders(v))
 	p.field("wanted", v.Wanted)
 	p.field("actual", v.Actual)
-	p.field("open", yesNo(v.Open))
+	p.field("open", api.YesNo(v.Open))
 	p.field("guests", strings.Join(v.Guests, " "))
 	p.field("note", v.Note)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"virtlvm/internal/base/model"
@@ -176,7 +177,7 @@ func (s *Store) OpenCommands(ctx context.Context) ([]OpenCommand, error) {
 			}
 			for _, t := range found {
 				v := model.Volume{ID: t.Volume}
-				v.VG, v.LV = splitName(t.Name)
+				v.VG, v.LV, _ = strings.Cut(t.Name, "/")
 				all[i].Targets = append(all[i].Targets, v)
 			}
 		}

@@ -191,8 +191,3 @@ func fromMillis(ms int64) time.Time {
 	}
 	return time.UnixMilli(ms)
 }
-
-func splitName(name string) (vg, lv string) {
-	vg, lv, _ = strings.Cut(name, "/")
-	return vg, lv
-}

@@ -31,7 +31,7 @@ func open(t *testing.T) (*Store, *time.Time) {
 }
 
 func volume(name string) model.Volume {
-	vg, lv := splitName(name)
+	vg, lv, _ := strings.Cut(name, "/")
 	return model.Volume{ID: model.VolumeID{VG: "uuid-" + vg, LV: "uuid-" + lv}, VG: vg, LV: lv, LockLV: "uuid-" + lv}
 }
 

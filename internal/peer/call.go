@@ -12,9 +12,9 @@ import (
 	"regexp"
 	"strings"
 	"time"
-	"unicode"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/peer/relay"
 )
 
 // maxAnswer limits a response. It is far larger than the volume list of any guest.
@@ -154,16 +154,7 @@ func (w where) refusal(status int, data []byte) error {
 var kindForm = regexp.MustCompile(`^[a-z_]{1,32}$`)
 
 // tidy converts remote text to one line of limited length.
-func tidy(s string) string {
-	const most = 1000
-	s = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(r rune) bool {
-		return r == ' ' || !unicode.IsPrint(r)
-	}), " ")
-	if runes := []rune(s); len(runes) > most {
-		s = string(runes[:most]) + "..."
-	}
-	return s
-}
+func tidy(s string) string { return relay.Printable(s, 1000) }
 
 // explain converts err to a one-line message for the administrator.
 func (l *link) explain(ctx context.Context, method string, err error) error {

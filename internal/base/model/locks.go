@@ -1,5 +1,9 @@
 package model
 
+import (
+	"strings"
+)
+
 // LockHint records the last observed holder of a volume. It selects the host to query first, and never proves who
 // holds the lock.
 type LockHint struct {
@@ -13,9 +17,6 @@ type LockHint struct {
 	WrongAt int64
 }
 
-// Lengths of the groups of an LVM uuid.
-var uuidGroups = [...]int{6, 4, 4, 4, 4, 4, 6}
-
 // ParseDMUUID turns the device-mapper uuid of a volume's own device back into its id;
 // false for other devices, such as the hidden layers of a volume.
 func ParseDMUUID(s string) (VolumeID, bool) {
@@ -24,16 +25,10 @@ func ParseDMUUID(s string) (VolumeID, bool) {
 		return VolumeID{}, false
 	}
 	s = s[len(prefix):]
-	return VolumeID{VG: dashed(s[:length]), LV: dashed(s[length:])}, true
+	return VolumeID{VG: DashedUUID(s[:length]), LV: DashedUUID(s[length:])}, true
 }
 
-func dashed(s string) string {
-	out := make([]byte, 0, len(s)+len(uuidGroups)-1)
-	for i, n := range uuidGroups {
-		if i > 0 {
-			out = append(out, '-')
-		}
-		out, s = append(out, s[:n]...), s[n:]
-	}
-	return string(out)
+// DashedUUID is LVM's printed form of the 32 characters of a UUID, 6-4-4-4-4-4-6.
+func DashedUUID(id string) string {
+	return strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:]}, "-")
 }

@@ -96,8 +96,11 @@ func (v Volume) Alone() bool {
 }
 
 // HasTag reports whether the volume carries an LVM tag.
-func (v Volume) HasTag(tag string) bool {
-	return slices.Contains(v.Tags, tag)
+func (v Volume) HasTag(tag string) bool { return slices.Contains(v.Tags, tag) }
+
+// TagsWith returns the tags that start with prefix.
+func (v Volume) TagsWith(prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
 }
 
 // TagShared marks a volume (template, cluster disk) that several hosts may hold shared;

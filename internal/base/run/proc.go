@@ -64,16 +64,16 @@ func processStat(pid int) (state byte, start uint64, err error) {
 	if err != nil {
 		return 0, 0, fmt.Errorf("cannot inspect process %d: %w", pid, err)
 	}
-	state, start, err = parseStat(data)
+	state, start, err = ParseStat(data)
 	if err != nil {
 		return 0, 0, fmt.Errorf("cannot inspect process %d: %w", pid, err)
 	}
 	return state, start, nil
 }
 
-// parseStat takes the last parenthesis as the end of the program's name: the name may
-// hold spaces and parentheses, the numbers after it cannot.
-func parseStat(data []byte) (state byte, start uint64, err error) {
+// ParseStat parses /proc/PID/stat. The last parenthesis ends the program's name, which may itself contain spaces and
+// parentheses.
+func ParseStat(data []byte) (state byte, start uint64, err error) {
 	end := bytes.LastIndexByte(data, ')')
 	if end < 0 {
 		return 0, 0, errors.New("its stat file has no name")

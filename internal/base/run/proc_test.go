@@ -31,7 +31,7 @@ func TestParseStat(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			state, start, err := parseStat([]byte(tt.stat))
+			state, start, err := ParseStat([]byte(tt.stat))
 			if tt.err != "" {
 				require.ErrorContains(t, err, tt.err)
 				return

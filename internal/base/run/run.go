@@ -54,7 +54,7 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string {
-	return fmt.Sprintf("%s: exit code %d: %s", strings.Join(e.Argv, " "), e.ExitCode, lastLine(e.Stderr))
+	return fmt.Sprintf("%s: exit code %d: %s", strings.Join(e.Argv, " "), e.ExitCode, LastLine(e.Stderr))
 }
 
 // NotFoundError is a program that is not installed or cannot be executed.
@@ -82,10 +82,8 @@ func (e *TimeoutError) Error() string {
 	return fmt.Sprintf("%s (pid %d) timed out", strings.Join(e.Argv, " "), e.PID)
 }
 
-func lastLine(s string) string {
+// LastLine returns the last line of a program's output that is not blank.
+func LastLine(s string) string {
 	s = strings.TrimSpace(s)
-	if i := strings.LastIndexByte(s, '\n'); i >= 0 {
-		s = s[i+1:]
-	}
-	return strings.TrimSpace(s)
+	return strings.TrimSpace(s[strings.LastIndexByte(s, '\n')+1:])
 }

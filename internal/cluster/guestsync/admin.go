@@ -7,7 +7,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -158,15 +157,11 @@ func (r *Registry) Resolve(ctx context.Context, uuid, host string) error {
 		}
 		return nil
 	})
-	if tags := tagsWith(e.Volume, model.TagEdited); err == nil && len(tags) > 0 {
+	if tags := e.Volume.TagsWith(model.TagEdited); err == nil && len(tags) > 0 {
 		err = r.retag(ctx, e, nil, tags)
 	}
 	refreshed := r.Refresh(ctx, uuid)
 	return cmp.Or(err, refreshed)
-}
-
-func tagsWith(v model.Volume, prefix string) []string {
-	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
 }
 
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
@@ -250,7 +245,7 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 	if err := r.keep(uuid, ending); err != nil {
 		return err
 	}
-	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(tagsWith(v, model.TagEdited), tagsWith(v, model.TagStopped), []string{model.TagRegistered})); err != nil {
+	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(v.TagsWith(model.TagEdited), v.TagsWith(model.TagStopped), []string{model.TagRegistered})); err != nil {
 		return err
 	}
 	r.forget(uuid)

@@ -39,7 +39,7 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 	// Without a registration, no host defines the guest again.
 	wr, err := r.records.Open(ctx, w, uuid, name, "")
 	if err == nil {
-		tags := slices.Concat([]string{model.TagRegistered}, tagsWith(wr.Volume, model.TagEdited), tagsWith(wr.Volume, model.TagStopped), tagsWith(wr.Volume, model.TagRenamed))
+		tags := slices.Concat([]string{model.TagRegistered}, wr.Volume.TagsWith(model.TagEdited), wr.Volume.TagsWith(model.TagStopped), wr.Volume.TagsWith(model.TagRenamed))
 		if err = r.e.Editor.Retag(ctx, w, wr.Volume, nil, tags); err == nil {
 			clear(wr.Sections)
 			err = wr.Save(ctx)
@@ -74,7 +74,7 @@ func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid strin
 	if err := wr.RemoveIfEmpty(ctx); err != nil {
 		return err
 	}
-	return r.e.Editor.Retag(ctx, w, wr.Volume, nil, tagsWith(wr.Volume, model.TagDeleting))
+	return r.e.Editor.Retag(ctx, w, wr.Volume, nil, wr.Volume.TagsWith(model.TagDeleting))
 }
 
 // answerPurge answers callPurge.

@@ -46,7 +46,7 @@ func (r *Registry) offerStop(ctx context.Context, uuid string) error {
 	if stopTagged(e.Volume, run) {
 		return nil
 	}
-	obsolete := slices.DeleteFunc(tagsWith(e.Volume, model.TagStopped), func(tag string) bool {
+	obsolete := slices.DeleteFunc(e.Volume.TagsWith(model.TagStopped), func(tag string) bool {
 		serial, err := strconv.ParseUint(strings.TrimPrefix(tag, model.TagStopped), 10, 64)
 		return err != nil || serial > run.Serial
 	})

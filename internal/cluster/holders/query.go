@@ -285,7 +285,7 @@ func (r *round) host(v model.Volume, name string, self bool) api.LockHost {
 		return h
 	}
 	local := answer.locks[v.ID.LV]
-	h.Active, h.Open, h.Use = yesNo(local.Active), yesNo(local.Open), local.Use
+	h.Active, h.Open, h.Use = api.YesNo(local.Active), api.YesNo(local.Open), local.Use
 	h.Orphan = answer.locks[v.LockLV].Orphan
 	h.Guests = append(h.Guests, local.Guests...)
 	return h
@@ -333,11 +333,4 @@ func modeOf(l api.LocalLock) model.LockMode {
 		return model.ModeOff // not listed
 	}
 	return model.LockMode(l.Mode)
-}
-
-func yesNo(b bool) string {
-	if b {
-		return api.Yes
-	}
-	return api.No
 }

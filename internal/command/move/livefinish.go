@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
@@ -208,12 +209,7 @@ func (k mover) complete(ctx context.Context, c command.Command, p movePlan, d ob
 }
 
 func (k mover) heldBy(id model.VolumeID, uuid string) bool {
-	for _, h := range k.Engine.HoldsOf(id) {
-		if h.Owner == uuid && h.Phase == model.PhaseHeld {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(k.Engine.HoldsOf(id), func(h model.Hold) bool { return h.Owner == uuid && h.Phase == model.PhaseHeld })
 }
 
 // rollBack leaves the guest as it is and removes the destination. The source loses its superseded tag only if this

@@ -124,7 +124,7 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 			return err
 		}
 	}
-	if err := k.Engine.Retag(ctx, w, v, nil, append(tagsWith(v, model.TagBacking), tagsWith(v, model.TagRestoring)...)); err != nil {
+	if err := k.Engine.Retag(ctx, w, v, nil, append(v.TagsWith(model.TagBacking), v.TagsWith(model.TagRestoring)...)); err != nil {
 		return err
 	}
 	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
@@ -136,14 +136,10 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.
 func (k volumeFlatten) dropLayerTag(ctx context.Context, w activation.Work, name string) error {
 	v, _ := k.Engine.Lookup(ctx, name) // a file has no tags, and the tag alone prevents nothing
-	if tags := tagsWith(v, model.TagLayer); len(tags) > 0 && !k.Engine.Describe(ctx, v, "").InSnapshots() {
+	if tags := v.TagsWith(model.TagLayer); len(tags) > 0 && !k.Engine.Describe(ctx, v, "").InSnapshots() {
 		return k.Engine.Retag(ctx, w, v, nil, tags)
 	}
 	return nil
-}
-
-func tagsWith(v model.Volume, prefix string) []string {
-	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
 }
 
 // Investigate implements deps.Command. It uses the header and the tags, which are the same on every host.
@@ -162,7 +158,7 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 	content := k.Engine.Describe(ctx, v, p.Format)
 	declared := slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 })
 	switch {
-	case cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content) && !declared && len(tagsWith(v, model.TagBacking)) == 0:
+	case cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content) && !declared && len(v.TagsWith(model.TagBacking)) == 0:
 		return deps.Done("%s", p.summary()), nil
 	case k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable) != nil:
 		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil

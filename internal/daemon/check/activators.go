@@ -46,9 +46,6 @@ func (s *Sources) gatherActivators(_ context.Context, f *Facts) {
 
 // checkActivators reports commands that activate an entire managed VG, or all VGs.
 func checkActivators(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, a := range f.Activators {
 		words := strings.FieldsFunc(a.Line, func(r rune) bool { return strings.ContainsRune(" \t\"';&|", r) })

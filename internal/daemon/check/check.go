@@ -71,6 +71,26 @@ func find(f *Facts, id string) (Repair, bool) {
 
 func (c Check) repairID(r Repair) string { return c.ID + ":" + r.Key }
 
+// withVGs skips a check if there are no managed VGs.
+func withVGs(judge func(*Facts) Result) func(*Facts) Result {
+	return func(f *Facts) Result {
+		if none, ok := f.needVGs(); !ok {
+			return none
+		}
+		return judge(f)
+	}
+}
+
+// withDaemon skips a check if virtlvmd is not running.
+func withDaemon(judge func(*Facts) Result) func(*Facts) Result {
+	return func(f *Facts) Result {
+		if f.Alone {
+			return skip("virtlvmd is not running")
+		}
+		return judge(f)
+	}
+}
+
 func pass(format string, args ...any) Result {
 	return Result{State: api.CheckPass, Detail: api.OneLine(fmt.Sprintf(format, args...))}
 }

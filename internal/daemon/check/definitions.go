@@ -9,9 +9,6 @@ func (s *Sources) gatherDiffering(ctx context.Context, f *Facts) {
 }
 
 func checkDiffering(f *Facts) Result {
-	if f.Alone {
-		return skip("virtlvmd is not running")
-	}
 	var found findings
 	for _, problem := range f.Differing {
 		found.warn("run 'virtlvm guest resolve GUEST --keep HOST', or register the guest", "%s", problem)

@@ -1,11 +1,12 @@
 package check
 
 import (
-	"bytes"
 	"io/fs"
 	"iter"
 	"strconv"
 	"strings"
+
+	"virtlvm/internal/base/run"
 )
 
 // SanlockSettings reads the intended values from a sanlock.conf, ignoring comments, quotes and a byte order
@@ -70,23 +71,9 @@ func processes(proc fs.FS, names ...string) ([]Process, error) {
 			if err != nil {
 				continue // the process has exited
 			}
-			all = append(all, Process{Name: name, PID: pid, Start: startOf(data)})
+			_, start, _ := run.ParseStat(data) // 0 is unknown
+			all = append(all, Process{Name: name, PID: pid, Start: start})
 		}
 	}
 	return all, nil
-}
-
-// startOf takes the start time, field 22, from a stat file: the name, field 2, may hold
-// anything but ends with the last parenthesis.
-func startOf(stat []byte) uint64 {
-	const start = 22 - 3
-	f := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	if len(f) <= start {
-		return 0
-	}
-	n, err := strconv.ParseUint(string(f[start]), 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
 }

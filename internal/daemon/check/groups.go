@@ -163,9 +163,6 @@ func checkClaims(f *Facts) Result {
 }
 
 func checkLockspaces(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, c := range f.managed() {
 		if c.Started {
@@ -217,9 +214,6 @@ func checkGlobalLock(f *Facts) Result {
 }
 
 func checkAutoactivation(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, c := range f.managed() {
 		if !c.VG.Autoactivation {

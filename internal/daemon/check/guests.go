@@ -57,9 +57,6 @@ func checkDefinitions(f *Facts) Result {
 }
 
 func checkMigratable(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, g := range f.Guests {
 		for _, d := range g.Disks {
@@ -75,9 +72,6 @@ func checkMigratable(f *Facts) Result {
 // directsync use the host's page cache, which other hosts cannot see; QEMU drops it after a live
 // migration if it can.
 func checkCache(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, g := range f.Guests {
 		for _, d := range g.Disks {
@@ -115,9 +109,6 @@ type use struct {
 // checkTwice reports volumes that are writable through two disks. This can be intentional for two
 // guests that never run together, but never within one guest.
 func checkTwice(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	uses := map[string][]use{}
 	for _, g := range f.Guests {
 		for _, d := range g.Disks {

@@ -157,12 +157,7 @@ func (f *Facts) foundBy(p Process) bool {
 	if f.Hook.Ours[0].Modified.Before(looked) {
 		return true
 	}
-	for _, h := range f.Hook.Others {
-		if h.runs() && h.Changed.Before(looked) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Hook.Others, func(h HookFile) bool { return h.runs() && h.Changed.Before(looked) })
 }
 
 // startedUnseen returns a guest that p started after the hook was installed, although p has never

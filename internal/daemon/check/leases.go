@@ -16,9 +16,6 @@ const firstLease = 67
 // checkLeaseArea checks the free slots in each lease volume. If it is full, lvcreate extends it by
 // sanlock_lv_extend MiB.
 func checkLeaseArea(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	extend, err := strconv.ParseInt(f.LVMConfig.Value["sanlock_lv_extend"], 10, 64)
 	if err != nil {
 		return skip("cannot read sanlock_lv_extend from lvm.conf")

@@ -62,7 +62,7 @@ func All() []Check {
 		}, {
 			"lvm.lockspaces", groupLVM, "lockspaces",
 			"Guests cannot start until this host has joined the lockspace. The distribution's lvmlocks.service is known to fail at boot.",
-			"Run `vgchange --lockstart VG`, or use `--fix` if lvmlockd and sanlock are running.", checkLockspaces,
+			"Run `vgchange --lockstart VG`, or use `--fix` if lvmlockd and sanlock are running.", withVGs(checkLockspaces),
 		}, {
 			"lvm.global_lock", groupLVM, "global lock",
 			"Exactly one sanlock volume group must contain LVM's global lock. With two, hosts may use different ones. With none, " +
@@ -71,16 +71,16 @@ func All() []Check {
 		}, {
 			"lvm.autoactivation", groupLVM, "autoactivation",
 			"Must be disabled. Otherwise a booting host can activate every unlocked volume exclusively and block guests on other hosts.",
-			"Run `vgchange --setautoactivation n VG` or `virtlvm setup`, or use `--fix`.", checkAutoactivation,
+			"Run `vgchange --setautoactivation n VG` or `virtlvm setup`, or use `--fix`.", withVGs(checkAutoactivation),
 		}, {
 			"lvm.activators", groupLVM, "activation scripts",
 			"`vgchange -ay` in a unit, crontab or rc.local under /etc activates all volumes, even with autoactivation disabled.",
-			"Remove the command, or restrict it to other volume groups.", checkActivators,
+			"Remove the command, or restrict it to other volume groups.", withVGs(checkActivators),
 		}, {
 			"lvm.lease_area", groupLVM, "lease area capacity",
 			"Each volume has a lease in the hidden volume lvmlock. LVM extends it if the volume group has free space and " +
 				"`sanlock_lv_extend` is not 0.",
-			"Free space in the volume group.", checkLeaseArea,
+			"Free space in the volume group.", withVGs(checkLeaseArea),
 		}, {
 			"lvm.capacity", groupLVM, "free space for thin volumes",
 			"WARN if thin volumes can outgrow a volume group that has reached `thin.warn_percent` or its reserve, and FAIL if " +
@@ -99,7 +99,7 @@ func All() []Check {
 			"lvm.paths", groupLVM, "storage paths",
 			"FAIL: this host does not see a physical volume of a managed volume group, or LVM bypasses multipath. WARN: a " +
 				"physical volume on iSCSI or Fibre Channel has a failed path or only one.",
-			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", checkPaths,
+			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", withVGs(checkPaths),
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
 			"When all paths fail, multipath should queue I/O for as long as sanlock waits, which is 8 x `io_timeout`. FAIL: it " +
@@ -182,17 +182,17 @@ func All() []Check {
 		}, {
 			"guests.migratable", groupGuests, "live migration support",
 			"LVM can share only linear and striped volumes between hosts, excluding snapshots and their origins.",
-			"Shut down the guest to move it, or copy the volume to a linear volume.", checkMigratable,
+			"Shut down the guest to move it, or copy the volume to a linear volume.", withVGs(checkMigratable),
 		}, {
 			"guests.cache", groupGuests, "disk cache modes",
 			"FAIL: `unsafe`, which ignores flushes. WARN: `writeback`, `writethrough` or unset; live migration then relies on QEMU " +
 				"dropping the host's page cache.",
-			"Set `cache='none'` in the disk's `<driver>`.", checkCache,
+			"Set `cache='none'` in the disk's `<driver>`.", withVGs(checkCache),
 		}, {
 			"guests.disk_speed", groupGuests, "disk settings",
 			"A large qcow2 disk needs a larger metadata cache than QEMU's default. The disks of registered guests are also checked for " +
 				"native I/O, discard and an I/O thread.",
-			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", checkTuning,
+			"Run `virtlvm guest set GUEST --tune-disks`, and reboot the guest.", withVGs(checkTuning),
 		}, {
 			"guests.migration_transport", groupGuests, "migration network and TLS",
 			"The host needs an address in `migration.network` and, with `migration.tls`, certificates that are valid for its name. " +
@@ -202,7 +202,7 @@ func All() []Check {
 			"guests.twice", groupGuests, "volumes with several writers",
 			"Two writable disks refer to one volume, by any path. FAIL: in one guest, which cannot start. WARN: in two guests, of " +
 				"which only one can run.",
-			"Remove one disk, or mark both `<shareable/>` if the guests coordinate their writes.", checkTwice,
+			"Remove one disk, or mark both `<shareable/>` if the guests coordinate their writes.", withVGs(checkTwice),
 		}, {
 			"guests.block_jobs", groupGuests, "block jobs on shared volumes",
 			"A block commit writes to a backing volume with a shared lock, which another host may be using.",
@@ -211,7 +211,7 @@ func All() []Check {
 			"guests.disks_agree", groupGuests, "definitions on other hosts",
 			"WARN: the hosts that define an unregistered guest give it different disks, so its data depends on where it starts. See " +
 				"[The current state of a guest](../explanation/current-guest.md).",
-			"Run `virtlvm guest resolve GUEST --keep HOST`, or register the guest.", checkDiffering,
+			"Run `virtlvm guest resolve GUEST --keep HOST`, or register the guest.", withDaemon(checkDiffering),
 		}, {
 			"guests.registered", groupGuests, "registered guests",
 			"WARN: a host runs a release that ignores registrations, a host cannot restart guests because it has no watchdog, or " +
@@ -234,19 +234,19 @@ func All() []Check {
 			"volumes.strangers", groupVolumes, "unmanaged active volumes",
 			"Volumes activated manually, at boot or by a storage pool while virtlvmd was stopped block guests on other hosts. " +
 				"virtlvm does not deactivate them.",
-			"Run `lvchange -an VG/LV` if the volume is unused.", checkUnowned,
+			"Run `lvchange -an VG/LV` if the volume is unused.", withDaemon(checkUnowned),
 		}, {
 			"volumes.leftovers", groupVolumes, "stale devices",
 			"The device of a removed volume maps blocks that may now belong to another volume. FAIL: the device is open.",
-			"Run `dmsetup remove --uuid UUID`, or use `--fix` if the device is closed and virtlvm activated it.", checkLeftovers,
+			"Run `dmsetup remove --uuid UUID`, or use `--fix` if the device is closed and virtlvm activated it.", withVGs(checkLeftovers),
 		}, {
 			"volumes.pending", groupVolumes, "pending lock changes",
 			"A volume has not yet reached the required mode.",
-			"See `virtlvm status`.", checkPending,
+			"See `virtlvm status`.", withDaemon(checkPending),
 		}, {
 			"volumes.stuck", groupVolumes, "stuck LVM commands",
 			"Guests in that volume group cannot start until the command exits.",
-			"Check the storage, sanlock and lvmlockd. virtlvm resumes automatically.", checkStuck,
+			"Check the storage, sanlock and lvmlockd. virtlvm resumes automatically.", withDaemon(checkStuck),
 		}, {
 			"hosts.reach", groupHosts, "peer connections",
 			"Live migration needs non-interactive SSH access and a compatible protocol. With `--cluster`, remote hosts test only " +
@@ -264,7 +264,7 @@ func All() []Check {
 		}, {
 			"virtlvm.problems", groupVirtlvm, "reported problems",
 			"The problems that `virtlvm status` lists. FAIL: a running guest is unprotected.",
-			"See `virtlvm status`.", checkProblems,
+			"See `virtlvm status`.", withDaemon(checkProblems),
 		}, {
 			"virtlvm.boot", groupVirtlvm, "services at boot",
 			"virtlvmd, lvmlockd, sanlock and wdmd must be enabled, and libvirt must start after virtlvmd.",

@@ -31,9 +31,6 @@ func checkTransport(f *Facts) Result {
 }
 
 func checkTuning(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	var found findings
 	for _, text := range f.Load.Untuned {
 		found.warn("run 'virtlvm guest set GUEST --tune-disks', and then 'virtlvm guest reboot GUEST'", "%s", text)

@@ -41,9 +41,6 @@ func (f *Facts) managedPVs() (all []lvm.PV) {
 }
 
 func checkPaths(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	if f.PVs.Err != nil {
 		return unknown(f.PVs.Err)
 	}

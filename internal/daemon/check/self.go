@@ -24,9 +24,6 @@ func checkDaemon(f *Facts) Result {
 }
 
 func checkProblems(f *Facts) Result {
-	if f.Alone {
-		return skip("virtlvmd is not running")
-	}
 	var found findings
 	for _, p := range f.Status.Problems {
 		if strings.HasPrefix(p, "ALARM") {

@@ -91,9 +91,6 @@ func checkLockWithoutDM(f *Facts) Result {
 
 // checkUnowned reports active volumes without a hold. virtlvm does not own them and offers no repair.
 func checkUnowned(f *Facts) Result {
-	if f.Alone {
-		return skip("virtlvmd is not running")
-	}
 	var found findings
 	none, ok := f.eachVolume(func(v status.VolumeCondition) {
 		if v.Actual.Active && !v.Held {
@@ -107,9 +104,6 @@ func checkUnowned(f *Facts) Result {
 }
 
 func checkPending(f *Facts) Result {
-	if f.Alone {
-		return skip("virtlvmd is not running")
-	}
 	var found findings
 	for _, u := range f.Status.Pending {
 		found.warn("see 'virtlvm status'", "%s should be %s but is %s: %s", u.Volume, u.Wanted, u.Actual, u.Reason)
@@ -138,7 +132,7 @@ func (f *Facts) leftovers() []leftover {
 			if !ours || len(rest) < length {
 				continue
 			}
-			id := model.VolumeID{VG: c.VG.UUID, LV: dashed(rest[:length])}
+			id := model.VolumeID{VG: c.VG.UUID, LV: model.DashedUUID(rest[:length])}
 			if !f.Known.Value[id] {
 				all = append(all, leftover{f.Devices.Value[uuid], id, c.VG.Name})
 			}
@@ -147,15 +141,7 @@ func (f *Facts) leftovers() []leftover {
 	return all
 }
 
-// dashed is LVM's printed form of a uuid, 6-4-4-4-4-4-6.
-func dashed(id string) string {
-	return strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:]}, "-")
-}
-
 func checkLeftovers(f *Facts) Result {
-	if none, ok := f.needVGs(); !ok {
-		return none
-	}
 	switch {
 	case f.Known.Err != nil || f.Devices.Err != nil || f.Open.Err != nil:
 		return skip("volumes or devices cannot be read")
@@ -189,9 +175,6 @@ func checkLeftovers(f *Facts) Result {
 }
 
 func checkStuck(f *Facts) Result {
-	if f.Alone {
-		return skip("virtlvmd is not running")
-	}
 	var found findings
 	for _, vg := range f.Status.VGs {
 		if vg.Stuck != "" {

@@ -1,6 +1,7 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -40,7 +41,7 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 	}
 	err = e.Err
 	if err != nil && !e.TimedOut() {
-		err = api.WrapError(executor.KindOf(err), fmt.Sprintf("'%s' failed: %s", strings.Join(r.Cmd.Argv(), " "), lastLine(lvm.Messages(string(e.Res.Stderr)), err)), err)
+		err = api.WrapError(executor.KindOf(err), fmt.Sprintf("'%s' failed: %s", strings.Join(r.Cmd.Argv(), " "), cmp.Or(run.LastLine(lvm.Messages(string(e.Res.Stderr))), err.Error())), err)
 	}
 	if verr := verify(ctx); err == nil {
 		err = verr
@@ -55,13 +56,4 @@ func (op *Operator) Repair(ctx context.Context, r Repair, by string, verify func
 		return api.Command{}, api.WrapError(executor.KindOf(err), api.OneLine(err.Error()), err)
 	}
 	return op.Journal.Command(ctx, e.ID)
-}
-
-// lastLine returns the last line of stderr, or else the error text.
-func lastLine(stderr string, err error) string {
-	lines := strings.Split(strings.TrimSpace(stderr), "\n")
-	if last := strings.TrimSpace(lines[len(lines)-1]); last != "" {
-		return last
-	}
-	return err.Error()
 }

@@ -80,12 +80,7 @@ func (s *Record) current() *Record {
 }
 
 func (s *Record) has(step model.Step) bool {
-	for _, t := range s.steps {
-		if t.Step == step {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.steps, func(t model.HandoffStep) bool { return t.Step == step })
 }
 
 // Begin opens the record of an attempt and replaces any earlier one of the guest. The destination assigns the attempt

@@ -115,8 +115,7 @@ func (ct *Catalog) AwaitReaders(ctx context.Context, vg string) {
 }
 
 func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
-	err := ct.Queues.Check(vg)
-	if err != nil {
+	if err := ct.Queues.Check(vg); err != nil {
 		return nil, err
 	}
 	began := ct.Now()

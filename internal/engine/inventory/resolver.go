@@ -201,10 +201,7 @@ func MergeNeeds(found []Image) ([]model.Need, error) {
 				"%s is used twice (disk %s as %s, disk %s as %s), and writing to one would corrupt the other; remove one of the disks", f.Need.Volume.Name(), old.Disk, old.Role, f.Need.Disk, f.Need.Role)
 		}
 	}
-	needs := make([]model.Need, 0, len(merged))
-	for _, n := range merged {
-		needs = append(needs, n)
-	}
+	needs := slices.AppendSeq([]model.Need{}, maps.Values(merged))
 	sort.Slice(needs, func(i, j int) bool { return needs[i].Volume.Name() < needs[j].Volume.Name() })
 	return needs, nil
 }

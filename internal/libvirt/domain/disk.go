@@ -54,9 +54,7 @@ func (p *parser) chains(d *Disk, top, mirror *element) (err error) {
 // transient disk for writing until libvirt adds the overlay, unless shareBacking is set.
 func diskRole(x *element) model.Role {
 	switch {
-	case x.first("readonly") != nil || x.get("@device") == "cdrom":
-		return model.RoleReadOnly
-	case x.get("transient@shareBacking") == "yes":
+	case x.first("readonly") != nil || x.get("@device") == "cdrom", x.get("transient@shareBacking") == "yes":
 		return model.RoleReadOnly
 	case x.first("shareable") != nil:
 		return model.RoleShareable

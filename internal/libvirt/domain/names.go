@@ -1,6 +1,7 @@
 package domain
 
 import (
+	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
@@ -15,12 +16,7 @@ func validName(s string) bool {
 	if s == "" || s == "." || s == ".." || s[0] == '-' || len(s) > maxName {
 		return false
 	}
-	for _, c := range []byte(s) {
-		if !alphanumeric(c) && !strings.ContainsRune("+_.-", rune(c)) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc([]byte(s), func(c byte) bool { return !alphanumeric(c) && !strings.ContainsRune("+_.-", rune(c)) })
 }
 
 func alphanumeric(c byte) bool {
@@ -51,11 +47,6 @@ func splitMapper(name string) (ref Ref, layer string, ok bool) {
 	return ref, parts[2].String(), true
 }
 
-// mapperName is the device-mapper name of a logical volume.
-func mapperName(ref Ref) string {
-	return strings.ReplaceAll(ref.VG, "-", "--") + "-" + strings.ReplaceAll(ref.LV, "-", "--")
-}
-
 // lvmPrefix starts the dm UUID of every LVM device.
 const lvmPrefix = "LVM-"
 
@@ -63,22 +54,13 @@ const lvmPrefix = "LVM-"
 // without dashes. It returns false for other devices, including internal LVM devices with a suffix such as "-real" or
 // "-tpool".
 func SplitDMUUID(s string) (model.VolumeID, bool) {
-	ids, ok := strings.CutPrefix(s, lvmPrefix)
-	if !ok || len(ids) != 64 {
-		return model.VolumeID{}, false
-	}
-	for _, c := range []byte(ids) {
+	for _, c := range []byte(strings.TrimPrefix(s, lvmPrefix)) {
 		// LVM's own check also allows the last two (lib/uuid/uuid.c).
 		if !alphanumeric(c) && c != '!' && c != '#' {
 			return model.VolumeID{}, false
 		}
 	}
-	return model.VolumeID{VG: dashed(ids[:32]), LV: dashed(ids[32:])}, true
-}
-
-// dashed is LVM's printed form of a UUID, 6-4-4-4-4-4-6.
-func dashed(id string) string {
-	return strings.Join([]string{id[:6], id[6:10], id[10:14], id[14:18], id[18:22], id[22:26], id[26:]}, "-")
+	return model.ParseDMUUID(s)
 }
 
 // notVG reports whether /dev/NAME is a kernel or udev directory, which LVM also rejects as a VG name.

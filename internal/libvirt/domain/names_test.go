@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/lvm"
 )
 
 const (
@@ -62,9 +63,9 @@ func TestSplitMapperInvertsMapperName(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[a-z0-9+_.][a-z0-9+_.-]{0,12}`).Filter(validName)
 		want := Ref{VG: name.Draw(t, "vg"), LV: name.Draw(t, "lv")}
-		got, layer, ok := splitMapper(mapperName(want))
+		got, layer, ok := splitMapper(lvm.MapperName(want.VG, want.LV))
 		if !ok || layer != "" || got != want {
-			t.Fatalf("%v -> %q -> %v %q %v", want, mapperName(want), got, layer, ok)
+			t.Fatalf("%v -> %q -> %v %q %v", want, lvm.MapperName(want.VG, want.LV), got, layer, ok)
 		}
 	})
 }

@@ -3,6 +3,8 @@ package domain
 import (
 	"fmt"
 	"strings"
+
+	"virtlvm/internal/san/lvm"
 )
 
 // Resolver determines which sources are logical volumes. It reads links, sysfs and storage pool definitions, and needs
@@ -158,7 +160,7 @@ func (r *Resolver) judgeDevice(path string, d device, named Ref) (Ref, verdict, 
 	if err != nil {
 		return ref, unclear, err
 	}
-	if named.VG != "" && mapperName(named) == d.name {
+	if named.VG != "" && lvm.MapperName(named.VG, named.LV) == d.name {
 		ref = named
 	}
 	return ref, volume, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 )
 
 // Failure classifies a failed relay connection.
@@ -90,7 +91,7 @@ func (c *Conn) failed(otherwise Failure, noise string) *DialError {
 		e.fromSSH(text)
 	}
 	if e.Failure == NoRelay && e.Detail == "" {
-		e.Detail = quoted(lastLine(text))
+		e.Detail = quoted(run.LastLine(text))
 	}
 	return e
 }
@@ -107,11 +108,6 @@ func (e *DialError) fromSSH(text string) {
 		}
 		return
 	}
-}
-
-func lastLine(s string) string {
-	s = strings.TrimSpace(s)
-	return s[strings.LastIndexByte(s, '\n')+1:]
 }
 
 // Error describes the failure on one line, without the host name.
@@ -144,7 +140,7 @@ func (e *DialError) Error() string {
 	case Silent:
 		return "the connection timed out"
 	case Lost:
-		return "the remote host closed the connection: " + oneLine(lastLine(e.Stderr))
+		return "the remote host closed the connection: " + oneLine(run.LastLine(e.Stderr))
 	case NotSSH:
 		return "the remote service is not an SSH server"
 	case CommandMissing:

@@ -118,12 +118,7 @@ func readLine(r *bufio.Reader, limit int) (string, error) {
 
 // quoted returns a quoted one-line excerpt, or "" for empty text.
 func quoted(s string) string {
-	const limit = 120
-	s = oneLine(s)
-	if runes := []rune(s); len(runes) > limit {
-		s = string(runes[:limit]) + "..."
-	}
-	if s == "" {
+	if s = Printable(s, 120); s == "" {
 		return ""
 	}
 	return strconv.Quote(s)

@@ -150,3 +150,11 @@ func oneLine(s string) string {
 		return r == ' ' || !unicode.IsPrint(r)
 	}), " ")
 }
+
+// Printable converts remote text to one line, and cuts it after limit characters.
+func Printable(s string, limit int) string {
+	if runes := []rune(oneLine(s)); len(runes) > limit {
+		return string(runes[:limit]) + "..."
+	}
+	return oneLine(s)
+}

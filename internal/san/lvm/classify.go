@@ -80,10 +80,6 @@ func lastMessage(stderr string, code int) string {
 
 // isNotice reports whether a line is informational or a warning.
 func isNotice(line string) bool {
-	for _, prefix := range []string{"WARNING:", "Reading VG ", "Retrying ", "Skipping ", "File descriptor ", "Duplicate "} {
-		if strings.HasPrefix(line, prefix) {
-			return true
-		}
-	}
-	return false
+	prefixes := []string{"WARNING:", "Reading VG ", "Retrying ", "Skipping ", "File descriptor ", "Duplicate "}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 }
