@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/journal/spool"
 )
 
@@ -26,14 +27,7 @@ func (d *Daemon) drainSpool(ctx context.Context) {
 // watchSpool processes events that are spooled at runtime, when a hook times out on a slow daemon.
 func (d *Daemon) watchSpool(ctx context.Context) {
 	const pause = 5 * time.Second
-	ticks := time.NewTicker(pause)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ticks.C:
-			d.drainSpool(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, pause) {
+		d.drainSpool(ctx)
 	}
 }

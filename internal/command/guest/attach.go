@@ -151,17 +151,6 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 	return nil
 }
 
-// Start implements deps.Command: Finish does it all.
-func (guestAttach) Start(context.Context, command.Command, attachPlan) error { return nil }
-
-// Status implements deps.Command.
-func (guestAttach) Status(context.Context, command.Command, attachPlan) (command.Status, error) {
-	return command.Status{Where: command.Gone}, nil
-}
-
-// Cancel implements deps.Command. Finish handles the cancellation.
-func (guestAttach) Cancel(context.Context, command.Command) error { return nil }
-
 // Finish implements deps.Command.
 func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
 	err := k.attach(ctx, c, p)

@@ -202,17 +202,6 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 	return api.Errorf(api.KindNotFound, "guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host)
 }
 
-// Start implements deps.Command: Finish does it all.
-func (guestDetach) Start(context.Context, command.Command, detachPlan) error { return nil }
-
-// Status implements deps.Command.
-func (guestDetach) Status(context.Context, command.Command, detachPlan) (command.Status, error) {
-	return command.Status{Where: command.Gone}, nil
-}
-
-// Cancel implements deps.Command. Finish handles the cancellation.
-func (guestDetach) Cancel(context.Context, command.Command) error { return nil }
-
 // Finish implements deps.Command.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
 	if p.Live {

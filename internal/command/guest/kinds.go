@@ -11,8 +11,8 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{Name: api.KindGuestMigrate, Access: deps.Members, Preempts: true, Kind: deps.Typed(Migration{d})},
-		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Typed(guestAttach{d})},
-		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Typed(guestDetach{d})},
+		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Direct(guestAttach{d})},
+		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Direct(guestDetach{d})},
 	}
 }
 
