@@ -1,8 +1,6 @@
 package config
 
-import (
-	"time"
-)
+import "time"
 
 // Section is a table of the file. Its texts are Markdown, from which make docs generates the default file,
 // virtlvm.toml(5) and the reference.

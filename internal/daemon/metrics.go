@@ -89,7 +89,6 @@ type meteredEngine struct {
 	c *counters
 }
 
-// Hook implements server.Engine.
 func (e meteredEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	began := time.Now()
 	v := e.Engine.Hook(ctx, call)

@@ -77,7 +77,6 @@ func (d *Daemon) connectPeers(ctx context.Context) {
 // transport implements holders.Peers.
 type transport struct{ *peer.Peers }
 
-// Names implements holders.Peers.
 func (t transport) Names(ctx context.Context) ([]string, error) {
 	peers, err := t.List(ctx)
 	names := make([]string, len(peers))
@@ -87,7 +86,6 @@ func (t transport) Names(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// Call implements api.Caller.
 func (t transport) Call(ctx context.Context, host, path string, in, out any) error {
 	return t.Do(ctx, host, http.MethodPost, path, in, out)
 }

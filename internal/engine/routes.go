@@ -1,8 +1,6 @@
 package engine
 
-import (
-	"virtlvm/internal/api"
-)
+import "virtlvm/internal/api"
 
 // PeerRoutes returns the routes that the engines of other hosts call.
 func (e *Engine) PeerRoutes() []api.PeerRoute {

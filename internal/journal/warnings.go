@@ -10,7 +10,6 @@ import (
 // warningList is the column with the warnings of a command.
 type warningList struct{ all *[]api.Warning }
 
-// Value implements driver.Valuer.
 func (l warningList) Value() (driver.Value, error) {
 	if len(*l.all) == 0 {
 		return "", nil
@@ -19,7 +18,6 @@ func (l warningList) Value() (driver.Value, error) {
 	return string(data), err
 }
 
-// Scan implements sql.Scanner.
 func (l warningList) Scan(column any) error {
 	if text, _ := column.(string); text != "" {
 		return json.Unmarshal([]byte(text), l.all)

@@ -2,9 +2,7 @@
 // how the simulation kills a daemon, at any call to the outside.
 package lazy
 
-import (
-	"sync"
-)
+import "sync"
 
 // Value returns a function that calls f until it has returned once, and then repeats its result.
 func Value[T any](f func() T) func() T {

@@ -1,8 +1,6 @@
 package model
 
-import (
-	"strings"
-)
+import "strings"
 
 // LockHint records the last observed holder of a volume. It selects the host to query first, and never proves who
 // holds the lock.

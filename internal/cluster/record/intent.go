@@ -1,8 +1,6 @@
 package record
 
-import (
-	"encoding/json"
-)
+import "encoding/json"
 
 // Intent is a command that is switching a guest's disks. It contains all that another host needs to complete or undo
 // the switch. That of a snapshot command is chain.Pending.

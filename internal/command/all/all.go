@@ -50,7 +50,6 @@ type rootOnly struct {
 	action string
 }
 
-// Plan implements command.Kind.
 func (k rootOnly) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
 	if !command.ByRoot(ctx) {
 		return command.Plan{}, deps.RootOnly("%s", k.action)
@@ -64,7 +63,6 @@ type urgent struct {
 	name string
 }
 
-// Preempt implements command.Preempter.
 func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 	var a struct{ Guest, Host string }
 	if json.Unmarshal(args, &a) == nil && (a.Guest+a.Host != "" || k.name == api.KindClusterShutdown) {

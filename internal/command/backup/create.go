@@ -45,12 +45,10 @@ func (k backupCreate) repo(p createPlan) backupdir.Repo {
 	return backupdir.Repo{FS: k.Files, Path: p.Path}
 }
 
-// Place implements deps.Command.
 func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
@@ -146,7 +144,6 @@ func (k backupCreate) manifest(ctx context.Context, p createPlan) (backupdir.Man
 	return m, missing
 }
 
-// Start implements deps.Command.
 func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan) error {
 	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
 		return nil // its files must not be rewritten

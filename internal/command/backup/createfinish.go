@@ -20,7 +20,6 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Finish implements deps.Command.
 func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	if r.State == job.Running && printed(k.Jobs, c.Key, step.FailedWord) {
@@ -136,7 +135,6 @@ func (k backupCreate) Investigate(ctx context.Context, c command.Command) (comma
 		c.Executor, p.Guest, p.Dir), nil
 }
 
-// Result implements deps.Command.
 func (k backupCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
 	if m, err := k.manifest(ctx, p); err == nil {
 		return k.repo(p).View(m)

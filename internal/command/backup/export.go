@@ -16,7 +16,6 @@ type volumeExport struct{ volumeSnapshot }
 // Place implements deps.Command. The path is meaningful only on the host that was asked.
 func (volumeExport) Place(context.Context, api.ExportArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command.
 func (k volumeExport) Plan(ctx context.Context, a api.ExportArgs) (command.Plan, error) {
 	if !filepath.IsAbs(a.File) {
 		return command.Plan{}, deps.BadRequest("invalid destination %q: specify the absolute path of a file", a.File)
@@ -32,7 +31,6 @@ func (k volumeExport) Plan(ctx context.Context, a api.ExportArgs) (command.Plan,
 	})
 }
 
-// Investigate implements deps.Command.
 func (k volumeExport) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var a api.ExportArgs
 	if err := deps.DecodeArgs(c.Args, &a); err != nil {

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/command/produce"
 )
 
-// Finish implements deps.Command.
 func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -78,7 +77,6 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 	return k.product(c, p).Investigate(ctx, k.Deps, c)
 }
 
-// Result implements deps.Command.
 func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
 	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: wasFrozen(k.Jobs, c.Key)}
 }

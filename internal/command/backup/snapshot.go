@@ -93,7 +93,6 @@ func (p snapshotPlan) copy() deps.CopyPlan {
 	}
 }
 
-// Plan implements deps.Command.
 func (k volumeSnapshot) Plan(ctx context.Context, a api.SnapshotArgs) (command.Plan, error) {
 	return k.plan(ctx, snapshotPlan{SnapshotArgs: a})
 }
@@ -223,7 +222,6 @@ func (p snapshotPlan) fits(virtual, extent int64) error {
 	return nil
 }
 
-// Start implements deps.Command.
 func (k volumeSnapshot) Start(ctx context.Context, c command.Command, p snapshotPlan) error {
 	prepare := k.prepareIdle
 	if p.running() {
@@ -315,7 +313,6 @@ func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {
 	return dest.NewVolume(k.Deps, w, p.To, p.Tags...)
 }
 
-// Status implements deps.Command.
 func (k volumeSnapshot) Status(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
 	if p.running() {
 		return liveStatus(ctx, k.Deps, c, p.UUID), nil

@@ -15,7 +15,6 @@ type awaiter interface {
 	Await(ctx context.Context, id string)
 }
 
-// Status implements deps.Command.
 func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {
 	if p.Push {
 		s = liveStatus(ctx, k.Deps, c, p.UUID)
@@ -29,7 +28,6 @@ func (k backupCreate) Status(ctx context.Context, c command.Command, p createPla
 	return s, nil
 }
 
-// Tend implements command.Tender.
 func (k backupCreate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
 	if jobs, ok := k.Jobs.(awaiter); ok {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

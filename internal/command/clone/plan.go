@@ -49,12 +49,10 @@ func (p plan) copies() bool {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay })
 }
 
-// Place implements produce.Producer.
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements produce.Producer.
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
 	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)

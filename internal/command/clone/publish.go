@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Published implements produce.Publisher.
 func (k guestClone) Published(_ context.Context, p plan) (bool, error) {
 	all, err := k.Definitions()
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
@@ -55,10 +54,8 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 	return k.Updater().Define(ctx, doc)
 }
 
-// Install implements produce.Publisher.
 func (guestClone) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
 
-// Withdraw implements produce.Publisher.
 func (k guestClone) Withdraw(_ context.Context, _ activation.Work, p plan) (note string, _ error) {
 	for _, f := range p.State {
 		note += k.discardState(f)

@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Product implements produce.Producer.
 func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	out := produce.Product{
 		Action:  fmt.Sprintf("clone guest %s as %s", p.Guest, p.Name),
@@ -34,7 +33,6 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-// Prepare implements produce.Producer.
 func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
 	disks, err := k.acquireSources(ctx, w, p)
 	if err != nil {
@@ -91,7 +89,6 @@ func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p pla
 	return now.Disks, nil
 }
 
-// Result implements produce.Producer.
 func (guestClone) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.CloneResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor}
 	for _, d := range p.Disks {

@@ -82,12 +82,10 @@ func (p plan) digest() string {
 	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(strings.Join(parts, "\n"))))
 }
 
-// Place implements deps.Command.
 func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, a.KeepVolumes)
 	if err != nil {

@@ -92,7 +92,6 @@ func (k deleter) markAll(ctx context.Context, w activation.Work, p plan, vols []
 	return k.Engine.RetagAll(ctx, w, vols, add, slices.Sorted(maps.Keys(del)))
 }
 
-// Status implements deps.Command.
 func (k deleter) Status(ctx context.Context, c command.Command, p plan) (command.Status, error) {
 	if p.zeroes() {
 		if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running {
@@ -121,7 +120,6 @@ func (k deleter) committed(ctx context.Context, c command.Command, p plan, doome
 	return false, err
 }
 
-// Finish implements deps.Command.
 func (k deleter) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	doomed, err := k.existing(ctx, p, isDoomed)
@@ -289,7 +287,6 @@ func (k deleter) release(ctx context.Context, w activation.Work, p plan) error {
 	return nil
 }
 
-// Investigate implements deps.Command.
 func (k deleter) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p plan
 	if len(c.Plan) == 0 {
@@ -320,7 +317,6 @@ func (k deleter) Investigate(ctx context.Context, c command.Command) (command.Ve
 	return deps.NotDone("the deletion of guest %s is incomplete, because %s became unavailable; to finish it, repeat the command on any host", p.Guest, c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (deleter) Result(_ context.Context, _ command.Command, p plan) any { return p.result() }
 
 func (p plan) result() api.GuestDeleteResult {

@@ -52,7 +52,6 @@ func (p attachPlan) role() model.Role {
 	return model.RoleWritable
 }
 
-// Plan implements deps.Command.
 func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, error) {
 	p := attachPlan{AttachArgs: a}
 	s, err := subjectOf(ctx, k.Deps, p.Guest, p.Persistent, &p.Live, &p.Config)
@@ -151,7 +150,6 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 	return nil
 }
 
-// Finish implements deps.Command.
 func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
 	err := k.attach(ctx, c, p)
 	if deps.OutcomeUnknown(ctx, err) {
@@ -285,7 +283,6 @@ func (k guestAttach) Investigate(ctx context.Context, c command.Command) (comman
 	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
 }
 
-// Place implements deps.Command.
 func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error) {
 	host, err := placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
 	if err == nil && a.Bus != "" {
@@ -294,7 +291,6 @@ func (k guestAttach) Place(ctx context.Context, a api.AttachArgs) (string, error
 	return host, err
 }
 
-// Result implements deps.Command.
 func (guestAttach) Result(_ context.Context, _ command.Command, p attachPlan) any {
 	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
 }

@@ -71,7 +71,6 @@ func (p detachPlan) disk() rpc.Disk {
 // unplugTimeout is how long a guest may take to release a disk.
 const unplugTimeout = time.Minute
 
-// Plan implements deps.Command.
 func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, error) {
 	p := detachPlan{DetachArgs: a}
 	s, err := subjectOf(ctx, k.Deps, p.Guest, p.Persistent, &p.Live, &p.Config)
@@ -202,7 +201,6 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 	return api.Errorf(api.KindNotFound, "guest %s has no disk %s on %s", p.Guest, p.Disk, k.Host)
 }
 
-// Finish implements deps.Command.
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
 	if p.Live {
 		return k.detach(ctx, c, p)
@@ -378,7 +376,6 @@ func (k guestDetach) still(_ context.Context, p detachPlan, refused error) (live
 	return live, config, err
 }
 
-// Investigate implements deps.Command.
 func (k guestDetach) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p detachPlan
 	if err := deps.DecodePlanOrArgs(c, &p, &p.DetachArgs); err != nil {
@@ -387,12 +384,10 @@ func (k guestDetach) Investigate(ctx context.Context, c command.Command) (comman
 	return gone(ctx, k.Deps, c, p.Guest, p.Live && !p.Config)
 }
 
-// Place implements deps.Command.
 func (k guestDetach) Place(ctx context.Context, a api.DetachArgs) (string, error) {
 	return placeDisk(ctx, k.Deps, a.Guest, a.Persistent)
 }
 
-// Result implements deps.Command.
 func (guestDetach) Result(_ context.Context, _ command.Command, p detachPlan) any {
 	return api.DiskResult{Guest: p.Guest, Volume: p.Volume, Target: p.Target, Live: p.Live, Config: p.Config}
 }

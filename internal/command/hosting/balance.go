@@ -16,7 +16,6 @@ import (
 // balance implements cluster.balance.
 type balance struct{ batch }
 
-// Place implements deps.Command.
 func (balance) Place(context.Context, api.BalanceArgs) (string, error) { return "", nil }
 
 // mobility is what the hosts have said about a guest that a balance wants to move.
@@ -106,7 +105,6 @@ func refusals(known map[string]*mobility) (notes []string) {
 	return notes
 }
 
-// Finish implements deps.Command.
 func (k balance) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
 	t, err := k.tally(ctx, c, p)
 	if err != nil {
@@ -123,7 +121,6 @@ func (k balance) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	return deps.Done("%s", list("migrated ", t.destinations())), nil
 }
 
-// Investigate implements deps.Command.
 func (k balance) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(m move, host string) bool { return host == m.To })
 }

@@ -189,7 +189,6 @@ func (k batch) Start(ctx context.Context, c command.Command, p batchPlan) error 
 	return k.prepare(ctx, c, p)
 }
 
-// Status implements deps.Command.
 func (k batch) Status(ctx context.Context, c command.Command, p batchPlan) (command.Status, error) {
 	t, err := k.tally(ctx, c, p)
 	if len(t.waiting)+len(t.active)+t.later == 0 {
@@ -240,7 +239,6 @@ func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m mov
 	return err
 }
 
-// Cancel implements deps.Command.
 func (k batch) Cancel(ctx context.Context, c command.Command) error {
 	var p batchPlan
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {

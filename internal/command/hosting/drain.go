@@ -20,10 +20,8 @@ import (
 // drain implements host.drain on the host that is drained.
 type drain struct{ batch }
 
-// Place implements deps.Command.
 func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return placeOn(a.Host) }
 
-// Plan implements deps.Command.
 func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
 	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
@@ -211,7 +209,6 @@ func (t tally) failures() string {
 	return strings.Join(all, ", ")
 }
 
-// Investigate implements deps.Command.
 func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(m move, host string) bool { return m.planned() && host == m.To })
 }

@@ -98,7 +98,6 @@ func (k batch) updateMark(change func(*placement.Mark)) error {
 	return file.Write(mark)
 }
 
-// Result implements deps.Command.
 func (k batch) Result(ctx context.Context, c command.Command, p batchPlan) any {
 	times := map[string]api.MoveResult{}
 	if c.Executor == k.Host {

@@ -52,7 +52,6 @@ func (k cluster) interruptReboot(ctx context.Context, uuid string) {
 	}
 }
 
-// Place implements deps.Command.
 func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	host, err := k.HostOf(ctx, a.Guest)
 	if err != nil {
@@ -61,7 +60,6 @@ func (k reboot) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	return host, k.Require(ctx, api.FeatureSettings, host)
 }
 
-// Plan implements deps.Command.
 func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err == nil {
@@ -133,7 +131,6 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 // Start implements deps.Command. Finish submits the steps.
 func (reboot) Start(context.Context, command.Command, rebootPlan) error { return nil }
 
-// Status implements deps.Command.
 func (reboot) Status(context.Context, command.Command, rebootPlan) (command.Status, error) {
 	return command.Status{Where: command.Ended}, nil
 }
@@ -147,7 +144,6 @@ func (k reboot) Cancel(ctx context.Context, c command.Command) error {
 	return errors.Join(err, children.Cancel(ctx, child))
 }
 
-// Finish implements deps.Command.
 func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ command.Status) (command.Verdict, error) {
 	v, end := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show'", k.Host, p.Guest), registration.EndRebootFailed
 	if !c.Rebooted {
@@ -243,12 +239,10 @@ func (k reboot) busy(ctx context.Context, uuid string) bool {
 	return k.Commands().WorksOn(ctx, deps.GuestTarget(uuid, "").Volume)
 }
 
-// Investigate implements deps.Command.
 func (reboot) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
 	return deps.NotDone("%s failed during the reboot; unless the guest restarts automatically, run 'virtlvm guest start'", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (reboot) Result(_ context.Context, c command.Command, p rebootPlan) any {
 	return api.StartResult{Guest: p.Guest, Host: c.Executor, Hosts: []api.HostVerdict{}}
 }

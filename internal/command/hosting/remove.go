@@ -27,7 +27,6 @@ var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host
 // come first, so that no host leaves new notices behind the clean-up.
 type remove struct{ cluster }
 
-// Place implements deps.Command.
 func (remove) Place(context.Context, api.HostRemoveArgs) (string, error) { return "", nil }
 
 // Plan implements deps.Command. The stored plan is the arguments.
@@ -121,7 +120,6 @@ func (k remove) warnStranded(ctx context.Context, host string) {
 	}
 }
 
-// Finish implements deps.Command.
 func (k remove) Finish(ctx context.Context, c command.Command, p api.HostRemoveArgs, _ command.Status) (command.Verdict, error) {
 	err := k.tag(ctx, p.Host)
 	if err == nil {
@@ -217,7 +215,6 @@ func (remove) Investigate(_ context.Context, c command.Command) (command.Verdict
 	return deps.NotDone("%s became unavailable during the removal of a host; repeat the command", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (remove) Result(_ context.Context, _ command.Command, p api.HostRemoveArgs) any {
 	return api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
 }

@@ -23,12 +23,10 @@ const (
 	keptApart  = "it would share the host with its keep-apart group"
 )
 
-// Place implements deps.Command.
 func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
 	return placeOn(a.Host)
 }
 
-// Plan implements deps.Command.
 func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
 	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
@@ -143,7 +141,6 @@ func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	return deps.Done("%s is in service%s", p.Host, notes), nil
 }
 
-// Investigate implements deps.Command.
 func (k restore) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	moves, hosts, err := k.whereNow(ctx, c)
 	var away []string

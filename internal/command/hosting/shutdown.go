@@ -49,10 +49,8 @@ func newShutdown(c cluster) shutdown {
 	return k
 }
 
-// Place implements deps.Command.
 func (shutdown) Place(context.Context, api.ShutdownArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command.
 func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
 	const parallelPerHost = 32
 	if err := checkShutdownTimeout(a.Timeout); err != nil {
@@ -178,7 +176,6 @@ func names(moves []move) (all []string) {
 	return all
 }
 
-// Investigate implements deps.Command.
 func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	moves, silent := k.active(ctx)
 	if len(moves)+len(silent) > 0 {

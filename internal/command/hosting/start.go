@@ -26,7 +26,6 @@ type startPlan struct {
 	Images  []string `json:"images,omitempty"`
 }
 
-// Place implements deps.Command.
 func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 	if a.On == "" {
 		p, err := k.choose(ctx, a, nil)
@@ -210,7 +209,6 @@ func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Sur
 	return uuid, nil
 }
 
-// Start implements deps.Command.
 func (k start) Start(ctx context.Context, c command.Command, p startPlan) error {
 	if p.Discard {
 		if err := k.Registry.DiscardSaved(ctx, p.UUID, p.Images); err != nil {
@@ -228,7 +226,6 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, job.Steps("starting", p.virsh("start")))
 }
 
-// Status implements deps.Command.
 func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
@@ -237,7 +234,6 @@ func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (comm
 // Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result.
 func (start) Cancel(context.Context, command.Command) error { return nil }
 
-// Finish implements deps.Command.
 func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -264,7 +260,6 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 	return v, nil
 }
 
-// Investigate implements deps.Command.
 func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p startPlan
 	var a api.StartArgs
@@ -282,7 +277,6 @@ func (k start) Investigate(ctx context.Context, c command.Command) (command.Verd
 	return deps.NotDone("guest %s is not running on any host", p.Guest), k.checkStopped(ctx, p.Guest, w)
 }
 
-// Result implements deps.Command.
 func (start) Result(_ context.Context, _ command.Command, p startPlan) any {
 	return api.StartResult{Guest: p.Guest, Host: p.Host, Hosts: p.Hosts}
 }

@@ -34,10 +34,8 @@ func newStartup(c cluster) startup {
 	}}}
 }
 
-// Place implements deps.Command.
 func (startup) Place(context.Context, api.ClusterStartArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command.
 func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
 	const parallelPerHost = 8
 	stopped, err := k.readRoster(ctx)
@@ -142,7 +140,6 @@ func (k startup) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	return deps.Done("the guests are running again%s", notes), ctx.Err()
 }
 
-// Investigate implements deps.Command.
 func (k startup) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(m move, host string) bool { return host != "" || m.Reason == deleted })
 }

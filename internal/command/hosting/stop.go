@@ -147,7 +147,6 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	return i, k.checkStopped(ctx, name, w)
 }
 
-// Start implements deps.Command.
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if !p.Reboot {
 		k.interruptReboot(ctx, p.UUID)
@@ -189,7 +188,6 @@ func (k stop) Status(ctx context.Context, c command.Command, p stopPlan) (comman
 // Cancel implements deps.Command. A request cannot be withdrawn from the guest; Status only stops waiting.
 func (stop) Cancel(context.Context, command.Command) error { return nil }
 
-// Finish implements deps.Command.
 func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s command.Status) (command.Verdict, error) {
 	var r job.Report
 	var err error
@@ -259,7 +257,6 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 	return deps.Done("guest %s is not running", p.Guest), k.checkStopped(ctx, p.Guest, w)
 }
 
-// Result implements deps.Command.
 func (stop) Result(_ context.Context, _ command.Command, p stopPlan) any {
 	return api.StopResult{Guest: p.Guest, Host: p.Host}
 }

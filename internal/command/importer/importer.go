@@ -27,7 +27,6 @@ type volumeImport struct{ deps.Deps }
 // Place implements produce.Producer. The path is meaningful only on the host that was asked.
 func (volumeImport) Place(context.Context, api.ImportArgs) (string, error) { return "", nil }
 
-// Product implements produce.Producer.
 func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product {
 	return produce.Product{
 		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Volume, p.Tags...)},
@@ -36,7 +35,6 @@ func (k volumeImport) Product(c command.Command, p ingest.Plan) produce.Product 
 	}
 }
 
-// Plan implements produce.Producer.
 func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan, error) {
 	p, err := ingest.Planner(k).File(ctx, a, 0)
 	if err != nil {
@@ -47,12 +45,10 @@ func (k volumeImport) Plan(ctx context.Context, a api.ImportArgs) (command.Plan,
 	}}, nil
 }
 
-// Prepare implements produce.Producer.
 func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p ingest.Plan, outputs []dest.Dest) ([]job.Step, error) {
 	return ingest.Planner(k).Prepare(ctx, w, p, outputs[0])
 }
 
-// Result implements produce.Producer.
 func (k volumeImport) Result(ctx context.Context, _ command.Command, p ingest.Plan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the result then lacks the UUID
 	if p.ToFormat == deps.FormatRaw {

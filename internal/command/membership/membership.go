@@ -116,7 +116,6 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
 }
 
-// Result implements deps.Command.
 func (base) Result(_ context.Context, c command.Command, p plan) any {
 	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
 }

@@ -27,12 +27,10 @@ var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 // enable is ha.enable.
 type enable struct{ base }
 
-// Place implements deps.Command.
 func (k enable) Place(ctx context.Context, a api.HAArgs) (string, error) {
 	return k.holder(ctx, a.Guest), nil
 }
 
-// Plan implements deps.Command.
 func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
@@ -124,7 +122,6 @@ func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registr
 	})
 }
 
-// Finish implements deps.Command.
 func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, deps.Done("guest %s is restarted automatically", p.Guest), func() error {
 		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
@@ -137,7 +134,6 @@ func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command
 	})
 }
 
-// Investigate implements deps.Command.
 func (k enable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
 		return registered && reflect.DeepEqual(e.Guest.HA, p.Policy)
@@ -147,12 +143,10 @@ func (k enable) Investigate(ctx context.Context, c command.Command) (command.Ver
 // disable is ha.disable.
 type disable struct{ base }
 
-// Place implements deps.Command.
 func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
 	return k.holder(ctx, a.Guest), nil
 }
 
-// Plan implements deps.Command.
 func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
 	e, p, err := k.readable(ctx, a.Guest)
 	if err != nil {
@@ -164,7 +158,6 @@ func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, er
 	return p.encode()
 }
 
-// Finish implements deps.Command.
 func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
 		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
@@ -174,7 +167,6 @@ func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	})
 }
 
-// Investigate implements deps.Command.
 func (k disable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool { return registered && e.Guest.HA == nil })
 }

@@ -28,7 +28,6 @@ func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error)
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
 	switch e, err := k.find(ctx, a.Guest); {
 	case err == nil && e.Err != nil:
@@ -126,7 +125,6 @@ func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []mod
 	return all, nil
 }
 
-// Finish implements deps.Command.
 func (k register) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Disks) == 0 {
 		return deps.Done("guest %s is already registered", p.Guest), nil
@@ -147,7 +145,6 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	})
 }
 
-// Investigate implements deps.Command.
 func (k register) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return registered })
 }
@@ -166,7 +163,6 @@ func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, erro
 	return k.holder(ctx, a.Guest), nil
 }
 
-// Plan implements deps.Command.
 func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
 	e, err := k.find(ctx, a.Guest)
 	if dom, _, missing := k.Local().Find(a.Guest); err != nil && missing == nil {
@@ -190,7 +186,6 @@ func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan,
 	return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
 }
 
-// Finish implements deps.Command.
 func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
 		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
@@ -209,7 +204,6 @@ func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ com
 	})
 }
 
-// Investigate implements deps.Command.
 func (k unregister) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return !registered })
 }
@@ -217,7 +211,6 @@ func (k unregister) Investigate(ctx context.Context, c command.Command) (command
 // resolve is guest.resolve.
 type resolve struct{ base }
 
-// Place implements deps.Command.
 func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
 	if k.unregistered(ctx, a) {
 		return a.Keep, nil
@@ -225,7 +218,6 @@ func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, erro
 	return k.holder(ctx, a.Guest), nil
 }
 
-// Plan implements deps.Command.
 func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
 	if k.unregistered(ctx, a) {
 		return k.planCopies(ctx, a)
@@ -251,7 +243,6 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 	return p.encode()
 }
 
-// Finish implements deps.Command.
 func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if p.Record == "" {
 		return k.finishCopies(ctx, c, p)
@@ -265,7 +256,6 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	})
 }
 
-// Investigate implements deps.Command.
 func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if p := (plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
 		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil

@@ -19,12 +19,10 @@ import (
 // reset is guest.reset-state.
 type reset struct{ base }
 
-// Place implements deps.Command.
 func (k reset) Place(ctx context.Context, a api.ResetStateArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, error) {
 	if !a.NVRAM && !a.TPM {
 		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", a.Guest)
@@ -105,7 +103,6 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	return all.Answered, missed, k.UnlessRetained(ctx, disks[0], k.Engine.Free(ctx, activation.Work{Guest: p.UUID}, disks[0], model.RoleWritable))
 }
 
-// Finish implements deps.Command.
 func (k reset) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	result := api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
 	v, err := k.conclude(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (err error) {
@@ -136,7 +133,6 @@ func (k reset) Investigate(_ context.Context, c command.Command) (command.Verdic
 	return deps.NotDone("%s became unavailable, and may not have reset the state on every host; run the command again while the guest is stopped", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (reset) Result(_ context.Context, _ command.Command, p plan) any {
 	return api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
 }

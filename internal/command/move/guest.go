@@ -23,7 +23,6 @@ type guestMovePlan struct {
 	Flatten     []api.FlattenArgs    `json:"flatten,omitempty"` // after the Stages
 }
 
-// Plan implements deps.Command.
 func (k guestMove) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -78,7 +77,6 @@ func (k guestMove) toHost(ctx context.Context, a api.GuestMoveArgs) (command.Pla
 	return plan, err
 }
 
-// Start implements deps.Command.
 func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan) error {
 	if p.Stages != nil {
 		return nil
@@ -92,7 +90,6 @@ func (k guestMove) Start(ctx context.Context, c command.Command, p guestMovePlan
 	return k.mover.Start(ctx, c, p.movePlan)
 }
 
-// Status implements deps.Command.
 func (k guestMove) Status(ctx context.Context, c command.Command, p guestMovePlan) (command.Status, error) {
 	if p.WithVolumes != nil {
 		return k.withVolumes().Status(ctx, c, *p.WithVolumes)
@@ -103,7 +100,6 @@ func (k guestMove) Status(ctx context.Context, c command.Command, p guestMovePla
 	return k.mover.Status(ctx, c, p.movePlan)
 }
 
-// Finish implements deps.Command.
 func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePlan, s command.Status) (command.Verdict, error) {
 	if p.Stages != nil {
 		return k.finishStages(ctx, c, p)
@@ -121,7 +117,6 @@ func (k guestMove) Finish(ctx context.Context, c command.Command, p guestMovePla
 	return v, err
 }
 
-// Cancel implements deps.Command.
 func (k guestMove) Cancel(ctx context.Context, c command.Command) error {
 	var p guestMovePlan
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {
@@ -162,12 +157,10 @@ func (k guestMove) Investigate(ctx context.Context, c command.Command) (command.
 	return deps.NeverAcknowledged(c, "guest "+a.Guest), nil
 }
 
-// Place implements deps.Command.
 func (k guestMove) Place(ctx context.Context, a api.GuestMoveArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Result implements deps.Command.
 func (k guestMove) Result(ctx context.Context, c command.Command, p guestMovePlan) any {
 	if p.WithVolumes != nil {
 		return k.withVolumes().Result(ctx, c, *p.WithVolumes)

@@ -100,7 +100,6 @@ func (d moveDisk) target() string {
 // volumeMove is volume.move.
 type volumeMove struct{ mover }
 
-// Plan implements deps.Command.
 func (k volumeMove) Plan(ctx context.Context, a api.MoveArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -262,7 +261,6 @@ func (p movePlan) reason(d moveDisk) string {
 	return "another volume group; " + how + d.Note
 }
 
-// Start implements deps.Command.
 func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
 	switch {
 	case p.Tier == api.TierTransfer:
@@ -277,7 +275,6 @@ func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
 	return k.startOffline(ctx, c, p, nil)
 }
 
-// Status implements deps.Command.
 func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (command.Status, error) {
 	switch {
 	case p.Tier != api.TierFull:
@@ -291,7 +288,6 @@ func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (comma
 	return s, nil
 }
 
-// Finish implements deps.Command.
 func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
 	switch err := k.recoverOwn(ctx, c.Key, p); {
 	case err != nil:
@@ -390,7 +386,6 @@ func (k volumeMove) Place(ctx context.Context, a api.MoveArgs) (string, error) {
 	return k.HomeOf(ctx, a.Volume), nil
 }
 
-// Result implements deps.Command.
 func (mover) Result(_ context.Context, _ command.Command, p movePlan) any {
 	r := api.MoveResult{Host: p.ToHost}
 	if users := p.users(); len(users) == 1 {

@@ -19,7 +19,6 @@ import (
 // relocator implements volume.relocate.
 type relocator struct{ mover }
 
-// Place implements deps.Command.
 func (k relocator) Place(ctx context.Context, a api.RelocateArgs) (string, error) {
 	if a.Guest != "" {
 		return k.HostOf(ctx, a.Guest)
@@ -27,7 +26,6 @@ func (k relocator) Place(ctx context.Context, a api.RelocateArgs) (string, error
 	return k.HomeOf(ctx, a.Volume), nil
 }
 
-// Plan implements deps.Command.
 func (k relocator) Plan(ctx context.Context, a api.RelocateArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -144,7 +142,6 @@ func (k mover) checkRecordVG(ctx context.Context, rec model.Volume, vg string) e
 	return k.CheckAllFollow(ctx, rec.VG, vg)
 }
 
-// Investigate implements deps.Command.
 func (k relocator) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if len(c.Plan) == 0 {
 		return deps.NeverAcknowledged(c, "'virtlvm volume list'"), nil

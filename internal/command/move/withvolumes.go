@@ -17,7 +17,6 @@ import (
 // withVolumes returns the migration that also copies disks.
 func (k mover) withVolumes() migrate.Mover { return migrate.Mover{Deps: k.Deps, Rules: diskRules{k}} }
 
-// Tend implements command.Tender.
 func (k guestMove) Tend(ctx context.Context, c command.Command, _ command.Status) error {
 	var p guestMovePlan
 	if err := deps.DecodePlan(c, &p); err != nil {

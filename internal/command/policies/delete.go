@@ -28,7 +28,6 @@ func (p deletePlan) summary() string {
 
 func (p deletePlan) result() any { return p.BackupPolicy }
 
-// Plan implements deps.Command.
 func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
 	d, err := k.Policies().Read(ctx)
 	p, found := d.Policies[a.Name]

@@ -48,12 +48,10 @@ func (p excludePlan) summary() string {
 
 func (p excludePlan) result() any { return p.BackupExcludeResult }
 
-// Place implements deps.Command.
 func (k excluder) Place(ctx context.Context, a api.BackupExcludeArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Plan, error) {
 	if len(a.Disks) == 0 {
 		return command.Plan{}, deps.BadRequest("specify the target of a disk, such as vdb")
@@ -115,7 +113,6 @@ func (p *excludePlan) set(target string, excluded bool, volumes []model.Volume, 
 	}
 }
 
-// Finish implements deps.Command.
 func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, s command.Status) (command.Verdict, error) {
 	for i, t := range slices.Concat(p.Tag, p.Untag) {
 		add, del := []string{model.TagExcluded + p.UUID}, []string(nil)

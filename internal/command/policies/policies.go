@@ -63,13 +63,10 @@ func (k editor[A, P]) warnUnprotected(ctx context.Context, d policy.Document, p 
 	}
 }
 
-// Place implements deps.Command.
 func (editor[A, P]) Place(context.Context, A) (string, error) { return "", nil }
 
-// Result implements deps.Command.
 func (editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { return p.result() }
 
-// Finish implements deps.Command.
 func (k editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ command.Status) (command.Verdict, error) {
 	vgs, err := k.OpenVGs(ctx)
 	if err == nil {

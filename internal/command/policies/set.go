@@ -45,7 +45,6 @@ func (p setPlan) result() any { return p.New }
 
 var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
 
-// Plan implements deps.Command.
 func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Plan, error) {
 	if !validName.MatchString(a.Name) {
 		return command.Plan{}, deps.BadRequest("invalid policy name %q; use up to 64 letters, digits, dots, dashes and underscores", a.Name)

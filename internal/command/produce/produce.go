@@ -63,7 +63,6 @@ type sequence[A, P any] struct {
 	publisher Publisher[P] // nil if there is none
 }
 
-// Start implements deps.Command.
 func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error {
 	product := k.Product(c, p)
 	steps, err := k.Prepare(ctx, activation.Work{Key: c.Key}, p, product.Outputs)
@@ -73,7 +72,6 @@ func (k sequence[A, P]) Start(ctx context.Context, c command.Command, p P) error
 	return deps.StartJob(ctx, k.Jobs, c.Key, product.Action, steps)
 }
 
-// Status implements deps.Command.
 func (k sequence[A, P]) Status(ctx context.Context, c command.Command, p P) (command.Status, error) {
 	if k.Product(c, p).NoJob {
 		return command.Status{Where: command.Ended}, nil
@@ -82,7 +80,6 @@ func (k sequence[A, P]) Status(ctx context.Context, c command.Command, p P) (com
 	return s, nil
 }
 
-// Investigate implements deps.Command.
 func (k sequence[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p P
 	if len(c.Plan) == 0 {

@@ -31,7 +31,6 @@ type guestCreate struct{ base }
 // Place implements produce.Producer. A path is meaningful only on the host that was asked.
 func (guestCreate) Place(context.Context, api.GuestCreateArgs) (string, error) { return "", nil }
 
-// Plan implements produce.Producer.
 func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.Plan, error) {
 	cloudInit, err := planSeed(ctx, a)
 	if err = cmp.Or(checkCreateArgs(a), err); err != nil {

@@ -58,7 +58,6 @@ func (p importPlan) changes() []string {
 // Place implements produce.Producer. A path is meaningful only on the host that was asked.
 func (guestImport) Place(context.Context, api.GuestImportArgs) (string, error) { return "", nil }
 
-// Plan implements produce.Producer.
 func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.Plan, error) {
 	d, err := k.draft(ctx, a)
 	if err != nil {
@@ -200,7 +199,6 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	return p, err
 }
 
-// Product implements produce.Producer.
 func (k guestImport) Product(c command.Command, p plan) produce.Product {
 	out := k.base.Product(c, p)
 	out.Action, out.NoJob = "import guest "+p.Name, false
@@ -222,7 +220,6 @@ func (k guestImport) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-// Prepare implements produce.Producer.
 func (k guestImport) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
 	if len(p.Import.Digests) > 0 {
 		steps = job.Steps("checking the manifest", step.ManifestStep(p.Import.Digests...))

@@ -78,7 +78,6 @@ func (d disk) method() string {
 	return "empty"
 }
 
-// Product implements produce.Producer.
 func (k base) Product(c command.Command, p plan) produce.Product {
 	out := produce.Product{
 		Action:  "create guest " + p.Name,
@@ -104,7 +103,6 @@ func (k base) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-// Prepare implements produce.Producer.
 func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, err error) {
 	for i, d := range p.Disks {
 		var more []job.Step
@@ -129,7 +127,6 @@ func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []
 
 func (k base) images() ingest.Planner { return ingest.Planner(k) }
 
-// Result implements produce.Producer.
 func (base) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.NewGuestResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register, Replaced: p.Import.Replaced, Dropped: p.Import.Dropped}
 	for _, d := range p.Disks {

@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Published implements produce.Publisher.
 func (k base) Published(ctx context.Context, p plan) (bool, error) {
 	if lost := k.lostUUID(ctx, p) != nil; lost {
 		return false, nil
@@ -34,7 +33,6 @@ func (k base) defined(p plan) (bool, error) {
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
 }
 
-// Publish implements produce.Publisher.
 func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
 		// Every host answered at planning. One that has failed since must not block the command.
@@ -69,10 +67,8 @@ func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note stri
 	return "", err
 }
 
-// Install implements produce.Publisher.
 func (base) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
 
-// Withdraw implements produce.Publisher.
 func (k base) Withdraw(ctx context.Context, w activation.Work, p plan) (note string, err error) {
 	defined, err := k.defined(p)
 	if err != nil || k.lostUUID(ctx, p) != nil {

@@ -33,7 +33,6 @@ type setPlan struct {
 	Changes []string     `json:"changes,omitempty"`
 }
 
-// Finish implements deps.Command.
 func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ command.Status) (command.Verdict, error) {
 	if c.Rebooted { // the guest may have been changed again on another host
 		v, _ := k.Investigate(ctx, c)
@@ -104,12 +103,10 @@ func (k guestSet) applyLive(ctx context.Context, p *setPlan) {
 	}
 }
 
-// Investigate implements deps.Command.
 func (guestSet) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
 	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (k guestSet) Result(ctx context.Context, _ command.Command, p setPlan) any {
 	return api.GuestSetResult{Guest: p.Guest, Changes: p.Changes, Pending: k.pending(ctx, p)}
 }

@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/libvirt/platform"
 )
 
-// Place implements deps.Command.
 func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error) {
 	host, err := k.HostOf(ctx, a.Guest)
 	if err != nil {
@@ -27,7 +26,6 @@ func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error)
 	return host, k.Require(ctx, api.FeatureSettings, host)
 }
 
-// Plan implements deps.Command.
 func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Plan, _ error) {
 	if reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest}) {
 		return out, deps.BadRequest("no setting of guest %s is specified", a.Guest)

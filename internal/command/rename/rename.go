@@ -42,12 +42,10 @@ type plan struct {
 	VG    string   `json:"vg"` // for a new record
 }
 
-// Place implements deps.Command.
 func (k renamer) Place(ctx context.Context, a api.GuestRenameArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k renamer) Plan(ctx context.Context, a api.GuestRenameArgs) (command.Plan, error) {
 	if err := derive.CheckName(a.Name); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
@@ -139,7 +137,6 @@ func (k renamer) committed(ctx context.Context, p plan) (bool, error) {
 	return dom != nil && dom.Name == p.To, err
 }
 
-// Finish implements deps.Command.
 func (k renamer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	var missed map[string]error
@@ -265,7 +262,6 @@ func (k renamer) install(ctx context.Context, p plan) (missed map[string]error, 
 	return all.Silent, err
 }
 
-// Investigate implements deps.Command.
 func (k renamer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p plan
 	if len(c.Plan) == 0 {
@@ -285,7 +281,6 @@ func (k renamer) Investigate(ctx context.Context, c command.Command) (command.Ve
 	return deps.Done("renamed guest %s to %s", p.From, p.To), nil
 }
 
-// Result implements deps.Command.
 func (renamer) Result(_ context.Context, _ command.Command, p plan) any {
 	return api.GuestRenameResult{Guest: p.To, UUID: p.UUID}
 }

@@ -17,7 +17,6 @@ type deleter struct {
 	directoryCommand[api.BackupDeleteArgs]
 }
 
-// Plan implements deps.Command.
 func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan, error) {
 	if a.Backup == "" {
 		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see 'virtlvm backup list'")
@@ -44,7 +43,6 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	return out, err
 }
 
-// Finish implements deps.Command.
 func (k deleter) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	return k.finishRemoval(ctx, c, p, s, "the deletion")
 }

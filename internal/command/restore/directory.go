@@ -35,10 +35,8 @@ func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Step != nil}, nil
 }
 
-// Place implements deps.Command.
 func (directoryCommand[A]) Place(context.Context, A) (string, error) { return "", nil }
 
-// Start implements deps.Command.
 func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p directoryPlan) error {
 	if p.Step == nil {
 		return nil
@@ -46,7 +44,6 @@ func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p dir
 	return deps.StartJob(ctx, k.Jobs, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
 }
 
-// Status implements deps.Command.
 func (k directoryCommand[A]) Status(ctx context.Context, c command.Command, p directoryPlan) (command.Status, error) {
 	if p.Step == nil {
 		return command.Status{Where: command.Ended}, nil
@@ -55,7 +52,6 @@ func (k directoryCommand[A]) Status(ctx context.Context, c command.Command, p di
 	return s, nil
 }
 
-// Investigate implements deps.Command.
 func (directoryCommand[A]) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
 	return deps.NotYet("only %s knows the result; the command can safely be repeated on another host", c.Executor), nil
 }

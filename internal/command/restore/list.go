@@ -15,7 +15,6 @@ type lister struct {
 	directoryCommand[api.BackupListArgs]
 }
 
-// Plan implements deps.Command.
 func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
 	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
@@ -28,7 +27,6 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 	return p.encode(a.Dir, a.Guest)
 }
 
-// Finish implements deps.Command.
 func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, _ command.Status) (command.Verdict, error) {
 	list := api.BackupList{Backups: []api.Backup{}}
 	for _, dir := range p.Dirs {

@@ -64,7 +64,6 @@ func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.File
 
 func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
 
-// Place implements produce.Producer.
 func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
 
 func checkArgs(a api.BackupRestoreArgs) error {
@@ -81,7 +80,6 @@ func checkArgs(a api.BackupRestoreArgs) error {
 	return deps.CheckBandwidth(a.Bandwidth)
 }
 
-// Plan implements produce.Producer.
 func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
 	if err := checkArgs(a); err != nil {
 		return command.Plan{}, err

@@ -20,7 +20,6 @@ type pruner struct {
 	directoryCommand[api.BackupPruneArgs]
 }
 
-// Plan implements deps.Command.
 func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
 	if a.Keep < 0 || a.Keep > 0 && a.Last != 0 {
 		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last", a.Keep)
@@ -80,7 +79,6 @@ func (k directoryCommand[A]) releasedPins(ctx context.Context, r backupdir.Repo)
 	})
 }
 
-// Finish implements deps.Command.
 func (k pruner) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	return k.finishRemoval(ctx, c, p, s, "pruning")
 }

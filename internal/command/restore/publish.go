@@ -18,7 +18,6 @@ func (d disk) attachedTo(dom *domain.Domain) bool {
 	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == deps.Device(d.To) })
 }
 
-// Published implements produce.Publisher.
 func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 	if p.Only != "" {
 		return false, nil
@@ -27,7 +26,6 @@ func (k restorer) Published(_ context.Context, p plan) (bool, error) {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
 }
 
-// Publish implements produce.Publisher.
 func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (string, error) {
 	if p.Only != "" {
 		return "", nil
@@ -61,7 +59,6 @@ func (k restorer) define(ctx context.Context, p plan) error {
 	return k.Updater().Define(ctx, g.xml)
 }
 
-// Withdraw implements produce.Publisher.
 func (restorer) Withdraw(context.Context, activation.Work, plan) (string, error) { return "", nil }
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the

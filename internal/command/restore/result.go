@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// Product implements produce.Producer.
 func (k restorer) Product(c command.Command, p plan) produce.Product {
 	out := produce.Product{
 		Action:  fmt.Sprintf("restore guest %s from backup %s", p.Name, p.Backup),
@@ -91,7 +90,6 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 	return text
 }
 
-// Result implements produce.Producer.
 func (restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded}
 	for _, d := range p.Disks {

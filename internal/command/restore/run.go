@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Prepare implements produce.Producer.
 func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	if err := k.lockGuest(ctx, w, p); err != nil {
 		return nil, err

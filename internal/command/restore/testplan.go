@@ -34,10 +34,8 @@ type testPlan struct {
 	State []string `json:"state,omitempty"`
 }
 
-// Place implements deps.Command.
 func (tester) Place(context.Context, api.BackupTestArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command.
 func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
 		return command.Plan{}, deps.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)

@@ -24,7 +24,6 @@ import (
 
 func (k tester) definitionFile(p testPlan) string { return filepath.Join(k.Dirs.State, p.Name+".xml") }
 
-// Start implements deps.Command.
 func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error {
 	if s, _ := deps.JobStatus(ctx, k.Jobs, c.Key); s.Where == command.Running || s.Where == command.Ended {
 		return nil
@@ -71,13 +70,11 @@ func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string,
 	return v.Name(), err
 }
 
-// Status implements deps.Command.
 func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (command.Status, error) {
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
 }
 
-// Finish implements deps.Command.
 func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s command.Status) (command.Verdict, error) {
 	var seen step.BootResult
 	failure, err := jobResult(ctx, k.Deps, c, s, &seen)
@@ -142,7 +139,6 @@ func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) erro
 	return err
 }
 
-// Investigate implements deps.Command.
 func (tester) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
 	return deps.NotDone("%s became unavailable before it reported the result of the test; repeat the command", c.Executor), nil
 }

@@ -14,7 +14,6 @@ type verifier struct {
 	directoryCommand[api.BackupVerifyArgs]
 }
 
-// Plan implements deps.Command.
 func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
 	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
@@ -34,7 +33,6 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 	return directoryPlan{Dirs: dirs, Step: step.VerifyBackupsStep(dirs, a.Backup, a.Bandwidth)}.encode(a.Dir, a.Guest)
 }
 
-// Finish implements deps.Command.
 func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result api.BackupVerifyResult
 	failure, err := jobResult(ctx, k.Deps, c, s, &result)

@@ -36,10 +36,8 @@ type plan struct {
 	Hosts []string `json:"hosts"`
 }
 
-// Place implements deps.Command.
 func (selftest) Place(context.Context, api.SelftestArgs) (string, error) { return "", nil }
 
-// Plan implements deps.Command.
 func (k selftest) Plan(ctx context.Context, a api.SelftestArgs) (command.Plan, error) {
 	// The same name each time keeps libvirt's logs from piling up.
 	p := plan{Guest: fmt.Sprintf("%s%.4x", api.SelftestGuestPrefix, sha256.Sum256([]byte(k.Host))), VG: a.VG}
@@ -122,12 +120,10 @@ func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	return deps.WithResult(deps.Done("the self-test passed on %s", strings.Join(p.Hosts, ", ")), t.result.SelftestResult)
 }
 
-// Investigate implements deps.Command.
 func (selftest) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
 	return deps.NotDone("%s failed during the self-test; it removes the temporary guest when it returns", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (k selftest) Result(context.Context, command.Command, plan) any {
 	result, _ := Last(k.Deps) // Finish has its own copy
 	return result

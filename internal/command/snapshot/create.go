@@ -24,12 +24,10 @@ type creation struct {
 	settled *sync.Map
 }
 
-// Place implements deps.Command.
 func (k creation) Place(ctx context.Context, a api.SnapshotCreateArgs) (string, error) {
 	return k.place(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.Plan, error) {
 	now := k.Now().UTC().Format("20060102T150405Z")
 	if err := chain.CheckText(cmp.Or(a.Name, now), a.Description); err != nil {
@@ -95,7 +93,6 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 	return p, nil
 }
 
-// Start implements deps.Command.
 func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan) error {
 	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
 		if err := k.recordModifications(ctx, s); err != nil {
@@ -136,7 +133,6 @@ func (k creation) settleLive(ctx context.Context, s *subject, plan switchPlan) (
 	return err
 }
 
-// Finish implements deps.Command.
 func (k creation) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
 	if v, ok := k.settled.LoadAndDelete(c.Key); ok {
 		return k.Conclude(ctx, c.Key, v.(command.Verdict))

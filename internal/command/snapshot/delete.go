@@ -41,12 +41,10 @@ func (p deletePlan) failure(why error, note string) command.Verdict {
 	return deps.NotDone("cannot delete snapshot %q of guest %s: %v%s", p.Name, p.Guest, why, note)
 }
 
-// Place implements deps.Command.
 func (k deletion) Place(ctx context.Context, a api.GuestSnapshotArgs) (string, error) {
 	return k.place(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Plan, error) {
 	if a.Name == "" {
 		return command.Plan{}, deps.BadRequest("specify the snapshot to delete; see 'virtlvm snapshot list %s'", a.Guest)
@@ -73,7 +71,6 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 	return command.Plan{Targets: s.targets(), Record: p, Backend: true, Notes: notes}, nil
 }
 
-// Start implements deps.Command.
 func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) error {
 	s, err := k.open(ctx, c.Key, p.Guest)
 	if err != nil || !p.existsIn(s.Tree) {
@@ -91,7 +88,6 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 	return k.save(ctx, s)
 }
 
-// Status implements deps.Command.
 func (k deletion) Status(ctx context.Context, c command.Command, p deletePlan) (command.Status, error) {
 	if dom, running, _ := k.Local().Find(p.Guest); running && c.Cancelled == "" { // Finish reports errors
 		for _, d := range dom.Disks {
@@ -120,7 +116,6 @@ func (k deletion) Cancel(ctx context.Context, c command.Command) error {
 	return k.Jobs.Stop(ctx, id)
 }
 
-// Finish implements deps.Command.
 func (k deletion) Finish(ctx context.Context, c command.Command, p deletePlan, status command.Status) (command.Verdict, error) {
 	v, err := k.resume(ctx, c, p, status.Began)
 	switch {
@@ -177,7 +172,6 @@ func (k deletion) withoutRecord(ctx context.Context, c command.Command, p delete
 	return p.failure(errors.New("the guest was renamed or replaced"), "; see 'virtlvm snapshot list'"), err
 }
 
-// Investigate implements deps.Command.
 func (k deletion) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p deletePlan
 	if err := deps.DecodePlanOrArgs(c, &p, &p.GuestSnapshotArgs); err != nil {
@@ -197,7 +191,6 @@ func (k deletion) Investigate(ctx context.Context, c command.Command) (command.V
 	return p.failure(errors.New(c.Executor+" failed"), "; repeat the command on any host"), nil
 }
 
-// Result implements deps.Command.
 func (deletion) Result(_ context.Context, _ command.Command, p deletePlan) any {
 	return api.GuestSnapshotResult{Guest: p.Guest, Name: p.Name}
 }

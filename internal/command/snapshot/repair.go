@@ -13,12 +13,10 @@ import (
 // repair is snapshot.repair.
 type repair struct{ switcher }
 
-// Place implements deps.Command.
 func (k repair) Place(ctx context.Context, a api.SnapshotRepairArgs) (string, error) {
 	return k.place(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k repair) Plan(ctx context.Context, a api.SnapshotRepairArgs) (command.Plan, error) {
 	s, err := k.find(ctx, a.Guest)
 	if err != nil {
@@ -33,7 +31,6 @@ func (k repair) Plan(ctx context.Context, a api.SnapshotRepairArgs) (command.Pla
 // Start implements deps.Command. Finish does the work, which can be repeated at any time.
 func (repair) Start(context.Context, command.Command, switchPlan) error { return nil }
 
-// Finish implements deps.Command.
 func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ command.Status) (command.Verdict, error) {
 	v := deps.Done("the definitions of guest %s refer to its current layers", p.Guest)
 	err := k.attempt(ctx, c, p, func(ctx context.Context, s *subject) error {

@@ -19,12 +19,10 @@ import (
 // reversion is snapshot.revert.
 type reversion struct{ switcher }
 
-// Place implements deps.Command.
 func (k reversion) Place(ctx context.Context, a api.GuestSnapshotArgs) (string, error) {
 	return k.place(ctx, a.Guest)
 }
 
-// Plan implements deps.Command.
 func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Plan, error) {
 	s, err := k.find(ctx, a.Guest)
 	if err != nil {
@@ -89,7 +87,6 @@ func (k base) damage(ctx context.Context, t *chain.Tree, snap *chain.Snapshot) (
 	return snap.Damage, nil
 }
 
-// Start implements deps.Command.
 func (k reversion) Start(ctx context.Context, c command.Command, plan switchPlan) error {
 	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
 		snap, err := k.check(ctx, s, plan.Name)

@@ -47,7 +47,6 @@ func (k switcher) attempt(ctx context.Context, c command.Command, p switchPlan, 
 	return do(ctx, s)
 }
 
-// Status implements deps.Command.
 func (switcher) Status(context.Context, command.Command, switchPlan) (command.Status, error) {
 	return command.Status{Where: command.Gone}, nil
 }
@@ -55,7 +54,6 @@ func (switcher) Status(context.Context, command.Command, switchPlan) (command.St
 // Cancel implements deps.Command. The work is too short to be interrupted.
 func (switcher) Cancel(context.Context, command.Command) error { return nil }
 
-// Finish implements deps.Command.
 func (k switcher) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
 	s, note, err := k.settleOwn(ctx, c.Key, p)
 	if deps.Retryable(ctx, err) || api.KindOf(err) == api.KindLocking { // as before the lockspace has started
@@ -118,7 +116,6 @@ func (p switchPlan) success(t *chain.Tree) command.Verdict {
 	return v
 }
 
-// Investigate implements deps.Command.
 func (k switcher) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p := switchPlan{Op: chain.Create}
 	if c.Kind == api.KindSnapshotRevert {
@@ -151,7 +148,6 @@ func (k switcher) Investigate(ctx context.Context, c command.Command) (command.V
 	return deps.NotDone("%s failed before the command finished; repeat it", c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (switcher) Result(_ context.Context, _ command.Command, p switchPlan) any {
 	return api.GuestSnapshotResult{Guest: p.Guest, Name: p.Name}
 }

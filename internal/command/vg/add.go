@@ -30,7 +30,6 @@ func (k adder) hosts(ctx context.Context, p plan) (cluster, error) {
 	return k.hostsOf(ctx, p.VG)
 }
 
-// Plan implements deps.Command.
 func (k adder) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, error) {
 	p, err := k.planGroup(ctx, a.VG)
 	if err != nil {
@@ -91,7 +90,6 @@ func (k adder) probe(ctx context.Context, hosts cluster, device string) (lun.Dev
 	return d, nil
 }
 
-// Finish implements deps.Command.
 func (k adder) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	hosts, err := k.hosts(ctx, p)
 	if err != nil {
@@ -162,7 +160,6 @@ func (s san) awaitMembers(ctx context.Context, vg string, n int) error {
 	}, "")
 }
 
-// Investigate implements deps.Command.
 func (k adder) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	v, err := investigate(c, func(p plan) (bool, error) { return k.added(ctx, p) })
 	if v.Outcome == command.NotDone {

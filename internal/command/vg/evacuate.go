@@ -14,7 +14,6 @@ import (
 // evacuator implements vg.evacuate. A plan without a destination reopens the VG.
 type evacuator struct{ change[api.VGEvacuateArgs] }
 
-// Plan implements deps.Command.
 func (k evacuator) Plan(ctx context.Context, a api.VGEvacuateArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
 	switch err = cmp.Or(err, deps.CheckBandwidth(a.Bandwidth)); {
@@ -80,7 +79,6 @@ func (s san) setClosed(ctx context.Context, vg string, want bool) error {
 	return err
 }
 
-// Finish implements deps.Command.
 func (k evacuator) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if err := k.setClosed(ctx, p.VG, p.ToVG != ""); err != nil {
 		return failed(ctx, "tag", p.VG, err)
@@ -98,7 +96,6 @@ func (k evacuator) Finish(ctx context.Context, c command.Command, p plan, _ comm
 	}
 }
 
-// Investigate implements deps.Command.
 func (k evacuator) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return investigate(c, func(p plan) (bool, error) {
 		closed, err := k.closed(ctx, p.VG)

@@ -16,7 +16,6 @@ import (
 // grower implements vg.grow.
 type grower struct{ change[api.VGArgs] }
 
-// Plan implements deps.Command.
 func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
 	if err != nil {
@@ -33,7 +32,6 @@ func (k grower) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	return p.encode(targetSpace, fmt.Sprintf("the LUNs of %s are rescanned on %s, and it grows if all see the same sizes", p.VG, hosts))
 }
 
-// Finish implements deps.Command.
 func (k grower) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	hosts, err := k.hostsOf(ctx, p.VG)
 	if err = cmp.Or(cancelled(c), err); err == nil {
@@ -79,7 +77,6 @@ func (a answer) pv(uuid string) lun.PV {
 	return lun.PV{}
 }
 
-// Investigate implements deps.Command.
 func (k grower) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return investigate(c, func(p plan) (bool, error) {
 		g, err := k.group(ctx, p.VG)

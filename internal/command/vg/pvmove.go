@@ -22,12 +22,10 @@ type extentPlan struct {
 	Guest string `json:"guest,omitempty"` // UUID of the one that holds the volume
 }
 
-// Place implements deps.Command.
 func (k extentMover) Place(ctx context.Context, a api.PVMoveArgs) (string, error) {
 	return k.HolderOf(ctx, a.Volume), nil
 }
 
-// Plan implements deps.Command.
 func (k extentMover) Plan(ctx context.Context, a api.PVMoveArgs) (command.Plan, error) {
 	if _, err := newSAN(k.Deps).planFor(ctx, deps.VGOf(a.Volume)); err != nil {
 		return command.Plan{}, err
@@ -64,7 +62,6 @@ func (k extentMover) observe(ctx context.Context, a api.PVMoveArgs) (v model.Vol
 	return v, pv, v.Moving || slices.Contains(names, v.LV), err
 }
 
-// Start implements deps.Command.
 func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan) error {
 	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key, Guest: p.Guest}, p.Volume, model.RoleMirror)
 	if err != nil {
@@ -80,13 +77,11 @@ func (k extentMover) Start(ctx context.Context, c command.Command, p extentPlan)
 	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+p.Volume+" off "+pv.Name, job.Steps("moving extents", []string{"pvmove", "--interval", "1", "--name", p.Volume, pv.Name}))
 }
 
-// Status implements deps.Command.
 func (k extentMover) Status(ctx context.Context, c command.Command, _ extentPlan) (command.Status, error) {
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
 }
 
-// Finish implements deps.Command.
 func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	if err != nil {
@@ -113,7 +108,6 @@ func (k extentMover) Finish(ctx context.Context, c command.Command, p extentPlan
 	return k.Conclude(ctx, c.Key, deps.Done("moved %s off %s", p.Volume, pv.Name))
 }
 
-// Investigate implements deps.Command.
 func (k extentMover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var a api.PVMoveArgs
 	if err := deps.DecodeArgs(c.Args, &a); err != nil {
@@ -126,7 +120,6 @@ func (k extentMover) Investigate(ctx context.Context, c command.Command) (comman
 	return deps.Done("moved %s off %s", a.Volume, pv.Name), err
 }
 
-// Result implements deps.Command.
 func (k extentMover) Result(ctx context.Context, _ command.Command, p extentPlan) any {
 	return newSAN(k.Deps).result(ctx, deps.VGOf(p.Volume))
 }

@@ -15,7 +15,6 @@ import (
 // reducer implements vg.reduce.
 type reducer struct{ change[api.VGDeviceArgs] }
 
-// Plan implements deps.Command.
 func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
 	if err == nil {
@@ -71,7 +70,6 @@ func (k reducer) removable(ctx context.Context, p plan) (found lun.PV, free int6
 	return found, free, err
 }
 
-// Finish implements deps.Command.
 func (k reducer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	pv, member, err := k.member(ctx, p)
 	if err != nil {
@@ -127,7 +125,6 @@ func (k reducer) member(ctx context.Context, p plan) (lun.PV, bool, error) {
 	return pv, pv.UUID != "", err
 }
 
-// Investigate implements deps.Command.
 func (k reducer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return investigate(c, func(p plan) (bool, error) {
 		_, member, err := k.member(ctx, p)

@@ -18,7 +18,6 @@ import (
 // remover implements vg.remove.
 type remover struct{ change[api.VGArgs] }
 
-// Plan implements deps.Command.
 func (k remover) Plan(ctx context.Context, a api.VGArgs) (command.Plan, error) {
 	p, err := k.planFor(ctx, a.VG)
 	if err == nil {
@@ -74,7 +73,6 @@ func (k remover) successor(ctx context.Context, vg string) (string, error) {
 	return "", cmp.Or(err, deps.InUse("%s is the last shared volume group that is not being evacuated, and the cluster needs one; run 'virtlvm vg create' first", vg))
 }
 
-// Finish implements deps.Command.
 func (k remover) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	hosts, err := k.hostsOf(ctx, "")
 	gone, unknown := k.gone(ctx, p)
@@ -185,7 +183,6 @@ func (k remover) gone(ctx context.Context, p plan) (bool, error) {
 	return true, nil
 }
 
-// Investigate implements deps.Command.
 func (k remover) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return investigate(c, func(p plan) (bool, error) { return k.gone(ctx, p) })
 }

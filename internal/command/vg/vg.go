@@ -59,18 +59,14 @@ const (
 // change implements the common part of deps.Command.
 type change[A any] struct{ san }
 
-// Place implements deps.Command.
 func (change[A]) Place(context.Context, A) (string, error) { return "", nil }
 
-// Start implements deps.Command.
 func (change[A]) Start(context.Context, command.Command, plan) error { return nil }
 
-// Status implements deps.Command.
 func (k change[A]) Status(ctx context.Context, c command.Command, _ plan) (command.Status, error) {
 	return k.Sequence.Status(ctx, c)
 }
 
-// Result implements deps.Command.
 func (k change[A]) Result(ctx context.Context, _ command.Command, p plan) any {
 	return k.result(ctx, p.VG)
 }

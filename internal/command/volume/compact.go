@@ -32,12 +32,10 @@ type compactPlan struct {
 	Live    bool   `json:"live,omitempty"` // see compactor
 }
 
-// Place implements deps.Command.
 func (k volumeCompact) Place(ctx context.Context, a api.CompactArgs) (string, error) {
 	return k.ReaderOf(ctx, a.Volume), nil
 }
 
-// Plan implements deps.Command.
 func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, error) {
 	v, err := k.Engine.Lookup(ctx, a.Volume)
 	if err != nil {
@@ -127,7 +125,6 @@ func (k volumeCompact) acquire(ctx context.Context, w activation.Work, p compact
 	return deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.ID, model.RoleWritable)
 }
 
-// Start implements deps.Command.
 func (k volumeCompact) Start(ctx context.Context, c command.Command, p compactPlan) error {
 	w := activation.Work{Key: c.Key}
 	v, err := k.acquire(ctx, w, p)
@@ -172,7 +169,6 @@ func rewriteSteps(v storage.Volume, to model.Volume, bandwidth int64) []job.Step
 	return append(job.Steps("", step.SameStep(v.Volume, to)), job.CopySteps(cp, to.Size)...)
 }
 
-// Status implements deps.Command.
 func (k volumeCompact) Status(ctx context.Context, c command.Command, p compactPlan) (command.Status, error) {
 	if p.Scratch == 0 {
 		return command.Status{Where: command.Ended}, nil

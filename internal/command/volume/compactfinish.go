@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command.
 func (k volumeCompact) Finish(ctx context.Context, c command.Command, p compactPlan, s command.Status) (command.Verdict, error) {
 	w, failed := activation.Work{Key: c.Key}, s.Began
 	if p.Scratch > 0 {
@@ -140,7 +139,6 @@ func (k volumeCompact) Investigate(ctx context.Context, c command.Command) (comm
 	return deps.NotDone("cannot compact %s: %s is unavailable; the data is intact: repeat the command", p.Volume, c.Executor), nil
 }
 
-// Result implements deps.Command.
 func (k volumeCompact) Result(ctx context.Context, _ command.Command, p compactPlan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
 	return deps.VolumeResult(p.Volume, v, deps.FormatQcow2, v.TaggedSize())

@@ -19,7 +19,6 @@ type compactor struct{ volumeCompact }
 
 func (k compactor) sequence() vacate.Sequence { return vacate.Sequence{Deps: k.Deps} }
 
-// Plan implements deps.Command.
 func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -42,7 +41,6 @@ func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, e
 	return command.Plan{Targets: []command.Target{deps.GuestTarget("compaction of "+a.Volume, a.Volume)}, Record: compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true}, Backend: true, Once: true}, nil
 }
 
-// Start implements deps.Command.
 func (k compactor) Start(ctx context.Context, c command.Command, p compactPlan) error {
 	if p.Live {
 		return nil
@@ -50,7 +48,6 @@ func (k compactor) Start(ctx context.Context, c command.Command, p compactPlan) 
 	return k.volumeCompact.Start(ctx, c, p)
 }
 
-// Status implements deps.Command.
 func (k compactor) Status(ctx context.Context, c command.Command, p compactPlan) (command.Status, error) {
 	if p.Live {
 		return k.sequence().Status(ctx, c)
@@ -63,7 +60,6 @@ func livePlan(c command.Command) (p compactPlan, live bool) {
 	return p, err == nil && p.Live
 }
 
-// Tend implements command.Tender.
 func (k compactor) Tend(ctx context.Context, c command.Command, s command.Status) error {
 	if _, live := livePlan(c); live {
 		return k.sequence().Tend(ctx, c, s)
@@ -71,7 +67,6 @@ func (k compactor) Tend(ctx context.Context, c command.Command, s command.Status
 	return nil
 }
 
-// Cancel implements deps.Command.
 func (k compactor) Cancel(ctx context.Context, c command.Command) error {
 	if _, live := livePlan(c); live {
 		return k.sequence().Cancel(ctx, c)
@@ -79,7 +74,6 @@ func (k compactor) Cancel(ctx context.Context, c command.Command) error {
 	return k.volumeCompact.Cancel(ctx, c)
 }
 
-// Finish implements deps.Command.
 func (k compactor) Finish(ctx context.Context, c command.Command, p compactPlan, s command.Status) (command.Verdict, error) {
 	if !p.Live {
 		return k.volumeCompact.Finish(ctx, c, p, s)
@@ -95,7 +89,6 @@ func (k compactor) Finish(ctx context.Context, c command.Command, p compactPlan,
 	return deps.Done("%s%s", p.summary(v), verdict.Reason), err
 }
 
-// Investigate implements deps.Command.
 func (k compactor) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	p, live := livePlan(c)
 	if !live {

@@ -20,7 +20,6 @@ import (
 // After a failure, a new destination is removed and an overwritten one remains tagged as incomplete.
 type volumeCopy struct{ deps.Deps }
 
-// Plan implements produce.Producer.
 func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, error) {
 	p := deps.CopyPlan{CopyArgs: a}
 	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
@@ -113,7 +112,6 @@ func (k volumeCopy) planNew(ctx context.Context, p *deps.CopyPlan) (command.Targ
 	return deps.PlannedTarget(p.Destination), nil
 }
 
-// Product implements produce.Producer.
 func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product {
 	v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Destination, p.Tags...)
 	out := produce.Product{
@@ -130,7 +128,6 @@ func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product 
 	return out
 }
 
-// Prepare implements produce.Producer.
 func (k volumeCopy) Prepare(ctx context.Context, w activation.Work, p deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
 	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Source, p.SourceID, p.Role())
 	if err == nil {
@@ -168,7 +165,6 @@ func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p
 	return k.readmit(ctx, p)
 }
 
-// Result implements produce.Producer.
 func (k volumeCopy) Result(ctx context.Context, _ command.Command, p deps.CopyPlan) any {
 	dst, _ := k.Engine.Lookup(ctx, p.Destination) // the command has succeeded regardless
 	return deps.VolumeResult(p.Destination, dst, model.Volume{Tags: p.Tags}.Format(), 0)

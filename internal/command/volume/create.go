@@ -25,7 +25,6 @@ type createPlan struct {
 	Room int64 `json:"room,omitempty"`
 }
 
-// Plan implements deps.Command.
 func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
 	p := createPlan{CreateArgs: a}
 	if err := deps.CheckZeroing(p.Zeroing); err != nil {
@@ -208,7 +207,6 @@ func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *creat
 	return below, k.AcquireLayers(ctx, w, content.Backing)
 }
 
-// Status implements deps.Command.
 func (k volumeCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
 	return k.Zeroer().ZeroingStatus(ctx, c.Key, 0, p.Room), nil
 }

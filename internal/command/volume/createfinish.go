@@ -96,7 +96,6 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 	}.Investigate(ctx, k.Deps, c)
 }
 
-// Result implements deps.Command.
 func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
 	return p.result(v)

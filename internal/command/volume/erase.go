@@ -46,7 +46,6 @@ func (p erasePlan) steps() []job.Step {
 	return step.ZeroSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
-// Plan implements deps.Command.
 func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
 	p, err := k.arguments(args)
 	if err != nil {
@@ -124,7 +123,6 @@ func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at in
 	return k.Engine.Retag(ctx, activation.Work{Key: key}, v, add, deps.EraseTags(v, add...))
 }
 
-// Start implements deps.Command.
 func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
 	w, together := activation.Work{Key: c.Key}, inventory.Together(ctx)
 	if v, err := k.Engine.Lookup(together, p.Volume); err == nil && !p.Zero && v.ID == p.ID && v.Size == p.Size {
@@ -156,7 +154,6 @@ func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) 
 	return deps.StartJob(ctx, k.Jobs, c.Key, "fill "+p.Volume+" with zeros", p.steps())
 }
 
-// Status implements deps.Command.
 func (k volumeErase) Status(ctx context.Context, c command.Command, p erasePlan) (command.Status, error) {
 	if !p.Zero {
 		return command.Status{Where: command.Ended}, nil
@@ -238,7 +235,6 @@ func (m *marks) forget(key string) {
 	delete(m.last, key)
 }
 
-// Place implements deps.Command.
 func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
 	p, err := k.arguments(args)
 	if err != nil {

@@ -216,7 +216,6 @@ func (k volumeErase) Investigate(ctx context.Context, c command.Command) (comman
 	return deps.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; check or erase it again, then run 'virtlvm command resolve'", c.Executor, p.Volume), nil
 }
 
-// Result implements deps.Command.
 func (k volumeErase) Result(_ context.Context, _ command.Command, p erasePlan) any {
 	return api.EraseResult{Volume: p.Volume, Size: p.Size, Zeroed: p.Zero, Deleted: k.remove}
 }

@@ -36,12 +36,10 @@ type flattenPlan struct {
 	User   *deps.User `json:"user,omitempty"`  // the guest that runs with the volume
 }
 
-// Place implements deps.Command.
 func (k volumeFlatten) Place(ctx context.Context, a api.FlattenArgs) (string, error) {
 	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
 }
 
-// Plan implements deps.Command.
 func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Plan, error) {
 	v, err := k.Engine.Lookup(ctx, a.Volume)
 	if err = cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {

@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command.
 func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenPlan, s command.Status) (command.Verdict, error) {
 	failed, err := k.copyFailure(ctx, c, p, s)
 	if err != nil {
@@ -166,7 +165,6 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 	return p.failure(c.Executor + " is unavailable; the data is intact: repeat the command"), nil
 }
 
-// Result implements deps.Command.
 func (k volumeFlatten) Result(ctx context.Context, _ command.Command, p flattenPlan) any {
 	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
 	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.former()}

@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Start implements deps.Command.
 func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPlan) (err error) {
 	w := activation.Work{Key: c.Key}
 	var v model.Volume
@@ -103,7 +102,6 @@ func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Dis
 	return nil, job, nil
 }
 
-// Status implements deps.Command.
 func (k volumeFlatten) Status(ctx context.Context, c command.Command, p flattenPlan) (s command.Status, _ error) {
 	s.Where = command.Ended
 	switch {
@@ -123,7 +121,6 @@ func (k volumeFlatten) Status(ctx context.Context, c command.Command, p flattenP
 	return s, nil
 }
 
-// Cancel implements deps.Command.
 func (k volumeFlatten) Cancel(ctx context.Context, c command.Command) error {
 	var p flattenPlan
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {

@@ -82,7 +82,6 @@ type redeclared struct {
 	backing []api.Image
 }
 
-// Commit implements dest.Dest.
 func (d redeclared) Commit(ctx context.Context) (lost string, _ error) {
 	state, v, err := d.State(ctx)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Place implements deps.Command.
 func (k volumeResize) Place(ctx context.Context, a api.ResizeArgs) (string, error) {
 	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
 }
@@ -36,7 +35,6 @@ type resizePlan struct {
 	Resumes bool `json:"resumes,omitempty"`
 }
 
-// Plan implements deps.Command.
 func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan, error) {
 	p := resizePlan{ResizeArgs: a}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
@@ -196,7 +194,6 @@ func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan
 	return err
 }
 
-// Status implements deps.Command.
 func (k volumeResize) Status(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
 	return k.Zeroer().ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
 }

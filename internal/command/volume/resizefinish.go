@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Finish implements deps.Command.
 func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Status) (command.Verdict, error) {
 	w := activation.Work{Key: c.Key}
 	v, err := k.Engine.Lookup(ctx, p.Volume)
@@ -234,7 +233,6 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 	return deps.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; check it, then run 'virtlvm command resolve'", c.Executor, v.Name(), api.FormatSize(v.Size)), nil
 }
 
-// Result implements deps.Command.
 func (volumeResize) Result(_ context.Context, _ command.Command, p resizePlan) any {
 	v := model.Volume{ID: p.ID, Size: p.Room}
 	if p.Format == deps.FormatQcow2 { // its volume never shrinks

@@ -44,7 +44,6 @@ func (p templatePlan) done() command.Verdict {
 	return deps.Done("%s is a template%s", p.Volume, p.Note)
 }
 
-// Plan implements deps.Command.
 func (k volumeTemplate) Plan(ctx context.Context, a api.TemplateArgs) (command.Plan, error) {
 	if a.Undo && a.Format != "" {
 		return command.Plan{}, deps.BadRequest("--format cannot be used with --undo")
@@ -94,7 +93,6 @@ func (k volumeTemplate) check(ctx context.Context, p *templatePlan, v model.Volu
 	return nil
 }
 
-// Finish implements deps.Command.
 func (k volumeTemplate) Finish(ctx context.Context, c command.Command, p templatePlan, _ command.Status) (command.Verdict, error) {
 	switch err := k.apply(ctx, c, p); {
 	case deps.OutcomeUnknown(ctx, err):
@@ -155,12 +153,10 @@ func (k volumeTemplate) Investigate(ctx context.Context, c command.Command) (com
 	return deps.NotDone("cannot change the template status of %s: %s became unavailable; repeat the command", p.Volume, c.Executor), nil
 }
 
-// Place implements deps.Command.
 func (k volumeTemplate) Place(ctx context.Context, a api.TemplateArgs) (string, error) {
 	return k.HolderOf(ctx, a.Volume), nil
 }
 
-// Result implements deps.Command.
 func (volumeTemplate) Result(_ context.Context, _ command.Command, p templatePlan) any {
 	return api.TemplateResult{Volume: p.Volume, Template: !p.Undo}
 }

@@ -1,8 +1,6 @@
 package check
 
-import (
-	"context"
-)
+import "context"
 
 // Load contains what matters to busy guests.
 type Load struct {

@@ -68,7 +68,6 @@ type surveyingEngine struct {
 	n *Node
 }
 
-// Status implements server.Engine.
 func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	status := e.Engine.Status(ctx)
 	changes := e.n.Deps().Local().DiskChanges()

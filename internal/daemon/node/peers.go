@@ -19,7 +19,6 @@ type caller struct {
 	n *Node
 }
 
-// Call implements api.Caller.
 func (c caller) Call(ctx context.Context, host, path string, in, out any) error {
 	err := c.Peers.Call(ctx, host, path, in, out)
 	// The engine records the answer to a claim itself, together with the boot ID.

@@ -34,7 +34,6 @@ func Open() (Socket, error) {
 // uevents is a Socket of the kernel.
 type uevents struct{ file *os.File }
 
-// Receive implements Socket.
 func (s *uevents) Receive(buf []byte) (n int, sender, groups uint32, err error) {
 	conn, err := s.file.SyscallConn()
 	if err != nil {
@@ -59,5 +58,4 @@ func (s *uevents) Receive(buf []byte) (n int, sender, groups uint32, err error) 
 	return n, address.Pid, address.Groups, nil
 }
 
-// Close implements Socket.
 func (s *uevents) Close() error { return s.file.Close() }

@@ -12,7 +12,6 @@ import (
 // block.
 type fd int
 
-// Read implements io.Reader.
 func (f fd) Read(p []byte) (int, error) {
 	n, err := again(func() (int, error) { return syscall.Read(int(f), p) })
 	switch {

@@ -1,8 +1,6 @@
 package derive
 
-import (
-	"slices"
-)
+import "slices"
 
 // NoNetwork is the argument with which WithNetwork removes all interfaces.
 const NoNetwork = "none"
