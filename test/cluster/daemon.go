@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/daemon/node"
-	"virtlvm/internal/san/lvm"
 )
 
 // Daemon is one process of a host's virtlvmd, with the components of the real one. All its dependencies pass through
@@ -204,9 +203,3 @@ func (d *Daemon) alive() {
 
 // savedDir is where libvirt keeps managed-save images.
 func (h *Host) savedDir() string { return filepath.Join(h.dir, "var/lib/libvirt/qemu/save") }
-
-func (h *Host) volumes(runner run.Runner) *lvm.LVM {
-	l := lvm.New(runner, h.LVM.SysDir())
-	l.DataStart = noLabel
-	return l
-}

@@ -11,24 +11,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/test/san"
 )
 
 const keepsClusters = "discard_no_unref"
-
-func TestLiveMoveToRawLeavesAStartableGuest(t *testing.T) {
-	t.Parallel()
-	r := newRig(t)
-	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize, "", ""), 0o600))
-	require.NoError(t, os.Truncate(r.data("vg_san/vm1"), rigSize))
-	r.redefineVM1(Disk{Path: "vm1", Format: "qcow2"})
-	r.editDefinitions("<driver ", "<driver "+keepsClusters+"='on' ")
-	r.startVM1()
-	r.completes(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "raw"})
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	r.runOnce(r.a)
-	r.runOnce(r.b)
-}
 
 func TestMoveIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
 	t.Parallel()

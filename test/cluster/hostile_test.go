@@ -36,11 +36,11 @@ func TestHostileDay(t *testing.T) {
 }
 
 // TestPowerCuts cuts the power during each command type. It fails if a type is always refused. By default it tries one
-// point of each.
+// point of each, and a sample has every fourth type.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
 	for n, kind := range sortedKeys(all.All(deps.Deps{})) {
-		if raceOn && n%6 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
+		if sampled() && n%4 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {

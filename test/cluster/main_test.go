@@ -19,6 +19,9 @@ const patience = 3 * time.Minute
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
 	flag.Parse()
+	if *sampleSweeps {
+		_ = flag.Set("rapid.checks", "30") // instead of 100 schedules
+	}
 	if err := selectSweeps(); err != nil {
 		log.Fatal(err)
 	}

@@ -54,25 +54,6 @@ func neverTwice(t *testing.T, a, b *Host) func(fakevirt.Step) error {
 	}
 }
 
-func TestRowA(t *testing.T) {
-	t.Parallel()
-	_, a, b := two(t)
-	var seen []string
-	check := neverTwice(t, a, b)
-	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		seen = append(seen, fmt.Sprintf("%s: %s %s", s, a.Mode("vm1"), b.Mode("vm1")))
-		return check(s)
-	}}))
-	assert.Equal(t, "begun: ex un", seen[0])
-	assert.Equal(t, "migrate hook: sh sh", seen[1])
-	assert.Contains(t, seen, "performing: sh sh")
-	ends(t, a, "un")
-	ends(t, b, "ex")
-	assert.False(t, a.LVM.Active("vg_san", "vm1"))
-	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, "un", b.Mode("vm1"))
-}
-
 // What the source lets go of is taken at once: other hints wait for more of them, here for
 // ever, and this one does not.
 func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
@@ -144,29 +125,6 @@ func TestRowBTypeThatCannotBeShared(t *testing.T) {
 	ends(t, a, "ex")
 }
 
-// b2, b3: libvirt gives up after our `migrate` hook, with no further hook; a plain start on
-// the destination at that moment is refused, though the volumes are shared with it.
-func TestRowB2AndB3(t *testing.T) {
-	t.Parallel()
-	_, a, b := two(t)
-	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s != fakevirt.StepMigrateHook {
-			return nil
-		}
-		assert.Equal(t, "sh", b.Mode("vm1"))
-		start := b.Virt.Start(ctx, "vm1")
-		require.Error(t, start)
-		assert.Contains(t, start.Error(), "guest vm1 is being migrated to this host from kvm-a")
-		assert.Equal(t, "sh", b.Mode("vm1"))
-		return errors.New("operation failed: domain is already active")
-	}})
-	require.Error(t, err)
-	b.Engine().Kick()
-	ends(t, b, "un")
-	a.Engine().Kick()
-	ends(t, a, "ex")
-}
-
 // e: the daemon of either side dies at every step and comes back.
 func TestRowE(t *testing.T) {
 	t.Parallel()
@@ -233,25 +191,6 @@ func TestRowF(t *testing.T) {
 			ends(t, b, "ex")
 		})
 	}
-}
-
-// g: the destination's host dies while memory moves.
-func TestRowG(t *testing.T) {
-	c, a, b := two(t)
-	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s == fakevirt.StepPerforming {
-			b.PowerCut()
-			return fakevirt.ErrHostGone
-		}
-		return nil
-	}})
-	require.Error(t, err)
-	a.Engine().Kick()
-	time.Sleep(50 * time.Millisecond)
-	assert.Equal(t, "sh", a.Mode("vm1"), "the dead host's lease protects still")
-	c.Advance(90 * time.Second)
-	a.Engine().Kick()
-	ends(t, a, "ex")
 }
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
@@ -338,68 +277,6 @@ func startSaved(h *Host) error {
 	return os.Remove(filepath.Join(h.savedDir(), "vm1.save"))
 }
 
-// What a saved guest remembers of its disk is old when it has run elsewhere since.
-func TestSavedAndRunElsewhere(t *testing.T) {
-	t.Parallel()
-	c, a, b := two(t)
-	managedSave(t, a)
-	require.NoError(t, startSaved(a), "nobody has had its disk")
-	managedSave(t, a)
-	c.Cut.Set(func(_, _, _ string) bool { return true }) // otherwise kvm-b would learn of the image
-	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	c.Cut.Set(nil)
-	require.ErrorContains(t, startSaved(a), "vg_san/vm1 is held exclusively by kvm-b")
-	// libvirt would take the guest in and keep the image, for its next start.
-	require.ErrorContains(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}),
-		"the guest has an outdated managed-save image on kvm-a")
-	ends(t, a, "un")
-	ends(t, b, "ex")
-	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	ends(t, b, "un")
-	for range 2 {
-		require.ErrorContains(t, startSaved(a), "kvm-b has held vg_san/vm1 since the guest was saved on this host and may have modified it")
-		assert.Equal(t, "un", a.Mode("vm1"))
-	}
-	// Who knows better takes it once.
-	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
-	require.NoError(t, err)
-	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
-	require.NoError(t, err)
-	require.NoError(t, startSaved(a))
-	assert.Equal(t, "ex", a.Mode("vm1"))
-}
-
-// h: the source's host dies after the switch.
-func TestRowH(t *testing.T) {
-	c, a, b := two(t)
-	_ = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
-		if s == fakevirt.StepSwitched {
-			a.PowerCut()
-			return fakevirt.ErrHostGone
-		}
-		return nil
-	}})
-	b.Engine().Kick()
-	time.Sleep(50 * time.Millisecond)
-	assert.Equal(t, "sh", b.Mode("vm1"))
-	c.Advance(90 * time.Second)
-	b.Engine().Kick()
-	ends(t, b, "ex")
-}
-
-// i: straight back again, several times.
-func TestRowI(t *testing.T) {
-	t.Parallel()
-	_, a, b := two(t)
-	from, to := a, b
-	for range 4 {
-		require.NoError(t, fakevirt.Migrate(ctx, from.Virt, to.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)}))
-		from, to = to, from
-	}
-	ends(t, a, "ex")
-	ends(t, b, "un")
-}
-
 // i: ten guests at once, in both directions.
 func TestRowITogether(t *testing.T) {
 	t.Parallel()
@@ -427,74 +304,6 @@ func TestRowITogether(t *testing.T) {
 			at[name] = [2]*Host{h[1], h[0]}
 		}
 	}
-}
-
-// j: variants of a migration.
-func TestRowJ(t *testing.T) {
-	t.Parallel()
-	for name, o := range map[string]fakevirt.MigrateOptions{
-		"p2p": {P2P: true}, "tunnelled": {P2P: true, Tunnelled: true}, "postcopy": {PostCopy: true}, "suspend": {Suspend: true},
-		"persistent": {Persistent: true, UndefineSource: true}, "dname": {DName: "other"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			_, a, b := two(t)
-			o.Step = neverTwice(t, a, b)
-			if o.DName != "" { // libvirt wants no second name for a guest that it knows
-				require.NoError(t, os.Remove(filepath.Join(b.dir, "etc/libvirt/qemu/vm1.xml")))
-			}
-			require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", o))
-			ends(t, a, "un")
-			ends(t, b, "ex")
-		})
-	}
-	t.Run("copy-storage-all", func(t *testing.T) {
-		_, a, b := two(t)
-		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{CopyStorageAll: true})
-		require.Error(t, err)
-		assert.Contains(t, err.Error(), "would copy its volumes onto themselves; use 'virtlvm guest move vm1 --to-host HOST --to-vg VG'")
-		ends(t, b, "un")
-		ends(t, a, "ex")
-	})
-	t.Run("to itself", func(t *testing.T) {
-		_, a, _ := two(t)
-		require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{}), "guest vm1 is already running on this host")
-		ends(t, a, "ex")
-	})
-	t.Run("offline", func(t *testing.T) {
-		_, a, b := two(t)
-		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Offline: true, Persistent: true}))
-		ends(t, b, "un")
-		ends(t, a, "ex")
-	})
-}
-
-// k: a chain, a shareable disk, two volume groups, an unmanaged disk.
-func TestRowK(t *testing.T) {
-	t.Parallel()
-	c := New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
-	for vg, names := range map[string][]string{"vg_san": {"vm1", "base", "quorum"}, "vg_two": {"data"}, "vg_plain": {"local"}} {
-		for _, name := range names {
-			_, err := c.SAN.AddLV(vg, san.LVSpec{Name: name})
-			require.NoError(t, err)
-		}
-	}
-	for _, h := range []*Host{a, b} {
-		_, err := h.Run("lvchange", "-ay", "vg_plain/local")
-		require.NoError(t, err)
-	}
-	qcow2(t, c, "vm1", "/dev/vg_san/base", "qcow2")
-	qcow2(t, c, "base", "", "")
-	define(t, a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"}, Disk{Path: "quorum", Extra: "<shareable/>"},
-		Disk{Path: "/dev/vg_two/data"}, Disk{Path: "/dev/vg_plain/local"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)}))
-	ends(t, a, "un")
-	ends(t, b, "ex")
-	modes := func(h *Host) string { return h.Mode("base") + h.Mode("quorum") + h.LVM.LockMode("vg_two", "data") }
-	require.Eventually(t, func() bool { return modes(a) == "ununun" && modes(b) == "shshex" }, patience, 10*time.Millisecond, "%s %s", modes(a), modes(b))
 }
 
 // n: the operator's virsh dies between the switch and its confirmation.

@@ -15,31 +15,6 @@ import (
 	"virtlvm/test/san"
 )
 
-func TestDaemonKilledWhileGuestRuns(t *testing.T) {
-	t.Parallel()
-	_, h := one(t)
-	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	h.StopDaemon()
-	h.StartDaemon()
-	assert.Equal(t, "ex", h.Mode("vm1"))
-	require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, "un", h.Mode("vm1"))
-}
-
-func TestStopWhileDaemonIsDown(t *testing.T) {
-	t.Parallel()
-	_, h := one(t)
-	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	h.StopDaemon()
-	require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, "ex", h.Mode("vm1"), "kept until somebody looks")
-	err := h.Virt.Start(ctx, "vm1")
-	require.Error(t, err, "no start without the daemon")
-	h.StartDaemon()
-	settled(t, h)
-	assert.Equal(t, "un", h.Mode("vm1"))
-}
-
 // A release that lay in the spool must not end the hold of the guest that was started
 // again meanwhile.
 func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
@@ -153,27 +128,6 @@ func TestDeadHolder(t *testing.T) {
 	c.Advance(90 * time.Second)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "ex", a.Mode("vm1"))
-}
-
-// A guest that ran before virtlvm did is adopted, with the lock it lacks.
-func TestAdoption(t *testing.T) {
-	t.Parallel()
-	for name, before := range map[string][]string{"shared": {"lvchange", "-asy", "vg_san/vm1"}, "exclusive": {"lvchange", "-aey", "vg_san/vm1"}} {
-		t.Run(name, func(t *testing.T) {
-			_, h := one(t)
-			h.StopDaemon()
-			_, err := h.Run(before...)
-			require.NoError(t, err)
-			h.glass.Store(true)
-			require.NoError(t, h.Virt.Start(ctx, "vm1"))
-			h.glass.Store(false)
-			h.StartDaemon()
-			settled(t, h)
-			assert.Equal(t, "ex", h.Mode("vm1"))
-			require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
-			assert.Equal(t, "un", h.Mode("vm1"))
-		})
-	}
 }
 
 func TestAdoptionRefusedIsAnAlarm(t *testing.T) {

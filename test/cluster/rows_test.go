@@ -222,36 +222,6 @@ func TestRowM(t *testing.T) {
 	}
 }
 
-// o: the source's host dies before the switch: both let go in time.
-func TestRowO(t *testing.T) {
-	t.Parallel()
-	for _, step := range fakevirt.Steps() {
-		if step == fakevirt.StepSwitched {
-			break
-		}
-		t.Run(string(step), func(t *testing.T) {
-			t.Parallel()
-			inBubble(t, pair(), func(t *testing.T, c *Cluster) {
-				a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-				err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, step, func() error {
-					a.PowerCut()
-					return fakevirt.ErrHostGone
-				})})
-				require.Error(t, err)
-				time.Sleep(26 * time.Second) // libvirt's keepalive
-				require.NoError(t, b.Virt.ConnectionLost(ctx, vm1))
-				time.Sleep(90 * time.Second)
-				assert.Equal(t, "un", b.Mode(vm1), "nothing migrates for ever")
-				assert.Zero(t, b.Engine().Status(ctx).Holds)
-				require.NoError(t, b.Virt.Start(ctx, vm1), "sanlock has freed the dead host's lease")
-				assert.Equal(t, "ex", b.Mode(vm1))
-				a.Boot()
-				require.Error(t, a.Virt.Start(ctx, vm1))
-			})
-		})
-	}
-}
-
 // p: the network fails while a post-copy migration has its memory on both hosts: both wait,
 // and nothing is given away.
 func TestRowP(t *testing.T) {

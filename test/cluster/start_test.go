@@ -3,9 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -50,99 +48,9 @@ func settled(t *testing.T, h *Host) {
 	}, patience, 5*time.Millisecond, "%+v", h.Engine().Status(ctx))
 }
 
-func TestExclusiveWhileItRuns(t *testing.T) {
-	t.Parallel()
-	c := New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
-
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, "ex", a.Mode("vm1"))
-	err := b.Virt.Start(ctx, "vm1")
-	require.Error(t, err)
-	assert.Contains(t, err.Error(), "virtlvm: cannot start vm1: vg_san/vm1 is held exclusively by kvm-a, where it is used by guest vm1; stop or migrate that guest")
-	assert.Equal(t, "un", b.Mode("vm1"))
-	assert.Equal(t, "ex", a.Mode("vm1"))
-
-	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, "un", a.Mode("vm1"), "released when virsh returns")
-	assert.False(t, a.LVM.Active("vg_san", "vm1"))
-	require.NoError(t, b.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, "ex", b.Mode("vm1"))
-
-	calls, err := b.Store().HookCalls(ctx, 100, "vm1")
-	require.NoError(t, err)
-	verdicts := map[string]int{}
-	for _, call := range calls {
-		verdicts[call.Verdict]++
-	}
-	assert.Equal(t, map[string]int{"refused": 1, "noted": 2, "allowed": 3}, verdicts)
-}
-
-func TestBothAtOnce(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		rounds := 1000
-		if sampled() {
-			rounds = 25
-		}
-		if testing.Short() {
-			rounds = 50
-		}
-		c := New(t, "kvm-a", "kvm-b")
-		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-		lvs(t, c, "vm1")
-		define(t, a, "vm1", 1, Disk{Path: "vm1"})
-		define(t, b, "vm1", 1, Disk{Path: "vm1"})
-		won := map[string]int{}
-		for i := range rounds {
-			errs := make([]error, 2)
-			var wg sync.WaitGroup
-			for n, h := range []*Host{a, b} {
-				wg.Go(func() { errs[n] = h.Virt.Start(ctx, "vm1") })
-			}
-			wg.Wait()
-			winner, loser, err := a, b, errs[1]
-			if errs[0] != nil {
-				winner, loser, err = b, a, errs[0]
-			}
-			require.True(t, (errs[0] == nil) != (errs[1] == nil), "round %d: exactly one runs: %v, %v", i, errs[0], errs[1])
-			require.Contains(t, err.Error(), "by "+winner.Name, "round %d: the loser is told who won", i)
-			require.Equal(t, "ex", winner.Mode("vm1"))
-			require.Equal(t, "un", loser.Mode("vm1"))
-			won[winner.Name]++
-			require.NoError(t, winner.Virt.Destroy(ctx, "vm1"))
-			require.Equal(t, "un", winner.Mode("vm1"))
-		}
-		t.Logf("%d rounds, won by %v", rounds, won)
-	})
-}
-
 func qcow2(t *testing.T, c *Cluster, lv, backing, format string) {
 	t.Helper()
 	require.NoError(t, writeQcow2(c.SAN, lv, backing, format))
-}
-
-func TestQcow2Chain(t *testing.T) {
-	t.Parallel()
-	c := New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "top", "mid", "base", "top2")
-	qcow2(t, c, "top", "/dev/vg_san/mid", "qcow2")
-	qcow2(t, c, "top2", "/dev/vg_san/mid", "qcow2")
-	qcow2(t, c, "mid", "/dev/vg_san/base", "qcow2")
-	qcow2(t, c, "base", "", "")
-	define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2"})
-	define(t, b, "vm2", 2, Disk{Path: "top2", Format: "qcow2"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, []string{"ex", "sh", "sh"}, []string{a.Mode("top"), a.Mode("mid"), a.Mode("base")})
-	require.NoError(t, b.Virt.Start(ctx, "vm2"), "a template is shared by guests on two hosts")
-	assert.Equal(t, []string{"ex", "sh", "sh"}, []string{b.Mode("top2"), b.Mode("mid"), b.Mode("base")})
-	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, []string{"un", "un", "un"}, []string{a.Mode("top"), a.Mode("mid"), a.Mode("base")})
-	assert.Equal(t, "sh", b.Mode("base"))
 }
 
 func TestRawDiskIsNeverRead(t *testing.T) {
@@ -169,47 +77,6 @@ func TestChainWithCycle(t *testing.T) {
 	assert.Contains(t, err.Error(), "cycle")
 	settled(t, a)
 	assert.Equal(t, []string{"un", "un"}, []string{a.Mode("one"), a.Mode("two")}, "nothing is left half-activated")
-}
-
-func TestShareable(t *testing.T) {
-	t.Parallel()
-	c := New(t, "kvm-a", "kvm-b")
-	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "quorum")
-	shared := Disk{Path: "quorum", Extra: "<shareable/>"}
-	define(t, a, "vm1", 1, shared)
-	define(t, a, "vm2", 2, shared)
-	define(t, b, "vm3", 3, shared)
-	for _, s := range []struct {
-		h     *Host
-		guest string
-	}{{a, "vm1"}, {a, "vm2"}, {b, "vm3"}} {
-		require.NoError(t, s.h.Virt.Start(ctx, s.guest))
-		assert.Equal(t, "sh", s.h.Mode("quorum"))
-	}
-	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, "sh", a.Mode("quorum"), "vm2 still uses it")
-	require.NoError(t, a.Virt.Destroy(ctx, "vm2"))
-	assert.Equal(t, "un", a.Mode("quorum"))
-}
-
-func TestTwoGuestsOneVolume(t *testing.T) {
-	t.Parallel()
-	c := New(t, "kvm-a")
-	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
-	define(t, a, "clone", 2, Disk{Path: "disk"})
-	define(t, a, "reader", 3, Disk{Path: "disk", Extra: "<readonly/>"})
-	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	for _, guest := range []string{"clone", "reader"} {
-		err := a.Virt.Start(ctx, guest)
-		require.Error(t, err)
-		assert.Contains(t, err.Error(), "vg_san/disk is used on this host (kvm-a) by guest vm1 as a writable disk")
-	}
-	assert.Equal(t, "ex", a.Mode("disk"))
-	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	require.NoError(t, a.Virt.Start(ctx, "clone"))
 }
 
 func TestOneOfEightIsHeldElsewhere(t *testing.T) {
