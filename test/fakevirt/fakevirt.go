@@ -59,8 +59,6 @@ type Options struct {
 	Hook HookFunc
 	// Launcher makes the QEMUs.
 	Launcher Launcher
-	// NoReasons is libvirt before 10.5: `release` is called with "-".
-	NoReasons bool
 	// IgnoredReboot: each guest has ignored a `virsh reboot` and ended in another way. libvirt then
 	// writes its status file before the `prepare` of its next start (qemuDomainSetFakeReboot).
 	IgnoredReboot bool

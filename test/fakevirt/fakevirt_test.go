@@ -75,15 +75,6 @@ func TestEnds(t *testing.T) {
 	}
 }
 
-func TestOldLibvirtGivesNoReason(t *testing.T) {
-	b := newBench(t, func(o *Options) { o.NoReasons = true })
-	b.vm1()
-	b.start("vm1")
-	require.NoError(t, b.Destroy(ctx, "vm1"))
-	args := b.args()
-	assert.Equal(t, "vm1 release end -", args[len(args)-1])
-}
-
 func TestRefusals(t *testing.T) {
 	starts := []string{"vm1 prepare begin -", "vm1 start begin -", "vm1 started begin -"}
 	for i, op := range []string{"prepare", "start", "started"} {

@@ -21,7 +21,6 @@ type MigrateOptions struct {
 	Unsafe         bool // also where the page cache of the source's host may hold what was written
 	PostCopy       bool // the CPUs switch before the memory has moved
 	P2P, Tunnelled bool // the source's libvirtd drives it, and carries the memory
-	DName          string
 	// XML and PersistentXML are files with the documents for the destination. Mirrored lists the disks that are copied.
 	XML, PersistentXML, Mirrored string
 	// Step is called between the steps, without any guest being locked but at
@@ -95,7 +94,7 @@ var (
 // Perform and Finish, after a failed Perform no Confirm: the source is in order by then.
 type migration struct {
 	src, dst *Host
-	name, to string
+	name     string
 	o        MigrateOptions
 	flags    uint
 	xml      *libvirtxml.Domain // as the source sends it, then as the hook filters it
@@ -114,10 +113,7 @@ type migration struct {
 // Migrate moves a guest from one host to another, as `virsh migrate --live` does. The
 // error is *Error but for ErrClientGone, and wraps what Step returned.
 func Migrate(ctx context.Context, src, dst *Host, name string, o MigrateOptions) error {
-	m := &migration{src: src, dst: dst, name: name, to: name, o: o, flags: o.flags(), begun: src.o.Now()}
-	if o.DName != "" {
-		m.to = o.DName
-	}
+	m := &migration{src: src, dst: dst, name: name, o: o, flags: o.flags(), begun: src.o.Now()}
 	err := m.run(ctx)
 	if errors.Is(err, ErrClientGone) {
 		return err
@@ -149,9 +145,6 @@ func (m *migration) step(ctx context.Context, s Step) error {
 
 func (m *migration) run(ctx context.Context) error {
 	work := context.WithoutCancel(ctx) // an abort waits for the hook, and for the undoing
-	if err := validName(m.to); err != nil {
-		return err
-	}
 	if err := m.begin(work); err != nil {
 		return err
 	}
@@ -173,7 +166,7 @@ func (m *migration) run(ctx context.Context) error {
 		return m.offline(ctx, work)
 	}
 	if err := m.prepare(ctx, work); m.gone {
-		return errors.Join(ErrClientGone, m.dst.ConnectionLost(work, m.to))
+		return errors.Join(ErrClientGone, m.dst.ConnectionLost(work, m.name))
 	} else if err != nil {
 		return m.cancel(work, err)
 	}
@@ -197,7 +190,7 @@ func (m *migration) complete(ctx, work context.Context) error {
 	case m.src.dead():
 		return ErrHostGone
 	case errors.Is(err, ErrClientGone):
-		return errors.Join(err, m.dst.ConnectionLost(work, m.to), m.forget(work))
+		return errors.Join(err, m.dst.ConnectionLost(work, m.name), m.forget(work))
 	case err != nil:
 		err = errors.Join(err, m.finishCancelled(work))
 	default:

@@ -11,7 +11,7 @@ import (
 
 // onDest runs fn with the destination's guest, if that is there still and has the job.
 func (m *migration) onDest(ctx context.Context, fn func() error) error {
-	return m.dst.withGuest(ctx, m.to, func() error {
+	return m.dst.withGuest(ctx, m.name, func() error {
 		if err := m.dst.still(ctx, &m.in, migrationIn); err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func (m *migration) takeOver() error {
 		if err != nil {
 			return err
 		}
-		if err := m.dst.keep(def, m.to); err != nil {
+		if err := m.dst.keep(def, m.name); err != nil {
 			return err
 		}
 	}
@@ -119,11 +119,11 @@ func (m *migration) offline(ctx, work context.Context) error {
 		err = m.sameHost()
 	}
 	if err == nil {
-		err = m.dst.withGuest(work, m.to, func() error {
+		err = m.dst.withGuest(work, m.name, func() error {
 			if err := m.dst.addable(work, m.xml); err != nil {
 				return err
 			}
-			return m.dst.keep(m.xml, m.to)
+			return m.dst.keep(m.xml, m.name)
 		})
 	}
 	if err != nil {

@@ -60,24 +60,10 @@ func (o MigrateOptions) unsafe(dom *libvirtxml.Domain, oldQEMU bool) error {
 	return nil
 }
 
-// refused is libvirt's objection to options that do not go together.
+// refused rejects post-copy for a guest that is not running. The fake does not validate other combinations of options.
 func (o MigrateOptions) refused(paused bool) error {
-	const invalid, unsupported = "Requested operation is not valid: ", "argument unsupported: "
-	for _, rule := range []struct {
-		broken bool
-		why    string
-	}{
-		{o.Tunnelled && !o.P2P, invalid + "cannot perform tunnelled migration without using peer2peer flag"},
-		{o.PostCopy && (o.Offline || o.Suspend || paused), unsupported + "post-copy migration is not supported with non-live or paused migration"},
-		{o.PostCopy && o.Tunnelled, unsupported + "post-copy is not supported with tunnelled migration"},
-		{o.Offline && o.CopyStorageAll, invalid + "offline migration cannot handle non-shared storage"},
-		{o.Offline && !o.Persistent, invalid + "offline migration must be specified with the persistent flag set"},
-		{o.Offline && o.Tunnelled, invalid + "tunnelled offline migration does not make sense"},
-		{o.CopyStorageAll && o.Tunnelled, "Operation not supported: migration of non-shared storage is not supported with tunnelled migration and this QEMU"},
-	} {
-		if rule.broken {
-			return errors.New(rule.why)
-		}
+	if o.PostCopy && (o.Offline || o.Suspend || paused) {
+		return errors.New("argument unsupported: post-copy migration is not supported with non-live or paused migration")
 	}
 	return nil
 }

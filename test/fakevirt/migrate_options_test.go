@@ -69,29 +69,6 @@ func TestPausedGuestArrivesPaused(t *testing.T) {
 	assert.Equal(t, "- | paused user", p.states())
 }
 
-func TestNewNameOnTheDestination(t *testing.T) {
-	t.Parallel()
-	p := newPair(t)
-	require.NoError(t, p.migrate(MigrateOptions{DName: "vm2", Persistent: true}, "", nil))
-	require.Len(t, p.b.calls, 4)
-	for _, call := range p.b.calls {
-		assert.Equal(t, "vm2", call.Guest)
-		assert.Equal(t, "vm2", parse(t, call.XML).Name)
-	}
-	for _, call := range p.a.calls {
-		assert.Equal(t, "vm1", call.Guest)
-	}
-	assert.Equal(t, Guest{Name: "vm2", UUID: uuid1, ID: 1, State: "running", PID: 5000001}, p.b.guest("vm2"))
-	def, err := p.b.definition("vm2")
-	require.NoError(t, err)
-	assert.Equal(t, "vm2", def.Name)
-	// Its old name still has its uuid on the source.
-	require.EqualError(t, Migrate(ctx, p.b.Host, p.a.Host, "vm2", MigrateOptions{}),
-		"operation failed: domain 'vm1' is already defined with uuid "+uuid1)
-	require.NoError(t, Migrate(ctx, p.b.Host, p.a.Host, "vm2", MigrateOptions{DName: "vm1", UndefineSource: true}))
-	assert.Equal(t, "running migrated | -", p.states())
-}
-
 func TestOfflineMigration(t *testing.T) {
 	t.Parallel()
 	o := MigrateOptions{Offline: true, Persistent: true}
@@ -152,22 +129,6 @@ func TestOfflineMigration(t *testing.T) {
 
 func TestMigrationRefusedByLibvirt(t *testing.T) {
 	t.Parallel()
-	const invalid = "Requested operation is not valid: "
-	for want, o := range map[string]MigrateOptions{
-		invalid + "cannot perform tunnelled migration without using peer2peer flag":          {Tunnelled: true},
-		invalid + "offline migration must be specified with the persistent flag set":         {Offline: true},
-		invalid + "offline migration cannot handle non-shared storage":                       {Offline: true, Persistent: true, CopyStorageAll: true},
-		invalid + "tunnelled offline migration does not make sense":                          {Offline: true, Persistent: true, P2P: true, Tunnelled: true},
-		"argument unsupported: post-copy is not supported with tunnelled migration":          {P2P: true, Tunnelled: true, PostCopy: true},
-		"argument unsupported: post-copy migration is not supported with non-live or paused": {PostCopy: true, Suspend: true},
-		"migration of non-shared storage is not supported with tunnelled migration and this": {P2P: true, Tunnelled: true, CopyStorageAll: true},
-		`XML error: invalid domain name "a/b"`:                                               {DName: "a/b"},
-	} {
-		p := newPair(t)
-		assert.Contains(t, virsh(t, p.migrate(o, "", nil)), want)
-		assert.Empty(t, p.take())
-		assert.Equal(t, "running booted | -", p.states())
-	}
 	t.Run("same host", func(t *testing.T) {
 		t.Parallel()
 		p := newPair(t)
@@ -185,12 +146,12 @@ func TestMigrationRefusedByLibvirt(t *testing.T) {
 		err := Migrate(ctx, p.a.Host, p.b.Host, "vm9", MigrateOptions{})
 		assert.Equal(t, "error: failed to get domain 'vm9'\nerror: Domain not found: no domain with matching name 'vm9'\n", virsh(t, err))
 		require.NoError(t, p.a.Destroy(ctx, "vm1"))
-		require.EqualError(t, p.migrate(MigrateOptions{}, "", nil), invalid+"domain is not running")
+		require.EqualError(t, p.migrate(MigrateOptions{}, "", nil), "Requested operation is not valid: domain is not running")
 	})
 	t.Run("duplicate", func(t *testing.T) {
 		t.Parallel()
 		for other, want := range map[string]string{
-			domain("vm1", uuid1, ""):                                  invalid + "domain 'vm1' is already active",
+			domain("vm1", uuid1, ""):                                  "Requested operation is not valid: domain 'vm1' is already active",
 			domain("vm1", "99999999-2222-3333-4444-555555555555", ""): "operation failed: domain 'vm1' already exists with uuid 99999999-2222-3333-4444-555555555555",
 			domain("vm5", uuid1, ""):                                  "operation failed: domain 'vm5' is already defined with uuid " + uuid1,
 		} {

@@ -29,14 +29,14 @@ func (m *migration) prepare(ctx, work context.Context) error {
 		return err
 	}
 	// The status file says as much from now on.
-	defer m.dst.unsetArriving(m.to)
+	defer m.dst.unsetArriving(m.name)
 	for _, stage := range []struct {
 		do   func(context.Context) error
 		then Step
 	}{
 		{m.up.prepare, StepPrepareHook}, {m.up.start, StepStartHook}, {m.up.exec, StepLaunched}, {m.up.started, ""},
 	} {
-		err := m.dst.withGuest(work, m.to, func() error {
+		err := m.dst.withGuest(work, m.name, func() error {
 			if err := m.here(work); err != nil {
 				return err
 			}
@@ -65,8 +65,7 @@ func (m *migration) preparing(ctx, work context.Context, s Step) error {
 
 // hookMigrate calls the hook `migrate`, whose standard output, if any, replaces the XML.
 func (m *migration) hookMigrate(ctx context.Context) error {
-	m.xml.Name = m.to
-	out, err := m.dst.filter(ctx, m.to, "migrate", "begin", "-", m.dst.xmlOf(m.xml))
+	out, err := m.dst.filter(ctx, m.name, "migrate", "begin", "-", m.dst.xmlOf(m.xml))
 	if err != nil || strings.TrimSpace(out) == "" {
 		return err
 	}
@@ -92,7 +91,7 @@ func (m *migration) hookMigrate(ctx context.Context) error {
 // earlier. While the hook `migrate` ran it could be started.
 func (m *migration) arrive(ctx context.Context) error {
 	h := m.dst
-	return h.withGuest(ctx, m.to, func() error {
+	return h.withGuest(ctx, m.name, func() error {
 		if err := h.addable(ctx, m.xml); err != nil {
 			return err
 		}
@@ -105,7 +104,7 @@ func (m *migration) arrive(ctx context.Context) error {
 		m.in = status{State: "paused", Reason: "starting up", Domain: dom}
 		m.arrived(phasePrepare)
 		m.up = &startup{h: h, s: &m.in, incoming: true}
-		return h.setArriving(m.to)
+		return h.setArriving(m.name)
 	})
 }
 
@@ -148,7 +147,7 @@ func (h *Host) addable(ctx context.Context, dom *libvirtxml.Domain) error {
 
 // here reports what has become of the guest while it was not locked.
 func (m *migration) here(ctx context.Context) error {
-	if m.dst.dead() || !m.dst.arriving(m.to) {
+	if m.dst.dead() || !m.dst.arriving(m.name) {
 		return ErrHostGone
 	}
 	if m.in.PID == 0 {
@@ -158,7 +157,7 @@ func (m *migration) here(ctx context.Context) error {
 }
 
 func (m *migration) prepareFailed(ctx context.Context) error {
-	return others(m.dst.withGuest(ctx, m.to, func() error {
+	return others(m.dst.withGuest(ctx, m.name, func() error {
 		if err := m.here(ctx); err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ func (m *migration) performFailed(ctx context.Context, cause error) error {
 	case m.src.dead():
 		return ErrHostGone
 	case errors.Is(cause, ErrClientGone):
-		return errors.Join(cause, m.dst.ConnectionLost(ctx, m.to), m.giveUp(ctx, ""))
+		return errors.Join(cause, m.dst.ConnectionLost(ctx, m.name), m.giveUp(ctx, ""))
 	case m.o.P2P:
 		// One job from Begin to Confirm.
 		return errors.Join(cause, m.finishCancelled(ctx), m.giveUp(ctx, phaseCancelled))

@@ -178,9 +178,6 @@ func (h *Host) endWith(ctx context.Context, s *status, why string, between func(
 		return err
 	}
 	released(s.Domain)
-	if h.o.NoReasons {
-		why = "-"
-	}
 	_ = h.hook(ctx, name, "release", "end", why, h.xmlOf(s.Domain))
 	return nil
 }

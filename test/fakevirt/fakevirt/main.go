@@ -61,7 +61,6 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	flags.StringVar(&o.Name, "host", o.Name, "the host's name (FAKEVIRT_HOST)")
 	flags.StringVar(&hook, "hook", hook, "the hook; none: not called (FAKEVIRT_HOOK)")
 	flags.StringVar(&c.peers, "peers", env["FAKEVIRT_PEERS"], "folder of the other hosts' environments (FAKEVIRT_PEERS)")
-	flags.BoolVar(&o.NoReasons, "no-reasons", o.NoReasons, "be libvirt before 10.5 (FAKEVIRT_NO_REASONS)")
 	flags.String("c", "", "connection URI; ignored")
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -100,7 +99,6 @@ func environment(environ []string) (env map[string]string, hook []string) {
 func options(env map[string]string) fakevirt.Options {
 	return fakevirt.Options{
 		Dir: env["FAKEVIRT_DIR"], Root: env["FAKEVIRT_ROOT"], RunDir: env["FAKEVIRT_RUN"], Name: env["FAKEVIRT_HOST"],
-		NoReasons: env["FAKEVIRT_NO_REASONS"] != "",
 	}
 }
 

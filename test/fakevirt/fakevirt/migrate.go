@@ -30,7 +30,6 @@ func (c *cli) migrate(ctx context.Context, args []string) error {
 	for _, name := range []string{"live", "verbose", "auto-converge"} {
 		flags.Bool(name, false, "")
 	}
-	flags.StringVar(&o.DName, "dname", "", "")
 	flags.Int("auto-converge-initial", 0, "")
 	var names []string
 	for rest := args; ; {
