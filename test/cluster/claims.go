@@ -9,8 +9,7 @@ import (
 	"virtlvm/test/san"
 )
 
-// Members opts the hosts in to claim the volumes of a VG without lvmlockd, each with all of
-// them as its members.
+// Members enables unsafe_claims for a VG on the given hosts, with all of them as members.
 func (c *Cluster) Members(vg string) {
 	for _, h := range c.Hosts {
 		h.setMembers(vg, sortedKeys(c.Hosts)...)
@@ -34,8 +33,8 @@ func (h *Host) claims() map[string][]string {
 	return h.members
 }
 
-// table is what every host has: SAN.Table, where what the host claims counts as the lock of
-// a volume without lvmlockd. Volumes that nothing guards are left out.
+// table is SAN.Table, in which a host's claim counts as the lock of a volume without lvmlockd. It omits unprotected
+// volumes.
 func (c *Cluster) table() (map[string][]san.Held, error) {
 	table, err := c.SAN.Table()
 	if err != nil {
@@ -60,7 +59,7 @@ func (c *Cluster) table() (map[string][]san.Held, error) {
 	return table, nil
 }
 
-// claimed are the claims of the holds, by "vg/lv".
+// claimed returns the mode that the holds claim, by "vg/lv".
 func (m *Memory) claimed() map[string]model.LockMode {
 	m.mu.Lock()
 	defer m.mu.Unlock()

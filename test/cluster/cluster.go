@@ -1,6 +1,5 @@
-// Package cluster runs the engines of many hosts in one process: the real activation
-// engine, LVM, lease and guest code and database, on the fake SAN and a fake libvirt whose
-// hook calls go to the engine directly. Everything is in a folder of the test.
+// Package cluster runs the daemons of several hosts in one process. It uses the real components and wiring on a fake
+// SAN and a fake libvirt, whose hooks call the engine directly. All files are in a temporary directory.
 package cluster
 
 import (
@@ -28,10 +27,10 @@ import (
 	"virtlvm/test/san"
 )
 
-// orphanPID stands for the process of Host.orphan.
+// orphanPID is the process ID of Host.orphan.
 const orphanPID = 77
 
-// TB is what a cluster needs of its test: a *testing.T, or a *rapid.T.
+// TB is the part of *testing.T and *rapid.T that a cluster needs.
 type TB interface {
 	Helper()
 	Cleanup(func())
@@ -48,68 +47,67 @@ type Cluster struct {
 	T     TB
 	SAN   *san.SAN
 	Hosts map[string]*Host
-	// Cut says whether a call between two hosts is lost, Lost whether its answer is; nil: none.
+	// Cut reports whether a request between two hosts is dropped, and Lost whether its response is. Both may be nil.
 	Cut, Lost Setting[func(from, to, path string) bool]
-	// Tamper changes what a host answers another; nil: nothing is.
+	// Tamper changes the response to a peer call. It may be nil.
 	Tamper Setting[func(path string, answer any) (any, error)]
-	// At is told of each place where a daemon touches the world: it may wait there, or kill
-	// the daemon. Nil: nobody is told. See Point.
+	// At is called at each Point, and may block or kill the daemon there. It may be nil.
 	At Setting[func(ctx context.Context, d *Daemon, p Point)]
-	// Spy is told of each hook call; may be nil.
+	// Spy observes each hook call. It may be nil.
 	Spy Setting[func(host string, call fakevirt.HookCall)]
-	// Granted is told of the domain that a `migrate` hook gives back; may be nil.
+	// Granted receives the domain XML that a `migrate` hook returns. It may be nil.
 	Granted func(host, guest string, xml []byte)
-	// Pause is told where several operations may go on at the same time: when a daemon has
-	// died, or a hook has waited long enough. It may wait. Nil: nobody is told.
+	// Pause is called where several operations may resume at once: after the death of a daemon, or when a hook times
+	// out. It may block, and may be nil.
 	Pause func(ctx context.Context, what string)
 	// Commands connects the commands of a daemon to fakes; nil in a test without commands.
 	Commands Setting[func(*Daemon, *deps.Deps)]
 	// Inbox receives the notifications of all hosts.
 	Inbox Inbox
-	// Net carries the calls between hosts; nil: they go straight to the other engine.
+	// Net transports peer calls. If it is nil, they are delivered directly.
 	Net Setting[Net]
 	o   Options
 
 	watch  sync.Mutex
-	guests map[string]Guest                      // those that are watched, by name
+	guests map[string]Guest                      // the watched guests, by name
 	runs   map[string]map[string]fakevirt.Change // status files by host and guest
 	skew   atomic.Int64                          // nanoseconds that the clock runs ahead
 }
 
-// Options of a cluster.
+// Options configures a cluster.
 type Options struct {
 	Hosts []string
 	VGs   []san.VGSpec // default vg_san and the plain vg_plain
-	// Memory keeps the journals in memory, which costs less than SQLite, and asks the SAN
-	// for devices instead of reading /sys; see memory.go.
+	// Memory keeps the journals in memory, which is faster than SQLite, and reads devices from the SAN instead of /sys;
+	// see memory.go.
 	Memory bool
 	// Timeout of one LVM command; default 20 s.
 	Timeout time.Duration
-	// Patience of a hook with a daemon that is down, or does not answer; 0: it gives up at
-	// once where the daemon is down, and never where it is slow.
+	// Patience is how long a hook waits for a daemon that is down or does not respond. With 0, it fails at once if the
+	// daemon is down, and waits indefinitely for a slow one.
 	Patience time.Duration
-	// Lock is fakevirt's; nil: its own.
+	// Lock replaces the guest lock of fakevirt. It may be nil.
 	Lock func(host, name string) (unlock func(), err error)
-	// Documents are fakevirt's; nil: the cluster's own.
+	// Documents replaces the cluster's store of XML documents. It may be nil.
 	Documents *fakevirt.Documents
-	// IgnoredReboot is fakevirt's.
+	// IgnoredReboot is passed to fakevirt.Options.
 	IgnoredReboot bool
-	// Changed is told of what fakevirt changes; see fakevirt.Options.
+	// Changed observes the changes that fakevirt makes; see fakevirt.Options.
 	Changed func(host string, c fakevirt.Change)
-	// After is the engines' clock; nil: time.After.
+	// After replaces time.After in the engines. It may be nil.
 	After func(d *Daemon, pause time.Duration) <-chan time.Time
-	// Break replaces what an engine is given, and Tamper what a hook tells it, to see that
-	// the tests notice; may be nil.
+	// Break alters the dependencies of an engine, and Tamper its hook calls, to prove that the tests detect faults.
+	// Both may be nil.
 	Break  func(d *Daemon, deps *engine.Deps)
 	Tamper func(h *Host, call *api.HookCall)
 }
 
-// Host is one host: its libvirt, and its daemon while that runs.
+// Host is a host with its libvirt and its daemon.
 type Host struct {
 	Name string
 	LVM  *san.Host
 	Virt *fakevirt.Host
-	// Skew is how far its wall clock is from the others'.
+	// Skew is the offset of the host's wall clock.
 	Skew Setting[time.Duration]
 
 	c        *Cluster
@@ -122,37 +120,35 @@ type Host struct {
 	scope    Setting[func(string) bool]
 	// timeout of one LVM command.
 	timeout Setting[time.Duration]
-	// mortal, where not nil, stands between the next daemon and what it changes, so that a
-	// test can end it half-way.
+	// mortal, if not nil, wraps the side effects of the next daemon, so that a test can kill it between them.
 	mortal mortal
 	// processes contains the run.Process of each live program of `virtlvm run`.
 	processes sync.Map
-	// orphan is a command of an earlier daemon that still runs, nil when there is none.
+	// orphan is an LVM command that has outlived an earlier daemon, or nil.
 	orphan Setting[func() []string]
 	glass  atomic.Bool
 	retain atomic.Bool     // [locks] release = "retain"
-	alone  Setting[string] // why it knows no other host, "" if it does
+	alone  Setting[string] // why the host has no peers, or ""
 	report atomic.Bool     // [migration] leftover = "report"
-	// unguarded: it has no watchdog. goingDown: it is shutting down.
+	// unguarded is set if the host has no watchdog, and goingDown while it shuts down.
 	unguarded, goingDown atomic.Bool
 	// release is the commit of an earlier release whose peer protocol it speaks, or "".
 	release Setting[string]
-	// abortJob is its libvirt's, for a test to stand before it.
+	// abortJob lets a test intercept the abort of a libvirt job.
 	abortJob      Setting[func(ctx context.Context, uuid string) error]
 	abortBlockJob Setting[func(ctx context.Context, uuid, target string) error]
-	// members of each VG with unsafe_claims; fenceStatus is the site's command.
+	// members lists the members of each VG with unsafe_claims. fenceStatus stands for peers.fence_status.
 	members     map[string][]string
 	fenceStatus Setting[func(host string) (bool, error)]
-	programs    programs // those that the daemon has run
-	memory      *Memory  // the journal, where that is in memory
+	programs    programs // what the daemon has run
+	memory      *Memory  // the journal, with Options.Memory
 	mu          sync.Mutex
-	daemon      *Daemon       // nil: it is down
-	up          chan struct{} // closed when it comes up
+	daemon      *Daemon       // nil while it is down
+	up          chan struct{} // closed when the daemon has started
 	spool       []api.HookCall
 }
 
-// New makes a cluster with the shared VG vg_san, the plain VG vg_plain and running
-// daemons.
+// New creates a cluster with the shared VG vg_san, the plain VG vg_plain and running daemons.
 func New(t TB, hosts ...string) *Cluster {
 	t.Helper()
 	c := NewWith(t, Options{Hosts: hosts})
@@ -162,7 +158,7 @@ func New(t TB, hosts ...string) *Cluster {
 	return c
 }
 
-// NewWith makes a cluster whose daemons are down.
+// NewWith creates a cluster whose daemons are not started.
 func NewWith(t TB, o Options) *Cluster {
 	t.Helper()
 	if o.VGs == nil {
@@ -187,8 +183,7 @@ func NewWith(t TB, o Options) *Cluster {
 	return c
 }
 
-// scratch is a folder in memory where there is one: the databases of many hosts, synced at
-// every step, would wait for a disk most of the time.
+// scratch returns a directory on tmpfs if possible. On a disk, the journals would spend most of the time in fsync.
 func scratch(t TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "virtlvm-cluster-")
@@ -247,7 +242,7 @@ func (c *Cluster) newHost(name string) *Host {
 // now is the host's wall clock.
 func (h *Host) now() time.Time { return h.c.Now().Add(h.Skew.Get()) }
 
-// Engine of the running daemon.
+// Engine returns the engine of the running daemon.
 func (h *Host) Engine() *Engine {
 	d := h.Daemon()
 	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
@@ -264,10 +259,10 @@ func (h *Host) Locks() *holders.Locks {
 // Node returns the components of the latest daemon, which may be dead.
 func (h *Host) Node() *node.Node { return h.node.Get() }
 
-// Store of the running daemon.
+// Store returns the journal of the running daemon.
 func (h *Host) Store() *journal.Store { return h.Node().Store }
 
-// Daemon is the running daemon, nil where it is down.
+// Daemon returns the running daemon, or nil.
 func (h *Host) Daemon() *Daemon {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -276,11 +271,10 @@ func (h *Host) Daemon() *Daemon {
 
 func (h *Host) bootID() string { return fmt.Sprintf("%s-boot-%d", h.Name, h.boot) }
 
-// uptime is the same clock for libvirt's hooks and the daemon; that of a
-// host that has been up for long, and never goes back, at midnight either.
+// uptime is the monotonic clock that the hooks and the daemon share. It starts long after boot.
 func (h *Host) uptime() time.Duration { return h.c.Now().Sub(time.Unix(0, 0)) }
 
-// PowerCut kills the host: daemon, guests, local locks; its leases stay.
+// PowerCut kills the daemon and the guests, and drops the local locks. The leases remain until they expire.
 func (h *Host) PowerCut() {
 	h.StopDaemon()
 	h.qemus.EndAll()
@@ -291,7 +285,7 @@ func (h *Host) PowerCut() {
 	delete(h.c.runs, h.Name)
 }
 
-// Boot brings the host back with its lockspaces started and its daemon running.
+// Boot starts the host, its lockspaces and its daemon.
 func (h *Host) Boot() {
 	h.PowerOn()
 	h.StartDaemon()
@@ -315,7 +309,7 @@ func (h *Host) RestartLibvirtd(ctx context.Context) error {
 	return h.Virt.Reconnect(ctx)
 }
 
-// Run runs an LVM command on the host as an operator would.
+// Run runs an LVM command on the host, bypassing the daemon.
 func (h *Host) Run(argv ...string) (string, error) {
 	return h.RunContext(context.Background(), argv...)
 }
@@ -326,16 +320,16 @@ func (h *Host) RunContext(ctx context.Context, argv ...string) (string, error) {
 	return string(res.Stdout) + string(res.Stderr), err
 }
 
-// Mode is the lock the host has on a volume of vg_san: "ex", "sh", "un" or "".
+// Mode returns the host's lock on a volume of vg_san: "ex", "sh", "un" or "".
 func (h *Host) Mode(lv string) string { return h.LVM.LockMode("vg_san", lv) }
 
-// mortal wraps what a daemon changes things by.
+// mortal wraps the dependencies through which a daemon has side effects.
 type mortal interface {
 	runner(run.Runner) run.Runner
 	journal(env.Journal) env.Journal
 }
 
-// lockedBuffer takes the log of a host.
+// lockedBuffer collects the log of a host.
 type lockedBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -353,14 +347,14 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// Disk is a disk of a guest for XML.
+// Disk describes a disk for XML.
 type Disk struct {
 	Path   string // or LV name in vg_san
 	Format string // default raw
 	Extra  string // further elements, such as <shareable/>
 }
 
-// XML makes a domain document.
+// XML returns a domain document.
 func XML(name, uuid string, disks ...Disk) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><memory unit='MiB'>48</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>\n", name, uuid)
@@ -378,5 +372,5 @@ func XML(name, uuid string, disks ...Disk) []byte {
 	return []byte(b.String())
 }
 
-// UUID makes a uuid from a number.
+// UUID derives a UUID from a number.
 func UUID(n int) string { return fmt.Sprintf("11111111-2222-4333-8444-%012d", n) }

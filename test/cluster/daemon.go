@@ -31,7 +31,7 @@ type Daemon struct {
 	dead    chan struct{} // closed by Kill
 }
 
-// Launch starts the daemon and waits for nothing.
+// Launch starts the daemon without waiting for it.
 func (h *Host) Launch() *Daemon {
 	t := h.c.T
 	t.Helper()
@@ -55,7 +55,7 @@ func (h *Host) Launch() *Daemon {
 	return d
 }
 
-// run is what virtlvmd does: holds, spool, then calls are taken.
+// run follows the start of virtlvmd: it loads the holds, drains the spool and then accepts requests.
 func (d *Daemon) run(ctx context.Context) {
 	defer close(d.done)
 	ctx = d.c.named(ctx, d.Host.Name+" daemon")
@@ -66,7 +66,7 @@ func (d *Daemon) run(ctx context.Context) {
 	d.engine.Run(ctx, time.Minute)
 }
 
-// watchSpool takes events that hooks spool while it runs.
+// watchSpool processes the events that hooks spool while the daemon runs.
 func (d *Daemon) watchSpool(ctx context.Context) {
 	const pause = 5 * time.Second
 	for {
@@ -82,7 +82,7 @@ func (d *Daemon) watchSpool(ctx context.Context) {
 	}
 }
 
-// drainSpool takes the events that lie in the spool; each stays there until it is taken.
+// drainSpool processes the spooled events, and removes each afterwards.
 func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 	h := d.Host
 	for {
@@ -102,15 +102,14 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 	}
 }
 
-// isAlive knows the processes of this host: its libvirtd, which is the test's own process,
-// and the LVM commands, which run in it.
+// isAlive reports whether a process of this host exists. Its libvirtd and its LVM commands run in the test's process.
 func (d *Daemon) isAlive(pid int, start uint64) bool {
 	h := d.Host
 	switch _, program := h.processes.Load(run.Process{PID: pid, Start: start}); {
 	case program:
 		return true
 	case d.gone():
-		return false // lets what waits for a process go on, to its end
+		return false // lets a goroutine that waits for the process exit
 	case pid == os.Getpid():
 		return start == h.libvirtdStart()
 	case pid == orphanPID:
@@ -144,7 +143,7 @@ func (d *Daemon) after(pause time.Duration) <-chan time.Time {
 	return time.After(pause)
 }
 
-// StartDaemon starts the daemon and waits for its first look.
+// StartDaemon starts the daemon and waits for its first reconciliation.
 func (h *Host) StartDaemon() {
 	t := h.c.T
 	t.Helper()
@@ -159,7 +158,7 @@ func (h *Host) StartDaemon() {
 	}, time.Minute, time.Millisecond)
 }
 
-// StopDaemon ends the daemon at once, as kill -9 does: nothing is finished.
+// StopDaemon kills the daemon, as kill -9 does, and waits for its goroutines.
 func (h *Host) StopDaemon() {
 	d := h.Daemon()
 	if d == nil {
@@ -172,7 +171,7 @@ func (h *Host) StopDaemon() {
 	}
 }
 
-// Kill is kill -9: nothing that it was about to do is done. It waits for nothing.
+// Kill is kill -9: the daemon has no further effect. It does not wait.
 func (d *Daemon) Kill() {
 	h := d.Host
 	h.mu.Lock()

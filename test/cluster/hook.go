@@ -9,7 +9,7 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// hook is what hooks/qemu does, without the process: verdicts, spooling, break-glass.
+// hook imitates hooks/qemu in process, including spooling and break-glass mode.
 func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResult {
 	if spy := h.c.Spy.Get(); spy != nil {
 		spy(h.Name, fc)
@@ -42,8 +42,8 @@ func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResu
 	return fakevirt.HookResult{}
 }
 
-// tell takes a call to the daemon and waits for its verdict; false: there was none. A verdict is asked for
-// once more where the daemon has ended in the midst of it.
+// tell sends a hook call to the daemon and returns the verdict, or false if there was none. It retries once if the
+// daemon dies during a call that needs a verdict.
 func (h *Host) tell(ctx context.Context, call api.HookCall) (verdict api.HookVerdict, told bool) {
 	if h.c.o.Patience > 0 {
 		var cancel context.CancelFunc
@@ -87,8 +87,7 @@ func (c *Cluster) pause(ctx context.Context, what string) {
 	}
 }
 
-// reach waits for a daemon that takes calls, as one does who connects to a socket that
-// systemd keeps open.
+// reach waits until a daemon accepts requests, like a client of a socket that systemd keeps open.
 func (h *Host) reach(ctx context.Context) *Daemon {
 	for {
 		h.mu.Lock()

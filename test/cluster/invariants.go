@@ -12,28 +12,27 @@ import (
 	"virtlvm/test/san"
 )
 
-// Guest is a guest as a test knows it.
+// Guest describes a guest for the invariants.
 type Guest struct {
 	Name, UUID string
 	XML        []byte
-	// Needs is the lock of each volume, "ex" or "sh", by "vg/lv".
+	// Needs is the required lock of each volume, "ex" or "sh", by "vg/lv".
 	Needs map[string]string
-	// Plugged are those that it needs as well where it has more than so many disks.
+	// Plugged are the further locks that it needs while it has more disks than Disks.
 	Plugged map[string]string
 	Disks   int
-	// Reads are those of them that nobody may write meanwhile on another host: they are
-	// read-only, or below an overlay.
+	// Reads are the volumes that no other host may write while it runs: read-only disks and backing volumes.
 	Reads map[string]bool
 }
 
-// Watch are the guests whose volumes Unsafe and Unsettled look at.
+// Watch adds guests to those that Unsafe and Unsettled check.
 func (c *Cluster) Watch(guests ...Guest) {
 	for _, g := range guests {
 		c.guests[g.Name] = g
 	}
 }
 
-// changed keeps what the status files say.
+// changed records the content of the status files.
 func (c *Cluster) changed(host string, change fakevirt.Change) {
 	c.watch.Lock()
 	defer c.watch.Unlock()
@@ -58,7 +57,7 @@ type qemu struct {
 // runsCPUs reports whether the guest can write.
 func (q qemu) runsCPUs() bool { return q.open && q.State == "running" }
 
-// alive are all QEMUs, by host and guest.
+// alive lists all QEMUs, sorted by host and guest.
 func (c *Cluster) alive() (all []qemu) {
 	c.watch.Lock()
 	defer c.watch.Unlock()
@@ -82,9 +81,8 @@ func (c *Cluster) alive() (all []qemu) {
 	return all
 }
 
-// Unsafe is what must never be seen at any moment, "" where all is well. Allowed says
-// whether two QEMUs may run although they use one volume: where libvirt lets them, see
-// docs/reference/limits.md.
+// Unsafe describes a violation of the safety invariants, which must hold at every moment, or returns "". allowed
+// reports whether libvirt itself has let two QEMUs run on one volume; see docs/reference/limits.md.
 func (c *Cluster) Unsafe(allowed func(a, b qemu) bool) string {
 	table, err := c.table()
 	if err != nil {
@@ -93,7 +91,7 @@ func (c *Cluster) Unsafe(allowed func(a, b qemu) bool) string {
 	return c.unsafe(table, allowed)
 }
 
-// unsafe is Unsafe, of what the hosts have.
+// unsafe is Unsafe for a given lock table.
 func (c *Cluster) unsafe(table map[string][]san.Held, allowed func(a, b qemu) bool) string {
 	if bad := beside(table); bad != "" {
 		return bad
@@ -121,7 +119,7 @@ func (c *Cluster) unsafe(table map[string][]san.Held, allowed func(a, b qemu) bo
 	return ""
 }
 
-// beside finds an exclusive lock that is not alone.
+// beside finds an exclusive lock that coexists with another lock.
 func beside(table map[string][]san.Held) string {
 	holders := map[string][]string{}
 	ex := map[string]bool{}
@@ -142,8 +140,7 @@ func beside(table map[string][]san.Held) string {
 	return ""
 }
 
-// together finds a volume that the CPUs of one QEMU can write while those of another use
-// it.
+// together finds a volume that one running QEMU can write while another uses it.
 func together(a, b qemu) string {
 	if !a.runsCPUs() || !b.runsCPUs() || a.host == b.host && a.guest.Name == b.guest.Name {
 		return ""
@@ -157,9 +154,8 @@ func together(a, b qemu) string {
 	return ""
 }
 
-// Unsettled lists what is not as it must be when nothing has happened for long, on the
-// hosts whose daemon runs: every volume as the guests here need it and not otherwise,
-// nothing pending, no problem, every command ended.
+// Unsettled lists deviations from the steady state on the hosts whose daemon runs. In that state, each volume has
+// exactly the lock that the local guests need, all commands have ended, and nothing is pending or reported.
 func (c *Cluster) Unsettled(ctx context.Context) (all []string) {
 	table, err := c.table()
 	if err != nil {
@@ -222,8 +218,7 @@ func (h *Host) openEnds(ctx context.Context, d *Daemon) (all []string) {
 	return all
 }
 
-// awaitSettled waits until nothing is unsettled, or too long. To look takes a while, so the
-// pauses grow.
+// awaitSettled polls Unsettled until it is empty or the time is up. Polling is expensive, so the pauses grow.
 func (c *Cluster) awaitSettled(patience time.Duration) {
 	pause := 500 * time.Millisecond
 	for end := time.Now().Add(patience); len(c.Unsettled(context.Background())) > 0 && time.Now().Before(end); pause += pause / 2 {

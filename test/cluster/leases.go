@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/san/lease"
 )
 
-// leases reads locks where the schedule says so: two that come to it at the same moment, since
-// one has waked the other, would get lvmlockd's turn as the processor pleases.
+// leases reads the locks at a point of the schedule. Otherwise, two goroutines that arrive together would reach
+// lvmlockd in an order that the Go scheduler chooses.
 type leases struct {
 	*lease.Reader
 	d *Daemon

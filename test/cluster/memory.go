@@ -16,8 +16,8 @@ import (
 	"virtlvm/test/san"
 )
 
-// devices are those of a host, from the SAN's memory: to read the files of /sys at each look
-// was a fifth of a simulation. TestDevicesAreAsInSys compares the two.
+// devices reads a host's devices from the SAN's memory, because reading /sys takes a fifth of a simulation's time.
+// TestDevicesAreAsInSys compares the two.
 type devices struct {
 	*lvm.LVM
 	host *san.Host
@@ -33,9 +33,8 @@ func (d devices) Devices() (map[string]lvm.Device, error) {
 	return byUUID, err
 }
 
-// Memory is a Journal that outlives the daemons and not the test. It does what the database
-// does with what it is given, as far as the engine can tell; TestMemoryIsAsTheDatabase
-// compares the two.
+// Memory is an in-memory Journal that survives daemon restarts. To the engine it behaves like the database;
+// TestMemoryIsAsTheDatabase compares the two.
 type Memory struct {
 	mu       sync.Mutex
 	last     int64
@@ -50,7 +49,7 @@ type Memory struct {
 
 func holdID(h model.Hold) [3]string { return [3]string{h.Owner, h.Volume.VG, h.Volume.LV} }
 
-// do is a transaction.
+// do runs a transaction.
 func (m *Memory) do(holds journal.HoldChange, fn func() error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,7 +98,7 @@ func (m *Memory) Running(_ context.Context, id int64, pid int, start uint64) err
 	})
 }
 
-// Finish records what came of a command.
+// Finish records the outcome of a command.
 func (m *Memory) Finish(_ context.Context, id int64, r journal.Result, holds journal.HoldChange, _ ...journal.Query) error {
 	return m.do(holds, func() error {
 		c, known := m.commands[id]
@@ -118,7 +117,7 @@ func (m *Memory) Finish(_ context.Context, id int64, r journal.Result, holds jou
 	})
 }
 
-// OpenCommands lists the commands without an end.
+// OpenCommands lists the unfinished commands.
 func (m *Memory) OpenCommands(context.Context) (all []journal.OpenCommand, err error) {
 	err = m.do(journal.HoldChange{}, func() error {
 		for _, c := range m.commands {
@@ -134,15 +133,15 @@ func (m *Memory) OpenCommands(context.Context) (all []journal.OpenCommand, err e
 	return all, err
 }
 
-// Command is not needed of a journal in memory: only its id is known.
+// Command returns only the ID, because the engine needs no more.
 func (m *Memory) Command(_ context.Context, id int64) (api.Command, error) {
 	return api.Command{ID: id}, nil
 }
 
-// AddQueries forgets them.
+// AddQueries discards the queries.
 func (m *Memory) AddQueries(context.Context, []journal.Query) error { return nil }
 
-// Holds lists all of them.
+// Holds lists all holds.
 func (m *Memory) Holds(context.Context) (all []model.Hold, err error) {
 	err = m.do(journal.HoldChange{}, func() error {
 		for _, h := range m.holds {
@@ -156,12 +155,12 @@ func (m *Memory) Holds(context.Context) (all []model.Hold, err error) {
 	return all, err
 }
 
-// ChangeHolds changes some of them.
+// ChangeHolds updates some holds.
 func (m *Memory) ChangeHolds(_ context.Context, change journal.HoldChange) error {
 	return m.do(change, func() error { return nil })
 }
 
-// ReplaceHolds replaces them all.
+// ReplaceHolds replaces all holds.
 func (m *Memory) ReplaceHolds(_ context.Context, all []model.Hold) error {
 	return m.do(journal.HoldChange{Put: all}, func() error {
 		clear(m.holds)
@@ -169,7 +168,7 @@ func (m *Memory) ReplaceHolds(_ context.Context, all []model.Hold) error {
 	})
 }
 
-// AddHookCall records a call.
+// AddHookCall records a hook call.
 func (m *Memory) AddHookCall(_ context.Context, call api.HookCall) (id int64, err error) {
 	err = m.do(journal.HoldChange{}, func() error {
 		m.last++
@@ -182,7 +181,7 @@ func (m *Memory) AddHookCall(_ context.Context, call api.HookCall) (id int64, er
 	return id, err
 }
 
-// HookCalls lists the newest.
+// HookCalls lists the newest hook calls.
 func (m *Memory) HookCalls(_ context.Context, limit int, guest string) ([]api.HookRecord, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -195,7 +194,7 @@ func (m *Memory) HookCalls(_ context.Context, limit int, guest string) ([]api.Ho
 	return all, nil
 }
 
-// FinishHookCall records its verdict.
+// FinishHookCall records the verdict of a hook call.
 func (m *Memory) FinishHookCall(_ context.Context, id int64, _ journal.HookVerdict, _ []journal.Query, holds journal.HoldChange) error {
 	return m.do(holds, func() error {
 		delete(m.running, id)
@@ -203,7 +202,7 @@ func (m *Memory) FinishHookCall(_ context.Context, id int64, _ journal.HookVerdi
 	})
 }
 
-// InterruptHookCalls ends those that an earlier daemon left.
+// InterruptHookCalls ends the hook calls that an earlier daemon left unfinished.
 func (m *Memory) InterruptHookCalls(context.Context) error {
 	return m.do(journal.HoldChange{}, func() error {
 		clear(m.running)
@@ -211,7 +210,7 @@ func (m *Memory) InterruptHookCalls(context.Context) error {
 	})
 }
 
-// Fenced lists the hosts that are declared off.
+// Fenced lists the hosts that are declared fenced.
 func (m *Memory) Fenced(context.Context) (all []model.Fenced, err error) {
 	err = m.do(journal.HoldChange{}, func() error {
 		for _, host := range sortedKeys(m.fenced) {
@@ -222,7 +221,7 @@ func (m *Memory) Fenced(context.Context) (all []model.Fenced, err error) {
 	return all, err
 }
 
-// PutFenced declares a host off.
+// PutFenced declares a host fenced.
 func (m *Memory) PutFenced(_ context.Context, f model.Fenced) error {
 	return m.do(journal.HoldChange{}, func() error {
 		if m.fenced == nil {
@@ -233,7 +232,7 @@ func (m *Memory) PutFenced(_ context.Context, f model.Fenced) error {
 	})
 }
 
-// DropFenced forgets the declaration.
+// DropFenced withdraws that declaration.
 func (m *Memory) DropFenced(_ context.Context, host string) error {
 	return m.do(journal.HoldChange{}, func() error {
 		delete(m.fenced, host)
@@ -255,16 +254,16 @@ func (m *Memory) HandoffSteps(_ context.Context, guest string, limit int) (all [
 	return all, err
 }
 
-// Prune has nothing to forget.
+// Prune does nothing.
 func (m *Memory) Prune(context.Context, time.Time) (bool, error) { return false, nil }
 
-// Health is good.
+// Health always succeeds.
 func (m *Memory) Health(context.Context) error { return nil }
 
-// Generation is always the first.
+// Generation is constant.
 func (m *Memory) Generation() int { return 0 }
 
-// left lists what has not ended: commands and hook calls.
+// left lists the unfinished commands and hook calls.
 func (m *Memory) left() (all []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

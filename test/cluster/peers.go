@@ -14,12 +14,12 @@ import (
 	"virtlvm/internal/peer"
 )
 
-// Net carries a request from one host to another and back. The error is an *api.Error.
+// Net transports a peer request and its response. The error is an *api.Error.
 type Net interface {
 	Call(ctx context.Context, from, to, path string, body []byte) (answer []byte, err error)
 }
 
-// peers are the other hosts as one life of a daemon reaches them, under its host's name.
+// peers is the peer transport of one daemon process.
 type peers struct{ d *Daemon }
 
 // Call implements env.Peers.
@@ -67,16 +67,16 @@ func unreachable(host string) error {
 	return api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: no answer", host))
 }
 
-// brokenOff is a request that has left and whose answer did not come.
+// brokenOff is the error for a request that was sent and not answered.
 func brokenOff(host string) error {
 	return api.NewError(api.KindUnknown, fmt.Sprintf("%s may or may not have done it: the connection broke off", host))
 }
 
-// serve takes a request of another host, as virtlvmd does on its peer socket.
+// serve handles a request from another host, like the peer socket of virtlvmd.
 func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byte, error) {
 	d := h.Daemon()
 	if _, off := os.Stat(h.Virt.RunDir()); d == nil && off == nil && h.c.o.Patience > 0 {
-		// The socket is systemd's: who comes while the daemon is started again waits.
+		// systemd keeps the socket open, so a client waits while the daemon restarts.
 		waiting, done := context.WithTimeout(ctx, 5*time.Second)
 		d = h.reach(waiting)
 		done()
@@ -90,7 +90,7 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byt
 	}
 	answered := make(chan result, 1)
 	ctx, end := context.WithCancel(ctx)
-	defer end() // whoever waits in a daemon that has been killed waits no longer
+	defer end() // ends the handler when the daemon is killed
 	go func() {
 		select {
 		case <-d.serving:
@@ -136,7 +136,7 @@ func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (an
 	return answer, err
 }
 
-// answer makes what goes back of what the engine said.
+// answer encodes the result of a handler.
 func (h *Host) answer(path string) func(any, error) ([]byte, error) {
 	return func(answer any, err error) ([]byte, error) {
 		if tamper := h.c.Tamper.Get(); err == nil && tamper != nil {

@@ -14,10 +14,10 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Point is a place where a daemon touches the world, just before it does so or just after.
+// Point is the moment just before or after a daemon accesses something outside its process.
 type Point struct {
-	// Kind is "journal", "change" or "look" (a program that does so), "call" (of another
-	// host), or "answer" (to a hook or to another host).
+	// Kind is "journal", "change" (a program with side effects), "look" (a query), "call" (a peer call), or "answer"
+	// (to a hook or a peer).
 	Kind  string
 	What  string
 	After bool
@@ -30,7 +30,7 @@ func (p Point) String() string {
 	return p.Kind + " " + p.What
 }
 
-// at tells the test, and ends the goroutine if the daemon is dead by then.
+// at reports a point to the test, and ends the goroutine if the daemon is dead afterwards.
 func (d *Daemon) at(ctx context.Context, p Point) {
 	d.alive()
 	if at := d.c.At.Get(); at != nil {
@@ -39,7 +39,7 @@ func (d *Daemon) at(ctx context.Context, p Point) {
 	}
 }
 
-// around is at before and after something is done.
+// around reports the points before and after an access.
 func around[A any](ctx context.Context, d *Daemon, kind, what string, do func() A) A {
 	d.at(ctx, Point{Kind: kind, What: what})
 	a := do()
@@ -47,8 +47,7 @@ func around[A any](ctx context.Context, d *Daemon, kind, what string, do func() 
 	return a
 }
 
-// pointJournal is a Journal of one life of a daemon. Each method that writes is one
-// transaction.
+// pointJournal is the Journal of one daemon process. Each method that writes is one transaction.
 type pointJournal struct {
 	env.Journal
 	d *Daemon
@@ -95,7 +94,7 @@ func (j pointJournal) Fenced(ctx context.Context) ([]model.Fenced, error) {
 	return j.Journal.Fenced(ctx)
 }
 
-// ReplaceHolds is no point: the engine has its lock meanwhile.
+// ReplaceHolds is not a point, because the engine holds its mutex during the call.
 func (j pointJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error {
 	j.d.alive()
 	return j.Journal.ReplaceHolds(ctx, all)
@@ -127,13 +126,13 @@ func (j pointJournal) Holds(ctx context.Context) ([]model.Hold, error) {
 	return j.Journal.Holds(ctx)
 }
 
-// Health writes, but nothing that was not there.
+// Health is not a point, because its write changes nothing.
 func (j pointJournal) Health(ctx context.Context) error {
 	j.d.alive()
 	return j.Journal.Health(ctx)
 }
 
-// runner runs the programs of one life of a daemon; they outlive it.
+// runner runs the programs of one daemon process. They outlive it.
 type runner struct {
 	d    *Daemon
 	kind string
@@ -158,7 +157,7 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 	return res, err
 }
 
-// observer looks at the guests for one life of a daemon.
+// observer reads the running guests for one daemon process.
 type observer struct {
 	*running.Observer
 	d *Daemon

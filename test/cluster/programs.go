@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/base/run"
 )
 
-// programs notes what a host runs.
+// programs records the programs that a host runs.
 type programs struct {
 	mu  sync.Mutex
 	ran map[string]int
@@ -16,7 +16,7 @@ type programs struct {
 	traced []string
 }
 
-// noting is a Runner that notes what it runs.
+// noting is a Runner that records what it runs.
 func (p *programs) noting(r run.Runner) run.Runner { return notingRunner{p, r} }
 
 type notingRunner struct {
@@ -37,7 +37,7 @@ func (n notingRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) 
 	return n.Runner.Run(ctx, cmd)
 }
 
-// take returns what has been run since the last time.
+// take returns the programs that have run since the last call.
 func (p *programs) take() map[string]int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,14 +15,12 @@ import (
 	"virtlvm/test/san"
 )
 
-// sim runs a cluster under a schedule that rapid draws: which of the goroutines goes on and
-// how far, when time passes, what operators do and what breaks. It lives in a bubble of
-// testing/synctest, so that time is not real, and lets one goroutine run at a time, so that
-// the same draws make the same run.
+// sim runs a cluster under a schedule that rapid draws: which goroutine continues and how far, when time passes, what
+// administrators do and what fails. It runs in a testing/synctest bubble, so time is simulated, and only one goroutine
+// runs at a time, so the same draws reproduce the same run.
 //
-// Everything that the engines do passes points (Point); there a goroutine waits, unless its
-// task has a budget of points left, until the schedule lets it go on. Only the goroutine of
-// the test draws.
+// A goroutine blocks at each Point until the schedule resumes it, unless its task has a budget of points left. Only the
+// test's goroutine draws.
 type sim struct {
 	*Cluster
 	t     TB
@@ -34,50 +32,50 @@ type sim struct {
 
 	mu     sync.Mutex
 	seq    int
-	events int // what has happened so far
+	events int // number of events so far
 	parked []*waiter
 	timers []*timer
 	locks  map[string]*lock
 	mail   []*letter
 	ops    []*op
 	cut    map[string]bool // links that are down, "a b" in the order of names
-	dirty  bool            // locks, devices or QEMUs have changed since they were looked at
-	shared map[string]int  // since which event a host has a volume shared, by "host vg/lv"
-	twice  map[int]bool    // pids of QEMUs that libvirt or an operator lets run beside another
+	dirty  bool            // locks, devices or QEMUs have changed since the last check
+	shared map[string]int  // the event since which a host has shared a volume, by "host vg/lv"
+	twice  map[int]bool    // PIDs of QEMUs that libvirt or an administrator lets run beside another
 	faults []int
-	hand   map[string]bool // "host vg/lv" that an operator has activated, false: and given up
+	hand   map[string]bool // "host vg/lv" that an administrator has activated; false once released
 	lockd  map[string]bool // hosts whose lvmlockd is down
 	// granted are the newest domains with a grant, by "host guest".
 	granted    map[string][]byte
-	over       bool   // nothing waits any more
-	migrations int    // that operators have begun
-	bad        string // the first thing that must not be
+	over       bool   // the schedule has ended, and nothing blocks any more
+	migrations int    // started by administrators
+	bad        string // the first violated invariant
 	trace      []event
 }
 
-// event is a line of the trace; who is empty where the schedule has decided it.
+// event is a line of the trace. who is empty for a decision of the schedule.
 type event struct {
 	at        time.Time
 	who, what string
 }
 
-// waiter is a goroutine at a point.
+// waiter is a goroutine that is blocked at a point.
 type waiter struct {
 	seq  int
 	task *task
-	d    *Daemon // nil: a program or an operator
+	d    *Daemon // nil for a program or an administrator
 	what string
-	// point is where it is, if it is a daemon's; changes: it has just changed something.
+	// point is set for a goroutine of a daemon. changes is set if it has just had a side effect.
 	point   Point
 	changes bool
-	seen    bool // noted in the trace
+	seen    bool // recorded in the trace
 	wake    chan struct{}
-	// step is set where a migration asks how to go on; fault is the answer.
+	// step is set if a migration waits after a step, and fault is the error to inject there.
 	step  *migrating
 	fault error
 }
 
-// timer is an engine's time.After.
+// timer is a pending time.After of an engine.
 type timer struct {
 	at   time.Time
 	seq  int
@@ -85,18 +83,18 @@ type timer struct {
 	fire chan time.Time
 }
 
-// swarm is what may go wrong in a schedule: not everything in each.
+// swarm selects the faults and features that a schedule may use.
 type swarm struct {
 	crash, hostDeath, net, hand, tools, hints, postCopy bool
-	// isolate: left-overs are cut off from their volumes; skew: each clock is hours from the others.
+	// isolate enables the isolation of stale sources. With skew, the clocks differ by hours.
 	isolate, skew bool
-	// plug: disks are plugged in while a guest runs.
+	// plug enables hot-plugging of disks.
 	plug bool
-	// claims: a guest has its disk in a VG without lvmlockd.
+	// claims adds a guest with a disk in a VG without lvmlockd.
 	claims bool
 }
 
-// tally counts what has happened in many schedules.
+// tally counts the events of all schedules.
 type tally struct {
 	mu sync.Mutex
 	n  map[string]int
@@ -111,15 +109,15 @@ func (s *sim) count(what string, err error) {
 	s.tally.n[what]++
 }
 
-// op is something that an operator, or libvirt, does.
+// op is an operation of an administrator or of libvirt.
 type op struct {
 	name  string
-	hosts []string // that it works on
+	hosts []string // the hosts involved
 	done  bool
 	err   error
 }
 
-// newSim makes a cluster with its guests defined everywhere and the first one running.
+// newSim creates a cluster whose guests are defined on all hosts, and starts the first guest.
 func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevirt.Documents) *sim {
 	s := &sim{
 		t: t, hosts: hosts, o: o, dice: dice, tally: tally, locks: map[string]*lock{}, cut: map[string]bool{}, shared: map[string]int{},
@@ -150,7 +148,7 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 	return s
 }
 
-// Stop a goroutine at a point.
+// Blocking a goroutine at a point.
 
 func (s *sim) at(ctx context.Context, d *Daemon, p Point) {
 	t := taskOf(ctx)
@@ -171,7 +169,7 @@ func (s *sim) at(ctx context.Context, d *Daemon, p Point) {
 	s.wait(&waiter{task: t, d: d, what: p.String(), point: p})
 }
 
-// wait waits for the schedule.
+// wait blocks until the schedule resumes the goroutine.
 func (s *sim) wait(w *waiter) {
 	s.mu.Lock()
 	if s.over || w.d != nil && w.d.gone() {
@@ -190,7 +188,7 @@ func (s *sim) park(w *waiter) {
 	s.parked = append(s.parked, w)
 }
 
-// program is where an LVM command that changes something waits; it belongs to no daemon.
+// program is the point of an LVM command with side effects, which belongs to no daemon.
 func (s *sim) program(ctx context.Context, host string, command []string, _ time.Duration) {
 	if command[0] != "lvchange" {
 		return
@@ -202,7 +200,7 @@ func (s *sim) program(ctx context.Context, host string, command []string, _ time
 	s.wait(&waiter{task: t, what: strings.Join(command, " ") + " runs on " + host, changes: true})
 }
 
-// pause is where an operation waits that several may be waked from at the same time.
+// pause is the point at which several operations may be woken together.
 func (s *sim) pause(ctx context.Context, what string) {
 	if t := taskOf(ctx); t != nil {
 		s.wait(&waiter{task: t, what: what})
@@ -219,7 +217,7 @@ func (s *sim) onChange(host string, change fakevirt.Change) {
 	}
 }
 
-// lock is one of libvirt's.
+// lock is a guest lock of libvirt.
 type lock struct {
 	held  bool
 	queue []*waiter
@@ -244,7 +242,7 @@ func (s *sim) lock(host, name string) (func(), error) {
 	return func() { s.unlock(l) }, nil
 }
 
-// unlock hands the lock on; who gets it goes on when the schedule says so.
+// unlock passes the lock to the next waiter, which continues when the schedule resumes it.
 func (s *sim) unlock(l *lock) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -275,9 +273,9 @@ func (s *sim) after(d *Daemon, pause time.Duration) <-chan time.Time {
 	return t.fire
 }
 
-// Let goroutines go on.
+// Resuming goroutines.
 
-// come waits until every goroutine has come to a point, and looks what has happened.
+// come waits until every goroutine has reached a point, and checks the invariants.
 func (s *sim) come() {
 	synctest.Wait()
 	s.mu.Lock()
@@ -314,7 +312,7 @@ func (s *sim) come() {
 	}
 }
 
-// eager is who has points left: a goroutine or a request.
+// eager returns a goroutine or a request that has budget left.
 func (s *sim) eager() (w *waiter, l *letter) {
 	for _, w := range s.parked {
 		if w.task.budget > 0 {
@@ -329,7 +327,7 @@ func (s *sim) eager() (w *waiter, l *letter) {
 	return nil, nil
 }
 
-// goOn lets all those go on that have points left, one at a time.
+// goOn resumes everything that has budget left, one at a time.
 func (s *sim) goOn() {
 	for s.come(); s.bad == ""; s.come() {
 		switch w, l := s.eager(); {
@@ -352,7 +350,7 @@ func (s *sim) release(w *waiter) {
 	close(w.wake)
 }
 
-// advance lets time pass.
+// advance advances the simulated time.
 func (s *sim) advance(d time.Duration) {
 	end := time.Now().Add(d)
 	for s.bad == "" {
@@ -417,12 +415,12 @@ func (s *sim) kill(h *Host) {
 	s.timers = slices.DeleteFunc(s.timers, func(t *timer) bool { return t.d == d })
 	s.mu.Unlock()
 	for _, w := range woken {
-		close(w.wake) // to its end
+		close(w.wake) // it exits
 	}
 	s.come()
 }
 
-// end lets everything run to its end, so that the bubble can be left.
+// end lets all goroutines finish, so that the bubble can end.
 func (s *sim) end() {
 	s.mu.Lock()
 	s.over = true
@@ -458,10 +456,10 @@ func (s *sim) say(format string, a ...any) {
 	s.note("", fmt.Sprintf(format, a...))
 }
 
-// story is the trace as text.
+// story formats the trace.
 func (s *sim) story() string {
 	var b strings.Builder
-	begin := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // of each bubble
+	begin := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the start of time in every bubble
 	for _, e := range s.trace {
 		fmt.Fprintf(&b, "%8.3f ", e.at.Sub(begin).Seconds())
 		if e.who == "" {
@@ -470,18 +468,18 @@ func (s *sim) story() string {
 		}
 		fmt.Fprintf(&b, "   %s: %s\n", e.who, e.what)
 	}
-	// The fake SAN draws its uuids by itself.
+	// The UUIDs of the fake SAN are random.
 	return regexp.MustCompile(`LVM-[0-9A-Za-z]{64}`).ReplaceAllString(b.String(), "LVM-...")
 }
 
-// fail keeps the first thing that must not be.
+// fail records the first violated invariant.
 func (s *sim) fail(format string, a ...any) {
 	if s.bad == "" {
 		s.bad = fmt.Sprintf(format, a...)
 	}
 }
 
-// verify looks at what must hold at every moment, if anything has changed.
+// verify checks the safety invariants if anything has changed.
 func (s *sim) verify() {
 	s.mu.Lock()
 	dirty := s.dirty
@@ -517,16 +515,15 @@ func (s *sim) verify() {
 	s.shared = now
 }
 
-// allowed is the limit of docs/reference/limits.md: of two QEMUs of one guest libvirt, or an operator,
-// has let one run beside the other.
+// allowed reports the exception in docs/reference/limits.md: libvirt or an administrator has let two QEMUs of one guest
+// run together.
 func (s *sim) allowed(a, b qemu) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return a.guest.Name == b.guest.Name && (s.twice[a.PID] || s.twice[b.PID])
 }
 
-// mayConvert is rule 6: shared becomes exclusive only where the lease shows no other live
-// shared holder.
+// mayConvert checks rule 6: a shared lock becomes exclusive only if the lease shows no other live holder.
 func (s *sim) mayConvert(t *task, h *Host, volumes []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -542,9 +539,9 @@ func (s *sim) mayConvert(t *task, h *Host, volumes []string) {
 	}
 }
 
-// Network: sim is the Net.
+// The simulated network.
 
-// letter is a request on its way.
+// letter is a request in transit.
 type letter struct {
 	task                 *task
 	seq                  int
@@ -563,7 +560,7 @@ type reply struct {
 
 func (l *letter) answer(data []byte, err error) { l.answerWith(0, data, err) }
 
-// answerWith gives the sender the points back as well.
+// answerWith delivers the response, and returns the remaining budget to the sender.
 func (l *letter) answerWith(budget int, data []byte, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -574,7 +571,7 @@ func (l *letter) answerWith(budget int, data []byte, err error) {
 	}
 }
 
-// forget: nobody waits for the answer any more.
+// forget records that the sender no longer waits for the response.
 func (l *letter) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -628,20 +625,19 @@ func (s *sim) take(l *letter) {
 	s.mail = slices.DeleteFunc(s.mail, func(o *letter) bool { return o == l })
 }
 
-// deliver brings a request to its host, with what points its sender has left, and what that
-// answers back unless lost.
+// deliver passes a request to its host with the sender's remaining budget, and returns the response unless it is lost.
 func (s *sim) deliver(l *letter, lost bool) {
 	work := &task{name: l.name, budget: l.task.budget, looked: l.task.looked}
 	l.task.budget = 0
 	ctx := l.ctx
 	if lost {
-		ctx = context.WithoutCancel(ctx) // its host does not know
+		ctx = context.WithoutCancel(ctx) // the receiver does not learn of the cancellation
 	}
 	go func() {
 		data, err := s.Hosts[l.to].serve(withTask(ctx, work), l.from, l.path, l.body)
 		switch {
 		case lost:
-		case ctx.Err() != nil: // who works on it may go on, with the points it has
+		case ctx.Err() != nil: // the handler continues with its budget
 			l.answer(data, err)
 		default:
 			l.answerWith(work.budget, data, err)

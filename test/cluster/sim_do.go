@@ -19,10 +19,10 @@ import (
 	"virtlvm/test/san"
 )
 
-// define makes the volumes and guests of every schedule, and starts the first guest:
+// define creates the volumes and guests of every schedule, and starts the first guest:
 //
-//	vm1     writes d1 and, in another VG, d2, and plug while that is plugged in
-//	vm2     writes top, above base, and shares quorum
+//	vm1     writes d1 and, in another VG, d2, and plug while that is attached
+//	vm2     writes top, which is backed by base, and shares quorum
 //	reader  reads d1
 //	old     writes d3, and shares c3, in a VG without lvmlockd (swarm.claims)
 func (s *sim) define() {
@@ -74,11 +74,11 @@ func (s *sim) define() {
 	require.NoError(s.t, o.err)
 }
 
-// toTheEnd is more points than there are.
+// toTheEnd is an unlimited budget.
 const toTheEnd = 1 << 30
 
-// run lets everything go on, in turn and without chance, until done says so, nothing is on
-// its way and no timer is near, or patience is over.
+// run resumes all goroutines in a fixed order until done returns true, no request is in transit and no timer is about
+// to fire, or until patience has elapsed.
 func (s *sim) run(patience time.Duration, done func() bool) {
 	for end := time.Now().Add(patience); s.bad == ""; {
 		s.come()
@@ -102,13 +102,13 @@ func (s *sim) run(patience time.Duration, done func() bool) {
 	}
 }
 
-// choice is something that can happen next.
+// choice is a possible next event.
 type choice struct {
 	weight int
 	do     func()
 }
 
-// choose draws one of them; the first is the simplest.
+// choose draws one choice. Shrinking prefers the first.
 func (s *sim) choose(all ...choice) {
 	sum := 0
 	for _, c := range all {
@@ -134,12 +134,12 @@ func (s *sim) draw(n int, what string) int {
 // dice draws from 0 to n-1.
 type dice func(n int, what string) int
 
-// drawn are rapid's dice.
+// drawn is the dice that rapid controls.
 func drawn(rt *rapid.T) dice {
 	return func(n int, what string) int { return evenly(n).Draw(rt, what) }
 }
 
-// evenly draws from 0 to n-1, each about as often; rapid's own ranges prefer what is small.
+// evenly draws uniformly from 0 to n-1. The ranges of rapid prefer small values.
 func evenly(n int) *rapid.Generator[int] {
 	return rapid.Custom(func(t *rapid.T) int {
 		x := 0
@@ -153,7 +153,7 @@ func evenly(n int) *rapid.Generator[int] {
 	})
 }
 
-// when is a weight that counts only under a condition.
+// when returns the weight if the condition holds, and otherwise 0.
 func when(ok bool, weight int) int {
 	if !ok {
 		return 0
@@ -161,7 +161,7 @@ func when(ok bool, weight int) int {
 	return weight
 }
 
-// step is one thing that happens.
+// step performs one event.
 func (s *sim) step() {
 	s.come()
 	s.choose(
@@ -173,7 +173,7 @@ func (s *sim) step() {
 	s.goOn()
 }
 
-// letOne lets one of those that wait go on, for some points.
+// letOne resumes one blocked goroutine for a number of points.
 func (s *sim) letOne() {
 	budget := []int{300, 60, 20, 8, 3, 1, 0}[s.draw(7, "how far")]
 	n := s.draw(len(s.parked)+len(s.mail), "who")
@@ -190,7 +190,7 @@ func (s *sim) letOne() {
 	s.release(w)
 }
 
-// carry decides what becomes of a request.
+// carry delivers, delays or drops a request.
 func (s *sim) carry(l *letter, budget int) {
 	how := 0
 	if s.o.net {
@@ -220,13 +220,13 @@ func (s *sim) carry(l *letter, budget int) {
 	}
 }
 
-// pass lets time pass.
+// pass advances the time by a drawn amount.
 func (s *sim) pass() {
 	pauses := []time.Duration{
 		20 * time.Millisecond, 300 * time.Millisecond, time.Second, 5 * time.Second, 16 * time.Second, 31 * time.Second, 65 * time.Second,
 	}
 	if s.busy() > 0 && s.draw(12, "patience") != 11 {
-		pauses = pauses[:4] // hooks give up after a minute, and most migrations should not end so
+		pauses = pauses[:4] // hooks time out after a minute, and most migrations should complete
 	}
 	d := pauses[s.draw(len(pauses), "how long")]
 	s.say("%s pass", d)
@@ -239,7 +239,7 @@ func (s *sim) pass() {
 	}
 }
 
-// restartPause is RestartSec of the unit: so soon a killed daemon is there again, mostly.
+// restartPause is RestartSec of the unit, after which a killed daemon usually returns.
 const restartPause = time.Second
 
 func (s *sim) relaunch() {
@@ -269,11 +269,11 @@ func (s *sim) guest() Guest {
 	if s.o.claims && s.draw(5, "claims") < 3 {
 		return s.all[3]
 	}
-	// Mostly vm1.
+	// Prefer vm1.
 	return s.all[[]int{0, 0, 0, 1, 2}[s.draw(5, "guest")]]
 }
 
-// place is a host, mostly one where the guest runs.
+// place draws a host, usually one on which the guest runs.
 func (s *sim) place(g Guest) *Host {
 	var here []*Host
 	for _, q := range s.alive() {
@@ -287,7 +287,7 @@ func (s *sim) place(g Guest) *Host {
 	return s.host()
 }
 
-// other is another host, or rarely the same.
+// other draws another host, or rarely the same one.
 func (s *sim) other(h *Host) *Host {
 	if s.draw(16, "same host") == 15 {
 		return h
@@ -296,7 +296,7 @@ func (s *sim) other(h *Host) *Host {
 	return s.Hosts[s.hosts[i%len(s.hosts)]]
 }
 
-// begin starts an operation in a goroutine of its own, up to its first point.
+// begin starts an operation in its own goroutine, and runs it to its first point.
 func (s *sim) begin(name string, hosts []*Host, do func(context.Context) error) *op {
 	kind := strings.Join(strings.Fields(name)[:2], " ")
 	s.mu.Lock()
@@ -352,7 +352,7 @@ func (s *sim) destroy(h *Host, guest string) *op {
 	return s.begin("virsh destroy "+guest+" on "+h.Name, []*Host{h}, func(ctx context.Context) error { return h.Virt.Destroy(ctx, guest) })
 }
 
-// moves: somebody migrates the guest.
+// moves reports whether the guest is being migrated.
 func (s *sim) moves(g Guest) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -364,7 +364,7 @@ func (s *sim) isRunning(g Guest) bool {
 	return slices.ContainsFunc(s.alive(), func(q qemu) bool { return q.guest.Name == g.Name })
 }
 
-// operate is what operators do.
+// operate draws an action of an administrator.
 func (s *sim) operate() {
 	g := s.guest()
 	running := s.isRunning(g)
@@ -400,8 +400,8 @@ func (s *sim) operate() {
 	)
 }
 
-// plug is `virtlvm activate`, `virsh attach-disk` and `virtlvm deactivate`, which leaves the volume to the
-// guest; or `virsh detach-disk`.
+// plug runs `virtlvm activate`, `virsh attach-disk` and `virtlvm deactivate`, which leaves the volume to the guest. If
+// the disk is attached, it runs `virsh detach-disk`.
 func (s *sim) plug(g Guest, h *Host) {
 	const volume, target = "vg_san/plug", "vdz"
 	for _, q := range s.alive() {
@@ -419,13 +419,12 @@ func (s *sim) plug(g Guest, h *Host) {
 			return err
 		}
 		err := h.Virt.Attach(ctx, g.Name, fakevirt.Device{Path: "/dev/" + volume, Target: target, Format: "raw"}, false)
-		_ = h.operate(ctx, req, false) // it says that the guest has it open
+		_ = h.operate(ctx, req, false) // it reports that the guest has the volume open
 		return err
 	})
 }
 
-// askToLend is a host that asks for the volumes of a guest that nobody migrates: it must not
-// get them.
+// askToLend requests the volumes of a guest that is not migrating, which must be refused.
 func (s *sim) askToLend(g Guest, holder *Host) {
 	from := s.other(holder)
 	quiet := func() bool {
@@ -457,8 +456,7 @@ func (s *sim) askToLend(g Guest, holder *Host) {
 	})
 }
 
-// resume is `virsh resume`, for which libvirt calls no hook: also of a guest that a
-// migration has left behind.
+// resume runs `virsh resume`, for which libvirt calls no hook, also on a stale source.
 func (s *sim) resume(ctx context.Context, h *Host, guest string) error {
 	var here, others []qemu
 	for _, q := range s.alive() {
@@ -480,7 +478,7 @@ func (s *sim) resume(ctx context.Context, h *Host, guest string) error {
 	return h.Virt.Resume(ctx, guest)
 }
 
-// byHand is an lvchange typed by an operator.
+// byHand runs an lvchange that bypasses virtlvm.
 func (s *sim) byHand() {
 	h := s.host()
 	volumes := []string{"vg_san/d1", "vg_two/d2", "vg_san/top", "vg_san/base"}
@@ -495,7 +493,7 @@ func (s *sim) byHand() {
 	})
 }
 
-// activate is `virtlvm activate` or deactivate.
+// activate runs `virtlvm activate` or `virtlvm deactivate`.
 func (s *sim) activate() {
 	h := s.host()
 	req := api.VolumeRequest{Volume: "vg_san/d1", Mode: []string{"ex", "sh"}[s.draw(2, "mode")]}
@@ -509,7 +507,7 @@ func (s *sim) activate() {
 	})
 }
 
-// operate makes an operator's request of the daemon.
+// operate sends an administrator's request to the daemon.
 func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) error {
 	return h.request(ctx, func(ctx context.Context, m *Engine) error {
 		do := m.Deactivate
@@ -521,7 +519,7 @@ func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) erro
 	})
 }
 
-// request asks the daemon for something.
+// request calls the daemon, and ends if it is killed.
 func (h *Host) request(ctx context.Context, do func(context.Context, *Engine) error) error {
 	d := h.Daemon()
 	if d == nil {
@@ -541,7 +539,7 @@ func (h *Host) request(ctx context.Context, do func(context.Context, *Engine) er
 	}
 }
 
-// migrating is a migration that asks how to go on after a step.
+// migrating is a migration that waits after a step.
 type migrating struct {
 	src, dst *Host
 	guest    Guest
@@ -549,7 +547,7 @@ type migrating struct {
 	o        fakevirt.MigrateOptions
 }
 
-// migrate is `virsh migrate` with some options.
+// migrate runs `virsh migrate` with drawn options.
 func (s *sim) migrate(g Guest, src, dst *Host) {
 	o := fakevirt.MigrateOptions{Persistent: true}
 	refused, anyway := false, false
@@ -567,7 +565,7 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 	case 23:
 		o.PostCopy = s.o.postCopy
 	case 24:
-		refused = true // by libvirt there, when the hook has said yes
+		refused = true // by the destination's libvirt, after the hook has succeeded
 	case 25, 26:
 		refused, anyway = true, true
 	}
@@ -601,7 +599,7 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 		}
 		err := fakevirt.Migrate(ctx, src.Virt, dst.Virt, g.Name, o)
 		if errors.Is(err, fakevirt.ErrHostGone) {
-			// The destination's libvirtd notices by its keepalive.
+			// The destination's libvirtd detects it by a keepalive timeout.
 			s.pause(ctx, "connection lost")
 			err = errors.Join(err, dst.Virt.ConnectionLost(ctx, g.Name))
 		}
@@ -612,8 +610,7 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 	})
 }
 
-// startGranted is a script that starts a guest, whose migration has been refused, from the
-// domain that it was to have: with the grant of a migration that is over.
+// startGranted starts a guest from the XML of a refused migration, which contains an expired grant.
 func (s *sim) startGranted(ctx context.Context, h *Host, g Guest) error {
 	s.mu.Lock()
 	xml := s.granted[h.Name+" "+g.Name]
@@ -629,7 +626,7 @@ func (s *sim) startGranted(ctx context.Context, h *Host, g Guest) error {
 	return err
 }
 
-// stepFault draws what goes wrong at a step of a migration; mostly nothing.
+// stepFault draws the fault at a step of a migration, usually none.
 func (s *sim) stepFault(m *migrating) error {
 	switch s.draw(250, "step") {
 	case 245:
@@ -649,7 +646,7 @@ func (s *sim) stepFault(m *migrating) error {
 	return nil
 }
 
-// letTwice is the limit of libvirt: from now on both QEMUs of this migration may run.
+// letTwice records that libvirt may now run both QEMUs of this migration.
 func (s *sim) letTwice(m *migrating) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -664,7 +661,7 @@ func (s *sim) pid(host, guest string) int {
 	return s.runs[host][guest].PID
 }
 
-// breakSomething is what goes wrong by itself, and its repair.
+// breakSomething injects or repairs a fault.
 func (s *sim) breakSomething() {
 	h := s.host()
 	d := h.Daemon()
@@ -698,7 +695,7 @@ func (s *sim) breakSomething() {
 	)
 }
 
-// declareFenced is `virtlvm host fenced`, typed by an operator who knows that it is off.
+// declareFenced runs `virtlvm host fenced` for a host that is really off.
 func (s *sim) declareFenced(on, dead *Host) {
 	if s.down(on) || on == dead {
 		return
@@ -711,7 +708,7 @@ func (s *sim) declareFenced(on, dead *Host) {
 	})
 }
 
-// odd is a host whose list of members lacks one, nil where all agree.
+// odd returns a host whose member list is incomplete, or nil if all lists agree.
 func (s *sim) odd() (h *Host) {
 	for _, name := range s.hosts {
 		if len(s.Hosts[name].claims()["vg_old"]) < len(s.hosts) {
@@ -723,10 +720,9 @@ func (s *sim) odd() (h *Host) {
 
 func (s *sim) isOff(host string) bool { return s.down(s.Hosts[host]) }
 
-// unequal takes a member out of one host's configuration, mostly the one where the guest
-// runs, and starts the guest there; or it puts all back. Hosts that agree on a list without
-// another cannot know of it, nor can one that has nobody left to compare its list with: that is for
-// an operator to see to.
+// unequal removes a member from one host's configuration, usually where the guest runs, and starts the guest there; or
+// it restores all lists. It avoids the two cases that virtlvm cannot detect: hosts that agree on omitting a member, and
+// a host that lists only itself.
 func (s *sim) unequal(h *Host) {
 	members, without := slices.Clone(s.hosts), true
 	if odd := s.odd(); odd != nil {
@@ -737,7 +733,7 @@ func (s *sim) unequal(h *Host) {
 		members = slices.DeleteFunc(members, func(name string) bool { return name == out.Name })
 	}
 	if len(members) == 1 {
-		members = slices.Clone(s.hosts) // who lists itself alone asks nobody, and nobody could know
+		members = slices.Clone(s.hosts) // a host that lists only itself queries nobody
 	}
 	h.setMembers("vg_old", members...)
 	s.say("members of vg_old on %s: %v", h.Name, members)
@@ -756,7 +752,7 @@ func (s *sim) cutLink(a, b *Host) {
 	s.say("link of %s and %s is cut", a.Name, b.Name)
 }
 
-// mend brings all links up.
+// mend restores all network links.
 func (s *sim) mend() {
 	s.mu.Lock()
 	s.cut = map[string]bool{}
@@ -764,7 +760,7 @@ func (s *sim) mend() {
 	s.say("all links are up")
 }
 
-// tool lets the next lvchange go wrong.
+// tool makes the next lvchange fail.
 func (s *sim) tool() {
 	f := san.Fault{Kind: san.FaultActivate, Tool: "lvchange", Times: 1, Host: s.host().Name}
 	switch s.draw(3, "fault") {
@@ -779,7 +775,7 @@ func (s *sim) tool() {
 	s.say("the next lvchange on %s meets: %s", f.Host, f.Kind)
 }
 
-// stopLockd kills lvmlockd, whose leases go on protecting.
+// stopLockd kills lvmlockd. Its leases remain in force.
 func (s *sim) stopLockd(h *Host) {
 	s.say("kill -9 lvmlockd on %s", h.Name)
 	s.count("lvmlockd killed", h.LVM.StopLvmlockd())
@@ -789,7 +785,7 @@ func (s *sim) stopLockd(h *Host) {
 	s.mu.Unlock()
 }
 
-// startLockd starts it as the unit of LVM should, with its locks adopted.
+// startLockd starts lvmlockd, which adopts its locks.
 func (s *sim) startLockd(h *Host) {
 	s.say("lvmlockd --adopt 1 starts on %s", h.Name)
 	require.NoError(s.t, h.LVM.StartLvmlockd(true))
@@ -799,7 +795,7 @@ func (s *sim) startLockd(h *Host) {
 	s.mu.Unlock()
 }
 
-// down: the host has no power.
+// down reports whether the host is powered off.
 func (s *sim) down(h *Host) bool {
 	_, err := os.Stat(h.Virt.RunDir())
 	return errors.Is(err, os.ErrNotExist)
@@ -817,13 +813,13 @@ func (s *sim) powerCut(h *Host) {
 	s.come()
 }
 
-// goDown is `systemctl poweroff`: systemd ends the guests and libvirt, which calls no hook for them any more,
-// and virtlvmd gives up what they had.
+// goDown runs `systemctl poweroff`: systemd stops the guests and libvirt, which calls no further hooks, and virtlvmd
+// releases their volumes.
 func (s *sim) goDown(h *Host) {
 	o := s.begin("systemctl poweroff on "+h.Name, []*Host{h}, func(ctx context.Context) error {
 		for _, q := range s.alive() {
 			if q.host == h {
-				_ = h.Virt.KillQEMU(ctx, q.guest.Name) // it may just have ended
+				_ = h.Virt.KillQEMU(ctx, q.guest.Name) // it may have just exited
 			}
 		}
 		return h.request(ctx, func(ctx context.Context, m *Engine) error { m.Shutdown(ctx); return nil })
@@ -832,7 +828,7 @@ func (s *sim) goDown(h *Host) {
 	s.powerCut(h)
 }
 
-// quiet: nothing that began before a power cut works on the host any more.
+// quiet reports whether all operations from before a power failure have left the host.
 func (s *sim) quiet(h *Host) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -849,7 +845,7 @@ func (s *sim) boot(h *Host) {
 	h.PowerOn()
 	for key := range s.hand {
 		if strings.HasPrefix(key, h.Name+" ") {
-			delete(s.hand, key) // nothing of it is left, and nothing may come again
+			delete(s.hand, key) // the activation is lost, and must not return
 		}
 	}
 	s.mu.Lock()
@@ -859,14 +855,14 @@ func (s *sim) boot(h *Host) {
 	s.come()
 }
 
-// giveUp deactivates a volume, as an operator does who has activated it.
+// giveUp deactivates a volume that an administrator has activated.
 func (h *Host) giveUp(ctx context.Context, volume string) error {
 	if err := h.operate(ctx, api.VolumeRequest{Volume: volume}, false); err == nil {
 		return nil
 	}
 	for _, q := range h.c.alive() {
 		if q.host == h && q.guest.Needs[volume] != "" {
-			return nil // a guest's
+			return nil // it belongs to a guest
 		}
 	}
 	_, err := h.RunContext(ctx, "lvchange", "-an", volume)

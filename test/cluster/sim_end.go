@@ -9,8 +9,8 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// settleAll repairs everything, lets everything go on and has operators clean up what only
-// they can; then all must settle by itself.
+// settleAll repairs all faults, resumes all goroutines and performs the clean-up that needs an administrator. The
+// cluster must then reach its steady state unaided.
 func (s *sim) settleAll() {
 	s.say("from here on nothing breaks")
 	s.mu.Lock()
@@ -29,7 +29,7 @@ func (s *sim) settleAll() {
 	idle := func() bool { return s.busy() == 0 }
 	s.up()
 	s.run(5*time.Minute, idle)
-	s.up() // hosts that something still worked on
+	s.up() // hosts that still had operations in progress
 	s.run(5*time.Minute, idle)
 	if s.busy() > 0 {
 		s.fail("does not end: %s", s.unfinished())
@@ -63,8 +63,7 @@ func (s *sim) settle() {
 	}
 }
 
-// contend starts the guest of the VG without lvmlockd on all hosts at once, where it runs
-// nowhere: with all of them reachable one must win, and only one.
+// contend starts the stopped guest of the VG without lvmlockd on all hosts at once. Exactly one start must succeed.
 func (s *sim) contend() {
 	old := s.all[3]
 	s.o.net = false // no request is lost
@@ -110,8 +109,8 @@ func (s *sim) contend() {
 	}
 }
 
-// useAgain: where nothing is wrong any more a guest can be stopped, started and migrated,
-// however slowly. To refuse is safe, but not all there is to do.
+// useAgain checks liveness: once the faults are repaired, a guest can be stopped, started and migrated. Refusing
+// everything would satisfy the safety invariants.
 func (s *sim) useAgain() {
 	must := func(o *op) {
 		s.run(5*time.Minute, func() bool { return o.done })
@@ -123,7 +122,7 @@ func (s *sim) useAgain() {
 		must(s.destroy(q.host, q.guest.Name))
 	}
 	for _, key := range sortedKeys(s.hand) {
-		must(s.giveUp(key)) // what a guest used until now as well
+		must(s.giveUp(key)) // including what a guest used until now
 	}
 	src, dst := s.Hosts[s.hosts[0]], s.Hosts[s.hosts[len(s.hosts)-1]]
 	must(s.start(src, "vm1"))
@@ -134,7 +133,7 @@ func (s *sim) useAgain() {
 					d.engine.Kick()
 				}
 			}
-			time.Sleep(300 * time.Millisecond) // they look at it
+			time.Sleep(300 * time.Millisecond) // the daemons reconcile
 			return nil
 		}})
 	}))
@@ -153,7 +152,7 @@ func (s *sim) unfinished() string {
 	return strings.Join(names, ", ")
 }
 
-// up starts what is down.
+// up starts the hosts and daemons that are down.
 func (s *sim) up() {
 	for _, name := range s.hosts {
 		h := s.Hosts[name]
@@ -167,8 +166,7 @@ func (s *sim) up() {
 	}
 }
 
-// wantReported: of a guest that has two QEMUs, no migration between them, the status of one
-// of its hosts must say so.
+// wantReported requires that a host's status reports a guest that has two QEMUs outside a migration.
 func (s *sim) wantReported(guest string, qs []qemu) {
 	for _, q := range qs {
 		if q.Async != "" {
@@ -192,7 +190,7 @@ func (s *sim) wantReported(guest string, qs []qemu) {
 	s.fail("%s has %d QEMUs, and nothing is reported", guest, len(qs))
 }
 
-// writes: it has a volume for itself.
+// writes reports whether the guest needs an exclusive volume.
 func writes(g Guest) bool {
 	for _, mode := range g.Needs {
 		if mode == "ex" {
@@ -202,7 +200,7 @@ func writes(g Guest) bool {
 	return false
 }
 
-// mayBeOutOfDate: the status of its host says so of a guest that a migration has left there, paused or crashed.
+// mayBeOutOfDate reports whether the host's status shows the QEMU as a stale source, paused or crashed.
 func (s *sim) mayBeOutOfDate(q qemu) bool {
 	d := q.host.Daemon()
 	if d == nil || q.State == "running" {
@@ -214,9 +212,8 @@ func (s *sim) mayBeOutOfDate(q qemu) bool {
 	})
 }
 
-// cleanUp is what operators do at last: of a guest with two QEMUs one is destroyed, the
-// paused one if there is one; so is what a migration has left that may be out of date; what they have
-// activated by hand is deactivated. It reports whether there was anything to do.
+// cleanUp performs an administrator's final steps, and reports whether any were needed. It destroys one of two QEMUs of
+// a guest, preferably the paused one, destroys stale sources, and deactivates manually activated volumes.
 func (s *sim) cleanUp() (any bool) {
 	byGuest := map[string][]qemu{}
 	for _, q := range s.alive() {
@@ -232,7 +229,7 @@ func (s *sim) cleanUp() (any bool) {
 			continue
 		}
 		any = true
-		if writes(qs[0].guest) { // else it may be started on two hosts: nothing forbids it
+		if writes(qs[0].guest) { // a guest without exclusive volumes may run on two hosts
 			s.wantReported(name, qs)
 		}
 		stay := 0
@@ -242,12 +239,12 @@ func (s *sim) cleanUp() (any bool) {
 			}
 		}
 		for i, q := range qs {
-			if i != stay || q.Async != "" { // post-copy has failed: half of it is here, half there
+			if i != stay || q.Async != "" { // post-copy has failed, and the memory is split between the hosts
 				s.destroy(q.host, name)
 			}
 		}
 	}
-	// Also what is off: an operator's hold waits for it, and would for ever.
+	// Include inactive volumes, for which an administrator's hold would wait forever.
 	for _, key := range sortedKeys(s.hand) {
 		if s.hand[key] {
 			s.hand[key], any = false, true
@@ -257,7 +254,7 @@ func (s *sim) cleanUp() (any bool) {
 	return any
 }
 
-// giveUp deactivates what an operator has activated, unless a guest uses it.
+// giveUp deactivates a manually activated volume, unless a guest uses it.
 func (s *sim) giveUp(key string) *op {
 	name, volume, _ := strings.Cut(key, " ")
 	h := s.Hosts[name]

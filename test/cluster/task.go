@@ -2,17 +2,16 @@ package cluster
 
 import "context"
 
-// task is what a goroutine works on: an operator's command, a request of another host, the
-// loop of a daemon. It goes with the context, across hosts and programs, and only a
-// simulation looks at it.
+// task is the unit of work of a goroutine: an administrator's command, a peer request or the loop of a daemon. The
+// context carries it across hosts and programs. Only the simulation uses it.
 type task struct {
 	name string
-	// budget is how many points it may still pass without asking. It belongs to the one
-	// goroutine that works on the task, or to the simulation while that waits.
+	// budget is the number of points that it may pass without blocking. Only the task's goroutine accesses it, or the
+	// simulation while that goroutine is blocked.
 	budget int
-	// free: the simulation itself, which waits nowhere.
+	// free is set for the simulation's own task, which never blocks.
 	free bool
-	// looked is when it last read the leases, in steps of the simulation.
+	// looked is the simulation step at which it last read the leases.
 	looked int
 }
 
@@ -27,13 +26,13 @@ func withTask(ctx context.Context, t *task) context.Context {
 	return context.WithValue(ctx, taskKey{}, t)
 }
 
-// named begins a task.
+// named starts a task.
 func (c *Cluster) named(ctx context.Context, name string) context.Context {
 	return withTask(ctx, &task{name: name})
 }
 
-// child is a task that another waits for: it has the other's budget until back is called,
-// by the one that waits and once the child has ended.
+// child returns a task that borrows the budget of the current one. The waiting parent calls back after the child has
+// ended.
 func (c *Cluster) child(ctx context.Context, what string) (_ context.Context, back func()) {
 	t := taskOf(ctx)
 	if t == nil {

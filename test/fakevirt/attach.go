@@ -14,7 +14,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// Device is what a disk that is attached or detached is.
+// Device describes a disk to attach or detach.
 type Device struct {
 	Path, Target, Format string
 	Secret               string // UUID, of an encrypted disk
@@ -22,8 +22,8 @@ type Device struct {
 	Backing              *libvirtxml.DomainDiskBackingStore
 }
 
-// Attach gives a guest a disk, as virDomainAttachDeviceFlags: to the running guest, or to its
-// definition. No hook is called. The error is *Error.
+// Attach adds a disk to the running guest or to its definition, like virDomainAttachDeviceFlags. No hook is called. The
+// error is *Error.
 func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) error {
 	disk := libvirtxml.DomainDisk{
 		Device: "disk", Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: d.Format},
@@ -73,7 +73,7 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 	}))
 }
 
-// logError is what libvirtd writes to systemd's journal, as journalctl shows it in JSON.
+// logError records an error in the simulated systemd journal.
 func (h *Host) logError(err error) error {
 	f, fail := os.OpenFile(h.journal(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if fail != nil {
@@ -88,7 +88,7 @@ func (h *Host) logError(err error) error {
 
 func (h *Host) journal() string { return filepath.Join(h.locks(), "journal") }
 
-// Journal is what libvirtd has written to systemd's journal, as `journalctl -o json` shows it.
+// Journal returns libvirtd's entries in the systemd journal, in the format of `journalctl -o json`.
 func (h *Host) Journal() (string, error) {
 	lines, err := os.ReadFile(h.journal())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -97,8 +97,7 @@ func (h *Host) Journal() (string, error) {
 	return string(lines), err
 }
 
-// Detach takes a disk away, as virDomainDetachDeviceFlags of a guest that lets go at once. The
-// error is *Error.
+// Detach removes a disk, like virDomainDetachDeviceFlags for a guest that releases it immediately. The error is *Error.
 func (h *Host) Detach(ctx context.Context, name, target string, config bool) error {
 	path := ""
 	remove := func(dom *libvirtxml.Domain) error {
@@ -144,10 +143,10 @@ func (h *Host) redefine(name string, change func(*libvirtxml.Domain) error) erro
 	return writeFile(filepath.Join(h.definitions(), name+".xml"), h.xmlOf(def))
 }
 
-// qcow2Size is where a qcow2 header has the size of what a guest sees.
+// qcow2Size is the offset of the virtual size in a qcow2 header.
 const qcow2Size = 24
 
-// BlockResize lets a running guest see another size of a disk, as virDomainBlockResize with
+// BlockResize changes the virtual size of a running guest's disk, like virDomainBlockResize with
 // VIR_DOMAIN_BLOCK_RESIZE_BYTES. The error is *Error.
 func (h *Host) BlockResize(ctx context.Context, name, target string, size int64) error {
 	return failed("Failed to resize block device", h.onDisk(ctx, name, target, func(_ *status, d *libvirtxml.DomainDisk) error {

@@ -13,10 +13,9 @@ import (
 // backupJob is what the status file shows while a backup is under way.
 const backupJob = "<job type='none' async='backup' flags='0x0' asyncStarted='1795998646970'/>"
 
-// BackupBegin begins a full backup of a disk in push mode, as virDomainBackupBegin with
-// VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL: what the disk holds now goes behind an offset of a
-// file of this machine. device is the host's name of that, "" where it is no device. The error
-// is *Error.
+// BackupBegin starts a full push backup of a disk, like virDomainBackupBegin with
+// VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL. It copies the current content to an offset in a local file. device is the
+// host's name for the target, or "" if it is not a device. The error is *Error.
 func (h *Host) BackupBegin(ctx context.Context, name, target, to string, offset int64, device string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if kind, _ := s.async(); kind != "" {
@@ -52,7 +51,7 @@ func (h *Host) BackupBegin(ctx context.Context, name, target, to string, offset 
 	}))
 }
 
-// BackupEnd lets a backup come to its end, or aborts it. The error is *Error.
+// BackupEnd completes or aborts a backup. The error is *Error.
 func (h *Host) BackupEnd(ctx context.Context, name, device string) error {
 	return failed("", h.withGuest(ctx, name, func() error {
 		s, err := h.running(ctx, name)

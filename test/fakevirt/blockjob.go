@@ -14,15 +14,15 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// A block copy goes as in libvirt's qemuDomainBlockCopyCommon and qemu_blockjob.c:
+// A block copy follows qemuDomainBlockCopyCommon and qemu_blockjob.c in libvirt:
 //
-//	BlockCopy   QEMU opens the destination, <mirror job='copy'> in the status file
-//	CatchUp     QEMU has copied all, and follows from now on: ready='yes'
-//	Pivot       QEMU goes on with the destination and closes the source; the disk of the
-//	            persistent definition follows where it was the same, then the mirror goes
-//	AbortCopy   QEMU closes the destination; the mirror goes
+//	BlockCopy   QEMU opens the destination; the status file gains <mirror job='copy'>
+//	CatchUp     QEMU has copied everything, and mirrors new writes: ready='yes'
+//	Pivot       QEMU switches to the destination and closes the source; a matching disk of
+//	            the persistent definition is updated, and then the mirror is removed
+//	AbortCopy   QEMU closes the destination, and the mirror is removed
 //
-// Each guest has one at most here.
+// The fake supports one copy per guest.
 
 // BlockCopy begins to copy a disk to a block device or file, as virDomainBlockCopy with
 // VIR_DOMAIN_BLOCK_COPY_TRANSIENT_JOB. backing replaces the paths of the backing images. The error is *Error.
@@ -51,7 +51,7 @@ func (h *Host) BlockCopy(ctx context.Context, name, target, device, format strin
 	}))
 }
 
-// CatchUp lets the copy of a disk come to its end, from where it follows the guest.
+// CatchUp completes the bulk copy of a disk, after which the job is ready.
 func (h *Host) CatchUp(ctx context.Context, name, target string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if d.Mirror == nil {
@@ -65,7 +65,7 @@ func (h *Host) CatchUp(ctx context.Context, name, target string) error {
 	}))
 }
 
-// Pivot lets the guest go on with the copy. The error is *Error.
+// Pivot switches the guest to the copy. The error is *Error.
 func (h *Host) Pivot(ctx context.Context, name, target string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if d.Mirror == nil {
@@ -74,7 +74,7 @@ func (h *Host) Pivot(ctx context.Context, name, target string) error {
 		if d.Mirror.Ready != "yes" {
 			return fmt.Errorf("block copy still active: block job '%s' not ready for pivot yet", target)
 		}
-		if err := h.copyDisk(d); err != nil { // what the guest has written since
+		if err := h.copyDisk(d); err != nil { // includes the guest's writes since CatchUp
 			return err
 		}
 		old, err := h.pathOf(d.Source)
@@ -112,7 +112,7 @@ func (h *Host) reopenChain(d *libvirtxml.DomainDisk, pid int) (err error) {
 	return err
 }
 
-// AbortCopy ends a copy and leaves the guest where it was. The error is *Error.
+// AbortCopy cancels a copy, and leaves the guest on the source. The error is *Error.
 func (h *Host) AbortCopy(ctx context.Context, name, target string) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if d.Mirror == nil {
@@ -144,8 +144,7 @@ func (h *Host) onDisk(ctx context.Context, name, target string, fn func(*status,
 	})
 }
 
-// copyDisk is QEMU's mirror job on the data. What it does between two formats is not
-// simulated.
+// copyDisk copies the data of a mirror job. It does not convert between formats.
 func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
 	if d.Mirror.Job == activeCommit || d.Driver != nil && d.Driver.Type != d.Mirror.Format.Type {
 		return nil
@@ -163,14 +162,14 @@ func (h *Host) copyDisk(d *libvirtxml.DomainDisk) error {
 	if err != nil {
 		return err
 	}
-	backing, _, _ := readBacking(dst.Name()) // QEMU leaves that of the destination
+	backing, _, _ := readBacking(dst.Name()) // QEMU keeps the backing file of the destination
 	if _, err = io.Copy(dst, src); err == nil && d.Mirror.BackingStore != nil {
 		err = storage.RewriteBacking(context.Background(), dst.Name(), backing)
 	}
 	return errors.Join(err, dst.Close())
 }
 
-// repoint is qemuBlockJobRewriteConfigDiskSource: only a disk that is the same is changed.
+// repoint follows qemuBlockJobRewriteConfigDiskSource: it changes only a disk with the same source.
 func (h *Host) repoint(name, target, from, to, format string) error {
 	def, err := h.definition(name)
 	if errors.Is(err, errNotFound) {
@@ -204,9 +203,8 @@ func (h *Host) Repoint(ctx context.Context, name, target, from, to string) error
 	return failed("", h.withGuest(ctx, name, func() error { return h.repoint(name, target, from, to, "") }))
 }
 
-// Redefine changes a disk in a guest's definition as a function says, as
-// virDomainUpdateDeviceFlags with VIR_DOMAIN_AFFECT_CONFIG does with the element it is given.
-// The error is *Error.
+// Redefine applies a function to a disk in a guest's definition, like virDomainUpdateDeviceFlags with
+// VIR_DOMAIN_AFFECT_CONFIG. The error is *Error.
 func (h *Host) Redefine(ctx context.Context, name, target string, change func(*libvirtxml.DomainDisk) error) error {
 	return failed("", h.withGuest(ctx, name, func() error {
 		def, err := h.definition(name)
@@ -231,8 +229,8 @@ func (h *Host) Redefine(ctx context.Context, name, target string, change func(*l
 	}))
 }
 
-// markOpen and unmarkOpen are what a running QEMU does with a device. Without its start
-// time: while the marker is there the device counts as open.
+// markOpen and unmarkOpen open and close a device for a running QEMU. The marker has no start time, so the device
+// counts as open for as long as it exists.
 func (h *Host) markOpen(device string, pid int) error {
 	o := &opened{}
 	return o.mark(h.o.Root, device, pid, "")

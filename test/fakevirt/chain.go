@@ -19,21 +19,21 @@ import (
 // maxChain is libvirt's bound on the length of a backing chain.
 const maxChain = 200
 
-// Disk is one disk of a guest as its QEMU opens it, or an image below one.
+// Disk is an image that QEMU opens: a disk of the guest or one of its backing images.
 type Disk struct {
 	Path     string // as on a real host, without the host's Root
 	Format   string // "raw", "qcow2"
 	ReadOnly bool
 }
 
-// probe looks at a domain's disks as libvirt does before `start`: each must be there, and
-// chains that the definition does not give are read from the images. It puts the chains
-// into dom and returns everything QEMU will open, each disk before what is below it.
+// probe checks the disks as libvirt does before `start`. Each must exist, and chains that the definition omits are read
+// from the image headers. It adds the chains to dom, and returns all images that QEMU will open, each before its
+// backing images.
 func (h *Host) probe(dom *libvirtxml.Domain) ([]Disk, error) {
 	all := disksOf(dom)
 	perDisk := make([][]Disk, len(all))
 	index := uint(0)
-	// From the last to the first, as libvirt does: see the index numbers.
+	// libvirt probes in reverse order, which determines the index numbers.
 	for i := range slices.Backward(all) {
 		d := &all[i]
 		path, err := h.pathOf(d.Source)
@@ -66,7 +66,7 @@ func (h *Host) probe(dom *libvirtxml.Domain) ([]Disk, error) {
 	return slices.Concat(perDisk...), nil
 }
 
-// chain follows what is below image, from what the definition says or else the image.
+// chain follows the backing chain of an image, from the definition or else from the headers.
 func (h *Host) chain(store **libvirtxml.DomainDiskBackingStore, image Disk, index *uint) ([]Disk, error) {
 	var disks []Disk
 	for range maxChain {
@@ -75,7 +75,7 @@ func (h *Host) chain(store **libvirtxml.DomainDiskBackingStore, image Disk, inde
 			return nil, err
 		}
 		if below.Path == "" {
-			*store = &libvirtxml.DomainDiskBackingStore{} // the end, said
+			*store = &libvirtxml.DomainDiskBackingStore{} // an explicit end of the chain
 			return disks, nil
 		}
 		if _, err := os.Stat(h.o.Root + below.Path); err != nil {
@@ -94,7 +94,7 @@ func (h *Host) chain(store **libvirtxml.DomainDiskBackingStore, image Disk, inde
 	return nil, fmt.Errorf("internal error: backing store for %s is too deep", image.Path)
 }
 
-// below is the image directly below another, none at the end of the chain.
+// below returns the backing image of an image, if it has one.
 func (h *Host) below(store *libvirtxml.DomainDiskBackingStore, image Disk) (Disk, error) {
 	if store != nil {
 		path, err := h.pathOf(store.Source)
@@ -136,8 +136,7 @@ func newBackingStore(d Disk) *libvirtxml.DomainDiskBackingStore {
 	return s
 }
 
-// pathOf is a source's path; empty where it has none on this host (an empty drive, a
-// network disk).
+// pathOf returns the path of a source, or "" for an empty drive or a network disk.
 func (h *Host) pathOf(s *libvirtxml.DomainDiskSource) (string, error) {
 	switch {
 	case s == nil:
@@ -152,8 +151,8 @@ func (h *Host) pathOf(s *libvirtxml.DomainDiskSource) (string, error) {
 	return "", nil
 }
 
-// volumePath finds a volume by the pool's definition in Root/etc/libvirt/storage: in a
-// VG for type "logical", else in the pool's target folder.
+// volumePath resolves a pool volume by the pool's definition in Root/etc/libvirt/storage. It is in a VG for type
+// "logical", and otherwise in the target directory.
 func (h *Host) volumePath(pool, volume string) (string, error) {
 	doc, err := os.ReadFile(filepath.Join(h.o.Root, "etc/libvirt/storage", pool+".xml"))
 	if err != nil {
@@ -174,7 +173,7 @@ func (h *Host) volumePath(pool, volume string) (string, error) {
 	return "", fmt.Errorf("cannot find volume %s: pool %s has no target", volume, pool)
 }
 
-// reason is the errno's text, as libvirt ends its messages.
+// reason returns the text of the errno, with which libvirt ends its messages.
 func reason(err error) string {
 	var errno syscall.Errno
 	switch {
@@ -207,7 +206,7 @@ func readBacking(path string) (name, format string, err error) {
 	}
 	head = head[:n]
 	if n < v2HeaderSize || binary.BigEndian.Uint32(head) != magic {
-		return "", "", nil // QEMU is who complains
+		return "", "", nil // QEMU reports the error later
 	}
 	at, size := binary.BigEndian.Uint64(head[8:]), uint64(binary.BigEndian.Uint32(head[16:]))
 	if at == 0 {

@@ -14,13 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readyFD is where a QEMU tells its maker that it runs, or why not.
+// readyFD is the descriptor on which a QEMU reports readiness or an error to its parent.
 const readyFD = 3
 
-// QEMUMain is a QEMU: the program behind the argument "qemu", with the arguments that
-// follow. It waits for a line on standard input, opens its disks, answers with a line on
-// file descriptor 3 and sleeps until it is told to end; one that is Spec.Incoming waits for
-// a second line before its CPUs run. It returns the exit code.
+// QEMUMain runs a fake QEMU with the arguments after "qemu", and returns its exit code. It waits for a line on stdin,
+// opens its disks, replies on file descriptor 3 and sleeps until it is terminated. With Spec.Incoming, it waits for a
+// second line before it runs its CPUs.
 func QEMUMain(args []string) int {
 	flags := flag.NewFlagSet("qemu", flag.ContinueOnError)
 	flags.String("name", "", "")
@@ -41,7 +40,7 @@ func QEMUMain(args []string) int {
 	ready := os.NewFile(readyFD, "ready")
 	words := make(chan string)
 	go func() {
-		defer close(words) // its maker is gone, or done
+		defer close(words) // the parent has exited or closed the pipe
 		for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 			words <- in.Text()
 		}

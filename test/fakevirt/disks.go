@@ -11,22 +11,21 @@ import (
 	"strings"
 )
 
-// opened are the disks a QEMU has open, with the markers by which the fake SAN knows: a
-// host's folder there has sys/block/dm-N/dm/name, dev links to dm-N, and counts the files
-// open/NAME/PID, each holding the start time of the process PID, or nothing.
+// opened are the disks that a QEMU has open, with their markers for the fake SAN. The SAN counts the files
+// open/NAME/PID in a host's directory, each of which is empty or contains the start time of the process. NAME is found
+// through the link in dev and sys/block/dm-N/dm/name.
 type opened struct {
 	files   []*os.File
 	markers []string
 	first   *os.File // the first raw disk that is writable, if any
 }
 
-// openDisks opens every disk as QEMU does and, where its CPUs run at once, writes a line
-// into the first raw disk that is writable. On error nothing stays open; the error is
-// QEMU's.
+// openDisks opens every disk as QEMU does. If the CPUs start immediately, it writes a line to the first writable raw
+// disk. On failure, it closes all disks and returns QEMU's error.
 func openDisks(spec Spec, pid int, start string) (*opened, error) {
 	o := &opened{}
 	for _, d := range spec.Disks {
-		// Marked first: a device may not vanish between opening and marking it.
+		// Mark first, so that the device cannot be removed between the two steps.
 		if err := o.mark(spec.Root, d.Path, pid, start); err != nil {
 			o.close()
 			return nil, err
@@ -55,7 +54,7 @@ func openDisks(spec Spec, pid int, start string) (*opened, error) {
 	return o, nil
 }
 
-// write is what a guest does as soon as its CPUs run.
+// write simulates the guest's first write.
 func (o *opened) write(spec Spec, pid int) error {
 	if o.first == nil {
 		return nil
@@ -66,7 +65,7 @@ func (o *opened) write(spec Spec, pid int) error {
 	return nil
 }
 
-// mark tells the fake SAN that a device is open. A path that is none of its is left alone.
+// mark tells the fake SAN that a device is open. It ignores other paths.
 func (o *opened) mark(root, path string, pid int, start string) error {
 	target, err := os.Readlink(root + path)
 	dm := filepath.Base(target)
@@ -92,8 +91,7 @@ func (o *opened) mark(root, path string, pid int, start string) error {
 	return nil
 }
 
-// close closes all disks. A QEMU that is killed leaves its markers behind: the fake SAN
-// does not count those of processes that are no more.
+// close closes all disks. A killed QEMU leaves its markers, but the fake SAN ignores those of dead processes.
 func (o *opened) close() {
 	for _, f := range o.files {
 		_ = f.Close()
@@ -103,8 +101,7 @@ func (o *opened) close() {
 	}
 }
 
-// writeLine adds a line to the text at the start of a disk, so that a disk tells who has
-// written to it, in order.
+// writeLine appends a line to the text at the start of a disk, which thus records its writers in order.
 func writeLine(f *os.File, line string) error {
 	head := make([]byte, 4096)
 	n, err := f.ReadAt(head, 0)

@@ -9,24 +9,24 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// maxDocuments bounds what Documents remember of each kind.
+// maxDocuments limits each cache of Documents.
 const maxDocuments = 2000
 
-// Documents remember domains and their XML, for tests that read and write the same few very
-// often: a simulation did little else. Hosts may share them. Nil remembers nothing.
+// Documents caches parsed and serialized domains, which would otherwise take most of a simulation's time. Hosts may
+// share it. A nil value caches nothing.
 type Documents struct {
 	mu      sync.Mutex
 	domains map[string]*libvirtxml.Domain // by their documents
-	xml     map[string]string             // by all that is in a domain, see appendValue
-	inFile  map[string]string             // what stands in a status file, by the document
+	xml     map[string]string             // by the complete content of a domain; see appendValue
+	inFile  map[string]string             // the form in a status file, by document
 }
 
-// NewDocuments makes Documents.
+// NewDocuments returns an empty cache.
 func NewDocuments() *Documents {
 	return &Documents{domains: map[string]*libvirtxml.Domain{}, xml: map[string]string{}, inFile: map[string]string{}}
 }
 
-// read parses a document. The domain is the caller's own.
+// read parses a document. The caller may modify the result.
 func (d *Documents) read(doc string) (*libvirtxml.Domain, error) {
 	if d == nil {
 		dom := &libvirtxml.Domain{}
@@ -44,12 +44,12 @@ func (d *Documents) read(doc string) (*libvirtxml.Domain, error) {
 	return &dom, nil
 }
 
-// xmlOf is a domain as a hook gets it.
+// xmlOf serializes a domain for a hook.
 func (d *Documents) xmlOf(dom *libvirtxml.Domain) string {
 	write := func() (string, error) {
 		doc, err := dom.Marshal()
 		if err != nil {
-			// What was unmarshalled by the same library; a defect of the fake.
+			// The same library has parsed it, so this is a bug in the fake.
 			panic(fmt.Sprintf("cannot write domain %s: %v", dom.Name, err))
 		}
 		return doc + "\n", nil
@@ -63,7 +63,7 @@ func (d *Documents) xmlOf(dom *libvirtxml.Domain) string {
 	return doc
 }
 
-// inStatus is change(doc).
+// inStatus caches change(doc).
 func (d *Documents) inStatus(doc string, change func(string) string) string {
 	if d == nil {
 		return change(doc)
@@ -72,11 +72,11 @@ func (d *Documents) inStatus(doc string, change func(string) string) string {
 	return changed
 }
 
-// clone is a domain that has been written and read again.
+// clone returns a domain as it would be after serializing and parsing.
 func (d *Documents) clone(dom *libvirtxml.Domain) *libvirtxml.Domain {
 	c, err := d.read(d.xmlOf(dom))
 	if err != nil {
-		// What was marshalled by the same library; a defect of the fake.
+		// The same library has serialized it, so this is a bug in the fake.
 		panic(fmt.Sprintf("cannot read domain %s: %v", dom.Name, err))
 	}
 	return c
@@ -102,7 +102,7 @@ func remembered[V any](d *Documents, known map[string]V, key string, find func()
 	return v, nil
 }
 
-// unshare copies all that v leads to.
+// unshare replaces everything that v references with a copy.
 func unshare(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -131,7 +131,7 @@ func unshare(v reflect.Value) {
 	}
 }
 
-// appendValue appends what tells v from other values of its type.
+// appendValue appends an encoding of v that is unique within its type.
 func appendValue(b []byte, v reflect.Value) []byte {
 	switch v.Kind() {
 	case reflect.Pointer:

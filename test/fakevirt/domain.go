@@ -16,8 +16,8 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// Define keeps a domain's definition, giving it a uuid where it has none, and returns
-// the domain's name. A definition of the same name and uuid is replaced.
+// Define stores the definition of a domain, assigns a UUID if it has none, and returns its name. It replaces a
+// definition with the same name and UUID.
 func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) {
 	const what = "Failed to define domain from XML"
 	dom, err := h.o.Documents.read(string(xml))
@@ -56,7 +56,7 @@ func (h *Host) Define(ctx context.Context, xml []byte) (name string, err error) 
 		dom.UUID = newUUID()
 	}
 	assignMACs(dom)
-	// libvirt never guesses an image's format: what is not said is raw.
+	// libvirt never probes an image's format, and defaults to raw.
 	for i := range disksOf(dom) {
 		d := &dom.Devices.Disks[i]
 		if d.Driver == nil {
@@ -83,7 +83,7 @@ func newUUID() string {
 // defined are the names of all definitions, sorted.
 func (h *Host) defined() ([]string, error) { return namesIn(h.definitions()) }
 
-// namesIn are the guests that have a NAME.xml in a folder, sorted.
+// namesIn lists the guests that have a NAME.xml in a directory, sorted.
 func namesIn(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -100,13 +100,13 @@ func namesIn(dir string) ([]string, error) {
 
 var errNotFound = errors.New("Domain not found") //nolint:staticcheck // libvirt's words
 
-// definition reads a definition anew: the caller may change it.
+// definition reads a definition. The caller may modify it.
 func (h *Host) definition(name string) (*libvirtxml.Domain, error) {
 	return h.readDomain(filepath.Join(h.definitions(), name+".xml"), name)
 }
 
-// origin is what a running guest was started from, before libvirt added anything; that
-// may be another definition than today's, or one that came with a migration.
+// origin returns the XML from which a running guest was started, without libvirt's additions. It may differ from the
+// current definition, or come from a migration.
 func (h *Host) origin(name string) (*libvirtxml.Domain, error) {
 	return h.readDomain(h.originPath(name), name)
 }
@@ -128,7 +128,7 @@ func (h *Host) readDomain(path, name string) (*libvirtxml.Domain, error) {
 	return dom, nil
 }
 
-// xmlOf is a domain as a hook gets it.
+// xmlOf serializes a domain for a hook.
 func (h *Host) xmlOf(dom *libvirtxml.Domain) []byte { return []byte(h.o.Documents.xmlOf(dom)) }
 
 func disksOf(dom *libvirtxml.Domain) []libvirtxml.DomainDisk {
@@ -138,8 +138,7 @@ func disksOf(dom *libvirtxml.Domain) []libvirtxml.DomainDisk {
 	return dom.Devices.Disks
 }
 
-// live adds what libvirt knows of a domain once it is about to run: the disks' aliases
-// and its security label. The chains are the business of probe.
+// live adds the disk aliases and the security label to a domain that is about to run. probe adds the chains.
 func live(dom *libvirtxml.Domain) {
 	for i := range disksOf(dom) {
 		d := &dom.Devices.Disks[i]
@@ -166,8 +165,8 @@ func number(n *uint) uint {
 	return *n
 }
 
-// ended takes away again what a domain has lost by the hook `stopped`: its id, and the
-// chains that libvirt has found itself. Those it was started with stay.
+// ended removes what the XML of the `stopped` hook lacks: the ID and the detected backing chains. Declared chains
+// remain.
 func (h *Host) ended(dom *libvirtxml.Domain) {
 	dom.ID = nil
 	var kept []string
@@ -186,7 +185,7 @@ func (h *Host) ended(dom *libvirtxml.Domain) {
 	}
 }
 
-// released takes away what it has lost by the hook `release`.
+// released removes what the XML of the `release` hook lacks.
 func released(dom *libvirtxml.Domain) {
 	for i := range dom.SecLabel {
 		dom.SecLabel[i].Label, dom.SecLabel[i].ImageLabel = "", ""

@@ -1,32 +1,29 @@
-// Package fakevirt is a fake libvirt for one host, for tests and the demo: it keeps
-// definitions, runs "QEMU" processes that open their disks, writes libvirt's status files
-// and calls the hook, all in libvirt's order, with its arguments, its XML and its words.
+// Package fakevirt is a fake libvirt of one host, for tests and the demo. It stores definitions, runs "QEMU" processes
+// that open their disks, writes status files and calls the hook, with libvirt's order, arguments, XML and messages.
 //
-// A start goes as in libvirt's qemuProcessStart:
+// A start follows qemuProcessStart in libvirt:
 //
-//	hook prepare    a refusal ends the start
-//	the disks' backing chains are probed: "Cannot access storage file ..."
-//	hook start      the XML has the chains now
+//	hook prepare    a failure ends the start
+//	the backing chains are probed: "Cannot access storage file ..."
+//	hook start      the XML now has the chains
 //	QEMU is forked; status file: paused, "starting up", job async='start'
 //	QEMU opens its disks
 //	status file: running, "booted", still with the job
-//	hook started    a refusal kills the guest
+//	hook started    a failure kills the guest
 //	status file without the job
 //
-// and an end as in qemuProcessStop, also after a start that failed:
+// A stop, also after a failed start, follows qemuProcessStop:
 //
-//	QEMU is killed; status file: job type='destroy', unless a start or a migration ends it
-//	hook stopped    the status file is still there, naming a process that is not
+//	QEMU is killed; status file: job type='destroy', unless a start or a migration stops it
+//	hook stopped    the status file still exists, and names a dead process
 //	the status file is removed
 //	hook release REASON
 //
-// A live migration between two hosts is Migrate's; migrate.go has its order.
+// migrate.go describes the order of a live migration.
 //
-// Everything is on disk, so that one command after another can work on the same host.
-// Removing the folder of the status files is a power failure to a host: until the folder
-// is back no hook is called there and nothing of a guest is changed.
-// A host may share its folder with the fake SAN's host of the same name: then QEMU's open
-// disks count as open there (see disks.go).
+// All state is on disk, so that successive processes can work on the same host. Removing the directory of the status
+// files simulates a power failure: until it returns, no hook is called and no guest changes. If a host shares its
+// directory with a host of the fake SAN, the SAN sees QEMU's disks as open; see disks.go.
 package fakevirt
 
 import (
@@ -44,60 +41,59 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Options describe a host. Only Dir and Launcher have to be given.
+// Options describes a host. Only Dir and Launcher are required.
 type Options struct {
-	// Name is the host's, for the line that QEMU writes into its first disk.
+	// Name is the host name, which QEMU writes to its first disk.
 	Name string
-	// Dir holds etc/libvirt/qemu (definitions) and what the fake itself needs to know.
+	// Dir contains the definitions in etc/libvirt/qemu, and the fake's own state.
 	Dir string
 	// RunDir holds the status files; default Dir/run/libvirt/qemu.
 	RunDir string
-	// Root stands in front of every path of a disk and of a storage pool's definition;
-	// default Dir.
+	// Root is the prefix of disk paths and storage pool definitions. The default is Dir.
 	Root string
-	// Hook is called for every operation; nil: no hook is installed.
+	// Hook is called for every operation. If it is nil, no hook is installed.
 	Hook HookFunc
-	// Launcher makes the QEMUs.
+	// Launcher starts the QEMU processes.
 	Launcher Launcher
-	// IgnoredReboot: each guest has ignored a `virsh reboot` and ended in another way. libvirt then
-	// writes its status file before the `prepare` of its next start (qemuDomainSetFakeReboot).
+	// IgnoredReboot behaves as if each guest had ignored a `virsh reboot` and stopped in another way. libvirt then
+	// writes the status file before the `prepare` of the next start (qemuDomainSetFakeReboot).
 	IgnoredReboot bool
-	// Documents may be shared by hosts; nil: the XML of domains is written and read each time.
+	// Documents caches the XML of domains. It may be nil, or shared by hosts.
 	Documents *Documents
 	// Large caches what listings read, as libvirt does. It needs the real clock.
 	Large bool
-	// OldQEMU cannot forget what the host has cached of a disk (before 4.0).
+	// OldQEMU simulates a QEMU before 4.0, which cannot drop the host's page cache of a disk.
 	OldQEMU bool
-	// Now gives migrations the time of their begin; default time.Now.
+	// Now supplies the start time of migrations. The default is time.Now.
 	Now func() time.Time
-	// Changed is told after each change of a guest's status file; may be nil.
+	// Changed is called after each change of a status file. It may be nil.
 	Changed func(Change)
-	// Lock waits for the lock of that name, on which commands on the same guest wait for
-	// each other; default a file lock, which counts among processes as well.
+	// Lock takes the named lock, which serializes the commands on one guest. The default is a file lock, which also
+	// works between processes.
 	Lock func(name string) (unlock func(), err error)
 }
 
-// Change is what a status file has become.
+// Change is the new content of a status file.
 type Change struct {
 	Guest string
-	UUID  string // empty where the file is gone
-	State string // libvirt's word; empty where the file is gone
-	Async string // "migration in", ...; empty for none
+	UUID  string // empty if the file was removed
+	State string // libvirt's name; empty if the file was removed
+	Async string // such as "migration in"; empty without a job
 	PID   int
-	Disks int // that it has
+	Disks int // number of disks
 }
 
-// Host is one host with its libvirt. Its methods may be called at the same time, also by
-// several processes: those on one guest wait for each other, as libvirt's jobs do.
+// Host is the libvirt of one host. Its methods may be called concurrently, also by several processes. Calls for one
+// guest are serialized, like libvirt's jobs.
 type Host struct {
 	o Options
-	// migrations out of this host, by the guest's uuid: what aborts each (context.CancelFunc).
+	// migrations maps the UUID of each guest that migrates away to the context.CancelFunc that aborts it.
 	migrations sync.Map
 	identified sync.Map // see once
 	rejected   sync.Map // see Reject
 }
 
-// New makes a host, or finds the one that Options.Dir holds already.
+// New creates a host, or opens the one in Options.Dir.
 func New(o Options) (*Host, error) {
 	if o.Dir == "" || o.Launcher == nil {
 		return nil, errors.New("cannot make a host without a folder and a launcher")
@@ -130,7 +126,7 @@ func New(o Options) (*Host, error) {
 	return h, nil
 }
 
-// RunDir is where the status files are.
+// RunDir returns the directory of the status files.
 func (h *Host) RunDir() string { return h.o.RunDir }
 
 func (h *Host) definitions() string { return filepath.Join(h.o.Dir, "etc/libvirt/qemu") }
@@ -150,7 +146,7 @@ type Error struct {
 	err  error
 }
 
-// Error is libvirt's line alone.
+// Error returns only libvirt's line.
 func (e *Error) Error() string { return e.Why }
 
 // Unwrap is the cause, such as ErrHostGone.
@@ -165,7 +161,7 @@ func (e *Error) Virsh() string {
 	return lines
 }
 
-// failed makes err the reason of a command that failed; nil stays nil.
+// failed wraps err as the error of a command. It returns nil for nil.
 func failed(what string, err error) error {
 	if err == nil {
 		return nil
@@ -197,7 +193,7 @@ func (h *Host) withGuest(ctx context.Context, name string, fn func() error) erro
 	return fn()
 }
 
-// lockFile waits for a lock that counts among processes and goroutines alike.
+// lockFile takes a lock that excludes both processes and goroutines.
 func lockFile(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -233,7 +229,7 @@ func (h *Host) nextID() (int, error) {
 	return last + 1, os.WriteFile(path, []byte(strconv.Itoa(last+1)), 0o600)
 }
 
-// writeFile replaces a file as libvirt does: NAME.new, then a rename.
+// writeFile replaces a file as libvirt does, by renaming NAME.new.
 func writeFile(path string, data []byte) error {
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
 		return err

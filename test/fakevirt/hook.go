@@ -15,15 +15,15 @@ type HookCall struct {
 	XML                     []byte
 }
 
-// HookResult is how the hook ended.
+// HookResult is the outcome of a hook call.
 type HookResult struct {
 	Code           int
 	Stdout, Stderr string
-	// Command is what stands before the arguments in libvirt's message; empty: the usual.
+	// Command overrides the text before the arguments in libvirt's error message.
 	Command string
 }
 
-// HookFunc calls the hook and waits for its end, however long that takes.
+// HookFunc calls the hook, and waits without a timeout.
 type HookFunc func(ctx context.Context, call HookCall) HookResult
 
 const (
@@ -31,8 +31,7 @@ const (
 	hookCommand = "LC_ALL=C " + hookPath + " /etc/libvirt/hooks/qemu"
 )
 
-// ExecHook runs the program at path as the hook, with libvirt's environment and env
-// ("NAME=value") besides.
+// ExecHook runs the program at path as the hook, with libvirt's environment plus env ("NAME=value").
 func ExecHook(path string, env ...string) HookFunc {
 	return func(ctx context.Context, call HookCall) HookResult {
 		cmd := exec.CommandContext(ctx, path, call.Guest, call.Op, call.SubOp, call.Extra)
@@ -47,21 +46,21 @@ func ExecHook(path string, env ...string) HookFunc {
 		case errors.As(err, &exit):
 			r.Code = exit.ExitCode()
 		case err != nil:
-			// libvirt: "cannot execute binary": the child exits 126 or so.
+			// In libvirt, the child fails with "cannot execute binary" and a code such as 126.
 			r.Code, r.Stderr = 126, err.Error()
 		}
 		return r
 	}
 }
 
-// hook makes one call; the error is libvirt's line for a hook that failed.
+// hook calls the hook. The error is libvirt's message for a failed hook.
 func (h *Host) hook(ctx context.Context, name, op, subOp, extra string, xml []byte) error {
 	_, err := h.filter(ctx, name, op, subOp, extra, xml)
 	return err
 }
 
-// filter makes a call of which libvirt reads the standard output as well. A host that is
-// dead, or dies meanwhile, hears nothing of it: ErrHostGone.
+// filter calls a hook whose standard output libvirt reads. It returns ErrHostGone if the host is dead or dies during
+// the call.
 func (h *Host) filter(ctx context.Context, name, op, subOp, extra string, xml []byte) (stdout string, err error) {
 	if h.dead() {
 		return "", ErrHostGone
@@ -95,7 +94,7 @@ func (h *Host) filter(ctx context.Context, name, op, subOp, extra string, xml []
 	return "", errors.New(message)
 }
 
-// quote is virBufferEscapeShell: only where it has to be.
+// quote follows virBufferEscapeShell, which quotes only if necessary.
 func quote(s string) string {
 	if s != "" && !strings.ContainsAny(s, "\r\t\n !\"#$&'()*;<>?[\\]^`{|}~") {
 		return s

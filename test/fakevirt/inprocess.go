@@ -11,14 +11,14 @@ import (
 	"sync/atomic"
 )
 
-// firstPID lies above every pid that Linux gives (PID_MAX_LIMIT, 4194304).
+// firstPID exceeds every PID that Linux assigns (PID_MAX_LIMIT, 4194304).
 const firstPID = 5_000_000
 
-// InProcess launches QEMUs that are no processes: their pids exist in a /proc of its own
-// only, as PID/cmdline, PID/stat and PID/task/PID/stat.
+// InProcess launches simulated QEMUs without real processes. They exist only in a private /proc, as PID/cmdline,
+// PID/stat and PID/task/PID/stat.
 type InProcess struct {
 	proc string
-	// FailNext lets the next QEMU end while it starts, as for a device that is not there.
+	// FailNext makes the next QEMU exit during its start, as for a missing device.
 	FailNext atomic.Bool
 
 	mu    sync.Mutex
@@ -26,7 +26,7 @@ type InProcess struct {
 	disks map[int]*opened // by pid; nil until Run
 }
 
-// NewInProcess makes a launcher that writes its processes into the folder procRoot.
+// NewInProcess returns a launcher that creates its processes in the directory procRoot.
 func NewInProcess(procRoot string) *InProcess {
 	return &InProcess{proc: procRoot, last: firstPID, disks: map[int]*opened{}}
 }
@@ -37,7 +37,7 @@ type inProcess struct {
 	spec     Spec
 }
 
-// Launch makes the process's files.
+// Launch creates the files of a process.
 func (p *InProcess) Launch(spec Spec) (QEMU, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,7 +47,7 @@ func (p *InProcess) Launch(spec Spec) (QEMU, error) {
 	if err := os.MkdirAll(task, 0o755); err != nil {
 		return nil, fmt.Errorf("cannot make a process: %w", err)
 	}
-	// Each starts at a time of its own: its pid.
+	// The PID serves as a unique start time.
 	stat := fmt.Sprintf("%d (qemu-system-x86) S 1 %d %d 0 -1 4194624 0 0 0 0 0 0 0 0 20 0 1 0 %d 0 0\n", pid, pid, pid, pid)
 	cmdline := strings.Join(append([]string{"/usr/bin/qemu-system-x86_64"}, spec.args()...), "\x00") + "\x00"
 	for path, text := range map[string]string{
@@ -72,7 +72,7 @@ func (q *inProcess) Run() error {
 		q.launcher.remove(q.pid)
 		return errors.New("could not open a device")
 	}
-	// Without a start time: to the fake SAN such a process is always alive.
+	// Without a start time, the fake SAN always considers the process alive.
 	disks, err := openDisks(q.spec, q.pid, "")
 	q.launcher.mu.Lock()
 	defer q.launcher.mu.Unlock()
@@ -133,7 +133,7 @@ func (p *InProcess) EndAll() {
 	}
 }
 
-// remove closes the disks first: a process that is seen to be gone has nothing open.
+// remove closes the disks first, so that a dead process never has any open.
 func (p *InProcess) remove(pid int) {
 	if d := p.disks[pid]; d != nil {
 		d.close()

@@ -32,11 +32,11 @@ const (
 	phasePostCopy  = "postcopy_failed"
 )
 
-// errBusy is what a command gets that libvirt lets wait for another's job in vain.
+// errBusy is libvirt's error for a command that times out waiting for another job.
 var errBusy = errors.New("Timed out during operation: cannot acquire state change lock " + //nolint:staticcheck // libvirt's words
 	"(held by monitor=remoteDispatchDomainMigratePrepare3Params)")
 
-// jobOf is the job element as it stands in the head of a status file.
+// jobOf returns the job element of a status file.
 func jobOf(head string) string {
 	_, rest, found := strings.Cut(head, "\n  <job ")
 	if !found {
@@ -49,7 +49,7 @@ func jobOf(head string) string {
 	return "<job " + job + "</job>"
 }
 
-// async is the kind and the phase of a guest's async job, empty where it has none.
+// async returns the type and phase of a guest's asynchronous job, or empty strings.
 func (s status) async() (kind, phase string) {
 	var job struct {
 		Async string `xml:"async,attr"`
@@ -61,8 +61,7 @@ func (s status) async() (kind, phase string) {
 	return job.Async, job.Phase
 }
 
-// destroying is the job of a guest that somebody destroys, or whose QEMU has ended, while
-// it has another.
+// destroying returns the job element of a guest that is destroyed, or whose QEMU exits, during another job.
 func destroying(job string) string {
 	if strings.Contains(job, "async='migration ") {
 		return strings.Replace(job, "type='none'", "type='destroy'", 1)
@@ -70,7 +69,7 @@ func destroying(job string) string {
 	return jobDestroy
 }
 
-// migrationJob makes the element of a migration. A source lists its disks in it.
+// migrationJob returns the job element of a migration. On the source, it lists the disks.
 func migrationJob(kind, phase string, flags uint, started time.Time, s status) string {
 	attrs := fmt.Sprintf("<job type='none' async='%s'", kind)
 	if phase != "" {
@@ -89,9 +88,8 @@ func migrationJob(kind, phase string, flags uint, started time.Time, s status) s
 	return attrs + ">" + disks + "\n  </job>"
 }
 
-// A guest that arrives has a job before it has a status file. Until then the file NAME.in,
-// with the pid of whoever brings it, keeps others from starting the guest. It stands
-// beside the status files so that a power failure takes it away.
+// An incoming guest has a job before it has a status file. Until then, the file NAME.in, which contains the PID of the
+// migrating process, prevents a start. It is in the directory of the status files, so that a power failure removes it.
 func (h *Host) arrivingPath(name string) string { return filepath.Join(h.o.RunDir, name+".in") }
 
 func (h *Host) setArriving(name string) error {
@@ -100,7 +98,7 @@ func (h *Host) setArriving(name string) error {
 
 func (h *Host) unsetArriving(name string) { _ = os.Remove(h.arrivingPath(name)) }
 
-// arriving reports whether a migration brings the guest at this moment.
+// arriving reports whether an incoming migration of the guest is in progress.
 func (h *Host) arriving(name string) bool {
 	data, err := os.ReadFile(h.arrivingPath(name))
 	if err != nil {
@@ -110,8 +108,7 @@ func (h *Host) arriving(name string) bool {
 	return err == nil && !errors.Is(unix.Kill(pid, 0), unix.ESRCH)
 }
 
-// AbortJob is `virsh domjobabort` for a guest whose migration this process drives. It takes effect
-// after the step under way.
+// AbortJob is `virsh domjobabort` for a migration that this process drives. It takes effect after the current step.
 func (h *Host) AbortJob(_ context.Context, uuid string) error {
 	abort, found := h.migrations.Load(uuid)
 	if !found {
@@ -126,8 +123,8 @@ var (
 	errNoJob = errors.New("Requested operation is not valid: domain is not being migrated") //nolint:staticcheck // libvirt's words
 )
 
-// still brings s up to date: a guest in a migration may have been ended, or its job
-// given up, since it was looked at. The caller has the guest's lock.
+// still rereads s, because a migrating guest may have been stopped, or its job abandoned, since the last read. The
+// caller holds the guest's lock.
 func (h *Host) still(ctx context.Context, s *status, kind string) error {
 	if h.dead() {
 		return ErrHostGone
@@ -149,10 +146,9 @@ func (h *Host) still(ctx context.Context, s *status, kind string) error {
 	return nil
 }
 
-// recoverJob is what a new libvirtd does with the migration of an old one; false: the
-// guest is to be killed. One that is finished but for the destination's word is left as
-// it is, without a job, "third party needs to check what to do next" (libvirt's
-// qemuProcessRecoverMigration).
+// recoverJob handles a migration after a restart of libvirtd, and returns false if the guest must be killed. A
+// migration that lacks only the destination's confirmation loses its job and is otherwise unchanged: "third party needs
+// to check what to do next" (qemuProcessRecoverMigration in libvirt).
 func recoverJob(s *status) (keep bool) {
 	kind, phase := s.async()
 	postCopy := s.Reason == reasonPostCopy || s.Reason == reasonPostCopyFailed
@@ -169,7 +165,7 @@ func recoverJob(s *status) (keep bool) {
 	return true
 }
 
-// resume lets the CPUs of a source run again that the migration has stopped.
+// resume restarts the CPUs of a source that the migration has paused.
 func resume(s *status) {
 	if s.State == "paused" && s.Reason == "migration" {
 		s.State, s.Reason = "running", "migration canceled"

@@ -11,28 +11,26 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// MigrateOptions are the options of `virsh migrate`, and a test's hand in it.
+// MigrateOptions has the options of `virsh migrate`, and a callback for tests.
 type MigrateOptions struct {
-	Offline        bool // copies the definition only, of a running guest as well; needs Persistent
+	Offline        bool // copies only the definition, also of a running guest
 	Suspend        bool // the guest is paused on the destination
-	CopyStorageAll bool // as if the hosts shared no disks (0x40); nothing is copied here
+	CopyStorageAll bool // flag 0x40; the fake copies nothing
 	Persistent     bool // the destination gets a definition
-	UndefineSource bool // the source loses its own
-	Unsafe         bool // also where the page cache of the source's host may hold what was written
+	UndefineSource bool // the source's definition is removed
+	Unsafe         bool // skips the check for cached writes and unshared storage
 	PostCopy       bool // the CPUs switch before the memory has moved
-	P2P, Tunnelled bool // the source's libvirtd drives it, and carries the memory
+	P2P, Tunnelled bool // the source's libvirtd drives the migration, and tunnels the memory
 	// XML and PersistentXML are files with the documents for the destination. Mirrored lists the disks that are copied.
 	XML, PersistentXML, Mirrored string
-	// Step is called between the steps, without any guest being locked but at
-	// StepStopped, where the source's is. An error lets the migration fail at that point,
-	// as a fault there would, but from StepSwitched on, where nothing can fail any more:
-	// there it becomes Migrate's result at the end. ErrAborted, ErrClientGone and
-	// ErrReplyLost are faults of their own; others are caused by what Step does to the
-	// hosts and their guests.
+	// Step is called between the steps. No guest is locked, except the source at StepStopped. An error fails the
+	// migration at that point. From StepSwitched on, the migration can no longer fail, and Migrate returns the error at
+	// the end. ErrAborted, ErrClientGone and ErrReplyLost simulate particular faults; for others, Step can act on the
+	// hosts and guests.
 	Step func(Step) error
 }
 
-// Step is a place between two steps of a migration.
+// Step is a point between two steps of a migration.
 type Step string
 
 // Steps in their order. Each names what has just happened.
@@ -64,34 +62,32 @@ func Steps() []Step {
 var (
 	// ErrAborted is `virsh domjobabort`, or ^C in virsh.
 	ErrAborted = errors.New("operation aborted: migration out: canceled by client")
-	// ErrClientGone is the end of the virsh that drives a migration: returned by Step, and
-	// then by Migrate. Before StepPerformed both hosts undo what they did. At StepPerformed
-	// the source stays paused without a job and the destination's guest is destroyed; at
-	// StepSwitched it stays paused while the destination's runs. With P2P the migration
-	// goes on without virsh.
+	// ErrClientGone simulates the death of the virsh that drives a migration. Step returns it, and then Migrate does.
+	// Before StepPerformed, both hosts roll back. At StepPerformed, the source remains paused without a job, and the
+	// destination's guest is destroyed. At StepSwitched, the source remains paused while the destination runs. With
+	// P2P, the migration continues without virsh.
 	ErrClientGone = errors.New("client has gone")
-	// ErrReplyLost is for Step to return at StepSwitched: a connection to the destination
-	// that breaks before its answer has come: the guest runs there, and libvirt lets it
-	// run again on the source ("the lock manager plugins should take care of safety in
-	// this scenario").
+	// ErrReplyLost, returned by Step at StepSwitched, breaks the connection to the destination before its reply. The
+	// guest runs there, and libvirt also resumes it on the source ("the lock manager plugins should take care of safety
+	// in this scenario").
 	ErrReplyLost = errors.New("Cannot recv data: Connection reset by peer") //nolint:staticcheck // libvirt's words
-	// ErrHostGone is the power failure of a host. Of a source, and with it of the virsh
-	// there, it ends Migrate at once: the destination notices by Host.ConnectionLost.
+	// ErrHostGone is the power failure of a host. On the source, it also kills virsh, so Migrate returns at once; the
+	// destination notices in Host.ConnectionLost.
 	ErrHostGone = errors.New("End of file while reading data: Input/output error")
 )
 
-// migration is one call of Migrate: libvirt's protocol version 3 (virDomainMigrateVersion3Full
-// and qemu_migration.c), by its five calls:
+// migration is one call of Migrate. It follows the five calls of libvirt's protocol version 3
+// (virDomainMigrateVersion3Full and qemu_migration.c):
 //
 //	Begin    source       job begin3; the XML for the destination
 //	Prepare  destination  hook `migrate`, then the guest is added, hooks `prepare`, `start`,
 //	                      QEMU, hook `started`
 //	Perform  source       perform3, CPUs stop, perform3_done
-//	Finish   destination  finish3, CPUs run, or the guest is ended as failed
-//	Confirm  source       confirm3, the guest is ended as migrated; or it runs again
+//	Finish   destination  finish3, CPUs run, or the guest is stopped as failed
+//	Confirm  source       confirm3, the guest is stopped as migrated, or it resumes
 //
-// Neither side hears anything of the other but by them. After a failed Prepare come no
-// Perform and Finish, after a failed Perform no Confirm: the source is in order by then.
+// The hosts communicate only through these calls. A failed Prepare skips Perform and Finish. A failed Perform skips
+// Confirm, because the source has already recovered.
 type migration struct {
 	src, dst *Host
 	name     string
@@ -101,17 +97,17 @@ type migration struct {
 	begun    time.Time
 
 	active bool   // the source's guest runs
-	paused bool   // and was paused before
+	paused bool   // it was paused before the migration
 	out    status // the source's guest
 	in     status // the destination's
 	up     *startup
 
-	gone bool  // no step is called any more: nobody is there
-	late error // what a step said when it was too late, or to no effect
+	gone bool  // the client has gone, so Step is no longer called
+	late error // an error of Step that could no longer fail the migration
 }
 
-// Migrate moves a guest from one host to another, as `virsh migrate --live` does. The
-// error is *Error but for ErrClientGone, and wraps what Step returned.
+// Migrate migrates a guest, like `virsh migrate --live`. The error is ErrClientGone, or an *Error that wraps what Step
+// returned.
 func Migrate(ctx context.Context, src, dst *Host, name string, o MigrateOptions) error {
 	m := &migration{src: src, dst: dst, name: name, o: o, flags: o.flags(), begun: src.o.Now()}
 	err := m.run(ctx)
@@ -125,7 +121,7 @@ func Migrate(ctx context.Context, src, dst *Host, name string, o MigrateOptions)
 	return failed("", err)
 }
 
-// step asks the test, then for an end of ctx.
+// step calls the test's callback, and then checks ctx.
 func (m *migration) step(ctx context.Context, s Step) error {
 	if m.gone {
 		return nil
@@ -144,7 +140,7 @@ func (m *migration) step(ctx context.Context, s Step) error {
 }
 
 func (m *migration) run(ctx context.Context) error {
-	work := context.WithoutCancel(ctx) // an abort waits for the hook, and for the undoing
+	work := context.WithoutCancel(ctx) // an abort waits for the hook and the rollback
 	if err := m.begin(work); err != nil {
 		return err
 	}
@@ -183,7 +179,7 @@ func (m *migration) run(ctx context.Context) error {
 	return m.complete(ctx, work)
 }
 
-// complete is what follows a Perform that has not failed.
+// complete runs Finish and Confirm after a successful Perform.
 func (m *migration) complete(ctx, work context.Context) error {
 	err := m.step(ctx, StepPerformed)
 	switch {
@@ -215,14 +211,14 @@ func (m *migration) complete(ctx, work context.Context) error {
 	return m.confirm(ctx, work)
 }
 
-// note keeps what came too late to change anything.
+// note records an error that came too late to fail the migration.
 func (m *migration) note(err error) {
 	if m.late == nil {
 		m.late = err
 	}
 }
 
-// sameHost is what the destination finds in the source's cookie.
+// sameHost is the destination's check of the host in the source's cookie.
 func (m *migration) sameHost() error {
 	if m.src.o.RunDir != m.dst.o.RunDir {
 		return nil
@@ -233,7 +229,7 @@ func (m *migration) sameHost() error {
 	return fmt.Errorf("internal error: Attempt to migrate guest to the same host %s", hostUUID(m.src.o.Name))
 }
 
-// hostUUID makes a host's uuid from its name.
+// hostUUID derives a host's UUID from its name.
 func hostUUID(name string) string {
 	id := strings.Repeat("0", 32) + hex.EncodeToString([]byte(name))
 	id = id[len(id)-32:]

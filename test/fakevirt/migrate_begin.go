@@ -9,7 +9,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// Reasons of a guest whose post-copy goes on, or has broken off.
+// State reasons of a guest during post-copy, and after it has failed.
 const (
 	reasonPostCopy       = "post-copy"
 	reasonPostCopyFailed = "post-copy failed"
@@ -59,7 +59,7 @@ func (m *migration) begin(ctx context.Context) error {
 	})
 }
 
-// beginInactive begins with a guest that does not run, of which there is no status file.
+// beginInactive is Begin for a stopped guest, which has no status file.
 func (m *migration) beginInactive() error {
 	def, err := m.src.definition(m.name)
 	if err != nil {
@@ -75,9 +75,8 @@ func (m *migration) beginInactive() error {
 	return nil
 }
 
-// migratable is a live domain as it is sent to another host: without all that libvirt
-// has found out or given out here. (libvirt leaves out some devices that every machine
-// has as well; they do not matter here.)
+// migratable returns a live domain as it is sent to another host, without what libvirt has detected or assigned
+// locally. libvirt also omits some default devices, which do not matter here.
 func (h *Host) migratable(live *libvirtxml.Domain) *libvirtxml.Domain {
 	dom := h.o.Documents.clone(live)
 	h.ended(dom)

@@ -9,7 +9,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// onDest runs fn with the destination's guest, if that is there still and has the job.
+// onDest runs fn on the destination's guest, if it still exists and has the job.
 func (m *migration) onDest(ctx context.Context, fn func() error) error {
 	return m.dst.withGuest(ctx, m.name, func() error {
 		if err := m.dst.still(ctx, &m.in, migrationIn); err != nil {
@@ -19,8 +19,7 @@ func (m *migration) onDest(ctx context.Context, fn func() error) error {
 	})
 }
 
-// finish is Finish on the destination (qemuMigrationDstFinish) after a Perform that went
-// well.
+// finish is Finish on the destination (qemuMigrationDstFinish) after a successful Perform.
 func (m *migration) finish(ctx, work context.Context) error {
 	err := m.onDest(work, func() error {
 		err := m.takeOver()
@@ -35,7 +34,7 @@ func (m *migration) finish(ctx, work context.Context) error {
 	if m.o.PostCopy {
 		switch err := m.step(ctx, StepPostCopy); {
 		case errors.Is(err, ErrClientGone):
-			m.late = err // both go on by themselves
+			m.late = err // both hosts continue without the client
 		case err != nil:
 			return errors.Join(err, others(m.onDest(work, func() error {
 				m.in.Reason = reasonPostCopyFailed
@@ -53,7 +52,7 @@ func (m *migration) finish(ctx, work context.Context) error {
 	})
 }
 
-// takeOver keeps the definition and lets the CPUs run.
+// takeOver stores the definition and starts the CPUs.
 func (m *migration) takeOver() error {
 	m.arrived(phaseFinish)
 	if err := m.dst.writeStatus(m.in); err != nil {
@@ -90,7 +89,7 @@ func (m *migration) takeOver() error {
 	return m.dst.writeStatus(m.in)
 }
 
-// keep makes a definition of dom.
+// keep stores dom as a persistent definition.
 func (h *Host) keep(dom *libvirtxml.Domain, name string) error {
 	def := h.o.Documents.clone(dom)
 	def.Name, def.ID = name, nil
@@ -105,8 +104,7 @@ func (m *migration) finishCancelled(ctx context.Context) error {
 	}))
 }
 
-// offline copies the definition as the hook has made it: Begin, Prepare and Finish
-// without a QEMU, and Confirm.
+// offline copies the definition as the hook has filtered it. It runs Begin, Prepare, Finish and Confirm without a QEMU.
 func (m *migration) offline(ctx, work context.Context) error {
 	err := m.hookMigrate(work)
 	if err == nil {
@@ -141,9 +139,8 @@ func (m *migration) offline(ctx, work context.Context) error {
 	return m.late
 }
 
-// ConnectionLost is the host's libvirtd noticing that whoever brings a guest here has gone
-// without a word, after its keepalive's time: a guest that is not finished is destroyed.
-// Otherwise nothing happens.
+// ConnectionLost simulates the keepalive timeout of the client of an incoming migration. It destroys the guest unless
+// Finish has completed.
 func (h *Host) ConnectionLost(ctx context.Context, name string) error {
 	return failed("", h.withGuest(ctx, name, func() error {
 		if h.dead() {

@@ -35,8 +35,8 @@ func (o MigrateOptions) flags() uint {
 	return flags
 }
 
-// unsafe is libvirt's objection to disks that its check for page caches does not like
-// (qemuMigrationSrcIsSafe). Every file is on a local file system here.
+// unsafe is libvirt's check for disks that cannot migrate safely (qemuMigrationSrcIsSafe). The fake treats every file
+// as local.
 func (o MigrateOptions) unsafe(dom *libvirtxml.Domain, oldQEMU bool) error {
 	if o.Unsafe || o.Offline || o.CopyStorageAll {
 		return nil

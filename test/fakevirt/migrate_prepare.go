@@ -9,10 +9,10 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// prepare is Prepare on the destination (qemuMigrationDstPrepareFresh). What it has begun
-// there it undoes when it fails, with the hooks of a failed start.
+// prepare is Prepare on the destination (qemuMigrationDstPrepareFresh). On failure, it rolls back with the hooks of a
+// failed start.
 func (m *migration) prepare(ctx, work context.Context) error {
-	// The client has told the destination of a guest that is paused.
+	// The client tells the destination whether the guest is paused.
 	if err := m.o.refused(m.paused); err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (m *migration) prepare(ctx, work context.Context) error {
 	if err := m.arrive(work); err != nil {
 		return err
 	}
-	// The status file says as much from now on.
+	// From now on, the status file shows the job.
 	defer m.dst.unsetArriving(m.name)
 	for _, stage := range []struct {
 		do   func(context.Context) error
@@ -52,8 +52,8 @@ func (m *migration) prepare(ctx, work context.Context) error {
 	return nil
 }
 
-// preparing is step inside of Prepare, which goes on to its end when the client has gone:
-// the source has forgotten the migration by then.
+// preparing is step within Prepare, which continues if the client has gone, although the source has abandoned the
+// migration by then.
 func (m *migration) preparing(ctx, work context.Context, s Step) error {
 	err := m.step(ctx, s)
 	if errors.Is(err, ErrClientGone) {
@@ -87,8 +87,8 @@ func (m *migration) hookMigrate(ctx context.Context) error {
 	return nil
 }
 
-// arrive adds the guest to the destination's: from here on it has a job there, and not
-// earlier. While the hook `migrate` ran it could be started.
+// arrive adds the guest to the destination, where it has a job only from now on. It can still be started there while
+// the `migrate` hook runs.
 func (m *migration) arrive(ctx context.Context) error {
 	h := m.dst
 	return h.withGuest(ctx, m.name, func() error {
@@ -117,7 +117,7 @@ func (m *migration) arrived(phase string) {
 	m.in.Job = migrationJob(migrationIn, phase, flags, m.begun, m.in)
 }
 
-// addable is libvirt's objection to one more domain (virDomainObjListAdd).
+// addable is libvirt's check for a conflicting domain (virDomainObjListAdd).
 func (h *Host) addable(ctx context.Context, dom *libvirtxml.Domain) error {
 	if h.dead() {
 		return ErrHostGone
@@ -145,7 +145,7 @@ func (h *Host) addable(ctx context.Context, dom *libvirtxml.Domain) error {
 	return nil
 }
 
-// here reports what has become of the guest while it was not locked.
+// here returns an error if the guest or its host has gone while the guest was unlocked.
 func (m *migration) here(ctx context.Context) error {
 	if m.dst.dead() || !m.dst.arriving(m.name) {
 		return ErrHostGone

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 )
 
-// onSource runs fn with the source's guest, if that is there still and has the job.
+// onSource runs fn on the source's guest, if it still exists and has the job.
 func (m *migration) onSource(ctx context.Context, fn func() error) error {
 	return m.src.withGuest(ctx, m.name, func() error {
 		if err := m.src.still(ctx, &m.out, migrationOut); err != nil {
@@ -18,7 +18,7 @@ func (m *migration) onSource(ctx context.Context, fn func() error) error {
 	})
 }
 
-// perform is Perform on the source: from the first page of memory to the last.
+// perform is Perform on the source, which transfers the memory.
 func (m *migration) perform(ctx, work context.Context) error {
 	if err := m.onSource(work, func() error { return m.phase(phasePerform) }); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (m *migration) perform(ctx, work context.Context) error {
 	return err
 }
 
-// moves does fn if memory can move: both QEMUs are there.
+// moves runs fn if both QEMUs still exist.
 func (m *migration) moves(ctx context.Context, fn func() error) error {
 	return m.onSource(ctx, func() error {
 		if m.dst.dead() || !m.dst.o.Launcher.Alive(m.in.PID, m.in.Domain.UUID) {
@@ -54,7 +54,7 @@ func (m *migration) moves(ctx context.Context, fn func() error) error {
 	})
 }
 
-// performFailed cleans up after a Perform that has failed, or one that never came.
+// performFailed cleans up after a Perform that has failed or was never called.
 func (m *migration) performFailed(ctx context.Context, cause error) error {
 	switch {
 	case m.src.dead():
@@ -62,25 +62,23 @@ func (m *migration) performFailed(ctx context.Context, cause error) error {
 	case errors.Is(cause, ErrClientGone):
 		return errors.Join(cause, m.dst.ConnectionLost(ctx, m.name), m.giveUp(ctx, ""))
 	case m.o.P2P:
-		// One job from Begin to Confirm.
+		// The source has a single job from Begin to Confirm.
 		return errors.Join(cause, m.finishCancelled(ctx), m.giveUp(ctx, phaseCancelled))
 	}
 	return errors.Join(cause, m.giveUp(ctx, ""), m.finishCancelled(ctx))
 }
 
-// cancel is a Confirm that tells of a failure; cause is why.
+// cancel is Confirm for a migration that has failed with cause.
 func (m *migration) cancel(ctx context.Context, cause error) error {
 	return errors.Join(cause, m.giveUp(ctx, phaseCancelled))
 }
 
-// forget is a client's connection that closes between two calls: the job goes, the
-// guest's state stays.
+// forget handles a client that disconnects between two calls. The job ends, and the guest's state is unchanged.
 func (m *migration) forget(ctx context.Context) error {
 	return m.abandon(ctx, phaseCancelled, false)
 }
 
-// giveUp lets the source's guest run again and ends its job, by way of a phase if one is
-// given.
+// giveUp resumes the source's guest and ends its job, through the given phase if there is one.
 func (m *migration) giveUp(ctx context.Context, phase string) error {
 	return m.abandon(ctx, phase, true)
 }
@@ -92,7 +90,7 @@ func (m *migration) abandon(ctx context.Context, phase string, run bool) error {
 	err := m.onSource(ctx, func() error {
 		_, at := m.out.async()
 		if m.out.Reason == reasonPostCopy && at == phasePerformed {
-			// Part of the memory is on the destination alone. The job stays.
+			// Part of the memory exists only on the destination, so the job remains.
 			m.out.Reason = reasonPostCopyFailed
 			return m.phase(phasePostCopy)
 		}
@@ -113,8 +111,7 @@ func (m *migration) abandon(ctx context.Context, phase string, run bool) error {
 	return others(err)
 }
 
-// others leaves out that a guest, its job or its host has gone: then there is nothing
-// more to do about it.
+// others ignores the error that a guest, its job or its host has gone, which leaves nothing to clean up.
 func others(err error) error {
 	if errors.Is(err, errQuit) || errors.Is(err, errNoJob) || errors.Is(err, ErrHostGone) {
 		return nil
@@ -122,8 +119,7 @@ func others(err error) error {
 	return err
 }
 
-// confirm is Confirm on the source. If that fails there is nothing more to do: the guest
-// is where it should be.
+// confirm is Confirm on the source. A failure needs no rollback, because the guest already runs on the destination.
 func (m *migration) confirm(ctx, work context.Context) error {
 	err := m.onSource(work, func() error { return m.phase(phaseConfirm) })
 	if err == nil {

@@ -18,13 +18,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Spec is what a QEMU is told on its command line.
+// Spec is the command line of a QEMU.
 type Spec struct {
 	Name, UUID string
-	Host       string // whose line it writes into its first disk
-	Root       string // in front of every path
+	Host       string // the name that it writes to its first disk
+	Root       string // prefix of every path
 	Disks      []Disk
-	Incoming   bool // it runs no CPUs, and so writes nothing, before QEMU.Continue
+	Incoming   bool // it neither runs nor writes before QEMU.Continue
 }
 
 // args is the part of the command line that all QEMUs of libvirt share.
@@ -35,25 +35,22 @@ func (s Spec) args() []string {
 	}
 }
 
-// Launcher makes QEMUs and ends them. A QEMU is named by its pid, so that it can outlive
-// whoever made it.
+// Launcher starts and stops QEMUs. It identifies them by PID, so that they can outlive their parent.
 type Launcher interface {
-	// Launch makes the process, which waits for Run before it touches a disk.
+	// Launch creates the process, which opens no disk before Run.
 	Launch(spec Spec) (QEMU, error)
-	// Alive reports whether the process is there and the guest's.
+	// Alive reports whether the process exists and belongs to the guest.
 	Alive(pid int, uuid string) bool
-	// End makes the process end, by force (SIGKILL) or not (SIGTERM), and waits until it
-	// has. One that is gone already is no error.
+	// End sends SIGKILL or SIGTERM, and waits for the process to exit. It succeeds if the process has already gone.
 	End(pid int, uuid string, force bool) error
 }
 
-// QEMU is a process that Launcher.Launch has made.
+// QEMU is a process from Launcher.Launch.
 type QEMU interface {
 	PID() int
-	// Run lets it open its disks and waits until it has; the error is what QEMU prints.
-	// It has ended then.
+	// Run waits until the process has opened its disks. On failure, it has exited, and the error is its output.
 	Run() error
-	// Continue ends the wait of one that is Spec.Incoming, with its CPUs running or not.
+	// Continue completes an incoming migration, with the CPUs running or paused.
 	Continue(cpus bool) error
 }
 
@@ -65,23 +62,23 @@ type Processes struct {
 	Life time.Duration
 }
 
-// process is a real QEMU as its maker sees it.
+// process is the parent's handle on a QEMU process.
 type process struct {
 	pid      int
 	incoming bool
-	begin    io.WriteCloser // closing it without the words it waits for ends the process
-	ready    *os.File       // a line for each word: empty, or what QEMU prints
+	begin    io.WriteCloser // closing it before the expected commands ends the process
+	ready    *os.File       // one line per command: empty, or QEMU's error
 	answers  *bufio.Reader  // of ready
 }
 
-// Words on a process's standard input.
+// Commands on the standard input of a process.
 const (
 	wordOpen = "open" // the disks
 	wordCont = "cont" // run the CPUs
 	wordStay = "stay" // without running CPUs
 )
 
-// Launch starts the process in a session of its own, so that it stays when we end.
+// Launch starts the process in its own session, so that it outlives its parent.
 func (p Processes) Launch(spec Spec) (QEMU, error) {
 	exe := p.Exe
 	if exe == "" {
@@ -132,12 +129,12 @@ func (p *process) Continue(cpus bool) error {
 	return p.say(wordStay, true)
 }
 
-// say says a word and waits for the answer; after the last one nothing more is said.
+// say sends a command and waits for the reply. After the last one, it closes the pipe.
 func (p *process) say(word string, last bool) error {
 	_, err := io.WriteString(p.begin, word+"\n")
 	if last {
 		defer func() { _ = p.ready.Close() }()
-		if cerr := p.begin.Close(); !errors.Is(cerr, os.ErrClosed) { // as it is when the process has ended
+		if cerr := p.begin.Close(); !errors.Is(cerr, os.ErrClosed) { // already closed if the process has exited
 			err = errors.Join(err, cerr)
 		}
 	}
@@ -154,8 +151,8 @@ func (p *process) say(word string, last bool) error {
 	return nil
 }
 
-// Alive reports whether the process is there and the guest's. One that is ending counts:
-// it may have its disks open still.
+// Alive reports whether the process exists and belongs to the guest. An exiting process counts, because its disks may
+// still be open.
 func (Processes) Alive(pid int, uuid string) bool {
 	dir := filepath.Join("/proc", strconv.Itoa(pid))
 	stat, err := os.ReadFile(filepath.Join(dir, "stat"))
@@ -166,7 +163,7 @@ func (Processes) Alive(pid int, uuid string) bool {
 	return err == nil && (len(cmdline) == 0 || strings.Contains(string(cmdline), uuid))
 }
 
-// End signals the process and waits up to 10 s until all of it has gone.
+// End signals the process, and waits up to 10 s for all its threads to exit.
 func (p Processes) End(pid int, uuid string, force bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil || !p.Alive(pid, uuid) {

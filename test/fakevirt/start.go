@@ -23,15 +23,15 @@ func (h *Host) Start(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to start domain '%s'", name), h.boot(ctx, name, false))
 }
 
-// Restore starts a guest that Save has ended, as `virsh restore`: with one hook call more, before the others.
-// The error is *Error.
+// Restore starts a guest that Save has stopped, like `virsh restore`, which begins with an additional hook call. The
+// error is *Error.
 func (h *Host) Restore(ctx context.Context, name string) error {
 	return failed("Failed to restore domain from "+name, h.boot(ctx, name, true))
 }
 
 func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 	return h.withGuest(ctx, name, func() error {
-		// libvirt would have seen the end of a QEMU long before.
+		// libvirt would already have noticed the exit of an earlier QEMU.
 		if err := h.notice(ctx, name); err != nil {
 			return err
 		}
@@ -76,8 +76,8 @@ func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 	})
 }
 
-// launch takes a guest from its definition to running CPUs. It leaves in s how far that
-// came: what is to be ended where it fails.
+// launch takes a guest from its definition to running CPUs. It records its progress in s, for the clean-up after a
+// failure.
 func (h *Host) launch(ctx context.Context, s *status) error {
 	u := &startup{h: h, s: s}
 	for _, stage := range []func(context.Context) error{u.prepare, u.start, u.exec, u.started} {
@@ -89,7 +89,7 @@ func (h *Host) launch(ctx context.Context, s *status) error {
 	return h.writeStatus(*s)
 }
 
-// startup is a guest on its way to a QEMU. Its methods are the stages, in order.
+// startup is a guest that is starting. Its methods are the stages, in order.
 type startup struct {
 	h        *Host
 	s        *status
@@ -127,10 +127,10 @@ func (u *startup) start(ctx context.Context) error {
 	return u.hook(ctx, "start")
 }
 
-// exec makes the QEMU and lets it open its disks.
+// exec launches QEMU, which opens its disks.
 func (u *startup) exec(context.Context) error {
 	h, s := u.h, u.s
-	err := h.writeStatus(*s) // with what taints it, and no process yet
+	err := h.writeStatus(*s) // with the taint flags, but without a process
 	if err != nil {
 		return err
 	}
@@ -156,14 +156,12 @@ func (u *startup) exec(context.Context) error {
 
 func (u *startup) started(ctx context.Context) error { return u.hook(ctx, "started") }
 
-// end brings a guest to its end, from wherever it is: libvirt's qemuProcessStop. What the
-// hook answers counts for nothing.
+// end stops a guest in any state, like qemuProcessStop in libvirt. It ignores the results of the hooks.
 func (h *Host) end(ctx context.Context, s *status, why string) error {
 	return h.endWith(ctx, s, why, func() {})
 }
 
-// endWith is end, with something done between the two hooks, while QEMU is gone and the
-// status file is not.
+// endWith is end, and calls between after QEMU has exited and before the status file is removed.
 func (h *Host) endWith(ctx context.Context, s *status, why string, between func()) error {
 	name := s.Domain.Name
 	if s.PID != 0 {

@@ -15,8 +15,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// Job elements of a status file as libvirt 11.3 writes them; none where it is idle. See
-// job.go for those of migrations.
+// Job elements of a status file, as libvirt 11.3 writes them. An idle guest has none. See job.go for migrations.
 const (
 	jobNone    = ""
 	jobStart   = "<job type='none' async='start' flags='0x0' asyncStarted='1795998646970'/>"
@@ -32,7 +31,7 @@ type status struct {
 	OldQEMU       bool // see Options.OldQEMU
 }
 
-// dropCache is QEMU's ability to forget what is cached of a disk, since 4.0.
+// dropCache is the capability of QEMU 4.0 and later to drop the page cache of a disk.
 const dropCache = "<flag name='migration-file-drop-cache'/>"
 
 // statusDocument is the file of libvirt 11.3 with a shortened list of capabilities.
@@ -75,7 +74,7 @@ or other application using the libvirt API.
 // sourceWithIndex is a disk's <source> that libvirt adds its private data to.
 var sourceWithIndex = regexp.MustCompile(`(?m)^( *)(<source [^>]*index="(\d+)"[^>]*>)</source>$`)
 
-// private adds libvirt's private data to a domain, and moves it to the right.
+// private adds libvirt's private data to a domain, and indents it.
 func private(doc string) string {
 	doc = sourceWithIndex.ReplaceAllString(doc, `$1$2
 $1  <privateData>
@@ -164,7 +163,7 @@ func (h *Host) removeStatus(name string) error {
 	return nil
 }
 
-// readStatus reads a guest's status file; found is false where it has none.
+// readStatus reads a guest's status file. found is false if there is none.
 func (h *Host) readStatus(name string) (s status, found bool, err error) {
 	data, err := os.ReadFile(h.statusPath(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -192,8 +191,7 @@ func (h *Host) readStatus(name string) (s status, found bool, err error) {
 	return s, true, nil
 }
 
-// rootOf are the attributes of the root element. The rest is not read: a simulation does so
-// very often.
+// rootOf parses only the attributes of the root element, because a simulation calls it very often.
 func rootOf(data []byte) (map[string]string, error) {
 	d := xml.NewDecoder(bytes.NewReader(data))
 	for {
@@ -214,13 +212,13 @@ func rootOf(data []byte) (map[string]string, error) {
 	}
 }
 
-// pidOf is 0 where there is none.
+// pidOf returns the PID in a status file, or 0.
 func pidOf(root map[string]string) int {
 	pid, _ := strconv.Atoi(root["pid"])
 	return pid
 }
 
-// hasQEMU: the guest's status file names a QEMU that is alive. false: it is not known.
+// hasQEMU reports whether the guest's status file is known to name a live QEMU.
 func (h *Host) hasQEMU(name string) bool {
 	data, err := os.ReadFile(h.statusPath(name))
 	if err != nil {

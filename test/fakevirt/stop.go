@@ -12,18 +12,17 @@ import (
 	"strings"
 )
 
-// Destroy ends a guest at once, as `virsh destroy`. The error is *Error.
+// Destroy stops a guest immediately, like `virsh destroy`. The error is *Error.
 func (h *Host) Destroy(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to destroy domain '%s'", name), h.stop(ctx, name, reasonDestroyed))
 }
 
-// Save ends a guest whose memory goes to a file, as `virsh save`. The error is *Error.
+// Save stops a guest as `virsh save` does. The error is *Error.
 func (h *Host) Save(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to save domain '%s'", name), h.stop(ctx, name, reasonSaved))
 }
 
-// Shutdown ends a guest as if its system had done so, as `virsh shutdown` and then some
-// waiting. The error is *Error.
+// Shutdown stops a guest as if its operating system had completed a `virsh shutdown`. The error is *Error.
 func (h *Host) Shutdown(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to shutdown domain '%s'", name), h.stop(ctx, name, reasonShutdown))
 }
@@ -38,7 +37,7 @@ func (h *Host) stop(ctx context.Context, name, why string) error {
 	})
 }
 
-// terminate ends a guest that nobody's start or migration ends: under a job of its own.
+// terminate stops a guest under its own job, outside a start or a migration.
 func (h *Host) terminate(ctx context.Context, s *status, job, why string) error {
 	s.Job = job
 	if err := h.writeStatus(*s); err != nil {
@@ -47,7 +46,7 @@ func (h *Host) terminate(ctx context.Context, s *status, job, why string) error 
 	if err := h.kill(s, false); err != nil {
 		return err
 	}
-	// QEMU says SHUTDOWN when it gets SIGTERM.
+	// QEMU emits SHUTDOWN when it receives SIGTERM.
 	s.State, s.Reason = "shutdown", "unknown"
 	if err := h.writeStatus(*s); err != nil {
 		return err
@@ -69,8 +68,7 @@ func (h *Host) Crash(ctx context.Context, name string) error {
 	}))
 }
 
-// KillQEMU kills a guest's QEMU and nothing else: libvirt is not there to notice. The
-// status file stays. See Notice.
+// KillQEMU kills a guest's QEMU without libvirt noticing, so the status file remains. See Notice.
 func (h *Host) KillQEMU(ctx context.Context, name string) error {
 	return failed("", h.withGuest(ctx, name, func() error {
 		s, err := h.running(ctx, name)
@@ -81,7 +79,7 @@ func (h *Host) KillQEMU(ctx context.Context, name string) error {
 	}))
 }
 
-// Notice is libvirt seeing that a guest's QEMU has ended, if it has.
+// Notice makes libvirt process the exit of a guest's QEMU, if it has exited.
 func (h *Host) Notice(ctx context.Context, name string) error {
 	return failed("", h.withGuest(ctx, name, func() error { return h.notice(ctx, name) }))
 }
@@ -101,9 +99,8 @@ func (h *Host) notice(ctx context.Context, name string) error {
 	return h.end(ctx, &s, reasonCrashed)
 }
 
-// Reconnect is libvirtd starting anew: a migration that was under way is given up or left
-// to others (see recoverJob), then comes the hook `reconnect`, for every running guest. One
-// whose hook fails is killed, as libvirt does.
+// Reconnect simulates a restart of libvirtd. It recovers migrations (see recoverJob), and calls the `reconnect` hook
+// for every running guest. Like libvirt, it kills a guest whose hook fails.
 func (h *Host) Reconnect(ctx context.Context) error {
 	guests, err := h.List()
 	if err != nil {
@@ -134,7 +131,7 @@ func (h *Host) Reconnect(ctx context.Context) error {
 	return failed("", errors.Join(errs...))
 }
 
-// running is the status of a guest that runs; libvirt's error where it does not.
+// running returns the status of a running guest, or libvirt's error for a stopped one.
 func (h *Host) running(ctx context.Context, name string) (*status, error) {
 	if err := h.notice(ctx, name); err != nil {
 		return nil, err
@@ -152,7 +149,7 @@ func (h *Host) running(ctx context.Context, name string) (*status, error) {
 	return &s, nil
 }
 
-// kill ends a QEMU and takes back the markers of its open disks.
+// kill stops a QEMU, and removes the markers of its open disks.
 func (h *Host) kill(s *status, force bool) error {
 	if err := h.o.Launcher.End(s.PID, s.Domain.UUID, force); err != nil {
 		return err
@@ -181,7 +178,7 @@ type Guest struct {
 	PID        int
 }
 
-// List shows all guests, those without a definition too, in the order of their names.
+// List returns all guests, including transient ones, sorted by name.
 func (h *Host) List() ([]Guest, error) {
 	names, err := h.defined()
 	if err != nil {
@@ -202,7 +199,7 @@ func (h *Host) List() ([]Guest, error) {
 		switch g, err := describe(name); {
 		case err == nil:
 			guests = append(guests, g)
-		case !errors.Is(err, errNotFound): // it has ended, or was undefined, meanwhile
+		case !errors.Is(err, errNotFound): // ignore a guest that has disappeared meanwhile
 			return nil, err
 		}
 	}

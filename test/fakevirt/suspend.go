@@ -22,15 +22,15 @@ func (h *Host) Suspend(ctx context.Context, name string) error {
 		}
 		s.State, s.Reason = "paused", "user"
 		if kind == migrationOut {
-			// libvirt takes it for the migration's own pause: it ends with it.
+			// libvirt treats it as the migration's own pause, which ends with the migration.
 			s.Reason = "migration"
 		}
 		return h.writeStatus(*s)
 	}))
 }
 
-// Panic is a guest with `on_crash` preserve whose system has crashed: its CPUs stand still, its QEMU stays
-// with its disks open, and no hook is called. The error is *Error.
+// Panic simulates a guest crash with `on_crash` preserve. The CPUs stop, QEMU keeps its disks open, and no hook is
+// called. The error is *Error.
 func (h *Host) Panic(ctx context.Context, name string) error {
 	return failed("", h.withGuest(ctx, name, func() error {
 		s, err := h.running(ctx, name)
@@ -45,8 +45,7 @@ func (h *Host) Panic(ctx context.Context, name string) error {
 	}))
 }
 
-// Resume lets the CPUs of a paused guest run, as `virsh resume`: also those of one that a
-// migration has left behind. The error is *Error.
+// Resume restarts the CPUs of a paused guest, even of a stale source, like `virsh resume`. The error is *Error.
 func (h *Host) Resume(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to resume domain '%s'", name), h.withGuest(ctx, name, func() error {
 		s, err := h.running(ctx, name)

@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// discard is blkdiscard(8) of util-linux on the file behind a device. What is discarded reads
-// as anything: here it stays.
+// discard imitates blkdiscard(8) on the file behind a device. Discarded blocks have undefined content; here they keep
+// their data.
 func (c *call) discard() int {
 	o, err := parse(c.args, "zeroout/z offset/o= length/l= step/p= force/f verbose/v secure/s")
 	if err != nil || len(o.rest) != 1 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// clone is a copy that shares nothing with the state that changes.
+// clone returns a deep copy of the mutable state.
 func (st *state) clone() *state {
 	c := *st
 	c.Hosts = cloneMap(st.Hosts, (*hostState).clone)
@@ -48,7 +48,7 @@ func (l *lease) clone() *lease {
 	return &c
 }
 
-// plain copies what holds no pointers.
+// plain copies a value that contains no pointers.
 func plain[T any](v *T) *T {
 	c := *v
 	return &c

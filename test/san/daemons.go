@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// silence ends the host's renewals.
+// silence stops the host's lease renewals.
 func (st *state) silence(hs *hostState, now time.Time) {
 	for vg := range hs.Spaces {
 		if d := st.VGs[vg].Deltas[hs.ID]; d != nil && d.SilentAt == 0 && !d.Free {
@@ -13,7 +13,7 @@ func (st *state) silence(hs *hostState, now time.Time) {
 	}
 }
 
-// StopLvmlockd kills lvmlockd. Its locks become orphans: sanlock goes on holding them.
+// StopLvmlockd kills lvmlockd. Its locks become orphans, which sanlock continues to hold.
 func (h *Host) StopLvmlockd() error {
 	return h.change("stop lvmlockd", func(_ *state, hs *hostState) error {
 		hs.LockdDown = true
@@ -24,8 +24,8 @@ func (h *Host) StopLvmlockd() error {
 	})
 }
 
-// StartLvmlockd starts it again. With adopt the orphans are its own again; without, the
-// lockspaces stay inactive until the host is rebooted, whatever lockstart says.
+// StartLvmlockd restarts lvmlockd. With adopt, it takes over the orphans. Otherwise, the lockspaces remain inactive
+// until the host reboots, even if lockstart succeeds.
 func (h *Host) StartLvmlockd(adopt bool) error {
 	return h.change("start lvmlockd", func(_ *state, hs *hostState) error {
 		if !hs.LockdDown {
@@ -42,8 +42,8 @@ func (h *Host) StartLvmlockd(adopt bool) error {
 	})
 }
 
-// KillSanlock kills sanlock where no watchdog resets the host: renewals end, devices
-// stay, and lvmlockd goes on showing its locks.
+// KillSanlock kills sanlock on a host without a watchdog. Renewals stop, the devices remain, and lvmlockd still lists
+// its locks.
 func (h *Host) KillSanlock() error {
 	return h.change("kill sanlock", func(st *state, hs *hostState) error {
 		st.silence(hs, h.san.now(st))
@@ -52,8 +52,7 @@ func (h *Host) KillSanlock() error {
 	})
 }
 
-// Stall ends the host's renewals and nothing else: its path to the disks hangs. Resume
-// lets them go on, too late or not.
+// Stall stops only the host's renewals, as a hung path to the storage does. Resume restarts them, even after expiry.
 func (h *Host) Stall() error {
 	return h.change("stall", func(st *state, hs *hostState) error {
 		st.silence(hs, h.san.now(st))
@@ -94,24 +93,24 @@ func (h *Host) ExpiresWithin(d time.Duration) (expires bool) {
 	return expires
 }
 
-// LockRow is one line of the lock table: a host that a lease names.
+// LockRow is a row of the lock table: one holder of a lease.
 type LockRow struct {
 	Volume string // vg/lv
 	Host   string
 	HostID int
 	Mode   string // "ex" or "sh"
 	State  HostLiveness
-	// Stale: the lease does not protect any more, its owner is dead or has rebooted.
+	// Stale is set if the owner is dead or has rebooted, so that the lease no longer protects the volume.
 	Stale bool
 }
 
-// Locks is what the leases on disk say, as a host that has always been there sees it.
+// Locks returns the leases on disk, as seen by a host that has always been in the lockspace.
 func (s *SAN) Locks() ([]LockRow, error) {
 	var rows []LockRow
 	err := s.view(func(st *state) error {
 		now := s.now(st)
 		for _, vg := range st.vgsByName() {
-			// An observer that has been there for ever.
+			// Such an observer knows the liveness of every host.
 			obs := &hostState{Spaces: map[string]*space{vg.Name: {}}}
 			for _, lv := range vg.LVs {
 				l := vg.Leases[lv.Offset]

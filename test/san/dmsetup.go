@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// dmsetup is the part of dmsetup(8) that reads, wipe_table, and remove: it takes a device
-// away under its lock.
+// dmsetup imitates the queries of dmsetup(8), wipe_table, and remove, which removes a device and leaves its lock.
 func (c *call) dmsetup() int {
 	o, err := c.san.parser("columns/c noheadings options/o= separator= force/f uuid/u= sort/O= retry noflush nolockfs noudevsync").parse(c.args)
 	if err != nil {
@@ -54,7 +53,7 @@ func (c *call) dmsetup() int {
 	return code
 }
 
-// deviceOf is the name of the device with a dm uuid, or else the uuid: there is none.
+// deviceOf returns the name of the device with a dm UUID, or the UUID if there is none.
 func deviceOf(hs *hostState, uuid string) string {
 	for name, d := range hs.Devs {
 		if d.UUID == uuid {
@@ -146,7 +145,7 @@ func (c *call) dmInfo(hs *hostState, o options) int {
 	return exitOK
 }
 
-// dmTable prints the live tables. Where one device is asked for its name is left out.
+// dmTable prints the live tables. It omits the name if a single device was requested.
 func (c *call) dmTable(st *state, hs *hostState, asked []string) int {
 	names := asked
 	if len(asked) == 0 {
@@ -169,7 +168,7 @@ func (c *call) dmTable(st *state, hs *hostState, asked []string) int {
 	return exitOK
 }
 
-// tableOf is the one line of a device's table. All LVs lie on one disk, 8:16.
+// tableOf returns the table of a device, which has one line. All LVs are on the disk 8:16.
 func (st *state) tableOf(name string, d *device) string {
 	vg := st.VGs[d.VG]
 	lv := vg.find(d.LV)

@@ -19,7 +19,7 @@ const (
 	exitFailed   = 5 // LVM: anything else
 	exitMissing  = 127
 	exitTerm     = 143 // ended by SIGTERM
-	exitHostDown = 255 // as ssh says it
+	exitHostDown = 255 // as ssh reports it
 )
 
 // call is one run of a program.
@@ -35,7 +35,7 @@ type call struct {
 	faults  []Fault
 	out     bytes.Buffer
 	err     bytes.Buffer
-	log     *reportLog // takes what warn and fail print; nil: stderr does
+	log     *reportLog // receives the output of warn and fail; if nil, stderr does
 }
 
 type tool func(*call) int
@@ -61,8 +61,8 @@ func Tools() []string {
 	return names
 }
 
-// Exec runs a program on the host, as a shell there would, and returns its exit code.
-// argv[0] may be a path. Ending ctx is the program's SIGTERM.
+// Exec runs a program on the host, and returns its exit code. argv[0] may be a path. The end of ctx is a SIGTERM for
+// the program.
 func (h *Host) Exec(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
 	return h.exec(ctx, argv, nil, stdout, stderr)
 }
@@ -70,7 +70,7 @@ func (h *Host) Exec(ctx context.Context, argv []string, stdout, stderr io.Writer
 func (h *Host) exec(ctx context.Context, argv, implied []string, stdout, stderr io.Writer) int {
 	c := &call{san: h.san, host: h, ctx: ctx, implied: implied}
 	code := c.run(argv)
-	// Writing fails only where nobody reads any more.
+	// A write fails only if the reader has gone.
 	_, _ = stdout.Write(c.out.Bytes())
 	_, _ = stderr.Write(c.err.Bytes())
 	return code
@@ -103,7 +103,7 @@ func (c *call) run(argv []string) int {
 	return c.withFaults(fn)
 }
 
-// begin looks whether the host is up, and whether a fault is armed for it.
+// begin checks that the host is up, and collects the faults that are armed for the call.
 func (c *call) begin() (faulty bool, err error) {
 	err = c.san.view(func(st *state) error {
 		hs := st.Hosts[c.host.name]
@@ -118,7 +118,7 @@ func (c *call) begin() (faulty bool, err error) {
 	return faulty, err
 }
 
-// unwrap takes off what only runs another program: `prlimit --as=N CMD`, `lvm CMD`.
+// unwrap removes the wrappers `prlimit --as=N` and `lvm` from a command line.
 func unwrap(argv []string) []string {
 	for len(argv) > 0 {
 		switch filepath.Base(argv[0]) {
@@ -136,7 +136,7 @@ func unwrap(argv []string) []string {
 	return nil
 }
 
-// wait lets the time go by that the real program takes, scaled.
+// wait sleeps for the scaled duration of the real program.
 func (c *call) wait(d time.Duration) {
 	if c.san.Wait != nil {
 		c.san.Wait(c.ctx, c.host.name, append([]string{c.tool}, c.args...), d)
@@ -155,8 +155,7 @@ func (c *call) wait(d time.Duration) {
 
 var errHostDown = errors.New("host is down")
 
-// update and view are the SAN's, for the host as it was when the call began: a program
-// does not outlive its host.
+// update and view access the state, but fail if the host has crashed or rebooted since the call began.
 func (c *call) update(fn func(*state, *hostState) error) error {
 	return c.san.update(func(st *state) error {
 		hs, err := c.still(st)
@@ -212,7 +211,7 @@ func (c *call) warn(format string, a ...any) {
 	fmt.Fprintf(&c.err, "  "+format+"\n", a...)
 }
 
-// fail is warn for what LVM logs as an error; only a report tells the two apart.
+// fail is warn for messages that LVM logs as errors. Only a JSON report distinguishes the two.
 func (c *call) fail(format string, a ...any) {
 	if c.log != nil {
 		c.log.add("error", fmt.Sprintf(format, a...))

@@ -7,38 +7,37 @@ import (
 	"time"
 )
 
-// FaultKind is what goes wrong.
+// FaultKind is a type of injected fault.
 type FaultKind string
 
-// Faults. Those of lvmlockd, sanlock and whole hosts are methods of Host.
+// Types of faults. Failures of lvmlockd, sanlock and whole hosts are methods of Host.
 const (
-	// FaultHang stops the program for Fault.For, or until the fault is cleared; before
-	// it does anything, or with After set when all is done and nothing yet printed.
+	// FaultHang blocks the program for Fault.For, or until the fault is cleared. It blocks before any effect, or with
+	// After, between the effects and the output.
 	FaultHang FaultKind = "hang"
-	// FaultExit ends the program with ExitCode and Stderr, doing nothing. With Volume
-	// set only that volume of an lvchange fails, the others are changed.
+	// FaultExit makes the program exit with ExitCode and Stderr, without effect. If Volume is set, lvchange fails only
+	// for that volume.
 	FaultExit FaultKind = "exit"
-	// FaultGarbage prints Stdout, or half a JSON report, in place of the real answer.
+	// FaultGarbage prints Stdout, or half a JSON report, instead of the output.
 	FaultGarbage FaultKind = "garbage"
-	// FaultWarnings prints Stdout, or a usual warning, before the real answer.
+	// FaultWarnings prints Stdout, or a common warning, before the output.
 	FaultWarnings FaultKind = "warnings"
-	// FaultMissing: the program is not installed.
+	// FaultMissing behaves as if the program were not installed.
 	FaultMissing FaultKind = "missing"
-	// FaultUnlock: -an removes the device, keeps the lock and still exits 0.
+	// FaultUnlock makes -an remove the device, keep the lock and exit with 0.
 	FaultUnlock FaultKind = "unlock"
-	// FaultActivate: the lock is taken, then the device cannot be made.
+	// FaultActivate takes the lock, and then fails to create the device.
 	FaultActivate FaultKind = "activate"
-	// FaultGlobalLock: another host keeps the global lock; reports of all VGs fail.
+	// FaultGlobalLock behaves as if another host held the global lock, so that reports of all VGs fail.
 	FaultGlobalLock FaultKind = "global lock"
 )
 
-// FaultKinds are all kinds.
+// FaultKinds lists all types of faults.
 func FaultKinds() []FaultKind {
 	return []FaultKind{FaultHang, FaultExit, FaultGarbage, FaultWarnings, FaultMissing, FaultUnlock, FaultActivate, FaultGlobalLock}
 }
 
-// Fault makes the calls that match it go wrong. An empty Host, Tool, Match or Volume
-// matches all.
+// Fault makes matching calls fail. An empty Host, Tool, Match or Volume matches every call.
 type Fault struct {
 	ID     int // set by AddFault
 	Kind   FaultKind
@@ -46,11 +45,11 @@ type Fault struct {
 	Tool   string // "lvchange", "lvs", ...
 	Match  string // words of the command line, as in "-aey"
 	Volume string // "vg/lv" among the arguments
-	// Nth is the only matching call that it hits, counted from 1; 0: all.
+	// Nth restricts the fault to one matching call, counted from 1. 0 selects all.
 	Nth int
-	// Times is how many calls it hits before it is used up; 0: no limit.
+	// Times limits the number of affected calls. 0 is unlimited.
 	Times    int
-	For      time.Duration // FaultHang; 0: until cleared
+	For      time.Duration // FaultHang; 0 blocks until cleared
 	After    bool          // FaultHang
 	Stuck    bool          // FaultHang: SIGTERM does not end it
 	ExitCode int           // FaultExit; 0 means 5
@@ -74,7 +73,7 @@ func (s *SAN) AddFault(f Fault) (int, error) {
 	return f.ID, err
 }
 
-// ClearFaults disarms the faults with these ids, or all; what hangs in them goes on.
+// ClearFaults disarms the faults with these IDs, or all. Programs that they block continue.
 func (s *SAN) ClearFaults(ids ...int) error {
 	return s.update(func(st *state) error {
 		st.Faults = slices.DeleteFunc(st.Faults, func(f *Fault) bool {
@@ -107,7 +106,7 @@ func (f *Fault) matches(host string, argv []string) bool {
 	return f.Volume == "" || strings.Contains(line, " "+f.Volume+" ")
 }
 
-// hits counts a call for the faults that it matches, and returns those that it meets.
+// hits counts a call for the faults that match it, and returns those that affect it.
 func (s *SAN) hits(host string, argv []string) ([]Fault, error) {
 	var out []Fault
 	err := s.update(func(st *state) error {
@@ -127,7 +126,7 @@ func (s *SAN) hits(host string, argv []string) ([]Fault, error) {
 	return out, err
 }
 
-// armed reports whether a fault is still there.
+// armed reports whether a fault has not been cleared.
 func (s *SAN) armed(id int) bool {
 	found := false
 	_ = s.view(func(st *state) error {

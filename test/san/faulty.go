@@ -2,7 +2,7 @@ package san
 
 import "time"
 
-// withFaults runs a tool between the faults that concern the whole program.
+// withFaults runs a tool, and applies the faults that affect the whole program.
 func (c *call) withFaults(fn tool) int {
 	hang := c.fault(FaultHang, "")
 	if hang != nil && !hang.After && !c.hang(hang) {
@@ -30,8 +30,7 @@ func (c *call) withFaults(fn tool) int {
 	return code
 }
 
-// fault is the first fault of a kind that this call has met and that concerns volume;
-// "" asks for any.
+// fault returns the first fault of a type that affects this call and the volume. "" matches any volume.
 func (c *call) fault(kind FaultKind, volume string) *Fault {
 	for i := range c.faults {
 		f := &c.faults[i]
@@ -49,7 +48,7 @@ func (f *Fault) exitCode() int {
 	return f.ExitCode
 }
 
-// hang waits; false: SIGTERM came.
+// hang blocks, and returns false after SIGTERM.
 func (c *call) hang(f *Fault) bool {
 	term := c.ctx.Done()
 	if f.Stuck {

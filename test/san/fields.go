@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// row is what one line of a report is about; lv is nil in vgs.
+// row is the object of one line of a report. lv is nil for vgs.
 type row struct {
 	st   *state
 	san  *SAN
@@ -19,7 +19,7 @@ type row struct {
 // field is a column of lvs or vgs.
 type field struct {
 	heading string
-	right   bool // numbers stand to the right
+	right   bool // right-aligned, for numbers
 	value   func(row, sizeFormat) string
 }
 
@@ -125,8 +125,8 @@ func lvFields() map[string]field {
 // pv presents the data file of each LV as a physical volume of its own.
 func (r row) pv() string { return "/dev/" + dataLink(r.vg, r.lv) }
 
-// exclusively is lv_active_exclusively: since some version it asks lvmlockd, before it
-// only said that the volume was active.
+// exclusively is lv_active_exclusively. Newer versions of LVM query lvmlockd; older ones report only that the volume is
+// active.
 func (r row) exclusively() string {
 	switch {
 	case !r.host.active(r.vg, r.lv):

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// options is a parsed command line. Long names have no dashes inside: LVM takes
-// --lockstart and --lock-start alike.
+// options is a parsed command line. Long names are stored without dashes, because LVM accepts both --lockstart and
+// --lock-start.
 type options struct {
 	values map[string][]string
 	rest   []string
@@ -26,11 +26,10 @@ func (o options) last(name string) string {
 const commonOptions = "yes/y test/t verbose/v quiet/q debug/d config= nolocking lockopt= profile= " +
 	"commandprofile= devices= devicesfile= journal= driverloaded= noudevsync readonly reportformat="
 
-// parse reads args by a list of options such as "activate/a=": long name, short letter,
-// "=" where it takes a value.
+// parse parses args. An option is declared as "activate/a=": its long name, its letter, and "=" if it takes a value.
 func parse(args []string, spec string) (options, error) { return newSyntax(spec).parse(args) }
 
-// syntax is what options there are: which take a value, and the long names of letters.
+// syntax records which options take a value, and the long name of each letter.
 type syntax struct {
 	takes map[string]bool
 	long  map[byte]string
@@ -49,7 +48,7 @@ func newSyntax(spec string) syntax {
 	return s
 }
 
-// parser is newSyntax, kept.
+// parser caches newSyntax.
 func (s *SAN) parser(spec string) syntax {
 	s.syntaxes.Lock()
 	defer s.syntaxes.Unlock()
@@ -97,7 +96,7 @@ func (s syntax) parse(args []string) (options, error) {
 	return o, nil
 }
 
-// short reads a cluster of short options such as "vaey", the value joined or apart.
+// short parses a group of short options such as "vaey", with an attached or separate value.
 func (o *options) short(letters string, args []string, takes map[string]bool, long map[byte]string) ([]string, error) {
 	for i := range len(letters) {
 		name, known := long[letters[i]]
@@ -121,7 +120,7 @@ func (o *options) short(letters string, args []string, takes map[string]bool, lo
 	return args, nil
 }
 
-// parse reads the call's arguments for an LVM command; false: the error is printed.
+// parse parses the arguments of an LVM command. On failure, it prints the error and returns false.
 func (c *call) parse(spec string) (options, bool) {
 	o, err := c.san.parser(commonOptions + " " + spec).parse(slices.Concat(c.args, c.implied))
 	if err != nil {
@@ -132,7 +131,7 @@ func (c *call) parse(spec string) (options, bool) {
 	return o, true
 }
 
-// noCommand is LVM's answer to arguments that fit no form of a command.
+// noCommand prints LVM's error for arguments that match no form of a command.
 func (c *call) noCommand() int {
 	c.warn("No command with matching syntax recognised.  Run '%s --help' for more information.", c.tool)
 	return exitUsage

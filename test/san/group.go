@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ResizeVG adds bytes to a VG, or takes them away.
+// ResizeVG changes the size of a VG by a number of bytes.
 func (s *SAN) ResizeVG(name string, by int64) error {
 	return s.update(func(st *state) error {
 		st.VGs[name].Size += by

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// Env is what the programs of sanfake need to run as this host.
+// Env returns the environment in which the programs of sanfake run as this host.
 func (h *Host) Env() []string {
 	return []string{"SAN_DIR=" + h.san.dir, "SAN_HOST=" + h.name}
 }
 
-// Active reports whether the volume's device is there.
+// Active reports whether the volume's device exists.
 func (h *Host) Active(vg, lv string) bool {
 	found := false
 	_ = h.san.view(func(st *state) error {
@@ -25,7 +25,7 @@ func (h *Host) Active(vg, lv string) bool {
 // Device is a device-mapper device as /sys/block shows it.
 type Device struct{ Name, UUID, Kernel string }
 
-// Devices are this host's devices, as the files in SysDir have them.
+// Devices lists the host's devices, as the files in SysDir show them.
 func (h *Host) Devices() (all []Device, err error) {
 	err = h.san.view(func(st *state) error {
 		if hs := st.Hosts[h.name]; hs != nil {
@@ -39,8 +39,8 @@ func (h *Host) Devices() (all []Device, err error) {
 	return all, err
 }
 
-// LockMode is what lvmlockd on this host holds of the volume: "ex", "sh", "un", or
-// "orphan ex", "orphan sh" where a lvmlockd that is gone took it.
+// LockMode returns the lock of lvmlockd on a volume: "ex", "sh" or "un". A lock of an earlier lvmlockd is "orphan ex"
+// or "orphan sh".
 func (h *Host) LockMode(vg, lv string) string {
 	mode := "un"
 	_ = h.san.view(func(st *state) error {
@@ -59,16 +59,16 @@ func (h *Host) LockMode(vg, lv string) string {
 	return mode
 }
 
-// Held is what a host has of one volume.
+// Held is the state of one volume on a host.
 type Held struct {
 	Volume string // vg/lv
-	Lock   string // as LockMode has it
-	Active bool   // its device is there
+	Lock   string // as LockMode returns it
+	Active bool   // its device exists
 	Leased bool   // its VG has leases
-	Open   int    // by how many processes
+	Open   int    // number of processes
 }
 
-// Held lists every volume of which this host has anything, by name.
+// Held lists the volumes that the host has locked, active or open, sorted by name.
 func (h *Host) Held() ([]Held, error) {
 	table, err := h.san.Table()
 	held := table[h.name]
@@ -79,8 +79,7 @@ func (h *Host) Held() ([]Held, error) {
 	return held, err
 }
 
-// Table is what every host has, by its name: of each volume that it has locked or active,
-// Open left out. It is one look.
+// Table is a consistent snapshot of the locked or active volumes of all hosts, by host name. It does not set Open.
 func (s *SAN) Table() (map[string][]Held, error) {
 	table := map[string][]Held{}
 	err := s.view(func(st *state) error {

@@ -18,7 +18,7 @@ type Host struct {
 // Name is the host's name, sanlock's our_host_name.
 func (h *Host) Name() string { return h.name }
 
-// Dir is the host's folder.
+// Dir is the host's directory.
 func (h *Host) Dir() string { return h.san.hostDir(h.name) }
 
 // SysDir stands for /sys.
@@ -49,8 +49,8 @@ func (h *Host) ID() int {
 	return id
 }
 
-// Open marks an active volume as open by a process, as QEMU has its disks; the pid need
-// not exist unless SAN.CheckPids is set. The same pid opens a volume once.
+// Open marks an active volume as opened by a process, such as QEMU. The PID need not exist unless SAN.CheckPids is set.
+// Repeated calls with one PID count once.
 func (h *Host) Open(vg, lv string, pid int) error {
 	return h.change("open "+vg+"/"+lv, func(_ *state, hs *hostState) error {
 		name := dmName(vg, lv)
@@ -83,8 +83,8 @@ func (h *Host) CloseVolume(vg, lv string, pid int) error {
 	})
 }
 
-// Crash is a power failure: devices, locks and processes of the host are gone at once,
-// its leases stay on disk until they expire.
+// Crash is a power failure. The host's devices, locks and processes disappear, and its leases remain on disk until they
+// expire.
 func (h *Host) Crash() error {
 	return h.change("crash", func(st *state, hs *hostState) error { return h.san.crash(st, hs) })
 }
@@ -101,8 +101,8 @@ func (s *SAN) crash(st *state, hs *hostState) error {
 	return os.RemoveAll(filepath.Join(s.hostDir(hs.Name), "open"))
 }
 
-// Reboot crashes the host if it is up and boots it: lvmlockd and sanlock run, no
-// lockspace is started, nothing is active.
+// Reboot crashes the host if it is up, and boots it. Afterwards lvmlockd and sanlock run, without lockspaces or active
+// volumes.
 func (h *Host) Reboot() error {
 	return h.change("reboot", func(st *state, hs *hostState) error {
 		if !hs.Down {

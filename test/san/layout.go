@@ -15,7 +15,7 @@ var (
 	errNoSpace = errors.New("not enough free extents")
 )
 
-// makeLV adds an LV with the hidden parts its type has, and its lease.
+// makeLV adds an LV with its hidden sub-LVs and its lease.
 func (s *SAN) makeLV(vg *vgState, spec LVSpec) (*lvState, error) {
 	if spec.Name == "" || filepath.Base(spec.Name) != spec.Name || spec.Name == lockLVName {
 		return nil, fmt.Errorf("bad name %q", spec.Name)
@@ -70,7 +70,7 @@ func (s *SAN) makeLV(vg *vgState, spec LVSpec) (*lvState, error) {
 	return lv, nil
 }
 
-// hiddenParts are the LVs below one of that type, with the letters of their lv_attr.
+// hiddenParts lists the sub-LVs of an LV type, with the letters of their lv_attr.
 func hiddenParts(lv *lvState) []*lvState {
 	part := func(suffix, attr string) *lvState {
 		return &lvState{Name: lv.Name + suffix, Seg: "linear", Size: lv.Size, Attr: attr}
@@ -90,7 +90,7 @@ func hiddenParts(lv *lvState) []*lvState {
 	return nil
 }
 
-// takeLease gives out the first unused lease of the VG.
+// takeLease allocates the first unused lease of the VG.
 func (vg *vgState) takeLease(uuid string) int64 {
 	for off := int64(firstLease); ; off += leaseSize {
 		if l := vg.Leases[off]; l == nil || l.Resource == "" {
@@ -100,7 +100,7 @@ func (vg *vgState) takeLease(uuid string) int64 {
 	}
 }
 
-// removeLV takes an LV and its hidden parts out of the metadata.
+// removeLV removes an LV and its hidden sub-LVs from the metadata.
 func (s *SAN) removeLV(vg *vgState, lv *lvState) error {
 	gone := append(vg.parts(lv), lv)
 	for _, g := range gone {
@@ -117,7 +117,7 @@ func (s *SAN) dataPath(vg *vgState, lv *lvState) string {
 	return filepath.Join(s.dir, "luns", vg.Name, lv.UUID)
 }
 
-// makeData makes or resizes the sparse file behind an LV.
+// makeData creates or resizes the sparse file behind an LV.
 func (s *SAN) makeData(vg *vgState, lv *lvState) error {
 	f, err := os.OpenFile(s.dataPath(vg, lv), os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
@@ -142,7 +142,7 @@ func sortedTags(tags []string) []string {
 	return slices.Compact(tags)
 }
 
-// newUUID makes an id in LVM's form: 32 letters and digits as 6-4-4-4-4-4-6.
+// newUUID returns a UUID in LVM's format: 32 letters and digits as 6-4-4-4-4-4-6.
 func newUUID() string {
 	const chars = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	var raw [32]byte

@@ -7,8 +7,8 @@ import (
 
 // lease is a resource lease on disk (sanlock's paxos lease with its mode blocks).
 type lease struct {
-	Resource  string // LV uuid; empty: unused
-	Timestamp int64  // 0: not held exclusively, Own and Gen are those of the last owner
+	Resource  string // LV UUID; empty if unused
+	Timestamp int64  // 0 unless held exclusively; Own and Gen then name the last owner
 	Own       int
 	Gen       int64
 	Lver      int64
@@ -21,13 +21,13 @@ type shRow struct {
 	Gen int64
 }
 
-// deltaSlot is a host's lease of its host id in one lockspace: proof that it lives.
+// deltaSlot is the delta lease of a host ID in one lockspace. Its renewals prove that the host is alive.
 type deltaSlot struct {
 	Name     string
 	Gen      int64
-	BootedAt int64 // of the host when it took the id; timestamps count from it
-	SilentAt int64 // when renewals ended; 0 while they go on
-	Free     bool  // given up in order: timestamp 0
+	BootedAt int64 // of the host that acquired the ID; timestamps count from it
+	SilentAt int64 // when renewals stopped; 0 while they continue
+	Free     bool  // released cleanly, with timestamp 0
 }
 
 // HostLiveness is how sanlock sees another host.
@@ -42,7 +42,7 @@ const (
 	Free    HostLiveness = "FREE"
 )
 
-// expiry is the age at which a silent host counts as dead; failAfter that of FAIL.
+// expiry is the time without renewal after which a host is DEAD. After failAfter, it is FAIL.
 func (st *state) expiry() time.Duration {
 	if st.Expiry > 0 {
 		return st.Expiry
@@ -61,9 +61,8 @@ func (st *state) failAfter() time.Duration {
 // renewal is the time between two renewals.
 func (st *state) renewal() time.Duration { return time.Duration(2*st.IOTimeout) * time.Second }
 
-// liveness is what observer thinks of the host with that id: sanlock's get_host_flag.
-// An observer that has just joined counts from then and says UNKNOWN until it has seen a
-// renewal or enough time has gone by.
+// liveness returns the state of a host as observer sees it, like get_host_flag in sanlock. An observer that has just
+// joined reports UNKNOWN until it has seen a renewal or enough time has passed since it joined.
 func (st *state) liveness(now time.Time, vg *vgState, observer *hostState, id int) HostLiveness {
 	d := vg.Deltas[id]
 	if d == nil || d.Free {
@@ -108,14 +107,13 @@ func (d *deltaSlot) timestamp(now time.Time, renewal time.Duration) int64 {
 	return max(1, int64(at.Sub(time.Unix(0, d.BootedAt)).Truncate(renewal)/time.Second))
 }
 
-// holds reports whether a lease that names (id, gen) still protects, as host sees it.
+// holds reports whether host considers the lease of (id, gen) valid.
 func (st *state) holds(now time.Time, vg *vgState, host *hostState, id int, gen int64) bool {
 	d := vg.Deltas[id]
 	return d != nil && !d.Free && d.Gen == gen && st.liveness(now, vg, host, id) != Dead
 }
 
-// sharedElsewhere drops the rows of hosts that are gone for good and tells whether
-// another host's row stays.
+// sharedElsewhere drops the rows of dead hosts, and reports whether a row of another host remains.
 func (st *state) sharedElsewhere(now time.Time, vg *vgState, h *hostState, l *lease) bool {
 	l.SH = slices.DeleteFunc(l.SH, func(r shRow) bool {
 		return r.ID == h.ID || !st.holds(now, vg, h, r.ID, r.Gen)
@@ -123,8 +121,8 @@ func (st *state) sharedElsewhere(now time.Time, vg *vgState, h *hostState, l *le
 	return len(l.SH) > 0
 }
 
-// acquire takes a free lease for h in mode "ex" or "sh"; false: another host holds it.
-// The owner and version fields change as sanlock changes them, also on failure.
+// acquire takes a lease for h in mode "ex" or "sh", and returns false if another host holds it. The owner and version
+// change as in sanlock, also on failure.
 func (st *state) acquire(now time.Time, vg *vgState, h *hostState, l *lease, mode string) bool {
 	d := vg.Deltas[h.ID]
 	if l.Timestamp != 0 && l.Own != h.ID && st.holds(now, vg, h, l.Own, l.Gen) {
@@ -162,7 +160,7 @@ func (st *state) convert(now time.Time, vg *vgState, h *hostState, l *lease, mod
 	return true
 }
 
-// release gives up what h holds of the lease under its current generation.
+// release releases the lease that h holds under its current generation.
 func (l *lease) release(h *hostState, gen int64) {
 	l.SH = slices.DeleteFunc(l.SH, func(r shRow) bool { return r.ID == h.ID && r.Gen == gen })
 	if l.Own == h.ID && l.Gen == gen {
@@ -170,7 +168,7 @@ func (l *lease) release(h *hostState, gen int64) {
 	}
 }
 
-// share writes h's row; rows stand in the order of host ids, one for each.
+// share writes the row of h. There is one row per host, sorted by host ID.
 func (l *lease) share(id int, gen int64) {
 	l.SH = slices.DeleteFunc(l.SH, func(r shRow) bool { return r.ID == id })
 	l.SH = append(l.SH, shRow{ID: id, Gen: gen})

@@ -18,7 +18,7 @@ func (h *Host) LockStart(vg string) error {
 	})
 }
 
-// startLockspace takes the host id: the generation grows each time.
+// startLockspace acquires the host ID, which increments its generation.
 func (s *SAN) startLockspace(hs *hostState, vg *vgState, at time.Time) error {
 	if !vg.leased() || hs.Spaces[vg.Name] != nil {
 		return nil
@@ -67,10 +67,9 @@ func (s *SAN) stopLockspace(hs *hostState, vg *vgState) error {
 	return s.unlink(hs, dmName(vg.Name, lockLVName))
 }
 
-// LoseLockspace is what follows a failure to renew where the kill command says that all
-// is well: sanlock drops the lockspace, lvmlockd goes on showing it without its LV locks,
-// devices stay active and writable. The leases on disk protect until they expire. A
-// lockstop ends the state.
+// LoseLockspace simulates a renewal failure after which the kill command succeeds. sanlock drops the lockspace,
+// lvmlockd still lists it without LV locks, and the devices remain active and writable. The leases on disk remain valid
+// until they expire. A lockstop clears this state.
 func (h *Host) LoseLockspace(vg string) error {
 	return h.change("lose the lockspace of "+vg, func(st *state, hs *hostState) error {
 		sp := hs.Spaces[vg]

@@ -11,8 +11,7 @@ import (
 const lvchangeOptions = "activate/a= addtag= deltag= permission/p= readahead/r= refresh setautoactivation= force/f " +
 	"partial/P ignoreactivationskip/K setactivationskip/k= monitor= poll= sysinit select/S="
 
-// activation is what -a asks for. All forms but -asy and those with n mean EX in a shared
-// VG.
+// activation is the argument of -a. In a shared VG, every activating form except -asy means EX.
 type activation struct {
 	on         bool
 	mode       string
@@ -66,7 +65,7 @@ func (c *call) lvchange() int {
 	return c.noCommand()
 }
 
-// change activates or deactivates one LV. The lock is tried again while lvmlockd would.
+// change activates or deactivates one LV. It retries the lock for as long as lvmlockd does.
 func (l *lvCall) change(a activation, yes bool) int {
 	if f := l.fault(FaultExit, l.full()); f != nil {
 		l.err.WriteString(f.Stderr)
@@ -92,7 +91,7 @@ func (l *lvCall) change(a activation, yes bool) int {
 	}
 }
 
-// on takes the lock and makes the device. Only the last try prints a refusal.
+// on takes the lock and creates the device. Only the last attempt prints a refusal.
 func (l *lvCall) on(a activation, last bool) (lockResult, int) {
 	var res lockResult
 	fresh := false
@@ -166,13 +165,13 @@ func (l *lvCall) off() int {
 	return code
 }
 
-// unlockFailed is the end of a -an without lvmlockd or lockspace: the lease stays. Since
-// 2.03.25 LVM does not even say so.
+// unlockFailed ends a -an without lvmlockd or a lockspace, which leaves the lease held. Since 2.03.25, LVM prints no
+// message.
 func (l *lvCall) unlockFailed(st *state, hs *hostState, vg *vgState, lv *lvState) {
 	sp := hs.Spaces[vg.Name]
 	switch {
 	case sp != nil && sp.Lost:
-		return // lvmlockd holds nothing any more
+		return // lvmlockd holds no locks
 	case st.LVM >= 25 && !hs.SanlockDown:
 		return
 	case hs.SanlockDown:
@@ -183,7 +182,7 @@ func (l *lvCall) unlockFailed(st *state, hs *hostState, vg *vgState, lv *lvState
 	l.warn("Failed to unlock logical volume %s/%s.", vg.Name, lv.Name)
 }
 
-// askSnapshot asks the question that comes with a snapshot; nobody answers it.
+// askSnapshot prints LVM's prompt about a snapshot, which receives no answer.
 func (l *lvCall) askSnapshot(yes bool) (code int, asked bool) {
 	err := l.view(func(st *state, _ *hostState) error {
 		vg := st.VGs[l.vgName]

@@ -10,11 +10,11 @@ const lvcreateOptions = "size/L= extents/l= name/n= activate/a= type= thin/T thi
 	"snapshot/s stripes/i= stripesize/I= mirrors/m= mirrorlog= corelog zero/Z= wipesignatures/W= addtag= " +
 	"permission/p= setautoactivation= nosync setactivationskip/k= ignoreactivationskip/K"
 
-// newLV is what an lvcreate command line asks for.
+// newLV is a parsed lvcreate command line.
 type newLV struct {
 	vg       string
 	spec     LVSpec
-	pool     *LVSpec // a thin pool to make first
+	pool     *LVSpec // a thin pool to create first
 	act      activation
 	zero     bool
 	fill     bool // -l 100%FREE
@@ -60,7 +60,7 @@ func (c *call) lvcreate() int {
 	return code
 }
 
-// newLV reads the options; false: the fake knows no such form.
+// newLV parses the options, and returns false for a form that the fake does not support.
 func (c *call) newLV(o options) (newLV, bool) {
 	n := newLV{act: activation{on: true, mode: "ex"}, zero: true}
 	if o.has("activate") {
@@ -102,7 +102,7 @@ func (c *call) newLV(o options) (newLV, bool) {
 	return n, size > 0 || n.fill
 }
 
-// create makes one LV, with its pool where one was asked for, and activates it.
+// create creates and activates an LV, with its pool if one was requested.
 func (c *call) create(st *state, hs *hostState, vg *vgState, n newLV) int {
 	if n.pool != nil {
 		c.say("Thin pool volume with chunk size 64.00 KiB can address at most <15.88 TiB of data.")
@@ -110,7 +110,7 @@ func (c *call) create(st *state, hs *hostState, vg *vgState, n newLV) int {
 		if code := c.createOne(st, hs, vg, n, *n.pool); code != exitOK || n.spec.Size == 0 {
 			return code
 		}
-		c.out.Truncate(said) // only the thin volume is spoken of
+		c.out.Truncate(said) // LVM reports only the thin volume
 	}
 	if n.spec.Name == "" {
 		n.spec.Name = vg.freeName()
@@ -172,7 +172,7 @@ func (c *call) activateNew(st *state, hs *hostState, vg *vgState, lv *lvState, a
 	return exitOK
 }
 
-// freeName is the name LVM gives an LV that was given none.
+// freeName returns LVM's default name for a new LV.
 func (vg *vgState) freeName() string {
 	for n := 0; ; n++ {
 		if name := "lvol" + strconv.Itoa(n); vg.find(name) == nil {
@@ -181,8 +181,8 @@ func (vg *vgState) freeName() string {
 	}
 }
 
-// parseSize reads sizes such as 64M, 64m, 1g, 512k and 1048576b; megabytes without a
-// unit. 0: no size.
+// parseSize parses sizes such as 64M, 64m, 1g, 512k and 1048576b. The default unit is MiB. It returns 0 for an invalid
+// size.
 func parseSize(s string) int64 {
 	s = strings.ToLower(strings.TrimLeft(s, "+"))
 	unit := int64(1 << 20)

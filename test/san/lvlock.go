@@ -9,11 +9,11 @@ const (
 	lockGiven   lockResult = iota
 	lockHeld               // by another host
 	lockNoShare            // the type cannot be shared
-	lockClash              // held SH here, EX needed for the moment
+	lockClash              // held SH here, but the command needs a transient EX lock
 )
 
-// noShare reports whether lvmlockd refuses SH for an LV: no type that only one host may
-// write, and since 2.03.31 no origin of a snapshot.
+// noShare reports whether lvmlockd refuses SH for an LV. It does for types that only one host may write, and since
+// 2.03.31 for the origin of a snapshot.
 func (st *state) noShare(vg *vgState, lv *lvState) bool {
 	switch lv.Seg {
 	case "raid1", "mirror", "thin-pool", "cache":
@@ -35,7 +35,7 @@ func (c *call) lockLV(st *state, hs *hostState, vg *vgState, lv *lvState, mode s
 	}
 	l := vg.Leases[lv.Offset]
 	if l == nil {
-		return lockGiven // a hidden part: its owner's lock is held
+		return lockGiven // a sub-LV, which its parent's lock covers
 	}
 	now, held := c.san.now(st), hs.lockOf(vg.Name, lv.UUID)
 	switch {
@@ -54,8 +54,8 @@ func (c *call) lockLV(st *state, hs *hostState, vg *vgState, lv *lvState, mode s
 	return lockGiven
 }
 
-// holdEX takes the lock that a change of lv needs while the command runs; undo gives
-// back what was not held before. A persistent one converts SH, a transient one does not.
+// holdEX takes the EX lock that a command needs to change lv, and undo restores the previous mode. A persistent request
+// converts an SH lock; a transient one does not.
 func (c *call) holdEX(st *state, hs *hostState, vg *vgState, lv *lvState, persistent bool) (res lockResult, undo func()) {
 	undo = func() {}
 	if !vg.leased() || vg.locker(lv) == nil || vg.locker(lv).Offset == 0 {
@@ -80,8 +80,7 @@ func (c *call) holdEX(st *state, hs *hostState, vg *vgState, lv *lvState, persis
 	return res, undo
 }
 
-// unlockLV drops the lock of a deactivated LV. A pool's stays while a part of the pool is
-// active.
+// unlockLV drops the lock of a deactivated LV. A pool keeps its lock while any part of it is active.
 func (c *call) unlockLV(st *state, hs *hostState, vg *vgState, lv *lvState) {
 	lv = vg.locker(lv)
 	if lv == nil || lv.Seg == "thin-pool" && hs.active(vg, lv) {
@@ -101,7 +100,7 @@ func (c *call) unlockLV(st *state, hs *hostState, vg *vgState, lv *lvState) {
 	hs.dropLock(vg.Name, lv.UUID)
 }
 
-// refuse prints why a lock was not given. lv is the LV that was asked for.
+// refuse prints why a lock was refused. lv is the requested LV.
 func (c *call) refuse(st *state, vg *vgState, lv *lvState, res lockResult) {
 	lock := vg.locker(lv)
 	switch res {

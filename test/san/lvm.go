@@ -12,24 +12,24 @@ const (
 	delayTake     = 2400 * time.Millisecond
 	delayDrop     = 1500 * time.Millisecond
 	delayRefused  = 1 * time.Second
-	delaySHRetry  = 5 * time.Second // lvmlockd tries SH again, besides delayRefused
+	delaySHRetry  = 5 * time.Second // lvmlockd's retries of SH, in addition to delayRefused
 	delayInUse    = 5900 * time.Millisecond
-	delayMore     = 800 * time.Millisecond // each volume more in one command
+	delayMore     = 800 * time.Millisecond // for each further volume of a command
 	delayMetadata = 2500 * time.Millisecond
 	delayStart    = 8500 * time.Millisecond
 	delayAsk      = 600 * time.Millisecond // lvmlockctl, sanlock
 )
 
-// vgAccess is how a command needs the VG lock.
+// vgAccess is the VG lock that a command needs.
 type vgAccess int
 
 const (
-	vgRead   vgAccess = iota // SH, and reading goes on without it
-	vgShared                 // SH that must be had: activation
+	vgRead   vgAccess = iota // SH, but the command continues without it
+	vgShared                 // SH, required: activation
 	vgWrite                  // EX
 )
 
-// greet prints what every LVM command prints first where lvmlockd does not run.
+// greet prints the warning of every LVM command while lvmlockd is not running.
 func (c *call) greet() error {
 	return c.view(func(_ *state, hs *hostState) error {
 		if hs.LockdDown {
@@ -39,8 +39,8 @@ func (c *call) greet() error {
 	})
 }
 
-// vgLock takes the VG's lock; false: the command cannot go on. unlocked: it goes on, and
-// LV locks cannot be dropped for lack of a lockspace or of lvmlockd.
+// vgLock takes the VG lock, and returns false if the command must fail. With unlocked, the command continues, but
+// cannot release LV locks, because the lockspace or lvmlockd is missing.
 func (c *call) vgLock(hs *hostState, vg *vgState, access vgAccess) (ok, unlocked bool) {
 	if !vg.shared() {
 		return true, false
@@ -69,14 +69,13 @@ func (c *call) vgLock(hs *hostState, vg *vgState, access vgAccess) (ok, unlocked
 	return true, true
 }
 
-// target is one VG of a command line and the LVs named in it; none means all.
+// target is a VG on a command line, with the LVs named in it. An empty list means all.
 type target struct {
 	vg  string
 	lvs []string
 }
 
-// targets sorts names such as vg/lv, /dev/vg/lv and vg by VG, in the order of the VGs'
-// first mention.
+// targets groups names such as vg/lv, /dev/vg/lv and vg by VG, in order of first appearance.
 func targets(args []string) []target {
 	var out []target
 	for _, a := range args {
@@ -109,8 +108,8 @@ func (c *call) noLV(vg, lv string) int {
 	return exitFailed
 }
 
-// eachLV calls fn for every LV that args name, in metadata order as LVM does, each in a
-// transaction of its own, and returns the worst exit code.
+// eachLV calls fn for each LV in args, in metadata order as LVM does, and returns the highest exit code. Each call is a
+// separate transaction.
 func (c *call) eachLV(args []string, access vgAccess, fn func(*lvCall) int) int {
 	if err := c.greet(); err != nil {
 		return c.broken(err)
@@ -169,7 +168,7 @@ type lvCall struct {
 
 func (l *lvCall) full() string { return l.vgName + "/" + l.lvName }
 
-// update runs fn on the LV, which may be gone by now.
+// update runs fn on the LV, which may have been removed meanwhile.
 func (l *lvCall) update(fn func(*state, *hostState, *vgState, *lvState) int) int {
 	code := exitOK
 	err := l.call.update(func(st *state, hs *hostState) error {
@@ -179,7 +178,7 @@ func (l *lvCall) update(fn func(*state, *hostState, *vgState, *lvState) int) int
 			return nil
 		}
 		if d := vg.Deltas[hs.ID]; d != nil && !l.unlocked {
-			vg.VGL.touch(hs, d.Gen) // once a command, in truth
+			vg.VGL.touch(hs, d.Gen) // LVM takes it only once per command
 		}
 		code = fn(st, hs, vg, vg.find(l.lvName))
 		return nil

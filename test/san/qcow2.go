@@ -20,7 +20,7 @@ const (
 	qcow2SizeAt      = 24
 )
 
-// qcow2Header is what `qemu-img info` needs of an image.
+// qcow2Header has the fields that `qemu-img info` prints.
 type qcow2Header struct {
 	version       uint32
 	backing       string
@@ -83,8 +83,8 @@ func readQcow2(r io.ReaderAt) (qcow2Header, error) {
 	return h, nil
 }
 
-// Qcow2Image is the start of an empty qcow2 image of that virtual size in bytes, enough
-// for everything that reads headers. backing may be empty; so may its format.
+// Qcow2Image returns the start of an empty qcow2 image with a virtual size in bytes, which suffices for readers of
+// headers. The backing file and its format may be empty.
 func Qcow2Image(size int64, backing, backingFormat string) []byte {
 	b := make([]byte, qcow2V3Size)
 	put32 := func(at int, v uint32) { binary.BigEndian.PutUint32(b[at:], v) }

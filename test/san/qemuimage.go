@@ -12,21 +12,21 @@ import (
 	"strings"
 )
 
-// flatData is where the guest's data begins in a qcow2 image of the fake: flat behind the
-// header, which has no real tables.
+// flatData is the offset of the guest's data in a qcow2 image of the fake. The data is contiguous, and the image has no
+// real tables.
 const flatData = 1 << 20
 
-// openImage is an image that a program works on; the device is marked as open meanwhile.
+// openImage is an image that a program has open. Its device is marked as open.
 type openImage struct {
 	*os.File
 	format string
-	size   int64 // that a guest sees
-	at     int64 // where its data begins
+	size   int64 // virtual size
+	at     int64 // offset of its data
 	name   string
 	close  func()
 }
 
-// imageName is an image as `qemu-img --image-opts` names one, or a file name.
+// imageName is a file name, or an image in the syntax of `qemu-img --image-opts`.
 func imageName(name, format string, opts bool) (path, driver string, size int64) {
 	var node struct {
 		Size int64
@@ -52,7 +52,7 @@ func imageName(name, format string, opts bool) (path, driver string, size int64)
 	return path, driver, size
 }
 
-// openImage opens an image of a format that must be said.
+// openImage opens an image. The format is required.
 func (c *call) openImage(name, format string, opts, write bool) (*openImage, error) {
 	path, format, size := imageName(name, format, opts)
 	flags := os.O_RDONLY
@@ -90,7 +90,7 @@ func (im *openImage) done() {
 	im.close()
 }
 
-// markOpen marks the volume behind a path of the host as open; it returns what undoes it.
+// markOpen marks the volume behind a path as open, and returns the function that closes it.
 func (c *call) markOpen(real string) func() {
 	target, err := os.Readlink(real)
 	if err != nil {
@@ -108,7 +108,7 @@ func (c *call) markOpen(real string) func() {
 	return func() { _ = os.Remove(marker) }
 }
 
-// at reads a piece of what a guest sees.
+// at reads guest data.
 func (im *openImage) piece(buf []byte, at int64) error {
 	n, err := im.ReadAt(buf, im.at+at)
 	if errors.Is(err, io.EOF) {
@@ -131,7 +131,7 @@ func (c *call) qemuError(err error) int {
 	return 1
 }
 
-// makeFile makes a file that an image goes to, where there is none; devices are never made.
+// makeFile creates the target file of an image if it is missing. It never creates devices.
 func (c *call) makeFile(name string, size int64) error {
 	if strings.HasPrefix(name, "/dev/") {
 		return nil
@@ -143,8 +143,7 @@ func (c *call) makeFile(name string, size int64) error {
 	return errors.Join(f.Truncate(size), f.Close())
 }
 
-// qemuCreate is `qemu-img create -f FORMAT [-b BACKING -F FORMAT] FILE SIZE`, which opens all
-// that is below.
+// qemuCreate is `qemu-img create -f FORMAT [-b BACKING -F FORMAT] FILE SIZE`, which opens the whole backing chain.
 func (c *call) qemuCreate(args []string) int {
 	o, err := parse(args, "quiet/q f/f= o/o= b/b= F/F= unsafe/u")
 	if err != nil || len(o.rest) != 2 {
@@ -194,7 +193,7 @@ func (c *call) qemuResize(args []string) int {
 	return exitOK
 }
 
-// qemuConvert is `qemu-img convert`; without -n it makes the file first.
+// qemuConvert is `qemu-img convert`. Without -n, it creates the target first.
 func (c *call) qemuConvert(args []string) int {
 	o, err := parse(args, "progress/p nocreate/n t/t= T/T= f/f= O/O= r/r= m/m= outoforder/W targetiszero")
 	if err != nil || len(o.rest) != 2 || !o.has("nocreate") && strings.HasPrefix(o.rest[1], "/dev/") {
@@ -242,8 +241,7 @@ func (c *call) qemuConvert(args []string) int {
 	return exitOK
 }
 
-// qemuCompare is `qemu-img compare`: images of different sizes are alike where the larger
-// one goes on with zeros.
+// qemuCompare is `qemu-img compare`. Images of different sizes are identical if the rest of the larger one is zero.
 func (c *call) qemuCompare(args []string) int {
 	o, err := parse(args, "progress/p T/T= f/f= F/F= imageopts s/s")
 	if err != nil || len(o.rest) != 2 {
@@ -283,8 +281,7 @@ func (c *call) qemuCompare(args []string) int {
 	return exitOK
 }
 
-// qemuMeasure is `qemu-img measure --output=json -O FORMAT --size N`; numbers of QEMU 10 for
-// clusters of 64 KiB.
+// qemuMeasure is `qemu-img measure --output=json -O FORMAT --size N`, with the results of QEMU 10 for 64 KiB clusters.
 func (c *call) qemuMeasure(args []string) int {
 	o, err := parse(args, "output= O/O= size= f/f= o/o=")
 	size, sizeErr := strconv.ParseInt(o.last("size"), 10, 64)
@@ -293,7 +290,7 @@ func (c *call) qemuMeasure(args []string) int {
 	}
 	full := size
 	if o.last("O") == "qcow2" {
-		full += flatData // more than the real one's tables, as the fake needs it
+		full += flatData // the fake needs more than the real tables
 	}
 	enc := json.NewEncoder(&c.out)
 	enc.SetIndent("", "    ")
@@ -303,7 +300,7 @@ func (c *call) qemuMeasure(args []string) int {
 	return exitOK
 }
 
-// qemuCheck is `qemu-img check -f qcow2`, which here looks at the header alone.
+// qemuCheck is `qemu-img check -f qcow2`, but checks only the header.
 func (c *call) qemuCheck(args []string) int {
 	o, err := parse(args, "quiet/q f/f=")
 	if err != nil || len(o.rest) != 1 {

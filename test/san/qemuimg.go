@@ -12,7 +12,7 @@ import (
 
 // imageInfo is one image as `qemu-img info --output=json` of QEMU 10 prints it.
 type imageInfo struct {
-	Snapshots     []struct{}   `json:"snapshots,omitempty"` // with nothing of them
+	Snapshots     []struct{}   `json:"snapshots,omitempty"` // only their number matters
 	Children      []imageChild `json:"children"`
 	BackingFormat string       `json:"backing-filename-format,omitempty"`
 	VirtualSize   uint64       `json:"virtual-size"`
@@ -89,7 +89,7 @@ func (c *call) qemuInfo() int {
 	return exitOK
 }
 
-// chain reads an image and, if asked to, all below it.
+// chain reads an image and optionally its backing chain.
 func (c *call) chain(name, format string, all bool) ([]imageInfo, error) {
 	var out []imageInfo
 	for seen := map[string]bool{}; ; {
@@ -157,8 +157,8 @@ func (c *call) image(name, format string) (imageInfo, error) {
 	return i, nil
 }
 
-// hostPath finds a path of the host: its /dev is a folder of the SAN, which may itself lie
-// in this machine's /dev/shm.
+// hostPath translates a path of the host. Its /dev is a directory of the SAN, which may itself be under the real
+// /dev/shm.
 func (c *call) hostPath(name string) string {
 	if strings.HasPrefix(name, c.san.dir+"/") {
 		return name

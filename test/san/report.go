@@ -28,7 +28,7 @@ func (c *call) vgs() int {
 	return c.report("vg", vgsDefault, vgFields(), []string{"vg_"})
 }
 
-// report prints what is there of the named VGs and LVs, even where some are not.
+// report prints the named VGs and LVs that exist, even if others do not.
 func (c *call) report(kind, columns string, fields map[string]field, prefixes []string) int {
 	o, ok := c.parse(reportOptions)
 	if !ok {
@@ -83,7 +83,7 @@ func (c *call) report(kind, columns string, fields map[string]field, prefixes []
 	return code
 }
 
-// columns are the full names of what -o asks for; -o +x adds to the usual ones.
+// columns returns the full names of the fields that -o selects. -o +x adds to the default fields.
 func (c *call) columns(o options, usual string, fields map[string]field, prefixes []string) ([]string, bool) {
 	list := usual
 	for _, v := range o.values["options"] {
@@ -107,7 +107,7 @@ func (c *call) columns(o options, usual string, fields map[string]field, prefixe
 	return cols, true
 }
 
-// fieldName is LVM's full name of a column; it knows aliases and names without prefix.
+// fieldName returns LVM's full name for a field, an alias or a name without its prefix.
 func fieldName(name string, fields map[string]field, prefixes []string) string {
 	aliases := map[string]string{
 		"lv_lock_args": "lv_lockargs", "lock_args": "lv_lockargs", "vg_lockargs": "vg_lock_args",
@@ -205,7 +205,7 @@ func (c *call) version() int {
 
 func escape(s string) string {
 	if !strings.ContainsAny(s, `\"`) {
-		return s // as nearly all are; a Replacer is made anew each time
+		return s // the common case, which avoids building a Replacer
 	}
 	return strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(s)
 }

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// reportLog is the "log" of a JSON report: LVM's messages with the object they are about.
-// Its methods do nothing on nil, where messages go to stderr.
+// reportLog is the "log" section of a JSON report: LVM's messages, each with its object. If it is nil, its methods do
+// nothing and messages go to stderr.
 type reportLog struct {
-	seq     int // counts what is left out, too: the successes
+	seq     int // also counts successes, which are not printed
 	errno   int // -1 after the first error
 	object  [5]string
 	entries []string
 }
 
-// about sets the object of what follows: a VG, or an LV in it.
+// about sets the VG or LV to which the following messages refer.
 func (l *reportLog) about(vg *vgState, vgName, lvName string) {
 	if l == nil {
 		return
@@ -43,7 +43,7 @@ func (l *reportLog) success() {
 	}
 }
 
-// failure ends an object that was not.
+// failure records an object that could not be reported.
 func (l *reportLog) failure() {
 	if l != nil {
 		l.entry("status", "failure", exitFailed)
@@ -59,7 +59,7 @@ func (l *reportLog) entry(kind, message string, code int) {
 		l.seq, kind, o[0], o[1], o[2], o[3], o[4], escape(message), l.errno, code))
 }
 
-// String is the entries as they stand in the report.
+// String formats the entries for the report.
 func (l *reportLog) String() string {
 	if len(l.entries) == 0 {
 		return ""

@@ -10,17 +10,16 @@ import (
 	"virtlvm/internal/base/run"
 )
 
-// firstPID is beyond what a kernel gives out, so that a fake pid is never a real one's.
+// firstPID exceeds the kernel's maximum, so that a fake PID never belongs to a real process.
 const firstPID = 5_000_000
 
-// Runner runs the host's programs for the product's code, in this process and with the
-// errors of the real Runner. A Cmd's time-out ends the program as SIGTERM does; one that
-// hangs in a stuck fault goes on behind its TimeoutError.
+// Runner runs the host's programs in this process, and returns the errors of the real Runner. A timeout acts as
+// SIGTERM. A program that is blocked by a stuck fault continues after its TimeoutError.
 func (h *Host) Runner() run.Runner { return &runner{host: h} }
 
 type runner struct{ host *Host }
 
-// Run is run.Runner's.
+// Run implements run.Runner.
 func (r *runner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	if err := ctx.Err(); err != nil {
 		return run.Result{ExitCode: -1}, err
@@ -38,7 +37,7 @@ func (r *runner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 		r.host.san.ended(p.pid)
 	}()
 	func() {
-		defer close(begin) // also where the caller dies in OnStart: the program is there
+		defer close(begin) // the program exists even if the caller dies in OnStart
 		if cmd.OnStart != nil {
 			cmd.OnStart(p.pid, p.start)
 		}
@@ -100,7 +99,7 @@ func (s *SAN) launch(host string, argv []string) process {
 	return p
 }
 
-// nextPID is the pid of a program that nobody looks for.
+// nextPID allocates a PID for a program that is not tracked.
 func (s *SAN) nextPID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,8 +113,7 @@ func (s *SAN) ended(pid int) {
 	delete(s.running, pid)
 }
 
-// Alive reports whether a program that a Runner of this host has started still runs. It
-// may have outlived who ran it.
+// Alive reports whether a program that a Runner of this host has started still runs. It may have outlived its caller.
 func (h *Host) Alive(pid int, start uint64) bool {
 	h.san.mu.Lock()
 	defer h.san.mu.Unlock()
@@ -123,7 +121,7 @@ func (h *Host) Alive(pid int, start uint64) bool {
 	return ok && p.start == start && p.host == h.name
 }
 
-// Find lists those of its running programs that were started with this command line.
+// Find lists the running programs with this command line.
 func (h *Host) Find(argv []string) []run.Process {
 	h.san.mu.Lock()
 	defer h.san.mu.Unlock()

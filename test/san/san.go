@@ -1,18 +1,17 @@
-// Package san is a fake SAN for tests and demonstrations: volume groups on a folder that
-// many "hosts" share, with stand-ins for the LVM, sanlock and device-mapper tools.
+// Package san is a fake SAN for tests and demonstrations. Its volume groups are in a directory that all simulated hosts
+// share, and it imitates the LVM, sanlock and device-mapper tools.
 //
-// The messages, exit codes, lease rules and JSON shapes are those of LVM 2.03.31 with
-// lvmlockd and sanlock 3.9.5 on Debian 13; package conformance runs one list of commands
-// here and on real hosts and compares.
+// Messages, exit codes, lease rules and JSON formats are those of LVM 2.03.31 with lvmlockd and sanlock 3.9.5 on Debian
+// 13. Package conformance compares them with real hosts.
 //
-// Layout of the folder:
+// The directory contains:
 //
-//	san.lock, san.state.*     all state, guarded by flock; processes and goroutines share it;
-//	                          not there where the SAN is Alone
+//	san.lock, san.state.*     the state, which processes share under flock;
+//	                          absent with Options.Alone
 //	luns/VG/LVUUID            a volume's data, a sparse regular file
 //	hosts/HOST/sys/block/...  dm-N/dm/{name,uuid} as the kernel shows them
 //	hosts/HOST/dev/...        dm-N -> data; VG/LV, mapper/NAME, disk/by-id/... -> dm-N
-//	hosts/HOST/open/NAME/PID  a process PID has the device NAME open
+//	hosts/HOST/open/NAME/PID  process PID has the device NAME open
 package san
 
 import (
@@ -32,15 +31,14 @@ const (
 	LVM33 = 33 // names the holder: "LV locked by other host: vg/lv (host_id 2)"
 )
 
-// longAgo is when the first lockspaces were started: long enough for all hosts to have
-// seen each other live.
+// longAgo is the age of the initial lockspaces, which suffices for all hosts to have seen each other as live.
 const longAgo = 2 * time.Minute
 
 // Options describe a new SAN.
 type Options struct {
-	// Hosts are up, with every sanlock VG lock-started; host ids count from 1.
+	// Hosts are up, and have started the lockspace of every sanlock VG. Host IDs count from 1.
 	Hosts []string
-	// VGs are made with it; a VGSpec{Name: "vg_san"} is a usual one.
+	// VGs are the initial volume groups. Only Name is required.
 	VGs []VGSpec
 	// LVM is one of LVM16, LVM31, LVM33; 0 means LVM31.
 	LVM int
@@ -51,30 +49,28 @@ type Options struct {
 	Expiry time.Duration
 	// TimeScale makes the default clock run faster than real time; 0 means 1.
 	TimeScale float64
-	// Now is the SAN's Now for setting it up; nil means time.Now.
+	// Now is the clock during creation, and becomes SAN.Now. The default is time.Now.
 	Now func() time.Time
-	// Alone keeps the state in memory, which costs less: nobody else can Open the SAN.
+	// Alone keeps the state in memory. This is faster, but no other process can open the SAN.
 	Alone bool
 	// BlockDevices makes active LVs loop devices, for up to three hosts. It needs root, and ReleaseLoops at the end.
 	BlockDevices bool
 }
 
-// SAN is one process's handle on the folder. Set its fields before use; its methods may
-// be called from many goroutines.
+// SAN is a process's handle on the directory. Set its fields before use. Its methods are safe for concurrent use.
 type SAN struct {
 	// OldData is found at the end of newly allocated space.
 	OldData string
 	// OffloadsZeroing makes devices advertise WRITE SAME.
 	OffloadsZeroing bool
-	// Now is the clock that leases and liveness go by. Nil means real time, scaled as
-	// Options.TimeScale said.
+	// Now is the clock for leases and liveness. The default is real time, scaled by Options.TimeScale.
 	Now func() time.Time
 	// DelayScale multiplies the delays measured on real hosts; 0 answers at once.
 	DelayScale float64
 	// Grace is how long a Runner waits for a program after its SIGTERM; 0 means 20 ms.
 	Grace time.Duration
-	// Wait is called where the real program takes d of time, in place of waiting
-	// DelayScale x d. Command is the program and its arguments. It must return.
+	// Wait replaces the sleep of DelayScale x d where the real program takes d. command is the program with its
+	// arguments. It must not block forever.
 	Wait func(ctx context.Context, host string, command []string, d time.Duration)
 	// CheckPids drops open markers whose process is gone. For real processes only.
 	CheckPids bool
@@ -92,10 +88,10 @@ type SAN struct {
 	hosts map[string]*Host
 	pids  int
 	tools func() map[string]tool
-	// syntax are the options of programs that have been run, by their lists.
+	// syntax caches the parsed option lists of the programs.
 	syntaxes sync.Mutex
 	syntax   map[string]syntax
-	// running are the programs that Runners have started and that have not ended, by pid.
+	// running are the unfinished programs of all Runners, by PID.
 	running map[int]process
 	// openDevices is set on a container host.
 	openDevices func() map[uint64]int
@@ -105,7 +101,7 @@ func newSAN(dir string) *SAN {
 	return &SAN{dir: dir, hosts: map[string]*Host{}, tools: sync.OnceValue(tools), syntax: map[string]syntax{}}
 }
 
-// Create makes a new SAN in dir, which must not hold one already.
+// Create creates a SAN in dir, which must not contain one.
 func Create(dir string, o Options) (*SAN, error) {
 	if err := os.MkdirAll(filepath.Join(dir, "luns"), 0o755); err != nil {
 		return nil, fmt.Errorf("cannot create a SAN in %s: %w", dir, err)
@@ -147,7 +143,7 @@ func Create(dir string, o Options) (*SAN, error) {
 	return s, nil
 }
 
-// Open opens the SAN that Create has made in dir.
+// Open opens the SAN in dir.
 func Open(dir string) (*SAN, error) {
 	if _, err := os.Stat(filepath.Join(dir, lockFile)); err != nil {
 		return nil, fmt.Errorf("cannot open a SAN in %s: %w", dir, err)
@@ -155,7 +151,7 @@ func Open(dir string) (*SAN, error) {
 	return newSAN(dir), nil
 }
 
-// Close gives up the handle. The folder stays.
+// Close closes the handle, and keeps the directory.
 func (s *SAN) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,10 +169,10 @@ func (s *SAN) Close() error {
 	return err
 }
 
-// Dir is the folder.
+// Dir returns the directory.
 func (s *SAN) Dir() string { return s.dir }
 
-// Host returns the handle of a host; the same one every time.
+// Host returns the handle of a host. Repeated calls return the same handle.
 func (s *SAN) Host(name string) (*Host, error) {
 	err := s.view(func(st *state) error {
 		if st.Hosts[name] == nil {
@@ -245,8 +241,7 @@ func (s *SAN) AddHost(name string) (*Host, error) {
 
 func (s *SAN) hostDir(name string) string { return filepath.Join(s.dir, "hosts", name) }
 
-// now is the SAN's time. The scaled clock starts at the SAN's making, so that all
-// processes agree on it.
+// now returns the SAN's time. The scaled clock starts at its creation, so that all processes agree.
 func (s *SAN) now(st *state) time.Time {
 	if s.Now != nil {
 		return s.Now()

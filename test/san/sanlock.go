@@ -10,8 +10,7 @@ import (
 // lockdPID is the pid that sanlock shows for lvmlockd.
 const lockdPID = 242
 
-// sanlock is the part of sanlock(8) that reads: direct dump, client status, gets,
-// host_status.
+// sanlock imitates the queries of sanlock(8): direct dump, client status, gets and host_status.
 func (c *call) sanlock() int {
 	c.wait(delayAsk)
 	if len(c.args) < 2 {
@@ -44,7 +43,7 @@ func (c *call) sanlock() int {
 	return 1
 }
 
-// clients asks the daemon, which may not run.
+// clients runs a query of the daemon, which may be down.
 func (c *call) clients(fn func(*state, *hostState)) int {
 	code := exitOK
 	err := c.view(func(st *state, hs *hostState) error {
@@ -96,7 +95,7 @@ func (c *call) status(st *state, hs *hostState) {
 		if k.Mode == "ex" {
 			mode = strconv.FormatInt(vg.Leases[lv.Offset].Lver, 10)
 		}
-		// An orphan keeps its owner's pid where it is exclusive.
+		// An exclusive orphan keeps the PID of its owner.
 		pid := lockdPID
 		if k.Orphan && k.Mode == "sh" {
 			pid = 0
@@ -113,7 +112,7 @@ func (c *call) gets(st *state, hs *hostState, hosts bool) {
 		for _, id := range vg.hostIDs() {
 			d := vg.Deltas[id]
 			if !hosts || d.Free {
-				continue // sanlock leaves out who has left in order
+				continue // sanlock omits hosts that have left cleanly
 			}
 			fmt.Fprintf(&c.out, "h %d gen %d timestamp %d %s\n", id, d.Gen, d.timestamp(now, st.renewal()), st.liveness(now, vg, hs, id))
 		}

@@ -36,7 +36,7 @@ func scale(n int64) (string, int) {
 	return "k", 10
 }
 
-// rounded prints two decimals, with LVM's "<" where that rounds up.
+// rounded prints two decimals, with LVM's "<" prefix if it has rounded up.
 func rounded(n int64, shift int, mark bool) string {
 	f := float64(n) / float64(int64(1)<<shift)
 	s := fmt.Sprintf("%.2f", f)
@@ -46,7 +46,7 @@ func rounded(n int64, shift int, mark bool) string {
 	return s
 }
 
-// longSize is the form of messages: "64.00 MiB".
+// longSize formats a size for messages, such as "64.00 MiB".
 func longSize(n int64) string {
 	unit, shift := scale(n)
 	return rounded(n, shift, true) + " " + map[string]string{"k": "KiB", "m": "MiB", "g": "GiB", "t": "TiB"}[unit]

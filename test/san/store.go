@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockFile is flocked, and its 16 bytes say which version of the state is the current one
-// and how long it is. Versions take turns in two files, written in place: a writer that is
-// killed leaves the version before it whole. (Writing a new file and renaming it would do
-// as well, but makes ext4 flush it each time.)
+// lockFile is locked with flock, and its 16 bytes contain the version and length of the current state. Versions
+// alternate between two files that are written in place, so a killed writer leaves the previous version intact.
+// Renaming a new file would also work, but makes ext4 flush it each time.
 const (
 	lockFile  = "san.lock"
 	stateFile = "san.state." // and the version modulo 2
@@ -29,7 +28,7 @@ func (s *SAN) update(fn func(*state) error) error {
 			before = st.clone()
 		}
 		if err := fn(st); err != nil {
-			s.cache = before // st is half changed
+			s.cache = before // st is partly changed
 			return err
 		}
 		return s.save(st)
@@ -89,12 +88,11 @@ func (s *SAN) unlock() {
 	if s.alone {
 		return
 	}
-	// Closing the file would unlock as well; there is nothing to do about a failure.
+	// Ignore a failure: closing the file also unlocks it.
 	_ = unix.Flock(int(s.lock.Fd()), unix.LOCK_UN)
 }
 
-// load reads the state. While the lock file names the version that this process knows,
-// the cached state is the current one.
+// load reads the state, unless the cached version is still current.
 func (s *SAN) load() (*state, error) {
 	if s.alone {
 		return s.cache, nil
@@ -153,7 +151,7 @@ func (s *SAN) save(st *state) error {
 	return nil
 }
 
-// version reads the lock file: 0 before the first state.
+// version reads the current version from the lock file. It is 0 before the first save.
 func (s *SAN) version() (gen, size uint64, err error) {
 	var b [16]byte
 	if _, err := s.lock.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
@@ -162,7 +160,7 @@ func (s *SAN) version() (gen, size uint64, err error) {
 	return binary.LittleEndian.Uint64(b[:]), binary.LittleEndian.Uint64(b[8:]), nil
 }
 
-// slot opens the file of a version, once.
+// slot returns the file of a version, which it opens on first use.
 func (s *SAN) slot(gen uint64) (*os.File, error) {
 	i := gen % 2
 	if s.slots[i] == nil {

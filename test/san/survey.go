@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Set changes a setting of the host: of lvm.conf and lvmlocal.conf by its name in lvmconfig,
-// and "use_watchdog" of sanlock.conf; "" sets it back.
+// Set changes a setting of the host: one of lvm.conf or lvmlocal.conf by its lvmconfig name, or "use_watchdog" of
+// sanlock.conf. "" restores the default.
 func (h *Host) Set(name, value string) error {
 	return h.change("set "+name, func(_ *state, hs *hostState) error {
 		if hs.Conf == nil {
@@ -33,7 +33,7 @@ func (h *hostState) setting(name string) (string, bool) {
 	return v, ok
 }
 
-// lvmconfig is lvmconfig(8) with the names of settings, which it knows few of.
+// lvmconfig imitates lvmconfig(8) for a few named settings.
 func (c *call) lvmconfig() int {
 	o, ok := c.parse("typeconfig= type=")
 	if !ok {
@@ -118,7 +118,7 @@ func (c *call) statusDetails(st *state, hs *hostState) {
 	}
 }
 
-// renewal is `sanlock client renewal`: a history of one.
+// renewal is `sanlock client renewal`, with a single entry.
 func (c *call) renewal(st *state, hs *hostState, vg string) {
 	if sp := hs.Spaces[vg]; sp != nil && !sp.Lost {
 		fmt.Fprintf(&c.out, "timestamp=%d read_ms=1 write_ms=2 next_timeouts=0 next_errors=0\n", vgUptime(hs, c.san.now(st).UnixNano()))

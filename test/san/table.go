@@ -2,7 +2,7 @@ package san
 
 import "strings"
 
-// table prints the report for people, and for scripts with --noheadings.
+// table prints a report in columns, also for --noheadings.
 func (c *call) table(cols []string, fields map[string]field, lines [][]string, o options) {
 	headings := !o.has("noheadings") && len(lines) > 0
 	if headings {

@@ -11,8 +11,8 @@ type TB interface {
 	Cleanup(func())
 }
 
-// New makes a SAN for a test and removes it at the test's end. It lies in memory where it
-// can: the many small files of an activation are slow on a disk.
+// New creates a SAN that is removed at the end of the test. It uses tmpfs if possible, because an activation creates
+// many small files.
 func New(tb TB, o Options) *SAN {
 	tb.Helper()
 	parent := ""

@@ -100,7 +100,7 @@ func (c *call) lockstart(names []string) int {
 			if sp := hs.Spaces[name]; sp != nil && !sp.Inactive {
 				return exitOK
 			}
-			// An inactive one goes on to be inactive, whatever is said here.
+			// This reports success even for an inactive lockspace, which remains inactive.
 			c.say("VG %s starting %s lockspace", name, vg.LockType)
 			if err := c.san.startLockspace(hs, vg, c.san.now(st)); err != nil {
 				return c.broken(err)

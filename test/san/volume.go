@@ -10,7 +10,7 @@ import (
 // Lock types of a VG.
 const (
 	LockSanlock = "sanlock"
-	LockNone    = "none" // no lvmlockd: -aey excludes nobody
+	LockNone    = "none" // no lvmlockd, so -aey excludes no other host
 	LockDLM     = "dlm"  // reported; its lockspace cannot be started here
 )
 
@@ -21,7 +21,7 @@ type VGSpec struct {
 	Size     int64  // bytes; 0 means 64 GiB
 }
 
-// LVSpec describes a new logical volume, made as if lvcreate -an had been run.
+// LVSpec describes a new logical volume, as lvcreate -an creates it.
 type LVSpec struct {
 	Name   string
 	Size   int64  // bytes, rounded up to extents of 4 MiB; 0 means 32 MiB
@@ -33,17 +33,17 @@ type LVSpec struct {
 	Moving bool   // pvmove has not ended
 }
 
-// Volume is a logical volume as the metadata has it.
+// Volume is the metadata of a logical volume.
 type Volume struct {
 	VG, Name       string
 	VGUUID, LVUUID string
 	DMName, DMUUID string
 	Size           int64 // bytes
-	LeaseOffset    int64 // 0: it has no lease of its own
+	LeaseOffset    int64 // 0 if it has no lease of its own
 	Data           string
 }
 
-// AddVG makes a volume group; every host that is up starts its lockspace.
+// AddVG creates a volume group, and starts its lockspace on every host that is up.
 func (s *SAN) AddVG(spec VGSpec) error {
 	err := s.update(func(st *state) error {
 		if spec.Name == "" || filepath.Base(spec.Name) != spec.Name {
@@ -115,7 +115,7 @@ func (s *SAN) RemoveVG(name string) error {
 	})
 }
 
-// AddLV makes a logical volume, inactive everywhere.
+// AddLV creates a logical volume that is inactive on all hosts.
 func (s *SAN) AddLV(vg string, spec LVSpec) (Volume, error) {
 	var v Volume
 	err := s.update(func(st *state) error {
@@ -164,7 +164,7 @@ func (s *SAN) Rename(host, vg, from, to string) error {
 	})
 }
 
-// Volume looks a logical volume up.
+// Volume returns a logical volume by name.
 func (s *SAN) Volume(vg, lv string) (Volume, error) {
 	var v Volume
 	err := s.view(func(st *state) error {

@@ -1,21 +1,18 @@
-// Command fakevirt is a fake libvirt on the command line: virsh and libvirtd in one, for
-// the demo and tests. See package fakevirt.
+// Command fakevirt combines a fake virsh and libvirtd, for the demo and tests. See package fakevirt.
 //
 //	fakevirt [FLAGS] define FILE | start NAME | destroy NAME | shutdown NAME | crash NAME
 //	                 | suspend NAME | resume NAME | reconnect | list | serve
 //	                 | migrate [OPTIONS] NAME DESTINATION
 //
-// Every flag can be given as an environment variable, such as FAKEVIRT_DIR. Variables
-// that start with VIRTLVM_HOOK_ are passed on to the hook.
+// Every flag can be given as an environment variable, such as FAKEVIRT_DIR. Variables that start with VIRTLVM_HOOK_ are
+// passed on to the hook.
 //
-// serve answers the RPC calls that define, start and query a guest, until it is terminated.
-// If the host's root has a proc directory, each QEMU gets a link there to its entry in /proc.
+// serve answers the RPC calls that define, start and query a guest, until it is terminated. If the host's root has a
+// proc directory, each QEMU gets a link there to its entry in /proc.
 //
-// The options of migrate are virsh's; DESTINATION is qemu+ssh://HOST/system or another
-// URI. What this host's environment is to this host the file HOST in the folder
-// FAKEVIRT_PEERS is to the other: a line NAME=VALUE for each variable. The program
-// FAKEVIRT_STEP, where there is one, is run after each step with its name; exit code 1
-// aborts the migration there, 2 says that a host has lost its power.
+// migrate takes the options of virsh. DESTINATION is a URI such as qemu+ssh://HOST/system. The file HOST in the
+// directory FAKEVIRT_PEERS contains that host's environment, as NAME=VALUE lines. If FAKEVIRT_STEP is set, that program
+// runs after each step, with the step's name. Its exit code 1 aborts the migration, and 2 simulates a power failure.
 package main
 
 import (
@@ -130,12 +127,12 @@ func (p linkedProcesses) Launch(spec fakevirt.Spec) (fakevirt.QEMU, error) {
 type cli struct {
 	host    *fakevirt.Host
 	hookEnv []string
-	peers   string // folder of the other hosts' environments
-	step    string // program for the steps of a migration; empty: none
+	peers   string // directory of the other hosts' environments
+	step    string // program to run after each migration step, or ""
 	stdout  io.Writer
 }
 
-// command carries out one command and prints what virsh would.
+// command runs one command, and prints what virsh would.
 func (c *cli) command(ctx context.Context, args []string) error {
 	host, stdout := c.host, c.stdout
 	args = slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == "--domain" })

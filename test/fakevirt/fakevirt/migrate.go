@@ -15,7 +15,7 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// migrate is `virsh migrate`: options stand before or between the names.
+// migrate is `virsh migrate`. Options may precede or separate the names.
 func (c *cli) migrate(ctx context.Context, args []string) error {
 	var o fakevirt.MigrateOptions
 	flags := flag.NewFlagSet("migrate", flag.ContinueOnError)
@@ -26,7 +26,7 @@ func (c *cli) migrate(ctx context.Context, args []string) error {
 	} {
 		flags.BoolVar(option, name, false, "")
 	}
-	// Every migration is live here, and nothing is shown of it.
+	// Every migration is live, and prints no progress.
 	for _, name := range []string{"live", "verbose", "auto-converge"} {
 		flags.Bool(name, false, "")
 	}

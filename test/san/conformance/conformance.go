@@ -1,11 +1,9 @@
-// Package conformance keeps the fake SAN honest: one list of commands (steps.txt) that is
-// run on the fake by its own test and on real hosts by the end-to-end tests, with the same
-// comparison.
+// Package conformance compares the fake SAN with real hosts. Its own test runs the commands of steps.txt on the fake,
+// and the end-to-end tests run them on real hosts, against the same expected output.
 //
-// It expects two hosts named kvm-a and kvm-b, or as Options.Hosts says, with sanlock host
-// ids 1 and 2 and those names as our_host_name, and a sanlock VG vg_san with its lockspace
-// started on both and 200 MiB free. It makes volumes named conf1, conf2, ... and removes
-// them; other volumes are left alone and do not show in the result.
+// It needs two hosts named kvm-a and kvm-b (see Options.Hosts), with sanlock host IDs 1 and 2 and those names as
+// our_host_name. Both must have started the lockspace of a sanlock VG vg_san with 200 MiB free. It creates and removes
+// the volumes conf1, conf2 and so on, and ignores all others.
 package conformance
 
 import (
@@ -19,31 +17,30 @@ import (
 //go:embed steps.txt
 var stepsText string
 
-// Shell runs one command line on a host, as root, with LC_ALL=C and
-// LVM_SUPPRESS_FD_WARNINGS=1 set and nothing on stdin. err means that it could not be run
-// at all; an exit code is none.
+// Shell runs a command line on a host as root, with LC_ALL=C, LVM_SUPPRESS_FD_WARNINGS=1 and an empty stdin. err is set
+// only if the command could not be run, not for a non-zero exit code.
 type Shell interface {
 	Run(ctx context.Context, host, commandLine string) (stdout, stderr string, exit int, err error)
 }
 
-// Opener is a Shell that opens devices in its own way. For others a background process on
-// the host does it, by commands for a POSIX shell.
+// Opener is a Shell with its own way to open devices. With any other Shell, a background process opens them, which
+// needs a POSIX shell.
 type Opener interface {
 	Open(ctx context.Context, host, volume string) error
 	Close(ctx context.Context, host, volume string) error
 }
 
-// Options for Run.
+// Options configures Run.
 type Options struct {
-	// Hosts are the real names of kvm-a and kvm-b; empty: those.
+	// Hosts are the real names of kvm-a and kvm-b, if they differ.
 	Hosts [2]string
-	// Skip leaves out sections that need a feature: "thin", "snapshot", "lvm31".
+	// Skip omits the sections that need a feature: "thin", "snapshot" or "lvm31".
 	Skip []string
-	// Log is told of each step before it runs; may be nil.
+	// Log is called before each step. It may be nil.
 	Log func(line string)
 }
 
-// Outcome is what a command left, normalized.
+// Outcome is the normalized output and exit code of a command.
 type Outcome struct {
 	Exit           int
 	Stdout, Stderr []string // lines
@@ -56,7 +53,7 @@ type Result struct {
 	Want, Got Outcome
 }
 
-// OK reports whether the step did what is expected.
+// OK reports whether the step had the expected outcome.
 func (r Result) OK() bool { return r.Want.String() == r.Got.String() }
 
 // String is the outcome in the form of steps.txt.
@@ -77,7 +74,7 @@ func (o Outcome) String() string {
 // Transcript is the result of all compared steps, in order.
 type Transcript []Result
 
-// Diff shows the steps that did something else; empty: all as expected.
+// Diff describes the steps with an unexpected outcome, or returns "".
 func (t Transcript) Diff() string {
 	var b strings.Builder
 	for _, r := range t {
@@ -97,8 +94,7 @@ func (t Transcript) String() string {
 	return b.String()
 }
 
-// Run runs the list. It removes what is left of an earlier run first, and of this one at
-// its end, also on an error.
+// Run runs the steps. It removes the volumes of an earlier run first, and its own at the end, also after an error.
 func Run(ctx context.Context, sh Shell, o Options) (t Transcript, err error) {
 	steps, err := parseSteps(stepsText)
 	if err != nil {

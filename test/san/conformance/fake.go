@@ -11,10 +11,10 @@ import (
 // Fake is a Shell on the fake SAN. Command lines are split at blanks.
 type Fake struct{ SAN *san.SAN }
 
-// fakePID opens devices.
+// fakePID is the process that opens devices.
 const fakePID = 4242
 
-// Run is Shell's.
+// Run implements Shell.
 func (f Fake) Run(ctx context.Context, host, commandLine string) (stdout, stderr string, exit int, err error) {
 	h, err := f.SAN.Host(host)
 	if err != nil {
@@ -25,7 +25,7 @@ func (f Fake) Run(ctx context.Context, host, commandLine string) (stdout, stderr
 	return out.String(), errOut.String(), code, nil
 }
 
-// Open is Opener's.
+// Open implements Opener.
 func (f Fake) Open(_ context.Context, host, volume string) error {
 	h, err := f.SAN.Host(host)
 	if err != nil {
@@ -35,7 +35,7 @@ func (f Fake) Open(_ context.Context, host, volume string) error {
 	return h.Open(vg, lv, fakePID)
 }
 
-// Close is Opener's; an empty volume is none.
+// Close implements Opener. It ignores an empty volume name.
 func (f Fake) Close(_ context.Context, host, volume string) error {
 	h, err := f.SAN.Host(host)
 	if err != nil || volume == "" {

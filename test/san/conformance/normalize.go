@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// normalizer takes out of an output what differs from run to run and says nothing about
-// behaviour: uuids, offsets, timestamps, generations, versions of leases, pids.
+// normalizer replaces the parts of an output that vary between runs: UUIDs, offsets, timestamps, generations, lease
+// versions and PIDs.
 type normalizer struct {
 	names map[string]string // uuid -> LV or VG name
 }
@@ -25,8 +25,7 @@ var (
 	sharedRE = regexp.MustCompile(`^( {106}\d{4}) \d{4} SH$`)
 )
 
-// noise are lines that come and go with what is installed, with old data on the disk, and
-// with what else the hosts do.
+// noise matches lines that depend on the installed packages, old data on the disk or other activity of the hosts.
 var noise = []*regexp.Regexp{
 	regexp.MustCompile(`^File descriptor \d+ .* leaked`),
 	regexp.MustCompile(`thin_check|thin_pool_autoextend|thin pools running out of space|Sum of all thin volume sizes`),
@@ -53,8 +52,8 @@ var rules = []struct {
 	{regexp.MustCompile(`"vg_(size|free)":"\d+"`), `"vg_$1":"N"`},
 }
 
-// emptyLog is what a JSON report has behind its rows since 2.03.17, where nothing went
-// wrong; a filled one is compared.
+// emptyLog is the log section of a successful JSON report since LVM 2.03.17. It is dropped, but a log with entries is
+// compared.
 const emptyLog = "      ,\n      \"log\": [\n      ]\n"
 
 // lines normalizes an output.
@@ -70,7 +69,7 @@ func (n *normalizer) lines(text string) []string {
 	return out
 }
 
-// irrelevant reports noise and what concerns other volumes.
+// irrelevant reports whether a line is noise or concerns other volumes.
 func (n *normalizer) irrelevant(l string) bool {
 	for _, re := range noise {
 		if re.MatchString(l) {
@@ -101,7 +100,7 @@ func (n *normalizer) line(l string) string {
 	return l
 }
 
-// lease keeps the layout of a row: what is replaced has the same width.
+// lease normalizes a row of a lease dump, and preserves the column widths.
 func (n *normalizer) lease(m []string) string {
 	offset, resource, stamp, own, gen, lver := m[1], m[3], m[4], m[5], m[6], m[7]
 	if name := n.known(strings.TrimSpace(resource)); name != strings.TrimSpace(resource) {
@@ -118,7 +117,7 @@ func (n *normalizer) lease(m []string) string {
 		lver = "N"
 	}
 	if strings.HasSuffix(resource, "GLLK") || strings.HasSuffix(resource, "VGLK") {
-		stamp, own, gen, lver = "TTTTTTTTTT", "OOOO", "GGGG", "N" // whoever used it last
+		stamp, own, gen, lver = "TTTTTTTTTT", "OOOO", "GGGG", "N" // depends on its last user
 	}
 	return strings.TrimRight(strings.Join([]string{offset, m[2], resource, stamp, own, gen, lver}, " "), " ")
 }
@@ -130,7 +129,7 @@ func (n *normalizer) known(uuid string) string {
 	return uuid
 }
 
-// compact names a uuid written without dashes.
+// compact replaces a UUID without dashes by its name.
 func (n *normalizer) compact(id string) string {
 	for uuid, name := range n.names {
 		if strings.ReplaceAll(uuid, "-", "") == id {

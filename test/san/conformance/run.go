@@ -16,7 +16,7 @@ type runner struct {
 	done Transcript
 }
 
-// real is the real name of a host of steps.txt.
+// real returns the real name of a host in steps.txt.
 func (r *runner) real(host string) string {
 	switch host {
 	case "kvm-a":
@@ -69,7 +69,7 @@ func (r *runner) step(ctx context.Context, s step) error {
 
 var offsetVar = regexp.MustCompile(`\{offset ([a-z0-9]+)\}`)
 
-// expand puts the lease's offset in place of {offset LV}.
+// expand replaces {offset LV} with the offset of the lease.
 func (r *runner) expand(ctx context.Context, host, cmd string) (string, error) {
 	m := offsetVar.FindStringSubmatch(cmd)
 	if m == nil {
@@ -86,7 +86,7 @@ func (r *runner) expand(ctx context.Context, host, cmd string) (string, error) {
 	return strings.Replace(cmd, m[0], args[1], 1), nil
 }
 
-// learn asks for the uuids of the VG's volumes, so that the normalizer can name them.
+// learn reads the UUIDs of the VG's volumes for the normalizer.
 func (r *runner) learn(ctx context.Context, host string) error {
 	out, stderr, exit, err := r.run(ctx, host, "lvs -a --noheadings --separator , -o lv_name,lv_uuid,vg_name,vg_uuid vg_san")
 	if err != nil {
@@ -104,7 +104,7 @@ func (r *runner) learn(ctx context.Context, host string) error {
 	return nil
 }
 
-// clean removes what a run makes, wherever it is active.
+// clean deactivates and removes the volumes that a run creates.
 func (r *runner) clean(ctx context.Context) error {
 	for _, host := range []string{"kvm-a", "kvm-b"} {
 		if err := r.close(ctx, host, ""); err != nil {
@@ -138,7 +138,7 @@ func (r *runner) clean(ctx context.Context) error {
 
 const pidFile = "/run/conformance-open.pid"
 
-// open keeps a device open until close; one on a host at a time.
+// open keeps a device open until close. A host has at most one such device.
 func (r *runner) open(ctx context.Context, host, volume string) error {
 	if o, ok := r.sh.(Opener); ok {
 		return o.Open(ctx, r.real(host), volume)

@@ -10,13 +10,13 @@ import (
 type step struct {
 	line  int
 	needs []string // features of its section
-	kind  string   // "run", "quiet" (outcome not looked at), "open", "close"
+	kind  string   // "run", "quiet" (outcome ignored), "open" or "close"
 	host  string
 	cmd   string // or the volume to open
 	want  Outcome
 }
 
-// parseSteps reads steps.txt; its first lines explain its form.
+// parseSteps reads steps.txt, whose first lines describe its format.
 func parseSteps(text string) ([]step, error) {
 	var steps []step
 	var needs []string

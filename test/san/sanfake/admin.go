@@ -16,7 +16,7 @@ import (
 
 var errUsage = errors.New("wrong usage")
 
-// admin runs a command of sanfake's own.
+// admin runs a subcommand of sanfake.
 func (a *app) admin(cmd string, args []string) error {
 	switch cmd {
 	case "init":
@@ -154,7 +154,7 @@ func (a *app) locks(s *san.SAN) error {
 	return w.Flush()
 }
 
-// onHost runs what happens to one host.
+// onHost runs a subcommand that affects one host.
 func (a *app) onHost(cmd string, args []string) error {
 	h, err := a.host()
 	if err != nil {

@@ -1,9 +1,8 @@
-// Command sanfake is the fake SAN as programs. Called by the name of a tool, through a
-// link that `sanfake install` makes, it stands in for that tool on the host $SAN_HOST of
-// the SAN in $SAN_DIR; called by its own name it sets up and breaks that SAN.
+// Command sanfake provides the fake SAN as programs. When called through a link that `sanfake install` creates, it
+// imitates the tool of that name on the host $SAN_HOST of the SAN in $SAN_DIR. When called by its own name, it sets up
+// that SAN and injects faults.
 //
-// SAN_DELAY_SCALE multiplies the delays measured on real hosts; without it there are
-// none.
+// SAN_DELAY_SCALE multiplies the delays measured on real hosts. By default, there are none.
 package main
 
 import (
@@ -75,7 +74,7 @@ func (a *app) run(argv []string) int {
 	return 0
 }
 
-// tool runs one of the tools; SIGTERM reaches it as it reaches the real one.
+// tool runs one of the tools, which reacts to SIGTERM like the real one.
 func (a *app) tool(argv []string) int {
 	h, err := a.host()
 	if err != nil {
