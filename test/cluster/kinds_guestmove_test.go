@@ -115,6 +115,17 @@ func TestGuestMoveOffFails(t *testing.T) {
 	r.startVM1()
 }
 
+// The guest record moves with the disks, in a second part that the failure aborts.
+func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
+	t.Parallel()
+	r, _ := registeredRig(t)
+	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: "vg_two", Stderr: "  Insufficient free space\n"})
+	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
+	assert.Equal(t, command.NotDone, v.Outcome)
+	assert.Contains(t, v.Reason, "Insufficient free space")
+	assert.NotContains(t, v.Reason, "cancelled")
+}
+
 // Hours after the volumes were made the name of the second one is another volume's: that is not written over.
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 	t.Parallel()
