@@ -80,7 +80,7 @@ func TestBatchRechecksContent(t *testing.T) {
 		r := &rig{t: t}
 		tagged := make(chan error)
 		go func() { // takes effect after the guests' listing, and before their lvchange
-			_, err := b.LVM.Runner().Run(ctx, lvm.TagCmd("vg_san/g2", []string{model.TagSuperseded}, nil))
+			_, err := b.LVM.Runner().Run(ctx, lvm.TagAllCmd([]string{"vg_san/g2"}, []string{model.TagSuperseded}, nil))
 			tagged <- err
 		}()
 		failed := all(func(guest string) error { return a.Virt.Start(ctx, guest) })

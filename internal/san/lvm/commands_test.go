@@ -94,8 +94,8 @@ func TestRefusedCommands(t *testing.T) {
 		"option":         l.Deactivate(ctx, "--yes"),
 		"whole VG":       l.Deactivate(ctx, "vg_san"),
 		"lease volume":   l.Deactivate(ctx, "vg_san/lvmlock"),
-		"lockstart of -": l.LockStart(ctx, "-"),
-		"lockstart all":  l.LockStart(ctx, ""),
+		"lockstart of -": lvm.LockStartCmd("-").Err,
+		"lockstart all":  lvm.LockStartCmd("").Err,
 	} {
 		assert.Equal(t, api.KindBadRequest, api.KindOf(err), name)
 	}
@@ -113,8 +113,6 @@ func TestVerbs(t *testing.T) {
 	var e *lvm.Error
 	require.ErrorAs(t, err, &e, "exit code 0, and the lock is still there")
 	assert.Equal(t, lvm.UnlockFailed, e.Failures[0].Kind)
-	f.ExpectLine("vgchange --lockstart vg_san").Stdout("  VG vg_san starting sanlock lockspace\n")
-	require.NoError(t, l.LockStart(ctx, "vg_san"))
 }
 
 func TestVersion(t *testing.T) {

@@ -37,11 +37,6 @@ func (l *LVM) Deactivate(ctx context.Context, names ...string) error {
 	return l.do(ctx, DeactivateCmd(names...))
 }
 
-// LockStart starts the lockspace of a VG. Verify the result with lease.Reader.Local, even on success.
-func (l *LVM) LockStart(ctx context.Context, vg string) error {
-	return l.do(ctx, LockStartCmd(vg))
-}
-
 // Version is LVM's own version, such as "2.03.31".
 func (l *LVM) Version(ctx context.Context) (string, error) {
 	cmd := run.Cmd{Name: "lvs", Args: []string{"--version"}}

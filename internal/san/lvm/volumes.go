@@ -45,11 +45,8 @@ func ReportsRemoval(res run.Result, lv string) bool {
 	return bytes.Contains(res.Stdout, fmt.Appendf(nil, "Logical volume %q successfully removed", lv))
 }
 
-// TagCmd returns the lvchange that adds and deletes tags of volume "vg/lv". It changes only metadata, needs no volume
-// lock and is idempotent.
-func TagCmd(name string, add, del []string) run.Cmd { return TagAllCmd([]string{name}, add, del) }
-
-// TagAllCmd is TagCmd for several volumes. LVM commits each of them separately.
+// TagAllCmd returns the lvchange that adds and deletes tags of volumes. It needs no volume lock and is idempotent. LVM
+// commits each volume separately.
 func TagAllCmd(names, add, del []string) run.Cmd {
 	cmd := onVolumes("", names)
 	cmd.Args = nil
