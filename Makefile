@@ -281,7 +281,7 @@ e2e-testing: setup
 	SUITE=testing test/e2e/run.sh smoke migrate
 
 .PHONY: check
-check: check-format check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
+check: check-format check-lines check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
 	@echo "check: ok"
 
 .PHONY: check-format
@@ -292,6 +292,11 @@ check-format: setup
 .PHONY: format
 format: setup
 	$(TOOL) gofumpt -w cmd hooks internal packaging sql test
+	tools/check-lines.sh --prune
+
+.PHONY: check-lines
+check-lines:
+	@tools/check-lines.sh
 
 .PHONY: check-lint
 check-lint: setup

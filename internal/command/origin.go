@@ -107,7 +107,9 @@ func (m *Manager) investigate(ctx context.Context, e journal.Entry, report api.P
 
 // ask asks the executor, or with CallCommand makes it run the command. waits: the answer decides whether
 // this host finds out by itself, see goesOnThere. Who only wants to know may ask while it does.
-func (m *Manager) ask(ctx context.Context, e journal.Entry, call api.PeerCall[api.PeerCommand, api.PeerReport], waits bool) (api.PeerReport, error) {
+func (m *Manager) ask(
+	ctx context.Context, e journal.Entry, call api.PeerCall[api.PeerCommand, api.PeerReport], waits bool,
+) (api.PeerReport, error) {
 	return call.Do(ctx, m.peers(), e.Executor, api.PeerCommand{
 		Sequence: e.Sequence, Kind: e.Kind, Args: e.Args, Cause: e.Cause, Created: e.Created,
 		Timeout: max(1, int64(e.Deadline.Sub(m.Now()).Seconds())), OnDisconnect: string(e.OnDisconnect), Cancelled: e.Cancelled, Waits: waits,

@@ -75,7 +75,8 @@ func checkSchemas(t *testing.T, args any, c api.Command) {
 	require.NoError(t, err)
 	schemas := spec.Components.Schemas
 	variants := schemas["CommandRequest"].Value.OneOf
-	variant := variants[slices.IndexFunc(variants, func(v *openapi3.SchemaRef) bool { return v.Value.Properties["kind"].Value.Enum[0] == c.Kind })].Value
+	i := slices.IndexFunc(variants, func(v *openapi3.SchemaRef) bool { return v.Value.Properties["kind"].Value.Enum[0] == c.Kind })
+	variant := variants[i].Value
 	doc, err := json.Marshal([]any{args, c.Answer})
 	require.NoError(t, err)
 	var plain []any

@@ -24,8 +24,9 @@ func Types(d deps.Deps) []deps.Type {
 			Kind: deps.Typed(tester{d}),
 		},
 		{
-			Name: api.KindBackupRestore, Access: deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
-			Kind: produce.Kind(d, restorer{d}),
+			Name:   api.KindBackupRestore,
+			Access: deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
+			Kind:   produce.Kind(d, restorer{d}),
 		},
 	}
 }

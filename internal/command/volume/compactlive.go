@@ -38,7 +38,9 @@ func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, e
 		return command.Plan{}, deps.InUse("cannot compact %s, because a live copy would lose its internal snapshots; shut down the guest first", v.Name())
 	}
 	// The volume itself is the target of the steps.
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("compaction of "+a.Volume, a.Volume)}, Record: compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true}, Backend: true, Once: true}, nil
+	targets := []command.Target{deps.GuestTarget("compaction of "+a.Volume, a.Volume)}
+	record := compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size, Live: true}
+	return command.Plan{Targets: targets, Record: record, Backend: true, Once: true}, nil
 }
 
 func (k compactor) Start(ctx context.Context, c command.Command, p compactPlan) error {

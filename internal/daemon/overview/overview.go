@@ -16,11 +16,13 @@ import (
 )
 
 var (
-	callResources = api.PeerCall[resourcesQuery, map[string]api.GuestResources]{Path: "/v1/peer/overview/resources", Feature: api.FeatureLifecycle}
-	callBackups   = api.PeerCall[backupsQuery, []api.BackupDirectory]{Path: "/v1/peer/overview/backups", Feature: api.FeaturePolicies}
-	callCommands  = api.PeerCall[commandsQuery, []api.Command]{Path: "/v1/peer/overview/commands", Feature: api.FeatureLifecycle}
-	callCommand   = api.PeerCall[commandQuery, api.Command]{Path: "/v1/peer/overview/command", Feature: api.FeatureLifecycle}
-	callLoad      = api.PeerCall[api.None, api.HostLoad]{Path: "/v1/peer/overview/load", Feature: api.FeatureSettings}
+	callResources = api.PeerCall[resourcesQuery, map[string]api.GuestResources]{
+		Path: "/v1/peer/overview/resources", Feature: api.FeatureLifecycle,
+	}
+	callBackups  = api.PeerCall[backupsQuery, []api.BackupDirectory]{Path: "/v1/peer/overview/backups", Feature: api.FeaturePolicies}
+	callCommands = api.PeerCall[commandsQuery, []api.Command]{Path: "/v1/peer/overview/commands", Feature: api.FeatureLifecycle}
+	callCommand  = api.PeerCall[commandQuery, api.Command]{Path: "/v1/peer/overview/command", Feature: api.FeatureLifecycle}
+	callLoad     = api.PeerCall[api.None, api.HostLoad]{Path: "/v1/peer/overview/load", Feature: api.FeatureSettings}
 
 	peerTimeout = 15 * time.Second
 )

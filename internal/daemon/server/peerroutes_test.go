@@ -67,7 +67,8 @@ func send(t *testing.T, path, route, body string) (int, string) {
 }
 
 func TestPeerRouteIgnoresUnknownFields(t *testing.T) {
-	status, body := send(t, newEchoPeer(t).socket, api.CallGuest.Path+"?newer=1", `{"uuid":"u1","peer":"kvm-x","of_the_next_release":{"a":[1]}}`)
+	status, body := send(t, newEchoPeer(t).socket, api.CallGuest.Path+"?newer=1",
+		`{"uuid":"u1","peer":"kvm-x","of_the_next_release":{"a":[1]}}`)
 	assert.Equal(t, http.StatusOK, status)
 	assert.Contains(t, body, "kvm-b u1")
 }

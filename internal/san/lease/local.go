@@ -99,7 +99,8 @@ func (r *Reader) lvmlockctl(ctx context.Context, args ...string) (out string, do
 		if err == nil {
 			return string(res.Stdout), false, nil
 		}
-		if _, ok := errors.AsType[*run.NotFoundError](err); ok || strings.Contains(string(res.Stdout)+string(res.Stderr), "Cannot connect to lvmlockd") {
+		_, missing := errors.AsType[*run.NotFoundError](err)
+		if missing || strings.Contains(string(res.Stdout)+string(res.Stderr), "Cannot connect to lvmlockd") {
 			return "", true, nil
 		}
 		if try == tries || !strings.Contains(string(res.Stdout), "socket error") {
