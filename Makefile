@@ -23,7 +23,7 @@
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
 # make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
-# make docs       Regenerate the references, man pages, OpenAPI schemas and the list of command types
+# make docs       Regenerate the references, man pages, OpenAPI schemas, CHANGELOG.md and the list of command types
 # make install    Install as root, or into DESTDIR
 
 SHELL := /bin/bash
@@ -324,12 +324,14 @@ check-units: build
 .PHONY: docs
 docs: setup
 	tools/list-types.sh >internal/command/all/types.go
+	tools/changelog-page.sh >CHANGELOG.md
 	$(GO) run ./internal/cli/gendocs packaging
 	UPDATE=1 $(GO) test -vet=off -count=1 ./test/openapi
 
 .PHONY: check-docs
 check-docs: setup
 	@tools/list-types.sh | cmp -s - internal/command/all/types.go || { echo "the list of command types is outdated; run make docs" >&2; exit 1; }
+	@tools/changelog-page.sh | cmp -s - CHANGELOG.md || { echo "CHANGELOG.md is outdated; run make docs" >&2; exit 1; }
 	@$(GO) run ./internal/cli/gendocs -check packaging
 
 .PHONY: check-man
