@@ -30,7 +30,7 @@ func TestCommitHashesAreFound(t *testing.T) {
 	assert.Equal(t, []string{"5282abb", "e2709d5"}, commitHashes(`runs 5282abb or 0.1.0\-dev\-1070\-ge2709d5, not 1048576, defaced, ed25519 or 8f0e6b0a-0000`))
 }
 
-func TestOnlyUpgradeNamesCommits(t *testing.T) {
+func TestPagesNameNoCommits(t *testing.T) {
 	tree := os.DirFS("../..")
 	for _, pattern := range []string{"*.md", "docs/*.*", "docs/*/*", "changelog/*/*", "packaging/man/*", "packaging/doc/*"} {
 		pages, err := fs.Glob(tree, pattern)
@@ -39,9 +39,7 @@ func TestOnlyUpgradeNamesCommits(t *testing.T) {
 		for _, page := range pages {
 			text, err := fs.ReadFile(tree, page)
 			require.NoError(t, err)
-			if page != upgradePage {
-				assert.Empty(t, commitHashes(string(text)), "%s: use the name of the release, or move the note to %s", page, upgradePage)
-			}
+			assert.Empty(t, commitHashes(string(text)), "%s: use the name of the release", page)
 		}
 	}
 }
@@ -58,7 +56,8 @@ func TestEachReleaseIsDatedAndListed(t *testing.T) {
 	for _, release := range releases {
 		if release.IsDir() {
 			assert.FileExists(t, "../../changelog/"+release.Name()+"/DATE")
-			assert.True(t, strings.Contains(string(page), "| `"+release.Name()+"` |"), "%s does not list %s", upgradePage, release.Name())
+			name, _, _ := strings.Cut(release.Name(), "-g") // without the commit
+			assert.True(t, strings.Contains(string(page), "| "+name+" |"), "%s does not list %s", upgradePage, name)
 		}
 	}
 }
