@@ -217,7 +217,7 @@ func (c cell) operations() map[string]operation {
 	return map[string]operation{
 		"Flatten":      {api.KindVolumeFlatten, flatten, nil, flat},
 		"Flatten live": {api.KindVolumeFlatten, flatten, c.startVM1, flat},
-		"Clone": {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/clone", Backing: vm1}, func() {
+		"Overlay": {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/clone", Backing: vm1}, func() {
 			_, err := c.a.Run("lvchange", "--addtag", model.TagShared, vm1)
 			require.NoError(c.t, err)
 		}, func() {
@@ -233,14 +233,14 @@ func (c cell) operations() map[string]operation {
 		}},
 		"Move":      {api.KindVolumeMove, moveArgs, nil, c.movedEverywhere},
 		"Move live": {api.KindVolumeMove, moveArgs, c.startVM1, c.movedEverywhere},
-		"Snapshot": {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: vm1, To: file}, nil, func() {
+		"Volume snapshot": {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: vm1, To: file}, nil, func() {
 			c.holds(file, c.driver, func(i *imageInfo) {
 				if !i.Encrypted {
 					i.Backing = ""
 				}
 			})
 		}},
-		"Snapshot live": {api.KindVolumeSnapshot, snapshotArgs, c.startVM1, func() {
+		"Volume snapshot live": {api.KindVolumeSnapshot, snapshotArgs, c.startVM1, func() {
 			c.holds("/dev/vg_two/snap", c.driver, func(i *imageInfo) { i.Backing, i.Snapshots, i.Specific.Data.Bitmaps = "", nil, nil })
 			c.unchanged()
 		}},
@@ -292,14 +292,14 @@ func (c cell) run(op operation, refused bool) {
 	op.verify()
 }
 
-// documentedMatrix reads the table in the manual: the cells of each row by its first cell.
+// documentedMatrix joins the tables in the manual, and returns the cells of each row by its first cell.
 func documentedMatrix(t *testing.T) map[string][]string {
 	doc, err := os.ReadFile("../../docs/reference/storage.md")
 	require.NoError(t, err)
 	rows := map[string][]string{}
 	for line := range strings.Lines(string(doc)) {
 		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
-		rows[cells[0]] = cells[1:]
+		rows[cells[0]] = append(rows[cells[0]], cells[1:]...)
 	}
 	return rows
 }
