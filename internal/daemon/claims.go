@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -68,10 +69,7 @@ func (s *site) ask(ctx context.Context, outDir, command, host string, timeout ti
 
 // members are the hosts of the VGs without lvmlockd, which no lockspace knows.
 func members(cfg *config.Config) []string {
-	var all []string
-	for _, names := range cfg.Claims() {
-		all = append(all, names...)
-	}
+	all := slices.Concat(slices.Collect(maps.Values(cfg.Claims()))...)
 	slices.Sort(all)
 	return slices.Compact(all)
 }

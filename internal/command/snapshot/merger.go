@@ -168,8 +168,7 @@ func (m *merger) invalidate(ctx context.Context) error {
 // hold acquires layers exclusively.
 func (m *merger) hold(ctx context.Context, layers ...chain.Layer) error {
 	for _, l := range layers {
-		_, err := deps.AcquirePlanned(ctx, m.Engine, m.s.work, l.Volume, l.ID, model.RoleMirror)
-		if err != nil {
+		if _, err := deps.AcquirePlanned(ctx, m.Engine, m.s.work, l.Volume, l.ID, model.RoleMirror); err != nil {
 			return err
 		}
 	}

@@ -158,8 +158,7 @@ func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p
 	case dst.Size < need && !deps.IsThin(p.Tags):
 		return tooSmall(dst, need)
 	}
-	_, err = k.overwritable(ctx, dst)
-	if err != nil {
+	if _, err := k.overwritable(ctx, dst); err != nil {
 		return err
 	}
 	return k.readmit(ctx, p)

@@ -51,9 +51,7 @@ func domainUUID(xml []byte) string {
 	}
 	for i, c := range []byte(uuid) {
 		switch dash := i == 8 || i == 13 || i == 18 || i == 23; {
-		case dash && c != '-':
-			return ""
-		case !dash && !strings.ContainsRune("0123456789abcdef", rune(c)):
+		case dash && c != '-', !dash && !strings.ContainsRune("0123456789abcdef", rune(c)):
 			return ""
 		}
 	}
