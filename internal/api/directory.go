@@ -1,6 +1,6 @@
 package api
 
-// Routes that list guests by name, whether they run or not.
+// RouteGuestDirectory lists guests by name, whether they run or not.
 const RouteGuestDirectory = "/v1/guests/directory" // GET -> GuestDirectory
 
 // GuestDirectory lists the guests that run or are defined on the hosts of the cluster.

@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Routes for the snapshots of guests.
+// RouteSnapshots lists the snapshots of a guest.
 const RouteSnapshots = "/v1/snapshots" // GET ?guest=NAME -> []GuestSnapshot
 
 // Command types for the snapshots of guests.

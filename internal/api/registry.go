@@ -1,6 +1,6 @@
 package api
 
-// Routes of registered guests.
+// RouteClusterGuests lists the guests of the cluster.
 const RouteClusterGuests = "/v1/cluster/guests" // GET -> ClusterGuests
 
 // Command types of registered guests.

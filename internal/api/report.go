@@ -1,6 +1,6 @@
 package api
 
-// Routes that supply `virtlvm report`.
+// RouteReport supplies `virtlvm report`.
 const RouteReport = "/v1/report" // POST ReportRequest -> ReportPart
 
 // ReportRequest asks a host for one file of a bug report.

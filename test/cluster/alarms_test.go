@@ -18,13 +18,13 @@ var hookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSetting
 // notifying sets a target.
 func (r *rig) notifying() *Inbox {
 	in := &r.c.Inbox
-	r.alarmRound(in)
+	r.alarmRound()
 	_, err := r.b.Node().Alarms.Set(ctx, hookTarget)
 	require.NoError(r.t, err)
 	return in
 }
 
-func (r *rig) alarmRound(in *Inbox) {
+func (r *rig) alarmRound() {
 	var running []*alarms.Service
 	for _, name := range sortedKeys(r.c.Hosts) {
 		if h := r.c.Hosts[name]; h.Daemon() != nil {
@@ -42,7 +42,7 @@ func (r *rig) alarmRound(in *Inbox) {
 func (r *rig) receives(in *Inbox, events ...string) {
 	r.t.Helper()
 	missing := func(e string) bool { return !slices.Contains(in.All(), e) }
-	for end := time.Now().Add(patience); slices.ContainsFunc(events, missing); r.alarmRound(in) {
+	for end := time.Now().Add(patience); slices.ContainsFunc(events, missing); r.alarmRound() {
 		require.True(r.t, time.Now().Before(end), "expected %v, received %v", events, in.All())
 	}
 }

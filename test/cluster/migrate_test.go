@@ -260,23 +260,6 @@ func TestSaveAndRestore(t *testing.T) {
 	assert.Equal(t, "un", b.Mode("vm1"))
 }
 
-// managedSave is `virsh managedsave vm1`.
-func managedSave(t *testing.T, h *Host) {
-	t.Helper()
-	require.NoError(t, h.Virt.Save(ctx, "vm1"))
-	require.NoError(t, os.MkdirAll(h.savedDir(), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(h.savedDir(), "vm1.save"), nil, 0o600))
-	ends(t, h, "un")
-}
-
-// startSaved is `virsh start vm1` then: libvirt removes the image when the guest runs.
-func startSaved(h *Host) error {
-	if err := h.Virt.Restore(ctx, "vm1"); err != nil {
-		return err
-	}
-	return os.Remove(filepath.Join(h.savedDir(), "vm1.save"))
-}
-
 // i: ten guests at once, in both directions.
 func TestRowITogether(t *testing.T) {
 	t.Parallel()

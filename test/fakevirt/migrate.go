@@ -67,7 +67,7 @@ var (
 	// destination's guest is destroyed. At StepSwitched, the source remains paused while the destination runs. With
 	// P2P, the migration continues without virsh.
 	ErrClientGone = errors.New("client has gone")
-	// ErrReplyLost, returned by Step at StepSwitched, breaks the connection to the destination before its reply. The
+	// ErrReplyLost breaks the connection to the destination before its reply, if Step returns it at StepSwitched. The
 	// guest runs there, and libvirt also resumes it on the source ("the lock manager plugins should take care of safety
 	// in this scenario").
 	ErrReplyLost = errors.New("Cannot recv data: Connection reset by peer") //nolint:staticcheck // libvirt's words
