@@ -84,11 +84,7 @@ func TestAdministrator(t *testing.T) {
 	}
 	setFlag(t, "rapid.checks", 1)
 	setFlag(t, "rapid.nofailfile", true)
-	sequences := *adminSequences
-	if raceOn {
-		sequences /= 4
-	}
-	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
+	for seed := *adminSeed; seed < *adminSeed+*adminSequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			setFlag(t, "rapid.seed", seed)
 			type outcome struct {
@@ -111,7 +107,7 @@ func TestAdministrator(t *testing.T) {
 		})
 	}
 	t.Logf("\n%s", tally)
-	if sequences >= enoughSequences {
+	if *adminSequences >= enoughSequences {
 		assert.Empty(t, tally.Idle(), "these actions never succeeded")
 	}
 }

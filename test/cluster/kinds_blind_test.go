@@ -12,8 +12,8 @@ import (
 	"virtlvm/test/san"
 )
 
-// One look at the volumes fails, whichever it is: a command that says that it is not done has
-// not done it, and what it has made and left is active nowhere.
+// Each listing of the volumes fails in turn. A command that reports failure has had no effect, and names and deactivates
+// what it has left.
 func TestALookFails(t *testing.T) {
 	t.Parallel()
 	old := func(r *rig) { r.volume("vg_two", "old", rigSize) }
@@ -40,6 +40,9 @@ func TestALookFails(t *testing.T) {
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				for nth, hit := 1, true; hit; nth++ {
+					if sampled() && nth%4 != 1 {
+						continue
+					}
 					r := newRig(t)
 					if tt.before != nil {
 						tt.before(r)

@@ -21,6 +21,10 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if *sampleSweeps {
 		_ = flag.Set("rapid.checks", "30") // instead of 100 schedules
+		*adminSequences = 2
+	}
+	if raceOn {
+		*adminSequences = max(1, *adminSequences/4)
 	}
 	if err := selectSweeps(); err != nil {
 		log.Fatal(err)
