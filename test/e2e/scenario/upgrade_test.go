@@ -23,19 +23,22 @@ func upgradeCommands(e *env) {
 	defer upgrade()
 	e.must(e.a, "head -c 32M /dev/urandom >/root/up.raw && for lv in up-src up-old up-disk; do "+
 		"lvcreate -qq -y -aey -L 32M -n $lv vg_san && dd if=/root/up.raw of=/dev/vg_san/$lv bs=1M oflag=direct status=none && lvchange -an vg_san/$lv; done")
-	const cancelled = "volume copy vg_san/up-src --to-volume vg_san/up-cancelled --shared"
-	outputs := map[string]string{ // by command
-		"volume copy vg_san/up-src --to-volume vg_san/up-copy --shared": "up-copy", "volume erase vg_san/up-old": "up-old", cancelled: "",
+	const cancelled = "volume copy vg_san/up-src vg_san/up-cancelled --shared --bandwidth 1"
+	outputs := map[string]string{ // by command, in the syntax of the first release
+		"volume copy vg_san/up-src vg_san/up-copy --shared --bandwidth 1": "up-copy",
+		"volume erase vg_san/up-old --throttle 1":                         "up-old",
+		cancelled: "",
 	}
 	if strings.Contains(e.must(e.a, "virtlvm volume --help"), "import") { // not in 0.1.0-dev-595
 		e.define(disk("up-guest", cluster.Volume{Name: "up-disk"}), e.a)
-		outputs["volume import /root/up.raw vg_san/up-import"], outputs["guest clone up-guest up-clone"] = "up-import", "up-clone-vda"
+		outputs["volume import /root/up.raw vg_san/up-import --bandwidth 1"] = "up-import"
+		outputs["guest clone up-guest up-clone --bandwidth 1"] = "up-clone-vda"
 	}
 	var jobs []string
 	ids := map[string]int64{}
 	for command := range outputs {
 		var c api.Command
-		require.NoError(e, e.a.Ask(e.ctx, &c, append(strings.Fields(command), "--bandwidth", "1", "--detach")...))
+		require.NoError(e, e.a.Ask(e.ctx, &c, append(strings.Fields(command), "--detach")...))
 		ids[command] = c.ID
 		job := fmt.Sprintf("virtlvm-job-%s-%d.service", c.Origin, c.Sequence)
 		e.await(e.a, "systemctl freeze "+job)
@@ -72,7 +75,7 @@ func upgradeGuests(e *env) {
 	defer e.must(e.a, "rm -rf /root/up.raw "+dir)
 	upgrade := e.installOld()
 	defer upgrade()
-	if !strings.Contains(e.must(e.a, "virtlvm backup --help"), "policy") {
+	if !strings.Contains(e.must(e.a, "virtlvm backup --help || true"), "policy") {
 		e.Skip("the old release has neither policies nor linked guests")
 	}
 	require.NoError(e, e.a.WriteFile(e.ctx, "/root/up.raw", cluster.BootSector()))
