@@ -53,9 +53,9 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		moves := placement.Balance(loads,
 			func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Groups { return groups }) },
 			func(uuid, to string) bool { return known[uuid].against[to] == "" })
-		p.Moves = make([]move, len(moves))
+		p.Moves = make([]move, len(moves)) // one stays empty if the simulation kills the daemon during its check
 		inParallel(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
-		if !slices.ContainsFunc(p.Moves, func(m move) bool { return known[m.UUID].accepted != m.To }) {
+		if !slices.ContainsFunc(p.Moves, func(m move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
 			for _, violation := range groups.Violations() {
 				p.Notes = append(p.Notes, violation+", and no other host can take one of them")
 			}
