@@ -87,22 +87,18 @@ func (l lockspaces) Generation(ctx context.Context, host string) string {
 	return strings.Join(all, ",")
 }
 
-// Dead implements command.Hosts: sanlock calls the host dead in each lockspace that it was in,
-// and it has not joined one again. One that was in none is dead when it counts as fenced.
+// Dead implements command.Hosts: the host is certainly down, and has not joined any of those lockspaces again. A
+// VG may have been removed meanwhile.
 func (l lockspaces) Dead(ctx context.Context, host, generation string) bool {
-	if generation == "" {
-		return l.cluster.Off(ctx, host)
-	}
 	hosts, err := l.cluster.Hosts(ctx)
 	if err != nil {
 		return false
 	}
 	for _, was := range strings.Split(generation, ",") {
 		vg, gen, _ := strings.Cut(was, "=")
-		h, listed := hosts[host][vg]
-		if !listed || fmt.Sprint(h.Gen) != gen || h.State != model.HostDead {
+		if h, listed := hosts[host][vg]; listed && fmt.Sprint(h.Gen) != gen {
 			return false
 		}
 	}
-	return true
+	return l.cluster.Off(ctx, host)
 }
