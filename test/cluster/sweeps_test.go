@@ -17,15 +17,15 @@ import (
 
 var (
 	sampleSweeps = flag.Bool("sweeps.sample", false, "run only a sample of each sweep")
-	onlySweeps   = flag.Bool("sweeps.only", false, "run only the tests that -sweeps.sample shortens")
-	skipSweeps   = flag.Bool("sweeps.skip", false, "run all tests but those")
+	onlySweeps   = flag.Bool("sweeps.only", false, "run only the tests that -sweeps.sample or the race detector shortens")
+	skipSweeps   = flag.Bool("sweeps.skip", false, "run all tests but the sweeps")
 )
 
 // sampled reports whether a test that tries many cases, such as every crash point, should try only some of them.
 func sampled() bool { return *sampleSweeps }
 
-// sweeps returns the tests of this package whose source refers to sampled, directly or through other declarations.
-func sweeps() ([]string, error) {
+// testsUsing returns the tests of this package whose source refers to one of the names, directly or through other declarations.
+func testsUsing(names ...string) ([]string, error) {
 	files, err := filepath.Glob("*_test.go")
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func sweeps() ([]string, error) {
 		})
 	}
 	reached := map[string]bool{}
-	for queue := []string{"sampled"}; len(queue) > 0; queue = queue[1:] {
+	for queue := names; len(queue) > 0; queue = queue[1:] {
 		if !reached[queue[0]] {
 			reached[queue[0]] = true
 			queue = append(queue, users[queue[0]]...)
@@ -66,15 +66,18 @@ func sweeps() ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
+// shorteners are the names through which a test does less in a sample or with the race detector.
+var shorteners = []string{"sampled", "raceOn", "adminSequences"}
+
 // selectSweeps implements -sweeps.only and -sweeps.skip.
 func selectSweeps() error {
-	selector := "test.run"
+	selector, used := "test.run", shorteners
 	if *skipSweeps {
-		selector = "test.skip"
+		selector, used = "test.skip", []string{"sampled"}
 	} else if !*onlySweeps {
 		return nil
 	}
-	names, err := sweeps()
+	names, err := testsUsing(used...)
 	if err != nil {
 		return err
 	}
@@ -83,8 +86,12 @@ func selectSweeps() error {
 
 func TestSweepsAreFound(t *testing.T) {
 	t.Parallel()
-	names, err := sweeps()
+	names, err := testsUsing("sampled")
 	require.NoError(t, err)
 	assert.Subset(t, names, []string{"TestCrashAtEveryLine", "TestGuestSnapshotSurvivesCrashes", "TestMergeSurvivesDaemonCrash"})
-	assert.NotContains(t, names, "TestVolumeLife")
+	assert.NotContains(t, names, "TestAdministrator")
+	names, err = testsUsing(shorteners...)
+	require.NoError(t, err)
+	assert.Subset(t, names, []string{"TestCrashAtEveryLine", "TestAdministrator", "TestHostileDay", "TestSim"})
+	assert.NotContains(t, names, "TestRowE")
 }
