@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -298,6 +300,9 @@ func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
 	var backup libvirtxml.DomainBackup
 	if err := backup.Unmarshal(doc); err != nil {
 		return err
+	}
+	if active, err := l.h.Virt.Active(nameOf(l.h, uuid)); !active { // a simultaneous command has stopped it
+		return cmp.Or(err, errors.New("domain is not running"))
 	}
 	if backup.Pull != nil {
 		return l.export(uuid, backup.Pull)
