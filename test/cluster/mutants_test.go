@@ -137,6 +137,7 @@ var seldom = map[string]string{
 	"members need not be the same":                          "TestClaimsNeedTheSameMembers$",
 	"promotes while the migration is under way":             "TestMigrationOver$",
 	"does not wait for commands of the last daemon":         "TestSafetyLeftoverWithoutPid$",
+	"a migrate hook whose daemon died leaves its hold":      "TestUnansweredMigrateHookLosesItsHold$",
 	"does not undo a failed start":                          "TestRetainedSurvivesAFailedStart$",
 	"holds of an earlier boot count":                        "TestRebootDropsTheHolds$",
 	"a stale look counts":                                   "TestSnapshotBeforeHookCallIsIgnored$",

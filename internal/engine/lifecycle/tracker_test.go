@@ -108,3 +108,12 @@ func TestStatusIsReadWhenItChanges(t *testing.T) {
 	_, err = m.ReadStatus(broken)
 	require.ErrorContains(t, err, "cannot read the disks of running guest vm1")
 }
+
+// libvirt calls no release hook after a migrate hook that has failed.
+func TestUnansweredMigrateHookLosesItsHold(t *testing.T) {
+	h := enginetest.Hold("vm1", "a", model.PhaseIncoming)
+	h.Attempt = model.Attempt{}
+	assert.Equal(t, hold.Releasing, stateAfterSync(t, testTracker(enginetest.NewHost(), h), Snapshot{}))
+	h.Attempt.AnsweredMillis = 1
+	assert.Equal(t, hold.IncomingReserved, stateAfterSync(t, testTracker(enginetest.NewHost(), h), Snapshot{}))
+}
