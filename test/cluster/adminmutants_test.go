@@ -18,7 +18,7 @@ type adminFault struct {
 }
 
 var adminFaults = []adminFault{
-	{"stale-delete-commit", "differs from its model|older data|cannot start", []mutant{
+	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
 		{"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
 		{"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
 		{"commits into a newer base", "../command/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
