@@ -116,7 +116,8 @@ var claimMutants = []mutant{
 	},
 	{
 		"the first of two does not wait for the other's intent to go", "locking/claimrequest.go",
-		"c.LV != w.Volume.ID.LV || compatible(w.Mode, c) {", "c.LV != w.Volume.ID.LV || compatible(w.Mode, c) || onlyIntent(c) && cb.Host < host {",
+		"c.LV != w.Volume.ID.LV || compatible(w.Mode, c) {",
+		`c.LV != w.Volume.ID.LV || compatible(w.Mode, c) || onlyIntent(c) && host > "kvm-a" {`,
 	},
 	{
 		"a member that does not answer does not count", "locking/claimrequest.go",
@@ -220,7 +221,7 @@ func TestMutants(t *testing.T) {
 			out, err := "", error(nil)
 			noticed := "--- FAIL: Test"
 			if test := seldom[m.name]; test != "" {
-				out, err = run("-run="+test, ".", "../../internal/engine/...")
+				out, err = run("-failfast", "-run="+test, ".", "../../internal/engine/...")
 			} else {
 				noticed = "[rapid] failed after"
 				out, err = run(".", sim, "-rapid.nofailfile", "-rapid.shrinktime=1ms", "-rapid.checks="+*withMutants)
