@@ -35,8 +35,8 @@ func TestHostileDay(t *testing.T) {
 	}
 }
 
-// TestPowerCuts cuts the power during each command type. It fails if a type is always refused. By default it tries one
-// point of each, and a sample has every fourth type.
+// TestPowerCuts cuts the power during each command type. It fails if a type is always refused. By default, it tests one
+// crash point per type. With -sweeps.sample, it tests only every fourth type.
 func TestPowerCuts(t *testing.T) {
 	t.Parallel()
 	for n, kind := range sortedKeys(all.All(deps.Deps{})) {

@@ -20,7 +20,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// echoPeer answers with the name of the caller and the UUID of its query, and counts what it is told.
+// echoPeer is a test server whose responses contain the caller's name and the requested UUID. It counts requests and contacts.
 type echoPeer struct {
 	socket          string
 	answered, heard atomic.Int32
