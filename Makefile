@@ -327,6 +327,7 @@ docs: setup
 	tools/changelog-page.sh >CHANGELOG.md
 	$(GO) run ./internal/cli/gendocs packaging
 	UPDATE=1 $(GO) test -vet=off -count=1 ./test/openapi
+	UPDATE=1 $(GO) test -vet=off -count=1 -run '^Test(Reference|Docs)$$' ./internal/base/alarm ./internal/daemon/check
 
 .PHONY: check-docs
 check-docs: setup

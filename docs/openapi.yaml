@@ -944,8 +944,18 @@ components:
       type: object
       required: [kind, severity, title]
       properties:
+        causes:
+          description: The affected objects, such as guests, by the stable name of each cause. Releases before 0.3.0 omit it.
+          type: object
+          additionalProperties:
+            type: array
+            items: {type: string}
         detail:
           type: string
+        former_keys:
+          description: The keys under which release 0.2.0 reported the condition on each host. A silence of one of them applies too.
+          type: array
+          items: {type: string}
         guests:
           description: The number of affected guests, if a backup policy fails for more than one.
           type: integer
@@ -958,7 +968,7 @@ components:
           description: Identifies the condition for as long as it lasts, such as "host/host2". Releases before 0.2.0 omit it.
           type: string
         kind:
-          description: such as "break-glass", "pending", "problem", "host", "guest" or "check"
+          description: such as "break-glass", "pending", "problem", "host", "guest", "network" or "check"
           type: string
         remedy:
           description: absent if the detail includes it

@@ -19,12 +19,16 @@ const (
 type Alarm struct {
 	// Identifies the condition for as long as it lasts, such as "host/host2". Releases before 0.2.0 omit it.
 	Key      string   `json:"key,omitempty"`
-	Kind     string   `json:"kind"`     // such as "break-glass", "pending", "problem", "host", "guest" or "check"
+	Kind     string   `json:"kind"`     // such as "break-glass", "pending", "problem", "host", "guest", "network" or "check"
 	Severity string   `json:"severity"` // one of "critical", "warning"
 	Title    string   `json:"title"`
 	Detail   string   `json:"detail,omitempty"`
 	Remedy   string   `json:"remedy,omitempty"` // absent if the detail includes it
 	Hosts    []string `json:"hosts,omitempty"`  // the hosts that report it
+	// The affected objects, such as guests, by the stable name of each cause. Releases before 0.3.0 omit it.
+	Causes map[string][]string `json:"causes,omitempty"`
+	// The keys under which release 0.2.0 reported the condition on each host. A silence of one of them applies too.
+	FormerKeys []string `json:"former_keys,omitempty"`
 	// The number of affected guests, if a backup policy fails for more than one.
 	Guests int `json:"guests,omitempty"`
 	// Present while the alarm is silenced. Only /v1/alarms sets it.

@@ -23,13 +23,14 @@ const (
 	FeatureNotifications = "notifications"         // also alarm keys and silences
 	FeatureBuses         = "disk-buses"            // guest attach --bus
 	FeatureSelftest      = "selftest"              // also the test of migration ports, and reports of QEMU crashes
+	FeatureAlarmCauses   = "alarm-causes"          // also alarms about guests, links and checks, and the formats of chat services
 )
 
 // Features returns those of this release, oldest first.
 func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
-		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest,
+		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 	}
 }
 

@@ -22,8 +22,6 @@ type Status struct {
 	Alarms     []Alarm        `json:"alarms,omitempty"` // the problems, and what the other fields imply
 	Spool      SpoolSummary   `json:"spool"`
 	Commands   CommandSummary `json:"commands"`
-
-	Topics map[string]string `json:"-"` // of the problems that have one, by their text
 }
 
 // EventUnsafeJob is the kind of incident in which a block job or backup wrote a volume without exclusive access.

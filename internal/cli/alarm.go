@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/client"
 )
 
@@ -93,7 +93,7 @@ func (p *program) alarmList(headline string, alarms []api.Alarm, silences []api.
 	for _, a := range alarms {
 		p.printf("\n")
 		p.paragraph("", alarmLabel(a))
-		p.paragraph("  ", pluginText(summary.Text(a)))
+		p.paragraph("  ", pluginText(alarm.Text(a)))
 	}
 	for _, s := range silences {
 		if !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.Key == s.Key }) {

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/client"
 )
 
@@ -64,7 +64,7 @@ func otherAlarms(ctx context.Context, d *client.Client, s api.Status) (texts []s
 	}
 	for _, a := range alarms {
 		if !slices.ContainsFunc(alarmsOf(s), func(own api.Alarm) bool { return own.Key == a.Key && own.Title == a.Title }) {
-			texts = append(texts, alarmLabel(a)+": "+summary.Text(a))
+			texts = append(texts, alarmLabel(a)+": "+alarm.Text(a))
 		}
 	}
 	return texts
@@ -72,7 +72,7 @@ func otherAlarms(ctx context.Context, d *client.Client, s api.Status) (texts []s
 
 func alarmsOf(s api.Status) []api.Alarm {
 	if s.Alarms == nil { // an older daemon sends none
-		return summary.OfStatus(s)
+		return alarm.OfOlderStatus(s)
 	}
 	return s.Alarms
 }
@@ -81,8 +81,8 @@ func needsAttention(s api.Status) bool { return len(alarmsOf(s)) > 0 }
 
 func statusProblems(s api.Status) (problems []string) {
 	for _, a := range alarmsOf(s) {
-		if a.Kind == summary.KindProblem {
-			problems = append(problems, summary.Text(a))
+		if a.Kind == alarm.KindProblem {
+			problems = append(problems, alarm.Line(a))
 		}
 	}
 	return problems

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
@@ -388,11 +389,11 @@ func (m *Manager) overlay(c *api.Command) {
 	}
 }
 
-// Summary counts the open commands, and names those that need a person, one line each.
-func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []string, error) {
+// Summary counts the open commands, and names those that need a person.
+func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []*alarm.Problem, error) {
 	const named = 10
 	var s api.CommandSummary
-	var problems []string
+	var problems []*alarm.Problem
 	tasks, err := m.Journal.Tasks(ctx)
 	for _, t := range tasks {
 		switch {
@@ -407,26 +408,27 @@ func (m *Manager) Summary(ctx context.Context) (api.CommandSummary, []string, er
 		default:
 			s.Running++
 			if phase := m.progressOf(t.ID).Phase; strings.HasPrefix(phase, model.PhaseStalled) {
-				problems = append(problems, fmt.Sprintf("command %d is %s, which does not respond; check its mount and server", t.ID, phase))
+				about := alarm.About{Name: fmt.Sprint(t.ID), Detail: "it is " + phase + ", which does not respond"}
+				problems = append(problems, alarm.CommandStalled.Raise(about))
 			}
 		}
 	}
 	if s.Skipped > named {
-		problems = append(problems, fmt.Sprintf("the outcome of %d more commands could not be determined; see 'virtlvm command list --state %s'", s.Skipped-named, model.StateReconcileSkip))
+		problems = append(problems, alarm.MoreUnresolved.Raise(alarm.About{Name: fmt.Sprint(s.Skipped - named)}))
 	}
 	return s, problems, err
 }
 
-func (m *Manager) problem(ctx context.Context, id int64) string {
+func (m *Manager) problem(ctx context.Context, id int64) *alarm.Problem {
+	about := alarm.About{Name: fmt.Sprint(id)}
 	e, err := m.Journal.Entry(ctx, id)
 	if err != nil {
-		return fmt.Sprintf("command %d must be resolved manually: %v", id, err)
+		return alarm.CommandUnresolved.If(err, about)
 	}
-	about := ""
-	for i, t := range e.Targets {
-		if i < 3 {
-			about += " " + t.Name
-		}
+	about.Detail = e.Kind
+	for _, t := range e.Targets[:min(len(e.Targets), 3)] {
+		about.Detail += " " + t.Name
 	}
-	return fmt.Sprintf("command %d (%s%s): its outcome could not be determined (%s); inspect its targets, then run 'virtlvm command resolve %d --as completed|failed --reason ...'", id, e.Kind, about, e.Why, id)
+	about.Detail += " (" + e.Why + ")"
+	return alarm.CommandUnresolved.Raise(about)
 }

@@ -42,7 +42,8 @@ func TestGivenUp(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, api.CommandSummary{Skipped: 1}, summary)
 		require.Len(t, problems, 1)
-		assert.Equal(t, "command "+itoa(c.ID)+" (copy vg/v1): its outcome could not be determined (gave up after 30 attempts: libvirt does not answer); inspect its targets, then run 'virtlvm command resolve "+itoa(c.ID)+" --as completed|failed --reason ...'", problems[0])
+		assert.Equal(t, "the outcome of command "+itoa(c.ID)+" could not be determined: copy vg/v1 (gave up after 30 attempts: "+
+			"libvirt does not answer)", problems[0].Condition())
 
 		_, err = a.request(copyOf("v1", ""))
 		assert.Equal(t, api.KindInUse, api.KindOf(err), "its volume is not to be touched until somebody decides")

@@ -20,14 +20,14 @@ func (d *Daemon) watchLUNs(ctx context.Context) {
 			d.Engine.Health.Set("pvmove", nil)
 			return 2 * time.Second
 		}
-		d.Engine.Health.Set("pvmove", vg.ManualMoves(ctx, k))
+		d.Engine.Health.Set("pvmove", vg.ManualMoves(ctx, k)...)
 		return 5 * time.Second
 	})
 	const shortest, longest = 15 * time.Second, 10 * time.Minute
 	pause := shortest
 	repeat(ctx, pause, func() time.Duration {
 		compared, problems := vg.CatchUp(ctx, k, d.Config().Scope.Includes)
-		d.Engine.Health.Set("LUNs", problems)
+		d.Engine.Health.Set("LUNs", problems...)
 		switch pause = min(pause+shortest, longest); {
 		case problems != nil:
 			return min(pause, time.Minute)

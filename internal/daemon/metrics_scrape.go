@@ -39,7 +39,8 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	s.pending(now.Pending, time.Now())
 	// The engine already counts an unreadable journal as a problem.
 	_, unresolved, _ := d.Commands().Summary(ctx)
-	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(now.Problems+len(unresolved)+len(d.Engine.Reporter.SpaceWarnings())))
+	problems := now.Problems + len(unresolved) + len(d.Engine.Reporter.SpaceAlarms())
+	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(problems))
 	s.space(d.Engine.Reporter)
 	s.backups(d.Backups().LastStatus())
 	s.restarts(d.Supervisor)

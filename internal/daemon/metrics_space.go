@@ -18,11 +18,11 @@ func (d *Daemon) surveySpace(ctx context.Context) {
 	for warned := map[string]bool{}; ; {
 		d.Engine.Reporter.SurveySpace(ctx)
 		for _, g := range d.Engine.Reporter.Spaces() {
-			text := cmp.Or(g.Warning(), g.Metadata.Warning(g.Name))
-			if text != "" && !warned[g.Name] {
-				d.Log.Warn("problem", "topic", "capacity", "problem", text)
+			p := cmp.Or(g.Problem(), g.Metadata.Problem(g.Name))
+			if p != nil && !warned[g.Name] {
+				d.Log.Warn("problem", "topic", "capacity", "problem", p.Condition())
 			}
-			warned[g.Name] = text != ""
+			warned[g.Name] = p != nil
 		}
 		if !wait.Sleep(ctx, max(shortestPause, d.Config().Reconcile.Interval)) {
 			return
@@ -47,7 +47,7 @@ func (s scrape) space(from *status.Reporter) {
 		free.WithLabelValues(g.Name).Set(float64(g.Free))
 		reserve.WithLabelValues(g.Name).Set(float64(g.Reserve()))
 		overcommit.WithLabelValues(g.Name).Set(g.Overcommit())
-		low.WithLabelValues(g.Name).Set(flag(g.Warning() != ""))
+		low.WithLabelValues(g.Name).Set(flag(g.Problem() != nil))
 		metadata.WithLabelValues(g.Name).Set(float64(g.Metadata.Limit))
 		metadataFree.WithLabelValues(g.Name).Set(float64(g.Metadata.Free))
 		for _, v := range from.ThinVolumes(g.Name) {

@@ -3,9 +3,9 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
 	"time"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/engine/env"
 )
 
@@ -146,7 +146,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 		e.Load(ctx)
 	}
 	flushErr := e.Holds.Flush(ctx)
-	e.Health.Set("database", cmp.Or(e.Journal.Health(ctx), flushErr))
+	e.Health.Set("database", alarm.Database.If(cmp.Or(e.Journal.Health(ctx), flushErr), alarm.About{}))
 	if full {
 		workers.Go(ctx, "survey", func(ctx context.Context) {
 			e.Lockspaces.Survey(ctx)
@@ -164,11 +164,11 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 		if e.OnGuests != nil {
 			e.OnGuests(ctx, s.Snapshot)
 		}
-		var unread error
+		var unread []*alarm.Problem
 		for _, u := range s.Unknown {
-			unread = errors.Join(unread, errors.New("status file "+u.Path+" cannot be parsed ("+u.Reason+"); its guest is assumed to be running"))
+			unread = append(unread, alarm.StatusFile.Raise(alarm.About{Name: u.Path, Detail: u.Reason}))
 		}
-		e.Health.Set("status files", unread)
+		e.Health.Set("status files", unread...)
 		e.Adopter.Adopt(ctx, workers, s, full)
 		endStage()
 		e.Tracker.Sync(ctx, "")

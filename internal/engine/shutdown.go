@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/hold"
 )
@@ -30,7 +31,7 @@ func (e *Engine) Shutdown(ctx context.Context) {
 	e.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return hold.Idle(h) || hold.IsCommand(h) })
 	e.Tracker.Sync(ctx, "")
 	now, err := e.Observer.Observe(ctx)
-	e.Health.Set("locks", err)
+	e.Health.Set("locks", alarm.Locks.If(err, alarm.About{}))
 	vgs := slices.Concat(e.Holds.VGs(""), slices.Sorted(maps.Keys(now.Locks.VGs)), e.Scope.KnownVGs())
 	slices.Sort(vgs)
 	// A VG with hanging storage or a running guest must not delay the others.

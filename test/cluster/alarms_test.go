@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/alarms"
 )
 
@@ -45,6 +46,13 @@ func (r *rig) receives(in *Inbox, events ...string) {
 	for end := time.Now().Add(patience); slices.ContainsFunc(events, missing); r.alarmRound() {
 		require.True(r.t, time.Now().Before(end), "expected %v, received %v", events, in.All())
 	}
+}
+
+func texts(problems []*alarm.Problem) (all []string) {
+	for _, a := range alarm.Render("", problems...) {
+		all = append(all, alarm.Text(a))
+	}
+	return all
 }
 
 func alarmKeys(all []api.Alarm) string {

@@ -27,7 +27,7 @@ func TestGlobalLockHeldElsewhere(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	ends(t, a, "ex")
 	problem := "cannot read this host: another host holds the LVM global lock; try again"
-	assert.Contains(t, a.Engine().Status(ctx).Problems, problem)
+	assert.Contains(t, a.Engine().Status(ctx).Problems, "kvm-a cannot list the volume groups: "+problem)
 	require.NoError(t, c.SAN.ClearFaults(id))
 	_, err := a.Engine().ManagedVGs(ctx, "")
 	require.NoError(t, err)

@@ -89,7 +89,11 @@ func cutOffs(t *testing.T, h *Host) int {
 
 const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b and may have run there since; if it has, run 'virsh destroy vm1' on kvm-a and start it again, otherwise run 'virsh resume vm1'"
 
-const isHere = "guest vm1 is running on kvm-b, and this host has a paused stale source domain"
+const (
+	isHere     = "guest vm1 has a stale source domain on kvm-a: the guest is running on kvm-b"
+	isIsolated = ", and the stale domain is isolated from its volumes"
+	destroyIt  = "; run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
+)
 
 func TestLeftOverIsIsolated(t *testing.T) {
 	t.Parallel()
@@ -98,7 +102,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
 	leftOver(t, a, b)
-	problem(t, a, isHere+", isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
+	problem(t, a, isHere+isIsolated+destroyIt)
 	assert.Equal(t, "error", target(t, a))
 	assert.False(t, canWrite(a, "vm1"))
 	assert.Equal(t, "linear", target(t, b))
@@ -110,7 +114,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 	a.StopDaemon()
 	assert.Equal(t, "error", target(t, a))
 	a.StartDaemon()
-	problem(t, a, isHere+", isolated from its volumes")
+	problem(t, a, isHere+isIsolated)
 	assert.Equal(t, 1, cutOffs(t, a))
 
 	// Somebody resumes it all the same.
@@ -143,7 +147,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	problem(t, a, "isolated from its volumes")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	ends(t, b, "un")
-	problem(t, a, "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale and isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
+	problem(t, a, "ran on kvm-b and is no longer running there"+isIsolated+destroyIt)
 	assert.Equal(t, "error", target(t, a))
 
 	// Long after, when the journal has forgotten how it came, its table still tells.
@@ -151,7 +155,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	require.NoError(t, err)
 	a.StopDaemon()
 	a.StartDaemon()
-	problem(t, a, "is stale and isolated from its volumes")
+	problem(t, a, isIsolated)
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	ends(t, a, "un")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -163,7 +167,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
 	t.Parallel()
-	const outOfDate = "guest vm1 ran on kvm-b and is no longer running there; its source domain on this host is stale: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'"
+	const outOfDate = "ran on kvm-b and is no longer running there" + destroyIt
 	stays := func(t *testing.T, a, b *Host) {
 		t.Helper()
 		problem(t, a, outOfDate)
@@ -204,7 +208,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		_, a, b := two(t)
 		a.report.Store(true)
 		leftOver(t, a, b)
-		problem(t, a, isHere+": run 'virsh destroy vm1' on kvm-a, never 'virsh resume'")
+		problem(t, a, isHere+destroyIt)
 		assert.True(t, canWrite(a, "vm1"))
 		assert.Zero(t, cutOffs(t, a))
 	})
@@ -212,7 +216,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		c, a, b := two(t)
 		c.Cut.Set(func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" })
 		leftOver(t, a, b)
-		problem(t, a, "guest vm1 is paused on this host after a migration to kvm-b, which cannot be queried; check where the guest is running before you resume it (cannot reach kvm-b: no answer)")
+		problem(t, a, "kvm-b, which cannot be queried: cannot reach kvm-b: no answer; check where the guest is running")
 		assert.True(t, canWrite(a, "vm1"))
 		assert.Zero(t, cutOffs(t, a))
 	})
@@ -232,10 +236,10 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		c, a, b := two(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
 		leftOver(t, a, b)
-		problem(t, a, "that cannot be isolated from its volumes (vg_san/vm1: ")
+		problem(t, a, "stale domain cannot be isolated from its volumes (vg_san/vm1: ")
 		assert.Equal(t, "linear", target(t, a))
 		require.NoError(t, c.SAN.ClearFaults(id))
-		problem(t, a, isHere+", isolated from its volumes")
+		problem(t, a, isHere+isIsolated)
 		assert.Equal(t, "error", target(t, a))
 	})
 }

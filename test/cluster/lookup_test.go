@@ -140,7 +140,7 @@ func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
 	survey := func(h *Host) []string {
 		problems, err := r.lookupOn(h).Survey(ctx)
 		require.NoError(t, err)
-		return problems
+		return texts(problems)
 	}
 	r.defineOn(r.b, XML("vm1", UUID(1), Disk{Path: "/dev/mapper/vg_san-vm1"}))
 	assert.Empty(t, survey(r.a), "another path of the same volume")

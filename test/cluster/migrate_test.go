@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -205,7 +206,7 @@ func TestRowGIsEnded(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		assert.Empty(t, aborts(t, a), "sanlock does not know yet")
 		c.Advance(5 * time.Minute)
-		problem(t, a, "destination host kvm-b failed during the migration of guest vm1; the migration is being aborted")
+		problem(t, a, "destination host kvm-b failed during the migration of guest vm1: the migration is being aborted")
 		return nil
 	}})
 	require.ErrorIs(t, err, fakevirt.ErrAborted)
@@ -225,7 +226,7 @@ func TestRowGIsReported(t *testing.T) {
 		a.abortJob.Set(func(context.Context, string) error { return errors.New("libvirt does not answer") })
 		b.PowerCut()
 		c.Advance(5 * time.Minute)
-		problem(t, a, "destination host kvm-b failed during the migration of guest vm1, and libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
+		problem(t, a, "vm1: libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
 		return fakevirt.ErrHostGone
 	}})
 	require.Error(t, err)
@@ -298,7 +299,7 @@ func TestRowN(t *testing.T) {
 	a.Engine().Kick()
 	require.Eventually(t, func() bool {
 		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 && assert.ObjectsAreEqual("guest vm1 is running on kvm-b, and this host has a paused stale source domain, isolated from its volumes: run 'virsh destroy vm1' on kvm-a, never 'virsh resume'", p[0])
+		return len(p) == 1 && assert.ObjectsAreEqual(isHere+isIsolated+destroyIt, p[0])
 	}, patience, 10*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	assert.Equal(t, "sh", a.Mode("vm1"), "never two writers: neither has it alone")
 	assert.Equal(t, "sh", b.Mode("vm1"))
@@ -467,7 +468,8 @@ func TestGuestRunsTwice(t *testing.T) {
 	alarm := func(h *Host, other string) bool {
 		h.Engine().Kick()
 		s := h.Engine().Status(ctx)
-		return len(s.Problems) == 1 && s.Problems[0] == "ALARM: guest vm1 is running on both this host and "+other+", and both write to its volumes; run 'virsh destroy vm1' on one of the hosts immediately, then check its file systems" &&
+		return len(s.Problems) == 1 &&
+			strings.HasPrefix(s.Problems[0], "ALARM: guest vm1 is running on both "+s.Host+" and "+other+", and both write to its volumes; run") &&
 			len(s.Pending) == 1 && s.Pending[0].Reason == "held shared by "+other+"; the exclusive lock will be acquired when that host releases it"
 	}
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") && alarm(b, "kvm-a") }, time.Minute, 20*time.Millisecond,

@@ -22,6 +22,7 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/server"
 )
 
@@ -36,7 +37,7 @@ type specServer struct {
 // fixedChecker replaces the checks, which inspect the operating system.
 type fixedChecker struct{ server.Checker }
 
-func (fixedChecker) ConfigProblems(api.Status) []string { return nil }
+func (fixedChecker) ConfigProblems(api.Status) []*alarm.Problem { return nil }
 
 func (fixedChecker) Check(context.Context) (api.CheckReport, error) {
 	return api.CheckReport{Results: []api.CheckResult{{State: api.CheckWarn, Repairs: []api.Repair{{Argv: []string{"vgchange"}}}}}}, nil

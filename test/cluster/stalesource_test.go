@@ -51,7 +51,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		c, a, b := two(t)
 		loseReply(t, a, b, func() {})
 		fenced(t, c, a, b)
-		problem(t, a, isHere+", isolated from its volumes: run 'virsh destroy vm1' on kvm-a")
+		problem(t, a, isHere+isIsolated+destroyIt)
 
 		// It needs neither the destination nor the daemon's memory to stay so.
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
@@ -60,7 +60,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		a.StopDaemon()
 		require.NoError(t, a.Virt.Resume(ctx, "vm1"))
 		a.StartDaemon()
-		problem(t, a, "is stale and isolated from its volumes: run 'virsh destroy vm1' on kvm-a")
+		problem(t, a, isIsolated+destroyIt)
 		assert.Equal(t, "paused sh", stateOn(c, a)+" "+a.Mode("vm1"))
 		_, err := a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 		require.ErrorContains(t, err, "was left paused on kvm-a")
@@ -122,7 +122,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		c, a, b := two(t)
 		fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "Command failed.\n"})
 		loseReply(t, a, b, func() {})
-		problem(t, a, "that cannot be isolated from its volumes")
+		problem(t, a, "stale domain cannot be isolated from its volumes")
 		assert.Equal(t, "paused", stateOn(c, a))
 	})
 }

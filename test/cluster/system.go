@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/diagnostics"
-	"virtlvm/internal/base/summary"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/node"
@@ -55,7 +55,7 @@ func (d *Daemon) system() node.System {
 		Notify: h.c.Inbox.send,
 		Report: diagnostics.Host{Definitions: h.dir + "/etc/libvirt/qemu"}.Part,
 		CompleteStatus: func(_ context.Context, s api.Status) api.Status {
-			s.Alarms = summary.OfStatus(s)
+			s.Alarms = append(alarm.OfFields(s), s.Alarms...)
 			return s
 		},
 	}

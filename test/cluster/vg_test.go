@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -101,13 +102,13 @@ func TestReturningHostReportsAMissingLUN(t *testing.T) {
 		s.Fail("kvm-b")
 		assert.Contains(t, s.must(api.KindVGExtend, extendSAN).Outcome, "kvm-b is down")
 		s.recover(s.b)
-		catchUp := func() error {
-			_, err := vg.CatchUp(ctx, s.deps(s.b.Daemon(), s.kill), func(string) bool { return true })
-			return err
+		catchUp := func() string {
+			_, problems := vg.CatchUp(ctx, s.deps(s.b.Daemon(), s.kill), func(string) bool { return true })
+			return strings.Join(texts(problems), "\n")
 		}
-		require.ErrorContains(t, catchUp(), "cannot use LUN spare of volume group vg_san")
+		require.Contains(t, catchUp(), "cannot use LUN spare of volume group vg_san")
 		s.array.edit(spareLUN, func(l *arrayLUN) { l.unmapped = "" })
-		require.NoError(t, catchUp())
+		require.Empty(t, catchUp())
 	})
 }
 
@@ -118,7 +119,7 @@ func TestManualPVMoveIsReported(t *testing.T) {
 	require.NoError(t, err)
 	define(t, r.a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
-	require.ErrorContains(t, vg.ManualMoves(ctx, r.deps(r.a.Daemon(), r.kill)), "guest vm2 cannot migrate")
+	require.Contains(t, fmt.Sprint(texts(vg.ManualMoves(ctx, r.deps(r.a.Daemon(), r.kill)))), "guest vm2 cannot migrate")
 }
 
 func TestVGChangesCrash(t *testing.T) {
@@ -163,10 +164,10 @@ func TestLastMetadataSpaceIsKeptForGrowthAndDeletion(t *testing.T) {
 		_, err := r.a.Run(append(argv, "vg_san")...)
 		require.NoError(t, err)
 	}
-	assert.Empty(t, r.a.Engine().SpaceWarnings())
+	assert.Empty(t, r.a.Engine().SpaceAlarms())
 	fill(0, 380)
 	r.a.Engine().Survey(ctx)
-	assert.Contains(t, fmt.Sprint(r.a.Engine().SpaceWarnings()), "metadata area of volume group vg_san is 73% full")
+	assert.Contains(t, fmt.Sprint(r.a.Engine().SpaceAlarms()), "volume group vg_san is low on space it is 73% full")
 	r.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/early", Size: rigSize})
 	fill(380, 480)
 	assert.Contains(t, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rigSize}).end().Reason, "reserved for growth and deletion")

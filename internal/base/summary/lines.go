@@ -1,3 +1,5 @@
+// Package summary derives display texts from the responses of the API. The daemon serves them, and the CLI derives them
+// itself only for an older daemon.
 package summary
 
 import (

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
@@ -166,11 +167,14 @@ func (r *Registry) report(uuid string, err error) error {
 	} else if err != nil {
 		r.with(uuid, func(g *guest) { g.retryAt = r.e.Now().Add(failurePause) })
 	}
-	var problem error
-	if e := r.memory(uuid).entry; e.Volume.VG != "" && err != nil {
-		problem = fmt.Errorf("registered guest %s: %w", cmp.Or(e.Name, uuid), err)
+	var problem *alarm.Problem
+	e := r.memory(uuid).entry
+	if about := (alarm.About{Guest: cmp.Or(e.Name, uuid), UUID: uuid}); e.Volume.VG != "" && e.Err != nil {
+		problem = alarm.RecordLost.If(err, about)
+	} else if e.Volume.VG != "" && err != nil {
+		problem = alarm.Unreconciled.If(err, about)
 	} else if e.Guest != nil && len(e.Guest.Conflicts) > 0 {
-		problem = r.conflictError(e.Name, e.Guest)
+		problem = alarm.Conflict.If(r.conflictError(e.Name, e.Guest), about)
 	}
 	r.e.Health.Set(topicGuest+uuid, problem)
 	return err

@@ -3,10 +3,10 @@ package guestsync
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record"
@@ -94,7 +94,7 @@ func (r *Registry) followNotices(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	problems := map[string]error{}
+	problems := map[string]*alarm.Problem{}
 	for _, uuid := range r.unapplied { // a notice can also be withdrawn
 		problems[uuid] = nil
 	}
@@ -106,7 +106,7 @@ func (r *Registry) followNotices(ctx context.Context) {
 				continue
 			}
 			if err := r.followNotice(view.New(ctx), uuid, v.VG, notice); err != nil {
-				problems[uuid] = fmt.Errorf("guest %s was deleted or renamed while this host was unavailable, and its copy here cannot be updated: %w", r.nameOf(uuid), err)
+				problems[uuid] = alarm.MissedNotice.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 				r.unapplied = append(r.unapplied, uuid)
 			}
 		}

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 )
@@ -17,12 +17,10 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
 		err := r.scan(ctx, vg, known)
-		if complete = complete && err == nil; err != nil && len(known) > 0 {
-			err = fmt.Errorf("cannot list the registered guests of volume group %s: %w", vg, err)
-		} else {
+		if complete = complete && err == nil; len(known) == 0 {
 			err = nil // the engine reports an unusable VG
 		}
-		r.e.Health.Set(topicScan+vg, err)
+		r.e.Health.Set(topicScan+vg, alarm.Records.If(err, alarm.About{VG: vg}))
 	}
 	r.scans.Add(1)
 	r.kicked.Set()

@@ -3,11 +3,11 @@ package guestsync
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/gueststate"
@@ -96,16 +96,16 @@ func (r *Registry) followEndings(ctx context.Context) {
 		}
 		err := undetermined("its record is in volume group %s, which was not found on this host; check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
 		r.with(uuid, func(g *guest) { g.entry.Err = err })
-		r.e.Health.Set(topicGuest+uuid, fmt.Errorf("registered guest %s: %w", r.nameOf(uuid), err))
+		r.e.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
 		f := r.former.get(uuid)
 		if f.Created && f.Ending == endingUnknown && r.notes.get(uuid).VG == "" {
 			f.Ending = r.askEnding(ctx, uuid, f.ID)
 		}
-		var problem error
+		var problem *alarm.Problem
 		if err := r.withdraw(ctx, uuid, f.Ending); err != nil {
-			problem = fmt.Errorf("cannot remove this host's copy of the unregistered guest %s: %w", r.nameOf(uuid), err)
+			problem = alarm.StaleCopy.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 		}
 		r.e.Health.Set(topicFormer+uuid, problem)
 	}

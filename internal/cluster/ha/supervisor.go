@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -81,10 +82,10 @@ type Supervisor struct {
 // turn is when this host tries to restart a guest after one particular failure.
 type turn struct {
 	failure    string
-	at         time.Duration // uptime
-	crowded    time.Duration // replaces at while this host has more members of its group than another
-	lastResort time.Duration // from then on, every host that fits has had its turn
-	problem    error         // of this host's last attempt
+	at         time.Duration  // uptime
+	crowded    time.Duration  // replaces at while this host has more members of its group than another
+	lastResort time.Duration  // from then on, every host that fits has had its turn
+	problem    *alarm.Problem // of this host's last attempt
 }
 
 // Run supervises until ctx ends. wake requests an early pass.
@@ -104,7 +105,7 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	guests, began := s.watch.tables.guests(entries), s.Uptime()
 	s.publish(entries, guests)
 	lowest, order := s.sequence.lowest(guests, began), lazy.Value(func() map[string][]string { return orders(guests) })
-	next, turns, problems := idlePause, map[string]turn{}, map[string]error{}
+	next, turns, problems := idlePause, map[string]turn{}, map[string]*alarm.Problem{}
 	var ready, soon []guest
 	for _, g := range guests {
 		switch g.condition {
@@ -116,22 +117,24 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 			}
 		case registration.Due:
 			if len(g.candidates()) == 0 {
-				problems[g.UUID] = fmt.Errorf("guest %s is not restarted: %s", g.Name, g.detail(nil))
+				problems[g.UUID] = g.problem(alarm.RestartNoHost)
 			}
 			if g.Guest.HA.Priority < lowest {
 				next = min(next, 2*time.Second)
 			} else if g.Guest.HA.Allows(s.Host) {
 				ready, turns[g.UUID] = append(ready, g), s.turnOf(g, order)
 			}
-		case registration.Failed, registration.Unsafe:
-			problems[g.UUID] = fmt.Errorf("guest %s is not restarted: %s", g.Name, g.detail(nil))
+		case registration.Failed:
+			problems[g.UUID] = g.problem(alarm.RestartGivenUp)
+		case registration.Unsafe:
+			problems[g.UUID] = g.problem(alarm.RestartUnsafe)
 		case registration.Disabled, registration.Stopped, registration.Protected:
 		}
 	}
 	s.turns = turns
 	groups := running(guests)
-	for group, violation := range groups.Violations() {
-		problems["group "+group] = fmt.Errorf("%s; separate them with 'virtlvm cluster balance'", violation)
+	for _, violation := range groups.Violations() {
+		problems["group "+violation.Name] = violation
 	}
 	s.evaluate(ctx, append(soon, ready...))
 	if s.restart(ctx, ready, groups) {
@@ -164,7 +167,11 @@ func (s *Supervisor) States() map[string]string {
 	return states
 }
 
-func (s *Supervisor) report(problems map[string]error) {
+func (g guest) problem(t *alarm.Type) *alarm.Problem {
+	return t.Raise(alarm.About{Guest: g.Name, Detail: g.detail(nil)})
+}
+
+func (s *Supervisor) report(problems map[string]*alarm.Problem) {
 	keep := map[string]bool{}
 	for uuid, problem := range problems {
 		keep[topic+uuid] = true
@@ -278,6 +285,6 @@ func (s *Supervisor) failed(e guest, why error) {
 	t := s.turns[e.UUID]
 	offset := sha256.Sum256(fmt.Append(nil, e.UUID, s.Host, s.Uptime()))
 	t.at = s.Uptime() + stagger + stagger*time.Duration(offset[0])/256
-	t.problem = fmt.Errorf("cannot restart guest %s on %s: %w", e.Name, s.Host, why)
+	t.problem = alarm.RestartFailed.If(why, alarm.About{Guest: e.Name})
 	s.turns[e.UUID] = t
 }

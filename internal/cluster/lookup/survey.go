@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/base/alarm"
 )
 
 // Survey compares this host's definitions of unregistered guests with those of all hosts that answer. It returns one
-// line for each guest whose disks differ. The registry reports the conflicts of registered guests.
-func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
+// problem for each guest whose disks differ. The registry reports the conflicts of registered guests.
+func (l Lookup) Survey(ctx context.Context) (problems []*alarm.Problem, err error) {
 	local, err := l.answer(ctx, l.Name, Query{})
 	own := slices.DeleteFunc(local.Copies, func(c Copy) bool { return c.Registered || !c.described() })
 	if err != nil || len(own) == 0 {
@@ -31,8 +33,8 @@ func (l Lookup) Survey(ctx context.Context) (problems []string, err error) {
 		if g.dispute != "" {
 			used, keep = "no host has recorded a run of it", "HOST"
 		}
-		problems = append(problems, fmt.Sprintf("the disks in the definitions of guest %s differ: %s; %s; %s",
-			c.Name, strings.Join(g.Differences(), "; "), used, resolveAdvice(c.Name, keep)))
+		detail := strings.Join(append(g.Differences(), used), "; ")
+		problems = append(problems, alarm.Differing.Raise(alarm.About{Guest: c.Name, Detail: detail, Remedy: resolveAdvice(c.Name, keep)}))
 	}
 	return problems, nil
 }

@@ -1,10 +1,11 @@
 package placement
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"virtlvm/internal/base/alarm"
 )
 
 // Groups has the host of each running member of the keep-apart groups, by group and guest name.
@@ -41,23 +42,6 @@ func (g Groups) Clone() Groups {
 	return c
 }
 
-// Violations describes each group that has several members on one host.
-func (g Groups) Violations() map[string]string {
-	all := map[string]string{}
-	for group, members := range g {
-		var shared []string
-		for _, host := range slices.Compact(slices.Sorted(maps.Values(members))) {
-			if guests := g.Beside(group, "", host); len(guests) > 1 {
-				shared = append(shared, strings.Join(guests, " and ")+" run on "+host)
-			}
-		}
-		if len(shared) > 0 {
-			all[group] = fmt.Sprintf("keep-apart group %s is violated: %s", group, strings.Join(shared, ", and "))
-		}
-	}
-	return all
-}
-
 // Rules are what a guest's policy says about its host.
 type Rules struct {
 	Allowed      []string // nil: all hosts
@@ -74,3 +58,19 @@ func (r Rules) Beside(host string) []string { return r.Groups.Beside(r.Group, r.
 
 // Put records the guest's new host in Groups.
 func (r Rules) Put(host string) { r.Groups.Put(r.Group, r.Guest, host) }
+
+// Violations reports each group that has several members on one host, in the order of their names.
+func (g Groups) Violations() (all []*alarm.Problem) {
+	for _, group := range slices.Sorted(maps.Keys(g)) {
+		var shared, together []string
+		for _, host := range slices.Compact(slices.Sorted(maps.Values(g[group]))) {
+			if guests := g.Beside(group, "", host); len(guests) > 1 {
+				shared, together = append(shared, strings.Join(guests, " and ")+" run on "+host), append(together, guests...)
+			}
+		}
+		if len(shared) > 0 {
+			all = append(all, alarm.Apart.Raise(alarm.About{Name: group, Objects: together, Detail: strings.Join(shared, ", and ")}))
+		}
+	}
+	return all
+}

@@ -94,6 +94,7 @@ type Result struct {
 	// At is the time of the backup, or when the verification or the failed attempt ended.
 	At          time.Time
 	Error, Flaw string
+	Cause       Cause // of Error
 	// Interrupted means that the attempt has given way to a guest, which is no failure.
 	Interrupted bool
 	Excluded    []string // from the backup
@@ -109,13 +110,13 @@ func (d Document) Record(run Run, result Result) {
 	case result.Interrupted:
 		task.Failures, task.Failed = max(task.Failures, run.Failures+1), result.At
 	case result.Error != "":
-		task.Failures, task.Failed, task.Error = max(task.Failures, run.Failures+1), result.At, result.Error
+		task.Failures, task.Failed, task.Error, task.Cause = max(task.Failures, run.Failures+1), result.At, result.Error, result.Cause
 	default:
 		if *task = (Task{Covered: result.At, Succeeded: result.At}); run.Due.Sub(result.At) <= clockTolerance {
 			task.Covered = later(result.At, run.Due)
 		}
 		if g := d.Guests[run.UUID]; run.Kind == api.KindBackupCreate {
-			if runs.Flaw = result.Flaw; g.ByDisk {
+			if runs.setFlaw(result.Flaw); g.ByDisk {
 				g.Excluded = result.Excluded
 				d.Guests[run.UUID] = g
 			}
@@ -124,13 +125,30 @@ func (d Document) Record(run Run, result Result) {
 	d.Guests[run.UUID].Runs[run.Policy.Name] = runs
 }
 
+// setFlaw attributes a flaw to damage if there is any, because a prune records the damage at which it stops.
+func (r *Runs) setFlaw(flaw string) {
+	switch r.Flaw = flaw; {
+	case flaw == "":
+		r.FlawCause = ""
+	case r.Verify.Error != "":
+		r.FlawCause = CauseDamage
+	default:
+		r.FlawCause = CauseOther
+	}
+}
+
+// flawIsDamage searches the text only of a flaw that an older release has stored.
+func (r Runs) flawIsDamage() bool {
+	return r.FlawCause == CauseDamage || r.FlawCause == "" && strings.Contains(r.Flaw, "damaged")
+}
+
 // SetDamage records what is known to be wrong with a guest's backups in a directory, and reports whether that is news.
 // deleted lists backups whose failed tests no longer count.
 func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed bool) {
 	for name, before := range d.Guests[uuid].Runs {
 		runs := before
-		if runs.Verify.Error = damage; damage == "" && strings.Contains(runs.Flaw, "damaged") {
-			runs.Flaw = ""
+		if runs.Verify.Error = damage; damage == "" && runs.flawIsDamage() {
+			runs.setFlaw("")
 		}
 		if slices.ContainsFunc(deleted, func(id string) bool { return strings.Contains(runs.Test.Error, id) }) {
 			runs.Test.Error = ""

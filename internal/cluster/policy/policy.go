@@ -40,7 +40,19 @@ type Runs struct {
 	Test     Task   `json:"-"` // see additions
 	// Flaw is what was wrong with the last backup, or with the prune after it.
 	Flaw string `json:"prune_error,omitempty"`
+	// FlawCause is CauseDamage or CauseOther. Releases before 0.3.0 drop it.
+	FlawCause Cause `json:"flaw_cause,omitempty"`
 }
+
+// Cause classifies a failure.
+type Cause string
+
+// Causes of failures.
+const (
+	CauseDirectory Cause = "directory" // the policy's directory is unusable
+	CauseDamage    Cause = "damage"    // a backup is damaged
+	CauseOther     Cause = "other"
+)
 
 // Task is work that recurs. It is due at the first scheduled time after Covered, so missed runs collapse into one.
 type Task struct {
@@ -50,6 +62,7 @@ type Task struct {
 	Failures int       `json:"failures,omitempty"`
 	Failed   time.Time `json:"failed,omitzero"`
 	Error    string    `json:"error,omitempty"`
+	Cause    Cause     `json:"cause,omitempty"` // releases before 0.3.0 drop it
 }
 
 func matches(patterns []string, name string) bool {

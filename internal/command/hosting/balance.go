@@ -57,7 +57,7 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		inParallel(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
 		if !slices.ContainsFunc(p.Moves, func(m move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
 			for _, violation := range groups.Violations() {
-				p.Notes = append(p.Notes, violation+", and no other host can take one of them")
+				p.Notes = append(p.Notes, violation.Condition()+", and no other host can take one of them")
 			}
 			p.Notes = append(p.Notes, refusals(known)...)
 			slices.Sort(p.Notes)

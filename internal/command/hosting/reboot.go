@@ -27,8 +27,13 @@ type rebootPlan struct {
 	UUID string `json:"uuid"`
 }
 
-// stoppedInstead is the reason with which guest.stop cancels a reboot.
-const stoppedInstead = "the guest is being stopped"
+// byStop begins the reason with which guest.stop cancels a reboot.
+const byStop = api.KindGuestStop + ": "
+
+// stoppedInstead reports whether guest.stop has cancelled a reboot. Release 0.2.0 stored only a sentence.
+func stoppedInstead(c command.Command) bool {
+	return strings.HasPrefix(c.Cancelled, byStop) || c.Cancelled == "the guest is being stopped"
+}
 
 // rebootTarget is not the guest itself, so that the start is accepted.
 func rebootTarget(uuid, name string) command.Target { return deps.GuestTarget("reboot "+uuid, name) }
@@ -46,7 +51,7 @@ func (k cluster) interruptReboot(ctx context.Context, uuid string) {
 	if m := k.Commands(); m != nil {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
-		m.Interrupt(ctx, stoppedInstead, func(c command.Command) bool {
+		m.Interrupt(ctx, byStop+"the guest is being stopped", func(c command.Command) bool {
 			return len(c.Targets) > 0 && c.Targets[0].Volume == rebootTarget(uuid, "").Volume
 		})
 	}
@@ -152,7 +157,7 @@ func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ c
 	if v.Outcome == command.NotYet || ctx.Err() != nil {
 		return v, ctx.Err()
 	}
-	if c.Cancelled == stoppedInstead {
+	if stoppedInstead(c) {
 		end = registration.EndStopped
 	}
 	return v, k.Registry.EndReboot(ctx, p.UUID, end)
@@ -172,7 +177,7 @@ func (k reboot) advance(ctx context.Context, c command.Command, p rebootPlan) co
 	if now, err := k.Commands().View(ctx, c.ID, false); child.Status == command.ChildRunning || err == nil && now.Cancelled != c.Cancelled {
 		return rebooting()
 	}
-	if c.Cancelled == stoppedInstead {
+	if stoppedInstead(c) {
 		return deps.NotDone("guest %s was not rebooted, because it is being stopped", p.Guest)
 	}
 	if begun, _ := children.Find(ctx, rebootKey(c, "start")); child.Status == command.ChildDone || begun.Status != command.ChildAbsent {

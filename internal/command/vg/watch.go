@@ -3,11 +3,11 @@ package vg
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
@@ -15,7 +15,7 @@ import (
 
 // CatchUp makes the LUNs usable that other hosts have added or grown without this one. It returns what is still wrong,
 // and whether any host has answered. inScope selects the VGs.
-func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (compared bool, problems error) {
+func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (compared bool, problems []*alarm.Problem) {
 	s, seen := newSAN(d), map[string]bool{}
 	hosts, _ := s.hostsOf(ctx, "")                       // any host will do
 	answers, _ := hosts.askAll(ctx, request{Op: opList}) // likewise
@@ -37,8 +37,7 @@ func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (co
 				_, err = s.serve(view.New(ctx), request{Op: opJoin, VG: pv.VG})
 			}
 			if err != nil {
-				problems = errors.Join(problems, fmt.Errorf("this host cannot use LUN %s of volume group %s, so guests may fail to start and thin volumes to grow: %w",
-					cmp.Or(pv.Device.WWID, pv.UUID), pv.VG, err))
+				problems = append(problems, alarm.LUN.If(err, alarm.About{Name: cmp.Or(pv.Device.WWID, pv.UUID), VG: pv.VG}))
 			}
 		}
 	}
@@ -46,7 +45,7 @@ func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (co
 }
 
 // ManualMoves describes what pvmove does to the guests of this host, unless a command has started it.
-func ManualMoves(ctx context.Context, d deps.Deps) (problems error) {
+func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
 	all, _ := d.Engine.ManagedVolumes(view.New(ctx)) // the engine reports that LVM fails
 	for _, v := range all {
 		holds := d.Engine.HoldsOf(v.ID)
@@ -59,8 +58,8 @@ func ManualMoves(ctx context.Context, d deps.Deps) (problems error) {
 		}
 		for _, h := range holds {
 			if model.IsGuest(h.Owner) {
-				problems = errors.Join(problems, fmt.Errorf("pvmove is moving %s, so guest %s %s until that ends; run 'pvmove --abort' on the source device, and use 'virtlvm vg reduce'",
-					v.Name(), h.Guest, effect))
+				about := alarm.About{Guest: h.Guest, Volume: v.Name(), Detail: fmt.Sprintf("guest %s %s until that ends", h.Guest, effect)}
+				problems = append(problems, alarm.ManualMove.Raise(about))
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/notify"
 )
 
@@ -116,26 +116,19 @@ func (an *announcer) cleared(d *document, f findings) (all []api.Alarm) {
 // expected reports whether an alarm is one that the reboot of a drained host causes.
 func (f findings) expected(a api.Alarm) bool {
 	parts := strings.Split(a.Key, "/")
-	return len(parts) > 1 && f.hosts[parts[1]].Drained &&
-		slices.Contains([]string{summary.ClassHost, summary.ClassStatus, summary.ClassStorage, summary.KindProblem, "locks", "starting"}, parts[0])
+	return len(parts) > 1 && f.hosts[parts[1]].Drained && alarm.Is(a, func(t *alarm.Type) bool { return t.Reboot })
 }
 
 // wouldShow reports whether the survey would have found an alarm if it still applied: one of the hosts that reported it
 // has given a complete answer, or none of them belongs to the cluster any more.
 func (f findings) wouldShow(a api.Alarm) bool {
-	if host, ok := strings.CutPrefix(a.Key, summary.ClassHost+"/"); ok && !f.complete {
+	if host, ok := strings.CutPrefix(a.Key, "host/"); ok && !f.complete {
 		a.Hosts = []string{host} // only that host can tell whether it renews its leases
 	}
 	members := slices.DeleteFunc(slices.Clone(a.Hosts), func(host string) bool { _, known := f.hosts[host]; return !known })
 	return len(members) == 0 || slices.ContainsFunc(members, func(host string) bool {
-		r, storage := f.reports[host], summary.Key(summary.ClassStorage, host)
+		r, storage := f.reports[host], alarm.NoVG.KeyOf(alarm.About{Host: host})
 		blind := slices.ContainsFunc(r.Alarms, func(other api.Alarm) bool { return other.Key == storage })
-		return r.Settled && (!blind || !needsStorage(a.Key))
+		return r.Settled && (!blind || !alarm.Is(a, func(t *alarm.Type) bool { return t.Shared }))
 	})
-}
-
-// needsStorage reports whether a host drops an alarm when it cannot read the shared storage.
-func needsStorage(key string) bool {
-	class, _, _ := strings.Cut(key, "/")
-	return slices.Contains([]string{summary.ClassHost, summary.ClassRestart, "apart", "backup", "space", "metadata"}, class)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 )
 
 var (
@@ -54,12 +54,11 @@ type report struct {
 
 func (s *Service) report(o Observation) report {
 	r := report{slices.Clone(o.Alarms), s.reporter.settled(o), o.Drained}
-	if err := s.store.problem(); err != nil {
-		r.Alarms = append(r.Alarms, summary.Warning(summary.Key("settings", s.Host), summary.ClassNotify, s.Host+" cannot store silences and notification targets", err.Error(), "", s.Host))
-	}
+	problems := []*alarm.Problem{alarm.Settings.If(s.store.problem(), alarm.About{})}
 	for name := range s.courier.failures() { // the cause can contain addresses, and everybody can read alarms
-		r.Alarms = append(r.Alarms, summary.Warning(summary.Key(summary.ClassNotify, name), summary.ClassNotify, "notifications to "+name+" are not delivered", "", "run 'virtlvm notify test "+name+"'", s.Host))
+		problems = append(problems, alarm.Undelivered.Raise(alarm.About{Name: name}))
 	}
+	r.Alarms = append(r.Alarms, alarm.Render(s.Host, problems...)...)
 	return r
 }
 
@@ -118,9 +117,7 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 		a.Report.Settled = true
 		a.Report.Alarms, err = callLegacy.Do(ctx, s.Peers, host, api.None{})
 	}
-	for i, alarm := range a.Report.Alarms {
-		a.Report.Alarms[i] = summary.WithKey(host, alarm)
-	}
+	a.Report.Alarms = alarm.Complete(host, a.Report.Alarms)
 	if a.Document != nil {
 		s.store.apply(func(st *state) { st.merge(*a.Document) })
 		if st, err := s.store.read(); err == nil && st.digest() != a.Digest {

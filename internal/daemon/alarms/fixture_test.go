@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/peer"
 )
@@ -117,7 +117,7 @@ func (w *world) observe(name string) Observation {
 		}
 	}
 	if w.noSAN {
-		o.Alarms = append(o.Alarms, summary.Critical("storage/"+name, "storage", "no SAN", "", "", name))
+		o.Alarms = append(o.Alarms, alarm.NoVG.Raise(alarm.About{}).On(name))
 	}
 	return o
 }
@@ -180,7 +180,8 @@ func (w *world) raise(name string, keys ...string) {
 	w.with(func() {
 		w.hosts[name].alarms = nil
 		for _, key := range keys {
-			w.hosts[name].alarms = append(w.hosts[name].alarms, summary.Critical(key, "problem", key, "", "", name))
+			a := api.Alarm{Key: key, Kind: alarm.KindProblem, Severity: api.SeverityCritical, Title: key, Hosts: []string{name}}
+			w.hosts[name].alarms = append(w.hosts[name].alarms, a)
 		}
 	})
 }

@@ -1,15 +1,15 @@
 package alarms
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/summary"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/san/lease"
@@ -63,13 +63,11 @@ func (l *Local) Observe(ctx context.Context) Observation {
 	delete(o.Hosts, status.Host)
 	if status.Ready {
 		faults := l.storageFaults(ctx, status)
-		key := summary.Key(summary.ClassStorage, status.Host)
+		key := alarm.Lockspaces.KeyOf(alarm.About{Host: status.Host})
 		if err != nil && !slices.ContainsFunc(status.Alarms, func(a api.Alarm) bool { return a.Key == key }) {
-			faults = append(faults, err.Error())
+			faults = append(faults, alarm.Lockspaces.If(err, alarm.About{}))
 		}
-		for _, fault := range faults {
-			o.Alarms = append(o.Alarms, summary.Critical(key, summary.ClassStorage, fault, "", "check the paths to the SAN, and run 'virtlvm check'", status.Host))
-		}
+		o.Alarms = alarm.Render(status.Host, faults...)
 		o.Complete = err == nil && len(faults) == 0
 	}
 	o.Alarms = append(o.Alarms, status.Alarms...)
@@ -87,11 +85,11 @@ func membership(byVG map[string]lease.Host) (m Membership) {
 	return m
 }
 
-// storageFaults describes the signs of a lost SAN that the status lacks. LVM omits a VG whose LUNs fail.
-func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []string) {
+// storageFaults reports the signs of a lost SAN that the status lacks. LVM omits a VG whose LUNs fail.
+func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []*alarm.Problem) {
 	managed := slices.DeleteFunc(slices.Clone(status.VGs), func(vg api.VG) bool { return !vg.InScope })
 	if len(managed) == 0 {
-		return []string{status.Host + " sees no shared volume group"}
+		return append(faults, alarm.NoVG.Raise(alarm.About{}))
 	}
 	var sanlock lease.Daemon
 	if slices.ContainsFunc(managed, func(vg api.VG) bool { return vg.LockType == "sanlock" }) {
@@ -100,7 +98,7 @@ func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []
 	inScope := l.Engine.Settings().Scope
 	for vg, s := range sanlock.Spaces {
 		if inScope(vg) && (s.Lost || s.LastSuccess > 0 && sanlock.Monotonic-s.LastSuccess > int64(lateFactor*s.IOTimeout)) {
-			faults = append(faults, fmt.Sprintf("%s cannot renew its leases in volume group %s", status.Host, vg))
+			faults = append(faults, alarm.RenewalFailed.Raise(alarm.About{VG: vg}))
 			l.lost.Store(vg, true)
 		} else {
 			l.lost.Delete(vg)
@@ -109,9 +107,9 @@ func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []
 	for name := range l.lost.Range {
 		vg, _ := name.(string)
 		if inScope(vg) && !slices.ContainsFunc(managed, func(listed api.VG) bool { return listed.Name == vg }) {
-			faults = append(faults, fmt.Sprintf("%s no longer sees volume group %s", status.Host, vg))
+			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
 		}
 	}
-	slices.Sort(faults)
+	slices.SortStableFunc(faults, func(a, b *alarm.Problem) int { return cmp.Compare(a.VG, b.VG) })
 	return faults
 }

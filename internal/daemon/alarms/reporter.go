@@ -2,13 +2,11 @@ package alarms
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
-	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/directio"
-	"virtlvm/internal/base/summary"
 )
 
 const (
@@ -42,7 +40,8 @@ func (r *reporter) get(ctx context.Context, fresh bool) Observation {
 		return o, ctx.Err()
 	})
 	if err != nil {
-		o = Observation{Alarms: []api.Alarm{summary.Undetermined(r.host, errors.New("its lock manager or journal does not respond"))}}
+		silent := alarm.Undetermined.Raise(alarm.About{Detail: "its lock manager or journal does not respond"})
+		o = Observation{Alarms: alarm.Render(r.host, silent)}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,7 +1,6 @@
 package alarms
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,8 +8,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/summary"
 	"virtlvm/internal/peer"
 )
 
@@ -87,7 +86,12 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 	f.reports[s.Host], f.hosts[s.Host], f.complete = s.report(o), knownHost{o.Drained}, o.Complete
 	for i, host := range names {
 		r := results[i]
-		f.alarms, f.hosts[host] = append(f.alarms, hostAlarms(host, o.Hosts[host], r.err)...), st.Hosts[host]
+		if p := hostProblem(host, o.Hosts[host], r.err); p != nil && p.Type == alarm.Undetermined {
+			f.alarms = append(f.alarms, p.On(host)) // only that host can report the end
+		} else if p != nil {
+			f.alarms = append(f.alarms, p.On(""))
+		}
+		f.hosts[host] = st.Hosts[host]
 		if r.err == nil {
 			f.reports[host], f.hosts[host] = r.Report, knownHost{r.Report.Drained || st.Hosts[host].Drained && !r.Report.Settled}
 		}
@@ -98,7 +102,7 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 	for _, host := range slices.Sorted(maps.Keys(f.reports)) {
 		f.alarms = append(f.alarms, f.reports[host].Alarms...)
 	}
-	f.alarms = summary.MergeByKey(f.alarms)
+	f.alarms = alarm.MergeByKey(f.alarms)
 	s.store.apply(func(st *state) {
 		for host := range st.Hosts {
 			if known, surveyed := f.hosts[host]; surveyed {
@@ -109,28 +113,24 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 	return f
 }
 
-// hostAlarms judges a host by its leases, and by the outcome of the call to it.
-func hostAlarms(host string, m Membership, err error) []api.Alarm {
-	const kind = summary.ClassHost
-	key, up := summary.Key(kind, host), err == nil || api.Answered(err)
-	var a api.Alarm
+// hostProblem judges a host by its leases, and by the outcome of the call to it.
+func hostProblem(host string, m Membership, err error) *alarm.Problem {
+	about, up := alarm.About{Host: host, Objects: []string{host}}, err == nil || api.Answered(err)
 	switch {
 	case m.State != "" && up:
-		a = summary.Critical(key, kind, host+" is running, but holds no valid lease in volume group "+m.VG, "", "check its SAN paths, and run 'virtlvm check' there")
+		about.VG = m.VG
+		return alarm.HostWithoutLease.Raise(about)
 	case m.State == model.HostFail:
-		a = summary.Critical(key, kind, host+" has stopped renewing its leases", "its volumes remain locked until the leases expire", "check its power and SAN paths")
+		about.Detail = "its volumes remain locked until the leases expire"
+		return alarm.HostFailing.Raise(about)
 	case m.State == model.HostDead:
-		a = summary.Critical(key, kind, host+" is down", "",
-			"restart it or run 'virtlvm host remove "+host+"'; 'virtlvm guest list --cluster' shows whether any guest needs a start")
-	case err == nil:
-		return nil
-	case !up:
-		a = summary.Warning(key, kind, host+" is unreachable", err.Error(), "run 'virtlvm peer test "+host+"'")
-		if u, ok := errors.AsType[*peer.Unreachable](err); ok {
-			a.Detail, a.Remedy = u.Why, cmp.Or(u.Remedy, a.Remedy)
-		}
-	default:
-		a = summary.Undetermined(host, err)
+		return alarm.HostDown.Raise(about)
+	case up:
+		return alarm.Undetermined.If(err, about)
 	}
-	return []api.Alarm{a}
+	if u, ok := errors.AsType[*peer.Unreachable](err); ok {
+		about.Detail, about.Remedy = u.Why, u.Remedy
+		return alarm.HostUnreachable.Raise(about)
+	}
+	return alarm.HostUnreachable.If(err, about)
 }

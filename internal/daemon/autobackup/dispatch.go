@@ -127,6 +127,9 @@ func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 		}
 		if obstacle != nil {
 			result = policy.Result{At: s.Now().UTC(), Error: obstacle.Error(), Interrupted: errors.Is(obstacle, errInterrupted)}
+			if !result.Interrupted && s.CheckDirectory(ctx, r.Policy) != nil {
+				result.Cause = policy.CauseDirectory
+			}
 		}
 		if ctx.Err() != nil {
 			return // the commands continue

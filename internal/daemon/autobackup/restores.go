@@ -4,22 +4,27 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
+	"virtlvm/internal/libvirt/domain"
 )
 
 const (
 	topicRestore = "restore "
 	restorePoll  = 3 * time.Second
+	idlePoll     = 20 * time.Second
 )
 
 // Restores copies the backups from which this host's guests have started into their volumes. The tag of a volume is all
@@ -32,7 +37,14 @@ type Restores struct {
 
 	workers sync.WaitGroup
 	guests  map[string]*restore // by UUID
-	mu      sync.Mutex          // guards the values of guests
+	idle    map[model.VolumeID]idleness
+	mu      sync.Mutex // guards the values of guests
+}
+
+// idleness is the last finding about a volume that no guest uses here.
+type idleness struct {
+	problem *alarm.Problem
+	until   time.Duration // uptime
 }
 
 // restore is the progress for one guest, whose disks are copied one after the other.
@@ -59,30 +71,48 @@ func (r *Restores) Run(ctx context.Context) {
 // Wait waits for the copies that Pass has started.
 func (r *Restores) Wait() { r.workers.Wait() }
 
-// Pass starts the copies that are possible. It runs no program.
+// Pass starts the copies that are possible.
 func (r *Restores) Pass(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	guests, topics := map[string]*restore{}, map[string]bool{}
+	guests, idle, topics := map[string]*restore{}, map[model.VolumeID]idleness{}, map[string]bool{}
 	for _, v := range r.Deps.Engine.CachedTagged(model.TagRestoring) {
 		if deps.CheckCurrent(v) != nil {
 			continue
 		}
-		problem := fmt.Errorf("%s still depends on the backup from which it was started; the data is copied while its guest runs, or by 'virtlvm volume flatten'", v.Name())
+		var problem *alarm.Problem
 		if user, _ := r.Deps.UserOf(v); user != nil {
 			g := cmp.Or(guests[user.UUID], r.guests[user.UUID], &restore{})
 			if guests[user.UUID] = g; !g.busy && r.Uptime() >= g.retryAt {
 				r.start(ctx, g, v)
 			}
-			if g.failure != nil {
-				problem = fmt.Errorf("the restore of guest %s to %s is incomplete, and will be retried: %w", user.Guest, v.Name(), g.failure)
+			problem = alarm.RestoreFailed.If(g.failure, alarm.About{Guest: user.Guest, Volume: v.Name(), Objects: []string{v.Name()}})
+		} else {
+			if idle[v.ID] = r.idle[v.ID]; r.Uptime() >= idle[v.ID].until {
+				idle[v.ID] = idleness{r.idleProblem(ctx, v), r.Uptime() + idlePoll}
 			}
+			problem = idle[v.ID].problem
 		}
 		topics[topicRestore+v.Name()] = true
 		r.Health.Set(topicRestore+v.Name(), problem)
 	}
-	r.guests = guests
+	r.guests, r.idle = guests, idle
 	r.Health.ClearExcept(topicRestore, topics)
+}
+
+// idleProblem reports the volume of a guest of this host if no host uses it, so that its copy does not advance.
+func (r *Restores) idleProblem(ctx context.Context, v model.Volume) *alarm.Problem {
+	defined, _ := r.Deps.Definitions() // the monitor reports an unreadable definition
+	for _, dom := range defined {
+		uses := slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool {
+			at, _ := r.Deps.IsAt(d.Source, v.Name(), v.ID)
+			return at
+		})
+		if uses && r.Deps.Engine.Free(view.New(ctx), activation.Work{}, v, model.RoleWritable) == nil {
+			return alarm.RestoreIdle.Raise(alarm.About{Guest: dom.Name, Volume: v.Name(), Objects: []string{v.Name()}})
+		}
+	}
+	return nil
 }
 
 func (r *Restores) start(ctx context.Context, g *restore, v model.Volume) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
@@ -40,6 +41,8 @@ type Options struct {
 	Calendar policy.Calendar
 	Commands command.Submitter
 	Lookup   lookup.Lookup
+	// CheckDirectory returns why this host cannot use the directory of a policy.
+	CheckDirectory func(context.Context, api.BackupPolicy) error
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
 }
@@ -88,7 +91,7 @@ func (s *Scheduler) Wait() { s.workers.Wait() }
 func (s *Scheduler) Pass(ctx context.Context) time.Duration {
 	next, err := s.pass(ctx)
 	if ctx.Err() == nil {
-		s.Health.Set(topicPolicies, err)
+		s.Health.Set(topicPolicies, alarm.Policies.If(err, alarm.About{Name: "policies"}))
 	}
 	return max(time.Second, min(next, interval))
 }
@@ -108,7 +111,7 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 		next, unstored = contentionPause*time.Duration(64+int(spread(s.Host, now)[0]))/64, nil
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)
-	s.report(d.Status(runs, now))
+	s.report(d, d.Status(runs, now), s.slowGuests(ctx, cluster))
 	var ready []policy.Run
 	for _, r := range runs {
 		if r.Ready(now) {
@@ -153,8 +156,15 @@ func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func()
 	return stored, unknown
 }
 
-// PeerRoute takes the notices of other hosts.
-func (s *Scheduler) PeerRoute() api.PeerRoute {
+// PeerRoutes answers the other hosts.
+func (s *Scheduler) PeerRoutes() []api.PeerRoute {
+	return []api.PeerRoute{
+		s.noticeRoute(),
+		callProgress.Handle(func(ctx context.Context, _ string, _ api.None) (progress, error) { return s.progress(ctx), nil }),
+	}
+}
+
+func (s *Scheduler) noticeRoute() api.PeerRoute {
 	return policy.CallNotice.Handle(func(ctx context.Context, _ string, n policy.Notice) (none struct{}, _ error) {
 		if n.Changed {
 			_, _ = s.Store.Records.Engine.ManagedVolumes(ctx) // the record may be new; the pass reports a failure

@@ -3,7 +3,6 @@ package autobackup
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,34 +10,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 )
-
-const (
-	topicPolicies = "backup policies"
-	topicPolicy   = "backup policy "
-)
-
-// report publishes one problem for each policy, because a broken share affects all of its guests.
-func (s *Scheduler) report(status []api.BackupStatus) {
-	sortStatus(status)
-	affected, topics := map[string][]api.BackupStatus{}, map[string]bool{}
-	for _, g := range status {
-		if g.Problem != "" {
-			affected[g.Policy] = append(affected[g.Policy], g)
-		}
-	}
-	for name, guests := range affected {
-		first, more := guests[0], ""
-		if len(guests) > 1 {
-			more = fmt.Sprintf(" (%d guests are affected); see 'virtlvm backup status'", len(guests))
-		}
-		topics[topicPolicy+name] = true
-		s.Health.Set(topicPolicy+name, fmt.Errorf("backup policy %s, guest %s: %s: %s%s", name, first.Guest, first.State, first.Problem, more))
-	}
-	s.Health.ClearExcept(topicPolicy, topics)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.status = status
-}
 
 func sortStatus(all []api.BackupStatus) {
 	slices.SortFunc(all, func(a, b api.BackupStatus) int {

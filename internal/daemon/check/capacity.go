@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/disk/capacity"
 )
 
@@ -14,12 +15,12 @@ func checkCapacity(f *Facts) Result {
 	for _, c := range f.managed() {
 		switch g := c.Space; {
 		case c.Err != nil, f.VGs.Err != nil:
-		case g.Warning() == "":
+		case g.Problem() == nil:
 			fine = append(fine, fmt.Sprintf("%s: %s free, overcommit %.2f", c.VG.Name, api.FormatSize(g.Free), g.Overcommit()))
 		case g.Free == 0:
-			found.fail(capacity.Remedy, "%s (overcommit %.2f)", g.Warning(), g.Overcommit())
+			found.fail(alarm.SpaceRemedy, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		default:
-			found.warn(capacity.Remedy, "%s (overcommit %.2f)", g.Warning(), g.Overcommit())
+			found.warn(alarm.SpaceRemedy, "%s (overcommit %.2f)", g.Problem().Condition(), g.Overcommit())
 		}
 	}
 	if len(fine)+len(found.details) == 0 {
@@ -36,9 +37,9 @@ func checkMetadata(f *Facts) Result {
 		switch m := capacity.MetadataOf(c.VG.MetadataArea, c.VG.MetadataFree); {
 		case m.Limit == 0, f.VGs.Err != nil:
 		case m.Reserved():
-			found.fail(capacity.MetadataRemedy, "%s", m.Warning(c.VG.Name))
+			found.fail(alarm.MetadataRemedy, "%s", m.Problem(c.VG.Name).Condition())
 		case m.Low():
-			found.warn(capacity.MetadataRemedy, "%s", m.Warning(c.VG.Name))
+			found.warn(alarm.MetadataRemedy, "%s", m.Problem(c.VG.Name).Condition())
 		case bufferKiB > 0 && m.Used() > bufferKiB<<10/2:
 			found.warn("double global/io_memory_size in lvm.conf on every host", "the metadata of %s takes %s, and LVM can process only %s",
 				c.VG.Name, api.FormatSize(m.Used()), api.FormatSize(bufferKiB<<10))

@@ -1,27 +1,22 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
-)
-
-const (
-	unknownVG    = "volume group %s is named in virtlvm.toml but was not found on this host"
-	unknownVGFix = "correct or remove the name, or check the storage paths and the devices file or filter in lvm.conf"
+	"virtlvm/internal/base/alarm"
 )
 
 // ConfigProblems reports the volume groups that the configuration names and a status does
 // not list. It runs no program.
-func (c *Checker) ConfigProblems(status api.Status) []string {
+func (c *Checker) ConfigProblems(status api.Status) []*alarm.Problem {
 	if !status.Ready { // the volume groups have not been listed yet
 		return nil
 	}
-	var problems []string
+	var problems []*alarm.Problem
 	for _, name := range c.sources.Scope() {
 		if !slices.ContainsFunc(status.VGs, func(vg api.VG) bool { return vg.Name == name }) {
-			problems = append(problems, fmt.Sprintf(unknownVG, name)+"; "+unknownVGFix)
+			problems = append(problems, alarm.UnknownVG.Raise(alarm.About{VG: name}))
 		}
 	}
 	return problems

@@ -14,5 +14,5 @@ func TestConfigProblems(t *testing.T) {
 	assert.Empty(t, c.ConfigProblems(api.Status{}))
 	problems := c.ConfigProblems(api.Status{Ready: true, VGs: []api.VG{{Name: "vg_san"}}})
 	require.Len(t, problems, 1)
-	assert.Contains(t, problems[0], "vg_sna is named in virtlvm.toml")
+	assert.Contains(t, problems[0].Condition(), "vg_sna is named in virtlvm.toml")
 }

@@ -1,10 +1,16 @@
 package check
 
-import "context"
+import (
+	"context"
+
+	"virtlvm/internal/base/alarm"
+)
 
 func (s *Sources) gatherDiffering(ctx context.Context, f *Facts) {
 	if s.Differing != nil {
-		f.Differing = s.Differing(ctx)
+		for _, p := range s.Differing(ctx) {
+			f.Differing = append(f.Differing, alarm.Text(p.On(s.Host)))
+		}
 	}
 }
 

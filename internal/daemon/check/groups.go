@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/locking"
@@ -90,7 +91,7 @@ func checkManaged(f *Facts) Result {
 	}
 	for _, name := range f.Scope {
 		if !seen[name] {
-			found.warn(unknownVGFix, unknownVG, name)
+			found.warn(alarm.UnknownVG.Remedy, "volume group %s is named in virtlvm.toml but was not found on this host", name)
 		}
 	}
 	if len(names) == 0 && found.state == "" {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/libvirt/running"
@@ -182,10 +183,12 @@ func moreRows() []row {
 
 		{"virtlvm.daemon", "down", func(f *Facts) { f.Alone = true }, f, "guests cannot start on this host", "enable --now virtlvmd.service"},
 		{"virtlvm.daemon", "first look", func(f *Facts) { f.Status.Ready = false }, w, "still starting up", ""},
-		{"virtlvm.problems", "some", func(f *Facts) { f.Status.Problems = []string{"x is odd"} }, w, "x is odd", "virtlvm status"},
+		{"virtlvm.problems", "some", func(f *Facts) {
+			alarm.AddProblems(&f.Status, alarm.Locks.Raise(alarm.About{Detail: "x is odd"}).On("kvm-a"))
+		}, w, "x is odd", "virtlvm status"},
 		{"virtlvm.problems", "an alarm", func(f *Facts) {
-			f.Status.Problems = []string{"x is odd", "ALARM: running guest vm1 is not fully protected"}
-		}, f, "ALARM", ""},
+			alarm.AddProblems(&f.Status, alarm.Unprotected.Raise(alarm.About{Guest: "vm1"}).On("kvm-a"))
+		}, f, "not fully protected", ""},
 		{"virtlvm.problems", "no daemon", func(f *Facts) { f.Alone = true }, s, "", ""},
 		{"virtlvm.boot", "needs unmasking", func(f *Facts) { f.Units.Value["sanlock.service"] = Unit{Loaded: true, Enabled: "masked"} }, f, "sanlock.service is masked", "unmask sanlock.service"},
 		{"virtlvm.boot", "disabled", unit("virtlvmd.service", func(u *Unit) { u.Enabled = "disabled" }), f, "virtlvmd.service is disabled", "systemctl enable"},

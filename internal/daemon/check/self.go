@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 )
 
 func checkDaemon(f *Facts) Result {
@@ -25,11 +25,11 @@ func checkDaemon(f *Facts) Result {
 
 func checkProblems(f *Facts) Result {
 	var found findings
-	for _, p := range f.Status.Problems {
-		if strings.HasPrefix(p, "ALARM") {
-			found.fail("see 'virtlvm status'", "%s", p)
+	for _, a := range f.Status.Alarms {
+		if alarm.IsUnsafe(a) {
+			found.fail("see 'virtlvm status'", "%s", alarm.Line(a))
 		} else {
-			found.warn("see 'virtlvm status'", "%s", p)
+			found.warn("see 'virtlvm status'", "%s", alarm.Line(a))
 		}
 	}
 	return found.result("")

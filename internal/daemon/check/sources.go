@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/placement"
@@ -112,7 +113,7 @@ type Sources struct {
 	BreakGlass func() string
 	Spool      func() api.SpoolSummary
 	// Differing describes the guests whose disks differ between hosts. It is optional.
-	Differing func(context.Context) []string
+	Differing func(context.Context) []*alarm.Problem
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
 	Untuned   func(context.Context) []string
 	Transport func(at time.Time) error

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/daemon/autobackup"
 )
@@ -17,6 +18,10 @@ func (n *Node) RenewBackups() {
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
 		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests,
+		CheckDirectory: func(ctx context.Context, p api.BackupPolicy) error {
+			_, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
+			return err
+		},
 	}))
 }
 

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,10 +11,10 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/server"
-	"virtlvm/internal/engine/message"
 )
 
 const (
@@ -29,11 +28,11 @@ type definitionSurvey struct {
 	flight singleflight.Group
 
 	mu       sync.Mutex
-	problems []string
+	problems []*alarm.Problem
 	at       time.Time
 }
 
-func (s *definitionSurvey) latest() (problems []string, fresh bool) {
+func (s *definitionSurvey) latest() (problems []*alarm.Problem, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.problems, time.Since(s.at) < surveyMaxAge
@@ -41,7 +40,7 @@ func (s *definitionSurvey) latest() (problems []string, fresh bool) {
 
 // DifferingDefinitions describes the guests whose disks differ between hosts. If ctx ends first, it returns the previous
 // result, and the survey continues for the next caller.
-func (n *Node) DifferingDefinitions(ctx context.Context) []string {
+func (n *Node) DifferingDefinitions(ctx context.Context) []*alarm.Problem {
 	s := &n.survey
 	if problems, fresh := s.latest(); fresh {
 		return problems
@@ -72,13 +71,13 @@ func (e surveyingEngine) Status(ctx context.Context) api.Status {
 	status := e.Engine.Status(ctx)
 	changes := e.n.Deps().Local().DiskChanges()
 	for _, guest := range slices.Sorted(maps.Keys(changes)) {
-		status.Problems = append(status.Problems, fmt.Sprintf("the disks of guest %s change at its next start: %s; align them with 'virtlvm guest attach' or 'virtlvm guest detach'",
-			message.Quote(guest), strings.Join(changes[guest], "; ")))
+		about := alarm.About{Guest: guest, Detail: strings.Join(changes[guest], "; ")}
+		alarm.AddProblems(&status, alarm.DisksChange.Raise(about).On(status.Host))
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	if status.Ready && !server.FromPeer(ctx) { // a host that asks all others has its own survey
-		status.Problems = append(status.Problems, e.n.DifferingDefinitions(ctx)...)
+		alarm.AddProblems(&status, alarm.Render(status.Host, e.n.DifferingDefinitions(ctx)...)...)
 	}
 	return status
 }

@@ -37,10 +37,10 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 	}
 	return slices.Concat(
 		n.Engine.PeerRoutes(), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
-		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(),
+		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
-			n.crashes().PeerRoute(), n.Backups().PeerRoute(),
+			n.crashes().PeerRoute(),
 		},
 	)
 }

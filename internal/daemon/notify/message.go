@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 )
 
 // Types of a Message.
@@ -57,7 +57,7 @@ func Describe(eventType string, a api.Alarm) string {
 	if eventType == Cleared {
 		return "CLEARED" + where + ": " + a.Title
 	}
-	return strings.ToUpper(a.Severity) + where + ": " + summary.Text(a)
+	return strings.ToUpper(a.Severity) + where + ": " + alarm.Text(a)
 }
 
 // Subject summarizes a message in one line, by its most urgent event.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/summary"
+	"virtlvm/internal/base/alarm"
 )
 
 // Checker validates the configuration of hosts.
@@ -14,7 +14,7 @@ type Checker interface {
 	CheckFor(ctx context.Context, peer string) (api.CheckReport, error)
 	Cluster(context.Context) ([]api.CheckReport, error)
 	Fix(ctx context.Context, id, by string) (api.Command, error)
-	ConfigProblems(api.Status) []string
+	ConfigProblems(api.Status) []*alarm.Problem
 }
 
 // checkRoutes require write access, because a check runs many programs and contacts peers as root.
@@ -26,7 +26,7 @@ func (s *Server) checkRoutes() []route {
 		{"GET " + api.RouteCheck, AccessWrite, s.check},
 		{"GET " + api.RouteCheckAlarms, AccessWrite, func(r *http.Request) (any, error) {
 			reports, err := s.Checker.Cluster(r.Context())
-			return summary.Merge(summary.OfChecks(reports)), err
+			return alarm.Merge(alarm.OfChecks(reports)), err
 		}},
 		{"POST " + api.RouteRepair, AccessWrite, s.fix},
 		{"GET " + api.RoutePeerCheck, AccessPeer, func(r *http.Request) (any, error) {

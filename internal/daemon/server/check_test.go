@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 )
 
 // fakeChecker notes what it is asked.
@@ -99,11 +101,13 @@ func TestCheckRoutes(t *testing.T) {
 	assert.Equal(t, "for kvm-b", f.asked[3])
 }
 
-func (*fakeChecker) ConfigProblems(api.Status) []string { return []string{"vg_sna was not found"} }
+func (*fakeChecker) ConfigProblems(api.Status) []*alarm.Problem {
+	return []*alarm.Problem{alarm.UnknownVG.Raise(alarm.About{VG: "vg_sna"})}
+}
 
 func TestStatusHasConfigProblems(t *testing.T) {
 	s := New(Options{Engine: &fakeEngine{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}, Spool: func() api.SpoolSummary { return api.SpoolSummary{} }})
 	status, err := s.status(&http.Request{})
 	require.NoError(t, err)
-	assert.Contains(t, status.(api.Status).Problems, "vg_sna was not found")
+	assert.Contains(t, fmt.Sprint(status.(api.Status).Problems), "vg_sna is named in virtlvm.toml")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 )
 
 // Commands manages background commands and lists the journal.
@@ -18,7 +19,7 @@ type Commands interface {
 	List(context.Context, api.CommandFilter) ([]api.Command, error)
 	AwaitEnd(ctx context.Context, id int64)
 	View(ctx context.Context, id int64, fresh bool) (api.Command, error)
-	Summary(context.Context) (summary api.CommandSummary, problems []string, err error)
+	Summary(context.Context) (summary api.CommandSummary, problems []*alarm.Problem, err error)
 
 	Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error)
 	Preview(ctx context.Context, req api.CommandRequest) (api.CommandPlan, error)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 )
 
 type fakeCommands struct {
@@ -38,8 +39,8 @@ func (*fakeCommands) View(_ context.Context, id int64, fresh bool) (api.Command,
 	return api.Command{ID: id, Why: map[bool]string{true: "asked"}[fresh]}, nil
 }
 
-func (*fakeCommands) Summary(context.Context) (api.CommandSummary, []string, error) {
-	return api.CommandSummary{Skipped: 1}, []string{"command 12 needs you"}, nil
+func (*fakeCommands) Summary(context.Context) (api.CommandSummary, []*alarm.Problem, error) {
+	return api.CommandSummary{Skipped: 1}, []*alarm.Problem{alarm.CommandUnresolved.Raise(alarm.About{Name: "12"})}, nil
 }
 
 func (*fakeCommands) Request(_ context.Context, req api.CommandRequest, by string) (api.Command, error) {

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/docs"
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/summary"
 )
 
@@ -26,11 +27,11 @@ func (s *Server) CompleteStatus(ctx context.Context, st api.Status) api.Status {
 	if err != nil { // Status.Database reports the cause
 		s.Log.Debug("cannot count the commands", "err", err)
 	}
-	st.Commands, st.Problems = counts, append(st.Problems, problems...)
-	if s.Checker != nil {
-		st.Problems = append(st.Problems, s.Checker.ConfigProblems(st)...)
+	if st.Commands = counts; s.Checker != nil {
+		problems = append(problems, s.Checker.ConfigProblems(st)...)
 	}
-	st.Alarms = summary.OfStatus(st)
+	alarm.AddProblems(&st, alarm.Render(st.Host, problems...)...)
+	st.Alarms = append(alarm.OfFields(st), st.Alarms...)
 	return st
 }
 

@@ -158,7 +158,7 @@ func TestRoutes(t *testing.T) {
 		{"POST", "/v1/commands/x/resolve", `{}`, 400, "is not a command id"},
 		{"GET", "/v1/events", "", 200, `[]`},
 		{"GET", "/v1/events?after=x", "", 400, "is not a number"},
-		{"GET", "/v1/status", "", 200, `"problems":["command 12 needs you"]`},
+		{"GET", "/v1/status", "", 200, `"problems":["the outcome of command 12 could not be determined;`},
 		{"GET", "/v1/commands/x", "", 400, "is not a command id"},
 		{"GET", "/v1/commands/-1", "", 400, "is not a command id"},
 		{"GET", "/v1/commands?limit=many", "", 400, "is not a number"},

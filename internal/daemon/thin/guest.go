@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/growth"
 	"virtlvm/internal/libvirt/domain"
@@ -195,11 +196,11 @@ func (g *guest) report() {
 		g.Health.Set(g.topic(), nil)
 		return
 	}
-	state := "is running out of space"
+	t := alarm.LowSpace
 	if g.current().pausedByError() {
-		state = "is paused until there is space"
+		t = alarm.NoSpace
 	}
-	g.Health.Set(g.topic(), fmt.Errorf("ALARM: guest %s %s: %s", g.Name, state, strings.Join(causes, "; ")))
+	g.Health.Set(g.topic(), t.Raise(alarm.About{Guest: g.Name, UUID: g.UUID, Name: fmt.Sprint(g.PID), Detail: strings.Join(causes, "; ")}))
 }
 
 func (g *guest) logOnce(err error) {

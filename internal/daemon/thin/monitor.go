@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
@@ -35,7 +36,7 @@ type Volumes interface {
 
 // Health is implemented by health.Board.
 type Health interface {
-	Set(topic string, err error)
+	Set(topic string, problems ...*alarm.Problem)
 	Event(kind, subject, text string)
 }
 

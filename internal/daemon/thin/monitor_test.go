@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
@@ -116,10 +117,11 @@ func (h *host) Extend(_ context.Context, v model.Volume, size int64) (int64, err
 	return size, h.refusal
 }
 
-func (h *host) Set(_ string, err error) {
+func (h *host) Set(_ string, problems ...*alarm.Problem) {
 	defer h.lock()()
-	if h.alarm = ""; err != nil {
-		h.alarm = err.Error()
+	h.alarm = ""
+	for _, a := range alarm.Render("kvm-a", problems...) {
+		h.alarm = alarm.Line(a)
 	}
 }
 

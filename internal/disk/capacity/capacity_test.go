@@ -24,7 +24,7 @@ func TestReserveAndWarning(t *testing.T) {
 		g := Group{Policy: Policy{ReservePercent: 5, WarnPercent: 80}, Size: 1000, Free: tt.free}
 		g.Add(model.Volume{Size: 100, Tags: tt.tags})
 		assert.Equal(t, tt.available, g.Available(), name)
-		assert.Equal(t, tt.warns, g.Warning() != "", name)
+		assert.Equal(t, tt.warns, g.Problem() != nil, name)
 		assert.Equal(t, tt.available < tt.free, g.CheckReserve(tt.free) != nil, name)
 		assert.NoError(t, g.CheckReserve(tt.available), name)
 	}

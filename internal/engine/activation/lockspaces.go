@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
@@ -100,14 +101,14 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 		return
 	}
 	ls.Scope.SetVGs(vgs)
-	ls.Health.Set("membership", ls.Scope.CheckMember())
+	ls.Health.Set("membership", alarm.Removed.If(ls.Scope.CheckMember(), alarm.About{}))
 	inScope := map[string]bool{}
 	for _, vg := range vgs {
 		inScope[vg.Name] = ls.Settings().Scope(vg.Name)
 	}
 	ls.Health.PruneVGs(inScope)
 	now, err := ls.Observer.Observe(ctx)
-	ls.Health.Set("locks", err)
+	ls.Health.Set("locks", alarm.Locks.If(err, alarm.About{}))
 	if err != nil {
 		return
 	}
@@ -125,7 +126,7 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 			ls.Health.SetVG(vg.Name, now.Usable(vg.Name))
 		}
 	}
-	ls.Health.Set("lvmlockd", lockd)
+	ls.Health.Set("lvmlockd", alarm.Locks.If(lockd, alarm.About{}))
 	ls.Cluster.CheckHostNames(ctx)
 }
 

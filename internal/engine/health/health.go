@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 )
@@ -21,8 +22,8 @@ type Board struct {
 	env *env.Env
 
 	mu       sync.Mutex
-	problems map[string]string // by topic
-	vgs      map[string]string // why a VG is unusable
+	problems map[string][]api.Alarm // by topic
+	vgs      map[string]string      // why a VG is unusable
 	volumes  map[model.VolumeID]Volume
 	events   []api.Incident // newest first
 	nextPass time.Time
@@ -33,25 +34,21 @@ type Board struct {
 // NewBoard returns an empty board.
 func NewBoard(e *env.Env) *Board {
 	return &Board{
-		env: e, problems: map[string]string{}, vgs: map[string]string{}, volumes: map[model.VolumeID]Volume{},
+		env: e, problems: map[string][]api.Alarm{}, vgs: map[string]string{}, volumes: map[model.VolumeID]Volume{},
 		passes: map[string]int{}, changes: map[Change]int{},
 	}
 }
 
-func (b *Board) set(in map[string]string, key string, err error) (before, after string) {
+// Set replaces the problems of a topic. Those that are nil are omitted. Changes are logged.
+func (b *Board) Set(topic string, problems ...*alarm.Problem) {
+	alarms := alarm.Render(b.env.Host, problems...)
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	before = in[key]
-	delete(in, key)
-	if err != nil {
-		in[key] = api.OneLine(err.Error())
+	before := text(b.problems[topic])
+	if b.problems[topic] = alarms; len(alarms) == 0 {
+		delete(b.problems, topic)
 	}
-	return before, in[key]
-}
-
-// Set records the problem of a topic, or clears it if err is nil. Changes are logged.
-func (b *Board) Set(topic string, err error) {
-	switch before, after := b.set(b.problems, topic, err); after {
+	b.mu.Unlock()
+	switch after := text(alarms); after {
 	case before:
 	case "":
 		b.env.Log.Info("problem resolved", "topic", topic)
@@ -59,6 +56,16 @@ func (b *Board) Set(topic string, err error) {
 		b.env.Log.Warn("problem", "topic", topic, "problem", after)
 	}
 }
+
+func lines(alarms []api.Alarm) []string {
+	all := []string{}
+	for _, a := range alarms {
+		all = append(all, alarm.Line(a))
+	}
+	return all
+}
+
+func text(alarms []api.Alarm) string { return strings.Join(lines(alarms), "; ") }
 
 // ClearExcept clears the topics with a prefix, except those in keep.
 func (b *Board) ClearExcept(prefix string, keep map[string]bool) {
@@ -73,7 +80,13 @@ func (b *Board) ClearExcept(prefix string, keep map[string]bool) {
 }
 
 // SetVG records why a VG is unusable, or clears that if err is nil.
-func (b *Board) SetVG(vg string, err error) { b.set(b.vgs, vg, err) }
+func (b *Board) SetVG(vg string, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if delete(b.vgs, vg); err != nil {
+		b.vgs[vg] = api.OneLine(err.Error())
+	}
+}
 
 // PruneVGs clears the problems of the VGs that are not in keep.
 func (b *Board) PruneVGs(keep map[string]bool) {
@@ -82,31 +95,27 @@ func (b *Board) PruneVGs(keep map[string]bool) {
 	maps.DeleteFunc(b.vgs, func(vg, _ string) bool { return !keep[vg] })
 }
 
-// Problem returns the problem of a topic, if any.
+// Problem describes the problems of a topic, if any.
 func (b *Board) Problem(topic string) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.problems[topic]
+	return text(b.problems[topic])
 }
 
-// Problems returns the problems of the host, followed by those of its VGs.
-func (b *Board) Problems() []string {
-	all, _ := b.ProblemsWithTopics()
-	return all
-}
+// Problems describes the result of Alarms.
+func (b *Board) Problems() []string { return lines(b.Alarms()) }
 
-// ProblemsWithTopics is Problems, and also returns the topic of each text.
-func (b *Board) ProblemsWithTopics() (all []string, topics map[string]string) {
+// Alarms returns the problems of the host, followed by those of its VGs.
+func (b *Board) Alarms() (all []api.Alarm) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all, topics = []string{}, map[string]string{}
 	for _, topic := range slices.Sorted(maps.Keys(b.problems)) {
-		all, topics[b.problems[topic]] = append(all, b.problems[topic]), topic
+		all = append(all, b.problems[topic]...)
 	}
 	for _, vg := range slices.Sorted(maps.Keys(b.vgs)) {
-		all, topics[b.vgs[vg]] = append(all, b.vgs[vg]), "volume groups"
+		all = append(all, alarm.Unusable.Raise(alarm.About{VG: vg, Detail: b.vgs[vg]}).On(b.env.Host))
 	}
-	return all, topics
+	return all
 }
 
 // Event records something that virtlvm observed but did not cause.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/enginetest"
 )
@@ -18,13 +19,13 @@ func TestProblemsAreClearedByTopic(t *testing.T) {
 	b := NewBoard(enginetest.NewHost().Env)
 	b.SetVG("a", errors.New("stuck"))
 	for _, topic := range []string{"guest b", "guest a", "database"} {
-		b.Set(topic, errors.New(topic))
+		b.Set(topic, alarm.Locks.Raise(alarm.About{Detail: topic, Remedy: "r"}))
 	}
 	b.ClearExcept("guest ", map[string]bool{"guest b": true})
-	assert.Equal(t, []string{"database", "guest b", "stuck"}, b.Problems())
+	assert.Equal(t, []string{"locks: database; r", "locks: guest b; r", b.env.Host + " cannot use volume group a: stuck"}, b.Problems())
 	b.PruneVGs(nil)
 	b.Set("database", nil)
-	assert.Equal(t, []string{"guest b"}, b.Problems())
+	assert.Equal(t, []string{"locks: guest b; r"}, b.Problems())
 }
 
 func TestPendingVolumeKeepsItsStartTime(t *testing.T) {

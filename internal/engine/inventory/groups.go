@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/executor"
@@ -44,7 +45,7 @@ func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
 		return nil, hung
 	}
 	all, err := ct.LVM.VGs(ctx)
-	ct.Health.Set("volume groups", err)
+	ct.Health.Set("volume groups", alarm.Unlisted.If(err, alarm.About{}))
 	timeout, _ := errors.AsType[*run.TimeoutError](err)
 	ct.setHungListing(timeout)
 	if !withoutGlobalLock(err) {

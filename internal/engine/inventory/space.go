@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/executor"
@@ -83,7 +84,7 @@ func (ct *Catalog) CheckMetadata(ctx context.Context, vg string) error {
 	all, err := ct.Groups(ctx)
 	for _, g := range all {
 		if g.Name == vg && metadataOf(g).Reserved() {
-			return api.NewError(api.KindBadRequest, metadataOf(g).Warning(vg)+"; "+capacity.MetadataRemedy)
+			return api.NewError(api.KindBadRequest, metadataOf(g).Problem(vg).Condition()+"; "+alarm.MetadataRemedy)
 		}
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
@@ -116,7 +117,7 @@ func (gu *Guard) Flush(ctx context.Context, owner string) error {
 			return nil
 		}
 		err := gu.tagAll(ctx, gu.changes(owner, live))
-		if gu.Health.Set("layers of "+owner, err); err == nil {
+		if gu.Health.Set("layers of "+owner, alarm.Layers.If(err, alarm.About{UUID: owner, Name: owner})); err == nil {
 			gu.mu.Lock()
 			delete(gu.pending, owner)
 			gu.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -68,6 +69,19 @@ func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, 
 	ad.Health.ClearExcept("guest ", running)
 }
 
+// unprotectedError is why a running guest lacks a lock that it needs.
+type unprotectedError struct{ error }
+
+func (e unprotectedError) Unwrap() error { return e.error }
+
+func (ad *Adopter) report(g running.Guest, err error) {
+	t := alarm.Unadopted
+	if _, unprotected := errors.AsType[unprotectedError](err); unprotected {
+		t = alarm.Unprotected
+	}
+	ad.Health.Set("guest "+g.Name, t.If(err, alarm.About{Guest: g.Name}))
+}
+
 // due returns the status of a guest and whether it needs adoption.
 func (ad *Adopter) due(g running.Guest, always bool) (Document, bool) {
 	if g.Alive != running.Alive {
@@ -75,7 +89,7 @@ func (ad *Adopter) due(g running.Guest, always bool) (Document, bool) {
 	}
 	doc, err := ad.Tracker.ReadStatus(g)
 	if err != nil {
-		ad.Health.Set("guest "+g.Name, err)
+		ad.report(g, err)
 		return doc, false
 	}
 	r := ad.Tracker.guest(g.UUID)
@@ -115,7 +129,7 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
 			ad.Signals.Kick()
 			continue
 		}
-		ad.Health.Set("guest "+g.Name, err)
+		ad.report(g, err)
 		ad.Tracker.update(uuid, func(r *guestRecord) {
 			if r.recheck = false; err == nil {
 				r.adopted = &doc.key
@@ -200,7 +214,7 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, 
 		ad.Signals.Kick()
 	}
 	if failed != nil {
-		return fmt.Errorf("ALARM: running guest %s is not fully protected: %w", message.Quote(g.Name), failed)
+		return unprotectedError{failed}
 	}
 	return nil
 }

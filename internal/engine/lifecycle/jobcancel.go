@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
@@ -30,7 +31,8 @@ func (jg *JobGuard) cancelJob(ctx context.Context, g running.Guest, job domain.J
 	summary := fmt.Sprintf("the %s of guest %s wrote to %s without exclusive access: %s", job, message.Quote(g.Name), volume, reason)
 	topic := "job " + g.UUID + " " + volume
 	report := func(outcome string) {
-		jg.Health.Set(topic, fmt.Errorf("ALARM: %s; %s; verify %s and every image that depends on it", summary, outcome, volume))
+		about := alarm.About{Guest: g.Name, UUID: g.UUID, Volume: volume, Name: fmt.Sprint(job), Detail: reason + "; " + outcome}
+		jg.Health.Set(topic, alarm.UnsafeJob.Raise(about))
 	}
 	if jg.jobs.raise(topic, jg.Now()) {
 		jg.Health.Event(api.EventUnsafeJob, volume, summary)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -118,7 +119,7 @@ func (tr *Tracker) Snapshot() (Snapshot, error) {
 		sequence = tr.sequence
 	})
 	snap, err := tr.Guests.Observe()
-	tr.Health.Set("guests", err)
+	tr.Health.Set("guests", alarm.Unobserved.If(err, alarm.About{}))
 	return Snapshot{snap, sequence}, err
 }
 

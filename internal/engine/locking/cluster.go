@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
@@ -150,7 +151,7 @@ func generatedName(name string) bool {
 // CheckHostNames reports hosts that cannot be distinguished. Read errors are reported elsewhere.
 func (cl *Cluster) CheckHostNames(ctx context.Context) {
 	byVG, _ := cl.lockspaces(ctx)
-	cl.Health.Set("host names", ambiguousHosts(byVG, cl.Host))
+	cl.Health.Set("host names", alarm.HostNames.If(ambiguousHosts(byVG, cl.Host), alarm.About{Name: "hosts"}))
 }
 
 // ambiguousHosts returns an error for duplicate host names or IDs, which prevent contacting a holder.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -15,7 +16,6 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/journal"
 )
 
@@ -98,16 +98,16 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 }
 
 // failedPostCopy reports a post-copy migration that has broken off. libvirt keeps its job until somebody decides.
-func (mo *Monitor) failedPostCopy(h model.Hold) error {
+func (mo *Monitor) failedPostCopy(h model.Hold) *alarm.Problem {
 	if snap, _ := mo.Guests.Observe(); snap.ByUUID[h.Owner].Reason != "post-copy failed" {
 		return nil
 	}
-	return fmt.Errorf("the post-copy migration of guest %s to %s has failed; if the guest still exists there, repeat 'virsh migrate' with --postcopy-resume, otherwise run 'virsh destroy %[1]s' on %[3]s and start it again", message.Quote(h.Guest), h.Grant.Peer, mo.Host)
+	return alarm.PostCopyFailed.Raise(alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer})
 }
 
 // abortIfDestinationFailed aborts a migration to a dead host. libvirt would keep the volumes shared until TCP times out
 // after about 15 minutes. It returns the problem to report.
-func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) error {
+func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) *alarm.Problem {
 	if mo.Now().Sub(time.UnixMilli(h.Since)) < time.Minute || !mo.Cluster.Off(ctx, h.Grant.Peer) {
 		return nil // sanlock takes longer to declare a host dead
 	}
@@ -119,11 +119,12 @@ func (mo *Monitor) abortIfDestinationFailed(ctx context.Context, h model.Hold) e
 	if g := snap.ByUUID[h.Owner]; err != nil || g.State != "running" || !handoff.Granted(h.Grant, g.Job) {
 		return nil
 	}
-	dead := fmt.Sprintf("destination host %s failed during the migration of guest %s", h.Grant.Peer, message.Quote(h.Guest))
+	about := alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer, Detail: "the migration is being aborted"}
 	if err := mo.abortJob(ctx, h); err != nil {
-		return fmt.Errorf("%s, and libvirt could not abort the migration (%w); run 'virsh domjobabort %s' on %s", dead, err, h.Guest, mo.Host)
+		about.Detail = fmt.Sprintf("libvirt could not abort the migration (%v)", err)
+		about.Remedy = fmt.Sprintf("run 'virsh domjobabort %s' on %s", h.Guest, mo.Host)
 	}
-	return fmt.Errorf("%s; the migration is being aborted", dead)
+	return alarm.DestinationFailed.Raise(about)
 }
 
 // abortJob aborts a migration through libvirt and journals the call.

@@ -3,15 +3,14 @@ package migration
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/lifecycle"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -41,7 +40,7 @@ func (mo *Monitor) checkSplitBrain(ctx context.Context) {
 		topic := topicSplitBrain + p.uuid + " " + p.host
 		found[topic] = true
 		all.Go(func() {
-			mo.Health.Set(topic, mo.splitBrainError(mo.Branch(ctx, topic), p.uuid, p.guest, p.host, since))
+			mo.Health.Set(topic, mo.splitBrain(mo.Branch(ctx, topic), p.uuid, p.guest, p.host, since))
 		})
 	}
 	all.Wait()
@@ -54,18 +53,20 @@ func (mo *Monitor) guestRuns(uuid string) bool {
 	return err == nil && g.Alive == running.Alive && g.State == "running"
 }
 
-// splitBrainError returns the problem to report if a local guest also runs, or may run, on host.
-func (mo *Monitor) splitBrainError(ctx context.Context, uuid, guest, host string, since time.Time) error {
+// splitBrain returns the problem to report if a local guest also runs, or may run, on host.
+func (mo *Monitor) splitBrain(ctx context.Context, uuid, guest, host string, since time.Time) *alarm.Problem {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	there, err := api.CallGuest.Do(ctx, mo.Remote, host, api.GuestQuery{UUID: uuid})
+	about := alarm.About{Guest: guest, UUID: uuid, Peer: host}
 	switch {
 	case err == nil && there.Runs && mo.isolated(ctx, uuid):
-		return fmt.Errorf("guest %s is running on %s, and its stale source domain on this host was resumed; the stale domain is isolated from its volumes and cannot write: run 'virsh destroy %s' on %s", message.Quote(guest), host, message.Quote(guest), mo.Host)
+		about.Detail = "the stale domain is isolated from its volumes and cannot write"
+		return alarm.ResumedSource.Raise(about)
 	case err == nil && there.Runs:
-		return fmt.Errorf("ALARM: guest %s is running on both this host and %s, and both write to its volumes; run 'virsh destroy %s' on one of the hosts immediately, then check its file systems", message.Quote(guest), host, message.Quote(guest))
+		return alarm.SplitBrain.Raise(about)
 	case err != nil && mo.Now().Sub(since) > lifecycle.StartGrace && !errors.Is(err, executor.ErrNoPeers):
-		return fmt.Errorf("cannot determine whether guest %s is also running on %s, which shares its volumes: %w", message.Quote(guest), host, err)
+		return alarm.MaybeTwice.If(err, about)
 	}
 	return nil
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
-	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -28,7 +28,8 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		mo.Health.Set(topic, cmp.Or(postCopy, aborted))
 		return
 	}
-	guest, peer, attempt := message.Quote(h.Guest), h.Grant.Peer, mo.History.AttemptOf(uuid)
+	peer, attempt := h.Grant.Peer, mo.History.AttemptOf(uuid)
+	about := alarm.About{Guest: h.Guest, UUID: uuid, Peer: peer}
 	failure := mo.fence(ctx, uuid) // a copy that is known to be stale does not wait for the query
 	there, err := mo.askDestination(ctx, peer, uuid, attempt)
 	if !mo.Holds.Unchanged(h) {
@@ -41,15 +42,15 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		}
 		mo.reportStale(ctx, h, peer, there, failure)
 	case err != nil:
-		mo.Health.Set(topic, fmt.Errorf("guest %s is paused on this host after a migration to %s, which cannot be queried; check where the guest is running before you resume it (%w)", guest, peer, err))
+		mo.Health.Set(topic, alarm.DestinationUnknown.If(err, about))
 	case there.Present:
-		mo.Health.Set(topic, fmt.Errorf("guest %s is paused on both this host and %s; determine which instance is current before you resume one", guest, peer))
+		mo.Health.Set(topic, alarm.PausedTwice.Raise(about))
 	case there.Ran == api.RanNever:
 		mo.Health.Set(topic, nil)
 		mo.Acquirer.Reclaim(ctx, uuid)
 		mo.Signals.Kick()
 	default:
-		mo.Health.Set(topic, fmt.Errorf("guest %s is paused on this host after a migration to %s and may have run there since; if it has, run 'virsh destroy %s' on %s and start it again, otherwise run 'virsh resume %s'", guest, peer, guest, mo.Host, guest))
+		mo.Health.Set(topic, alarm.MayHaveRun.Raise(about))
 	}
 }
 
@@ -103,23 +104,22 @@ func (mo *Monitor) markStale(ctx context.Context, asked model.Hold, peer, attemp
 
 // reportStale records and reports a stale source domain. failure is the result of fencing it.
 func (mo *Monitor) reportStale(ctx context.Context, h model.Hold, peer string, there api.GuestAnswer, failure error) {
-	guest := message.Quote(h.Guest)
-	text, and := fmt.Sprintf("guest %s was taken over by %s; its source domain on this host is stale", guest, peer), " and"
+	text := "the guest was taken over by " + peer
 	switch {
 	case there.Runs:
-		text, and = fmt.Sprintf("guest %s is running on %s, and this host has a paused stale source domain", guest, peer), ","
+		text = "the guest is running on " + peer
 	case there.State != "" && !there.Present:
-		text = fmt.Sprintf("guest %s ran on %s and is no longer running there; its source domain on this host is stale", guest, peer)
+		text = "the guest ran on " + peer + " and is no longer running there"
 	}
 	mo.History.AddStep(ctx, h.Owner, model.StepLeftOver, peer+" has taken over")
 	switch {
 	case failure != nil:
-		text = fmt.Sprintf("guest %s was taken over by %s, and this host has a stale source domain that %v", guest, peer, failure)
+		text += fmt.Sprintf(", and the stale domain %v", failure)
 	case mo.isolated(ctx, h.Owner):
 		mo.History.AddStep(ctx, h.Owner, model.StepIsolated, "isolated from its volumes")
-		text += and + " isolated from its volumes"
+		text += ", and the stale domain is isolated from its volumes"
 	}
-	mo.Health.Set(topicStaleSource+h.Owner, fmt.Errorf("%s: run 'virsh destroy %s' on %s, never 'virsh resume'", text, guest, mo.Host))
+	mo.Health.Set(topicStaleSource+h.Owner, alarm.StaleSource.Raise(alarm.About{Guest: h.Guest, UUID: h.Owner, Detail: text}))
 }
 
 // mayBeStale reports whether a guest is known to be stale, or is paused here although the migration of its hold has

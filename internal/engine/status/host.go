@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -61,7 +62,7 @@ func (rp *Reporter) Status(ctx context.Context) api.Status {
 func (rp *Reporter) StatusWithoutEvents(ctx context.Context) api.Status {
 	s := api.Status{
 		Host: rp.Host, BootID: rp.BootID, Started: rp.Started, Ready: rp.Signals.Ready(), BreakGlass: rp.Settings().BreakGlass(),
-		Database: "ok", Lockd: "ok", VGs: []api.VG{},
+		Database: "ok", Lockd: "ok", VGs: []api.VG{}, Problems: []string{},
 	}
 	if err := rp.Journal.Health(ctx); err != nil {
 		s.Database = api.OneLine(err.Error())
@@ -85,8 +86,7 @@ func (rp *Reporter) StatusWithoutEvents(ctx context.Context) api.Status {
 	for _, vg := range rp.Scope.VGs() {
 		s.VGs = append(s.VGs, rp.vgView(vg, now, observeErr))
 	}
-	s.Problems, s.Topics = rp.Health.ProblemsWithTopics()
-	s.Problems = append(s.Problems, rp.SpaceWarnings()...)
+	alarm.AddProblems(&s, append(rp.Health.Alarms(), rp.SpaceAlarms()...)...)
 	return s
 }
 

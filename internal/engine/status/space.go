@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
@@ -21,15 +22,10 @@ func (rp *Reporter) Spaces() (all []capacity.Group) {
 	return all
 }
 
-// SpaceWarnings describes the VGs that are low on space, without any I/O.
-func (rp *Reporter) SpaceWarnings() (all []string) {
+// SpaceAlarms reports the VGs that are low on space, without any I/O.
+func (rp *Reporter) SpaceAlarms() (all []api.Alarm) {
 	for _, g := range rp.Spaces() {
-		if text := g.Warning(); text != "" {
-			all = append(all, text+"; "+capacity.Remedy)
-		}
-		if text := g.Metadata.Warning(g.Name); text != "" {
-			all = append(all, text+"; "+capacity.MetadataRemedy)
-		}
+		all = append(all, alarm.Render(rp.Host, g.Problem(), g.Metadata.Problem(g.Name))...)
 	}
 	return all
 }

@@ -1,0 +1,141 @@
+package alarm
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+)
+
+// These are the keys of release 0.2.0, which silences refer to.
+func TestReleasedKeys(t *testing.T) {
+	about := About{Guest: "my vm/\x1b", UUID: "1b2c", VG: "vg", Volume: "vg/lv", Peer: "b", Name: "7"}
+	for want, types := range map[string][]*Type{
+		"host/a":                            {HostDown, HostFailing, HostWithoutLease, HostUnreachable},
+		"status/a":                          {Undetermined},
+		"storage/a":                         {Unlisted, Unusable, Stuck, NoVG, VGLost, RenewalFailed, Lockspaces},
+		"backup/7":                          {BackupFailed, BackupOverdue, BackupSlow, BackupDamaged},
+		"restart/my%20vm%2F%1B":             {RestartGivenUp, RestartUnsafe, RestartNoHost, RestartFailed},
+		"apart/7":                           {Apart},
+		"space/vg":                          {SpaceLow, SpaceFull},
+		"metadata/vg":                       {MetadataLow, MetadataFull},
+		"notify/7":                          {Undelivered},
+		"pending/a/vg/lv":                   {Pending},
+		"command/a/7":                       {CommandStalled, CommandUnresolved},
+		"settings/a":                        {Settings},
+		"break-glass/a":                     {BreakGlass},
+		"database/a":                        {Database},
+		"locks/a":                           {Locks},
+		"spool/a":                           {Spool},
+		"starting/a":                        {Starting},
+		"problem/a":                         {UnknownVG, Differing, DisksChange, MoreUnresolved},
+		"problem/a/LUNs":                    {LUN},
+		"problem/a/backup-policies":         {Policies},
+		"problem/a/extension-1b2c-7":        {NoSpace, LowSpace},
+		"problem/a/guest-my-vm%2F%1B":       {Unadopted, Unprotected},
+		"problem/a/guests":                  {Unobserved},
+		"problem/a/host-names":              {HostNames},
+		"problem/a/job-1b2c-vg%2Flv":        {UnsafeJob},
+		"problem/a/layers-of-1b2c":          {Layers},
+		"problem/a/membership":              {Removed},
+		"problem/a/notice-for-guest-1b2c":   {MissedNotice},
+		"problem/a/pvmove":                  {ManualMove},
+		"problem/a/records-of-vg":           {Records},
+		"problem/a/registered-guest-1b2c":   {Unreconciled, RecordLost, Conflict},
+		"problem/a/restore-vg%2Flv":         {RestoreFailed, RestoreIdle},
+		"problem/a/split-brain-1b2c-b":      {SplitBrain, ResumedSource, MaybeTwice},
+		"problem/a/stale-source-1b2c":       {StaleSource, DestinationUnknown, PausedTwice, MayHaveRun, PostCopyFailed, DestinationFailed},
+		"problem/a/status-files":            {StatusFile},
+		"problem/a/unregistered-guest-1b2c": {StaleCopy},
+	} {
+		for _, declared := range types {
+			a := declared.Raise(about).On("a")
+			assert.Contains(t, append(a.FormerKeys, a.Key), want, declared.Cause)
+		}
+	}
+}
+
+func TestNamesStayText(t *testing.T) {
+	a := Paused.Raise(About{Guest: "{host}\n%s", Detail: "an I/O error"}).On("a")
+	assert.Equal(t, "guest/%7Bhost%7D%0A%25s", a.Key)
+	assert.Regexp(t, `^guest \{host\}.+%s is paused by an error: an I/O error; correct the cause.*%s' on a$`, Text(a))
+	assert.Nil(t, Paused.If(nil, About{}))
+}
+
+func TestAConditionIsOneAlarm(t *testing.T) {
+	conflict := Conflict.Raise(About{Guest: "vm1", UUID: "1b2c"})
+	older := api.Alarm{Key: "problem/c/registered-guest-1b2c", Severity: critical, Title: "conflicting edits", Hosts: []string{"c"}}
+	all := MergeByKey([]api.Alarm{
+		conflict.On("a"), conflict.On("b"), older,
+		SpaceLow.Raise(About{VG: "vg", Detail: "1 GiB free"}).On("a"), SpaceFull.Raise(About{VG: "vg", Detail: "0 B free"}).On("b"),
+	})
+	require.Len(t, all, 2)
+	assert.Equal(t, "volume group vg is full", all[0].Title)
+	assert.Equal(t, map[string][]string{"space-full": {"vg"}, "space-low": {"vg"}}, all[0].Causes)
+	assert.Equal(t, "definition/vm1", all[1].Key)
+	assert.Equal(t, []string{"a", "b", "c"}, all[1].Hosts)
+	assert.Len(t, all[1].FormerKeys, 3)
+}
+
+func TestAFaultThatIsListedRaisesNoSecondAlarm(t *testing.T) {
+	s := api.Status{Host: "a", Ready: true, Lockd: "ok", Database: "disk is full"}
+	assert.Len(t, OfFields(s), 1)
+	AddProblems(&s, Database.Raise(About{Detail: "disk is full"}).On("a"))
+	assert.Empty(t, OfFields(s))
+}
+
+func TestProblemsOfOlderReleases(t *testing.T) {
+	for text, want := range map[string]string{
+		"backup policy daily, guest vm1: failed: no space; free some": "backup/daily",
+		"volume group vg is low on space: 1 GiB of 9 GiB free":        "space/vg",
+		"volume group vg is full: 0 B of 9 GiB free":                  "space/vg",
+		"the LVM metadata area of volume group vg is 91% full":        "metadata/vg",
+		"guest my vm is not restarted: it has failed":                 "restart/my%20vm",
+		"cannot restart guest vm1 on a: no memory":                    "restart/vm1",
+		"command 7 is stalled":                                        "command/a/7",
+		"timed out after 31s":                                         "problem/a",
+	} {
+		s := api.Status{Host: "a", Ready: true, BreakGlass: true, Lockd: "ok", Database: "ok", Problems: []string{text}}
+		s.Pending = []api.Unwanted{{Volume: "vg/lv"}}
+		alarms := OfOlderStatus(s)
+		assert.Equal(t, want, alarms[2].Key)
+		assert.Equal(t, text, Text(alarms[2]))
+		keyless := slices.Clone(alarms)
+		for i := range keyless {
+			keyless[i].Key = ""
+		}
+		assert.Equal(t, alarms, Complete("a", keyless))
+	}
+	restoring := api.Alarm{Key: "problem/a/restore-vg%2Flv", Title: "vg/lv still depends on the backup from which it was started"}
+	assert.Empty(t, Complete("a", []api.Alarm{restoring}))
+}
+
+// The table of the reference is generated from the declarations.
+func TestReference(t *testing.T) {
+	const path, head = "../../../docs/reference/alarms.md", "| Key | Cause | Severity | Title |\n|---|---|---|---|\n"
+	names := About{Host: "HOST", Guest: "GUEST", UUID: "UUID", VG: "VG", Volume: "VG/LV", Peer: "PEER", Name: "NAME", Objects: []string{"..."}}
+	var rows []string
+	for _, declared := range Types() {
+		a := declared.Raise(names).On("HOST")
+		assert.NotContains(t, a.Key+Text(a), "{", "unknown placeholder")
+		rows = append(rows, fmt.Sprintf("| `%s` | `%s` | %s | %s |\n", a.Key, declared.Cause, a.Severity, a.Title))
+	}
+	slices.Sort(rows)
+	have, err := os.ReadFile(path)
+	require.NoError(t, err)
+	table := regexp.MustCompile(regexp.QuoteMeta(head) + `(?:\|.*\n)*`)
+	require.Regexp(t, table, string(have))
+	want := table.ReplaceAllLiteralString(string(have), head+strings.Join(rows, ""))
+	if os.Getenv("UPDATE") != "" {
+		require.NoError(t, os.WriteFile(path, []byte(want), 0o600))
+		return
+	}
+	assert.Equal(t, want, string(have), "run make docs")
+}

@@ -1,0 +1,48 @@
+package alarm
+
+// Alarms about backups and restores.
+var (
+	BackupDirectory = declare(Type{
+		Key: "backup/{name}", Cause: "backup-directory", Severity: critical, Shared: true,
+		Title: "backup policy {name} cannot use its directory for {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupFailed = declare(Type{
+		Key: "backup/{name}", Cause: "backup-failed", Severity: critical, Shared: true,
+		Title: "backup policy {name} has failed for {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupDamaged = declare(Type{
+		Key: "backup/{name}", Cause: "backup-damaged", Severity: critical, Shared: true,
+		Title: "backup policy {name} cannot verify the backups of {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupTestFailed = declare(Type{
+		Key: "backup/{name}", Cause: "backup-test-failed", Severity: critical, Shared: true,
+		Title: "backup policy {name} has failed to test the backups of {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupFlawed = declare(Type{
+		Key: "backup/{name}", Cause: "backup-flawed", Severity: critical, Shared: true,
+		Title: "backup policy {name} has left unusable or unpruned backups of {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupOverdue = declare(Type{
+		Key: "backup/{name}", Cause: "backup-overdue", Severity: critical, Shared: true,
+		Title: "backup policy {name} is overdue for {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	BackupSlow = declare(Type{
+		Key: "backup/{name}", Cause: "backup-slow", Severity: warning, Shared: true,
+		Title:  "backup policy {name} makes progress, but is overdue for {objects}",
+		Remedy: "raise its --parallel or --bandwidth, or run it less often",
+	})
+	Policies = declare(Type{
+		Key: "cluster/backup-policies", Cause: "policies-unreadable", Severity: critical,
+		Former: "problem/{host}/backup-policies", Shared: true, Reboot: true,
+		Title: "the backup policies cannot be run",
+	})
+	RestoreFailed = declare(Type{
+		Key: "restore/{guest}", Cause: "restore-failed", Severity: critical, Former: "problem/{host}/restore-{volume}", Shared: true,
+		Title: "the restore of guest {guest} to {volume} is incomplete, and will be retried",
+	})
+	RestoreIdle = declare(Type{
+		Key: "restore/{guest}", Cause: "restore-idle", Severity: warning, Former: "problem/{host}/restore-{volume}", Shared: true,
+		Title:  "{volume} of the stopped guest {guest} still depends on the backup from which it was started",
+		Remedy: "start the guest, or run 'virtlvm volume flatten {volume}'",
+	})
+)

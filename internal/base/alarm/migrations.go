@@ -1,0 +1,50 @@
+package alarm
+
+// Alarms about migrations that have not ended cleanly.
+var (
+	SplitBrain = declare(Type{
+		Key: "split-brain/{guest}", Cause: "split-brain", Severity: critical,
+		Former: "problem/{host}/split-brain-{uuid}-{peer}", Unsafe: true,
+		Title:  "guest {guest} is running on both {host} and {peer}, and both write to its volumes",
+		Remedy: "run 'virsh destroy {guest}' on one of the hosts immediately, then check its file systems",
+	})
+	ResumedSource = declare(Type{
+		Key: "problem/{host}/split-brain-{uuid}-{peer}", Cause: "source-resumed", Severity: critical,
+		Title:  "guest {guest} is running on {peer}, and its stale source domain on this host was resumed",
+		Remedy: "run 'virsh destroy {guest}' on {host}",
+	})
+	MaybeTwice = declare(Type{
+		Key: "problem/{host}/split-brain-{uuid}-{peer}", Cause: "second-instance-unknown", Severity: critical,
+		Title: "cannot determine whether guest {guest} is also running on {peer}, which shares its volumes",
+	})
+	StaleSource = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "stale-source", Severity: critical,
+		Title:  "guest {guest} has a stale source domain on {host}",
+		Remedy: "run 'virsh destroy {guest}' on {host}, never 'virsh resume'",
+	})
+	DestinationUnknown = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-unknown", Severity: critical,
+		Title:  "guest {guest} is paused on this host after a migration to {peer}, which cannot be queried",
+		Remedy: "check where the guest is running before you resume it",
+	})
+	PausedTwice = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "paused-twice", Severity: critical,
+		Title:  "guest {guest} is paused on both this host and {peer}",
+		Remedy: "determine which instance is current before you resume one",
+	})
+	MayHaveRun = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "may-have-run", Severity: critical,
+		Title:  "guest {guest} is paused on this host after a migration to {peer} and may have run there since",
+		Remedy: "if it has, run 'virsh destroy {guest}' on {host} and start it again, otherwise run 'virsh resume {guest}'",
+	})
+	PostCopyFailed = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "post-copy-failed", Severity: critical,
+		Title: "the post-copy migration of guest {guest} to {peer} has failed",
+		Remedy: "if the guest still exists there, repeat 'virsh migrate' with --postcopy-resume, otherwise run 'virsh destroy " +
+			"{guest}' on {host} and start it again",
+	})
+	DestinationFailed = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-failed", Severity: critical,
+		Title: "destination host {peer} failed during the migration of guest {guest}",
+	})
+)

@@ -1,0 +1,77 @@
+package alarm
+
+// Remedies that refusals and checks share with the alarms.
+const (
+	SpaceRemedy    = "extend the volume group, delete volumes or snapshots, or run 'virtlvm volume compact'"
+	MetadataRemedy = "delete volumes or snapshots, or see 'Enlarge the metadata area' in /usr/share/doc/virtlvm/how-to/change-storage.md"
+)
+
+// Alarms about the shared storage.
+var (
+	Unlisted = declare(Type{
+		Key: "storage/{host}", Cause: "vgs-unlisted", Severity: critical, Reboot: true,
+		Title: "{host} cannot list the volume groups",
+	})
+	Unusable = declare(Type{
+		Key: "storage/{host}", Cause: "vg-unusable", Severity: critical, Reboot: true,
+		Title: "{host} cannot use volume group {vg}",
+	})
+	Stuck = declare(Type{
+		Key: "storage/{host}", Cause: "vg-stuck", Severity: critical, Reboot: true,
+		Title: "volume group {vg} does not respond", Remedy: "check the paths to the SAN",
+	})
+	NoVG = declare(Type{
+		Key: "storage/{host}", Cause: "no-vg", Severity: critical, Kind: "storage", Reboot: true,
+		Title: "{host} sees no shared volume group", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+	})
+	VGLost = declare(Type{
+		Key: "storage/{host}", Cause: "vg-lost", Severity: critical, Kind: "storage", Reboot: true,
+		Title: "{host} no longer sees volume group {vg}", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+	})
+	RenewalFailed = declare(Type{
+		Key: "storage/{host}", Cause: "renewal-failed", Severity: critical, Kind: "storage", Reboot: true,
+		Title: "{host} cannot renew its leases in volume group {vg}", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+	})
+	Lockspaces = declare(Type{
+		Key: "storage/{host}", Cause: "lockspaces-unreadable", Severity: critical, Kind: "storage", Reboot: true,
+		Title: "{host} cannot read the lockspaces", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+	})
+	PathFailed = declare(Type{
+		Key: "path/{host}", Cause: "path-failed", Severity: warning, Kind: "storage", Shared: true, Reboot: true,
+		Title:  "{host} has lost a path to {name} of volume group {vg}",
+		Remedy: "restore the path; see 'multipath -ll' or 'nvme list-subsys'",
+	})
+	LUN = declare(Type{
+		Key: "problem/{host}/LUNs", Cause: "lun-unusable", Severity: critical, Reboot: true,
+		Title: "{host} cannot use LUN {name} of volume group {vg}, so guests may fail to start and thin volumes to grow",
+	})
+	UnknownVG = declare(Type{
+		Key: "problem/{host}", Cause: "vg-unknown", Severity: critical, Reboot: true,
+		Title:  "volume group {vg} is named in virtlvm.toml but was not found on {host}",
+		Remedy: "correct or remove the name, or check the storage paths and the devices file or filter in lvm.conf",
+	})
+	ManualMove = declare(Type{
+		Key: "problem/{host}/pvmove", Cause: "pvmove", Severity: critical,
+		Title: "pvmove is moving {volume}", Remedy: "run 'pvmove --abort' on the source device, and use 'virtlvm vg reduce'",
+	})
+	SpaceLow = declare(Type{
+		Key: "space/{vg}", Cause: "space-low", Severity: warning, Shared: true,
+		Title: "volume group {vg} is low on space", Remedy: SpaceRemedy,
+	})
+	SpaceFull = declare(Type{
+		Key: "space/{vg}", Cause: "space-full", Severity: critical, Shared: true,
+		Title: "volume group {vg} is full", Remedy: SpaceRemedy,
+	})
+	MetadataLow = declare(Type{
+		Key: "metadata/{vg}", Cause: "metadata-low", Severity: warning, Shared: true,
+		Title: "the LVM metadata area of volume group {vg} is low on space", Remedy: MetadataRemedy,
+	})
+	MetadataFull = declare(Type{
+		Key: "metadata/{vg}", Cause: "metadata-full", Severity: critical, Shared: true,
+		Title: "the LVM metadata area of volume group {vg} is nearly full", Remedy: MetadataRemedy,
+	})
+	Records = declare(Type{
+		Key: "problem/{host}/records-of-{vg}", Cause: "records-unreadable", Severity: critical, Reboot: true,
+		Title: "cannot list the registered guests of volume group {vg}",
+	})
+)

@@ -1,0 +1,147 @@
+package autobackup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/engine/env"
+)
+
+const (
+	topicPolicies = "backup policies"
+	topicPolicy   = "backup policy "
+	// standstill is the time without progress after which a command no longer excuses an overdue backup.
+	standstill = 10 * time.Minute
+)
+
+var callProgress = api.PeerCall[api.None, progress]{Path: "/v1/peer/backup/progress", Feature: api.FeatureAlarmCauses}
+
+// progress tells whether each attempt of a host advances, by the UUID of its guest.
+type progress map[string]bool
+
+// report publishes one alarm for each policy, because a broken share affects all of its guests. slow tells whether an
+// overdue backup is on its way.
+func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, slow func(uuid string) bool) {
+	sortStatus(status)
+	problems, affected := map[string][]*alarm.Problem{}, map[string]int{}
+	for _, g := range status {
+		if g.Problem != "" {
+			affected[g.Policy]++
+		}
+		for _, p := range problemsOf(g, d.Guests[g.UUID].Runs[g.Policy], slow) {
+			if i := slices.IndexFunc(problems[g.Policy], func(other *alarm.Problem) bool { return other.Type == p.Type }); i >= 0 {
+				problems[g.Policy][i].Objects = append(problems[g.Policy][i].Objects, g.Guest)
+			} else {
+				problems[g.Policy] = append(problems[g.Policy], p)
+			}
+		}
+	}
+	topics := map[string]bool{}
+	for name, all := range problems {
+		for _, p := range all {
+			p.Guests = affected[name]
+		}
+		topics[topicPolicy+name] = true
+		s.Health.Set(topicPolicy+name, all...)
+	}
+	s.Health.ClearExcept(topicPolicy, topics)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.status = status
+}
+
+// problemsOf returns all that is wrong with the backups of a guest, so that one failure does not hide another.
+func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) bool) (all []*alarm.Problem) {
+	add := func(t *alarm.Type, detail string) {
+		if detail != "" {
+			all = append(all, t.Raise(alarm.About{Name: g.Policy, Objects: []string{g.Guest}, Detail: "guest " + g.Guest + ": " + detail}))
+		}
+	}
+	switch {
+	case runs.Backup.Cause == policy.CauseDirectory:
+		add(alarm.BackupDirectory, runs.Backup.Error)
+	case runs.Backup.Error != "", !g.Overdue:
+		add(alarm.BackupFailed, runs.Backup.Error)
+	case slow(g.UUID):
+		add(alarm.BackupSlow, "its backup is running, or waits for another")
+	default:
+		add(alarm.BackupOverdue, "its backup has not finished; check the guest's host and its 'virtlvm command list'")
+	}
+	add(alarm.BackupDamaged, runs.Verify.Error)
+	add(alarm.BackupTestFailed, runs.Test.Error)
+	add(alarm.BackupFlawed, runs.Flaw)
+	return all
+}
+
+// slowGuests returns a function that reports whether the backup of a guest advances, or waits behind one that does. It
+// asks each host at most once.
+func (s *Scheduler) slowGuests(ctx context.Context, cluster func() (api.ClusterGuests, error)) func(uuid string) bool {
+	answers := map[string]progress{}
+	return func(uuid string) (waits bool) {
+		all, _ := cluster() // the pass reports the error
+		i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == uuid })
+		if i < 0 {
+			return false
+		}
+		hosts := all.Guests[i].DefinedOn
+		if host := all.Guests[i].Host; host != "" {
+			hosts = []string{host}
+		}
+		unasked := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { _, asked := answers[host]; return asked })
+		for i, answer := range env.Map(unasked, func(host string) progress { return s.progressOn(ctx, host) }) {
+			answers[unasked[i]] = answer
+		}
+		for _, host := range hosts {
+			if advances, attempted := answers[host][uuid]; attempted {
+				return advances
+			}
+			for _, advances := range answers[host] {
+				waits = waits || advances
+			}
+		}
+		return waits
+	}
+}
+
+func (s *Scheduler) progressOn(ctx context.Context, host string) progress {
+	if host == s.Host {
+		return s.progress(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	p, _ := callProgress.Do(ctx, s.Lookup.Peers, host, api.None{}) // without an answer, the backup is simply overdue
+	return p
+}
+
+func (s *Scheduler) progress(ctx context.Context) progress {
+	s.mu.Lock()
+	var runs []policy.Run
+	for _, a := range s.attempts {
+		runs = append(runs, a.run)
+	}
+	s.mu.Unlock()
+	p := progress{}
+	for _, r := range runs {
+		p[r.UUID] = !s.standsStill(ctx, keyOf(r, r.Kind)) && !s.standsStill(ctx, keyOf(r, api.KindBackupPrune))
+	}
+	return p
+}
+
+func (s *Scheduler) standsStill(ctx context.Context, key string) bool {
+	c, found, err := s.Commands.Submitted(ctx, key)
+	if found {
+		c, err = s.Commands.View(ctx, c.ID, false)
+	}
+	if err != nil || !found || !c.Finished.IsZero() {
+		return err != nil
+	}
+	moved := c.Created
+	if c.Progress != nil && c.Progress.Moved.After(moved) {
+		moved = c.Progress.Moved
+	}
+	return s.Now().Sub(moved) > standstill
+}
