@@ -2,6 +2,7 @@ package alarms
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,34 +15,42 @@ import (
 // How long a condition must last before it is announced. The margins absorb the jitter of the rounds.
 const (
 	holdCritical = 2*Interval - time.Second
-	holdWarning  = 4*Interval - time.Second
+	holdWarning  = 3*Interval - time.Second
 	// holdDrained applies to a drained host, which is expected to reboot.
 	holdDrained = 15 * time.Minute
 	// holdShort applies to the end of an alarm, and to an alarm that joins the message of another.
 	holdShort = Interval - time.Second
+	// While further objects keep failing, a message waits up to maxStorm, or maxSpread if it would only name more of them.
+	maxStorm  = 4*Interval - time.Second
+	maxSpread = 5 * time.Minute
 )
 
-// maxText is the stored length of a title and of a detail, in characters.
-const maxText = 400
+// Limits of an alarm in an event.
+const (
+	maxText    = 600 // characters of the title and of the detail
+	maxObjects = 50  // for each cause
+)
 
 // announcer turns surveys into events. Every host tracks the times, so that a successor need not start them again.
 type announcer struct {
-	since map[string]time.Time // by key: the start of the survey that first found an alarm
-	ended map[string]time.Time // by key: the same for the end of an announced alarm
+	since map[facet]time.Time // the start of the survey that first found it
+	ended map[facet]time.Time // the same for the end of one that was announced
 }
 
-// track notes when each alarm was first found.
+// track notes when each facet was first found.
 func (an *announcer) track(f findings) {
 	before := an.since
-	an.since = map[string]time.Time{}
+	an.since = map[facet]time.Time{}
 	for _, a := range f.alarms {
-		an.since[a.Key] = earliest(before, a.Key, f.began)
-		delete(an.ended, a.Key)
+		for _, part := range facetsOf(a) {
+			an.since[part] = earliest(before, part, f.began)
+			delete(an.ended, part)
+		}
 	}
 }
 
-func earliest(times map[string]time.Time, key string, fallback time.Time) time.Time {
-	if t, ok := times[key]; ok {
+func earliest(times map[facet]time.Time, part facet, fallback time.Time) time.Time {
+	if t, ok := times[part]; ok {
 		return t
 	}
 	return fallback
@@ -50,12 +59,13 @@ func earliest(times map[string]time.Time, key string, fallback time.Time) time.T
 // announce queues the events that are due, and reports whether there were any.
 func (an *announcer) announce(d *document, f findings, now time.Time) bool {
 	var events []notify.Event
-	for _, a := range an.raised(d, f, now) {
-		a.Title, a.Detail = fmt.Sprintf("%.*s", maxText, a.Title), fmt.Sprintf("%.*s", maxText, a.Detail)
-		d.Announced.put(a.Key, &a, f.self, now)
-		events = append(events, event(notify.Raised, a, f.self, now))
+	for _, u := range an.due(d, f, now) {
+		e := event(notify.Raised, u.alarm, f.self, now)
+		e.Text += u.note()
+		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), f.self, now)
+		events = append(events, e)
 	}
-	for _, a := range an.cleared(d, f) {
+	for _, a := range an.recede(d, f, now) {
 		d.Announced.put(a.Key, nil, f.self, now)
 		events = append(events, event(notify.Cleared, a, f.self, now))
 	}
@@ -63,60 +73,89 @@ func (an *announcer) announce(d *document, f findings, now time.Time) bool {
 	return len(events) > 0
 }
 
+func shortened(a api.Alarm) api.Alarm {
+	a.Title, a.Detail = fmt.Sprintf("%.*s", maxText, a.Title), fmt.Sprintf("%.*s", maxText, a.Detail)
+	return a
+}
+
 func event(eventType string, a api.Alarm, host string, now time.Time) notify.Event {
+	a = shortened(a)
+	a.Causes = maps.Clone(a.Causes)
+	for cause, objects := range a.Causes {
+		a.Causes[cause] = objects[:min(len(objects), maxObjects)]
+	}
 	return notify.Event{Type: eventType, Time: now.UTC(), Alarm: &a, Host: host, Text: notify.Describe(eventType, a)}
 }
 
-// raised returns the alarms that are new or have become worse, once one of them has lasted long enough.
-func (an *announcer) raised(d *document, f findings, now time.Time) (all []api.Alarm) {
-	due := false
+// due returns the alarms that are new or have become worse, once one of them has lasted long enough and the trouble has
+// stopped spreading.
+func (an *announcer) due(d *document, f findings, now time.Time) (all []update) {
+	ripe, spreading, overdue := false, false, false
 	for _, a := range f.alarms {
-		if known := d.Announced[a.Key].Value; known != nil && !worse(a, *known) {
-			if slices.ContainsFunc(a.Hosts, func(host string) bool { return !slices.Contains(known.Hosts, host) }) {
-				wider := *known // any of these hosts can later report its end
-				wider.Hosts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(known.Hosts, a.Hosts))))
-				d.Announced.put(a.Key, &wider, f.self, now)
-			}
+		u := d.updateOf(a, now)
+		if len(u.news) == 0 || !d.silencedUntil(a, now).IsZero() {
 			continue
 		}
-		age := f.began.Sub(an.since[a.Key])
-		if age < holdShort || age < holdDrained && f.expected(a) || !d.silencedUntil(a.Key, now).IsZero() {
+		var oldest time.Duration
+		for _, part := range u.news {
+			oldest = max(oldest, f.began.Sub(an.since[part]))
+		}
+		if oldest < holdDrained && f.expected(a) {
 			continue
 		}
-		all, due = append(all, a), due || age >= holdWarning || age >= holdCritical && a.Severity == api.SeverityCritical
+		spreading = spreading || slices.ContainsFunc(u.news, func(part facet) bool { return f.began.Sub(an.since[part]) < holdCritical })
+		if oldest < holdShort {
+			continue
+		}
+		all = append(all, u)
+		ripe = ripe || oldest >= holdWarning || oldest >= holdCritical && a.Severity == api.SeverityCritical
+		overdue = overdue || oldest >= maxSpread || oldest >= maxStorm && !u.onlySpread()
 	}
-	if !due {
+	if !ripe || spreading && !overdue {
 		return nil
 	}
 	return all
 }
 
-// worse reports whether an alarm needs another message. One guest whose backup always fails must not hide the loss of
-// the whole share, and guests that fail one after another must not cause a message each.
-func worse(a, announced api.Alarm) bool {
-	return a.Severity == api.SeverityCritical && announced.Severity != a.Severity || a.Guests >= 2*max(announced.Guests, 1)
-}
-
-// cleared returns the announced alarms that have certainly ended.
-func (an *announcer) cleared(d *document, f findings) (all []api.Alarm) {
-	before := an.ended
-	an.ended = map[string]time.Time{}
+// recede forgets the announced facets that have certainly ended, so that they are sent again if they return. It returns
+// the alarms that have ended whole.
+func (an *announcer) recede(d *document, f findings, now time.Time) (cleared []api.Alarm) {
+	before, current := an.ended, map[string]api.Alarm{}
+	an.ended = map[facet]time.Time{}
+	for _, a := range f.alarms {
+		current[a.Key] = a
+	}
 	for _, key := range d.Announced.keys() {
-		a := *d.Announced[key].Value
-		if _, present := an.since[key]; present || !f.wouldShow(a) {
-			continue
+		known, gone := *d.Announced[key].Value, map[facet]bool{}
+		visible := f.wouldShow(known)
+		for _, part := range facetsOf(known) {
+			if _, present := an.since[part]; !present && visible {
+				an.ended[part] = earliest(before, part, f.began)
+				gone[part] = f.began.Sub(an.ended[part]) >= holdShort
+			}
 		}
-		if an.ended[key] = earliest(before, key, f.began); f.began.Sub(an.ended[key]) >= holdShort {
-			all = append(all, a)
+		a, present := current[key]
+		switch {
+		case gone[facet{key: key}]:
+			cleared = append(cleared, known)
+		case !present, d.outlastsSilence(a, now): // a change would hide the end of the silence
+		default:
+			if next := receded(known, a, gone); !slices.Equal(facetsOf(next), facetsOf(known)) || !slices.Equal(next.Hosts, known.Hosts) {
+				d.Announced.put(key, &next, f.self, now)
+			}
 		}
 	}
-	return all
+	return cleared
 }
 
 // expected reports whether an alarm is one that the reboot of a drained host causes.
 func (f findings) expected(a api.Alarm) bool {
 	parts := strings.Split(a.Key, "/")
-	return len(parts) > 1 && f.hosts[parts[1]].Drained && alarm.Is(a, func(t *alarm.Type) bool { return t.Reboot })
+	drained := len(parts) > 1 && f.hosts[parts[1]].Drained
+	if _, stranded := a.Causes[alarm.NoTakeover.Cause]; stranded { // the other hosts report that
+		drained = slices.ContainsFunc(slices.Collect(maps.Values(f.hosts)), func(h knownHost) bool { return h.Drained })
+	}
+	return drained && alarm.Is(a, func(t *alarm.Type) bool { return t.Reboot })
 }
 
 // wouldShow reports whether the survey would have found an alarm if it still applied: one of the hosts that reported it

@@ -52,10 +52,17 @@ func (t *table[T]) merge(other table[T]) {
 		*t = table[T]{}
 	}
 	for key, e := range other {
-		if have := (*t)[key]; cmp.Or(cmp.Compare(e.Changed, have.Changed), cmp.Compare(e.By, have.By)) > 0 {
+		have := (*t)[key]
+		if order := cmp.Or(cmp.Compare(e.Changed, have.Changed), cmp.Compare(e.By, have.By)); order > 0 || order == 0 && e.size() > have.size() {
 			(*t)[key] = e
 		}
 	}
+}
+
+// size tells two copies of one change apart: an older release drops the fields that it does not know.
+func (e entry[T]) size() int {
+	data, _ := json.Marshal(e.Value) // it was decoded or validated before
+	return len(data)
 }
 
 // keys lists the entries that have a value, in order.
@@ -159,12 +166,4 @@ func (d *document) settle(target string, events []notify.Event) {
 			d.Outbox[e.ID] = l.only(func(other string) bool { return other != target })
 		}
 	}
-}
-
-// silencedUntil returns the zero time for an alarm that is not silenced.
-func (d document) silencedUntil(key string, now time.Time) time.Time {
-	if until := d.Silences[key].Value; until != nil && until.After(now) {
-		return *until
-	}
-	return time.Time{}
 }

@@ -30,25 +30,6 @@ func TestSending(t *testing.T) {
 		w.raise("c")
 		w.expect(limit, "a: cleared backup/daily")
 	})
-	simulate(t, "an alarm is repeated when twice as many guests are affected", func(_ *testing.T, w *world) {
-		w.set("ops")
-		w.raise("b", "backup/daily")
-		affect := func(guests int) {
-			w.with(func() {
-				a := w.hosts["b"].alarms[0]
-				a.Guests = guests
-				w.hosts["b"].alarms = []api.Alarm{a}
-			})
-		}
-		for _, guests := range []int{0, 2, 20} {
-			affect(guests)
-			w.expect(limit, "a: raised backup/daily")
-		}
-		for _, guests := range []int{39, 2} {
-			affect(guests)
-			w.expect(time.Hour)
-		}
-	})
 	simulate(t, "a successor ends what its predecessor raised", func(_ *testing.T, w *world) {
 		w.set("ops")
 		w.raise("c", "backup/daily")

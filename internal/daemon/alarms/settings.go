@@ -3,9 +3,7 @@ package alarms
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,60 +12,7 @@ import (
 	"virtlvm/internal/daemon/notify"
 )
 
-// These limits keep the document far below the size limit of a peer's response.
-const (
-	maxTargets  = 16
-	maxSilences = 500
-)
-
-var keyForm = regexp.MustCompile(`^[a-z-]+/[!-~]{1,900}$`)
-
-// Silences answers api.RouteSilences.
-func (s *Service) Silences() ([]api.Silence, error) {
-	st, err := s.store.read()
-	return st.silences(s.Now()), err
-}
-
-func (d document) silences(now time.Time) []api.Silence {
-	all := []api.Silence{}
-	for _, key := range d.Silences.keys() {
-		if until := d.silencedUntil(key, now); !until.IsZero() {
-			all = append(all, api.Silence{Key: key, Until: until})
-		}
-	}
-	return all
-}
-
-// Silence answers api.RouteSilence.
-func (s *Service) Silence(ctx context.Context, q api.SilenceRequest) (api.Replication, error) {
-	refuse := func(why string) error {
-		return api.Errorf(api.KindBadRequest, "cannot silence %q: %s", q.Key, why)
-	}
-	switch {
-	case !keyForm.MatchString(q.Key):
-		return api.Replication{}, refuse("it is not the key of an alarm, such as host/host2; see 'virtlvm alarm list'")
-	case q.Seconds < 1 || q.Seconds > int64(maxSilence/time.Second):
-		return api.Replication{}, refuse("the duration must be between 1 second and 366 days")
-	}
-	return s.change(ctx, func(d *document, now time.Time) error {
-		if len(d.silences(now)) >= maxSilences && d.silencedUntil(q.Key, now).IsZero() {
-			return refuse(fmt.Sprintf("%d alarms are silenced already; end some with 'virtlvm alarm unsilence'", maxSilences))
-		}
-		d.Silences.put(q.Key, new(now.Add(time.Duration(q.Seconds)*time.Second).UTC()), s.Host, now)
-		return nil
-	})
-}
-
-// Unsilence answers api.RouteUnsilence.
-func (s *Service) Unsilence(ctx context.Context, q api.UnsilenceRequest) (api.Replication, error) {
-	return s.change(ctx, func(d *document, now time.Time) error {
-		if d.silencedUntil(q.Key, now).IsZero() {
-			return api.Errorf(api.KindNotFound, "the alarm %q is not silenced; see 'virtlvm alarm list'", q.Key)
-		}
-		d.Silences.put(q.Key, nil, s.Host, now)
-		return nil
-	})
-}
+const maxTargets = 16
 
 // Targets answers api.RouteNotify.
 func (s *Service) Targets() ([]api.NotifyTarget, error) {
@@ -100,7 +45,7 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 				return api.Errorf(api.KindBadRequest, "cannot set the notification target %s: there are %d already; delete one first", t.Name, maxTargets)
 			}
 			for _, key := range d.Announced.keys() {
-				if d.silencedUntil(key, now).IsZero() {
+				if d.silencedUntil(*d.Announced[key].Value, now).IsZero() {
 					d.post([]string{t.Name}, event(notify.Raised, *d.Announced[key].Value, s.Host, now))
 				}
 			}

@@ -32,7 +32,7 @@ func (s *Service) Alarms(ctx context.Context) []api.Alarm {
 	all := s.survey(ctx, true).alarms
 	st, _ := s.store.read() // an unreadable file is an alarm
 	for i, a := range all {
-		all[i].SilencedUntil = st.silencedUntil(a.Key, s.Now())
+		all[i].SilencedUntil = st.silencedUntil(a, s.Now())
 	}
 	return all
 }
