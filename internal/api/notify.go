@@ -23,6 +23,18 @@ const (
 	MailPlain    = "none"
 )
 
+// Values of WebhookSettings.Format.
+const (
+	FormatPlain      = "plain"
+	FormatSlack      = "slack"
+	FormatMattermost = "mattermost"
+	FormatTeams      = "teams"
+	FormatDiscord    = "discord"
+	FormatTelegram   = "telegram"
+	FormatNtfy       = "ntfy"
+	FormatGotify     = "gotify"
+)
+
 // NotifySetRequest creates a notification target, or replaces all settings of the one with that name. It needs either
 // mail or webhook.
 type NotifySetRequest struct {
@@ -31,6 +43,8 @@ type NotifySetRequest struct {
 	Webhook *WebhookSettings `json:"webhook,omitempty"`
 	// Seconds without a message after which a heartbeat is sent; at least 60, or absent for none.
 	HeartbeatSeconds int64 `json:"heartbeat_seconds,omitempty"`
+	// Certificates in PEM form that are trusted in addition to those of the system.
+	CA string `json:"ca,omitempty"`
 }
 
 // MailSettings describe the delivery through an SMTP server.
@@ -43,10 +57,13 @@ type MailSettings struct {
 	Password string   `json:"password,omitempty"` // never returned
 }
 
-// WebhookSettings describe the delivery as an HTTP POST request with a JSON body.
+// WebhookSettings describe the delivery as an HTTP POST request.
 type WebhookSettings struct {
 	URL     string            `json:"url"`               // returned without user, path and query
 	Headers map[string]string `json:"headers,omitempty"` // returned with empty values
+	// One of "plain", "slack", "mattermost", "teams", "discord", "telegram", "ntfy", "gotify"; the first by default.
+	Format string `json:"format,omitempty"`
+	Proxy  string `json:"proxy,omitempty"` // URL of an HTTP or SOCKS5 proxy; returned without user and password
 }
 
 // NotifyNameRequest names a notification target.
@@ -61,6 +78,7 @@ type NotifyTarget struct {
 	Mail             *MailSettings    `json:"mail,omitempty"`
 	Webhook          *WebhookSettings `json:"webhook,omitempty"`
 	HeartbeatSeconds int64            `json:"heartbeat_seconds,omitempty"` // seconds
+	CA               string           `json:"ca,omitempty"`                // certificates in PEM form
 	LastSent         time.Time        `json:"last_sent,omitzero"`          // time of the last delivery, other than a test
 	LastSender       string           `json:"last_sender,omitempty"`       // the host that made it
 	Problem          string           `json:"problem,omitempty"`           // why deliveries fail

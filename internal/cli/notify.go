@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -17,10 +18,10 @@ import (
 )
 
 // maxSecret is the size limit of a file with a secret, in bytes.
-const maxSecret = 8 << 10
+const maxSecret = 64 << 10
 
 func (p *program) notifyCommand() *cli.Command {
-	return noun("notify", "Send alarms by mail or webhook", p.notifyListCommand(), p.notifySetCommand(), p.notifyTestCommand(), p.notifyDeleteCommand())
+	return noun("notify", "Send alarms by mail, by webhook or to a chat service", p.notifyListCommand(), p.notifySetCommand(), p.notifyTestCommand(), p.notifyDeleteCommand())
 }
 
 func (p *program) notifySetCommand() *cli.Command {
@@ -30,7 +31,7 @@ func (p *program) notifySetCommand() *cli.Command {
 		summary: "Create or replace a notification target",
 		text: "Stores a mail or webhook target on all hosts, replacing all settings of the one with that name. One host then sends " +
 			"it raised and cleared alarms, and automatic restarts. Mail needs --mail-to, --mail-from and --mail-server. " +
-			"A FILE of `-` is standard input. Requires root.",
+			"A chat service needs its --format. A FILE of `-` is standard input. Requires root.",
 		example: "virtlvm notify set ops --mail-to ops@example.com --mail-from kvm@example.com --mail-server smtp.example.com",
 		flags: []cli.Flag{
 			&cli.StringSliceFlag{Name: "mail-to", Usage: "Send mail to `ADDRESS`; can be repeated"},
@@ -42,6 +43,10 @@ func (p *program) notifySetCommand() *cli.Command {
 			valueFlag("webhook", "Post JSON to `URL`, which other users can see in the process list", ""),
 			valueFlag("webhook-file", "Read the URL of the webhook from `FILE`", ""),
 			valueFlag("header-file", "Read HTTP headers for the webhook from `FILE`, one NAME: VALUE per line", ""),
+			valueFlag("format", "Write for `SERVICE`: plain, slack, mattermost, teams, discord, telegram, ntfy or gotify", api.FormatPlain),
+			valueFlag("proxy", "Call the webhook through the HTTP or SOCKS5 proxy at `URL`", ""),
+			valueFlag("proxy-file", "Read the URL of the proxy, which can contain a password, from `FILE`", ""),
+			valueFlag("ca-file", "Also trust the certificates in the PEM `FILE`, of which all hosts get a copy", ""),
 			valueFlag("heartbeat", "Send a heartbeat after `DURATION` without a message", "never"),
 		},
 		run: func(c *cli.Context, args []string) error {
@@ -51,7 +56,12 @@ func (p *program) notifySetCommand() *cli.Command {
 			}
 			return request(p, c, slow, func(d *client.Client, ctx context.Context) (api.Replication, error) {
 				return d.SetNotifyTarget(ctx, target)
-			}, p.replicated("set the notification target "+target.Name))
+			}, func(r api.Replication) error {
+				if w := target.Webhook; w != nil && w.Format == "" && serviceOf(w.URL) != "" {
+					p.paragraph("warning: ", "this service may not show the plain format; repeat the command with --format "+serviceOf(w.URL))
+				}
+				return p.replicated("set the notification target " + target.Name)(r)
+			})
 		},
 	}.command()
 }
@@ -59,7 +69,12 @@ func (p *program) notifySetCommand() *cli.Command {
 func (p *program) notifyTarget(c *cli.Context, name string) (t api.NotifySetRequest, err error) {
 	t = api.NotifySetRequest{Name: name, HeartbeatSeconds: int64((c.Duration("heartbeat") + time.Second - 1) / time.Second)}
 	isMail := c.IsSet("mail-to") || given(c, "mail-from", "mail-server", "mail-security", "mail-user", "password-file") > 0
+	files := []string{"password-file", "webhook-file", "header-file", "proxy-file", "ca-file"}
 	switch {
+	case len(slices.DeleteFunc(files, func(option string) bool { return c.String(option) != "-" })) > 1:
+		err = misuse(c, "only one option can read standard input")
+	case isMail && given(c, "format", "proxy", "proxy-file") > 0:
+		err = misuse(c, "--format and --proxy apply only to a webhook")
 	case isMail == (given(c, "webhook", "webhook-file", "header-file") > 0):
 		err = misuse(c, "specify either the options for mail, such as --mail-to, or --webhook-file or --webhook")
 	case isMail:
@@ -67,7 +82,29 @@ func (p *program) notifyTarget(c *cli.Context, name string) (t api.NotifySetRequ
 	default:
 		t.Webhook, err = p.webhookSettings(c)
 	}
+	if err != nil {
+		return t, err
+	}
+	ca, err := p.secretLines(c, "ca-file")
+	t.CA = strings.Join(ca, "\n")
 	return t, err
+}
+
+// serviceOf returns the format that the host of a URL suggests, if any.
+func serviceOf(address string) string {
+	u, err := url.Parse(address)
+	if err != nil || strings.HasSuffix(u.Path, "/slack") {
+		return ""
+	}
+	for domain, format := range map[string]string{
+		"discord.com": api.FormatDiscord, "discordapp.com": api.FormatDiscord, "api.telegram.org": api.FormatTelegram, "ntfy.sh": api.FormatNtfy,
+		"logic.azure.com": api.FormatTeams, "powerplatform.com": api.FormatTeams,
+	} {
+		if strings.HasSuffix("."+u.Hostname(), "."+domain) {
+			return format
+		}
+	}
+	return ""
 }
 
 func (p *program) mailSettings(c *cli.Context) (*api.MailSettings, error) {
@@ -92,14 +129,21 @@ func (p *program) webhookSettings(c *cli.Context) (*api.WebhookSettings, error) 
 	if given(c, "webhook", "webhook-file") != 1 {
 		return nil, misuse(c, "specify either --webhook-file or --webhook")
 	}
-	if c.String("webhook-file") == "-" && c.String("header-file") == "-" {
-		return nil, misuse(c, "only one option can read standard input")
+	if given(c, "proxy", "proxy-file") > 1 {
+		return nil, misuse(c, "specify either --proxy-file or --proxy")
 	}
-	url, err := p.secretLine(c, "webhook-file")
+	address, err := p.secretLine(c, "webhook-file")
 	if err != nil {
 		return nil, err
 	}
-	w := &api.WebhookSettings{URL: strings.TrimSpace(url + c.String("webhook")), Headers: map[string]string{}}
+	proxy, err := p.secretLine(c, "proxy-file")
+	if err != nil {
+		return nil, err
+	}
+	w := &api.WebhookSettings{
+		URL: strings.TrimSpace(address + c.String("webhook")), Headers: map[string]string{},
+		Format: strings.ToLower(c.String("format")), Proxy: strings.TrimSpace(proxy + c.String("proxy")),
+	}
 	lines, err := p.secretLines(c, "header-file")
 	for _, header := range lines {
 		name, value, found := strings.Cut(header, ":")
@@ -166,7 +210,7 @@ func notifyRow(t api.NotifyTarget) []string {
 	if t.Mail != nil {
 		destination = list(t.Mail.To) + " through " + t.Mail.Server
 	} else if t.Webhook != nil {
-		destination = t.Webhook.URL
+		destination = t.Webhook.URL + after(" as ", t.Webhook.Format) + after(" through ", t.Webhook.Proxy)
 	}
 	return []string{t.Name, t.Type, destination, duration(time.Duration(t.HeartbeatSeconds) * time.Second), stamp(t.LastSent), t.LastSender, t.Problem}
 }

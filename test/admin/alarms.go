@@ -74,6 +74,10 @@ func (a *administrator) silenceAlarm() {
 // setTarget sets, tests and deletes a target. Nothing listens at its address.
 func (a *administrator) setTarget() {
 	target := api.NotifySetRequest{Name: Prefix, Webhook: &api.WebhookSettings{URL: "http://127.0.0.1:9/" + secret}}
+	target.Webhook.Format = pick(a, []string{"", api.FormatSlack, api.FormatDiscord, api.FormatNtfy})
+	if a.chance(30) {
+		target.Webhook.Proxy = "http://a:" + secret + "@127.0.0.1:9"
+	}
 	if a.chance(50) {
 		target.Webhook, target.Mail = nil, &api.MailSettings{Server: "127.0.0.1:9", From: "a@localhost", To: []string{"b@localhost"}, User: "a", Password: secret}
 	}

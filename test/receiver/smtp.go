@@ -13,6 +13,7 @@ import (
 type SMTP struct {
 	TLS      *tls.Config // if set, STARTTLS is offered
 	Password string      // if set, AUTH PLAIN is required; a refusal quotes the attempt
+	Unknown  string      // a recipient that is refused
 	Received func(message []byte)
 }
 
@@ -57,6 +58,8 @@ func (s SMTP) session(conn net.Conn) {
 			reply = "221 bye"
 		case !allowed:
 			reply = "530 authentication required"
+		case verb == "RCPT" && argument == "TO:<"+s.Unknown+">":
+			reply = "550 user unknown"
 		case verb == "DATA":
 			_ = text.PrintfLine("354 go ahead")
 			message, err := text.ReadDotBytes()

@@ -46,6 +46,19 @@ const mailOf = (value: Value): Schemas["MailSettings"] => ({
 const webhookFields = (webhook?: Schemas["WebhookSettings"]): Field[] => [
   { name: "url", label: "URL", help: "Only its scheme and host are shown afterwards." },
   {
+    name: "format",
+    label: "Format",
+    choices: ["plain", "slack", "mattermost", "teams", "discord", "telegram", "ntfy", "gotify"],
+    initial: webhook?.format ?? "plain",
+  },
+  {
+    name: "proxy",
+    label: "Proxy",
+    optional: true,
+    initial: webhook?.proxy,
+    help: "Such as http://proxy:3128. A user and password in it are not shown afterwards.",
+  },
+  {
     name: "header",
     label: "Headers",
     type: "lines",
@@ -57,6 +70,13 @@ const webhookFields = (webhook?: Schemas["WebhookSettings"]): Field[] => [
   },
 ];
 
+const webhookOf = (value: Value): Schemas["WebhookSettings"] => ({
+  url: value("url"),
+  headers: parseHeaders(value("header")),
+  format: value("format") === "plain" ? undefined : (value("format") as Schemas["WebhookSettings"]["format"]),
+  proxy: value("proxy") || undefined,
+});
+
 function targetAction(target: Pick<Target, "type"> & Partial<Target>, taken: Target[] = []) {
   const isMail = target.type === "mail";
   return {
@@ -64,6 +84,7 @@ function targetAction(target: Pick<Target, "type"> & Partial<Target>, taken: Tar
     fields: [
       { name: "name", label: "Name", shownIf: () => !target.name },
       ...(isMail ? mailFields(target.mail) : webhookFields(target.webhook)),
+      { name: "ca", label: "Private CA", type: "lines", optional: true, initial: target.ca, help: "Certificates in PEM form." },
       {
         name: "heartbeat",
         label: "Heartbeat",
@@ -76,9 +97,7 @@ function targetAction(target: Pick<Target, "type"> & Partial<Target>, taken: Tar
       const name = target.name ?? value("name");
       if (taken.some((other) => other.name === name))
         throw new Error(`target ${name} already exists; edit it, or choose another name`);
-      const settings = isMail
-        ? { mail: mailOf(value) }
-        : { webhook: { url: value("url"), headers: parseHeaders(value("header")) } };
+      const settings = { ...(isMail ? { mail: mailOf(value) } : { webhook: webhookOf(value) }), ca: value("ca") || undefined };
       return byHost(
         await client.post("/v1/notify/set", { name, ...settings, heartbeat_seconds: ifSet(value("heartbeat"), parsePeriod) }),
       );

@@ -17,7 +17,7 @@ const (
 	maxGather = 2
 )
 
-// courier decides when this host delivers to each target. The targets are independent of each other.
+// courier decides when this host delivers to each queue. The queues are independent of each other.
 type courier struct {
 	now func() time.Time
 
@@ -36,11 +36,15 @@ type progress struct {
 	waiting  int // events at the last round
 }
 
-// retain forgets the targets that were deleted or changed, unless a delivery is in progress.
-func (c *courier) retain(targets table[notify.Target]) {
+// retain forgets the queues that are gone or whose target has changed, unless a delivery is in progress.
+func (c *courier) retain(d document) {
+	queues := d.queues()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.targets, func(name string, p *progress) bool { return !p.busy && targets[name].Changed != p.settings })
+	maps.DeleteFunc(c.targets, func(queue string, p *progress) bool {
+		name, _ := splitQueue(queue)
+		return !p.busy && (d.Targets[name].Changed != p.settings || !slices.Contains(queues, queue))
+	})
 }
 
 // begin returns the events for a target if a delivery is due, and none for a heartbeat. The caller must then call end.
@@ -49,7 +53,8 @@ func (c *courier) begin(d document, name string, myTurn bool) (events []notify.E
 	defer c.mu.Unlock()
 	p := c.targets[name]
 	if p == nil {
-		p = &progress{settings: d.Targets[name].Changed}
+		target, _ := splitQueue(name)
+		p = &progress{settings: d.Targets[target].Changed}
 		c.targets[name] = p
 	}
 	events = d.waiting(name)
@@ -76,7 +81,10 @@ func (p *progress) gather(events []notify.Event) bool {
 }
 
 func heartbeatDue(d document, name string, now time.Time) bool {
-	every, last := time.Duration(d.Targets[name].Value.HeartbeatSeconds)*time.Second, d.Deliveries[name].Value
+	if d.Targets[name].Value == nil { // the queue of a recipient
+		return false
+	}
+	every, last := time.Duration(d.Targets[name].Value.settings().HeartbeatSeconds)*time.Second, d.Deliveries[name].Value
 	return every > 0 && (last == nil || now.Sub(*last).Abs() > every-Interval/2)
 }
 
@@ -93,7 +101,7 @@ func (c *courier) end(name string, err error) {
 	p.retryAt = c.now().Add(p.backoff)
 }
 
-// failures returns why this host cannot deliver, by target.
+// failures returns why this host cannot deliver, by queue.
 func (c *courier) failures() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -25,11 +25,11 @@ const (
 
 // document is what all hosts share. Copies can be merged in any order, with the same result.
 type document struct {
-	Targets    table[notify.Target] `json:"targets,omitempty"`    // by name
-	Silences   table[time.Time]     `json:"silences,omitempty"`   // their ends, by key
-	Announced  table[api.Alarm]     `json:"announced,omitempty"`  // the alarms that were raised and not cleared, by key
-	Deliveries table[time.Time]     `json:"deliveries,omitempty"` // the last to each target
-	Outbox     map[string]letter    `json:"outbox,omitempty"`     // by the ID of the event
+	Targets    table[storedTarget] `json:"targets,omitempty"`    // by name
+	Silences   table[time.Time]    `json:"silences,omitempty"`   // their ends, by key
+	Announced  table[api.Alarm]    `json:"announced,omitempty"`  // the alarms that were raised and not cleared, by key
+	Deliveries table[time.Time]    `json:"deliveries,omitempty"` // the last to each target
+	Outbox     map[string]letter   `json:"outbox,omitempty"`     // by the ID of the event
 }
 
 // entry is a value with the time and author of its last change. Without a value, it records a deletion.

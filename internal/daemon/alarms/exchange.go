@@ -55,8 +55,12 @@ type report struct {
 func (s *Service) report(o Observation) report {
 	r := report{slices.Clone(o.Alarms), s.reporter.settled(o), o.Drained}
 	problems := []*alarm.Problem{alarm.Settings.If(s.store.problem(), alarm.About{})}
-	for name := range s.courier.failures() { // the cause can contain addresses, and everybody can read alarms
-		problems = append(problems, alarm.Undelivered.Raise(alarm.About{Name: name}))
+	for queue := range s.courier.failures() { // the cause can contain addresses, and everybody can read alarms
+		if name, recipient := splitQueue(queue); recipient != "" {
+			problems = append(problems, alarm.RecipientRefused.Raise(alarm.About{Name: name}))
+		} else {
+			problems = append(problems, alarm.Undelivered.Raise(alarm.About{Name: name}))
+		}
 	}
 	r.Alarms = append(r.Alarms, alarm.Render(s.Host, problems...)...)
 	return r
@@ -67,7 +71,7 @@ func (s *Service) standing() *standing {
 	if _, err := s.store.read(); err != nil {
 		return nil
 	}
-	return &standing{s.election.watching(), s.courier.failures()}
+	return &standing{s.election.watching(), s.courier.failures(), true}
 }
 
 func (s *Service) answer(ctx context.Context, caller string, q request) (response, error) {
@@ -129,16 +133,23 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 
 // push sends the document to hosts, and returns the outcome for each.
 func (s *Service) push(ctx context.Context, hosts []string) []error {
-	return s.tell(ctx, hosts, "", peerTimeout)
+	return s.tell(ctx, hosts, "", false, peerTimeout)
 }
 
-// tell is push, and has each host send a test message if a target is named.
-func (s *Service) tell(ctx context.Context, hosts []string, test string, timeout time.Duration) []error {
+// tell is push for a change to a target, or with test for its test message.
+func (s *Service) tell(ctx context.Context, hosts []string, target string, test bool, timeout time.Duration) []error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	st, _ := s.store.read() // an empty document changes nothing
+	q, stored := request{Document: &st.document}, st.Targets[target].Value
+	if test {
+		q.Test = target
+	}
 	return each(hosts, func(host string) error {
-		a, err := s.call(ctx, host, request{Document: &st.document, Test: test})
+		a, err := s.call(ctx, host, q)
+		if stored != nil && stored.Extended != nil && a.Standing != nil && !a.Standing.Extended {
+			return errors.New("its virtlvm is too old for the format, proxy or CA of this target; upgrade it")
+		}
 		if a.Problem != "" {
 			return errors.New(a.Problem)
 		}

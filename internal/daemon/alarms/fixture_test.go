@@ -36,6 +36,7 @@ type world struct {
 	noSAN    bool
 	cut      func(from, to string) bool
 	refuse   func(host, target string) bool
+	unknown  string // a recipient that the mail server refuses
 	starts   int
 	attempts int
 	observed int
@@ -147,6 +148,9 @@ func recode(from, to any) error {
 }
 
 func (w *world) send(t notify.Target, m notify.Message) error {
+	if t.Mail != nil {
+		return w.mail(t.Mail.To, m)
+	}
 	refused := false
 	w.with(func() {
 		if refused = w.refuse != nil && w.refuse(m.Sender, t.Name); refused {
@@ -160,6 +164,23 @@ func (w *world) send(t notify.Target, m notify.Message) error {
 		return errors.New("no response in time")
 	}
 	return nil
+}
+
+// mail stores a message under each recipient.
+func (w *world) mail(to []string, m notify.Message) (err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, recipient := range to {
+		switch {
+		case recipient != w.unknown:
+			w.received[recipient] = append(w.received[recipient], m)
+		case len(to) == 1:
+			err = errors.New("550 user unknown")
+		default:
+			err = &notify.Refusal{Recipients: []string{recipient}}
+		}
+	}
+	return err
 }
 
 func target(name string) notify.Target {

@@ -8,6 +8,7 @@ package alarms
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -84,7 +85,7 @@ func (s *Service) Wait() { s.workers.Wait() }
 func (s *Service) Round(ctx context.Context) {
 	if st, _ := s.store.read(); len(st.Targets.keys()) == 0 { // an unreadable file is an alarm
 		s.announcer = announcer{}
-		s.courier.retain(nil)
+		s.courier.retain(document{})
 		return
 	}
 	found := s.survey(ctx, false)
@@ -103,9 +104,9 @@ func (s *Service) Round(ctx context.Context) {
 		}
 		doc = st.clone()
 	})
-	s.courier.retain(doc.Targets)
-	for _, name := range doc.Targets.keys() {
-		if events, due := s.courier.begin(doc, name, mayDeliver(standings, s.Host, name)); due {
+	s.courier.retain(doc)
+	for _, name := range doc.queues() {
+		if events, due := s.courier.begin(doc, name, mayDeliver(doc, standings, s.Host, name)); due {
 			s.workers.Go(func() { s.deliver(ctx, doc, name, events, found.answered()) })
 		}
 	}
@@ -114,13 +115,21 @@ func (s *Service) Round(ctx context.Context) {
 	}
 }
 
-// deliver sends events to a target, or a heartbeat if there are none, and tells the other hosts.
+// deliver sends the events of a queue, or a heartbeat if there are none, and tells the other hosts.
 func (s *Service) deliver(ctx context.Context, doc document, name string, events []notify.Event, hosts []string) {
 	m := s.message(doc, notify.TypeHeartbeat)
 	if len(events) > 0 {
 		m.Type, m.Events = notify.TypeEvents, events
 	}
-	if err := s.Send(ctx, *doc.Targets[name].Value, m); err != nil {
+	t, behind := doc.destination(name)
+	var err error
+	if t.Mail == nil || len(t.Mail.To) > 0 {
+		err = s.Send(ctx, t, m)
+	}
+	if refusal, partly := errors.AsType[*notify.Refusal](err); partly {
+		s.Log.Warn("cannot deliver a notification to all recipients; will retry", "target", name, "err", err)
+		behind = append(behind, refusal.Recipients...)
+	} else if err != nil {
 		s.Log.Warn("cannot deliver a notification; will retry", "target", name, "err", err)
 		s.courier.end(name, err)
 		return
@@ -128,7 +137,12 @@ func (s *Service) deliver(ctx context.Context, doc document, name string, events
 	s.Log.Info("delivered a notification", "target", name, "type", m.Type, "events", len(events))
 	s.store.apply(func(st *state) {
 		st.settle(name, events)
-		st.Deliveries.put(name, &m.Time, s.Host, s.Now())
+		var queues []string
+		for _, recipient := range behind {
+			queues = append(queues, queueOf(t.Name, recipient))
+		}
+		st.post(queues, events...)
+		st.Deliveries.put(t.Name, &m.Time, s.Host, s.Now())
 	})
 	s.courier.end(name, nil)
 	s.push(ctx, hosts)

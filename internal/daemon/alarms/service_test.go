@@ -273,7 +273,7 @@ func TestSettings(t *testing.T) {
 func TestDocumentsConvergeAndStayBounded(t *testing.T) {
 	now := time.Now().UTC()
 	a := document{}.clone()
-	a.Targets.put("ops", new(target("ops")), "a", now.Add(time.Hour))
+	a.Targets.put("ops", storedAs(target("ops")), "a", now.Add(time.Hour))
 	a.post([]string{"ops", "chat"}, notify.Event{Time: now})
 	b := a.clone()
 	b.Targets.put("ops", nil, "b", now) // its clock is behind

@@ -20,13 +20,15 @@ func (s *Service) Targets() ([]api.NotifyTarget, error) {
 	standings := s.election.standings(map[string]*standing{s.Host: {Failures: s.courier.failures()}})
 	all := []api.NotifyTarget{}
 	for _, name := range st.Targets.keys() {
-		t := notify.Redact(*st.Targets[name].Value)
+		t := notify.Redact(st.Targets[name].Value.settings())
 		if last := st.Deliveries[name]; last.Value != nil {
 			t.LastSent, t.LastSender = *last.Value, last.By
 		}
 		for _, host := range slices.Sorted(maps.Keys(standings)) {
-			if failure := standings[host].Failures[name]; failure != "" && t.Problem == "" {
-				t.Problem = host + ": " + failure
+			for _, queue := range slices.Sorted(maps.Keys(standings[host].Failures)) {
+				if target, _ := splitQueue(queue); target == name && t.Problem == "" {
+					t.Problem = host + ": " + standings[host].Failures[queue]
+				}
 			}
 		}
 		all = append(all, t)
@@ -39,7 +41,7 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 	if err := notify.Check(t); err != nil {
 		return api.Replication{}, err
 	}
-	return s.change(ctx, func(d *document, now time.Time) error {
+	return s.change(ctx, t.Name, func(d *document, now time.Time) error {
 		if d.Targets[t.Name].Value == nil {
 			if len(d.Targets.keys()) >= maxTargets {
 				return api.Errorf(api.KindBadRequest, "cannot set the notification target %s: there are %d already; delete one first", t.Name, maxTargets)
@@ -50,20 +52,21 @@ func (s *Service) Set(ctx context.Context, t api.NotifySetRequest) (api.Replicat
 				}
 			}
 		}
-		d.Targets.put(t.Name, &t, s.Host, now)
+		d.Targets.put(t.Name, storedAs(t), s.Host, now)
+		d.dropUnserved()
 		return nil
 	})
 }
 
 // Delete answers api.RouteNotifyDelete.
 func (s *Service) Delete(ctx context.Context, q api.NotifyNameRequest) (api.Replication, error) {
-	return s.change(ctx, func(d *document, now time.Time) error {
+	return s.change(ctx, q.Name, func(d *document, now time.Time) error {
 		if _, err := d.target(q.Name); err != nil {
 			return err
 		}
 		d.Targets.put(q.Name, nil, s.Host, now)
 		d.Deliveries.put(q.Name, nil, s.Host, now)
-		d.settle(q.Name, d.waiting(q.Name))
+		d.dropUnserved()
 		if len(d.Targets.keys()) == 0 { // no round will clear them
 			for _, key := range d.Announced.keys() {
 				d.Announced.put(key, nil, s.Host, now)
@@ -88,7 +91,7 @@ func (s *Service) Test(ctx context.Context, q api.NotifyNameRequest) ([]api.Noti
 		if host == s.Host {
 			err = s.test(ctx, q.Name)
 		} else {
-			err = s.tell(ctx, []string{host}, q.Name, testTimeout)[0]
+			err = s.tell(ctx, []string{host}, q.Name, true, testTimeout)[0]
 		}
 		if err != nil {
 			return api.NotifyTest{Host: host, Problem: err.Error()}
@@ -111,19 +114,19 @@ func (s *Service) test(ctx context.Context, name string) error {
 
 func (d document) target(name string) (notify.Target, error) {
 	if t := d.Targets[name].Value; t != nil {
-		return *t, nil
+		return t.settings(), nil
 	}
 	known := cmp.Or(strings.Join(d.Targets.keys(), ", "), "none")
 	return notify.Target{}, api.Errorf(api.KindNotFound, "notification target %q not found; known targets: %s", name, known)
 }
 
-// change edits the document, and sends it to all hosts.
-func (s *Service) change(ctx context.Context, edit func(*document, time.Time) error) (api.Replication, error) {
+// change edits the document, and sends it to all hosts. target is the one that it concerns, if any.
+func (s *Service) change(ctx context.Context, target string, edit func(*document, time.Time) error) (api.Replication, error) {
 	if err := s.store.update(func(st *state) error { return edit(&st.document, s.Now()) }); err != nil {
 		return api.Replication{}, err
 	}
 	others := s.otherHosts(s.reporter.get(ctx, true))
-	outcomes := append([]error{s.store.problem()}, s.push(ctx, others)...)
+	outcomes := append([]error{s.store.problem()}, s.tell(ctx, others, target, false, peerTimeout)...)
 	r := api.Replication{Hosts: []string{}}
 	for i, host := range append([]string{s.Host}, others...) {
 		if outcomes[i] != nil {

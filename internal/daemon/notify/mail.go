@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/fqdn"
@@ -60,8 +61,16 @@ func serverOf(m api.MailSettings) (host string, port int, err error) {
 	return host, port, nil
 }
 
-func (s Sender) mail(ctx context.Context, settings api.MailSettings, m Message) error {
-	err := s.submit(ctx, settings, m)
+// Refusal is the result of a mail that the server has accepted for only some of its recipients.
+type Refusal struct {
+	Recipients []string // the others
+	text       string
+}
+
+func (r *Refusal) Error() string { return r.text }
+
+func sendMail(ctx context.Context, settings api.MailSettings, config *tls.Config, m Message) error {
+	refused, err := submit(ctx, settings, config, m)
 	if err == nil {
 		return nil
 	}
@@ -73,19 +82,23 @@ func (s Sender) mail(ctx context.Context, settings api.MailSettings, m Message) 
 		encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 		text = strings.NewReplacer(encode("\x00"+settings.User+"\x00"+p), "***", encode(p), "***", p, "***").Replace(text)
 	}
-	return fmt.Errorf("cannot send mail through %s: %.300s", settings.Server, printable(text))
+	text = fmt.Sprintf("cannot send mail through %s: %.300s", settings.Server, printable(text))
+	if len(refused) > 0 {
+		return &Refusal{refused, text}
+	}
+	return errors.New(text)
 }
 
-func (s Sender) submit(ctx context.Context, settings api.MailSettings, m Message) error {
+// submit returns the recipients that were refused if any other has received the message.
+func submit(ctx context.Context, settings api.MailSettings, config *tls.Config, m Message) (refused []string, _ error) {
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	msg.Subject(m.Subject())
 	msg.SetGenHeader("Auto-Submitted", "auto-generated") // RFC 3834: no automatic replies
 	msg.SetBodyString(mail.TypeTextPlain, m.Body())
 	host, port, err := serverOf(settings)
 	if err = errors.Join(err, msg.From(settings.From), msg.To(settings.To...)); err != nil {
-		return err
+		return nil, err
 	}
-	config := cmp.Or(s.TLS, &tls.Config{MinVersion: tls.VersionTLS12}).Clone()
 	config.ServerName = host
 	options := []mail.Option{mail.WithPort(port), mail.WithTimeout(timeout), mail.WithTLSConfig(config)}
 	dial := new(net.Dialer).DialContext
@@ -104,19 +117,56 @@ func (s Sender) submit(ctx context.Context, settings api.MailSettings, m Message
 	// The library applies the context only to the dial, and leaves the connection open if the handshake fails.
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	options = append(options, mail.WithHELO(greeting(fqdn.Local(ctx), conn.LocalAddr())),
 		mail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }))
 	client, err := mail.NewClient(host, options...)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := client.DialAndSendWithContext(ctx, msg); !msg.IsDelivered() {
-		return err
+	session, err := client.DialToSMTPClientWithContext(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	defer func() { _ = client.CloseWithSMTPClient(session) }() // the outcome is known by then
+	return transact(session, msg, settings.To)
+}
+
+// transact replaces the library's transaction, which sends nothing if one recipient is refused.
+func transact(session *smtp.Client, msg *mail.Msg, to []string) (refused []string, why error) {
+	from, err := msg.GetSender(false)
+	if err != nil {
+		return nil, err
+	}
+	if err := session.Mail(from); err != nil {
+		return nil, err
+	}
+	for _, recipient := range to {
+		address, err := netmail.ParseAddress(recipient)
+		if err == nil {
+			address.Name = ""
+			err = session.Rcpt(address.String())
+		}
+		if err != nil {
+			refused, why = append(refused, recipient), errors.Join(why, fmt.Errorf("recipient %s: %w", recipient, err))
+		}
+	}
+	if len(refused) == len(to) {
+		return nil, why
+	}
+	data, err := session.Data()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := msg.WriteTo(data); err != nil {
+		return nil, err
+	}
+	if err := data.Close(); err != nil {
+		return nil, err
+	}
+	return refused, why
 }
 
 // greeting returns the argument of EHLO. A host without a qualified name gives its address (RFC 5321, 4.1.4), because many

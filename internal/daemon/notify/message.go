@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -78,6 +79,17 @@ func (m Message) Subject() string {
 	return "[virtlvm] " + first
 }
 
+// urgency is that of the most urgent event. A test is as urgent as a warning.
+func (m Message) urgency() (most int) {
+	if m.Type == TypeTest {
+		return 1
+	}
+	for _, e := range m.Events {
+		most = max(most, e.urgency())
+	}
+	return most
+}
+
 func (e Event) urgency() int {
 	switch {
 	case e.Type == Cleared:
@@ -103,6 +115,29 @@ func (m Message) Body() string {
 	}
 	fmt.Fprintf(&b, "Sent by %s. Active alarms: %d; see 'virtlvm alarm list'.\n", m.Sender, m.Active)
 	return b.String()
+}
+
+// fitted returns the escaped Body in at most limit bytes. It omits the least urgent events first, and says so.
+func (m Message) fitted(limit int, escape func(string) string) string {
+	const shortest = 300 // characters of an event, which any limit holds after their escaping
+	all := len(m.Events)
+	m.Events = slices.Clone(m.Events)
+	for note := ""; ; note = fmt.Sprintf("Events that do not fit in this message: %d\n", all-len(m.Events)) {
+		if text := escape(m.Body()) + note; len(text) <= limit || len(m.Events) == 0 {
+			return text
+		}
+		if first := m.Events[0].Text; len(m.Events) == 1 && utf8.RuneCountInString(first) > shortest {
+			m.Events[0].Text = fmt.Sprintf("%.*s...", shortest-3, first)
+			continue
+		}
+		least := 0
+		for i, e := range m.Events {
+			if e.urgency() <= m.Events[least].urgency() {
+				least = i
+			}
+		}
+		m.Events = slices.Delete(m.Events, least, least+1)
+	}
 }
 
 // printable replaces line breaks and other control characters, with which a guest's name could forge a header or event.

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
+	"errors"
 	"io"
 	"mime"
 	"mime/quotedprintable"
@@ -13,6 +16,7 @@ import (
 	"net/http/httptest"
 	"net/mail"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,11 +38,11 @@ func hostileMessage() Message {
 	}}
 }
 
-// certificates returns a server's configuration for the loopback address, and a Sender that trusts it.
-func certificates(t *testing.T) (*tls.Config, Sender) {
+// certificates returns a server's configuration for the loopback address, and its CA.
+func certificates(t *testing.T) (*tls.Config, string) {
 	s := httptest.NewTLSServer(nil)
 	t.Cleanup(s.Close)
-	return &tls.Config{Certificates: s.TLS.Certificates}, Sender{TLS: s.Client().Transport.(*http.Transport).TLSClientConfig}
+	return &tls.Config{Certificates: s.TLS.Certificates}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
 }
 
 func listen(t *testing.T) net.Listener {
@@ -48,16 +52,16 @@ func listen(t *testing.T) net.Listener {
 	return l
 }
 
-func mailTarget(l net.Listener, security, password string) Target {
+func mailTarget(l net.Listener, security, password, ca string) Target {
 	m := &api.MailSettings{Server: l.Addr().String(), Security: security, From: "KVM <kvm@example.com>", To: []string{"a@example.com", "b@example.com"}}
 	if password != "" {
 		m.User, m.Password = "kvm", password
 	}
-	return Target{Name: "ops", Mail: m}
+	return Target{Name: "ops", Mail: m, CA: ca}
 }
 
 func TestMail(t *testing.T) {
-	config, sender := certificates(t)
+	config, ca := certificates(t)
 	for security, password := range map[string]string{"": secret, api.MailTLS: secret, api.MailPlain: ""} {
 		received := make(chan []byte, 1)
 		l, server := listen(t), receiver.SMTP{Password: password, Received: func(m []byte) { received <- m }}
@@ -68,7 +72,7 @@ func TestMail(t *testing.T) {
 			l = tls.NewListener(l, config)
 		}
 		go server.Serve(l)
-		require.NoError(t, sender.Send(t.Context(), mailTarget(l, security, password), hostileMessage()), security)
+		require.NoError(t, Send(t.Context(), mailTarget(l, security, password, ca), hostileMessage()), security)
 
 		m, err := mail.ReadMessage(bytes.NewReader(<-received))
 		require.NoError(t, err)
@@ -86,21 +90,21 @@ func TestMail(t *testing.T) {
 }
 
 func TestMailFailures(t *testing.T) {
-	config, sender := certificates(t)
+	config, ca := certificates(t)
 	secure, plain, silent := listen(t), listen(t), listen(t)
 	go receiver.SMTP{TLS: config, Password: "other"}.Serve(secure)
 	go receiver.SMTP{Password: secret}.Serve(plain)
-	send := func(ctx context.Context, s Sender, l net.Listener) error {
-		return s.Send(ctx, mailTarget(l, "", secret), Message{})
+	send := func(ctx context.Context, ca string, l net.Listener) error {
+		return Send(ctx, mailTarget(l, "", secret, ca), Message{})
 	}
-	assert.ErrorContains(t, send(t.Context(), Sender{}, secure), "certificate")
-	assert.ErrorContains(t, send(t.Context(), sender, plain), "does not support STARTTLS")
-	err := send(t.Context(), sender, secure)
+	assert.ErrorContains(t, send(t.Context(), "", secure), "certificate")
+	assert.ErrorContains(t, send(t.Context(), ca, plain), "does not support STARTTLS")
+	err := send(t.Context(), ca, secure)
 	require.ErrorContains(t, err, "refused PLAIN ***")
 	assert.NotContains(t, err.Error(), secret)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	assert.ErrorContains(t, send(ctx, sender, silent), "no response in time")
+	assert.ErrorContains(t, send(ctx, ca, silent), "no response in time")
 }
 
 func webhookTarget(base string) Target {
@@ -115,7 +119,7 @@ func TestWebhook(t *testing.T) {
 		bodies <- body
 	}))
 	defer s.Close()
-	require.NoError(t, Sender{}.Send(t.Context(), webhookTarget(s.URL), hostileMessage()))
+	require.NoError(t, Send(t.Context(), webhookTarget(s.URL), hostileMessage()))
 	assert.JSONEq(t, `{
 		"version": 1, "type": "events", "sender": "kvm-a", "time": "2027-01-02T03:04:05Z", "active": 1,
 		"subject": "[virtlvm] CRITICAL: guest é<!here>  Bcc: x@y  .   is down (and 1 more)",
@@ -125,7 +129,7 @@ func TestWebhook(t *testing.T) {
 			{"id": "2", "type": "raised", "time": "2027-01-02T03:04:05Z", "host": "kvm-a", "text": "CRITICAL: guest é<!here>\r\nBcc: x@y\r\n.\r\n is down; start it",
 			 "alarm": {"key": "restart/x", "kind": "problem", "severity": "critical", "title": "guest é<!here>\r\nBcc: x@y\r\n.\r\n is down", "remedy": "start it"}}
 		]}`, string(<-bodies))
-	require.NoError(t, Sender{}.Send(t.Context(), webhookTarget(s.URL), Message{Type: TypeHeartbeat}))
+	require.NoError(t, Send(t.Context(), webhookTarget(s.URL), Message{Type: TypeHeartbeat}))
 	assert.Contains(t, string(<-bodies), `"events":[]`)
 }
 
@@ -144,7 +148,7 @@ func TestWebhookFailuresContainNoSecret(t *testing.T) {
 		"no valid response":    strings.Replace(elsewhere, "http:", "https:", 1),
 		"not trusted":          serve(httptest.NewTLSServer, nil),
 	} {
-		err := Sender{}.Send(t.Context(), webhookTarget(base), Message{})
+		err := Send(t.Context(), webhookTarget(base), Message{})
 		require.ErrorContains(t, err, want)
 		assert.NotRegexp(t, secret+"|127.0", err.Error())
 	}
@@ -169,6 +173,11 @@ func TestCheck(t *testing.T) {
 		`"webhook":{"url":"https://x","headers":{"A":"s3cr3t\n"}}`:                             "header is invalid",
 		`"webhook":{"url":"https://x"},"heartbeat_seconds":5`:                                  "between 1 minute",
 		`"webhook":{"url":"https://x"},"name":"https://x/s3cr3t"`:                              "invalid name",
+		`"webhook":{"url":"https://x","format":"irc"}`:                                         "use one of discord, gotify",
+		`"webhook":{"url":"https://x/bots3cr3t/sendMessage","format":"telegram"}`:              "chat_id=CHAT",
+		`"webhook":{"url":"https://x/","format":"ntfy"}`:                                       "HOST/TOPIC",
+		`"webhook":{"url":"https://x","proxy":"u:s3cr3t@proxy:3128"}`:                          "the proxy is not of the form",
+		`"webhook":{"url":"https://x"},"ca":"s3cr3t"`:                                          "PEM form",
 		`"heartbeat_seconds":60`:                                                               "either mail or webhook",
 	} {
 		target := Target{Name: "ops"}
@@ -182,10 +191,61 @@ func TestCheck(t *testing.T) {
 }
 
 func TestRedact(t *testing.T) {
-	for _, target := range []Target{webhookTarget("https://u:" + secret + "@example.com"), mailTarget(listen(t), "", secret)} {
+	for _, target := range []Target{webhookTarget("https://u:" + secret + "@example.com"), mailTarget(listen(t), "", secret, "")} {
 		shown, err := json.Marshal(Redact(target))
 		require.NoError(t, err)
 		assert.NotContains(t, string(shown), secret)
 		assert.Contains(t, string(shown), "example.com")
 	}
+}
+
+func TestARefusedRecipientStopsNoOther(t *testing.T) {
+	received, l := make(chan []byte, 1), listen(t)
+	go receiver.SMTP{Unknown: "a@example.com", Received: func(m []byte) { received <- m }}.Serve(l)
+	target := mailTarget(l, api.MailPlain, "", "")
+	var refusal *Refusal
+	require.ErrorAs(t, Send(t.Context(), target, hostileMessage()), &refusal)
+	assert.Equal(t, []string{"a@example.com"}, refusal.Recipients)
+	assert.ErrorContains(t, refusal, "recipient a@example.com: 550")
+	assert.Contains(t, string(<-received), "restarted vm1")
+
+	target.Mail.To = []string{"Left <a@example.com>"}
+	err := Send(t.Context(), target, hostileMessage())
+	require.ErrorContains(t, err, "550")
+	assert.NotErrorAs(t, err, &refusal)
+}
+
+func TestProxyAndPrivateCA(t *testing.T) {
+	_, ca := certificates(t)
+	var delivered, tunnels atomic.Int32
+	server := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { delivered.Add(1) }))
+	defer server.Close()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Proxy-Authorization") != "Basic "+base64.StdEncoding.EncodeToString([]byte("u:"+secret)) {
+			w.WriteHeader(http.StatusProxyAuthRequired)
+			return
+		}
+		tunnels.Add(1)
+		far, err := net.Dial("tcp", server.Listener.Addr().String())
+		near, _, hijacked := http.NewResponseController(w).Hijack()
+		if assert.NoError(t, errors.Join(err, hijacked)) {
+			defer near.Close()
+			_, _ = io.WriteString(near, "HTTP/1.1 200 OK\r\n\r\n")
+			go func() { _, _ = io.Copy(far, near) }()
+			_, _ = io.Copy(near, far)
+		}
+	}))
+	defer proxy.Close()
+	target := webhookTarget(server.URL)
+	target.Webhook.Proxy = proxy.URL
+	require.ErrorContains(t, Send(t.Context(), target, Message{}), "the proxy answered with status 407")
+	target.Webhook.Proxy = strings.Replace(proxy.URL, "//", "//u:"+secret+"@", 1)
+	require.ErrorContains(t, Send(t.Context(), target, Message{}), "not trusted")
+	target.CA = ca
+	require.NoError(t, Send(t.Context(), target, Message{}))
+	assert.Equal(t, []int32{1, 2}, []int32{delivered.Load(), tunnels.Load()})
+	assert.Equal(t, proxy.URL, Redact(target).Webhook.Proxy)
+
+	target.CA += string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte(secret)}))
+	assert.ErrorContains(t, Check(target), "without a private key")
 }

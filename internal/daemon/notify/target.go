@@ -5,7 +5,6 @@ package notify
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"time"
 
@@ -34,6 +33,8 @@ func Check(t Target) error {
 		err = errors.New("specify either mail or webhook settings")
 	case t.HeartbeatSeconds != 0 && (t.HeartbeatSeconds < minHeartbeat || t.HeartbeatSeconds > maxHeartbeat):
 		err = errors.New("the heartbeat interval must be between 1 minute and 366 days")
+	case t.CA != "" && !onlyCertificates(t.CA):
+		err = errors.New("the CA must consist of certificates in PEM form, of at most 64 KiB and without a private key")
 	case t.Mail != nil:
 		err = checkMail(*t.Mail)
 	default:
@@ -47,7 +48,7 @@ func Check(t Target) error {
 
 // Redact describes a target without its secrets.
 func Redact(t Target) api.NotifyTarget {
-	shown := api.NotifyTarget{Name: t.Name, HeartbeatSeconds: t.HeartbeatSeconds}
+	shown := api.NotifyTarget{Name: t.Name, HeartbeatSeconds: t.HeartbeatSeconds, CA: t.CA}
 	if t.Mail != nil {
 		m := *t.Mail
 		m.Password, m.Security = "", cmp.Or(m.Security, api.MailSTARTTLS)
@@ -58,21 +59,21 @@ func Redact(t Target) api.NotifyTarget {
 	return shown
 }
 
-// Sender delivers messages.
-type Sender struct {
-	// TLS, if set, replaces the default configuration, which trusts the system's certificates.
-	TLS *tls.Config
+// Extended reports whether a target has settings that release 0.2.0 would ignore.
+func Extended(t Target) bool {
+	w := cmp.Or(t.Webhook, &api.WebhookSettings{})
+	return t.CA != "" || w.Proxy != "" || cmp.Or(w.Format, api.FormatPlain) != api.FormatPlain
 }
 
-// Send makes one attempt to deliver a message.
-func (s Sender) Send(ctx context.Context, t Target, m Message) error {
+// Send makes one attempt to deliver a message. A *Refusal means that some recipients have received it.
+func Send(ctx context.Context, t Target, m Message) error {
 	if err := Check(t); err != nil { // it may come from another host or an edited file
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if t.Mail != nil {
-		return s.mail(ctx, *t.Mail, m)
+		return sendMail(ctx, *t.Mail, trusting(t.CA), m)
 	}
-	return s.post(ctx, *t.Webhook, m)
+	return post(ctx, *t.Webhook, trusting(t.CA), m)
 }

@@ -1,33 +1,34 @@
 package notify
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
 	"virtlvm/internal/api"
 )
 
-// webhookVersion is incremented if a field of the body is removed or changes its meaning.
-const webhookVersion = 1
-
-// maxChatText is the length of the field text, in characters. Mattermost accepts 16,383.
-const maxChatText = 12000
-
 var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+
+var proxySchemes = []string{"http", "https", "socks5", "socks5h"}
 
 func checkWebhook(w api.WebhookSettings) error {
 	if u, err := url.Parse(w.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.Contains(w.URL, " ") {
 		return errors.New("the webhook's URL is not of the form https://HOST/PATH or http://HOST/PATH")
+	}
+	if u, err := url.Parse(w.Proxy); w.Proxy != "" && (err != nil || u.Hostname() == "" || !slices.Contains(proxySchemes, u.Scheme)) {
+		return errors.New("the proxy is not of the form http://HOST:PORT, https://HOST:PORT or socks5://HOST:PORT")
+	}
+	if err := checkFormat(w); err != nil {
+		return err
 	}
 	for name, value := range w.Headers {
 		if !headerName.MatchString(name) || printable(value) != value {
@@ -38,40 +39,28 @@ func checkWebhook(w api.WebhookSettings) error {
 }
 
 func redactWebhook(w api.WebhookSettings) *api.WebhookSettings {
-	shown := &api.WebhookSettings{Headers: map[string]string{}}
-	if u, err := url.Parse(w.URL); err == nil {
-		shown.URL = u.Scheme + "://" + u.Host
-	}
+	shown := &api.WebhookSettings{URL: origin(w.URL), Headers: map[string]string{}, Format: w.Format, Proxy: origin(w.Proxy)}
 	for name := range w.Headers {
 		shown.Headers[name] = ""
 	}
 	return shown
 }
 
-func (s Sender) post(ctx context.Context, w api.WebhookSettings, m Message) error {
-	m.Events = append([]Event{}, m.Events...)
-	// Chat services display the field text, and would take <...> in a guest's name for a link or a mention.
-	chat := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(m.Body())
-	body, err := json.Marshal(struct {
-		Version int    `json:"version"`
-		Subject string `json:"subject"`
-		Text    string `json:"text"`
-		Message
-	}{webhookVersion, m.Subject(), fmt.Sprintf("%.*s", maxChatText, chat), m})
-	if err != nil {
-		return fmt.Errorf("cannot encode the message: %w", err)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.URL, bytes.NewReader(body))
+func post(ctx context.Context, w api.WebhookSettings, config *tls.Config, m Message) error {
+	req, err := newRequest(ctx, w, m)
 	if err != nil {
 		return errors.New("cannot call the webhook: its URL is invalid")
 	}
-	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "virtlvm")
 	for name, value := range w.Headers {
 		req.Header.Set(name, value)
 	}
+	proxy := http.ProxyFromEnvironment
+	if w.Proxy != "" {
+		proxy = func(*http.Request) (*url.URL, error) { return url.Parse(w.Proxy) }
+	}
 	client := http.Client{
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: s.TLS, DisableKeepAlives: true},
+		Transport:     &http.Transport{Proxy: proxy, TLSClientConfig: config, DisableKeepAlives: true, OnProxyConnectResponse: checkTunnel},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	resp, err := client.Do(req)
@@ -88,13 +77,42 @@ func (s Sender) post(ctx context.Context, w api.WebhookSettings, m Message) erro
 	return fmt.Errorf("the webhook answered with status %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
 }
 
+// origin returns the part of a URL that is no secret.
+func origin(address string) string {
+	u, err := url.Parse(address)
+	if err != nil || address == "" {
+		return ""
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+// tunnelRefused is the status with which a proxy has answered CONNECT.
+type tunnelRefused int
+
+func (t tunnelRefused) Error() string {
+	return fmt.Sprintf("the proxy answered with status %d %s", int(t), http.StatusText(int(t)))
+}
+
+func checkTunnel(_ context.Context, _ *url.URL, _ *http.Request, resp *http.Response) error {
+	if resp.StatusCode != http.StatusOK {
+		return tunnelRefused(resp.StatusCode)
+	}
+	return nil
+}
+
 // cause describes a failed request without the error's own text, which contains the URL.
 func cause(err error) string {
+	if refused, ok := errors.AsType[tunnelRefused](err); ok {
+		return refused.Error()
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "proxyconnect" || op.Op == "socks connect") {
+		return "cannot connect through the proxy: " + cause(op.Err)
+	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		return "its host name cannot be resolved"
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "its certificate is expired, issued for another name, or not trusted by this host"
+		return "its certificate is expired, issued for another name, or not trusted; --ca-file adds a private CA"
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		return errno.Error()
