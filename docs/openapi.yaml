@@ -4660,6 +4660,9 @@ components:
       required: [name]
       additionalProperties: false
       properties:
+        ca:
+          description: Certificates in PEM form that are trusted in addition to those of the system.
+          type: string
         heartbeat_seconds:
           description: Seconds without a message after which a heartbeat is sent; at least 60, or absent for none.
           type: integer
@@ -4675,6 +4678,9 @@ components:
       type: object
       required: [name, type]
       properties:
+        ca:
+          description: certificates in PEM form
+          type: string
         heartbeat_seconds:
           description: seconds
           type: integer
@@ -6413,15 +6419,22 @@ components:
           description: one human-readable line; the wording can change
           type: string
     WebhookSettings:
-      description: WebhookSettings describe the delivery as an HTTP POST request with a JSON body.
+      description: WebhookSettings describe the delivery as an HTTP POST request.
       type: object
       required: [url]
       properties:
+        format:
+          description: One of "plain", "slack", "mattermost", "teams", "discord", "telegram", "ntfy", "gotify"; the first by default.
+          type: string
+          enum: [plain, slack, mattermost, teams, discord, telegram, ntfy, gotify]
         headers:
           description: returned with empty values
           type: object
           additionalProperties:
             type: string
+        proxy:
+          description: URL of an HTTP or SOCKS5 proxy; returned without user and password
+          type: string
         url:
           description: returned without user, path and query
           type: string

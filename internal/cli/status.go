@@ -105,7 +105,7 @@ func (p *program) status(s api.Status, otherAlarms []string, verbose bool) error
 		}
 		p.printf("\n")
 	}
-	if !needsAttention(s) {
+	if !needsAttention(s) && len(otherAlarms) == 0 {
 		p.printf("No problems found on this host.\n\n")
 	}
 	p.bullets("CLUSTER ALARMS", otherAlarms)

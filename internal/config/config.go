@@ -39,6 +39,7 @@ type Config struct {
 	Migration Migration
 	Volumes   Volumes
 	Thin      capacity.Policy
+	Alarms    Alarms
 	Metrics   Metrics
 	Paths     Paths
 	VGs       map[string]VG // sections [vg.NAME], by NAME
@@ -121,6 +122,11 @@ const allVGs = "*"
 // ZeroFirst reports whether a volume of a volume group is zeroed before it is removed.
 func (v Volumes) ZeroFirst(vg string) bool {
 	return slices.Contains(v.ZeroOnDelete, vg) || slices.Contains(v.ZeroOnDelete, allVGs)
+}
+
+// Alarms contains the thresholds of alarms.
+type Alarms struct {
+	SnapshotAge time.Duration // 0: no alarm
 }
 
 // Metrics configures additional metrics output.

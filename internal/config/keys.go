@@ -134,6 +134,10 @@ var Sections = []Section{
 		key("warn_percent", "80", number(func(c *Config) *int64 { return &c.Thin.WarnPercent }, 0, 100),
 			"Allocated share of an overcommitted volume group at which virtlvm warns. 0 disables the early warning."),
 	}},
+	{"alarms", "", []Key{
+		key("snapshot_age", `"14d"`, duration(func(c *Config) *time.Duration { return &c.Alarms.SnapshotAge }, 0, 3650*24*time.Hour),
+			"Age from which a snapshot raises a warning; `\"0s\"` for never.\nEvery host applies its own value to the guests that it defines."),
+	}},
 	{"metrics", "[Metrics](metrics.md) are always available at `/metrics` on the API sockets.", []Key{
 		key("textfile", `""`, text(func(c *Config) *string { return &c.Metrics.Textfile }, promFile),
 			"Optional file for the node_exporter textfile collector, replaced every 15 seconds, such as "+

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/check"
+	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/locking"
@@ -102,6 +103,19 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		sources.Registered, sources.Ties, sources.Differing = d.AuditRegistered, d.HardwareTies, d.DifferingDefinitions
 	}
 	return check.New(sources, d.peers)
+}
+
+// checkSource turns failed checks into alarms.
+func (d *Daemon) checkSource() monitor.Source {
+	w := &check.Watcher{Checker: d.checker, Changed: func() time.Time {
+		for _, e := range d.Engine.Health.Events() {
+			if e.Kind == api.EventActivated || e.Kind == api.EventMode {
+				return e.At
+			}
+		}
+		return time.Time{}
+	}}
+	return monitor.Source{Name: "checks", Pause: monitor.Rarely, Find: w.Find}
 }
 
 // haveIn returns a function that searches dirs, or the standard directories, for a program.

@@ -152,6 +152,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 		d.Log.Error("cannot read the commands; new commands are refused until the journal is readable", "err", err)
 	}
 	d.drainSpool(ctx)
+	d.GuestMonitor().OpenRuns()
 	d.serve(listeners)
 	d.background(ctx)
 	return nil
@@ -192,6 +193,7 @@ func (d *Daemon) background(ctx context.Context) {
 			d.Backups().Run(ctx)
 		}
 	}()
+	d.Monitor.Start(ctx, d.Engine.Signals.AwaitReady, append(d.GuestMonitor().Sources(), d.checkSource())...)
 	go d.Alarms.Run(ctx)
 	go d.watchLUNs(ctx)
 	go d.Engine.Lockspaces.StartLockspaces(ctx)

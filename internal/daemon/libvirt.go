@@ -10,10 +10,10 @@ import (
 )
 
 // watchLibvirt requests reconciliation when libvirt reports a device change. The details come from the
-// status files, which are also watched.
+// status files, which are also watched. It also collects panics and watchdog events.
 func (d *Daemon) watchLibvirt(ctx context.Context) {
-	const pause = 5 * time.Second
-	d.virt.Watch(ctx, d.guestsRun, pause, d.Engine.Signals.Kick)
+	const pause = time.Second // the events of a host's first guest are missed until then
+	d.virt.Watch(ctx, d.guestsRun, pause, d.Engine.Signals.Kick, d.Mishaps.Add)
 }
 
 // guestsRun reports whether libvirt has a guest's status file.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/cluster/ha"
 )
@@ -41,6 +42,11 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	_, unresolved, _ := d.Commands().Summary(ctx)
 	problems := now.Problems + len(unresolved) + len(d.Engine.Reporter.SpaceAlarms())
 	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(problems))
+	monitored, _ := d.Monitor.Alarms()
+	alarms := s.gauges("virtlvm_alarm", "1 for each alarm about a guest, link, path or check that this host has found.", "key", "severity")
+	for _, a := range alarm.MergeByKey(monitored) {
+		alarms.WithLabelValues(a.Key, a.Severity).Set(1)
+	}
 	s.space(d.Engine.Reporter)
 	s.backups(d.Backups().LastStatus())
 	s.restarts(d.Supervisor)

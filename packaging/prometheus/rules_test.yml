@@ -15,6 +15,7 @@ tests:
       - {series: 'virtlvm_program_failures_total{instance="bad",class="stuck"}', values: _x25 1x5}
       - {series: 'virtlvm_problems{instance="good"}', values: 0x28 1x2}
       - {series: 'virtlvm_problems{instance="bad"}', values: 1x30}
+      - {series: 'virtlvm_alarm{instance="bad",key="path/bad",severity="warning"}', values: 1x30}
       - {series: 'virtlvm_pending_oldest_seconds{instance="good"}', values: 60x30}
       - {series: 'virtlvm_pending_oldest_seconds{instance="bad"}', values: 0+60x30}
       - {series: 'virtlvm_vg_low_space{instance="good"}', values: 0x30}
@@ -44,6 +45,7 @@ tests:
           - {labels: '{alertname="VirtlvmBreakGlass",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmLVMStuck",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmProblems",instance="bad"}', value: 1}
+          - {labels: '{alertname="VirtlvmAlarm"}', value: 1}
           - {labels: '{alertname="VirtlvmVolumePending",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmLowSpace",instance="bad"}', value: 1}
           - {labels: '{alertname="VirtlvmLowMetadataSpace",instance="bad"}', value: 1}

@@ -44,6 +44,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} needs attention"
           description: Run "virtlvm status".
+      - alert: VirtlvmAlarm
+        expr: max by (key, severity) (virtlvm_alarm) > 0
+        for: 1m
+        annotations:
+          summary: "The alarm {{ $labels.key }} is raised"
+          description: Run "virtlvm alarm list".
       - alert: VirtlvmVolumePending
         expr: virtlvm_pending_oldest_seconds > 300
         labels: {severity: warning}

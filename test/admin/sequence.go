@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"virtlvm/internal/api"
 )
 
 // action is a kind of step. It first establishes what it needs, such as a running guest, so that any sequence is valid.
@@ -110,6 +112,16 @@ func Long(seed uint64, n int) Sequence {
 	}
 	r.Shuffle(len(s.Steps), func(i, j int) { s.Steps[i], s.Steps[j] = s.Steps[j], s.Steps[i] })
 	s.Steps = s.Steps[:n]
+	return s
+}
+
+// Faultless is Long without the steps that fail a host, or that expect to set the only notification target.
+func Faultless(seed uint64, n int) Sequence {
+	s := Long(seed, 2*n)
+	s.Steps = slices.DeleteFunc(s.Steps, func(step Step) bool {
+		return slices.Contains([]string{"host.fail", "host.recover", "host.reinstall", api.KindHostRemove, "notify.set"}, step.Action)
+	})
+	s.Steps = s.Steps[:min(n, len(s.Steps))]
 	return s
 }
 

@@ -14,6 +14,7 @@
 #   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
 #   E2E_SAMPLE=N           only every Nth scenario, beginning at E2E_SAMPLE_OFFSET
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
+#   QUIET=1                the soak suite fails no host, and accepts no critical alarm
 #   SEQUENCES=N            number of sequences of the soak suite (default 1)
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE; SAMPLE=N runs every Nth
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -31,7 +32,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)

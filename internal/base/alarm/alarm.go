@@ -33,6 +33,8 @@ type Type struct {
 	Unsafe bool
 	// Shared means that a host drops the alarm when it cannot read the shared storage.
 	Shared bool
+	// Follows means that it is a mere consequence if its host also reports its storage or its locks.
+	Follows bool
 	// Reboot means that the reboot of a drained host is expected to cause it.
 	Reboot bool
 }

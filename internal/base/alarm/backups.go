@@ -32,7 +32,7 @@ var (
 		Remedy: "raise its --parallel or --bandwidth, or run it less often",
 	})
 	Policies = declare(Type{
-		Key: "cluster/backup-policies", Cause: "policies-unreadable", Severity: critical,
+		Key: "cluster/backup-policies", Cause: "policies-unreadable", Severity: critical, Follows: true,
 		Former: "problem/{host}/backup-policies", Shared: true, Reboot: true,
 		Title: "the backup policies cannot be run",
 	})

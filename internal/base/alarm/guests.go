@@ -75,11 +75,11 @@ var (
 		Title: "keep-apart group {name} is violated", Remedy: "separate them with 'virtlvm cluster balance'",
 	})
 	Unreconciled = declare(Type{
-		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-not-applied", Severity: warning, Reboot: true,
+		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-not-applied", Severity: warning, Follows: true, Reboot: true,
 		Title: "registered guest {guest}",
 	})
 	RecordLost = declare(Type{
-		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-lost", Severity: critical, Reboot: true,
+		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-lost", Severity: critical, Follows: true, Reboot: true,
 		Title: "registered guest {guest}",
 	})
 	StaleCopy = declare(Type{

@@ -79,6 +79,10 @@ var (
 		Key: "check/{host}/{name}", Cause: "check-failed", Severity: critical, Kind: "check", Reboot: true,
 		Title: "the check {name} fails on {host}",
 	})
+	SharedCheckFailed = declare(Type{
+		Key: "cluster/{name}", Cause: "shared-check-failed", Severity: critical, Kind: "check", Shared: true,
+		Title: "the check {name} fails",
+	})
 	CheckWarns = declare(Type{
 		Key: "check/{host}/{name}", Cause: "check-warns", Severity: warning, Kind: "check", Reboot: true,
 		Title: "the check {name} warns on {host}",

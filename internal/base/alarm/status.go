@@ -60,3 +60,9 @@ func OfChecks(reports []api.CheckReport) (all []api.Alarm) {
 	}
 	return all
 }
+
+// LacksStorage reports whether the alarms of a host say that it cannot use its storage or its lock manager.
+func LacksStorage(host string, alarms []api.Alarm) bool {
+	here := About{Host: host}
+	return slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.Key == Unusable.KeyOf(here) || a.Key == Locks.KeyOf(here) })
+}

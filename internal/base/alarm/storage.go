@@ -38,8 +38,8 @@ var (
 	})
 	PathFailed = declare(Type{
 		Key: "path/{host}", Cause: "path-failed", Severity: warning, Kind: "storage", Shared: true, Reboot: true,
-		Title:  "{host} has lost a path to {name} of volume group {vg}",
-		Remedy: "restore the path; see 'multipath -ll' or 'nvme list-subsys'",
+		Title:  "a path from {host} to {name} of volume group {vg} is down or missing",
+		Remedy: "restore it, or restart virtlvmd if it was removed on purpose; see 'multipath -ll' or 'nvme list-subsys'",
 	})
 	LUN = declare(Type{
 		Key: "problem/{host}/LUNs", Cause: "lun-unusable", Severity: critical, Reboot: true,
@@ -71,7 +71,7 @@ var (
 		Title: "the LVM metadata area of volume group {vg} is nearly full", Remedy: MetadataRemedy,
 	})
 	Records = declare(Type{
-		Key: "problem/{host}/records-of-{vg}", Cause: "records-unreadable", Severity: critical, Reboot: true,
+		Key: "problem/{host}/records-of-{vg}", Cause: "records-unreadable", Severity: critical, Follows: true, Reboot: true,
 		Title: "cannot list the registered guests of volume group {vg}",
 	})
 )

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
 )
 
 // Surveyor asks hosts whether they can run guests.
@@ -25,9 +28,19 @@ func Audit(ctx context.Context, r Registry, survey Surveyor) (registered int, wa
 	return len(r.Entries()), warnings
 }
 
+// Stranded is a protected guest that no other host could restart.
+type Stranded struct {
+	Guest  string
+	Choice placement.Choice
+}
+
+func (s Stranded) String() string {
+	return fmt.Sprintf("no host can restart %s: %s", s.Guest, s.Choice)
+}
+
 // Takeover simulates the failure of each host that runs protected guests. shortfalls has an entry for each, which lists the
 // guests that would stay down. warnings are about the hosts that cannot restart any guest.
-func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []string, shortfalls map[string][]string) {
+func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []string, shortfalls map[string][]Stranded) {
 	hosts, asked := map[string]error{}, map[string]bool{}
 	for _, e := range r.Entries() {
 		if vg := e.Volume.VG; !asked[vg] {
@@ -62,7 +75,7 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 			c.Fits[i] = fit.Installing()
 		}
 	}
-	shortfalls = map[string][]string{}
+	shortfalls = map[string][]Stranded{}
 	for _, g := range protected {
 		if host := g.Guest.Run.Host.Name; shortfalls[host] == nil {
 			shortfalls[host] = stranded(host, protected, answers)
@@ -72,18 +85,49 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 }
 
 // stranded simulates the failure of a host.
-func stranded(failed string, protected []guest, answers placement.Survey) []string {
+func stranded(failed string, protected []guest, answers placement.Survey) []Stranded {
 	survivors := slices.DeleteFunc(slices.Clone(answers), func(c *placement.Candidate) bool { return c.Host == failed })
 	survivors.Reset()
-	all := []string{}
+	all := []Stranded{}
 	for i, g := range protected {
 		if g.Guest.Run.Host.Name != failed {
 			continue
 		}
 		choice := survivors.Choose(i, placement.Rules{Allowed: g.Guest.HA.Hosts})
 		if survivors.Promise(i, choice.Host); choice.Host == "" {
-			all = append(all, fmt.Sprintf("no host can restart %s: %s", g.Name, choice))
+			all = append(all, Stranded{g.Name, choice})
 		}
 	}
 	return all
 }
+
+// Exposure reports the protected guests of a host that no other could restart. It asks the others only about those guests.
+func Exposure(ctx context.Context, r Registry, survey Surveyor, host string) *alarm.Problem {
+	elsewhere := func(e registration.Entry) bool {
+		return e.Guest == nil || e.Guest.HA == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != host
+	}
+	own := ownGuests{r, slices.DeleteFunc(r.Entries(), elsewhere)}
+	warnings, shortfalls := Takeover(ctx, own, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return survey(ctx, slices.DeleteFunc(hosts, func(other string) bool { return other == host }), guests...)
+	})
+	if len(shortfalls[host]) == 0 {
+		return nil
+	}
+	if first := shortfalls[host][0]; len(first.Choice.Hosts) > 0 || len(warnings) == 0 {
+		warnings = append(warnings, "for "+first.Guest+": "+first.Choice.String())
+	}
+	about := alarm.About{Detail: strings.Join(warnings, "; ")}
+	for _, s := range shortfalls[host] {
+		about.Objects = append(about.Objects, s.Guest)
+	}
+	return alarm.NoTakeover.Raise(about)
+}
+
+// ownGuests is a Registry with only the guests whose records this host holds, so it need not read them again.
+type ownGuests struct {
+	Registry
+	entries []registration.Entry
+}
+
+func (o ownGuests) Entries() []registration.Entry                 { return o.entries }
+func (ownGuests) Reread(context.Context, string, ...string) error { return nil }

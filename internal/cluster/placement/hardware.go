@@ -21,7 +21,7 @@ type Hypervisor interface {
 func (l Local) hardwareCheck(ctx context.Context) func(platform.Needs) []string {
 	asked := map[platform.Virtual]error{}
 	return func(n platform.Needs) (problems []string) {
-		if _, known := asked[n.Virtual]; !known {
+		if _, known := asked[n.Virtual]; !known && !l.Offline {
 			asked[n.Virtual] = l.Hypervisor.Provides(ctx, n.Virtual)
 		}
 		if err := asked[n.Virtual]; err != nil {

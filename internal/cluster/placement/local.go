@@ -85,6 +85,8 @@ type Local struct {
 	Hypervisor    Hypervisor
 	Mark          MarkFile
 	DefinitionDir string // libvirt's, with GUEST.xml
+	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
+	Offline bool
 }
 
 // Evaluate returns one Fit per guest. It changes nothing and contacts no other host. It calls libvirt,
@@ -102,7 +104,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	if err != nil {
 		general = append(general, err.Error())
 	}
-	starter, lacks := &prereq.Starter{Host: l.Host}, l.hardwareCheck(ctx)
+	starter, lacks := &prereq.Starter{Host: l.Host, Offline: l.Offline}, l.hardwareCheck(ctx)
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {
 		f := &fits[i]

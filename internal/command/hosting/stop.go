@@ -220,16 +220,17 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	if err := k.checkStopped(ctx, p.Guest, w); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.keepStopped(ctx, c, p, k.savedOn(ctx, p.Guest, w))
+	return k.keepStopped(ctx, c, p, k.savedOn(ctx, p.Guest, w), w.defined())
 }
 
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
-func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, saved []string) (command.Verdict, error) {
+func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, saved, hosts []string) (command.Verdict, error) {
 	v := deps.Done("guest %s is not running", p.Guest)
 	if len(saved) > 0 {
 		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") + ", from which it resumes unless you start it with --discard-saved"
 	}
 	if p.UUID != "" && !p.Reboot {
+		k.Lookup().Settle(ctx, p.UUID, hosts)
 		if err := k.Registry.SetStopped(ctx, p.UUID); deps.OutcomeUnknown(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {

@@ -166,8 +166,8 @@ func (f findings) wouldShow(a api.Alarm) bool {
 	}
 	members := slices.DeleteFunc(slices.Clone(a.Hosts), func(host string) bool { _, known := f.hosts[host]; return !known })
 	return len(members) == 0 || slices.ContainsFunc(members, func(host string) bool {
-		r, storage := f.reports[host], alarm.NoVG.KeyOf(alarm.About{Host: host})
-		blind := slices.ContainsFunc(r.Alarms, func(other api.Alarm) bool { return other.Key == storage })
-		return r.Settled && (!blind || !alarm.Is(a, func(t *alarm.Type) bool { return t.Shared }))
+		r := f.reports[host]
+		hidden := alarm.LacksStorage(host, r.Alarms) && alarm.Is(a, func(t *alarm.Type) bool { return t.Shared || t.Follows })
+		return r.Settled && !hidden
 	})
 }

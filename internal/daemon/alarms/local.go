@@ -22,6 +22,7 @@ const lateFactor = 3
 type Observation struct {
 	Alarms  []api.Alarm
 	Ready   bool // the daemon has finished its first pass
+	Partial bool // the monitor has not
 	Drained bool
 	// Hosts are the other hosts. Unless Complete is set, there may be more.
 	Hosts    map[string]Membership
@@ -41,6 +42,8 @@ type Local struct {
 	Status  func(context.Context) api.Status
 	Sanlock func(context.Context) (lease.Daemon, error)
 	Peers   func(context.Context) ([]string, error)
+	// Monitored is monitor.Monitor.Alarms.
+	Monitored func() (all []api.Alarm, complete bool)
 
 	lost sync.Map // names of the VGs whose renewals failed, until they succeed again
 }
@@ -70,7 +73,11 @@ func (l *Local) Observe(ctx context.Context) Observation {
 		o.Alarms = alarm.Render(status.Host, faults...)
 		o.Complete = err == nil && len(faults) == 0
 	}
-	o.Alarms = append(o.Alarms, status.Alarms...)
+	monitored, complete := l.Monitored()
+	o.Alarms, o.Partial = slices.Concat(o.Alarms, status.Alarms, monitored), !complete
+	if alarm.LacksStorage(status.Host, o.Alarms) {
+		o.Alarms = slices.DeleteFunc(o.Alarms, func(a api.Alarm) bool { return alarm.Is(a, func(t *alarm.Type) bool { return t.Follows }) })
+	}
 	return o
 }
 

@@ -58,5 +58,5 @@ func (r *reporter) get(ctx context.Context, fresh bool) Observation {
 func (r *reporter) settled(o Observation) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return o.Ready && r.now().Sub(r.readyAt) >= settleTime
+	return o.Ready && !o.Partial && r.now().Sub(r.readyAt) >= settleTime
 }

@@ -417,16 +417,29 @@ func docs() string {
 	for _, c := range All() {
 		if c.Group != group {
 			group = c.Group
-			b.WriteString("\n## " + group + "\n\n| Check | ID | Description | Remedy |\n|---|---|---|---|\n")
+			b.WriteString("\n## " + group + "\n\n| Check | ID | Description | Remedy | Alarm |\n|---|---|---|---|---|\n")
 		}
-		b.WriteString("| " + c.Title + " | `" + c.ID + "` | " + c.Means + " | " + c.Fix + " |\n")
+		b.WriteString("| " + c.Title + " | `" + c.ID + "` | " + c.Means + " | " + c.Fix + " | " + alarmOf(c.ID) + " |\n")
 	}
 	return b.String()
 }
 
+func alarmOf(id string) string {
+	var all []string
+	how := coverages()[id]
+	if how.repeated {
+		all = append(all, map[bool]string{false: "FAIL", true: "FAIL, WARN"}[how.warnings])
+	}
+	if how.by != nil {
+		class, _, _ := strings.Cut(how.by.Key, "/")
+		all = append(all, "`"+class+"`")
+	}
+	return strings.Join(all, ", ")
+}
+
 const docsHead = `# Host checks
 
-<!-- Generated from internal/daemon/check/list.go: UPDATE=1 go test ./internal/daemon/check -->
+<!-- Generated from internal/daemon/check/list.go: make docs -->
 
 ` + "`virtlvm check`" + ` verifies the configuration and state of a host. Scripts should use the IDs, which are stable.
 
@@ -441,6 +454,10 @@ const docsHead = `# Host checks
 - ` + "`--fix`" + ` offers the repairs marked below and asks before each. The daemon confirms that the repair is still
   needed, records it in the journal and verifies it. It never changes a lock or volume that virtlvm does not own.
 - If virtlvmd is not running, root can still run all checks except those that need the daemon's holds.
+
+The last column tells which results raise the [alarm](alarms.md) ` + "`check/HOST/ID` or `cluster/ID`" + `, or which other alarm
+covers the condition. The daemon repeats those checks every 10 minutes or sooner.
+A check without an entry gives advice, or concerns a fault that the next command reports.
 `
 
 func overcommitted(free int64) capacity.Group {

@@ -18,6 +18,15 @@ type peersAsked struct {
 
 // gather collects all facts concurrently. Failures are stored in the affected facts.
 func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
+	f := s.gatherLocal(ctx, s.gatherSelf, s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherUntuned,
+		func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) })
+	s.gatherJobs(f)
+	s.gatherJournal(ctx, f)
+	return f
+}
+
+// gatherLocal collects the facts that need neither libvirt nor another host, and those of further parts.
+func (s *Sources) gatherLocal(ctx context.Context, further ...func(context.Context, *Facts)) *Facts {
 	now := s.Now()
 	f := &Facts{Alone: s.Alone, Host: s.Host, Now: now, BootAt: now.Add(-s.Uptime()), Scope: s.Scope(), Keep: s.Keep()}
 	for _, p := range programs() {
@@ -27,19 +36,16 @@ func (s *Sources) gather(ctx context.Context, ask peersAsked) *Facts {
 	}
 	// Each function writes different fields.
 	var all sync.WaitGroup
-	for _, part := range []func(context.Context, *Facts){
-		s.gatherVGs, s.gatherLVM, s.gatherLeases, s.gatherActivators, s.gatherSystemd, s.gatherLibvirt, s.gatherWatchdog, s.gatherSelf,
-		s.gatherClaims, s.gatherRegistered, s.gatherTies, s.gatherDiffering, s.gatherLoad, s.gatherLimits,
-		func(ctx context.Context, f *Facts) { s.gatherPeers(ctx, f, ask) },
-	} {
+	for _, part := range append(further,
+		s.gatherVGs, s.gatherLVM, s.gatherLeases, s.gatherActivators, s.gatherSystemd, s.gatherLibvirt, s.gatherWatchdog,
+		s.gatherTransport, s.gatherLimits,
+	) {
 		all.Go(func() { part(ctx, f) })
 	}
 	all.Wait()
 	// These need some of the above.
 	s.leaseVolumes(f)
 	s.gatherDefinitions(f)
-	s.gatherJobs(f)
-	s.gatherJournal(ctx, f)
 	s.gatherHosts(ctx, f)
 	s.gatherDLM(ctx, f)
 	s.gatherPaths(ctx, f)

@@ -15,13 +15,14 @@ import (
 // damageTime limits the database integrity check.
 const damageTime = 15 * time.Second
 
+func (s *Sources) gatherState(f *Facts) {
+	f.Config, f.Spaces = s.Config(), []Space{s.Space(s.StateDir), s.Space(s.RunDir)}
+}
+
 func (s *Sources) gatherSelf(ctx context.Context, f *Facts) {
-	f.Config = s.Config()
+	s.gatherState(f)
 	f.Spool = s.Spool()
 	f.BreakGlass = s.BreakGlass()
-	for _, dir := range []string{s.StateDir, s.RunDir} {
-		f.Spaces = append(f.Spaces, s.Space(dir))
-	}
 	for _, want := range []struct{ file, mode string }{{"virtlvm.sock", "0660"}, {"virtlvm-ro.sock", "0666"}, {"peer.sock", "0600"}} {
 		f.Sockets = append(f.Sockets, s.socket(ctx, path.Join(s.RunDir, want.file), want.mode))
 	}

@@ -9,10 +9,13 @@ type Load struct {
 	Transport, Expiry error
 }
 
-func (s *Sources) gatherLoad(ctx context.Context, f *Facts) {
+func (s *Sources) gatherTransport(_ context.Context, f *Facts) {
 	if s.Transport != nil {
 		f.Load.Transport, f.Load.Expiry = s.Transport(f.Now), s.Transport(f.Now.AddDate(0, 1, 0))
 	}
+}
+
+func (s *Sources) gatherUntuned(ctx context.Context, f *Facts) {
 	if s.Untuned != nil && !s.Alone {
 		f.Load.Untuned = s.Untuned(ctx)
 	}

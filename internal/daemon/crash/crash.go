@@ -102,6 +102,11 @@ func (f Finder) local(ctx context.Context, guest string, since time.Time) string
 	for ctx.Err() == nil && f.unnoticed(guest) {
 		time.Sleep(noticePause)
 	}
+	return f.Since(guest, since)
+}
+
+// Since returns the line of a guest's log that best explains its latest crash since a time, or "" if there was none.
+func (f Finder) Since(guest string, since time.Time) string {
 	return lastCrash(readTail(filepath.Join(f.Root+LogDir, filepath.Base(guest)+".log"), since), since)
 }
 

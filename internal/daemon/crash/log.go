@@ -35,7 +35,7 @@ func readTail(path string, since time.Time) []string {
 	return strings.Split(string(text), "\n")
 }
 
-// lastCrash returns the line that best explains the latest crash since a time, or "" if there was none.
+// lastCrash is Finder.Since for the lines of a log.
 func lastCrash(lines []string, since time.Time) string {
 	for i, line := range slices.Backward(lines) {
 		m := libvirtLine.FindStringSubmatch(line)

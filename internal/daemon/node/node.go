@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/alarms"
 	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
@@ -27,6 +28,7 @@ import (
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
@@ -81,6 +83,7 @@ type Node struct {
 	Leases   *lease.Reader // the only one, because it serializes the calls of lvmlockctl
 	Guests   *running.Observer
 	Resolver *domain.Resolver
+	Uplinks  *uplink.Reader
 	Peers    holders.Peers
 
 	Engine     *engine.Engine
@@ -88,6 +91,8 @@ type Node struct {
 	Registry   *guestsync.Registry
 	Supervisor *ha.Supervisor
 	Alarms     *alarms.Service
+	Monitor    *monitor.Monitor
+	Mishaps    *monitor.Mishaps
 
 	commands atomic.Pointer[command.Manager]
 	backups  atomic.Pointer[autobackup.Scheduler]
@@ -104,11 +109,14 @@ func New(s System) *Node {
 	n.Leases = lease.New(n.Looks, paths.Dev, s.Monotonic)
 	n.Guests = running.New(paths.LibvirtRun, paths.Proc)
 	n.Resolver = &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs}
+	n.Uplinks = &uplink.Reader{Root: paths.Root, Runner: s.Runner}
 	n.Peers = caller{s.Transport, n}
 
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
 	n.Locks = n.newLocks()
+	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
+	n.Engine.Hooks.Ending = n.Mishaps.Ending
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Supervisor = n.newSupervisor()
@@ -119,7 +127,7 @@ func New(s System) *Node {
 
 func (n *Node) newAlarms() *alarms.Service {
 	local := &alarms.Local{
-		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names,
+		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names, Monitored: n.Monitor.Alarms,
 		Status: func(ctx context.Context) api.Status {
 			return n.CompleteStatus(ctx, n.Engine.Reporter.StatusWithoutEvents(ctx))
 		},

@@ -23,7 +23,10 @@ func (c *Cluster) Capacity(ctx context.Context) []api.HostCapacity {
 	for _, l := range loads {
 		h := api.HostCapacity{Host: l.Host, Memory: l.Total, Free: l.Free + l.FreeHuge, Assigned: l.Assigned(), Guests: len(l.Guests), Takeover: api.TakeoverUnneeded}
 		if stranded, protects := shortfalls[l.Host]; len(stranded) > 0 {
-			h.Takeover, h.Shortfalls = api.TakeoverIncomplete, slices.Concat(stranded, warnings)
+			for _, s := range stranded {
+				h.Shortfalls = append(h.Shortfalls, s.String())
+			}
+			h.Takeover, h.Shortfalls = api.TakeoverIncomplete, append(h.Shortfalls, warnings...)
 		} else if protects {
 			h.Takeover = api.TakeoverPossible
 		}

@@ -42,6 +42,8 @@ type Hooks struct {
 	Saved      func(guest string) (bool, error)
 	Runs       running.Runs
 	Registry   Registry // optional
+	// Ending corrects libvirt's reason for the end of a guest, and describes the end if it is a failure. It is optional.
+	Ending func(uuid, guest, reason string) (corrected, failure string)
 }
 
 // Registry keeps the records of registered guests in step with their runs.
@@ -157,7 +159,7 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 		}
 	}
 	if err == nil && call.Op == "started" {
-		hk.markRun(d.UUID)
+		hk.openRun(d.UUID)
 	}
 	if err == nil && call.Op == "started" && hk.Registry != nil {
 		hk.Registry.Started(ctx, d.UUID)
@@ -300,8 +302,10 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 		hk.noteLastDisks(uuid, call)
 	}
 	hk.markEnd(uuid, call)
-	if call.Op == "release" && uuid != "" && hk.Registry != nil {
-		hk.Registry.Ended(context.WithoutCancel(ctx), uuid, call.Extra, call.Spooled)
+	if call.Op == "release" && uuid != "" {
+		if reason := hk.closeRun(uuid, call); hk.Registry != nil {
+			hk.Registry.Ended(context.WithoutCancel(ctx), uuid, reason, call.Spooled)
+		}
 	}
 	switch {
 	case uuid == "" || !sameBoot:

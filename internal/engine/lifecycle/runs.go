@@ -2,9 +2,11 @@ package lifecycle
 
 import (
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/libvirt/running"
 )
 
 // markRun records that this host has the current copy of a guest. A failure does not stop the guest.
@@ -12,6 +14,31 @@ func (hk *Hooks) markRun(uuid string) {
 	if err := hk.Runs.Mark(uuid); err != nil {
 		hk.Log.Warn("commands may take an older definition from another host", "err", err)
 	}
+}
+
+// openRun is markRun for a guest that has started.
+func (hk *Hooks) openRun(uuid string) {
+	if err := hk.Runs.Update(uuid, func(run *running.Run) { *run = running.Run{Time: time.Now().UTC(), Boot: hk.BootID} }); err != nil {
+		hk.Log.Warn("commands may take an older definition from another host", "err", err)
+	}
+}
+
+// closeRun records how a run has ended, and returns the reason in libvirt's words. The release hook also follows a
+// refused start, which closes no run.
+func (hk *Hooks) closeRun(uuid string, call api.HookCall) (reason string) {
+	reason = call.Extra
+	err := hk.Runs.Update(uuid, func(run *running.Run) {
+		if run.Boot != call.Stamp.BootID || run.Boot == "" {
+			return
+		}
+		if run.Boot = ""; hk.Ending != nil {
+			reason, run.Failure = hk.Ending(uuid, call.Guest, reason)
+		}
+	})
+	if err != nil {
+		hk.Log.Warn("the guest may be reported as down", "err", err)
+	}
+	return reason
 }
 
 // markEnd repeats markRun for a guest that has stopped here, because the destination of a failed migration has marked

@@ -26,6 +26,8 @@ type Domain struct {
 	// Drives lists every <disk> element, including empty and network drives.
 	Drives []Drive
 	TPMs   []TPM
+	// Links are the networks of its interfaces, without repetitions.
+	Links []Link
 	// MigrationBlockers lists the devices and settings that prevent live migration. Only ParseStatus sets it.
 	MigrationBlockers []string
 	// Power is set only by ParseStatus.

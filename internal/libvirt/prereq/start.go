@@ -14,6 +14,8 @@ import (
 // guests share only once, so it must not be kept.
 type Starter struct {
 	Host
+	// Offline omits the needs that only libvirt can check, so that an idle libvirt is not started.
+	Offline     bool
 	checked     map[string]error
 	definitions func() ([]*domain.Domain, error)
 }
@@ -63,6 +65,9 @@ func (c *Collector) source(source domain.Source, device string) {
 }
 
 func (s *Starter) once(ctx context.Context, n Need) error {
+	if s.Offline && (n.Type == Network || n.Type == Pool || n.Type == Secret || len(n.VLANs) > 0) {
+		return nil
+	}
 	if n.Type != Volume {
 		return s.remember(n.Type, fmt.Sprint(n.Name, n.VLANs, n.PortGroup), func() error { return s.check(ctx, "", n) })
 	}

@@ -55,8 +55,9 @@ func (v *Virt) SetThreshold(ctx context.Context, guest, node string, offset int6
 // WatchThresholds reports threshold events until ctx is done, with the UUID of the guest. Events are lost while
 // libvirt is down, so it calls connected after each subscription. Neither function may block.
 func (v *Virt) WatchThresholds(ctx context.Context, connected func(), exceeded func(guest string, a Allocation)) {
+	always, handle := func() bool { return true }, func(any) { connected() }
 	v.tapped(procBlockThreshold, func(payload []byte) { exceeded(parseThreshold(payload)) }).
-		watch(ctx, []libvirt.DomainEventID{libvirt.DomainEventIDBlockThreshold}, func() bool { return true }, time.Second, connected)
+		watch(ctx, []libvirt.DomainEventID{libvirt.DomainEventIDBlockThreshold}, always, time.Second, handle)
 }
 
 // parseThreshold decodes remote_domain_event_block_threshold_msg.

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"virtlvm/internal/base/wait"
-
 	"github.com/digitalocean/go-libvirt"
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/wait"
 )
 
 // deviceEvents are the events that can change a guest's set of volumes.
@@ -26,15 +26,25 @@ var deviceEvents = []libvirt.DomainEventID{
 // Watch calls changed after each device or job event until ctx is done, as a hint to reread the status
 // files. It connects only while libvirt is running and worth returns true, because a connection would
 // start the daemon and prevent its idle exit. The status files cover any missed events.
-func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func()) {
-	v.watch(ctx, deviceEvents, worth, pause, changed)
+// It also calls failed for each Mishap, of which libvirt keeps no record.
+func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func(), failed func(Mishap)) {
+	ids := append([]libvirt.DomainEventID{libvirt.DomainEventIDWatchdog, libvirt.DomainEventIDLifecycle}, deviceEvents...)
+	handle := func(event any) {
+		if m, is := mishapOf(event); is {
+			failed(m)
+		} else if _, lifecycle := event.(*libvirt.DomainEventCallbackLifecycleMsg); !lifecycle { // the hooks report those
+			changed()
+		}
+	}
+	v.watch(ctx, ids, worth, pause, handle)
 }
 
-func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) {
+// watch calls handle with nil after each subscription, and then with each event.
+func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, handle func(any)) {
 	for {
 		if v.serving() && worth() {
 			// Retry after any error.
-			_ = v.listen(ctx, ids, worth, pause, changed)
+			_ = v.listen(ctx, ids, worth, pause, handle)
 		}
 		if !wait.Sleep(ctx, pause) {
 			return
@@ -56,7 +66,7 @@ func (v *Virt) running(daemon string) bool {
 }
 
 // listen returns when the connection is lost or worth returns false.
-func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, changed func()) error {
+func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, handle func(any)) error {
 	conn, err := v.dial(ctx, readSockets)
 	if err != nil {
 		return err
@@ -65,11 +75,11 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 	defer readers.Wait()
 	defer func() { _ = conn.Close() }() // ends all streams
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	l, err := v.subscribe(conn, ids, &readers, changed)
+	l, err := v.subscribe(conn, ids, &readers, handle)
 	if err != nil {
 		return err
 	}
-	changed() // catch up on earlier changes
+	handle(nil) // catch up on earlier changes
 	ticks := time.NewTicker(pause)
 	defer ticks.Stop()
 	for {
@@ -85,7 +95,7 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 }
 
 // subscribe registers for the events within the call timeout.
-func (v *Virt) subscribe(conn net.Conn, ids []libvirt.DomainEventID, readers *sync.WaitGroup, changed func()) (*libvirt.Libvirt, error) {
+func (v *Virt) subscribe(conn net.Conn, ids []libvirt.DomainEventID, wg *sync.WaitGroup, handle func(any)) (*libvirt.Libvirt, error) {
 	defer time.AfterFunc(v.o.Timeout, func() { _ = conn.Close() }).Stop()
 	l := newClient(conn)
 	if err := l.ConnectToURI(libvirt.QEMUSystem); err != nil {
@@ -97,9 +107,9 @@ func (v *Virt) subscribe(conn net.Conn, ids []libvirt.DomainEventID, readers *sy
 		if err != nil {
 			return nil, err
 		}
-		readers.Go(func() {
-			for range events {
-				changed()
+		wg.Go(func() {
+			for event := range events {
+				handle(event)
 			}
 		})
 	}

@@ -51,7 +51,7 @@ func TestWatch(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		New(Options{Dir: dir}).Watch(within, worth.Load, 5*time.Millisecond, func() { hints <- struct{}{} })
+		New(Options{Dir: dir}).Watch(within, worth.Load, 5*time.Millisecond, func() { hints <- struct{}{} }, func(Mishap) {})
 	}()
 	quiet := func() {
 		t.Helper()

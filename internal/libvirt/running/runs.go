@@ -21,19 +21,37 @@ func RunsIn(stateDir string) Runs { return Runs{filepath.Join(stateDir, "runs")}
 
 const runVersion = 1
 
-type runFile struct {
+// Run is the latest run of a guest on this host.
+type Run struct {
 	Version int       `json:"version"`
-	Time    time.Time `json:"time"`
+	Time    time.Time `json:"time"` // of the latest Mark
+	// Boot is the ID of the host's boot until the end of the run has been seen. Releases before 0.3.0 omit it and Failure.
+	Boot string `json:"boot,omitempty"`
+	// Failure describes an end that nobody asked for.
+	Failure string `json:"failure,omitempty"`
 }
 
 func (r Runs) path(uuid string) string { return filepath.Join(r.Dir, filepath.Base(uuid)+".json") }
 
 // Mark records that this host has the current copy of a guest.
 func (r Runs) Mark(uuid string) error {
-	if r.Dir == "" {
+	return r.Update(uuid, func(run *Run) { run.Time = time.Now().UTC() })
+}
+
+// Settle records that a guest is known not to run here, so that its end needs no attention.
+func (r Runs) Settle(uuid string) error {
+	return r.Update(uuid, func(run *Run) { run.Boot, run.Failure = "", "" })
+}
+
+// Update changes the run of a guest.
+func (r Runs) Update(uuid string, change func(*Run)) error {
+	before := r.Read(uuid)
+	run := before
+	if change(&run); r.Dir == "" || run == before {
 		return nil
 	}
-	doc, err := json.Marshal(runFile{runVersion, time.Now().UTC()})
+	run.Version = runVersion
+	doc, err := json.Marshal(run)
 	if err == nil {
 		err = os.MkdirAll(r.Dir, 0o700)
 	}
@@ -46,14 +64,16 @@ func (r Runs) Mark(uuid string) error {
 	return nil
 }
 
-// Last returns the time of the latest Mark, or the zero time if none is readable.
-func (r Runs) Last(uuid string) time.Time {
-	var f runFile
-	if doc, err := os.ReadFile(r.path(uuid)); err != nil || json.Unmarshal(doc, &f) != nil || f.Version != runVersion {
-		return time.Time{}
+// Read returns the run of a guest, which is zero if none is readable.
+func (r Runs) Read(uuid string) (run Run) {
+	if doc, err := os.ReadFile(r.path(uuid)); r.Dir == "" || err != nil || json.Unmarshal(doc, &run) != nil || run.Version != runVersion {
+		return Run{}
 	}
-	return f.Time
+	return run
 }
+
+// Last returns the time of the latest Mark, or the zero time.
+func (r Runs) Last(uuid string) time.Time { return r.Read(uuid).Time }
 
 // Forget removes the mark of a guest.
 func (r Runs) Forget(uuid string) error { return os.RemoveAll(r.path(uuid)) }

@@ -21,6 +21,7 @@ func TestPaths(t *testing.T) {
 	kernel.run(t,
 		scenario{"listing", listingReadsLittle, true},
 		scenario{"one_path", onePathFails, true},
+		scenario{"alarms", pathAndBondAlarms, true},
 		scenario{"check", checkJudgesPaths, true},
 		scenario{"all_paths", allPathsFail, true},
 	)
@@ -99,6 +100,24 @@ func onePathFails(e *env) {
 	require.Zero(e, r.Exit)
 	e.judged(e.b, "lvm.paths", api.CheckWarn, "1 of 2 paths working")
 	e.over(e.b, guest, v)
+}
+
+// pathAndBondAlarms covers the conditions that container hosts cannot cause.
+func pathAndBondAlarms(e *env) {
+	defer e.removeGuests("al-")
+	e.must(e.a, "ip link add albond up type bond mode active-backup miimon 100 && ip link add albr up type bridge && "+
+		"ip link set albond master albr && for i in 0 1; do ip link add al$i type veth peer name alsw$i && "+
+		"ip link set al$i master albond && ip link set alsw$i up; done")
+	defer e.must(e.a, "for link in albr albond al0 al1; do ip link del $link; done")
+	e.defineWith(e.a, "al-linked", "", "<interface type='bridge'><source bridge='albr'/><model type='virtio'/></interface>")
+	for _, h := range e.hosts { // these hosts have none
+		e.must(h, "virtlvm alarm silence check/"+h.Name+"/sanlock.watchdog --for 1h")
+	}
+	const cut = "ip route add unreachable " + cluster.PortalA + " && ss -K dst " + cluster.PortalA
+	e.announces(
+		condition{"uplink/kvm-a", "uplink-degraded", e.a, "", "ip link set alsw0 down", "ip link set alsw0 up"},
+		condition{"path/kvm-b", "path-failed", e.b, "", cut, "ip route flush type unreachable"},
+	)
 }
 
 func checkJudgesPaths(e *env) {

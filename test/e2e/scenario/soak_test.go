@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
@@ -23,7 +24,7 @@ import (
 )
 
 // TestSoak runs the random administrator of package admin: the sequence in REPLAY, or SEQUENCES sequences of STEPS steps
-// with seeds from SEED on.
+// with seeds from SEED on. With QUIET, no host fails, and no critical alarm may be sent.
 func TestSoak(t *testing.T) {
 	defer withoutSecond(t)
 	var all []scenario
@@ -47,7 +48,11 @@ func soakSequences(t *testing.T) (all []admin.Sequence) {
 		return n
 	}
 	for n := range number("SEQUENCES", "1") {
-		all = append(all, admin.Long(number("SEED", "1")+n, int(number("STEPS", "150"))))
+		generate := admin.Long
+		if os.Getenv("QUIET") != "" {
+			generate = admin.Faultless
+		}
+		all = append(all, generate(number("SEED", "1")+n, int(number("STEPS", "150"))))
 	}
 	return all
 }
@@ -73,6 +78,15 @@ func soak(e *env, sequence admin.Sequence, tally admin.Tally) {
 		site.Hosts = append(site.Hosts, h.Name)
 	}
 	defer d.removeAll()
+	if os.Getenv("QUIET") != "" {
+		defer e.receive()()
+		defer func() {
+			for _, sent := range e.received() {
+				e.Logf("sent at %s: %s", sent.Time.Format(time.TimeOnly), sent.Text)
+				assert.NotEqual(e, api.SeverityCritical, sent.Alarm.Severity, sent.Text)
+			}
+		}()
+	}
 	err := admin.Run(d, site, sequence, tally)
 	if err != nil {
 		e.Log(e.must(d.liveHosts()[0], "lvs -o lv_full_name,lv_size,lv_tags; virtlvm status || true"))

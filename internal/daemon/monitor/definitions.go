@@ -1,0 +1,124 @@
+package monitor
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// definitions reports the guests whose next start would fail, whatever memory is free and whoever holds their locks.
+type definitions struct {
+	Guests
+	checked []*domain.Domain          // at the last pass
+	raised  map[string]*alarm.Problem // by the name of the guest
+}
+
+// obstacle is why this host cannot start a guest.
+type obstacle struct {
+	dom *domain.Domain
+	why string
+	// local is set if another host may be able to start it.
+	local bool
+}
+
+func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) {
+	obstacles, err := d.obstacles(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(obstacles) == 0 {
+		d.raised = nil
+		return nil, nil
+	}
+	copies, err := d.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	if err != nil {
+		return nil, err
+	}
+	obstacles = slices.DeleteFunc(obstacles, func(o obstacle) bool { return d.judgedElsewhere(o.dom, copies) })
+	possible := d.possibleElsewhere(ctx, obstacles, copies)
+	raised := map[string]*alarm.Problem{}
+	for _, o := range obstacles {
+		problem := alarm.CannotStart.Raise(alarm.About{Guest: o.dom.Name, Detail: "on " + d.Host + ", " + o.why})
+		if o.local && !d.runsHere(o.dom, copies) && (possible[o.dom.Name] || copies.Err() != nil && d.raised[o.dom.Name] == nil) {
+			continue
+		}
+		raised[o.dom.Name], all = problem, append(all, problem)
+	}
+	d.raised = raised
+	return all, nil
+}
+
+func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error) {
+	if err := d.checkStorage(); err != nil {
+		return nil, err
+	}
+	defined, err := d.defined()
+	if err != nil || len(defined) == 0 {
+		return nil, err
+	}
+	if _, err := d.Engine.ManagedVolumes(ctx); err != nil {
+		return nil, err
+	}
+	guests, _ := d.running() // then libvirt is left alone
+	here := d.Placement()
+	if _, err := here.Memory(); err != nil {
+		return nil, err
+	}
+	here.Mark, here.Offline = "", len(guests) == 0 && len(d.raised) == 0 && reflect.DeepEqual(defined, d.checked)
+	d.checked = slices.Clone(defined)
+	defined = slices.DeleteFunc(defined, func(dom *domain.Domain) bool {
+		return d.Commands().WorksOn(ctx, model.VolumeID{LV: dom.UUID}) || d.reported(dom.Name, alarm.Conflict)
+	})
+	var names []placement.Guest
+	for _, dom := range defined {
+		names = append(names, placement.Guest{Name: dom.Name})
+	}
+	for i, fit := range here.Evaluate(ctx, names...) {
+		if problems := fit.Trying().Problems; len(problems) > 0 {
+			all = append(all, obstacle{defined[i], strings.Join(problems, "; also, "), true})
+		} else if _, err := d.Engine.StartNeeds(ctx, defined[i]); err != nil {
+			all = append(all, obstacle{defined[i], err.Error(), false})
+		}
+	}
+	return all, nil
+}
+
+func (d *definitions) runsHere(dom *domain.Domain, all lookup.Answers) bool {
+	return slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return c.Host == d.Host && c.Name == dom.Name && c.Running() })
+}
+
+// judgedElsewhere reports whether another host runs a guest, or has a more recent copy of an unregistered one.
+func (d *definitions) judgedElsewhere(dom *domain.Domain, all lookup.Answers) bool {
+	last := d.Local().Runs.Last(dom.UUID)
+	return !d.runsHere(dom, all) && slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool {
+		return c.Host != d.Host && c.UUID == dom.UUID && (c.Running() || !c.Registered && c.Defined && c.LastRun.After(last))
+	})
+}
+
+// possibleElsewhere returns the names of the stopped guests that another host could start.
+func (d *definitions) possibleElsewhere(ctx context.Context, obstacles []obstacle, all lookup.Answers) map[string]bool {
+	var guests []placement.Guest
+	for _, o := range obstacles {
+		if o.local && !d.runsHere(o.dom, all) {
+			guests = append(guests, placement.Guest{Name: o.dom.Name})
+		}
+	}
+	possible := map[string]bool{}
+	if len(guests) == 0 {
+		return possible
+	}
+	others := slices.DeleteFunc(slices.Clone(all.Answered), func(host string) bool { return host == d.Host })
+	for _, c := range d.Placement().Survey(ctx, d.Peers, others, guests...) {
+		for i, fit := range c.Fits {
+			possible[guests[i].Name] = possible[guests[i].Name] || len(fit.Trying().Problems) == 0
+		}
+	}
+	return possible
+}

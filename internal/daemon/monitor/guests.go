@@ -1,0 +1,125 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/ha"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/libvirt/uplink"
+)
+
+// Guests provides the sources about guests.
+type Guests struct {
+	deps.Deps
+	BootID   string
+	Registry ha.Registry
+	Mishaps  *Mishaps
+	Uplinks  *uplink.Reader
+	// Problems returns what the rest of the daemon reports, so that no condition is reported twice.
+	Problems func() []api.Alarm
+	// Status parses the status file of a guest, with a cache.
+	Status      func(running.Guest) (*domain.Domain, error)
+	SnapshotAge func() time.Duration
+}
+
+// Sources returns them all.
+func (g Guests) Sources() []Source {
+	return []Source{
+		{"states", Often, g.halted},
+		{"uplinks", Often, g.uplinks},
+		{"stopped guests", 2 * Often, g.down},
+		{"definitions", Rarely, (&definitions{Guests: g}).find},
+		{"snapshots", Rarely, g.snapshots},
+		{"takeover", Rarely, g.takeover},
+	}
+}
+
+var errStorage = errors.New("this host cannot use all of its storage, which is an alarm already")
+
+// checkStorage keeps a source from reporting every consequence of a lost SAN or lock manager.
+func (g Guests) checkStorage() error {
+	if alarm.LacksStorage(g.Host, g.Problems()) {
+		return errStorage
+	}
+	return nil
+}
+
+// reported tells whether the rest of the daemon reports a guest with one of the types.
+func (g Guests) reported(guest string, types ...*alarm.Type) bool {
+	return slices.ContainsFunc(g.Problems(), func(a api.Alarm) bool {
+		return slices.ContainsFunc(types, func(t *alarm.Type) bool { return slices.Contains(a.Causes[t.Cause], guest) })
+	})
+}
+
+// isTest recognizes the guests of backup tests and of the self-test, whose commands report their fate.
+func isTest(guest string) bool { return strings.HasPrefix(guest, api.TestGuestPrefix) }
+
+// running returns the guests that have a QEMU here, in a fixed order.
+func (g Guests) running() (all []running.Guest, err error) {
+	now, err := g.Deps.Guests.Observe()
+	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
+		if guest := now.ByUUID[uuid]; guest.Alive == running.Alive && !isTest(guest.Name) {
+			all = append(all, guest)
+		}
+	}
+	return all, err
+}
+
+// defined returns the definitions of this host, including those that cannot be read.
+func (g Guests) defined() ([]*domain.Domain, error) {
+	all, err := g.Definitions()
+	return slices.DeleteFunc(slices.Clone(all), func(dom *domain.Domain) bool { return isTest(dom.Name) }), err
+}
+
+// halted reports the guests whose QEMU exists, but that do not work or have recently failed.
+func (g Guests) halted(context.Context) ([]*alarm.Problem, error) {
+	guests, err := g.running()
+	var all []*alarm.Problem
+	for _, guest := range guests {
+		about := alarm.About{Guest: guest.Name}
+		switch state := guest.State + " " + guest.Reason; {
+		case guest.State == "crashed", state == "paused panicked":
+			about.Detail, about.Remedy = "libvirt has halted it", "read its console, then stop it with --force and start it again"
+			all = append(all, alarm.Panicked.Raise(about))
+		case state == "paused watchdog":
+			about.Detail, about.Remedy = "it is paused", "run 'virsh reset' and 'virsh resume' for it on "+g.Host
+			all = append(all, alarm.Watchdog.Raise(about))
+		case state == "paused ioerror" && !g.reported(guest.Name, alarm.NoSpace, alarm.LowSpace):
+			about.Detail = "one of its disks has failed a request or is full; see 'virsh domblkerror'"
+			all = append(all, alarm.Paused.Raise(about))
+		case state == "paused unknown", state == "paused api error":
+			about.Detail = "QEMU or libvirt has met an internal error; see the guest's log in /var/log/libvirt/qemu"
+			all = append(all, alarm.Paused.Raise(about))
+		}
+	}
+	return append(all, g.Mishaps.recent(guests)...), err
+}
+
+// takeover reports the protected guests of this host that would stay down after its failure.
+func (g Guests) takeover(ctx context.Context) ([]*alarm.Problem, error) {
+	if err := g.checkStorage(); err != nil {
+		return nil, err
+	}
+	problem := ha.Exposure(ctx, g.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
+		return g.Placement().Survey(ctx, g.Peers, hosts, guests...)
+	}, g.Host)
+	if problem == nil {
+		return nil, nil
+	}
+	if all, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: model.ClusterRecord}); err != nil || len(all.Silent)+len(all.Down) > 0 {
+		return nil, errors.New("a host is down or unreachable, which is an alarm already")
+	}
+	return []*alarm.Problem{problem}, nil
+}

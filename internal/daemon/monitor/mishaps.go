@@ -1,0 +1,96 @@
+package monitor
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/running"
+)
+
+const (
+	// A panic or watchdog event is an alarm for mishapLife, so that a guest in a loop of resets has only one. If its QEMU
+	// ends, leastMishapLife applies, within which the alarm is sent.
+	mishapLife      = 10 * time.Minute
+	leastMishapLife = 80 * time.Second
+	// crashWindow is how long before the end of a guest its cause is looked for.
+	crashWindow = 2 * time.Minute
+)
+
+// Mishaps remembers the latest panic or watchdog event of each guest. It is safe for concurrent use.
+type Mishaps struct {
+	Now func() time.Time
+	// Crash is crash.Finder.Since.
+	Crash func(guest string, since time.Time) string
+
+	mu   sync.Mutex
+	last map[string]mishap // by UUID
+}
+
+type mishap struct {
+	rpc.Mishap
+	at time.Time
+}
+
+// Add records an event.
+func (ms *Mishaps) Add(m rpc.Mishap) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if ms.last == nil {
+		ms.last = map[string]mishap{}
+	}
+	if !isTest(m.Guest) && m.Watchdog != "pause" { // the state of the guest shows a pause for as long as it lasts
+		ms.last[m.UUID] = mishap{m, ms.Now()}
+	}
+}
+
+func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	for _, uuid := range slices.Sorted(maps.Keys(ms.last)) {
+		m, life := ms.last[uuid], leastMishapLife
+		if slices.ContainsFunc(guests, func(g running.Guest) bool { return g.UUID == uuid && g.ID == m.ID }) {
+			life = mishapLife
+		}
+		about := alarm.About{Guest: m.Guest, Detail: "at " + m.at.UTC().Format(time.DateTime) + " UTC"}
+		switch {
+		case ms.Now().Sub(m.at) > life:
+			delete(ms.last, uuid)
+		case m.Watchdog != "":
+			about.Detail += ", with the action " + m.Watchdog
+			all = append(all, alarm.Watchdog.Raise(about))
+		default:
+			all = append(all, alarm.Panicked.Raise(about))
+		}
+	}
+	return all
+}
+
+// Ending is lifecycle.Hooks.Ending. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
+func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string) {
+	const crashed = "crashed"
+	ms.mu.Lock()
+	m := ms.last[uuid]
+	ms.mu.Unlock()
+	recent, unstated := ms.Now().Sub(m.at) < crashWindow, reason == "" || reason == "-"
+	if recent && (m.Watchdog == "poweroff" || m.Watchdog == "shutdown") && (unstated || reason == "shutdown" || reason == crashed) {
+		return crashed, "its watchdog has stopped it"
+	}
+	if !unstated && reason != crashed {
+		return reason, ""
+	}
+	switch line := ms.Crash(guest, ms.Now().Add(-crashWindow)); {
+	case line == "" && unstated:
+		return reason, ""
+	case recent && m.Watchdog == "":
+		return reason, "its operating system has crashed"
+	case line == "", strings.HasSuffix(line, "reason=crashed"): // QEMU has left no message
+		return reason, "its QEMU process has crashed"
+	default:
+		return reason, "its QEMU process has crashed; the last message in its log is: " + line
+	}
+}
