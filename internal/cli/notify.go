@@ -21,7 +21,8 @@ import (
 const maxSecret = 64 << 10
 
 func (p *program) notifyCommand() *cli.Command {
-	return noun("notify", "Send alarms by mail, by webhook or to a chat service", p.notifyListCommand(), p.notifySetCommand(), p.notifyTestCommand(), p.notifyDeleteCommand())
+	return noun("notify", "Send alarms by mail, by webhook or to a chat service",
+		p.notifyListCommand(), p.notifySetCommand(), p.notifyTestCommand(), p.notifyDeleteCommand())
 }
 
 func (p *program) notifySetCommand() *cli.Command {

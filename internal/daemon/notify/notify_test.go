@@ -42,7 +42,8 @@ func hostileMessage() Message {
 func certificates(t *testing.T) (*tls.Config, string) {
 	s := httptest.NewTLSServer(nil)
 	t.Cleanup(s.Close)
-	return &tls.Config{Certificates: s.TLS.Certificates}, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+	return &tls.Config{Certificates: s.TLS.Certificates}, string(authority)
 }
 
 func listen(t *testing.T) net.Listener {

@@ -35,12 +35,15 @@ func TestDevices(t *testing.T) {
 		files string
 		want  State
 	}{
-		"missing":               {nics, State{}},
-		"internal":              {bridge, State{}},
-		"plain":                 {bridge + nics + "br0/lower_eth0", up},
-		"no carrier":            {bridge + nics + "br0/lower_eth0 eth0/carrier=0", State{Down: true, Failed: []string{"eth0"}}},
-		"bridge is down":        {bridge + nics + "br0/lower_eth0 br0/flags=0x1002", State{Down: true, Failed: []string{"br0"}}},
-		"container hides none":  {bridge + "br0/lower_eth0 eth0/device br0/lower_veth0 veth0/carrier=1", State{Down: true, Failed: []string{"eth0"}}},
+		"missing":        {nics, State{}},
+		"internal":       {bridge, State{}},
+		"plain":          {bridge + nics + "br0/lower_eth0", up},
+		"no carrier":     {bridge + nics + "br0/lower_eth0 eth0/carrier=0", State{Down: true, Failed: []string{"eth0"}}},
+		"bridge is down": {bridge + nics + "br0/lower_eth0 br0/flags=0x1002", State{Down: true, Failed: []string{"br0"}}},
+		"container hides none": {
+			bridge + "br0/lower_eth0 eth0/device br0/lower_veth0 veth0/carrier=1",
+			State{Down: true, Failed: []string{"eth0"}},
+		},
 		"VLAN on a bond":        {bonded, up},
 		"member without link":   {bonded + "eth1/carrier=0", State{Up: true, Failed: []string{"eth1"}}},
 		"member fails ARP":      {bonded + "eth1/bonding_slave/mii_status=down", State{Up: true, Failed: []string{"eth1"}}},

@@ -47,7 +47,8 @@ func (e *env) alarmGuest(name, settings, devices string) {
 // volumeDisk creates a volume with the name of a guest.
 func (e *env) volumeDisk(guest string) string {
 	e.must(e.a, "virtlvm volume create "+cluster.VG+"/"+guest+" --size 8M")
-	return "<disk type='block'><driver type='raw' cache='none'/><source dev='/dev/" + cluster.VG + "/" + guest + "'/><target dev='vda'/></disk>"
+	return "<disk type='block'><driver type='raw' cache='none'/>" +
+		"<source dev='/dev/" + cluster.VG + "/" + guest + "'/><target dev='vda'/></disk>"
 }
 
 func (e *env) guestConditions() []condition {
@@ -58,7 +59,8 @@ func (e *env) guestConditions() []condition {
 	kill := func(guest string) string { return "kill -9 $(cat /run/libvirt/qemu/" + guest + ".pid)" }
 	e.must(e.a, "mkdir -p "+alarmDir+"/full && truncate -s 1M "+alarmDir+"/medium")
 	e.must(e.a, "lvchange -aey "+e.one.Full()+" && cp "+e.one.Path()+" "+alarmDir+"/boot && lvchange -an "+e.one.Full())
-	e.must(e.a, "mount -t tmpfs -o size=1M tmpfs "+alarmDir+"/full && qemu-img create -q -f qcow2 -F raw -b "+alarmDir+"/boot "+alarmDir+"/full/top")
+	e.must(e.a, "mount -t tmpfs -o size=1M tmpfs "+alarmDir+"/full")
+	e.must(e.a, "qemu-img create -q -f qcow2 -F raw -b "+alarmDir+"/boot "+alarmDir+"/full/top")
 	e.alarmGuest("al-paused", "", "<disk type='file'><driver type='qcow2' error_policy='stop'/><source file='"+alarmDir+"/full/top'/>"+
 		"<target dev='vda'/></disk>")
 	e.alarmGuest("al-panicked", "<on_crash>preserve</on_crash>", pvpanic)
@@ -90,7 +92,8 @@ func (e *env) guestConditions() []condition {
 		},
 		{
 			"snapshot/al-old", "old-snapshot", e.a, "virtlvm snapshot create al-old one",
-			`printf '[alarms]\nsnapshot_age = "1s"\n' >>/etc/virtlvm/virtlvm.toml && systemctl reload virtlvmd`, "virtlvm snapshot delete al-old one",
+			`printf '[alarms]\nsnapshot_age = "1s"\n' >>/etc/virtlvm/virtlvm.toml && systemctl reload virtlvmd`,
+			"virtlvm snapshot delete al-old one",
 		},
 	}
 }
