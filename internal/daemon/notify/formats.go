@@ -45,9 +45,8 @@ var formats = map[string]func(m Message, query url.Values) any{
 			return strings.ReplaceAll(entities(backslashes(s, "")), "@", "@\u200b")
 		})}
 	},
-	api.FormatDiscord: func(m Message, query url.Values) any {
+	api.FormatDiscord: func(m Message, _ url.Values) any {
 		const suppressEmbeds = 1 << 2
-		query.Set("wait", "true") // otherwise it reports no failure to store the message
 		text := m.fitted(2000, func(s string) string { return backslashes(s, "<>") })
 		return object{"content": text, "allowed_mentions": object{"parse": []string{}}, "flags": suppressEmbeds}
 	},

@@ -47,7 +47,7 @@ func TestFormats(t *testing.T) {
 		req, body := requestAs(t, format, m)
 		assert.JSONEq(t, want, body, format)
 		assert.Equal(t, "application/json", req.Header.Get("Content-Type"))
-		assert.Equal(t, format != api.FormatDiscord, req.URL.RawQuery == query, format)
+		assert.Equal(t, query, req.URL.RawQuery, format)
 	}
 	req, body := requestAs(t, api.FormatNtfy, hostileMessage())
 	assert.Equal(t, hostileMessage().Body(), body)
