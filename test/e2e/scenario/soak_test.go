@@ -79,6 +79,9 @@ func soak(e *env, sequence admin.Sequence, tally admin.Tally) {
 	}
 	defer d.removeAll()
 	if os.Getenv("QUIET") != "" {
+		sequence.Steps = slices.DeleteFunc(sequence.Steps, func(s admin.Step) bool {
+			return s.Action == "virsh.blockcommit" // it can overwrite a snapshot, which is a fault
+		})
 		defer e.receive()()
 		defer func() {
 			for _, sent := range e.received() {
