@@ -36,6 +36,8 @@ const (
 	joinStagger = 40 * time.Second
 	// apartWait is added to the last turn before a host runs a second member of a keep-apart group that others could take.
 	apartWait = time.Minute
+	// uplinkWait is added to that before a host runs a guest whose network has no uplink there.
+	uplinkWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
 	backoff = 5 * time.Second
 	// fitMaxAge is how long an evaluation of this host is used.
@@ -242,7 +244,8 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placemen
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.crowded && slices.ContainsFunc(g.candidates(), better):
+		case s.Uptime() < t.crowded && slices.ContainsFunc(g.candidates(), better),
+			s.Uptime() < t.crowded+uplinkWait && len(fit.NoUplink) > 0 && len(g.candidates()) > 1:
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:

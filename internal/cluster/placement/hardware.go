@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -60,5 +61,6 @@ func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
 	if n.CPU != "" && l.Hypervisor.Provides(ctx, n.Virtual) != nil {
 		n.CPU = ""
 	}
-	return Guest{Name: name, Definition: definition, CPU: &n.CPU}
+	dom, err := domain.Parse(definition)
+	return Guest{Name: name, Definition: definition, CPU: &n.CPU, Connected: err == nil && len(l.Uplinks.Down(ctx, dom.Links)) == 0}
 }

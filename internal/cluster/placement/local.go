@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
+	"virtlvm/internal/libvirt/uplink"
 )
 
 // Guest is a guest to be placed.
@@ -28,6 +29,8 @@ type Guest struct {
 	Definition []byte `json:"definition,omitempty"`
 	// CPU replaces the definition's CPU for a running guest; see Local.Live.
 	CPU *string `json:"cpu,omitempty"`
+	// Connected is set for a running guest whose networks have their uplinks. A host that lacks one is then unsuitable.
+	Connected bool `json:"connected,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.
@@ -45,6 +48,16 @@ type Fit struct {
 	CPUProblem string `json:"cpu_problem,omitempty"`
 	// StateProblems are the reasons why the daemon could not install the guest's state there; see Installing.
 	StateProblems []string `json:"state_problems,omitempty"`
+	// NoUplink lists the guest's networks that have lost their uplink there. Such a host is the last choice.
+	NoUplink []string `json:"no_uplink,omitempty"`
+}
+
+// Disconnection describes NoUplink, or returns "".
+func (f Fit) Disconnection() string {
+	if len(f.NoUplink) == 0 {
+		return ""
+	}
+	return "it has lost the uplink of " + strings.Join(f.NoUplink, " and ")
 }
 
 // Installing returns the verdict for a start that needs the state from the guest's record.
@@ -85,6 +98,8 @@ type Local struct {
 	Hypervisor    Hypervisor
 	Mark          MarkFile
 	DefinitionDir string // libvirt's, with GUEST.xml
+	Uplinks       *uplink.Reader
+	GoingDown     func() bool // optional; it keeps running guests away
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
 }
@@ -99,6 +114,9 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		general = append(general, err.Error())
 	case !mark.Drained.IsZero():
 		general = append(general, fmt.Sprintf("it is drained; see 'virtlvm host restore %s'", l.Name))
+	}
+	if l.GoingDown != nil && slices.ContainsFunc(guests, func(g Guest) bool { return g.CPU != nil }) && l.GoingDown() {
+		general = append(general, "it is shutting down")
 	}
 	memory, err := l.Memory()
 	if err != nil {
@@ -134,6 +152,9 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		}
 		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
 			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")
+		}
+		if f.NoUplink = l.Uplinks.Down(ctx, dom.Links); g.Connected && len(f.NoUplink) > 0 {
+			f.Problems = append(slices.Clip(f.Problems), f.Disconnection())
 		}
 		f.StateProblems = starter.StateProblems(dom)
 	}

@@ -65,3 +65,15 @@ func TestChoose(t *testing.T) {
 	assert.Empty(t, none.Host)
 	assert.Regexp(t, `^a \(not enough memory.*b \(not enough memory.*old \(.*too old.*silent \(.*unknown: timed out\)$`, none.String())
 }
+
+
+func TestChoosePrefersAHostWithUplink(t *testing.T) {
+	s := Survey{
+		{Host: "large", Fits: []Fit{{Free: 9, NoUplink: []string{"br0"}}}},
+		{Host: "small", Fits: []Fit{{Free: 2}}},
+	}
+	choice := s.Choose(0, Rules{Preferred: "large"})
+	assert.Equal(t, "small", choice.Host)
+	assert.Contains(t, choice.Hosts[0].Reason, "lost the uplink of br0")
+	assert.Equal(t, "large", s[:1].Choose(0, Rules{}).Host, "without an alternative, the guest runs cut off")
+}

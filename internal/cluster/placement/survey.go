@@ -95,11 +95,11 @@ func (c Choice) Reason() string {
 	return "no destination: " + c.String()
 }
 
-// Choose selects, for the guest with the given index, the fit host with the fewest members of its group, and among those
-// the one with the most available memory.
+// Choose selects, for the guest with the given index, the fit host with the fewest lost uplinks, then with the fewest
+// members of its group, and then with the most available memory.
 func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
-	best, fewest, most := -1, math.MaxInt, int64(-1)
-	for i, c := range s {
+	var best []int64 // the lowest rank so far
+	for _, c := range s {
 		fit := c.Fits[guest]
 		free := fit.Free - c.promised[fit.Huge]
 		v := api.HostVerdict{Host: c.Host, Reason: fit.Against(c.promised[fit.Huge])}
@@ -121,14 +121,14 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 			if c.Host == rules.Preferred {
 				free = math.MaxInt64
 			}
-			if len(others) < fewest || len(others) == fewest && free > most {
-				best, fewest, most = i, len(others), free
+			if len(fit.NoUplink) > 0 {
+				v.Reason += ", but " + fit.Disconnection()
+			}
+			if rank := []int64{int64(len(fit.NoUplink)), int64(len(others)), -free}; best == nil || slices.Compare(rank, best) < 0 {
+				best, choice.Host = rank, c.Host
 			}
 		}
 		choice.Hosts = append(choice.Hosts, v)
-	}
-	if best >= 0 {
-		choice.Host = s[best].Host
 	}
 	return choice
 }

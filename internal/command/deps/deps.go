@@ -29,6 +29,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
 )
@@ -169,6 +170,7 @@ type Deps struct {
 	Locks       Locks
 	LUNs        LUNs
 	Lockspaces  Lockspaces
+	Uplinks     *uplink.Reader
 	Host        string
 	Dirs        Dirs
 	Virsh       run.Runner // runs virsh commands that are too short for a job
@@ -176,6 +178,8 @@ type Deps struct {
 	URI func(ctx context.Context, host string) (string, error)
 	// TestPorts tests the migration ports between hosts.
 	TestPorts func(ctx context.Context, hosts []string) ports.Result
+	// GoingDown reports whether this host is shutting down.
+	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.
 	ForgetPeer func(ctx context.Context, host string) error
 	// MigrationSettings returns the section [migration] of the configuration.

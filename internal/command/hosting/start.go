@@ -56,6 +56,11 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 			return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 		}
 	}
+	if dom, _ := k.Local().Defined(a.Guest); dom != nil && p.URI == "" {
+		for _, link := range k.Uplinks.Down(ctx, dom.Links) {
+			api.Warn(ctx, api.WarnPlacement, k.Host, "%s has no uplink on %s, so guest %s is cut off there", link, k.Host, a.Guest)
+		}
+	}
 	if len(p.Images) > 0 {
 		reason += "; its managed-save image on " + strings.Join(p.Images, " and ") + " is discarded"
 	}

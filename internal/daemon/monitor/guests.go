@@ -17,7 +17,6 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
-	"virtlvm/internal/libvirt/uplink"
 )
 
 // Guests provides the sources about guests.
@@ -26,7 +25,6 @@ type Guests struct {
 	BootID   string
 	Registry ha.Registry
 	Mishaps  *Mishaps
-	Uplinks  *uplink.Reader
 	// Problems returns what the rest of the daemon reports, so that no condition is reported twice.
 	Problems func() []api.Alarm
 	// Status parses the status file of a guest, with a cache.

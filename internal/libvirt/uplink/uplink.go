@@ -22,6 +22,8 @@ type State struct {
 	Up, Down bool
 	// Failed lists the interfaces below it that do not work. If it is up, it has lost redundancy.
 	Failed []string
+	// Changes counts how often its interfaces have gained or lost their carrier, which reveals a flap between two reads.
+	Changes int
 }
 
 // Reader reads the links of one host. It is safe for concurrent use.
@@ -38,6 +40,16 @@ func (r *Reader) Of(ctx context.Context, l domain.Link) State {
 		return r.device(ctx, l.Name, 0)
 	}
 	return r.any(ctx, r.devicesOf(l.Name), 0)
+}
+
+// Down returns the names of the links that have lost their uplink. A nil Reader finds none.
+func (r *Reader) Down(ctx context.Context, links []domain.Link) (names []string) {
+	for _, l := range links {
+		if r != nil && r.Of(ctx, l).Down {
+			names = append(names, l.String())
+		}
+	}
+	return names
 }
 
 // devicesOf returns the interfaces to which a virtual network forwards.
@@ -60,6 +72,7 @@ func (r *Reader) any(ctx context.Context, devices []string, depth int) (s State)
 	for _, name := range devices {
 		lower := r.device(ctx, name, depth)
 		s.Up, s.Down, s.Failed = s.Up || lower.Up, s.Down || lower.Down, append(s.Failed, lower.Failed...)
+		s.Changes += lower.Changes
 	}
 	s.Down = s.Down && !s.Up
 	return s
@@ -74,9 +87,10 @@ func (r *Reader) device(ctx context.Context, name string, depth int) (s State) {
 		s = r.any(ctx, lower, depth+1)
 	case !isSwitch && r.has(name, ""):
 		s.Up = true
+		s.Changes, _ = strconv.Atoi(r.read(name, "carrier_changes")) // a device that has vanished has none
 	}
 	if _, was := r.connected.Load(name); s.Up && !r.works(name, isSwitch) || !s.Up && !s.Down && was {
-		s = State{Down: true, Failed: append(s.Failed, name)}
+		s = State{Down: true, Failed: append(s.Failed, name), Changes: s.Changes}
 	}
 	if s.Up || s.Down {
 		r.connected.Store(name, true)
