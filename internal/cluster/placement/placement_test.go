@@ -66,7 +66,6 @@ func TestChoose(t *testing.T) {
 	assert.Regexp(t, `^a \(not enough memory.*b \(not enough memory.*old \(.*too old.*silent \(.*unknown: timed out\)$`, none.String())
 }
 
-
 func TestChoosePrefersAHostWithUplink(t *testing.T) {
 	s := Survey{
 		{Host: "large", Fits: []Fit{{Free: 9, NoUplink: []string{"br0"}}}},

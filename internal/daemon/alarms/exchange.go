@@ -131,12 +131,12 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 	return a, err
 }
 
-// push sends the document to hosts, and returns the outcome for each.
-func (s *Service) push(ctx context.Context, hosts []string) []error {
-	return s.tell(ctx, hosts, "", false, peerTimeout)
+// push sends the document to hosts. One that misses it catches up at the next survey.
+func (s *Service) push(ctx context.Context, hosts []string) {
+	s.tell(ctx, hosts, "", false, peerTimeout)
 }
 
-// tell is push for a change to a target, or with test for its test message.
+// tell is push for a change to a target, or with test for its test message. It returns the outcome for each host.
 func (s *Service) tell(ctx context.Context, hosts []string, target string, test bool, timeout time.Duration) []error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -52,7 +52,8 @@ func (d document) updateOf(a api.Alarm, now time.Time) update {
 	// An older release stores no causes. Those of an alarm that has become less severe are no deterioration.
 	compared := u.known.Causes != nil && (a.Severity == api.SeverityCritical || u.known.Severity != api.SeverityCritical)
 	u.news = slices.DeleteFunc(u.news, func(part facet) bool {
-		return sent[part] && !(u.outlasted && part == facet{key: a.Key}) || part.cause != "" && !compared
+		again := u.outlasted && part == facet{key: a.Key}
+		return sent[part] && !again || part.cause != "" && !compared
 	})
 	return u
 }
