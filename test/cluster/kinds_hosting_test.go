@@ -133,6 +133,8 @@ type fakeRegistry struct {
 	stopped atomic.Int32
 }
 
+func (*fakeRegistry) CancelLeaving(string, string) {}
+
 func (f *fakeRegistry) Lookup(string) (registration.Entry, bool) {
 	return registration.Entry{Guest: &registration.Guest{HA: &registration.Policy{Hosts: f.allowed}}}, true
 }

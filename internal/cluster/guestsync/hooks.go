@@ -217,7 +217,9 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	if n.Rebooting == n.Serial+1 && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
 		e.Reason = registration.EndRebooting
 	}
-	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && e.Reason != registration.EndMigrated && r.GoingDown() {
+	n.Leaving.explain(e, r.e.Now())
+	migrated := e.Reason == registration.EndMigrated || e.Reason == "" && h.Phase == model.PhaseLent // libvirt before 10.5 gives no reason
+	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && !migrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}
 	if handoff.Stale(h) { // only the copy that a migration left behind has ended

@@ -84,10 +84,12 @@ func orders(guests []guest) map[string][]string {
 }
 
 // order prefers the hosts that have not failed at the guest, then those without members of its group, then its last
-// host, and then those with the fewest guests. After its own failure, the last host takes only its share.
+// host, and then those with the fewest guests. After its own failure, the last host takes only its share. A host that
+// has given the guest up comes last.
 func (s spread) order(g guest) []string {
 	hosts, run, keys := g.candidates(), g.Guest.Run, map[string]string{}
-	crashed := !run.Open && run.End != registration.EndHostFailed && run.End != registration.EndHostShutdown
+	evacuated := run.End == registration.EndEvacuated
+	crashed := !run.Open && !evacuated && run.End != registration.EndHostFailed && run.End != registration.EndHostShutdown
 	for _, host := range hosts {
 		failed, tried := 0, 0
 		for _, a := range run.Attempts {
@@ -98,7 +100,7 @@ func (s spread) order(g guest) []string {
 			}
 		}
 		stays := host == run.Host.Name && (crashed || s.load[host]*len(hosts) < s.total)
-		keys[host] = fmt.Sprintf("%04d %04d %04d %t %06d %x",
+		keys[host] = fmt.Sprintf("%t %04d %04d %04d %t %06d %x", evacuated && host == run.Host.Name,
 			failed, len(s.groups.Beside(g.Guest.HA.Apart, g.Name, host)), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
 	}
 	slices.SortFunc(hosts, func(a, b string) int { return cmp.Compare(keys[a], keys[b]) })

@@ -2,6 +2,7 @@ package deps
 
 import (
 	"context"
+	"time"
 
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
@@ -20,6 +21,9 @@ type Registry interface {
 	Members(context.Context) placement.Groups
 	BeginReboot(uuid string) error
 	EndReboot(ctx context.Context, uuid, reason string) error
+	BeginLeaving(uuid, reason string, within time.Duration) error
+	CancelLeaving(uuid, reason string)
+	Reread(ctx context.Context, vg string, uuids ...string) error
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) error

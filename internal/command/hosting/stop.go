@@ -24,13 +24,20 @@ type stopPlan struct {
 	instance
 	Force   bool          `json:"force,omitempty"`
 	Timeout time.Duration `json:"timeout"`
-	// Reboot is set if guest.reboot starts the guest again.
+	// Reboot is set if virtlvm starts the guest again, so that the stop is not deliberate.
 	Reboot bool `json:"reboot,omitempty"`
 	// Restarts is set if libvirt would boot the guest again when it powers off.
 	Restarts bool `json:"restarts,omitempty"`
 	// Obstacle is why the guest may not shut down. With Deaf, it cannot even receive the request, so the command does not wait.
 	Obstacle string `json:"obstacle,omitempty"`
 	Deaf     bool   `json:"deaf,omitempty"`
+}
+
+type restartingKey struct{}
+
+// ForRestart marks the stops that are submitted with a context as part of a restart. No client can claim that.
+func ForRestart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, restartingKey{}, true)
 }
 
 // observePower notes what keeps a guest that runs on this host from shutting down.
@@ -91,7 +98,8 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID", i.Guest, i.Host)
 	}
 	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
-	_, p.Reboot = rebootOf(ctx)
+	_, rebooting := rebootOf(ctx)
+	p.Reboot = rebooting || ctx.Value(restartingKey{}) != nil
 	if p.Host == k.Host && !p.Force {
 		k.observePower(&p)
 	}
@@ -149,6 +157,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if !p.Reboot {
+		k.Registry.CancelLeaving(p.UUID, "")
 		k.interruptReboot(ctx, p.UUID)
 	}
 	if p.Host == "" {

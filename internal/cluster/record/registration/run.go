@@ -48,6 +48,9 @@ const (
 	EndHostShutdown = "host shut down"
 	EndRebooting    = "rebooting" // its host is about to start it again
 	EndRebootFailed = "reboot failed"
+	EndEvacuated    = "evacuated" // its host has given it up
+	EndPanicked     = "kernel panic"
+	EndWatchdog     = "watchdog fired"
 	EndUnmanaged    = "started on a host with an older release"
 )
 
@@ -65,7 +68,10 @@ func (r *Run) Begin(h Host) {
 func (r *Run) Close(reason string) {
 	r.Open, r.Starting, r.End = false, false, reason
 	if Deliberate(reason) {
-		r.Wanted, r.Attempts = false, nil
+		r.Wanted = false
+	}
+	if Deliberate(reason) || reason == EndEvacuated { // a guest that was working has all its restarts
+		r.Attempts = nil
 	}
 }
 
