@@ -24,6 +24,7 @@ const (
 	FeatureBuses         = "disk-buses"            // guest attach --bus
 	FeatureSelftest      = "selftest"              // also the test of migration ports, and reports of QEMU crashes
 	FeatureAlarmCauses   = "alarm-causes"          // also alarms about guests, links and checks, and the formats of chat services
+	FeatureFailover      = "failover"              // after a lost network, a panic and a shutdown; also host drain --restart
 )
 
 // Features returns those of this release, oldest first.
@@ -31,6 +32,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
+		FeatureFailover,
 	}
 }
 

@@ -34,6 +34,7 @@ type GuestSetArgs struct {
 	AddCDROM       bool     `json:"add_cdrom,omitempty"`       // skipped if the guest has an empty CD drive
 	TuneDisks      bool     `json:"tune_disks,omitempty"`      // add the disk settings of a new guest
 	Protect        *bool    `json:"protect,omitempty"`         // refuse the deletion of the guest and its volumes
+	PanicDevice    *bool    `json:"panic_device,omitempty"`    // let the guest report a crash of its operating system
 }
 
 // GuestSetResult is the result of guest.set.
@@ -53,6 +54,7 @@ type GuestSettings struct {
 	Interfaces  []GuestInterface `json:"interfaces,omitempty"`
 	CDDrives    []string         `json:"cd_drives,omitempty"` // targets
 	Protected   bool             `json:"protected"`
+	PanicDevice bool             `json:"panic_device,omitempty"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
 }

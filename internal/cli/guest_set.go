@@ -34,6 +34,7 @@ func (p *program) guestSetCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "remove-network", Usage: "Remove `INTERFACE`; can be repeated"},
 			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
+			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
 			boolFlag("protect", "Refuse to delete the guest, and to delete, erase or shrink its volumes"),
 			boolFlag("unprotect", "Turn that protection off"),
 		),
@@ -50,6 +51,9 @@ func (p *program) guestSetCommand() *cli.Command {
 				return misuse(c, "--protect and --unprotect cannot be used together")
 			case c.IsSet("protect") || c.Bool("unprotect"):
 				a.Protect = new(c.Bool("protect"))
+			}
+			if c.IsSet("panic-device") {
+				a.PanicDevice = new(c.Bool("panic-device"))
 			}
 			if c.IsSet("description") {
 				a.Description = new(c.String("description"))

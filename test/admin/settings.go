@@ -11,6 +11,9 @@ func (a *administrator) setGuest() {
 	if a.chance(50) {
 		args.CPUs, args.Boot = 2, []string{"disk"}
 	}
+	if a.chance(30) {
+		args.PanicDevice = new(a.chance(70))
+	}
 	if !a.neutral(api.KindGuestSet, args) {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
@@ -20,6 +21,7 @@ const commonXML = `<domain>
   <clock offset='utc'>
     <timer name='rtc' tickpolicy='catchup'/><timer name='pit' tickpolicy='delay'/><timer name='hpet' present='no'/>
   </clock>
+  <on_crash>preserve</on_crash>
   <pm><suspend-to-mem enabled='no'/><suspend-to-disk enabled='no'/></pm>
   <devices>
     <controller type='usb' model='qemu-xhci'/>
@@ -31,6 +33,7 @@ const commonXML = `<domain>
     <video><model type='vga'/></video>
     <memballoon model='virtio'/>
     <rng model='virtio'><backend model='random'>/dev/urandom</backend></rng>
+    <panic model='isa'><alias name='` + domain.PanicAlias + `'/></panic>
   </devices>
 </domain>`
 

@@ -23,6 +23,9 @@ func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error)
 	if err != nil {
 		return "", err
 	}
+	if a.PanicDevice != nil {
+		return host, k.Require(ctx, api.FeatureFailover, host)
+	}
 	return host, k.Require(ctx, api.FeatureSettings, host)
 }
 
@@ -76,7 +79,10 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 	if err = cmp.Or(checkSize(cmp.Or(a.Memory, defaultMemory), cmp.Or(a.CPUs, 1)), checkDescription(a.Description), err); err != nil {
 		return err
 	}
-	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description}
+	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description, Panic: a.PanicDevice}
+	if a.PanicDevice != nil && !*a.PanicDevice && dom.Panic.Managed {
+		api.Warn(ctx, api.WarnProtection, "", "a crash of the operating system of guest %s is no longer noticed", g.Name)
+	}
 	if g.Running() {
 		p.Live = &derive.Edit{Description: a.Description}
 	}

@@ -28,6 +28,7 @@ type Domain struct {
 	TPMs   []TPM
 	// Links are the networks of its interfaces, without repetitions.
 	Links []Link
+	Panic Panic
 	// MigrationBlockers lists the devices and settings that prevent live migration. Only ParseStatus sets it.
 	MigrationBlockers []string
 	// Power is set only by ParseStatus.

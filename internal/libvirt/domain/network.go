@@ -5,8 +5,8 @@ import "slices"
 // Link is what a network interface is connected to.
 type Link struct {
 	// Name is that of a virtual network if Network is set, and otherwise of a bridge or another interface of the host.
-	Name    string
-	Network bool
+	Name    string `json:"name"`
+	Network bool   `json:"network,omitempty"`
 }
 
 // String is the same on all hosts.

@@ -153,7 +153,7 @@ func (p *parser) domain() (*element, error) {
 	p.out.CPUs, _ = strconv.Atoi(cmp.Or(dom.get("vcpu@current"), dom.get("vcpu")))
 	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64)
 	p.out.Memory = MemoryBytes(memory, dom.get("memory@unit"))
-	p.out.Links = linksOf(dom)
+	p.out.Links, p.out.Panic = linksOf(dom), panicOf(dom)
 	return dom, nil
 }
 

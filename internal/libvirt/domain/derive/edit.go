@@ -27,6 +27,7 @@ type Edit struct {
 	CDDrive     string      `json:"cd_drive,omitempty"` // the target of a drive to add
 	CDSlot      Slot        `json:"cd_slot,omitzero"`
 	Tuning      Tuning      `json:"tuning,omitzero"`
+	Panic       *bool       `json:"panic,omitempty"` // whether it has virtlvm's panic device
 }
 
 // Apply returns the changed definition, or the argument itself if it has the settings.
@@ -59,6 +60,9 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	}
 	if err == nil {
 		err = e.setBoot(root)
+	}
+	if err == nil {
+		err = e.setPanic(root)
 	}
 	if err != nil {
 		return nil, api.NewError(api.KindBadRequest, err.Error())

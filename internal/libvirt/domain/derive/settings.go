@@ -44,6 +44,7 @@ func settingsOf(root *etree.Element) api.GuestSettings {
 		CPUs:   number(cmp.Or(attrAt(root, "vcpu", "current"), at(root, "vcpu").Text(), "1")),
 		Memory: memoryOf(at(root, "memory")),
 		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
+		PanicDevice: hasPanicDevice(root),
 	}
 	for _, e := range root.FindElements("os/boot") {
 		s.Boot = append(s.Boot, strings.Replace(e.SelectAttrValue("dev", ""), "hd", "disk", 1))
@@ -139,6 +140,7 @@ func Differences(earlier, definition []byte) (all []string, _ error) {
 	differ("boot order", strings.Join(from.Boot, ","), strings.Join(to.Boot, ","))
 	differ("description", fmt.Sprintf("%q", from.Description), fmt.Sprintf("%q", to.Description))
 	differ("CD drives", strings.Join(from.CDDrives, ","), strings.Join(to.CDDrives, ","))
+	differ("panic device", panicSetting(old), panicSetting(wanted))
 	interfaces := map[string]string{}
 	for _, i := range from.Interfaces {
 		interfaces[i.MAC] = i.String()
