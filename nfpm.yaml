@@ -96,6 +96,7 @@ contents:
   - {src: systemd/virtlvm-backup@.timer, dst: /usr/lib/systemd/system/virtlvm-backup@.timer, file_info: {mode: 0644}}
   - {src: systemd/libvirtd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/libvirtd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: systemd/virtqemud.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/virtqemud.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
+  - {src: systemd/virtlvm-shutdown.service, dst: /usr/lib/systemd/system/virtlvm-shutdown.service, file_info: {mode: 0644}}
   - {src: systemd/virtlvm-watchdog.service, dst: /usr/lib/systemd/system/virtlvm-watchdog.service, file_info: {mode: 0644}}
   - {src: systemd/wdmd.service.d/50-virtlvm.conf, dst: /usr/lib/systemd/system/wdmd.service.d/50-virtlvm.conf, file_info: {mode: 0644}}
   - {src: packaging/sysctl.d/50-virtlvm.conf, dst: /usr/lib/sysctl.d/50-virtlvm.conf, file_info: {mode: 0644}}

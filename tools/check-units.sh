@@ -9,7 +9,7 @@ make -s install-files DESTDIR="$root" >/dev/null
 
 # Placeholders for the units that virtlvm depends on.
 units=$root/usr/lib/systemd/system
-for target in sysinit basic sockets multi-user shutdown; do
+for target in sysinit basic sockets multi-user shutdown virt-guest-shutdown; do
 	printf '[Unit]\nDescription=%s\nDefaultDependencies=no\n' "$target" >"$units/$target.target"
 done
 for service in libvirtd virtqemud wdmd; do
@@ -17,10 +17,11 @@ for service in libvirtd virtqemud wdmd; do
 done
 install -D -m 0755 /dev/null "$root/bin/kill"
 install -D -m 0755 /dev/null "$root/bin/sh"
+install -D -m 0755 /dev/null "$root/bin/true"
 
 out=$(systemd-analyze verify --man=no --recursive-errors=yes --root="$root" \
 	virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket libvirtd.service virtqemud.service \
-	virtlvm-backup@vm1.service virtlvm-backup@vm1.timer wdmd.service virtlvm-watchdog.service 2>&1) || {
+	virtlvm-backup@vm1.service virtlvm-backup@vm1.timer wdmd.service virtlvm-watchdog.service virtlvm-shutdown.service 2>&1) || {
 	printf '%s\n' "$out" >&2
 	exit 1
 }

@@ -59,6 +59,8 @@ type DrainArgs struct {
 	Host     string `json:"host"`
 	To       string `json:"to,omitempty"`       // the only destination; by default one is chosen for each guest
 	Parallel int    `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
+	// The host is shutting down. It stays in placement, gives up at migration.shutdown_deadline, and restores itself after its boot.
+	Shutdown bool `json:"shutdown,omitempty"`
 	MigrationOptions
 }
 

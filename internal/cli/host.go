@@ -16,7 +16,8 @@ import (
 )
 
 func (p *program) hostCommand() *cli.Command {
-	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostDrainCommand(), p.hostRestoreCommand(), p.hostRemoveCommand(), p.hostFencedCommand())
+	return noun("host", "Manage cluster hosts", p.hostListCommand(), p.hostShowCommand(), p.hostDrainCommand(), p.hostRestoreCommand(),
+		p.hostLeaveCommand(), p.hostRemoveCommand(), p.hostFencedCommand())
 }
 
 func (p *program) hostListCommand() *cli.Command {

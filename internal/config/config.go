@@ -165,6 +165,8 @@ type Migration struct {
 	Network     netip.Prefix // carries memory and disks; the zero value leaves the address to libvirt
 	Connections int
 	TLS         bool
+	// ShutdownDeadline is how long a host that shuts down migrates its guests.
+	ShutdownDeadline time.Duration
 }
 
 // Paths overrides file locations, for tests and non-standard installations.

@@ -129,11 +129,15 @@ socket_group = ""
 			Hosts:  map[string]string{"kvm-b": "ssh://root@10.0.0.2:2222", "kvm-c.example.org": "unix:///run/c"},
 			SSHDir: "/k", ConnectTimeout: time.Second, CallTimeout: 2 * time.Second, Parallel: 3, FenceStatus: "/f/status",
 		},
-		VGs:       map[string]VG{"vg_old": {UnsafeClaims: true, Members: []string{"kvm-a", "kvm-b"}}, "vg.2": {}},
-		Migration: Migration{Isolate: true, MaxDowntime: time.Second / 2, Network: netip.MustParsePrefix("192.0.2.0/24"), Connections: 4, TLS: true},
-		Volumes:   Volumes{ZeroOnDelete: []string{"vg_san", "*"}, SnapshotDirs: []string{"/s"}},
-		Thin:      capacity.Policy{Step: 2 << 30, ReservePercent: 10, WarnPercent: 70},
-		Metrics:   Metrics{Textfile: "/m/virtlvm.prom"},
+		VGs: map[string]VG{"vg_old": {UnsafeClaims: true, Members: []string{"kvm-a", "kvm-b"}}, "vg.2": {}},
+		Migration: Migration{
+			Isolate: true, MaxDowntime: time.Second / 2, Network: netip.MustParsePrefix("192.0.2.0/24"), Connections: 4, TLS: true,
+			ShutdownDeadline: 5 * time.Minute,
+		},
+		Alarms:  Alarms{SnapshotAge: 14 * 24 * time.Hour},
+		Volumes: Volumes{ZeroOnDelete: []string{"vg_san", "*"}, SnapshotDirs: []string{"/s"}},
+		Thin:    capacity.Policy{Step: 2 << 30, ReservePercent: 10, WarnPercent: 70},
+		Metrics: Metrics{Textfile: "/m/virtlvm.prom"},
 		Paths: Paths{
 			StateDir: "/a", RunDir: "/b", LibvirtRun: "/c", Definitions: "/q", ManagedSave: "/r", PoolDirs: []string{}, Proc: "/d", Sys: "/e",
 			Dev: "/f", Root: "/g", Tools: []string{"/h", "/i"}, BreakGlass: "/j", SocketGroup: "",
@@ -165,12 +169,14 @@ func TestConfigurationOfAnOlderVersion(t *testing.T) {
 }
 
 func TestParseRefuses(t *testing.T) {
+	const sections = "known sections: alarms, boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, " +
+		"scope, thin, vg, volumes"
 	tests := []struct {
 		name, text string
 		want       []string
 	}{
-		{"unknown section", "\n[hok]\n", []string{`c.toml:2: unknown section or key "hok"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`}},
-		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`}},
+		{"unknown section", "\n[hok]\n", []string{`c.toml:2: unknown section or key "hok"; ` + sections}},
+		{"unknown key at top", `deadline = "1s"`, []string{`c.toml:1: unknown section or key "deadline"; ` + sections}},
 		{"unknown key", "[lvm]\n\ntime_out = \"1s\"", []string{`c.toml:3: unknown key "time_out" in [lvm]; known keys: timeout, lockstart_retry`}},
 		{"key with a newline", "[lvm]\n\"a\\nb\" = 1", []string{`c.toml:2: unknown key "a\nb" in [lvm]; known keys: timeout, lockstart_retry`}},
 		{"no section", "hook = 60", []string{`c.toml:1: hook must be a section; write [hook] on a separate line`}},
@@ -225,7 +231,7 @@ func TestParseRefuses(t *testing.T) {
 				`c.toml:2: lvm.timeout: must be a duration in quotes such as "90s" or "1h30m"`,
 				`c.toml:4: unknown key "x" in [hook]; known keys: deadline, max_wait`,
 				`c.toml:6: log.level: must be "debug", "info", "warn" or "error"`,
-				`c.toml:7: unknown section or key "nope"; known sections: boot, hook, journal, locks, log, lvm, metrics, migration, paths, peers, reconcile, scope, thin, vg, volumes`,
+				`c.toml:7: unknown section or key "nope"; ` + sections,
 			},
 		},
 	}

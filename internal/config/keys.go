@@ -113,6 +113,9 @@ var Sections = []Section{
 			"Number of parallel connections for the memory of one guest."),
 		key("tls", "false", boolean(func(c *Config) *bool { return &c.Migration.TLS }),
 			"Encrypt migrations with QEMU's certificates, which every host then needs."),
+		key("shutdown_deadline", `"5m"`,
+			duration(func(c *Config) *time.Duration { return &c.Migration.ShutdownDeadline }, 10*time.Second, 20*time.Minute),
+			"How long a host that shuts down migrates its guests, if virtlvm-shutdown.service is active."),
 	}},
 	{"volumes", "", []Key{
 		key("zero_on_delete", "[]", vgList(func(c *Config) *[]string { return &c.Volumes.ZeroOnDelete }, vgNameOrAll),

@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/api"
 )
 
+const shutdownUnit = "virtlvm-shutdown"
+
 // unit holds the properties of a systemd service.
 type unit map[string]string
 
@@ -17,7 +19,8 @@ func (u unit) active() bool { return u["ActiveState"] == "active" }
 
 func (p *planner) readServices(ctx context.Context) error {
 	required := []string{"wdmd", "sanlock", "lvmlockd", "virtlvmd"}
-	out, err := p.output(ctx, slices.Concat([]string{"systemctl", "show", "--property=Id,LoadState,ActiveState,UnitFileState", "libvirtd", "virtqemud"}, required)...)
+	show := []string{"systemctl", "show", "--property=Id,LoadState,ActiveState,UnitFileState", "libvirtd", "virtqemud", shutdownUnit}
+	out, err := p.output(ctx, append(show, required...)...)
 	if err != nil {
 		return fmt.Errorf("cannot query systemd: %w", err)
 	}
@@ -55,6 +58,15 @@ func (p *planner) planService(name string) {
 	if u := p.units[name]; !u.active() || u["UnitFileState"] == "disabled" || u["UnitFileState"] == "enabled-runtime" {
 		p.addCommand("Enable and start "+name, "systemctl", "enable", "--now", name)
 	}
+}
+
+// planShutdown lets a new host migrate its guests when it shuts down. On any other, that is the administrator's choice.
+func (p *planner) planShutdown(context.Context) error {
+	if (lvmSetting{lvmConf, keyLvmlockd, "1"}).inEffect(p.settings) || p.units[shutdownUnit]["LoadState"] != "loaded" {
+		return nil
+	}
+	p.planService(shutdownUnit)
+	return nil
 }
 
 // planLockServices never restarts wdmd or lvmlockd, because neither reads the files that setup edits.

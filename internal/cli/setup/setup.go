@@ -78,8 +78,8 @@ func (h *Host) Plan(ctx context.Context, opts Options) (Plan, error) {
 		p.checkOptions, p.checkPrograms, p.readServices, p.readLVMSettings, p.readGroups, p.chooseName, p.chooseHostID,
 		// sanlock comes before LVM: once LVM is configured, virtlvmd may start a lockspace, and
 		// sanlock can then no longer be restarted.
-		p.planSanlockConfig, p.planWatchdog, p.planLockServices, p.planLVMConfig, p.planGroups, p.planDaemons, p.planPeers,
-		p.planFirewall, p.planReturn,
+		p.planSanlockConfig, p.planWatchdog, p.planLockServices, p.planShutdown, p.planLVMConfig, p.planGroups, p.planDaemons,
+		p.planPeers, p.planFirewall, p.planReturn,
 	} {
 		if err := errors.Join(phase(ctx), ctx.Err()); err != nil {
 			return Plan{}, err

@@ -130,6 +130,16 @@ func TestJoinRespectsTheSiteConfiguration(t *testing.T) {
 	assert.Contains(t, plan.Warnings[0], "/opt/fence")
 }
 
+func TestOnlyANewHostMigratesAtShutdown(t *testing.T) {
+	t.Parallel()
+	f := joining(t)
+	f.Units["virtlvm-shutdown"] = "inactive"
+	f.complete()
+	assert.Contains(t, f.Changes, "systemctl enable --now virtlvm-shutdown")
+	f.Units["virtlvm-shutdown"] = "inactive"
+	assert.Empty(t, f.plan().Steps)
+}
+
 func TestHardwareWatchdogIsLoadedAtBoot(t *testing.T) {
 	t.Parallel()
 	f := joining(t)

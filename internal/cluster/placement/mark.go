@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"virtlvm/internal/base/atomicfile"
@@ -21,6 +22,13 @@ type Mark struct {
 	Drained time.Time `json:"drained,omitzero"`
 	// Guests are recorded before they migrate, and remain until a restore has dealt with them.
 	Guests []Moved `json:"guests,omitempty"`
+	// Return is the boot ID of the shutdown that has sent them away. The next boot takes them back.
+	Return string `json:"return,omitempty"`
+}
+
+// Add records a guest, in place of an earlier entry for it.
+func (m *Mark) Add(g Moved) {
+	m.Guests = append(slices.DeleteFunc(m.Guests, func(old Moved) bool { return old.UUID == g.UUID }), g)
 }
 
 // Moved is a guest that a drain has sent away, or was about to.

@@ -172,6 +172,7 @@ type Deps struct {
 	Lockspaces  Lockspaces
 	Uplinks     *uplink.Reader
 	Host        string
+	BootID      string
 	Dirs        Dirs
 	Virsh       run.Runner // runs virsh commands that are too short for a job
 	// URI is libvirt's address of another host.

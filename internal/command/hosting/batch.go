@@ -48,6 +48,9 @@ type batchPlan struct {
 	Timeout int64    `json:"timeout,omitempty"`
 	Force   bool     `json:"force,omitempty"`
 	Notes   []string `json:"notes,omitempty"`
+	// Boot is the ID of the boot that a drain is ending, within the Deadline.
+	Boot     string        `json:"boot,omitempty"`
+	Deadline time.Duration `json:"deadline,omitempty"`
 }
 
 // move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.
@@ -206,6 +209,10 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 	if c.Cancelled != "" {
 		return k.Cancel(ctx, c)
 	}
+	if p.Boot != "" && (p.Boot != k.BootID || k.Now().Sub(c.Created) > p.Deadline) {
+		_, err := k.Commands().Cancel(ctx, c.ID, api.CancelRequest{}, "migration.shutdown_deadline has passed")
+		return err
+	}
 	t, err := k.tally(ctx, c, p)
 	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again && !k.together }), p.Parallel
 	if len(next) == 0 {
@@ -233,6 +240,11 @@ func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m mov
 	if req.Kind == api.KindGuestMigrate && m.To != k.Host {
 		if hello, err := api.CallHello.Do(ctx, k.Peers, m.To, api.None{}); err == nil && hello.Drained {
 			return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
+		}
+	}
+	if p.Boot != "" {
+		if load, err := callLoad.Do(ctx, k.Peers, m.To, api.None{}); err == nil && load.Drained {
+			return fmt.Errorf("its destination %s is shutting down too", m.To)
 		}
 	}
 	_, err := k.Commands().Children(c).Ensure(ctx, keyOf(c, m), req)

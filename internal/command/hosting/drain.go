@@ -30,6 +30,11 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	if _, err := k.Placement().Mark.Read(); err != nil {
 		return command.Plan{}, deps.Unsupported("%v", err)
 	}
+	if a.Shutdown {
+		if p.Boot, p.Deadline = k.BootID, k.MigrationSettings().ShutdownDeadline; !k.GoingDown() {
+			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain'", k.Host)
+		}
+	}
 	live := k.members(ctx)
 	hosts := slices.DeleteFunc(slices.Clone(live.names), func(host string) bool { return host == k.Host })
 	if a.To == k.Host {
@@ -57,7 +62,9 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		c.Persistent = live.Persistent
 		candidates, asked = append(candidates, c), append(asked, live.Guest)
 	}
-	k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
+	if len(candidates) > 0 {
+		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
+	}
 	for _, c := range candidates {
 		p.Moves = append(p.Moves, c.move)
 	}
@@ -141,14 +148,17 @@ func (m *move) choose(survey placement.Survey, index int, rules placement.Rules)
 
 // recordDrain keeps the guests of an earlier drain, so that a restore brings back all of them.
 func recordDrain(mark *placement.Mark, p batchPlan, now time.Time) {
-	if mark.Drained.IsZero() {
-		mark.Drained = now
+	if p.Boot == "" {
+		mark.Drained = cmp.Or(mark.Drained, now)
 	}
 	for _, m := range p.Moves {
 		if m.To != "" {
-			mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return g.UUID == m.UUID })
-			mark.Guests = append(mark.Guests, placement.Moved{Name: m.Guest, UUID: m.UUID, To: m.To, Temporary: m.Temporary})
+			mark.Add(placement.Moved{Name: m.Guest, UUID: m.UUID, To: m.To, Temporary: m.Temporary})
+			mark.Return = p.Boot
 		}
+	}
+	if !mark.Drained.IsZero() {
+		mark.Return = ""
 	}
 }
 
@@ -169,13 +179,24 @@ func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ com
 	for name := range running {
 		t.failed[name] = cmp.Or(t.failed[name], "it started or arrived during the drain")
 	}
-	k.warnSaved(ctx)
 	moved := t.destinations()
+	if p.Boot != "" {
+		return leftAtShutdown(p, t), nil
+	}
+	k.warnSaved(ctx)
 	if len(t.failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
 			p.Host, t.failures(), list("; migrated ", moved)), nil
 	}
 	return deps.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")), nil
+}
+
+func leftAtShutdown(p batchPlan, t tally) command.Verdict {
+	moved := list("; migrated ", t.destinations())
+	if len(t.failed) > 0 {
+		return deps.NotDone("these guests stop with %s: %s%s", p.Host, t.failures(), moved)
+	}
+	return deps.Done("no guest is left on %s%s", p.Host, moved)
 }
 
 // warnSaved names the guests that stay behind with their managed-save images.

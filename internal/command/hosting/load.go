@@ -59,7 +59,7 @@ func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing ma
 func (k cluster) load() (placement.Load, error) {
 	memory, unread := k.Placement().Memory()
 	snap, err := k.Guests.Observe()
-	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained()}
+	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained() || k.GoingDown()}
 	for _, g := range snap.ByUUID {
 		if g.Alive != running.Gone {
 			definition, _ := g.Definition() // examine reports the error

@@ -131,6 +131,9 @@ func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	if err := k.updateMark(func(mark *placement.Mark) {
 		recordRestore(mark, p, time.Time{})
 		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.failed[g.Name] == "" })
+		if len(mark.Guests) == 0 {
+			mark.Return = ""
+		}
 	}); err != nil {
 		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
 	}

@@ -43,7 +43,11 @@ func (s Systemd) call(ctx context.Context, do func(context.Context, *dbus.Conn) 
 func (s Systemd) Start(ctx context.Context, u Unit) error {
 	return s.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		result := make(chan string, 1)
-		_, err := conn.StartTransientUnitContext(ctx, u.Name, "fail", properties(u), result)
+		placed := ordering()
+		if state, err := conn.SystemStateContext(ctx); err == nil && state.Value.Value() == "stopping" {
+			placed = duringShutdown()
+		}
+		_, err := conn.StartTransientUnitContext(ctx, u.Name, "fail", append(properties(u), placed...), result)
 		if refused, ok := errors.AsType[godbus.Error](err); ok && refused.Name == "org.freedesktop.systemd1.UnitExists" {
 			return nil
 		}
@@ -73,9 +77,6 @@ func properties(u Unit) []dbus.Property {
 		dbus.PropExecStart(u.Argv, false),
 		dbus.PropType("exec"), // fail the start if the program cannot be executed
 		dbus.PropRemainAfterExit(true),
-		dbus.PropSlice(slice),
-		// At shutdown, stop the job before the daemon and the lock services.
-		dbus.PropAfter("virtlvmd.service", "lvmlocks.service", "lvmlockd.service", "sanlock.service"),
 		prop("Environment", u.Env),
 		prop("UMask", uint32(0o077)),
 		// Signal every process, but never send SIGKILL: killing virsh between the switchover and the
@@ -84,6 +85,18 @@ func properties(u Unit) []dbus.Property {
 		prop("KillSignal", int32(u.StopSignal)), //nolint:gosec // numbers of signals are small
 		prop("SendSIGKILL", false),
 	}
+}
+
+// ordering stops a job at shutdown, before the daemon and the lock services.
+func ordering() []dbus.Property {
+	after := dbus.PropAfter("virtlvmd.service", "lvmlocks.service", "lvmlockd.service", "sanlock.service")
+	return []dbus.Property{dbus.PropSlice(slice), after}
+}
+
+// duringShutdown replaces ordering. systemd refuses a unit or slice that conflicts with the shutdown, and would start the job
+// only after the stop of any unit that it is ordered against.
+func duringShutdown() []dbus.Property {
+	return []dbus.Property{dbus.PropSlice("system.slice"), {Name: "DefaultDependencies", Value: godbus.MakeVariant(false)}}
 }
 
 // State implements Units.

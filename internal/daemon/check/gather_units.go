@@ -10,9 +10,11 @@ import (
 	"virtlvm/internal/base/run"
 )
 
+const shutdownUnit = "virtlvm-shutdown.service"
+
 // unitNames lists the units to query.
 func unitNames() []string {
-	return append(bootUnits(), "wdmd.service", "libvirtd.service", "libvirtd.socket", "virtqemud.service", "virtqemud.socket")
+	return append(bootUnits(), "wdmd.service", "libvirtd.service", "libvirtd.socket", "virtqemud.service", "virtqemud.socket", shutdownUnit)
 }
 
 func (s *Sources) gatherSystemd(ctx context.Context, f *Facts) {

@@ -78,6 +78,7 @@ func good() *Facts {
 		Watchdog: Got[Watchdog]{Value: Watchdog{Daemon: 200, Open: []string{"watchdog0"}, Devices: []WatchdogDevice{{"watchdog0", "iTCO_wdt"}, {"watchdog1", ""}}}},
 		Units: Got[map[string]Unit]{Value: map[string]Unit{
 			"virtlvmd.service": {Name: "virtlvmd.service", Loaded: true, Active: "active", Enabled: "enabled"},
+			shutdownUnit:       {Name: shutdownUnit, Loaded: true, Active: "active", Enabled: "enabled"},
 			"lvmlockd.service": {Name: "lvmlockd.service", Loaded: true, Active: "active", Enabled: "enabled"},
 			"sanlock.service":  {Name: "sanlock.service", Loaded: true, Active: "active", Enabled: "enabled"},
 			"wdmd.service":     {Name: "wdmd.service", Loaded: true, Active: "active", Enabled: "enabled"},

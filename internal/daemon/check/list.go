@@ -270,6 +270,11 @@ func All() []Check {
 			"virtlvmd, lvmlockd, sanlock and wdmd must be enabled, and libvirt must start after virtlvmd.",
 			"Run `virtlvm setup` or `systemctl enable UNIT`.", checkBoot,
 		}, {
+			"virtlvm.shutdown", groupVirtlvm, "migration at shutdown",
+			"WARN: a reboot of this host stops its guests, because virtlvm-shutdown.service is not enabled and active. " +
+				"Mask the unit if you want that.",
+			"Run `systemctl enable --now virtlvm-shutdown`.", checkShutdown,
+		}, {
 			"virtlvm.sockets", groupVirtlvm, "API sockets",
 			"virtlvm.sock (0660), virtlvm-ro.sock (0666) and peer.sock (0600) in /run/virtlvm must respond.",
 			"Run `systemctl restart virtlvmd{,-ro,-peer}.socket virtlvmd.service`.", checkSockets,

@@ -77,6 +77,19 @@ func checkBoot(f *Facts) Result {
 	return found.result("")
 }
 
+func checkShutdown(f *Facts) Result {
+	var found findings
+	switch u := f.Units.Value[shutdownUnit]; {
+	case f.Units.Err != nil:
+		return skip("cannot query systemd: %s", f.Units.Err)
+	case !u.Loaded, u.Enabled == "masked":
+		return skip("%s is masked or not installed", shutdownUnit)
+	case u.Enabled != "enabled" || u.Active != "active":
+		found.warn("run 'systemctl enable --now virtlvm-shutdown'", "a reboot of this host stops its guests instead of migrating them")
+	}
+	return found.result("")
+}
+
 func checkSockets(f *Facts) Result {
 	var found findings
 	for _, s := range f.Sockets {

@@ -48,7 +48,7 @@ func (n *Node) Deps() deps.Deps {
 func (n *Node) UnwrappedDeps() deps.Deps {
 	paths := n.Config().Paths
 	return deps.Deps{
-		Host: n.Host, Log: n.Log, Now: n.Now,
+		Host: n.Host, BootID: n.BootID, Log: n.Log, Now: n.Now,
 		ZeroFirst:         func(vg string) bool { return n.Config().Volumes.ZeroFirst(vg) },
 		MigrationSettings: func() config.Migration { return n.Config().Migration },
 		FileDirs:          func() []string { return n.Config().Volumes.SnapshotDirs },

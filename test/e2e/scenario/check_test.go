@@ -82,11 +82,13 @@ func checkRight(e *env) {
 }
 
 // allRight: PASS, or SKIP where it does not apply. An emulated disk may be slow, and a container has the machine's limits.
+// Hosts that setup has not configured do not migrate their guests at shutdown.
 func (e *env) allRight(h *cluster.Host) {
 	e.Helper()
 	require.NoError(e, cluster.Eventually(e.ctx, 2*time.Minute, func() error {
 		for id, r := range e.results(h) {
-			excused := r.State == api.CheckWarn && (id == "sanlock.renewal" || id == "virtlvm.aio" && e.c.Profile.Container)
+			expected := id == "sanlock.renewal" || id == "virtlvm.shutdown" || id == "virtlvm.aio" && e.c.Profile.Container
+			excused := r.State == api.CheckWarn && expected
 			if r.State != api.CheckPass && r.State != api.CheckSkip && !excused {
 				return fmt.Errorf("check on %s: %s %s: %s", h.Name, id, r.State, r.Detail)
 			}
