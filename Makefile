@@ -211,7 +211,7 @@ e2e-image:
 # Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
 E2E_RELEASE := $(or $(SUITE),trixie)
 E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
-E2E_TWO     := smoke regression platform migrate rows locks commands volumes adopt thin guests messages alarms storage stock package reboot
+E2E_TWO     := smoke regression platform migrate rows locks commands volumes adopt thin guests messages alarms outages storage stock package reboot
 .PHONY: e2e-containers e2e-containers-two e2e-containers-ha
 e2e-containers: setup
 	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
@@ -261,7 +261,7 @@ e2e-full: e2e-containers e2e-modular e2e-harness
 	E2E_RUN=selftest test/e2e/run.sh platform
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
@@ -374,7 +374,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-backup@.service systemd/virtlvm-backup@.timer
 	install -D -m 0644 -t $(DESTDIR)$(unitdir)/libvirtd.service.d systemd/libvirtd.service.d/50-virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)$(unitdir)/virtqemud.service.d systemd/virtqemud.service.d/50-virtlvm.conf
-	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-watchdog.service
+	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-watchdog.service systemd/virtlvm-shutdown.service
 	install -D -m 0644 -t $(DESTDIR)$(unitdir)/wdmd.service.d systemd/wdmd.service.d/50-virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/sysctl.d packaging/sysctl.d/50-virtlvm.conf
 	install -D -m 0644 -t $(DESTDIR)$(sysconfdir)/needrestart/conf.d packaging/needrestart/virtlvm.conf

@@ -581,6 +581,18 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupStatus"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/ha:
+    get:
+      operationId: getHA
+      tags: [host]
+      summary: Show how the hosts meet a lost network and their shutdown
+      x-access: read
+      responses:
+        "200":
+          description: The setting of the cluster, and the live hosts.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/HAStatus"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/selftest:
     get:
       operationId: getSelftest
@@ -2114,6 +2126,7 @@ components:
             - $ref: '#/components/schemas/ResetStateResult'
             - $ref: '#/components/schemas/GuestSetResult'
             - $ref: '#/components/schemas/StopResult'
+            - $ref: '#/components/schemas/HASetResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VGResult'
             - $ref: '#/components/schemas/VolumeResult'
@@ -2308,7 +2321,9 @@ components:
         - $ref: '#/components/schemas/GuestUnregisterRequest'
         - $ref: '#/components/schemas/HADisableRequest'
         - $ref: '#/components/schemas/HAEnableRequest'
+        - $ref: '#/components/schemas/HASetRequest'
         - $ref: '#/components/schemas/HostDrainRequest'
+        - $ref: '#/components/schemas/HostEvacuateRequest'
         - $ref: '#/components/schemas/HostRemoveRequest'
         - $ref: '#/components/schemas/HostRestoreRequest'
         - $ref: '#/components/schemas/SnapshotCreateRequest'
@@ -2370,7 +2385,9 @@ components:
           guest.unregister: '#/components/schemas/GuestUnregisterRequest'
           ha.disable: '#/components/schemas/HADisableRequest'
           ha.enable: '#/components/schemas/HAEnableRequest'
+          ha.set: '#/components/schemas/HASetRequest'
           host.drain: '#/components/schemas/HostDrainRequest'
+          host.evacuate: '#/components/schemas/HostEvacuateRequest'
           host.remove: '#/components/schemas/HostRemoveRequest'
           host.restore: '#/components/schemas/HostRestoreRequest'
           snapshot.create: '#/components/schemas/SnapshotCreateRequest'
@@ -2595,6 +2612,9 @@ components:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
           format: int64
+        shutdown:
+          description: The host is shutting down. It stays in placement, gives up at migration.shutdown_deadline, and restores itself after its boot.
+          type: boolean
         to:
           description: the only destination; by default one is chosen for each guest
           type: string
@@ -2666,6 +2686,18 @@ components:
         usage:
           description: set when a host refuses to release a volume
           allOf: [{$ref: '#/components/schemas/Usage'}]
+    EvacuateHostArgs:
+      description: EvacuateHostArgs asks a host through the shared storage to stop its registered guests, so that other hosts start them.
+      type: object
+      required: [host]
+      additionalProperties: false
+      properties:
+        host:
+          type: string
+        timeout:
+          description: seconds after which a guest is powered off, at most 1800; 120 by default
+          type: integer
+          format: int64
     Event:
       description: Event is a transition of any command in the journal.
       type: object
@@ -3148,6 +3180,9 @@ components:
           description: number of restarts after which the guest counts as failed
           type: integer
           format: int64
+        no_panic_device:
+          description: Its definition has no panic device, so a crash of its operating system goes unnoticed.
+          type: boolean
         priority:
           description: higher priorities restart first
           type: integer
@@ -3565,6 +3600,9 @@ components:
         network:
           description: 'The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".'
           type: string
+        panic_device:
+          description: let the guest report a crash of its operating system
+          type: boolean
         protect:
           description: refuse the deletion of the guest and its volumes
           type: boolean
@@ -3642,6 +3680,8 @@ components:
           description: bytes
           type: integer
           format: int64
+        panic_device:
+          type: boolean
         pending:
           description: Pending says in words how the definition differs from the running guest, which gets it at its next start.
           type: array
@@ -3839,6 +3879,82 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    HAHost:
+      description: HAHost is one host in an HAStatus.
+      type: object
+      required: [host, state, migrates_at_shutdown]
+      properties:
+        detail:
+          type: string
+        host:
+          type: string
+        leaving:
+          description: The guests that are leaving it, or that it is looking for another host for.
+          type: array
+          items: {type: string}
+        migrates_at_shutdown:
+          description: Whether it migrates its guests when it shuts down. It is false unless the host is ready.
+          type: boolean
+        no_uplink:
+          description: The networks of protected guests that have lost their uplink there.
+          type: array
+          items: {type: string}
+        returning:
+          description: The guests that its last shutdown has sent away, and that it is about to take back.
+          type: array
+          items: {type: string}
+        state:
+          description: '"ready", "unreachable", or "outdated" if its release has none of these functions'
+          type: string
+    HASetArgs:
+      description: HASetArgs changes the settings of the cluster for automatic restarts.
+      type: object
+      additionalProperties: false
+      properties:
+        network_failover:
+          description: Move a protected guest whose network has had no uplink for a minute, if it has one on another host.
+          type: boolean
+    HASetRequest:
+      description: Submits ha.set. The type of the result is HASetResult.
+      x-result: HASetResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/HASetArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [ha.set]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HASetResult:
+      description: HASetResult is the result of ha.set.
+      type: object
+      required: [network_failover]
+      properties:
+        network_failover:
+          type: boolean
+    HAStatus:
+      description: HAStatus describes how the cluster meets a lost network and the shutdown of a host.
+      type: object
+      required: [network_failover, hosts]
+      properties:
+        hosts:
+          description: the live hosts, sorted by name
+          type: array
+          items: {$ref: '#/components/schemas/HAHost'}
+        network_failover:
+          type: boolean
     HandoffSide:
       description: HandoffSide is one host's record of a migration.
       type: object
@@ -4081,6 +4197,29 @@ components:
         kind:
           type: string
           enum: [host.drain]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    HostEvacuateRequest:
+      description: Submits host.evacuate. The type of the result is HostResult.
+      x-result: HostResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/EvacuateHostArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [host.evacuate]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string

@@ -76,6 +76,8 @@ type GuestHA struct {
 	MaxRestarts int      `json:"max_restarts"`    // number of restarts after which the guest counts as failed
 	Apart       string   `json:"apart,omitempty"` // its keep-apart group
 	Delay       int64    `json:"delay,omitempty"` // seconds from its start to that of lower priorities
+	// Its definition has no panic device, so a crash of its operating system goes unnoticed.
+	NoPanicDevice bool `json:"no_panic_device,omitempty"`
 }
 
 // RestartHost describes a host's ability to restart guests.

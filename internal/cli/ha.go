@@ -16,7 +16,8 @@ import (
 )
 
 func (p *program) haCommand() *cli.Command {
-	return noun("ha", "Restart guests automatically after a failure", p.haEnableCommand(), p.haDisableCommand(), p.haStatusCommand())
+	return noun("ha", "Restart guests automatically after a failure",
+		p.haEnableCommand(), p.haDisableCommand(), p.haSetCommand(), p.haStatusCommand())
 }
 
 func (p *program) haEnableCommand() *cli.Command {
@@ -96,16 +97,42 @@ func (p *program) haDisableCommand() *cli.Command {
 	}.command()
 }
 
+func (p *program) haSetCommand() *cli.Command {
+	return spec{
+		name:    "ha set",
+		needs:   "--network-failover STATE",
+		summary: "Change the settings of the cluster for automatic restarts",
+		text: "With network failover, a protected guest whose network has had no uplink for a minute moves to a host that confirms " +
+			"through the shared storage that the network works there. It is migrated if possible, and otherwise restarted.",
+		example: "virtlvm ha set --network-failover on",
+		flags:   backgroundFlags(valueFlag("network-failover", "`STATE` of network failover: on or off", "")),
+		run: func(c *cli.Context, _ []string) error {
+			on, valid := map[string]bool{"on": true, "off": false}[strings.ToLower(c.String("network-failover"))]
+			if !valid {
+				return misuse(c, "specify --network-failover on or --network-failover off")
+			}
+			return p.submit(c, api.KindHASet, api.HASetArgs{NetworkFailover: &on})
+		},
+	}.command()
+}
+
 func (p *program) haStatusCommand() *cli.Command {
 	return spec{
 		name:    "ha status",
 		args:    "[GUEST]",
 		summary: "Show the guests that are restarted automatically",
 		text: "HA is protected (running), stopped (on purpose), waiting (for the leases of a failing host to expire), " +
-			"restarting, failed (no restarts left), blocked (its host died without a watchdog) or unknown.",
+			"restarting, failed (no restarts left), blocked (its host died without a watchdog) or unknown. Without GUEST, the text " +
+			"also shows each host's lost uplinks, and whether it migrates its guests when it shuts down.",
 		example: "virtlvm ha status",
+		flags:   []cli.Flag{boolFlag("hosts", "Show only the hosts and the settings of the cluster, also as JSON")},
 		run: func(c *cli.Context, args []string) error {
-			return requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.ClusterGuest, error) {
+			if c.Bool("hosts") && len(args) > 0 {
+				return misuse(c, "--hosts takes no guest")
+			} else if c.Bool("hosts") {
+				return request(p, c, slow, (*client.Client).HA, p.haHosts)
+			}
+			err := requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.ClusterGuest, error) {
 				all, err := conn.ClusterGuests(ctx)
 				selected := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool {
 					return len(args) == 0 && g.HA == nil || len(args) > 0 && g.Name != args[0]
@@ -115,8 +142,28 @@ func (p *program) haStatusCommand() *cli.Command {
 				}
 				return selected, err
 			}, p.haGuests)
+			if err != nil || len(args) > 0 || c.Bool("json") {
+				return err
+			}
+			if hosts, err := ask(c, slow, (*client.Client).HA); err == nil { // an older daemon has no such route
+				p.printf("\n")
+				return p.haHosts(hosts)
+			}
+			return nil
 		},
 	}.command()
+}
+
+func (p *program) haHosts(s api.HAStatus) error {
+	p.printf("network failover is %s\n", map[bool]string{true: "on", false: "off"}[s.NetworkFailover])
+	return p.table("HOST|STATE|NO UPLINK|AT SHUTDOWN|DETAIL", collect(s.Hosts, func(h api.HAHost) []string {
+		shutdown := ""
+		if h.State != api.HAHostUnreachable {
+			shutdown = map[bool]string{true: "migrates guests", false: "stops guests"}[h.MigratesAtShutdown]
+		}
+		detail := cmp.Or(h.Detail+after(": ", strings.Join(h.Leaving, ", ")), after("it is taking back ", strings.Join(h.Returning, ", ")))
+		return []string{h.Host, h.State, strings.Join(h.NoUplink, ", "), shutdown, detail}
+	}))
 }
 
 // haGuests shows groups and delays only if a guest has one.
@@ -137,6 +184,6 @@ func (p *program) haGuests(guests []api.ClusterGuest) error {
 		if related {
 			row = append(row, g.HA.Apart, fmt.Sprint(g.HA.Delay, "s"))
 		}
-		return append(row, cmp.Or(g.HA.Detail, g.Problem))
+		return append(row, cmp.Or(g.HA.Detail, g.Problem, map[bool]string{true: "it has no panic device"}[g.HA.NoPanicDevice]))
 	}))
 }

@@ -87,15 +87,38 @@ func (p *program) hostDrainCommand() *cli.Command {
 		text: "Takes HOST out of placement, even across reboots, and migrates its running guests live to the other hosts. " +
 			"A guest that is defined on HOST is also defined on its destination. --plan shows each destination, and the " +
 			"guests that cannot move. If any guest is left behind, the command names it and fails; HOST remains drained, " +
-			"and you can repeat the command. You can submit it on any host.",
+			"and you can repeat the command. You can submit it on any host.\n\n" +
+			"--restart is for a host that has lost the network, but not the storage. The request then travels through the shared " +
+			"storage. HOST shuts down each registered guest that another host can run, and the others boot them.",
 		example: "virtlvm host drain kvm-a --plan",
-		flags:   batchFlags(valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest")),
+		flags: batchFlags(
+			valueFlag("to-host", "Migrate all guests to `HOST`", "chosen for each guest"),
+			boolFlag("restart", "Stop the guests and start them on other hosts, without using the network"),
+			valueFlag("shutdown-timeout", "With --restart, power a guest off after `DURATION`", "2m"),
+		),
 		run: func(c *cli.Context, args []string) error {
+			if c.Bool("restart") {
+				return p.evacuate(c, args[0])
+			}
+			if c.IsSet("shutdown-timeout") {
+				return misuse(c, "--shutdown-timeout requires --restart")
+			}
 			return p.submit(c, api.KindHostDrain, api.DrainArgs{
 				Host: args[0], To: c.String("to-host"), Parallel: c.Int("parallel"), MigrationOptions: migrationOptions(c),
 			})
 		},
 	}.command()
+}
+
+func (p *program) evacuate(c *cli.Context, host string) error {
+	if c.IsSet("to-host") || c.IsSet("parallel") || migrationOptions(c) != (api.MigrationOptions{}) {
+		return misuse(c, "--restart migrates nothing, so it takes no options for migrations")
+	}
+	timeout, err := shutdownTimeout(c)
+	if err != nil {
+		return err
+	}
+	return p.submit(c, api.KindHostEvacuate, api.EvacuateHostArgs{Host: host, Timeout: timeout})
 }
 
 func (p *program) hostRestoreCommand() *cli.Command {

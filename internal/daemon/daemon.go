@@ -193,7 +193,12 @@ func (d *Daemon) background(ctx context.Context) {
 			d.Backups().Run(ctx)
 		}
 	}()
-	d.Monitor.Start(ctx, d.Engine.Signals.AwaitReady, append(d.GuestMonitor().Sources(), d.checkSource())...)
+	go d.Failover.Run(ctx)
+	go d.Failover.TakeBack(ctx)
+	go d.Hangs(d.virt).Run(ctx)
+	guests := d.GuestMonitor()
+	guests.PingAgent = d.virt.PingAgent
+	d.Monitor.Start(ctx, d.Engine.Signals.AwaitReady, append(guests.Sources(), d.checkSource())...)
 	go d.Alarms.Run(ctx)
 	go d.watchLUNs(ctx)
 	go d.Engine.Lockspaces.StartLockspaces(ctx)

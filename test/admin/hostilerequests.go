@@ -42,7 +42,7 @@ func (d day) request(kind string, g *guest) (requests []Request) {
 			for _, name := range volumeName.FindAllString(fmt.Sprint(requests[0].Args), -1) {
 				delete(d.spare, name) // two commands could give it to two guests
 			}
-			d.drained = d.drained || kind == api.KindHostDrain
+			d.drained = d.drained || kind == api.KindHostDrain || kind == api.KindHostEvacuate
 		case violation: // a preparation was refused, such as a new volume in an evacuated VG
 			if errors.Is(p.error, errData) {
 				panic(p)

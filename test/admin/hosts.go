@@ -9,18 +9,31 @@ import (
 
 func hostActions() map[string]action {
 	return map[string]action{
-		"host.fail":         {3, (*administrator).failHost},
-		"host.recover":      {5, (*administrator).recoverHost},
-		"host.reinstall":    {1, (*administrator).reinstall},
-		api.KindHostDrain:   {1, func(a *administrator) { a.neutral(api.KindHostDrain, api.DrainArgs{Host: a.anyHost()}) }},
-		api.KindHostRestore: {1, func(a *administrator) { a.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: a.anyHost()}) }},
-		api.KindHostRemove:  {1, (*administrator).removeHost},
+		"host.fail":          {3, (*administrator).failHost},
+		"host.recover":       {5, (*administrator).recoverHost},
+		"host.reinstall":     {1, (*administrator).reinstall},
+		api.KindHostDrain:    {1, func(a *administrator) { a.neutral(api.KindHostDrain, api.DrainArgs{Host: a.anyHost()}) }},
+		api.KindHostRestore:  {1, func(a *administrator) { a.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: a.anyHost()}) }},
+		api.KindHostEvacuate: {1, (*administrator).evacuateHost},
+		api.KindHASet:        {1, func(a *administrator) { a.neutral(api.KindHASet, api.HASetArgs{NetworkFailover: new(a.chance(70))}) }},
+		api.KindHostRemove:   {1, (*administrator).removeHost},
 
 		api.KindClusterBalance:  {1, func(a *administrator) { a.neutral(api.KindClusterBalance, api.BalanceArgs{}) }},
 		api.KindClusterSelftest: {1, func(a *administrator) { a.neutral(api.KindClusterSelftest, api.SelftestArgs{}) }},
 		api.KindClusterShutdown: {1, func(a *administrator) { a.shutDown() }},
 		api.KindClusterStart:    {1, (*administrator).restartCluster},
 	}
+}
+
+// evacuateHost restarts the guests of a host elsewhere, and returns it to service.
+func (a *administrator) evacuateHost() {
+	host := a.anyHost()
+	ran := slices.DeleteFunc(slices.Clone(a.guests), func(g *guest) bool { return !g.running })
+	ok := a.neutral(api.KindHostEvacuate, api.EvacuateHostArgs{Host: host, Timeout: 2})
+	if i := slices.IndexFunc(ran, func(g *guest) bool { return !g.running || g.home == host }); ok && i >= 0 {
+		violated("host.evacuate succeeded, but guest %s does not run on another host", ran[i].name)
+	}
+	a.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: host})
 }
 
 // shutDown stops all guests, and returns those that were running.

@@ -108,6 +108,8 @@ func (s *adminSim) launch(h *Host) {
 	}()
 	go d.Node.Registry.Run(loops, time.Minute)
 	go d.Node.Supervisor.Run(loops, nil)
+	go d.Node.Failover.Run(loops)
+	go d.Node.Failover.TakeBack(loops)
 	go d.Node.TendBackups(loops)
 	go func() {
 		select {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -14,6 +13,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/daemon/node"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Daemon is one process of a host's virtlvmd, with the components of the real one. All its dependencies pass through
@@ -44,9 +44,23 @@ func (h *Host) Launch() *Daemon {
 	defer h.mu.Unlock()
 	require.Nil(t, h.daemon, "the daemon of %s runs", h.Name)
 	d.Node = node.New(d.system())
-	d.Node.Supervisor.Evaluate = func(_ context.Context, guests ...placement.Guest) []placement.Fit { // every host has room
-		return slices.Repeat([]placement.Fit{{Memory: 1, Free: 100}}, len(guests))
+	d.Node.Supervisor.Evaluate = func(ctx context.Context, guests ...placement.Guest) (fits []placement.Fit) { // every host has room
+		for _, g := range guests {
+			fit := placement.Fit{Memory: 1, Free: 100}
+			if dom, err := domain.Parse(g.Definition); err == nil {
+				fit.NoUplink = d.Node.Uplinks.Down(ctx, dom.Links)
+			}
+			if d.Node.UnwrappedDeps().Placement().Mark.Drained() {
+				fit.Problems = []string{"it is drained"}
+			}
+			fits = append(fits, fit)
+		}
+		return fits
 	}
+	if h.c.o.Memory {
+		d.Node.Registry.Yield = nil // without a database, there are no commands to interrupt
+	}
+	d.Node.Failover.Evaluate = d.Node.Supervisor.Evaluate
 	d.engine, d.routes = newEngine(d.Node.Engine), d.Node.PeerRoutes()
 	h.daemon = d
 	h.node.Set(d.Node)

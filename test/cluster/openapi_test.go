@@ -71,6 +71,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	define(t, r.a, "brief", 40, Disk{Path: "brief"})
 	s.run(api.KindGuestRegister, api.RegisterArgs{Guest: "brief"})
 	s.run(api.KindHAEnable, api.HAArgs{Guest: "brief", Priority: new(1), Hosts: &[]string{"kvm-a"}})
+	s.run(api.KindHASet, api.HASetArgs{NetworkFailover: new(false)})
+	s.call(200, api.RouteHA, nil)
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
 	r.addDeadHost("kvm-x")

@@ -32,7 +32,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)

@@ -14,6 +14,10 @@ var (
 		Key: "guest/{guest}", Cause: "watchdog", Severity: critical, Kind: "guest",
 		Title: "the watchdog of guest {guest} has fired", Remedy: "check the guest's log for the cause of the hang",
 	})
+	SilentAgent = declare(Type{
+		Key: "agent/{guest}", Cause: "silent-agent", Severity: warning, Kind: "guest",
+		Title: "the agent of guest {guest} has stopped answering", Remedy: "check whether the guest hangs; it is not restarted for this",
+	})
 	Down = declare(Type{
 		Key: "guest/{guest}", Cause: "down", Severity: critical, Kind: "guest", Shared: true,
 		Title:  "guest {guest} is down, and has no automatic restart",

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lease"
 )
 
@@ -87,6 +88,9 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 	g.HA = &api.GuestHA{
 		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: p.Apart, Delay: p.Delay,
 		Priority: p.Priority, Hosts: p.Hosts, Restarts: len(run.Attempts), MaxRestarts: p.MaxRestarts,
+	}
+	if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil {
+		g.HA.NoPanicDevice = !dom.Panic.Device
 	}
 	if table == nil || e.Err != nil {
 		g.HA.State, g.HA.Detail = api.Unknown, "its record or its lockspace cannot be read on this host; see 'virtlvm status'"

@@ -22,6 +22,7 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c})},
 		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c})},
 		{Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{migrations(c, recordDrain)})},
+		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c})},
 		{Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{migrations(c, recordRestore)})},
 		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c})},
 

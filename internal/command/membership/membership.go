@@ -21,6 +21,7 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Direct(reset{b})},
 		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Direct(enable{b})},
 		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Direct(disable{b})},
+		{Name: api.KindHASet, Access: deps.Members, Kind: deps.Direct(settings{d})},
 	}
 }
 

@@ -9,10 +9,12 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -123,7 +125,7 @@ func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registr
 }
 
 func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, deps.Done("guest %s is restarted automatically", p.Guest), func() error {
+	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, k.enabled(ctx, p), func() error {
 		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
 			if g.HA == nil && !g.Run.Open { // a failure from before is not a reason to start it now
 				g.Run.Wanted = false
@@ -132,6 +134,22 @@ func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command
 			return nil
 		})
 	})
+}
+
+// enabled names the outages that the guest is still exposed to.
+func (k enable) enabled(ctx context.Context, p plan) command.Verdict {
+	v := deps.Done("guest %s is restarted automatically", p.Guest)
+	e, _ := k.Registry.Lookup(p.UUID)
+	if e.Guest == nil {
+		return v
+	}
+	if b, err := departure.Read(ctx, k.Records()); err == nil && !b.Network {
+		v.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
+	}
+	if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil && !dom.Panic.Device {
+		v.Reason += "; to restart it after a kernel panic, run 'virtlvm guest set " + message.Quote(p.Guest) + " --panic-device'"
+	}
+	return v
 }
 
 func (k enable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

@@ -153,8 +153,13 @@ func (s *Service) message(doc document, messageType string) notify.Message {
 }
 
 // Restarted queues the automatic restart of a guest on this host.
-func (s *Service) Restarted(guest, text string) {
+func (s *Service) Restarted(guest, text string) { s.postEvent(notify.Restarted, guest, text) }
+
+// Moved reports an automatic migration from this host.
+func (s *Service) Moved(guest, text string) { s.postEvent(notify.Moved, guest, text) }
+
+func (s *Service) postEvent(eventType, guest, text string) {
 	s.store.apply(func(st *state) {
-		st.post(st.Targets.keys(), notify.Event{Type: notify.Restarted, Time: s.Now().UTC(), Guest: guest, Host: s.Host, Text: s.Host + " " + text})
+		st.post(st.Targets.keys(), notify.Event{Type: eventType, Time: s.Now().UTC(), Guest: guest, Host: s.Host, Text: s.Host + " " + text})
 	})
 }

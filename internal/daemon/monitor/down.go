@@ -23,7 +23,7 @@ func (g Guests) down(ctx context.Context) ([]*alarm.Problem, error) {
 func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 	tables := map[string]map[int]lease.Host{}
 	failure := func(e registration.Entry) string {
-		if e.Guest == nil || e.Guest.HA != nil || !e.Guest.Run.Wanted {
+		if e.Guest == nil || e.Guest.HA != nil || !e.Guest.Run.Wanted || g.Moving(e.UUID) {
 			return ""
 		}
 		run, vg := e.Guest.Run, e.Volume.VG
@@ -56,7 +56,7 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 	if err != nil {
 		return nil, err
 	}
-	now, err := g.Deps.Guests.Observe()
+	now, err := g.Guests.Observe()
 	if err != nil {
 		return nil, err
 	}

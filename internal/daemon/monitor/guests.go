@@ -22,7 +22,6 @@ import (
 // Guests provides the sources about guests.
 type Guests struct {
 	deps.Deps
-	BootID   string
 	Registry ha.Registry
 	Mishaps  *Mishaps
 	// Problems returns what the rest of the daemon reports, so that no condition is reported twice.
@@ -30,6 +29,9 @@ type Guests struct {
 	// Status parses the status file of a guest, with a cache.
 	Status      func(running.Guest) (*domain.Domain, error)
 	SnapshotAge func() time.Duration
+	// Moving reports whether a guest has been stopped for its start on another host.
+	Moving    func(uuid string) bool
+	PingAgent func(ctx context.Context, uuid string) error // optional
 }
 
 // Sources returns them all.
@@ -39,6 +41,7 @@ func (g Guests) Sources() []Source {
 		{"uplinks", Often, g.uplinks},
 		{"stopped guests", 2 * Often, g.down},
 		{"definitions", Rarely, (&definitions{Guests: g}).find},
+		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"snapshots", Rarely, g.snapshots},
 		{"takeover", Rarely, g.takeover},
 	}
@@ -66,7 +69,7 @@ func isTest(guest string) bool { return strings.HasPrefix(guest, api.TestGuestPr
 
 // running returns the guests that have a QEMU here, in a fixed order.
 func (g Guests) running() (all []running.Guest, err error) {
-	now, err := g.Deps.Guests.Observe()
+	now, err := g.Guests.Observe()
 	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
 		if guest := now.ByUUID[uuid]; guest.Alive == running.Alive && !isTest(guest.Name) {
 			all = append(all, guest)
@@ -88,10 +91,10 @@ func (g Guests) halted(context.Context) ([]*alarm.Problem, error) {
 	for _, guest := range guests {
 		about := alarm.About{Guest: guest.Name}
 		switch state := guest.State + " " + guest.Reason; {
-		case guest.State == "crashed", state == "paused panicked":
+		case guest.Panicked():
 			about.Detail, about.Remedy = "libvirt has halted it", "read its console, then stop it with --force and start it again"
 			all = append(all, alarm.Panicked.Raise(about))
-		case state == "paused watchdog":
+		case guest.PausedByWatchdog():
 			about.Detail, about.Remedy = "it is paused", "run 'virsh reset' and 'virsh resume' for it on "+g.Host
 			all = append(all, alarm.Watchdog.Raise(about))
 		case state == "paused ioerror" && !g.reported(guest.Name, alarm.NoSpace, alarm.LowSpace):

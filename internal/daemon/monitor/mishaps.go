@@ -28,24 +28,54 @@ type Mishaps struct {
 	Crash func(guest string, since time.Time) string
 
 	mu   sync.Mutex
-	last map[string]mishap // by UUID
+	last map[string]Mishap // by UUID
 }
 
-type mishap struct {
+// Mishap is an event, and what has been done about it.
+type Mishap struct {
 	rpc.Mishap
-	at time.Time
+	At         time.Time
+	Handled    bool
+	screenshot string // path
 }
 
 // Add records an event.
 func (ms *Mishaps) Add(m rpc.Mishap) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
+	switch last, known := ms.last[m.UUID]; {
+	case m.Rebooted && known:
+		last.Dumping = false
+		ms.last[m.UUID] = last
+	case !m.Rebooted && m.Watchdog != "pause": // the state of the guest shows a pause for as long as it lasts
+		ms.put(Mishap{Mishap: m})
+	}
+}
+
+// Handle records that a guest is being restarted or resumed, and the path of its screenshot, if any.
+func (ms *Mishaps) Handle(m rpc.Mishap, screenshot string) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	ms.put(Mishap{Mishap: m, Handled: true, screenshot: screenshot})
+}
+
+func (ms *Mishaps) put(m Mishap) {
 	if ms.last == nil {
-		ms.last = map[string]mishap{}
+		ms.last = map[string]Mishap{}
 	}
-	if !isTest(m.Guest) && m.Watchdog != "pause" { // the state of the guest shows a pause for as long as it lasts
-		ms.last[m.UUID] = mishap{m, ms.Now()}
+	if m.At = ms.Now(); !isTest(m.Guest) {
+		ms.last[m.UUID] = m
 	}
+}
+
+// Of returns the latest event in the present run of a guest, or the zero Mishap.
+func (ms *Mishaps) Of(g running.Guest) Mishap {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	if m := ms.last[g.UUID]; m.ID == g.ID {
+		return m
+	}
+	return Mishap{}
 }
 
 func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
@@ -53,15 +83,21 @@ func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
 	defer ms.mu.Unlock()
 	for _, uuid := range slices.Sorted(maps.Keys(ms.last)) {
 		m, life := ms.last[uuid], leastMishapLife
-		if slices.ContainsFunc(guests, func(g running.Guest) bool { return g.UUID == uuid && g.ID == m.ID }) {
+		runs := slices.ContainsFunc(guests, func(g running.Guest) bool { return g.UUID == uuid && g.ID == m.ID })
+		if runs {
 			life = mishapLife
 		}
-		about := alarm.About{Guest: m.Guest, Detail: "at " + m.at.UTC().Format(time.DateTime) + " UTC"}
+		about := alarm.About{Guest: m.Guest, Detail: "at " + m.At.UTC().Format(time.DateTime) + " UTC"}
+		if m.Watchdog != "" {
+			about.Detail += ", with the action " + m.Watchdog
+		}
+		if m.screenshot != "" {
+			about.Detail += "; its screen is in " + m.screenshot
+		}
 		switch {
-		case ms.Now().Sub(m.at) > life:
+		case ms.Now().Sub(m.At) > life && (!runs || !m.Dumping): // it is down until it has rebooted
 			delete(ms.last, uuid)
 		case m.Watchdog != "":
-			about.Detail += ", with the action " + m.Watchdog
 			all = append(all, alarm.Watchdog.Raise(about))
 		default:
 			all = append(all, alarm.Panicked.Raise(about))
@@ -76,7 +112,7 @@ func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string
 	ms.mu.Lock()
 	m := ms.last[uuid]
 	ms.mu.Unlock()
-	recent, unstated := ms.Now().Sub(m.at) < crashWindow, reason == "" || reason == "-"
+	recent, unstated := ms.Now().Sub(m.At) < crashWindow, reason == "" || reason == "-"
 	if recent && (m.Watchdog == "poweroff" || m.Watchdog == "shutdown") && (unstated || reason == "shutdown" || reason == crashed) {
 		return crashed, "its watchdog has stopped it"
 	}

@@ -11,7 +11,7 @@ import (
 // GuestMonitor returns the sources of the alarms about guests. The daemon adds those that only a real host has.
 func (n *Node) GuestMonitor() monitor.Guests {
 	return monitor.Guests{
-		Deps: n.Deps(), BootID: n.BootID, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
+		Deps: n.Deps(), Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
 		SnapshotAge: func() time.Duration { return n.Config().Alarms.SnapshotAge },
 		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := n.Engine.Tracker.ReadStatus(g)

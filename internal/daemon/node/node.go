@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/alarms"
 	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/daemon/failover"
 	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/disk/hostfile"
@@ -90,6 +91,7 @@ type Node struct {
 	Locks      *holders.Locks
 	Registry   *guestsync.Registry
 	Supervisor *ha.Supervisor
+	Failover   *failover.Agent
 	Alarms     *alarms.Service
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
@@ -120,6 +122,7 @@ func New(s System) *Node {
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Supervisor = n.newSupervisor()
+	n.Failover = n.newFailover()
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
 	return n

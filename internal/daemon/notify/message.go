@@ -24,12 +24,13 @@ const (
 	Raised    = "raised"
 	Cleared   = "cleared"
 	Restarted = "restarted"
+	Moved     = "moved" // by a live migration
 )
 
 // maxSubject is the length of a subject's first event, in characters.
 const maxSubject = 120
 
-// Event is the start or end of an alarm, or the automatic restart of a guest.
+// Event is the start or end of an alarm, or the automatic restart or migration of a guest.
 type Event struct {
 	ID    string     `json:"id"` // the same if a delivery is repeated
 	Type  string     `json:"type"`

@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"time"
@@ -38,9 +37,7 @@ func (v *Virt) TryBoot(ctx context.Context, xml string, timeout time.Duration) (
 		}
 		state, _, err := l.DomainGetState(dom, 0)
 		b.Stopped = state != int32(libvirt.DomainRunning)
-		var screen bytes.Buffer
-		_, _ = l.DomainScreenshot(dom, &screen, 0, 0) // go-libvirt always fails, because it decodes the end of the stream as the reply
-		b.Screen = screen.Bytes()
+		b.Screen, _ = capture(l, dom) // it is optional
 		destroyed := l.DomainDestroy(dom)
 		return b, cmp.Or(err, destroyed)
 	})

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,12 +24,15 @@ var deviceEvents = []libvirt.DomainEventID{
 	libvirt.DomainEventIDBlockJob, libvirt.DomainEventIDJobCompleted,
 }
 
+// mishapEvents are those that mishapOf converts.
+var mishapEvents = []libvirt.DomainEventID{libvirt.DomainEventIDWatchdog, libvirt.DomainEventIDLifecycle, libvirt.DomainEventIDReboot}
+
 // Watch calls changed after each device or job event until ctx is done, as a hint to reread the status
 // files. It connects only while libvirt is running and worth returns true, because a connection would
 // start the daemon and prevent its idle exit. The status files cover any missed events.
 // It also calls failed for each Mishap, of which libvirt keeps no record.
 func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration, changed func(), failed func(Mishap)) {
-	ids := append([]libvirt.DomainEventID{libvirt.DomainEventIDWatchdog, libvirt.DomainEventIDLifecycle}, deviceEvents...)
+	ids := slices.Concat(deviceEvents, mishapEvents)
 	handle := func(event any) {
 		if m, is := mishapOf(event); is {
 			failed(m)

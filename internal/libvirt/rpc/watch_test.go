@@ -67,7 +67,7 @@ func TestWatch(t *testing.T) {
 	connect := func() net.Conn {
 		t.Helper()
 		var conn net.Conn
-		for range deviceEvents {
+		for range len(deviceEvents) + len(mishapEvents) {
 			select {
 			case conn = <-conns:
 			case <-time.After(20 * time.Second):

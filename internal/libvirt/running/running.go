@@ -70,6 +70,14 @@ type Guest struct {
 	seen uint64
 }
 
+// Panicked reports whether libvirt has halted the guest because its operating system has crashed.
+func (g Guest) Panicked() bool {
+	return g.State == "crashed" || g.State == "paused" && g.Reason == "panicked"
+}
+
+// PausedByWatchdog reports whether the guest's watchdog has paused it.
+func (g Guest) PausedByWatchdog() bool { return g.State == "paused" && g.Reason == "watchdog" }
+
 // Job is libvirt's current job for a guest (virDomainJobObj). The values are libvirt's, and "none" means no job.
 type Job struct {
 	Type  string // synchronous job: "none", "destroy", "modify", ...

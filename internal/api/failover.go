@@ -1,0 +1,58 @@
+package api
+
+// RouteHA is GET -> HAStatus.
+const RouteHA = "/v1/ha"
+
+// Command types for outages that leave a host alive.
+const (
+	KindHostEvacuate = "host.evacuate" // EvacuateHostArgs -> HostResult
+	KindHASet        = "ha.set"        // HASetArgs -> HASetResult
+)
+
+// DefaultEvacuationTimeout is the time in seconds that a guest has to shut down before it restarts on another host.
+const DefaultEvacuationTimeout = 120
+
+// EvacuateHostArgs asks a host through the shared storage to stop its registered guests, so that other hosts start them.
+type EvacuateHostArgs struct {
+	Host    string `json:"host"`
+	Timeout int64  `json:"timeout,omitempty"` // seconds after which a guest is powered off, at most 1800; 120 by default
+}
+
+// HASetResult is the result of ha.set.
+type HASetResult struct {
+	NetworkFailover bool `json:"network_failover"`
+}
+
+// HASetArgs changes the settings of the cluster for automatic restarts.
+type HASetArgs struct {
+	// Move a protected guest whose network has had no uplink for a minute, if it has one on another host.
+	NetworkFailover *bool `json:"network_failover,omitempty"`
+}
+
+// HAStatus describes how the cluster meets a lost network and the shutdown of a host.
+type HAStatus struct {
+	NetworkFailover bool     `json:"network_failover"`
+	Hosts           []HAHost `json:"hosts"` // the live hosts, sorted by name
+}
+
+// States of an HAHost.
+const (
+	HAHostReady       = "ready"
+	HAHostUnreachable = "unreachable"
+	HAHostOutdated    = "outdated"
+)
+
+// HAHost is one host in an HAStatus.
+type HAHost struct {
+	Host  string `json:"host"`
+	State string `json:"state"` // "ready", "unreachable", or "outdated" if its release has none of these functions
+	// The networks of protected guests that have lost their uplink there.
+	NoUplink []string `json:"no_uplink,omitempty"`
+	// Whether it migrates its guests when it shuts down. It is false unless the host is ready.
+	MigratesAtShutdown bool `json:"migrates_at_shutdown"`
+	// The guests that are leaving it, or that it is looking for another host for.
+	Leaving []string `json:"leaving,omitempty"`
+	// The guests that its last shutdown has sent away, and that it is about to take back.
+	Returning []string `json:"returning,omitempty"`
+	Detail    string   `json:"detail,omitempty"`
+}

@@ -1,0 +1,256 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+const (
+	// answerTime is how long a host has to notice a request. It lists the volumes, and so finds a new record, once a minute.
+	answerTime = 3 * time.Minute
+	// restartTime is how long the guests have to start again, after the time for their shutdown.
+	restartTime = 6 * time.Minute
+)
+
+// evacuate implements host.evacuate. The request travels through the cluster's record, and takes effect only if this command
+// confirms the host's answer. The supervisors restart the protected guests, and the command starts the others.
+type evacuate struct{ cluster }
+
+// request returns the command's entry on the board, or nil.
+func (p evacuatePlan) request(c command.Command, b *departure.Board) *departure.Departure {
+	if d := b.Departures[p.Host]; d != nil && d.Request == c.Key {
+		return d
+	}
+	return nil
+}
+
+// asking reports whether the command still wants a host to begin.
+func (k evacuate) asking(c command.Command) bool {
+	return c.Cancelled == "" && !c.Rebooted && k.Now().Sub(c.Created) < answerTime
+}
+
+func (k evacuate) update(ctx context.Context, c command.Command, change func(*departure.Board)) error {
+	vgs, err := k.OpenVGs(ctx)
+	if err != nil {
+		return err
+	}
+	return departure.Update(ctx, k.Records(), c.Key, vgs, change)
+}
+
+// Start implements deps.Command. Tend does the work.
+func (evacuate) Start(context.Context, command.Command, evacuatePlan) error { return nil }
+
+// Cancel implements deps.Command. Tend withdraws the request, unless the host has begun.
+func (evacuate) Cancel(context.Context, command.Command) error { return nil }
+
+func (k evacuate) Status(ctx context.Context, c command.Command, p evacuatePlan) (command.Status, error) {
+	b, err := departure.Read(ctx, k.Records())
+	if err != nil {
+		return command.Status{}, err
+	}
+	running := func(phase string) (command.Status, error) {
+		return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase}}, nil
+	}
+	switch d := p.request(c, b); {
+	case k.Now().Sub(c.Created) > answerTime+time.Duration(p.Timeout)*time.Second+restartTime:
+	case d == nil && k.asking(c), d != nil && d.Phase == departure.Asked:
+		return running("waiting for " + p.Host + " to answer through the shared storage")
+	case d != nil && (d.Phase == departure.Begun || k.starting(ctx, c, p)):
+		return running(fmt.Sprintf("%d of %d guests restarted", len(k.moved(ctx, p)), len(d.Guests)))
+	}
+	return command.Status{Where: command.Ended}, nil
+}
+
+// Tend implements command.Tender.
+func (k evacuate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
+	var p evacuatePlan
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return err
+	}
+	b, err := departure.Read(ctx, k.Records())
+	if err != nil {
+		return err
+	}
+	if d := p.request(c, b); d != nil && d.Phase != departure.Asked {
+		inParallel(len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
+		return nil
+	}
+	if !k.negotiate(c, p, b) {
+		return nil
+	}
+	return k.update(ctx, c, func(b *departure.Board) { k.negotiate(c, p, b) })
+}
+
+// negotiate posts, confirms or withdraws the request, and reports whether it has changed the board.
+func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *departure.Board) bool {
+	other, own := b.Departures[p.Host], p.request(c, b)
+	switch {
+	case own != nil && own.Phase != departure.Asked:
+		return false
+	case !k.asking(c):
+		if own != nil {
+			delete(b.Departures, p.Host)
+		}
+		return own != nil
+	case own != nil:
+		unconfirmed := own.Stamp != departure.Stamp{} && len(own.Offers) == 0
+		if unconfirmed {
+			own.Offers = map[string][]string{k.Host: slices.Sorted(maps.Keys(own.Guests))}
+		}
+		return unconfirmed
+	case other != nil && other.Phase == departure.Begun:
+		return false
+	}
+	own = &departure.Departure{Phase: departure.Asked, Request: c.Key, Timeout: p.Timeout, Guests: map[string]*departure.Guest{}}
+	for _, g := range p.Guests {
+		if g.To != "" {
+			own.Guests[g.UUID] = &departure.Guest{Name: g.Guest, Serial: g.Serial, To: g.To}
+		}
+	}
+	b.Departures[p.Host] = own
+	return true
+}
+
+// current reads the record of a guest again. It returns nil if the guest is no longer registered.
+func (k evacuate) current(ctx context.Context, g evacuee) *registration.Guest {
+	e, _ := k.Registry.Lookup(g.UUID)
+	_ = k.Registry.Reread(ctx, e.Volume.VG, g.UUID) // otherwise the last known record applies
+	e, _ = k.Registry.Lookup(g.UUID)
+	return e.Guest
+}
+
+// unattended reports whether the host has stopped a guest that no supervisor restarts.
+func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
+	now := k.current(ctx, g)
+	return g.To != "" && now != nil && now.HA == nil && now.Run.Wanted && now.Run.End == registration.EndEvacuated
+}
+
+func startKey(c command.Command, g evacuee, again bool) string {
+	return keyOf(c, move{UUID: g.UUID, again: again})
+}
+
+// startAgain tries the planned host, and then any. A refusal is repeated, because the volumes may still be locked.
+func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) {
+	if !k.unattended(ctx, g) {
+		return
+	}
+	children := k.Commands().Children(c)
+	startOn := func(host string) api.CommandRequest {
+		return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: g.Guest, On: host})
+	}
+	if first, err := children.Ensure(ctx, startKey(c, g, false), startOn(g.To)); err != nil || first.Status == command.ChildFailed {
+		_, _ = children.Ensure(ctx, startKey(c, g, true), startOn("")) // Finish reports a guest that remains stopped
+	}
+}
+
+// starting reports whether a start is running or still to be tried.
+func (k evacuate) starting(ctx context.Context, c command.Command, p evacuatePlan) bool {
+	children := k.Commands().Children(c)
+	return slices.ContainsFunc(p.Guests, func(g evacuee) bool {
+		first, _ := children.Find(ctx, startKey(c, g, false)) // unknown counts as absent
+		last, _ := children.Find(ctx, startKey(c, g, true))
+		return first.Status == command.ChildRunning || last.Status == command.ChildRunning ||
+			last.Status == command.ChildAbsent && k.unattended(ctx, g)
+	})
+}
+
+// moved returns the guests that run on another host.
+func (k evacuate) moved(ctx context.Context, p evacuatePlan) []api.MigratedGuest {
+	all := []api.MigratedGuest{}
+	for _, g := range p.Guests {
+		if now := k.current(ctx, g); now != nil && now.Run.Open && !now.Run.Starting && now.Run.Host.Name != p.Host {
+			all = append(all, api.MigratedGuest{Guest: g.Guest, From: p.Host, To: now.Run.Host.Name})
+		}
+	}
+	return all
+}
+
+func (k evacuate) Finish(ctx context.Context, c command.Command, p evacuatePlan, _ command.Status) (command.Verdict, error) {
+	b, err := departure.Read(ctx, k.Records())
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	d := p.request(c, b)
+	if d != nil && d.Phase != departure.Begun {
+		err = k.update(ctx, c, func(b *departure.Board) {
+			if d = p.request(c, b); d != nil && d.Phase != departure.Begun {
+				delete(b.Departures, p.Host)
+			}
+		})
+	}
+	switch {
+	case ctx.Err() != nil:
+		return command.Verdict{}, ctx.Err()
+	case err != nil:
+		k.Log.Warn("cannot remove a request from the shared storage; it expires by itself", "host", p.Host, "err", err)
+	}
+	return k.Conclude(ctx, c.Key, k.judge(ctx, c, p, d))
+}
+
+func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, d *departure.Departure) command.Verdict {
+	t, left := tally{failed: map[string]string{}}, k.moved(ctx, p)
+	for _, m := range left {
+		t.moved = append(t.moved, move{PlannedGuest: api.PlannedGuest{Guest: m.Guest, To: m.To}})
+	}
+	switch answered := d != nil && d.Phase != departure.Asked; {
+	case !answered && len(left) > 0:
+		return deps.NotDone("%s has not confirmed its drain%s; see 'virtlvm ha status', and repeat the command",
+			p.Host, list("; restarted ", t.destinations()))
+	case !answered && (c.Cancelled != "" || c.Rebooted):
+		return deps.NotDone("the request to %s was withdrawn", p.Host)
+	case !answered:
+		return deps.NotDone("%s has not answered through the shared storage within %s: its virtlvmd is not running, or lacks the feature %s; "+
+			"stop its guests on its console, or power it off", p.Host, answerTime, api.FeatureFailover)
+	}
+	for name, reason := range d.Remaining {
+		t.failed[name] = cmp.Or(reason, "it has started there meanwhile")
+	}
+	for _, g := range p.Guests {
+		if reason := k.failure(ctx, c, g, d); reason != "" {
+			t.failed[g.Guest] = reason
+		}
+	}
+	restarted := list("; restarted ", t.destinations())
+	if len(t.failed) > 0 {
+		return deps.NotDone("%s is out of placement, but these guests were not restarted elsewhere: %s%s; "+
+			"'virtlvm host restore %[1]s' returns it to service", p.Host, t.failures(), restarted)
+	}
+	return deps.Done("%s is drained%s", p.Host, cmp.Or(restarted, "; no guest was running"))
+}
+
+// failure returns why a guest does not run on another host, or "" if it does or was stopped on purpose.
+func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *departure.Departure) string {
+	switch now := k.current(ctx, g); {
+	case now == nil, !now.Run.Wanted, now.Run.Open && !now.Run.Starting && now.Run.Host.Name != g.From:
+		return ""
+	case g.To == "":
+		return g.Reason
+	case now.Run.Open && now.Run.Host.Name == g.From:
+		return cmp.Or(d.Remaining[g.Guest], "it is still running there")
+	case now.HA != nil:
+		return "it is stopped, and its automatic restart has not succeeded yet; see 'virtlvm ha status'"
+	}
+	if child, _ := k.Commands().Children(c).Find(ctx, startKey(c, g, true)); child.Status == command.ChildFailed {
+		return "it is stopped: " + child.Result()
+	}
+	return "it is stopped; start it with 'virtlvm guest start'"
+}
+
+func (k evacuate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s failed during the drain; see 'virtlvm guest list --cluster', and repeat the command", c.Executor), ctx.Err()
+}
+
+func (k evacuate) Result(ctx context.Context, _ command.Command, p evacuatePlan) any {
+	return api.HostResult{Host: p.Host, Guests: k.moved(ctx, p)}
+}

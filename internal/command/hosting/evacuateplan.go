@@ -1,0 +1,107 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
+)
+
+const longestEvacuationTimeout = 1800 // seconds
+
+type evacuatePlan struct {
+	Host    string    `json:"host"`
+	Timeout int64     `json:"timeout"` // seconds
+	Guests  []evacuee `json:"guests"`
+}
+
+// evacuee is a registered guest of the host. Without a destination, it keeps running.
+type evacuee struct {
+	api.PlannedGuest
+	UUID   string `json:"uuid"`
+	Serial uint64 `json:"serial"` // of its run
+}
+
+func (evacuate) Place(context.Context, api.EvacuateHostArgs) (string, error) { return "", nil }
+
+// Plan implements deps.Command. It learns the host's guests from their records.
+func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Plan, error) {
+	if a.Timeout < 0 || a.Timeout > longestEvacuationTimeout {
+		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
+	}
+	live := k.members(ctx)
+	if err := live.check(a.Host); err != nil {
+		return command.Plan{}, err
+	}
+	if _, err := k.OpenVGs(ctx); err != nil {
+		return command.Plan{}, err
+	}
+	switch err := k.Require(ctx, api.FeatureFailover, a.Host); {
+	case api.Outdated(err):
+		return command.Plan{}, err
+	case err == nil:
+		api.Warn(ctx, api.WarnOther, a.Host, "%s is reachable, so without --restart its guests would migrate instead of rebooting", a.Host)
+	}
+	k.Registry.Rescan(ctx)
+	entries := slices.DeleteFunc(k.Registry.Entries(), func(e registration.Entry) bool {
+		return e.Guest == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != a.Host
+	})
+	slices.SortStableFunc(entries, func(x, y registration.Entry) int { return cmp.Compare(y.Policy().Priority, x.Policy().Priority) })
+	others := slices.DeleteFunc(live.names, func(host string) bool { return host == a.Host })
+	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
+	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
+	for _, g := range p.Guests {
+		plan.Guests = append(plan.Guests, g.PlannedGuest)
+	}
+	return plan, nil
+}
+
+// destinations chooses a host for each guest, so that none is stopped that no other host could start.
+func (k evacuate) destinations(ctx context.Context, entries []registration.Entry, hosts []string) (all []evacuee) {
+	var asked []placement.Guest
+	for _, e := range entries {
+		asked = append(asked, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)})
+	}
+	survey, members, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
+	groups := lazy.Value(func() placement.Groups { return members().Clone() })
+	for i, e := range entries {
+		if vg := e.Volume.VG; e.Guest.HA != nil && watchdogs[vg] == nil {
+			watchdogs[vg] = k.Registry.Watchdogs(ctx, vg)
+		}
+		for _, c := range survey {
+			c.Fits[i] = c.Fits[i].Installing()
+			if err := watchdogs[e.Volume.VG][c.Host]; err != nil && e.Guest.HA != nil {
+				c.Fits[i].Problems = []string{err.Error()}
+			}
+		}
+		g := evacuee{api.PlannedGuest{Guest: e.Name, From: e.Guest.Run.Host.Name, Reason: k.obstacle(e)}, e.UUID, e.Guest.Run.Serial}
+		if g.Reason == "" {
+			rules := k.Rules(e.UUID, groups)
+			choice := survey.Choose(i, rules)
+			survey.Promise(i, choice.Host)
+			rules.Put(choice.Host)
+			g.To, g.Hosts, g.Reason = choice.Host, choice.Hosts, choice.Reason()
+		}
+		all = append(all, g)
+	}
+	return all
+}
+
+// obstacle returns why a guest could start on no other host, or "".
+func (k evacuate) obstacle(e registration.Entry) string {
+	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	switch err = cmp.Or(e.Err, err); {
+	case err != nil:
+		return api.OneLine(err.Error())
+	case e.Guest.HA == nil && len(e.Guest.Conflicts) > 0:
+		return "its definition has conflicting edits"
+	}
+	return k.Registry.LocalDisk(dom)
+}

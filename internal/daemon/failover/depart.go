@@ -1,0 +1,154 @@
+package failover
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+)
+
+const (
+	// migrationAttempts is the number of failed migrations after which a guest is restarted instead.
+	migrationAttempts = 2
+	reachTimeout      = 15 * time.Second
+)
+
+// depart advances this host's own departure by one step.
+func (a *Agent) depart(ctx context.Context, b *departure.Board) error {
+	d, stamped := b.Departures[a.Host], departure.Stamp{}
+	if d != nil {
+		stamped = d.Stamp
+	}
+	switch {
+	case d == nil:
+		return a.ask(ctx, b)
+	case d.Phase == departure.Ended:
+		return nil
+	case d.Phase == departure.Begun:
+		return a.carryOut(ctx, d)
+	case stamped == departure.Stamp{}:
+		return a.updateSame(ctx, a.Host, d, func(_ *departure.Board, d *departure.Departure) { d.Stamp = a.stamp() })
+	case !a.within(stamped, stampLife), d.Request == "" && len(a.stranded(b)) == 0:
+		return a.remove(ctx, a.Host, d)
+	case len(d.Offers) > 0:
+		return a.begin(ctx, d)
+	}
+	return nil
+}
+
+func (a *Agent) stamp() departure.Stamp { return departure.Stamp{Boot: a.BootID, Uptime: a.Uptime()} }
+
+// within reports whether this host has made a stamp at most a period ago.
+func (a *Agent) within(s departure.Stamp, period time.Duration) bool {
+	return s.Boot == a.BootID && a.Uptime()-s.Uptime < period
+}
+
+// stranded returns the protected guests of this host that are cut off and could run elsewhere, by UUID.
+func (a *Agent) stranded(b *departure.Board) map[string]*departure.Guest {
+	k, all := a.Deps(), map[string]*departure.Guest{}
+	if !b.Network {
+		return all
+	}
+	now, _ := k.Guests.Observe() // the engine reports that
+	for _, e := range k.Registry.Entries() {
+		if lost := a.cutOff(e, now); len(lost) > 0 && a.portable(e) {
+			all[e.UUID] = &departure.Guest{Name: e.Name, Serial: e.Guest.Run.Serial, Links: lost}
+		}
+	}
+	return all
+}
+
+// portable reports whether all data of a guest is on the shared storage.
+func (a *Agent) portable(e registration.Entry) bool {
+	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	return err == nil && e.Err == nil && a.Deps().Registry.LocalDisk(dom) == ""
+}
+
+// ask looks for a host on which the lost networks work.
+func (a *Agent) ask(ctx context.Context, b *departure.Board) error {
+	guests := a.stranded(b)
+	if len(guests) == 0 {
+		return nil
+	}
+	return a.update(ctx, func(b *departure.Board) {
+		if b.Network && b.Departures[a.Host] == nil {
+			b.Departures[a.Host] = &departure.Departure{
+				Phase: departure.Asked, Timeout: api.DefaultEvacuationTimeout, Guests: guests, Stamp: a.stamp(),
+			}
+		}
+	})
+}
+
+// begin commits this host to a departure. Under the lock, it checks again that the offers are recent and the reasons hold.
+func (a *Agent) begin(ctx context.Context, d *departure.Departure) error {
+	reachable := map[string]bool{}
+	if d.Request == "" {
+		reachable = a.reach(ctx, slices.Sorted(maps.Keys(d.Offers)))
+	}
+	return a.updateSame(ctx, a.Host, d, func(b *departure.Board, d *departure.Departure) {
+		if !a.within(d.Stamp, stampLife) || len(d.Offers) == 0 {
+			return
+		}
+		if d.Request == "" {
+			a.watchLinks(ctx, b)
+			d.Guests = a.assign(b, d, reachable)
+		}
+		d.Phase, d.Stamp, d.Offers = departure.Begun, a.stamp(), nil
+	})
+}
+
+func (a *Agent) reach(ctx context.Context, hosts []string) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	reachable := map[string]bool{}
+	for i, err := range env.Map(hosts, func(host string) error { return api.CallHello.Send(ctx, a.Deps().Peers, host, api.None{}) }) {
+		reachable[hosts[i]] = err == nil
+	}
+	return reachable
+}
+
+// assign selects the guests of this round and their hosts. Those that it leaves out are asked for again.
+func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map[string]bool) map[string]*departure.Guest {
+	stranded, chosen, migrations := a.stranded(b), map[string]*departure.Guest{}, 0
+	entries := byPriority(a.Deps().Registry.Entries())
+	for _, e := range entries {
+		g, asked := stranded[e.UUID], d.Guests[e.UUID]
+		if g == nil || asked == nil || g.Serial != asked.Serial || !slices.Equal(g.Links, asked.Links) {
+			continue
+		}
+		var best []int
+		for _, host := range slices.Sorted(maps.Keys(d.Offers)) {
+			rank := []int{map[bool]int{false: 1}[reachable[host]], beside(e, host, entries, chosen)}
+			if slices.Contains(d.Offers[host], e.UUID) && (best == nil || slices.Compare(rank, best) < 0) {
+				best, g.To = rank, host
+			}
+		}
+		if g.Migrates = reachable[g.To] && a.failures[run{e.UUID, g.Serial}] < migrationAttempts; g.Migrates {
+			migrations++
+		}
+		if g.To != "" && (!g.Migrates || migrations <= api.DefaultParallelMigrations) {
+			chosen[e.UUID] = g
+			b.Leave(departure.Left{UUID: e.UUID, Host: a.Host, Time: a.Now().UTC()})
+		}
+	}
+	return chosen
+}
+
+// beside counts the members of a guest's keep-apart group that run on a host, or are about to.
+func beside(e registration.Entry, host string, entries []registration.Entry, chosen map[string]*departure.Guest) (n int) {
+	for _, other := range entries {
+		if group := e.Policy().Apart; group == "" || other.Policy().Apart != group {
+			continue
+		}
+		if g := chosen[other.UUID]; g != nil && g.To == host || other.Guest.Run.Open && other.Guest.Run.Host.Name == host {
+			n++
+		}
+	}
+	return n
+}

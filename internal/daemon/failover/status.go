@@ -1,0 +1,100 @@
+package failover
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/departure"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// shutdownDir exists while virtlvm-shutdown.service is active.
+const shutdownDir = "/run/virtlvm-shutdown"
+
+var callStatus = api.PeerCall[api.None, api.HAHost]{Path: "/v1/peer/failover", Feature: api.FeatureFailover}
+
+// PeerRoute returns the route through which other hosts ask for this one's part of the Status.
+func (h Local) PeerRoute() api.PeerRoute {
+	return callStatus.Handle(func(ctx context.Context, _ string, _ api.None) (api.HAHost, error) { return h.describe(ctx), nil })
+}
+
+func (h Local) describe(ctx context.Context) api.HAHost {
+	k := h.Deps()
+	_, err := os.Stat(k.Resolver.Root + shutdownDir)
+	s := api.HAHost{Host: h.Host, State: api.HAHostReady, MigratesAtShutdown: err == nil}
+	links := map[domain.Link]bool{}
+	for _, e := range k.Registry.Entries() {
+		if e.Guest == nil || e.Guest.HA == nil {
+			continue
+		}
+		if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil { // an alarm reports that
+			for _, l := range dom.Links {
+				links[l] = true
+			}
+		}
+	}
+	s.NoUplink = slices.Sorted(slices.Values(k.Uplinks.Down(ctx, slices.Collect(maps.Keys(links)))))
+	if mark, _ := k.Placement().Mark.Read(); mark.Return != "" { // placement reports an error
+		for _, g := range mark.Guests {
+			s.Returning = append(s.Returning, g.Name)
+		}
+	}
+	return s
+}
+
+// Status answers api.RouteHA.
+func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
+	k := h.Deps()
+	b, err := departure.Read(ctx, k.Records())
+	if err != nil {
+		return api.HAStatus{}, err
+	}
+	live, _ := k.Engine.LiveHosts(ctx) // 'virtlvm host list' reports that
+	live = slices.Compact(slices.Sorted(slices.Values(append(live, h.Host))))
+	hosts := env.Map(live, func(host string) api.HAHost {
+		s := h.askHost(ctx, host)
+		if d := b.Departures[host]; d != nil && d.Phase != departure.Ended {
+			describeDeparture(&s, d)
+		}
+		return s
+	})
+	return api.HAStatus{NetworkFailover: b.Network, Hosts: hosts}, nil
+}
+
+func (h Local) askHost(ctx context.Context, host string) api.HAHost {
+	if host == h.Host {
+		return h.describe(ctx)
+	}
+	switch s, err := callStatus.Do(ctx, h.Deps().Peers, host, api.None{}); {
+	case api.Outdated(err):
+		return api.HAHost{Host: host, State: api.HAHostOutdated, Detail: "its virtlvm lacks the feature " + api.FeatureFailover + "; upgrade it"}
+	case err != nil:
+		advice := "it renews its leases; to restart its guests elsewhere, run 'virtlvm host drain " + host + " --restart'"
+		return api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: advice}
+	default:
+		return s
+	}
+}
+
+func describeDeparture(s *api.HAHost, d *departure.Departure) {
+	for _, g := range d.Guests {
+		s.Leaving = append(s.Leaving, g.Name)
+		for _, l := range g.Links {
+			s.NoUplink = append(s.NoUplink, l.String())
+		}
+	}
+	slices.Sort(s.Leaving)
+	s.NoUplink = slices.Compact(slices.Sorted(slices.Values(s.NoUplink)))
+	switch {
+	case d.Phase == departure.Begun:
+		s.Detail = "it is giving up guests"
+	case d.Request != "":
+		s.Detail = "it has been asked to give up its guests"
+	default:
+		s.Detail = "it waits for a host that has room for its guests and a working uplink"
+	}
+}

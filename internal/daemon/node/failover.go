@@ -1,0 +1,19 @@
+package node
+
+import (
+	"virtlvm/internal/command"
+	"virtlvm/internal/daemon/failover"
+)
+
+func (n *Node) newFailover() *failover.Agent {
+	local := failover.Local{
+		Env: n.Engine.Env, AwaitReady: n.Engine.Signals.AwaitReady, Deps: n.Deps,
+		Commands: func(cause string) failover.Commands { return command.Children{Commands: n.Commands(), Cause: cause} },
+	}
+	return &failover.Agent{Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved}
+}
+
+// Hangs returns the part that restarts hung guests.
+func (n *Node) Hangs(virt failover.Libvirt) *failover.Hangs {
+	return &failover.Hangs{Local: n.Failover.Local, Libvirt: virt, Mishaps: n.Mishaps, Load: n.GuestLoad}
+}
