@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/test/fakevirt"
@@ -56,6 +57,7 @@ func withFleet(t *testing.T, test func(*testing.T, *fleet), adapt ...func(*Host,
 		})
 		for _, name := range names {
 			f.hosts = append(f.hosts, f.c.Hosts[name])
+			f.c.Hosts[name].setUplink(true)
 		}
 		for i, p := range f.policies {
 			f.add(p.Guest, i+1)
@@ -69,7 +71,8 @@ func withFleet(t *testing.T, test func(*testing.T, *fleet), adapt ...func(*Host,
 // add defines and starts a guest on kvm-a.
 func (f *fleet) add(name string, n int) {
 	f.volume("vg_san", name, 4<<20)
-	define(f.t, f.a, name, n, Disk{Path: name})
+	_, err := f.a.Virt.Define(ctx, onBridge(XML(name, UUID(n), Disk{Path: name})))
+	require.NoError(f.t, err)
 	f.c.Watch(Guest{Name: name, UUID: UUID(n)})
 	require.NoError(f.t, f.a.Virt.Start(ctx, name))
 }
@@ -81,6 +84,12 @@ func (f *fleet) up() []*Host {
 // submit uses the last host that is up.
 func (f *fleet) submit(kind string, args any) api.Command {
 	return f.Submit(f.up()[len(f.up())-1].Name, kind, args)
+}
+
+// submitOn does not wait for the command.
+func (f *fleet) submitOn(h *Host, kind string, args any) {
+	_, err := h.Node().Commands().Request(ctx, command.NewRequest(kind, "", args), "operator uid 0")
+	require.NoError(f.t, err)
 }
 
 func (f *fleet) must(kind string, args any) string {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -29,6 +28,7 @@ func (s *fleetSim) schedule() {
 	events := map[string]func(){
 		"fleet: host failure": s.failHost, "fleet: site failure": s.failSite, "fleet: power cut during a drain": s.drainAndCut,
 		"fleet: power cut during a merge": s.mergeAndCut, "fleet: planned shutdown": s.shutDown,
+		"fleet: link failure": s.cutLink, "fleet: request through the SAN": s.evacuate, "fleet: reboot": s.reboot,
 	}
 	name := sortedKeys(events)[s.rand.IntN(len(events))]
 	s.t.Cleanup(func(at time.Time, places map[string]string) func() {
@@ -84,9 +84,7 @@ func (s *fleetSim) anyHost() *Host { return s.hosts[s.rand.IntN(len(s.hosts))] }
 
 // begin submits a command, and lets it run for a moment.
 func (s *fleetSim) begin(kind string, args any, longest time.Duration) {
-	doc, _ := json.Marshal(args)
-	_, err := s.anyHost().Node().Commands().Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
-	require.NoError(s.t, err)
+	s.submitOn(s.anyHost(), kind, args)
 	time.Sleep(time.Duration(s.rand.Int64N(int64(longest))))
 }
 
@@ -149,6 +147,47 @@ func (s *fleetSim) shutDown() {
 	s.must(api.KindClusterStart, api.ClusterStartArgs{})
 	s.requireBootOrder()
 	s.requireApart()
+}
+
+// cutLink sometimes isolates the host too, and cuts the power of any host during the failover.
+func (s *fleetSim) cutLink() {
+	h := s.anyHost()
+	if h.setUplink(false); s.rand.IntN(2) == 0 {
+		h.isolate()
+		if time.Sleep(time.Duration(60+s.rand.IntN(20)) * time.Second); s.rand.IntN(2) == 0 {
+			s.cut(s.anyHost())
+		}
+	}
+	s.awaitEmpty(h)
+	s.reconnect(h)
+	skipNoReturn(s.hosts)
+}
+
+func (s *fleetSim) reconnect(h *Host) {
+	h.setUplink(true)
+	s.c.Cut.Set(nil)
+	time.Sleep(time.Minute)
+}
+
+// evacuate cuts the power of any host during the request.
+func (s *fleetSim) evacuate() {
+	h := s.anyHost()
+	h.isolate()
+	s.begin(api.KindHostEvacuate, api.EvacuateHostArgs{Host: h.Name}, 15*time.Second)
+	s.cut(s.anyHost())
+	time.Sleep(4 * time.Minute)
+	s.reconnect(h)
+	s.repair()
+	s.insist(api.KindHostRestore, api.HostRestoreArgs{Host: h.Name})
+}
+
+func (s *fleetSim) reboot() {
+	h := s.anyHost()
+	time.Sleep(5 * time.Second) // the handoffs of the last schedule end
+	require.Empty(s.t, s.shutDownHost(h).Error)
+	require.Len(s.t, s.places(), len(s.policies))
+	s.Recover(h.Name)
+	time.Sleep(time.Minute)
 }
 
 // slowMigrations gives each step of a migration time, so that a power cut can hit it.

@@ -19,8 +19,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/fakevirt"
@@ -39,7 +41,8 @@ const haBatch = 25
 const fleetShare = 40
 
 // TestSimHA runs random schedules of operations and faults on a guest with automatic restart. It checks that the guest
-// never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end. On a fleet, it
+// never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end, on a host with an
+// uplink if there is one. It is never given up without a better host or a timely request. On a fleet, it
 // also checks priorities and keep-apart groups, and interrupts real drains and merges.
 func TestSimHA(t *testing.T) {
 	t.Parallel()
@@ -59,6 +62,7 @@ func TestSimHA(t *testing.T) {
 				withFleet(t, func(_ *testing.T, f *fleet) {
 					s := &fleetSim{fleet: f, rand: rand.New(rand.NewPCG(seed+i, 0)), tally: counts}
 					f.step = slowMigrations
+					f.enableFailover()
 					for range haBatch {
 						s.schedule()
 					}
@@ -78,6 +82,7 @@ func TestSimHA(t *testing.T) {
 // haSim has two or three hosts. In some clusters, the third has a release that predates registration.
 type haSim struct {
 	*Cluster
+	outages
 	t      *testing.T
 	rand   *rand.Rand
 	counts *tally
@@ -98,6 +103,9 @@ type haSim struct {
 func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	t.Helper()
 	s := &haSim{t: t, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts, off: map[*Host]bool{}, lost: map[*Host]bool{}}
+	s.outages = outages{
+		downSince: map[*Host]time.Time{}, connected: map[*Host]time.Time{}, cutOff: map[*Host]time.Time{}, children: map[string]command.Child{},
+	}
 	names := []string{"kvm-a", "kvm-b", "kvm-c"}[:2+s.rand.IntN(2)]
 	s.Cluster = NewWith(t, Options{Hosts: names, VGs: []san.VGSpec{{Name: "vg_san"}}, Memory: true})
 	_, err := s.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Size: 4 << 20})
@@ -105,6 +113,7 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte("</devices>"), []byte("<tpm><backend type='emulator'/></tpm></devices>"), 1)
 	for i, name := range names {
 		h := s.Hosts[name]
+		h.setUplink(true)
 		if i == 2 && s.rand.IntN(3) == 0 {
 			h.release.Set(firstRelease)
 		} else {
@@ -113,11 +122,12 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 		h.Launch()
 	}
 	synctest.Wait()
-	_, err = s.hosts[0].Virt.Define(ctx, doc)
+	_, err = s.hosts[0].Virt.Define(ctx, onBridge(doc))
 	require.NoError(t, err)
 	s.Watch(Guest{Name: "vm1", UUID: UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 	s.writeState(s.hosts[0])
 	s.register(s.hosts[0])
+	require.True(t, s.changeBoard(func(b *departure.Board) { b.Network = true }))
 	s.Spy.Set(s.spy)
 	return s
 }
@@ -203,6 +213,7 @@ func (s *haSim) migrating(h *Host) bool {
 func (s *haSim) powerCut(h *Host) {
 	if !s.off[h] {
 		s.say("power cut of %s", h.Name)
+		s.noteLinks()
 		s.off[h] = true
 		delete(s.lost, h)
 		h.PowerCut()
@@ -222,6 +233,7 @@ func (s *haSim) runner() *Host {
 // tick lets time pass, and then the registries and supervisors act in a random order.
 func (s *haSim) tick(d time.Duration) {
 	scans := !time.Now().Truncate(time.Minute).Equal(time.Now().Add(d).Truncate(time.Minute))
+	s.runQueued()
 	time.Sleep(d)
 	for _, i := range s.rand.Perm(len(s.hosts)) {
 		onDaemon(s.hosts[i], func(d *Daemon) {
@@ -231,6 +243,7 @@ func (s *haSim) tick(d time.Duration) {
 				_ = d.Node.Registry.Reread(ctx, "vg_san")
 			}
 			d.Node.Registry.Flush(ctx)
+			s.passFailover(d)
 			d.Node.Supervisor.Pass(ctx)
 		})
 		s.check()
@@ -274,6 +287,11 @@ func (s *haSim) schedule() {
 		{"storage lost on one host", s.loseStorage, true},
 		{"storage lost on all hosts", s.loseAllStorage, true},
 		{"corrupt record", s.corrupt, true},
+		{"link failure", s.cutLink, true},
+		{"dead switch", s.killSwitch, true},
+		{"flapping link", s.flap, true},
+		{"request through the SAN", s.request, true},
+		{"orderly reboot", s.reboot, true},
 		{"partition", s.partition, false},
 		{"daemon restart", func(*Host) { s.restartDaemon(s.hosts[s.rand.IntN(len(s.hosts))]) }, false},
 	}
@@ -298,17 +316,24 @@ func (s *haSim) schedule() {
 	s.converge()
 }
 
-// converge repairs the cluster. The guest must then run if it is wanted, whether or not the network is back.
+// converge repairs the cluster. The guest must then run if it is wanted, whether or not the networks are back.
 func (s *haSim) converge() {
 	s.cutAt = ""
 	for _, h := range s.hosts {
 		s.repair(h)
 	}
 	s.tick(time.Second)
-	for ticks := 0; s.wanted && !s.settled(); ticks++ {
-		s.require(ticks < 40, "the guest does not run in the end")
-		s.tick(40 * time.Second)
+	for ticks := 0; !s.quiet() || s.wanted && (!s.settled() || !s.wellPlaced()); ticks++ {
+		s.require(ticks < 60, "in the end, the guest does not run, or is cut off")
+		if ticks%10 == 9 {
+			skipNoReturn(s.hosts)
+		}
+		for _, h := range s.hosts {
+			s.restore(h)
+		}
+		s.tick(time.Duration(25+s.rand.IntN(30)) * time.Second)
 	}
+	s.repairLinks()
 	s.require(s.wanted || s.runner() == nil, "the stopped guest runs")
 	s.Cut.Set(nil)
 	h := s.runner()
@@ -364,6 +389,9 @@ func (s *haSim) start() {
 func (s *haSim) stop(h *Host) {
 	settled := s.settled()
 	s.writeState(h)
+	if !s.quiet() {
+		h.Node().Registry.CancelLeaving(UUID(1), "") // as guest.stop does
+	}
 	end := h.Virt.Shutdown
 	if s.rand.IntN(2) == 0 {
 		// Until the daemon has noticed the switchover, this would look like a failed migration.
@@ -511,7 +539,7 @@ func (s *haSim) loseAllStorage(*Host) {
 
 // partition cuts the management network. A guest that runs must be left alone.
 func (s *haSim) partition(h *Host) {
-	settled := s.settled()
+	settled := s.settled() && s.quiet() && len(s.downSince) == 0
 	s.Cut.Set(func(_, _, _ string) bool { return true })
 	s.tick(90 * time.Second)
 	s.require(!settled || s.runner() == h, "a partition has moved the guest")

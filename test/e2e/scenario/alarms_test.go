@@ -174,12 +174,17 @@ func (e *env) receive() (stop func()) {
 }
 
 // received returns the raised and cleared alarms that the webhook has received.
-func (e *env) received() (all []notify.Event) {
+func (e *env) received() []notify.Event {
+	return slices.DeleteFunc(e.receivedEvents(), func(event notify.Event) bool { return event.Alarm == nil })
+}
+
+// receivedEvents also returns the restarts and migrations.
+func (e *env) receivedEvents() (all []notify.Event) {
 	for line := range strings.Lines(e.must(e.b, "cat "+receiverLog)) {
 		if body, isWebhook := strings.CutPrefix(line, "webhook "); isWebhook {
 			var m notify.Message
 			require.NoError(e, json.Unmarshal([]byte(body), &m))
-			all = append(all, slices.DeleteFunc(m.Events, func(event notify.Event) bool { return event.Alarm == nil })...)
+			all = append(all, m.Events...)
 		}
 	}
 	return all

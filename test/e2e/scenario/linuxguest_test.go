@@ -218,3 +218,34 @@ func (e *env) removeLinux(name string) {
 		}
 	}
 }
+
+// awaitOn waits until the guest runs only on a host.
+func (g *linuxGuest) awaitOn(h *cluster.Host) *linuxGuest {
+	g.e.Helper()
+	g.e.slowly(func() error {
+		if hosts := g.e.runners(g.name); len(hosts) != 1 || hosts[0] != h {
+			return fmt.Errorf("%s does not run on %s", g.name, h.Name)
+		}
+		return nil
+	})
+	return g.e.linux(g.name)
+}
+
+// awaitRestart waits until the guest has another boot ID and commits again, and logs how long that took after an event.
+func (g *linuxGuest) awaitRestart(event, boot string, began time.Time) (now *linuxGuest) {
+	g.e.Helper()
+	require.NoError(g.e, cluster.Eventually(g.e.ctx, linuxPatience, func() error {
+		g.e.pause(3 * time.Second)
+		for _, h := range g.e.runners(g.name) {
+			out, _ := h.Must(g.e.ctx, "virsh -q domifaddr "+g.name)
+			now = &linuxGuest{g.e, g.name, h, regexp.MustCompile(`\b10\.78\.0\.\d+`).FindString(out)}
+			id, err := h.Must(g.e.ctx, "timeout 30 "+now.ssh("test -s /run/committed && cat /proc/sys/kernel/random/boot_id"))
+			if err == nil && strings.TrimSpace(id) != boot {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s has not restarted", g.name)
+	}))
+	g.e.Logf("%s commits again on %s %.0f s after %s", g.name, now.host.Name, time.Since(began).Seconds(), event)
+	return now
+}
