@@ -334,8 +334,16 @@ test("a host that the others cannot replace says why, and the cluster is drained
       { ...capacity("kvm-a", "incomplete"), shortfalls: ["db stays down"] },
       { ...capacity("kvm-b", "unknown"), problem: "timeout" },
     ],
+    "/v1/ha": {
+      network_failover: false,
+      hosts: [
+        { host: "kvm-a", state: "ready", migrates_at_shutdown: true },
+        { host: "kvm-b", state: "unreachable", migrates_at_shutdown: false, no_uplink: ["br0"] },
+      ],
+    },
   });
   await visit(page, "Hosts");
+  await row(page, "kvm-b").filter({ hasText: "br0" }).waitFor();
   await page.getByText("If kvm-a fails, db stays down").waitFor();
   assert.doesNotMatch(await row(page, "kvm-b").first().innerText(), /free/);
   await inspect(page, "shortfall");
@@ -344,6 +352,10 @@ test("a host that the others cannot replace says why, and the cluster is drained
   assert.deepEqual(submitted(), { kind: "host.remove", args: { host: "kvm-c" } });
   await act(page, "Drain", {});
   assert.deepEqual(submitted(), { kind: "host.drain", args: { host: "kvm-a" } });
+  await act(page, "Restart guests elsewhere", undefined, "kvm-b");
+  assert.deepEqual(submitted(), { kind: "host.evacuate", args: { host: "kvm-b" } });
+  await act(page, "Turn on network failover");
+  assert.deepEqual(submitted(), { kind: "ha.set", args: { network_failover: true } });
   await act(page, "Shut down all guests", {}, "all");
   assert.deepEqual(submitted(), { kind: "cluster.shutdown", args: { force: false } });
   await act(page, "Start after shutdown");

@@ -7,6 +7,20 @@ export const drain = (host: string): Action => ({
   request: (value) => ({ kind: "host.drain", args: { host, to: value("to-host") || undefined } }),
 });
 
+export const evacuate = (host: string): Action => ({
+  verb: "Restart guests elsewhere",
+  title: `Restart the guests of ${host} on other hosts`,
+  explanation: "The request travels through the shared storage. The host stays drained until you restore it.",
+  destroys: { name: host, warning: "Its registered guests are shut down, or powered off after two minutes." },
+  request: () => ({ kind: "host.evacuate", args: { host } }),
+});
+
+export const networkFailover = (on: boolean): Action => ({
+  verb: on ? "Turn on network failover" : "Turn off network failover",
+  title: on ? "Move HA guests away from a lost uplink" : "Leave HA guests on a host that has lost their uplink",
+  request: () => ({ kind: "ha.set", args: { network_failover: on } }),
+});
+
 export const restore = (host: string): Action => ({
   verb: "Restore",
   title: `Return ${host} to service`,

@@ -17,6 +17,7 @@ export function editSettings(guest: string, now: Settings): Action {
     { name: "cpu", label: "CPU model", initial: now.cpu, optional: true, advanced: true, help: "A model, or best." },
     checkbox("add-cdrom", "Add a CD drive"),
     checkbox("tune-disks", "Tune the disks", { advanced: true, help: "Give them the settings of a new guest." }),
+    ...(now.panic_device ? [] : [checkbox("panic-device", "Add a panic device", { help: "It reports a crash of the guest." })]),
   ];
   return {
     verb: "Edit settings",
@@ -35,6 +36,7 @@ export function editSettings(guest: string, now: Settings): Action {
         cpu: edited("cpu", String),
         add_cdrom: ifSet(value("add-cdrom"), Boolean),
         tune_disks: ifSet(value("tune-disks"), Boolean),
+        panic_device: ifSet(value("panic-device"), Boolean),
       });
     },
   };

@@ -55,6 +55,7 @@ function Summary({ guest, resources }: { guest: Guest; resources?: Resources }) 
             <>
               {restartOf(guest)} {ha && `priority ${ha.priority}`}
               {ha?.apart && `, keep-apart group ${ha.apart}`}
+              {ha?.no_panic_device && ", no panic device"}
               {ha?.detail && (
                 <div>
                   <Message text={ha.detail} />

@@ -1,6 +1,6 @@
 import type { ReactNode } from "react";
 import { ActionButtons } from "../actions/ActionButton";
-import { balance, drain, removeHost, restore, shutDownCluster, startCluster } from "../actions/hosts";
+import { balance, drain, evacuate, removeHost, restore, shutDownCluster, startCluster } from "../actions/hosts";
 import { useLive } from "../api/session";
 import type { Host, Schemas } from "../api/types";
 import { formatSize } from "../format";
@@ -11,12 +11,14 @@ import { Meter } from "../widgets/Meter";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { Failover } from "./Failover";
 import { HostsLoad } from "./Load";
 
 type Capacity = Schemas["HostCapacity"];
 
 function actionsOf({ name, state, daemon }: Host) {
   if (daemon) return [daemon.drained ? restore(name) : drain(name)];
+  if (state === "live") return [evacuate(name)];
   return state === "dead" ? [removeHost(name)] : [];
 }
 
@@ -77,6 +79,7 @@ export function Hosts() {
           {(all) => all.map((capacity) => <Shortfalls key={capacity.host} {...capacity} />)}
         </Loaded>
       </Section>
+      <Failover />
       <HostsLoad hosts={[...new Set(current(hosts)?.flatMap(({ name, state }) => (state === "dead" ? [] : name)))]} />
     </>
   );
