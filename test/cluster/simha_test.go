@@ -128,6 +128,9 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	s.writeState(s.hosts[0])
 	s.register(s.hosts[0])
 	require.True(t, s.changeBoard(func(b *departure.Board) { b.Network = true }))
+	for _, h := range s.hosts {
+		h.Node().Registry.Rescan(ctx) // as it does every minute
+	}
 	s.Spy.Set(s.spy)
 	return s
 }

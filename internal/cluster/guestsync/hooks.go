@@ -219,7 +219,11 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	}
 	n.Leaving.explain(e, r.e.Now())
 	migrated := e.Reason == registration.EndMigrated || e.Reason == "" && h.Phase == model.PhaseLent // libvirt before 10.5 gives no reason
-	if known := r.memory(uuid).entry.Guest; known != nil && known.HA != nil && !late && !migrated && r.GoingDown() {
+	protected := n.Protected // until this daemon has read the record
+	if known := r.memory(uuid).entry.Guest; known != nil {
+		protected = known.HA != nil
+	}
+	if protected && !late && !migrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}
 	if handoff.Stale(h) { // only the copy that a migration left behind has ended
