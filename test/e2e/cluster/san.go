@@ -120,8 +120,11 @@ func (h *Host) startLockspace(ctx context.Context, vg string) error {
 	for range 10 {
 		s, err := h.State(ctx)
 		if err == nil && s.Lockspaces["lvm_"+vg] { // virtlvmd may still be starting it
-			_, err := h.Must(ctx, "while vgs "+vg+" 2>&1 | grep -q 'lock start in progress'; do sleep 2; done")
-			return err
+			r, err := h.Run(ctx, "while vgs "+vg+" 2>&1 | grep -q 'lock start in progress'; do sleep 2; done; "+
+				"! vgs "+vg+" 2>&1 | grep -q 'without a lock\\|lock skipped'") // that start may have failed
+			if err != nil || r.Exit == 0 {
+				return err
+			}
 		}
 		r, err := h.Run(ctx, "udevadm settle --timeout=10; vgchange --lockstart "+vg)
 		if err != nil {
