@@ -217,9 +217,9 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	if n.Rebooting == n.Serial+1 && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
 		e.Reason = registration.EndRebooting
 	}
-	n.Leaving.explain(e, r.e.Now())
+	n.Leaving.explain(e, r.e.Uptime())
 	migrated := e.Reason == registration.EndMigrated || e.Reason == "" && h.Phase == model.PhaseLent // libvirt before 10.5 gives no reason
-	protected := n.Protected // until this daemon has read the record
+	protected := n.Protected                                                                         // until this daemon has read the record
 	if known := r.memory(uuid).entry.Guest; known != nil {
 		protected = known.HA != nil
 	}

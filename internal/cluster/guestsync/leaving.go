@@ -11,12 +11,12 @@ type leaving struct {
 	Serial uint64 `json:"serial"`
 	Reason string `json:"reason"`
 	// Until keeps a forgotten announcement from turning a later, deliberate stop into a restart.
-	Until time.Time `json:"until"`
+	Until time.Duration `json:"until"` // uptime
 }
 
 // explain replaces libvirt's reason for the end of a run. l may be nil.
-func (l *leaving) explain(e *end, now time.Time) {
-	if l != nil && l.Serial == e.Serial && now.Before(l.Until) && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
+func (l *leaving) explain(e *end, uptime time.Duration) {
+	if l != nil && l.Serial == e.Serial && uptime < l.Until && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
 		e.Reason = l.Reason
 	}
 }
@@ -26,7 +26,7 @@ func (r *Registry) BeginLeaving(uuid, reason string, within time.Duration) error
 	if r.notes.get(uuid).VG == "" {
 		return inUse("it is not registered")
 	}
-	return r.notes.update(uuid, func(n *note) { n.Leaving = &leaving{n.Serial, reason, r.e.Now().Add(within)} })
+	return r.notes.update(uuid, func(n *note) { n.Leaving = &leaving{n.Serial, reason, r.e.Uptime() + within} })
 }
 
 // CancelLeaving undoes BeginLeaving, if that had the given reason or the reason is empty.

@@ -177,7 +177,7 @@ func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error
 	if err != nil {
 		return nil, err
 	}
-	n.Leaving.explain(&ended, r.e.Now())
+	n.Leaving.explain(&ended, r.e.Uptime())
 	return &ended, r.notes.update(e.UUID, func(n *note) {
 		if n.ID == e.Guest.ID && !r.inTransition(e.UUID) {
 			n.End = &ended
