@@ -5,12 +5,14 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/fakevirt"
 )
@@ -122,6 +124,31 @@ func TestGuestsOfAnIsolatedHostRestartInOrder(t *testing.T) {
 		f.awaitEmpty(f.a)
 		f.requireBootOrder()
 		f.requireApart()
+	})
+}
+
+// brokenQEMU fails in a way that placement cannot foresee.
+type brokenQEMU struct{ guestsync.Libvirt }
+
+func (brokenQEMU) Start(context.Context, string) error {
+	return api.NewError(api.KindInternal, "QEMU has exited")
+}
+
+func TestAGuestThatStartsNowhereElseIsRebootedOnce(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.enableFailover()
+		synctest.Wait()
+		for _, h := range f.hosts[1:] {
+			h.Node().Registry.Libvirt = brokenQEMU{h.Node().Registry.Libvirt}
+		}
+		f.calls("")
+		f.a.setUplink(false)
+		f.a.isolate()
+		time.Sleep(15 * time.Minute)
+		started, _ := f.calls("started")
+		assert.Len(t, started, len(f.policies), started)
+		assert.Len(t, f.guestsOn(f.a), len(f.policies), f.problems())
 	})
 }
 

@@ -68,7 +68,7 @@ type Guest struct {
 	Migrates bool `json:"migrates,omitempty"`
 }
 
-// Left records that a guest has left a host because of its network.
+// Left records that a guest has left a host because of its network, or that the host could not start it then.
 type Left struct {
 	UUID string    `json:"uuid"`
 	Host string    `json:"host"`

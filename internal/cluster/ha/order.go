@@ -30,6 +30,15 @@ func (g guest) mayTry(host string) bool {
 	return !slices.ContainsFunc(attempts, func(a registration.Attempt) bool { return a.Error != "" && (last || a.Host == host) })
 }
 
+// alternatives returns the other candidates that have not failed to start the guest. Waiting for one that has would use up the
+// guest's restarts.
+func (g guest) alternatives(host string) []string {
+	return slices.DeleteFunc(g.candidates(), func(other string) bool {
+		failed := func(a registration.Attempt) bool { return a.Host == other && a.Error != "" }
+		return other == host || slices.ContainsFunc(g.Guest.Run.Attempts, failed)
+	})
+}
+
 // byPriority sorts guests, the highest priority first.
 func byPriority(guests []guest) []guest {
 	slices.SortStableFunc(guests, func(a, b guest) int { return cmp.Compare(b.Guest.HA.Priority, a.Guest.HA.Priority) })
@@ -85,7 +94,7 @@ func orders(guests []guest) map[string][]string {
 
 // order prefers the hosts that have not failed at the guest, then those without members of its group, then its last
 // host, and then those with the fewest guests. After its own failure, the last host takes only its share. A host that
-// has given the guest up comes last.
+// has given the guest up comes after all that have not failed.
 func (s spread) order(g guest) []string {
 	hosts, run, keys := g.candidates(), g.Guest.Run, map[string]string{}
 	evacuated := run.End == registration.EndEvacuated
@@ -100,8 +109,8 @@ func (s spread) order(g guest) []string {
 			}
 		}
 		stays := host == run.Host.Name && (crashed || s.load[host]*len(hosts) < s.total)
-		keys[host] = fmt.Sprintf("%t %04d %04d %04d %t %06d %x", evacuated && host == run.Host.Name,
-			failed, len(s.groups.Beside(g.Guest.HA.Apart, g.Name, host)), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
+		keys[host] = fmt.Sprintf("%04d %t %04d %04d %t %06d %x", failed, evacuated && host == run.Host.Name,
+			len(s.groups.Beside(g.Guest.HA.Apart, g.Name, host)), tried, !stays, s.load[host], sha256.Sum256([]byte(g.UUID+host)))
 	}
 	slices.SortFunc(hosts, func(a, b string) int { return cmp.Compare(keys[a], keys[b]) })
 	return hosts

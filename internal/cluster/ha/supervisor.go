@@ -244,8 +244,8 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placemen
 		case s.Uptime() < t.at:
 		case against != "":
 			s.failed(g, errors.New(against))
-		case s.Uptime() < t.crowded && slices.ContainsFunc(g.candidates(), better),
-			s.Uptime() < t.crowded+uplinkWait && len(fit.NoUplink) > 0 && len(g.candidates()) > 1:
+		case s.Uptime() < t.crowded && slices.ContainsFunc(g.alternatives(s.Host), better),
+			s.Uptime() < t.crowded+uplinkWait && len(fit.NoUplink) > 0 && len(g.alternatives(s.Host)) > 0:
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:

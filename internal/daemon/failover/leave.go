@@ -151,6 +151,11 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 		}
 	}
 	err := r.updateSame(ctx, r.Host, r.Departure, func(b *departure.Board, d *departure.Departure) {
+		for uuid, g := range d.Guests {
+			if e, _ := k.Registry.Lookup(uuid); d.Request == "" && r.runsHere(e) && e.Guest.Run.Serial != g.Serial {
+				r.barFailedHosts(b, e)
+			}
+		}
 		if d.Phase, d.Remaining = departure.Ended, remaining; d.Request == "" {
 			delete(b.Departures, r.Host)
 		}
@@ -167,4 +172,13 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 		}
 	}
 	return nil
+}
+
+// barFailedHosts keeps the hosts that could not start a guest from offering again, which would reboot it over and over.
+func (r round) barFailedHosts(b *departure.Board, e registration.Entry) {
+	for _, attempt := range e.Guest.Run.Attempts {
+		if attempt.Error != "" {
+			b.Leave(departure.Left{UUID: e.UUID, Host: attempt.Host, Time: r.Now().UTC()})
+		}
+	}
 }
