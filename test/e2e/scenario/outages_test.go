@@ -62,7 +62,7 @@ func shutdownTogether(e *env) {
 	e.must(e.a, "systemctl enable --now virtlvm-shutdown && virsh -q start vm1 && systemctl restart virtlvm-shutdown")
 	e.must(e.b, "systemctl enable --now virtlvm-shutdown && virsh -q start vm2")
 	e.must(e.a, "virsh -q domstate vm1 | grep -x running") // only a shutdown moves it
-	for _, h := range e.hosts { // these guests ignore a request to shut down
+	for _, h := range e.hosts {                            // these guests ignore a request to shut down
 		e.must(h, "cp /etc/default/libvirt-guests /root/ && echo SHUTDOWN_TIMEOUT=1 >>/etc/default/libvirt-guests")
 		defer e.must(h, "mv /root/libvirt-guests /etc/default/")
 	}
