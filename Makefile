@@ -234,7 +234,7 @@ e2e-sample-bookworm: OFFSET = 6
 e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
 	SUITE=$* PROFILE=container SAMPLE=77 E2E_SAMPLE_OFFSET=$(OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$*-shapes \
 		test/e2e/run.sh regression shapes
-	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=12 SAMPLE_OFFSET=$(OFFSET) \
+	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=24 SAMPLE_OFFSET=$(OFFSET) \
 		E2E_TWO='$(filter-out regression package,$(E2E_TWO))'
 
 # libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
