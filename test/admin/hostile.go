@@ -148,7 +148,13 @@ func (d day) round(requests []Request, trouble Disturbance) Aftermath {
 	}
 	d.observe()
 	for _, g := range wanted {
-		if d.await(func() bool { return g.running }); !g.running {
+		d.await(func() bool {
+			if !g.running {
+				d.restoreHosts()
+			}
+			return g.running
+		})
+		if !g.running {
 			violated("a guest with automatic restart stays down: %s; a typed start gives: %s", g.name, d.driver.Submit(d.anyHost(), api.KindGuestStart, api.StartArgs{Guest: g.name}).Error)
 		}
 		if slices.Contains(interrupted, g) {
@@ -217,16 +223,21 @@ func (d day) repeatResolutions(requests []Request) {
 	}
 }
 
+// restoreHosts returns the live hosts to service, because nothing starts on a drained one.
+func (d day) restoreHosts() {
+	for _, host := range d.liveHosts() {
+		if d.drained {
+			d.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: host})
+		}
+	}
+}
+
 // start tries again only while the hosts are busy with commands.
 func (d day) start(g *guest, host string) {
 	defer func() { d.drained = d.drained && d.failed != "" }()
 	d.await(func() bool {
 		idle := len(d.driver.Unfinished()) == 0 && !d.scheduled
-		for _, host := range d.liveHosts() {
-			if d.drained {
-				d.neutral(api.KindHostRestore, api.HostRestoreArgs{Host: host})
-			}
-		}
+		d.restoreHosts()
 		return g.running || d.neutral(api.KindGuestStart, api.StartArgs{Guest: g.name, On: host}) || idle
 	})
 	if !g.running {
