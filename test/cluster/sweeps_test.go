@@ -66,14 +66,18 @@ func testsUsing(names ...string) ([]string, error) {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(reached)), func(name string) bool { return !strings.HasPrefix(name, "Test") }), nil
 }
 
-// shorteners are the names through which a test does less in a sample or with the race detector.
-var shorteners = []string{"sampled", "raceOn", "adminSequences"}
+var (
+	// sweepers are the names that make a test a sweep. A fleet runs the loops of three hosts for many simulated minutes.
+	sweepers = []string{"sampled", "withFleet"}
+	// shorteners add the names through which a test does less with the race detector.
+	shorteners = append([]string{"raceOn", "adminSequences"}, sweepers...)
+)
 
 // selectSweeps implements -sweeps.only and -sweeps.skip.
 func selectSweeps() error {
 	selector, used := "test.run", shorteners
 	if *skipSweeps {
-		selector, used = "test.skip", []string{"sampled"}
+		selector, used = "test.skip", sweepers
 	} else if !*onlySweeps {
 		return nil
 	}
@@ -86,7 +90,7 @@ func selectSweeps() error {
 
 func TestSweepsAreFound(t *testing.T) {
 	t.Parallel()
-	names, err := testsUsing("sampled")
+	names, err := testsUsing(sweepers...)
 	require.NoError(t, err)
 	assert.Subset(t, names, []string{"TestCrashAtEveryLine", "TestGuestSnapshotSurvivesCrashes", "TestMergeSurvivesDaemonCrash"})
 	assert.NotContains(t, names, "TestAdministrator")
