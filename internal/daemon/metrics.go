@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,6 +25,7 @@ type counters struct {
 	registry               *prometheus.Registry
 	hooks, programs, peers *prometheus.HistogramVec
 	failures, peerErrs     *prometheus.CounterVec
+	runningHooks           atomic.Int32
 }
 
 func newCounters() *counters {
@@ -90,6 +92,8 @@ type meteredEngine struct {
 }
 
 func (e meteredEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
+	e.c.runningHooks.Add(1)
+	defer e.c.runningHooks.Add(-1)
 	began := time.Now()
 	v := e.Engine.Hook(ctx, call)
 	verdict := "allowed"

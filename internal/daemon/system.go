@@ -42,7 +42,9 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		log.Warn("cannot remove old output files of LVM commands", "err", err)
 	}
 	sockets := filepath.Dir(paths.LibvirtRun)
-	d.virt = rpc.New(rpc.Options{Dir: sockets, Profiles: d.profiles()})
+	hookRuns := func() bool { return d.counters.runningHooks.Load() > 0 }
+	d.virt = rpc.New(rpc.Options{Dir: sockets, Profiles: d.profiles(), HookRuns: hookRuns})
+	registryVirt := rpc.New(rpc.Options{Dir: sockets, Timeout: registryTimeout, HookRuns: hookRuns})
 	d.pools = poolDriver{
 		rpc.NewStorage(sockets, d.exec, log),
 		&rpc.Autostarts{Virt: d.virt, Links: filepath.Join(paths.Definitions, "autostart"), Log: log},
@@ -57,7 +59,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 	d.Node = node.New(node.System{
 		Host: host, BootID: bootID, Config: d.config.Load, Log: log, Now: time.Now, Uptime: uptime, Monotonic: monotonic,
 		Store: store, Runner: meteredRunner{d.exec, d.counters}, Jobs: d.jobs, Notify: notify.Send,
-		Virt: d.virt, RegistryVirt: rpc.New(rpc.Options{Dir: sockets, Timeout: registryTimeout}), Pools: d.pools, GuestLoad: d.guestLoad(),
+		Virt: d.virt, RegistryVirt: registryVirt, Pools: d.pools, GuestLoad: d.guestLoad(),
 		Transport: transport{d.peers}, Alone: d.alone, FenceStatus: d.fenceStatus, URI: d.libvirtURI, ForgetPeer: d.forgetPeer,
 		GoingDown: d.hostGoesDown, Report: report.Part,
 

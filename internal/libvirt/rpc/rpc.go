@@ -32,6 +32,8 @@ type Options struct {
 	Dir      string
 	Timeout  time.Duration // of one call; 0: DefaultTimeout
 	Profiles apparmor.Profiles
+	// HookRuns, if set, reports whether libvirt is waiting for a hook; see release.
+	HookRuns func() bool
 
 	uri  libvirt.ConnectURI      // default: the QEMU driver
 	wrap func(net.Conn) net.Conn // see tapped
@@ -89,8 +91,6 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 		var none T
 		return none, api.WrapError(api.KindUnreachable, fmt.Sprintf("cannot %s: libvirt cannot be reached: %v", what, err), err)
 	}
-	// Closing also aborts a pending call, because the library has no deadlines.
-	defer func() { _ = conn.Close() }()
 	l := newClient(conn)
 	done := make(chan answer, 1)
 	go func() {
@@ -102,8 +102,10 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 	}()
 	select {
 	case a := <-done:
+		v.release(conn)
 		return a.value, explain(what, a.err)
 	case <-ctx.Done():
+		_ = conn.Close() // this aborts the call, because the library has no deadlines
 		var none T
 		return none, explain(what, ctx.Err())
 	}
