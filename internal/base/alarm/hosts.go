@@ -73,7 +73,7 @@ var (
 	})
 	HostNames = declare(Type{
 		Key: "cluster/host-names", Cause: "host-names", Severity: critical, Former: "problem/{host}/host-names", Shared: true,
-		Title: "hosts cannot be told apart",
+		Title: "host names or host IDs conflict",
 	})
 	CheckFailed = declare(Type{
 		Key: "check/{host}/{name}", Cause: "check-failed", Severity: critical, Kind: "check", Reboot: true,
