@@ -50,14 +50,23 @@ func (c Chain) node(format string, file, backing qemuimg.Node) qemuimg.Node {
 	return n
 }
 
-func (c Chain) top() (n qemuimg.Node) {
-	for _, image := range slices.Backward(c.Images) {
-		n = c.node(storage.Qcow2, qemuimg.Node{"filename": image.File.Ref()}, n)
+// nameOn returns the name that opens the chain, given the protocol node of each image.
+func (c Chain) nameOn(files []qemuimg.Node) string {
+	var top qemuimg.Node
+	for _, file := range slices.Backward(files) {
+		top = c.node(storage.Qcow2, file, top)
 	}
-	return n
+	return qemuimg.JSONName(top)
 }
 
-func (c Chain) name() string { return qemuimg.JSONName(c.top()) }
+// name returns the name that opens the files of the chain.
+func (c Chain) name() string {
+	var files []qemuimg.Node
+	for _, image := range c.Images {
+		files = append(files, qemuimg.Node{"filename": image.File.Ref()})
+	}
+	return c.nameOn(files)
+}
 
 var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
 
@@ -79,8 +88,6 @@ func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []strin
 	switch message := api.OneLine(jsonName.ReplaceAllString(stderr.String(), "the image")); {
 	case code == 0:
 		return err
-	case verb == "compare" && code == 1:
-		return refuse("the copy of disk %s differs from the backup; check the destination's storage", c.Target)
 	default:
 		return refuse("cannot %s disk %s: %s", verb, c.Target, message)
 	}
@@ -97,26 +104,18 @@ func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 	return size.Required, err
 }
 
-// CopyToDevice copies a chain to a new image on a device, and compares the two. See CopyKeys for an encrypted chain.
-func (r Reader) CopyToDevice(ctx context.Context, c Chain, device, format string) error {
-	file := qemuimg.Node{"filename": device, "cache.direct": true}
-	cp := qemuimg.Copy{
-		From:  qemuimg.Image{Name: c.name(), Format: storage.Qcow2},
-		To:    qemuimg.Image{Name: qemuimg.JSONName(c.node(format, file, nil)), Format: format},
-		Empty: format == storage.Qcow2,
-	}
-	var limit []string
-	if r.FS.Bandwidth > 0 { // qemu-img compare has no option for that
-		throttled := qemuimg.Node{"driver": "throttle", "throttle-group": "limit", "file": c.top()}
-		cp.From = qemuimg.Image{Name: qemuimg.JSONName(throttled), Format: "throttle"}
-		limit = []string{"--object", fmt.Sprint("throttle-group,id=limit,limits.bps-total=", r.FS.Bandwidth)}
-	}
+// CopyToDevice copies a chain to a new image on a device. See CopyKeys for an encrypted chain.
+func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format string) error {
+	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	if err := r.run(ctx, c, r.Progress, slices.Insert(cp.Convert(), 2, limit...)); err != nil {
-		return err
-	}
-	qemuimg.Announce(r.Progress, "verifying "+c.Target, c.VirtualSize)
-	return r.run(ctx, c, r.Progress, slices.Insert(cp.Compare(), 2, limit...))
+	return from.Serve(ctx, func(files []qemuimg.Node) error {
+		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
+		return r.run(ctx, c, r.Progress, qemuimg.Copy{
+			From:  qemuimg.Image{Name: c.nameOn(files), Format: storage.Qcow2},
+			To:    qemuimg.Image{Name: qemuimg.JSONName(to), Format: format},
+			Empty: format == storage.Qcow2,
+		}.Convert())
+	})
 }
 
 // Spec describes an empty qcow2 image for the content of the chain.

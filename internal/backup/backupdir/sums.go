@@ -68,10 +68,7 @@ func (r Repo) eachSums(ctx context.Context, l Link, size int64, visit func(image
 	const perVisit = 1 << 17
 	var stored io.ReaderAt = strings.NewReader("")
 	if l.Blocks != "" {
-		f, err := r.stat(ctx, sumsName(l.ID, l.Target, l.Checksum))
-		if err == nil {
-			err = r.verifyFile(ctx, f, Checksum{SHA256: l.Blocks})
-		}
+		f, err := r.verifiedSums(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -96,6 +93,16 @@ func (r Repo) eachSums(ctx context.Context, l Link, size int64, visit func(image
 		}
 		return nil
 	})
+}
+
+// verifiedSums returns the file with the sums of an image.
+func (r Repo) verifiedSums(ctx context.Context, l Link) (hostfile.File, error) {
+	name := sumsName(l.ID, l.Target, l.Checksum)
+	f, err := r.stat(ctx, name)
+	if err != nil {
+		return f, err
+	}
+	return f, r.mark(ctx, name, r.verifyFile(ctx, f, Checksum{SHA256: l.Blocks}))
 }
 
 // editSums is eachSums, and stores the edited sums for the backup id.

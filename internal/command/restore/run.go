@@ -37,7 +37,7 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 			restore.Add(d.Target, d.Format, v)
 		}
 	}
-	return job.Steps("verifying the backup", restore.Step()), nil
+	return job.Steps("reading the backup", restore.Step()), nil
 }
 
 // lockGuest excludes starts and snapshot commands on all hosts.

@@ -103,7 +103,7 @@ func (s *pruneBackups) run(ctx context.Context, h Host) error {
 	return json.NewEncoder(h.Stdout).Encode(result)
 }
 
-// RestoreBackup is a step that verifies a backup and copies its disks to empty images on volumes.
+// RestoreBackup is a step that copies the disks of a backup to empty images on volumes, and verifies what it reads.
 type RestoreBackup struct {
 	Dir   string         `json:"dir"`
 	ID    string         `json:"id"`
@@ -138,23 +138,15 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 			return err
 		}
 	}
-	var chains []backupdir.Chain
-	level := backupdir.Contents
-	if s.Unverified {
-		level = backupdir.Structure
-	}
 	for _, d := range s.Disks {
-		b, err := r.Checker(level).OpenDisk(ctx, s.ID, d.Target)
+		b, err := r.Checker(backupdir.Structure).OpenDisk(ctx, s.ID, d.Target)
+		if err == nil {
+			err = h.Devices.Verify(d.Path, d.UUID)
+		}
+		if err == nil {
+			err = h.backupReader().CopyToDevice(ctx, backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Unverified: s.Unverified}, d.Path, d.Format)
+		}
 		if err != nil {
-			return err
-		}
-		chains = append(chains, b.Chain(d.Target))
-	}
-	for i, d := range s.Disks {
-		if err := h.Devices.Verify(d.Path, d.UUID); err != nil {
-			return err
-		}
-		if err := h.backupReader().CopyToDevice(ctx, chains[i], d.Path, d.Format); err != nil {
 			return err
 		}
 	}

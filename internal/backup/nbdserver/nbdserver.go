@@ -1,0 +1,147 @@
+// Package nbdserver exports files to QEMU, read-only and over a private Unix socket. QEMU thus interprets an image whose
+// bytes this process fetches and verifies. See doc/proto.md of the NBD project for the protocol.
+package nbdserver
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	optionGo                              = 7
+	replyAck, replyInfo, replyUnsupported = 1, 3, 1<<31 + 1
+	commandRead                           = 0
+	optionReplyMagic, replyMagic          = 0x3e889045565a9, 0x67446698
+	maxOption, maxRequest                 = 4 << 10, 32 << 20
+	// parallel is the number of requests that QEMU sends at once.
+	parallel = 16
+	sector   = 512
+)
+
+var be = binary.BigEndian
+
+// File is an export. Its name is its index.
+type File interface {
+	Size() int64
+	// Read calls use with exactly length bytes, which are zeros beyond the end of the file.
+	Read(offset int64, length int, use func([]byte)) error
+}
+
+// Serve exports files until use returns. If a file cannot be read, its error is the result, because QEMU sees only EIO.
+func Serve(ctx context.Context, files []File, use func(socket string) error) error {
+	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "nbd"))
+	if err != nil {
+		return err
+	}
+	s := server{files: files}
+	var clients sync.WaitGroup
+	clients.Go(func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			clients.Go(func() { s.serve(conn) })
+		}
+	})
+	err = use(listener.Addr().String())
+	_ = listener.Close() // it was open
+	if clients.Wait(); s.failed != nil && ctx.Err() == nil {
+		return s.failed
+	}
+	return err
+}
+
+type server struct {
+	files  []File
+	once   sync.Once
+	failed error
+}
+
+// serve ends when the client disconnects, or sends anything but a read request.
+func (s *server) serve(conn net.Conn) {
+	defer conn.Close()
+	_ = conn.(*net.UnixConn).SetWriteBuffer(4 << 20) // it only saves context switches
+	in := bufio.NewReader(conn)
+	file := s.negotiate(in, conn)
+	var requests errgroup.Group
+	var writing sync.Mutex
+	requests.SetLimit(parallel)
+	for file != nil {
+		var q struct {
+			Magic          uint32
+			Flags, Command uint16
+			Cookie         uint64
+			Offset         int64
+			Length         uint32
+		}
+		if binary.Read(in, be, &q) != nil || q.Command != commandRead || q.Length > maxRequest || q.Offset < 0 {
+			break
+		}
+		requests.Go(func() error {
+			err := file.Read(q.Offset, int(q.Length), func(data []byte) {
+				writing.Lock()
+				defer writing.Unlock()
+				header := be.AppendUint64(be.AppendUint32(be.AppendUint32(nil, replyMagic), 0), q.Cookie)
+				_, _ = (&net.Buffers{header, data}).WriteTo(conn) // the client reports a broken connection
+			})
+			if err != nil {
+				s.once.Do(func() { s.failed = err })
+				_ = conn.Close() // that fails all requests of the client
+			}
+			return nil
+		})
+	}
+	_ = requests.Wait() // they return no error
+}
+
+// negotiate returns the file that the client selects, or nil.
+func (s *server) negotiate(in io.Reader, out io.Writer) File {
+	const fixedNewstyle, readOnly = 1, 3
+	var clientFlags uint32
+	_, err := out.Write(be.AppendUint16([]byte("NBDMAGICIHAVEOPT"), fixedNewstyle))
+	for err = errors.Join(err, binary.Read(in, be, &clientFlags)); err == nil; {
+		var option struct {
+			Magic        uint64
+			Type, Length uint32
+		}
+		if binary.Read(in, be, &option) != nil || option.Length > maxOption {
+			return nil
+		}
+		reply := func(kind uint32, data []byte) {
+			header := be.AppendUint32(be.AppendUint32(be.AppendUint64(nil, optionReplyMagic), option.Type), kind)
+			_, err = out.Write(append(be.AppendUint32(header, uint32(len(data))), data...)) //nolint:gosec // a few bytes
+		}
+		data := make([]byte, option.Length)
+		if _, err := io.ReadFull(in, data); err != nil {
+			return nil
+		}
+		if option.Type != optionGo {
+			reply(replyUnsupported, nil)
+			continue
+		}
+		if len(data) < 4 || int(be.Uint32(data)) > len(data)-4 {
+			return nil
+		}
+		i, invalid := strconv.Atoi(string(data[4:][:be.Uint32(data)]))
+		if invalid != nil || i < 0 || i >= len(s.files) {
+			return nil
+		}
+		size := (s.files[i].Size() + sector - 1) / sector * sector
+		reply(replyInfo, be.AppendUint16(be.AppendUint64([]byte{0, 0}, uint64(size)), readOnly)) //nolint:gosec // never negative
+		reply(replyAck, nil)
+		return s.files[i]
+	}
+	return nil
+}
