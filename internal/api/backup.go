@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Command types for backup directories.
 const (
@@ -53,6 +56,49 @@ type Backup struct {
 	Policy  string       `json:"policy,omitempty"`  // that created it
 	// Excluded lists the targets of the disks that were left out on request.
 	Excluded []string `json:"excluded,omitempty"`
+	// Omitted lists all disks of the guest that it lacks, including those.
+	Omitted  []OmittedDisk `json:"omitted,omitempty"`
+	Running  bool          `json:"running,omitempty"` // the guest was running
+	Verified time.Time     `json:"verified,omitzero"` // when backup.verify last found it intact
+	Test     *BackupTest   `json:"test,omitempty"`    // the result of its last backup.test
+}
+
+// Reasons of an OmittedDisk.
+const (
+	OmittedExcluded  = "excluded"
+	OmittedShareable = "shareable"
+	OmittedReadOnly  = "read-only"
+	OmittedLUN       = "passthrough LUN"
+)
+
+// OmittedDisk is a disk of a guest that a backup does not contain.
+type OmittedDisk struct {
+	Target string `json:"target"`
+	Reason string `json:"reason"` // one of "excluded", "shareable", "read-only", "passthrough LUN"
+}
+
+func (d OmittedDisk) String() string { return d.Target + " (" + d.Reason + ")" }
+
+// ListOmitted describes disks in one line.
+func ListOmitted(disks []OmittedDisk) string {
+	var all []string
+	for _, d := range disks {
+		all = append(all, d.String())
+	}
+	return strings.Join(all, ", ")
+}
+
+// Results of a BackupTest.
+const (
+	TestBooted      = "booted"
+	TestUnconfirmed = "unconfirmed"
+	TestFailed      = "failed"
+)
+
+// BackupTest is what a backup.test has found.
+type BackupTest struct {
+	Time   time.Time `json:"time"`
+	Result string    `json:"result"` // one of "booted", "unconfirmed", "failed"
 }
 
 // BackupDisk is the image of one disk in a backup.

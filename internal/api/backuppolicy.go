@@ -103,6 +103,8 @@ type BackupStatus struct {
 	NextRun      time.Time `json:"next_run,omitzero"`  // in the past while a backup is waiting or running
 	Problem      string    `json:"problem,omitempty"`  // why the state is "failed" or "overdue"
 	Excluded     []string  `json:"excluded,omitempty"` // targets of the disks that are left out
+	// Omitted lists the other disks that the last backup lacks, such as shareable ones.
+	Omitted []OmittedDisk `json:"omitted,omitempty"`
 	// LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
 	LastTested time.Time `json:"last_tested,omitzero"`
 	LastBooted time.Time `json:"last_booted,omitzero"`

@@ -35,6 +35,7 @@ type GuestSetArgs struct {
 	TuneDisks      bool     `json:"tune_disks,omitempty"`      // add the disk settings of a new guest
 	Protect        *bool    `json:"protect,omitempty"`         // refuse the deletion of the guest and its volumes
 	PanicDevice    *bool    `json:"panic_device,omitempty"`    // let the guest report a crash of its operating system
+	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
 }
 
 // GuestSetResult is the result of guest.set.
@@ -55,6 +56,7 @@ type GuestSettings struct {
 	CDDrives    []string         `json:"cd_drives,omitempty"` // targets
 	Protected   bool             `json:"protected"`
 	PanicDevice bool             `json:"panic_device,omitempty"`
+	NoFreeze    bool             `json:"no_freeze,omitempty"` // backups and snapshots do not freeze its file systems
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
 }

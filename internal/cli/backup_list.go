@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -17,7 +18,8 @@ func (p *program) backupListCommand() *cli.Command {
 		args:    "[GUEST]",
 		needs:   "--dir DIR",
 		summary: "List the backups in a directory",
-		text:    "Lists backups, oldest first. NOTE shows known damage, or why a backup is full. To find other damage, run `virtlvm backup verify`.",
+		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
+			"damage, why a backup is full, and the disks that it lacks.",
 		example: "virtlvm backup list vm1 --dir /srv/backup",
 		flags:   []cli.Flag{backupDirFlag()},
 		prepare: prepareBackupDir("dir"),
@@ -56,7 +58,7 @@ func (p *program) fetchBackups(c *cli.Context, args api.BackupListArgs) (list ap
 }
 
 func (p *program) backups(list api.BackupList) error {
-	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|NOTE", collect(list.Backups, func(b api.Backup) []string {
+	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|VERIFIED|BOOT TEST|NOTE", collect(list.Backups, func(b api.Backup) []string {
 		var note string
 		if b.Problem != "" {
 			note = "unusable: " + b.Problem
@@ -66,9 +68,10 @@ func (p *program) backups(list api.BackupList) error {
 				note = d.Target + ": " + d.Reason
 			}
 		}
-		if len(b.Excluded) > 0 {
-			note = strings.TrimSpace(note + " (without " + strings.Join(b.Excluded, ", ") + ")")
+		if len(b.Omitted) > 0 {
+			note = strings.TrimPrefix(note+"; without "+api.ListOmitted(b.Omitted), "; ")
 		}
-		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, api.FormatSize(b.Size), note}
+		test := cmp.Or(b.Test, &api.BackupTest{}).Result
+		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, api.FormatSize(b.Size), backupTime(b.Verified), test, note}
 	}))
 }

@@ -35,6 +35,7 @@ func (p *program) guestSetCommand() *cli.Command {
 			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
 			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
+			boolFlag("freeze", "Let backups and snapshots freeze the file systems, as they do by default; =false turns that off"),
 			boolFlag("protect", "Refuse to delete the guest, and to delete, erase or shrink its volumes"),
 			boolFlag("unprotect", "Turn that protection off"),
 		),
@@ -54,6 +55,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			}
 			if c.IsSet("panic-device") {
 				a.PanicDevice = new(c.Bool("panic-device"))
+			}
+			if c.IsSet("freeze") {
+				a.Freeze = new(c.Bool("freeze"))
 			}
 			if c.IsSet("description") {
 				a.Description = new(c.String("description"))
@@ -103,6 +107,9 @@ func (p *program) settings(s api.GuestSettings) {
 	}
 	if s.Protected {
 		p.field("protected", "against deletion")
+	}
+	if s.NoFreeze {
+		p.field("freezing", "off")
 	}
 	for _, change := range s.Pending {
 		p.field("pending", cell(change))

@@ -43,11 +43,51 @@ type Manifest struct {
 	// Registered and HA are the guest's settings in the cluster. Registered is nil in the backups of earlier releases.
 	Registered *bool       `json:"registered,omitempty"`
 	HA         *api.HAArgs `json:"ha,omitempty"`
+	// Omitted, Settings and Cluster are absent before release 0.3.0. An earlier release drops them when it merges the backup.
+	Omitted  []api.OmittedDisk `json:"omitted,omitempty"`
+	Settings Settings          `json:"settings,omitzero"`
+	Cluster  Cluster           `json:"cluster,omitzero"`
 	// SHA256 is the checksum of the manifest's file with this value empty.
 	SHA256 string `json:"manifest_sha256"`
 
 	// retired is set once a merge may have written to its images. They then serve only as backing images.
 	retired bool
+}
+
+// Settings are those of a guest that are neither in its definition nor in its registration.
+type Settings struct {
+	Protected bool `json:"protected,omitempty"` // against deletion
+	NoFreeze  bool `json:"no_freeze,omitempty"`
+	// Excluded describes the volumes that backup.exclude leaves out.
+	Excluded []ExcludedDisk `json:"excluded,omitempty"`
+}
+
+// ExcludedDisk is enough to give a guest an empty disk in place of an excluded one.
+type ExcludedDisk struct {
+	Target      string `json:"target"`
+	Bus         string `json:"bus,omitempty"`
+	VG          string `json:"vg"`
+	VirtualSize int64  `json:"virtual_size"`
+	Thin        bool   `json:"thin,omitempty"`
+}
+
+// Cluster describes the cluster at the time of a backup.
+type Cluster struct {
+	// Guests has the UUIDs of all guests on the Hosts, which are those that answered.
+	Hosts    []string           `json:"hosts,omitempty"`
+	Guests   []string           `json:"guests,omitempty"`
+	Policies []api.BackupPolicy `json:"policies,omitempty"`
+}
+
+// Lacks lists the disks that a backup does not contain.
+func (m Manifest) Lacks() []api.OmittedDisk {
+	all := slices.Clone(m.Omitted)
+	for _, target := range m.Excluded {
+		if d := (api.OmittedDisk{Target: target, Reason: api.OmittedExcluded}); !slices.Contains(all, d) {
+			all = append(all, d)
+		}
+	}
+	return all
 }
 
 // Checksum identifies the content of a file.

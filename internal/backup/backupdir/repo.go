@@ -3,7 +3,6 @@
 package backupdir
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -164,6 +163,7 @@ func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state g
 // View describes a backup for the API.
 func (r Repo) View(m Manifest) api.Backup {
 	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull, Policy: m.Policy, Excluded: m.Excluded}
+	b.Omitted, b.Running = m.Lacks(), m.Running
 	for _, d := range m.Disks {
 		if b.Size += d.Size; d.Parent != "" {
 			b.Type = api.BackupIncremental
@@ -177,15 +177,6 @@ func (r Repo) View(m Manifest) api.Backup {
 		b.Problem = "it contains no disk"
 	}
 	return b
-}
-
-// SaveScreenshot stores the screen of a backup's test, and returns its path.
-func (r Repo) SaveScreenshot(ctx context.Context, id string, picture []byte) (string, error) {
-	name := id + ".screenshot.png"
-	if bytes.HasPrefix(picture, []byte("P6")) {
-		name = id + ".screenshot.ppm"
-	}
-	return r.path(name), r.replace(ctx, name, picture)
 }
 
 // lock waits for the directory's lock. Only Prune takes it exclusively.

@@ -150,7 +150,7 @@ func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed
 		if runs.Verify.Error = damage; damage == "" && runs.flawIsDamage() {
 			runs.setFlaw("")
 		}
-		if slices.ContainsFunc(deleted, func(id string) bool { return strings.Contains(runs.Test.Error, id) }) {
+		if runs.failedTestOf(deleted) {
 			runs.Test.Error = ""
 		}
 		if d.Policies[name].Dir == dir && runs != before {
@@ -158,6 +158,38 @@ func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed
 		}
 	}
 	return changed
+}
+
+// failedTestOf reports whether the last test has failed for one of the given backups.
+func (r Runs) failedTestOf(ids []string) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return strings.Contains(r.Test.Error, id) })
+}
+
+// Test is the result of a backup's boot.
+type Test struct {
+	api.BackupTest
+	Guest, UUID, Host, Dir string
+	Failure                string
+	// Later lists the later backups in the directory, whose failures remain.
+	Later []string
+}
+
+// SetTest records the result of a test.
+func (d Document) SetTest(t Test) {
+	g := d.Guests[t.UUID]
+	if g.Name, g.Host = cmp.Or(g.Name, t.Guest), cmp.Or(g.Host, t.Host); t.Result != api.TestFailed {
+		g.Tested = t.Time
+	}
+	if t.Result == api.TestBooted {
+		g.Booted = t.Time
+	}
+	for name, runs := range g.Runs {
+		if d.Policies[name].Dir == t.Dir && !runs.failedTestOf(t.Later) {
+			runs.Test.Error = t.Failure
+			g.Runs[name] = runs
+		}
+	}
+	d.Put(t.UUID, g)
 }
 
 // Status describes a guest regardless of any policy.

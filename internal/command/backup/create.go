@@ -35,10 +35,9 @@ type createPlan struct {
 	ID      string           `json:"id"`   // of the backup
 	Path    string           `json:"path"` // of the guest's subdirectory
 	Running bool             `json:"running,omitempty"`
-	Push    bool             `json:"push,omitempty"` // as in diskbackup.Request
-	Agent   bool             `json:"agent,omitempty"`
+	Push    bool             `json:"push,omitempty"`  // as in diskbackup.Request
+	Agent   bool             `json:"agent,omitempty"` // is to freeze the guest
 	Volumes []model.VolumeID `json:"volumes,omitempty"`
-	Skipped []string         `json:"skipped,omitempty"`
 }
 
 func (k backupCreate) repo(p createPlan) backupdir.Repo {
@@ -66,8 +65,8 @@ func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path, Skipped: src.skipped}
-	p.Running, p.Push, p.Agent = src.running, src.push, src.agent
+	p := createPlan{BackupCreateArgs: a, UUID: src.UUID, Path: repo.Path}
+	p.Running, p.Push, p.Agent = src.running, src.push, src.agent && !deps.NoFreeze(ctx, k.Deps, src.UUID)
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
 	if p.ID, err = repo.Next(ctx, k.Now()); err != nil {
 		return command.Plan{}, deps.Refusal(err)
@@ -115,6 +114,11 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	if len(src.disks) == 0 {
 		api.Warn(ctx, api.WarnProtection, "", "the backup contains no disk, only the definition and state of guest %s", a.Guest)
 	}
+	for _, d := range src.omitted {
+		if d.Reason == api.OmittedShareable {
+			api.Warn(ctx, api.WarnProtection, "", "the backup lacks the shareable disk %s, which other hosts can write; back it up from within a guest", d.Target)
+		}
+	}
 	for _, target := range a.ExcludeDisks {
 		if err == nil && !slices.Contains(src.excluded, target) {
 			err = deps.NoDisk(a.Guest, target)
@@ -159,18 +163,10 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	r := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Push: p.Push,
 		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
-		Manifest: backupdir.Manifest{ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: c.Key, Created: k.Now().UTC(), Running: p.Running, Excluded: src.excluded},
-	}
-	if p.Scheduled != nil {
-		r.Manifest.Policy, r.Manifest.Due = p.Scheduled.Policy, p.Scheduled.Due
-	}
-	e, registered := k.Registry.Lookup(p.UUID)
-	r.Manifest.Agent, r.Manifest.Registered = src.agent, &registered
-	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
-		r.Manifest.HA = &api.HAArgs{Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay}
+		Manifest: k.newManifest(ctx, c.Key, p, src),
 	}
 	for _, d := range src.disks {
-		r.Manifest.Disks, r.Chains[d.Target] = append(r.Manifest.Disks, d.Disk), d.chain
+		r.Chains[d.Target] = d.chain
 	}
 	definition, err := k.definition(ctx, src)
 	if err != nil {

@@ -111,13 +111,15 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	switch {
 	case m.Frozen:
 		parts = append(parts, "the file systems were frozen")
+	case m.Running && m.Settings.NoFreeze:
+		parts = append(parts, "freezing is turned off, so the backup is crash-consistent")
 	case p.Agent:
 		parts = append(parts, "the guest agent could not freeze the file systems, so the backup is crash-consistent")
 	case m.Running:
 		parts = append(parts, "the guest agent is unavailable, so the backup is crash-consistent")
 	}
-	if len(p.Skipped) > 0 {
-		parts = append(parts, "not included: "+strings.Join(p.Skipped, ", "))
+	if len(b.Omitted) > 0 {
+		parts = append(parts, "not included: "+api.ListOmitted(b.Omitted))
 	}
 	return deps.WithResult(deps.Done("%s%s", strings.Join(parts, "; "), note), b)
 }

@@ -46,6 +46,8 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 	switch {
 	case wasFrozen(k.Jobs, key):
 		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
+	case p.NoFreeze:
+		return fmt.Sprintf("taken while guest %s was running; freezing is turned off, so the snapshot is crash-consistent", p.Guest)
 	case p.Agent:
 		return fmt.Sprintf("taken while guest %s was running; the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
 	}

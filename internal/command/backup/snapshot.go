@@ -42,7 +42,9 @@ type snapshotPlan struct {
 	Guest  string `json:"guest,omitempty"`
 	UUID   string `json:"uuid,omitempty"`
 	Target string `json:"target,omitempty"` // "vda"
-	Agent  bool   `json:"agent,omitempty"`  // its agent is connected
+	Agent  bool   `json:"agent,omitempty"`  // its agent is connected, and is to freeze it
+	// NoFreeze is set instead of Agent if freezing is turned off for the guest.
+	NoFreeze bool `json:"no_freeze,omitempty"`
 	// Tags describe the image on the snapshot.
 	Tags []string `json:"tags,omitempty"`
 	// Note says what the snapshot lacks or depends on.
@@ -164,6 +166,9 @@ func (k volumeSnapshot) planGuest(ctx context.Context, p *snapshotPlan, src mode
 		return deps.BadRequest("libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest %s", g.Name)
 	}
 	p.Guest, p.UUID, p.SharedWith, p.Agent = g.Name, g.UUID, g.UUID, domain.HasAgent(g.XML)
+	if p.NoFreeze = p.Agent && deps.NoFreeze(ctx, k.Deps, g.UUID); p.NoFreeze {
+		p.Agent = false
+	}
 	content, err := k.runningSource(ctx, p, src)
 	if h := content.Image.Header; h.Snapshots+h.Bitmaps > 0 {
 		p.Note = "; it contains the current data only: internal snapshots and dirty bitmaps remain in " + src.Name()

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -24,7 +23,7 @@ type source struct {
 	push           bool   // its QEMU cannot export the disks safely
 	privateDir     string // of its QEMU
 	disks          []sourceDisk
-	skipped        []string // the other disks, each with the reason
+	omitted        []api.OmittedDisk
 	excluded       []string // targets of those that were left out on request
 }
 
@@ -65,7 +64,7 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 	}
 	for _, drive := range s.Drives {
 		if slices.Contains(exclude, drive.Target) {
-			s.excluded, s.skipped = append(s.excluded, drive.Target), append(s.skipped, drive.Target+" (excluded)")
+			s.excluded, s.omitted = append(s.excluded, drive.Target), append(s.omitted, api.OmittedDisk{Target: drive.Target, Reason: api.OmittedExcluded})
 		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
 			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
 		}
@@ -75,9 +74,11 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		switch {
 		case slices.Contains(s.excluded, from.Target), from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
 		case from.Device == "lun":
-			s.skipped = append(s.skipped, from.Target+" (passthrough LUN)")
+			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedLUN})
+		case from.Role == model.RoleShareable:
+			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedShareable})
 		case from.Role != model.RoleWritable:
-			s.skipped = append(s.skipped, fmt.Sprintf("%s (%s)", from.Target, from.Role))
+			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedReadOnly})
 		default:
 			d, err := k.readDisk(ctx, s, from)
 			if err != nil {

@@ -65,3 +65,9 @@ func (d Deps) Protected(ctx context.Context, uuid string) (bool, error) {
 	}
 	return r.Protected(), err
 }
+
+// NoFreeze reports whether freezing is turned off for a guest. An unreadable record must not prevent a backup.
+func NoFreeze(ctx context.Context, d Deps, uuid string) bool {
+	r, _ := d.Records().Read(ctx, uuid, "")
+	return r.NoFreeze()
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -14,8 +15,11 @@ import (
 
 // runNext runs the commands that follow a success, and adds their results to its verdict.
 func (k sequence[A, P]) runNext(ctx context.Context, c command.Command, v command.Verdict, p Product) (command.Verdict, error) {
+	earlier := map[string]int{}
 	for i, req := range slices.Concat(p.Optional, p.Next) {
-		switch child, err := k.Commands().Children(c).Follow(ctx, c, "command "+c.Key+" "+req.Kind, req); {
+		key := "command " + c.Key + " " + req.Kind + strings.Repeat(" again", earlier[req.Kind])
+		earlier[req.Kind]++
+		switch child, err := k.Commands().Children(c).Follow(ctx, c, key, req); {
 		case ctx.Err() != nil:
 			return command.Verdict{}, ctx.Err()
 		case child.Status == command.ChildRunning:

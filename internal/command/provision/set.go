@@ -29,6 +29,7 @@ type setPlan struct {
 	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
 	Live    *derive.Edit `json:"live,omitempty"`
 	Protect *bool        `json:"protect,omitempty"`
+	Freeze  *bool        `json:"freeze,omitempty"`
 	VG      string       `json:"vg,omitempty"` // for a new record
 	Changes []string     `json:"changes,omitempty"`
 }
@@ -75,17 +76,29 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) erro
 	if err != nil {
 		return err
 	}
-	if k.applyLive(ctx, p); p.Protect == nil || ctx.Err() != nil {
+	if k.applyLive(ctx, p); p.Protect == nil && p.Freeze == nil || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	wr, err := k.Records().Open(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Guest, p.VG)
 	if err != nil {
 		return err
 	}
-	if !*p.Protect {
-		api.Warn(ctx, api.WarnProtection, "", "guest %s and its volumes can now be deleted", p.Guest)
+	protection, err := record.Protections.Read(wr.Record)
+	if p.Protect != nil {
+		if protection.Delete, err = *p.Protect, nil; !*p.Protect {
+			api.Warn(ctx, api.WarnProtection, "", "guest %s and its volumes can now be deleted", p.Guest)
+		}
 	}
-	return record.Protections.Save(ctx, wr, &record.Protection{Version: record.Protections.Version, Delete: *p.Protect})
+	if err == nil && p.Freeze != nil {
+		if !*p.Freeze {
+			api.Warn(ctx, api.WarnProtection, "", "backups and snapshots of guest %s are now only crash-consistent while it runs", p.Guest)
+		}
+		err = record.Freezings.Put(wr, &record.Freezing{Version: record.Freezings.Version, Off: !*p.Freeze})
+	}
+	if err != nil {
+		return err
+	}
+	return record.Protections.Save(ctx, wr, protection)
 }
 
 // applyLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to p.Changes.

@@ -23,6 +23,9 @@ func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error)
 	if err != nil {
 		return "", err
 	}
+	if a.Freeze != nil {
+		return host, k.Require(ctx, api.FeatureOffsite, host)
+	}
 	if a.PanicDevice != nil {
 		return host, k.Require(ctx, api.FeatureFailover, host)
 	}
@@ -38,11 +41,16 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 		return out, err
 	}
 	p := setPlan{Guest: g.Name, UUID: g.UUID}
-	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect}) {
+	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze}) {
 		err = k.planEdit(ctx, &p, g, a)
 	}
 	if err == nil && a.Protect != nil {
 		err = k.planProtection(ctx, &p, g, *a.Protect)
+	}
+	if err == nil && a.Freeze != nil && *a.Freeze == deps.NoFreeze(ctx, k.Deps, p.UUID) {
+		p.Freeze = a.Freeze
+		err = k.planRecorded(ctx, &p, g, "freezing of file systems", *a.Freeze)
+		k.warnIgnored(ctx, !*a.Freeze, api.FeatureOffsite, "that setting")
 	}
 	if err != nil {
 		return out, api.Errorf(api.KindOf(err), "cannot change guest %s: %v", a.Guest, err)
@@ -201,17 +209,28 @@ func (k guestSet) planProtection(ctx context.Context, p *setPlan, g lookup.Guest
 	if now, err := k.Protected(ctx, p.UUID); err != nil || now == wanted {
 		return err
 	}
+	p.Protect = &wanted
+	k.warnIgnored(ctx, wanted, api.FeatureSettings, "delete protection")
+	return k.planRecorded(ctx, p, g, "delete protection", wanted)
+}
+
+// planRecorded plans the change of a setting in the guest's record.
+func (k guestSet) planRecorded(ctx context.Context, p *setPlan, g lookup.Guest, setting string, on bool) (err error) {
 	var images []string
 	for _, d := range g.Disks {
 		images = append(images, d.Top())
 	}
+	p.Changes = append(p.Changes, setting+": "+map[bool]string{true: "on", false: "off"}[on])
+	p.VG, err = k.RecordVG(ctx, images)
+	return err
+}
+
+// warnIgnored names the hosts that lack a feature which a setting needs.
+func (k guestSet) warnIgnored(ctx context.Context, needed bool, feature, setting string) {
 	live, _, _ := k.Engine.Membership(ctx)
 	for _, host := range live {
-		if wanted && api.Outdated(k.Require(ctx, api.FeatureSettings, host)) {
-			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores delete protection; upgrade it", host)
+		if needed && api.Outdated(k.Require(ctx, feature, host)) {
+			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores %s; upgrade it", host, setting)
 		}
 	}
-	vg, err := k.RecordVG(ctx, images)
-	p.Protect, p.VG, p.Changes = &wanted, vg, append(p.Changes, "delete protection: "+map[bool]string{true: "on", false: "off"}[wanted])
-	return err
 }

@@ -26,6 +26,7 @@ func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSet
 			s, err = callSettings.Do(ctx, d.Peers, g.Host, q)
 		}
 		if err == nil {
+			s.NoFreeze = deps.NoFreeze(ctx, d, g.UUID)
 			s.Protected, err = d.Protected(ctx, g.UUID)
 		}
 		return s, err

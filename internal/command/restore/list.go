@@ -52,6 +52,7 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 		view := api.Backup{ID: id, Guest: filepath.Base(r.Path)}
 		if b.ID != "" {
 			view = r.View(b.Manifest)
+			view.Verified, view.Test = r.Verified(ctx, id), r.Test(ctx, id)
 		}
 		if err != nil {
 			if view.Problem = err.Error(); api.KindOf(err) == api.KindUnknown {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/google/uuid"
 
@@ -51,11 +52,9 @@ type plan struct {
 	Network string `json:"network,omitempty"`
 	// Port, if set, adapts the definition to the executor.
 	Port *derive.Port `json:"port,omitempty"`
-	// Register and HA restore the settings of a deleted guest.
-	Register     bool        `json:"register,omitempty"`
-	HA           *api.HAArgs `json:"ha,omitempty"`
-	Bandwidth    int64       `json:"bandwidth,omitempty"`
-	AllowDamaged bool        `json:"allow_damaged,omitempty"`
+	Settings
+	Bandwidth    int64 `json:"bandwidth,omitempty"`
+	AllowDamaged bool  `json:"allow_damaged,omitempty"`
 	// Test selects the definition for backup.test.
 	Test bool `json:"test,omitempty"`
 }
@@ -93,6 +92,9 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if a.AllowDamaged {
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
+	if test := r.Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
+		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
+	}
 	out := command.Plan{Once: true, Backend: true}
 	if p.Only != "" {
 		p.Disks, err = k.planDisks(ctx, a, p, b)
@@ -102,8 +104,13 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
-	for _, target := range p.Excluded {
-		out.Notes = append(out.Notes, "disk "+target+" is not in the backup")
+	for _, d := range b.Lacks() {
+		if p.Only == "" {
+			out.Notes = append(out.Notes, fmt.Sprintf("disk %s is not in the backup", d))
+		}
+		if p.Only == "" && d.Reason == api.OmittedShareable {
+			api.Warn(ctx, api.WarnOther, "", "the content of disk %s is not restored", d)
+		}
 	}
 	for _, t := range p.Dropped {
 		out.Notes = append(out.Notes, droppedNote(t))
@@ -132,30 +139,19 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	if err := k.planReferences(ctx, a, p, b); err != nil {
 		return nil, err
 	}
-	k.planRegistration(ctx, p, b)
+	if dom, _ := k.defined(*p); !p.New && dom == nil && len(p.Elsewhere) == 0 && !k.Registered(p.UUID) {
+		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
+	}
 	g, err := k.readGuest(ctx, *p)
 	if err != nil {
 		return nil, err
 	}
 	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
 	p.Bases, p.Dropped = k.oldBases(ctx, *p), k.droppedVolumes(ctx, *p, g.dom)
-	if !p.Start && !p.Register { // that would exclude the sub-commands; the locks of its volumes and record remain
+	if !p.Start && p.Settings == (Settings{}) { // that would exclude the sub-commands; the locks of its volumes and record remain
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
 	}
 	return append(append(targets, deps.GuestTarget("name "+p.Name, p.Name)), p.Old...), err
-}
-
-// planRegistration gives a deleted guest its settings back.
-func (k restorer) planRegistration(ctx context.Context, p *plan, b backupdir.Backup) {
-	switch dom, _ := k.defined(*p); {
-	case p.New, dom != nil, len(p.Elsewhere) > 0, k.Registered(p.UUID):
-	case b.Registered == nil:
-		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether the guest was registered or restarted automatically; see 'virtlvm guest register' and 'virtlvm ha enable'", b.ID)
-	default:
-		if p.Register, p.HA = *b.Registered, b.HA; p.HA != nil {
-			p.HA.Guest = p.Name
-		}
-	}
 }
 
 // selectBackup also returns the name that the backup's guest has now, or had at its latest backup.

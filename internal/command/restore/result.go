@@ -30,12 +30,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	if !p.New && p.Only == "" {
 		out.Guest = p.UUID
 	}
-	if p.Register {
-		out.Optional = append(out.Optional, command.NewRequest(api.KindGuestRegister, "", api.RegisterArgs{Guest: p.Name}))
-	}
-	if p.HA != nil {
-		out.Optional = append(out.Optional, command.NewRequest(api.KindHAEnable, "", p.HA))
-	}
+	out.Optional = p.Requests(p.Name)
 	if p.Start {
 		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)
 		out.Next = append(out.Next, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: p.Name, On: c.Executor}))

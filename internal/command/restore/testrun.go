@@ -1,12 +1,12 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -97,24 +97,27 @@ func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s com
 	default:
 		v = deps.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", subject, p.Timeout, screen)
 	}
-	updateStatus(ctx, k.Deps, c, func(d policy.Document) { k.record(d, p, v, seen.Agent) })
+	k.record(ctx, c, p, v, seen.Agent)
 	return deps.WithResult(v, api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot})
 }
 
-func (k tester) record(d policy.Document, p testPlan, v command.Verdict, confirmed bool) {
-	g, failure := d.Guests[p.Original.UUID], v.Reason
-	if g.Name, g.Host = cmp.Or(g.Name, p.Original.Guest), cmp.Or(g.Host, k.Host); v.Outcome == command.Done {
-		g.Tested, failure = k.Now().UTC(), ""
+// record stores a result with its backup. The guest's status shows that of its latest tested backup.
+func (k tester) record(ctx context.Context, c command.Command, p testPlan, v command.Verdict, confirmed bool) {
+	r, result, failure := restorer(k).repo(p.plan), api.BackupTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}, ""
+	if v.Outcome != command.Done {
+		result.Result, failure = api.TestFailed, v.Reason
+	} else if confirmed {
+		result.Result = api.TestBooted
 	}
-	if confirmed {
-		g.Booted = g.Tested
+	if err := r.SetTest(ctx, p.Backup, result); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup list' does not show the result: %v", err)
 	}
-	for name, runs := range g.Runs {
-		if runs.Test.Error = failure; d.Policies[name].Dir == filepath.Dir(p.Dir) {
-			g.Runs[name] = runs
-		}
+	ids, _ := r.IDs(ctx) // the test has just read the directory
+	later := slices.DeleteFunc(ids, func(id string) bool { return id <= p.Backup })
+	if !slices.ContainsFunc(later, func(id string) bool { return r.Test(ctx, id) != nil }) {
+		t := policy.Test{BackupTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir), Failure: failure, Later: later}
+		updateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetTest(t) })
 	}
-	d.Put(p.Original.UUID, g)
 }
 
 // cleanUp removes all that the transient guest has used, once libvirt has destroyed it.

@@ -79,7 +79,7 @@ func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateAr
 		if err != nil {
 			return nil, err
 		}
-		p.Thaw = g.State == deps.StateRunning && domain.HasAgent(g.XML)
+		p.Thaw = g.State == deps.StateRunning && domain.HasAgent(g.XML) && !deps.NoFreeze(ctx, k.Deps, s.UUID)
 	}
 	disks, definition, err := k.captureDisks(ctx, s)
 	if err != nil {

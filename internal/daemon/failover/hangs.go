@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -150,11 +150,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 // screenshot replaces the stored screen of a guest, and returns its path. A guest without a display has none.
 func (h *Hangs) screenshot(ctx context.Context, g running.Guest) string {
 	picture, err := h.Libvirt.Screenshot(ctx, g.UUID)
-	extension := ".png"
-	if bytes.HasPrefix(picture, []byte("P6")) {
-		extension = ".ppm"
-	}
-	path := filepath.Join(h.Deps().Dirs.State, "screenshots", filepath.Base(g.Name+extension))
+	path := filepath.Join(h.Deps().Dirs.State, "screenshots", filepath.Base(g.Name+backupdir.ScreenshotSuffix(picture)))
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}

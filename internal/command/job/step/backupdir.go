@@ -78,7 +78,14 @@ func (s *verifyBackups) verify(ctx context.Context, h Host, r backupdir.Repo) (n
 			return 0, err
 		}
 	}
-	return len(ids), r.Checker(backupdir.Contents).Verify(ctx, ids)
+	checker := r.Checker(backupdir.Contents)
+	err = checker.Verify(ctx, ids)
+	for i := 0; i < len(ids) && ctx.Err() == nil && api.KindOf(err) != api.KindUnknown; i++ {
+		if _, damage := checker.Open(ctx, ids[i]); damage == nil {
+			_ = r.SetVerified(ctx, ids[i], time.Now()) // the medium may be read-only
+		}
+	}
+	return len(ids), err
 }
 
 type pruneBackups struct {

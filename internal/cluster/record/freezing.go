@@ -1,0 +1,20 @@
+package record
+
+// Freezing says whether backups and snapshots may freeze the file systems of a guest.
+type Freezing struct {
+	Version int  `json:"version"`
+	Off     bool `json:"off"`
+}
+
+// Freezings is the section with a guest's Freezing.
+var Freezings = Section[Freezing]{
+	Name: "freezing", What: "freeze setting", Version: 1,
+	New:   func(Record) *Freezing { return &Freezing{Version: 1} },
+	Empty: func(f *Freezing) bool { return !f.Off },
+}
+
+// NoFreeze is false if the section cannot be read.
+func (r Record) NoFreeze() bool {
+	f, _ := Freezings.Read(r)
+	return f.Off
+}

@@ -1,0 +1,85 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// censusTimeout is how long a backup waits for the lists of guests of the other hosts.
+const censusTimeout = 5 * time.Second
+
+// newManifest describes the guest with its settings and its cluster. What cannot be read must not prevent a backup.
+func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan, src source) backupdir.Manifest {
+	m := backupdir.Manifest{
+		ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: key, Created: k.Now().UTC(),
+		Running: p.Running, Agent: src.agent, Excluded: src.excluded, Omitted: src.omitted,
+	}
+	if p.Scheduled != nil {
+		m.Policy, m.Due = p.Scheduled.Policy, p.Scheduled.Due
+	}
+	for _, d := range src.disks {
+		m.Disks = append(m.Disks, d.Disk)
+	}
+	e, registered := k.Registry.Lookup(p.UUID)
+	m.Registered = &registered
+	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
+		m.HA = &api.HAArgs{Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay}
+	}
+	stored, _ := k.Policies().ReadIfListed(ctx)
+	own, _ := k.Records().Read(ctx, p.UUID, "")
+	m.Settings = backupdir.Settings{Protected: own.Protected(), NoFreeze: own.NoFreeze(), Excluded: k.excludedVolumes(ctx, src, stored.Guests[p.UUID])}
+	m.Cluster = k.describeCluster(ctx, stored)
+	return m
+}
+
+// excludedVolumes describes the plain disks on managed volumes that backup.exclude leaves out.
+func (k backupCreate) excludedVolumes(ctx context.Context, src source, g policy.Guest) (all []backupdir.ExcludedDisk) {
+	excluded := k.ExcludedDisks(ctx, src.Domain, g)
+	for _, drive := range src.Drives {
+		i := slices.IndexFunc(src.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && d.Role == model.RoleWritable })
+		if i < 0 || drive.Device != "disk" || !slices.Contains(excluded, drive.Target) {
+			continue
+		}
+		if d, err := k.readDisk(ctx, src, src.Disks[i]); err == nil && len(d.volumes) > 0 && d.chain[0].Keys.Length == 0 {
+			all = append(all, backupdir.ExcludedDisk{Target: d.Target, Bus: drive.Bus, VG: d.volumes[0].VG, VirtualSize: d.VirtualSize, Thin: d.Thin})
+		}
+	}
+	return all
+}
+
+func (k backupCreate) describeCluster(ctx context.Context, stored policy.Document) (c backupdir.Cluster) {
+	for _, name := range slices.Sorted(maps.Keys(stored.Policies)) {
+		c.Policies = append(c.Policies, stored.Policies[name])
+	}
+	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
+	defer cancel()
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	if err != nil || len(all.Silent) > 0 {
+		return c
+	}
+	guests := map[string]bool{}
+	for _, found := range all.Copies {
+		guests[found.UUID] = true
+	}
+	for _, e := range k.Registry.Entries() {
+		guests[e.UUID] = true
+	}
+	for uuid, g := range stored.Guests {
+		if !slices.Contains(all.Answered, g.Host) {
+			guests[uuid] = true
+		}
+	}
+	if !guests[""] { // a definition is unreadable
+		c.Hosts, c.Guests = all.Answered, slices.Sorted(maps.Keys(guests))
+	}
+	return c
+}

@@ -1,0 +1,69 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// Settings are what a deleted guest gets back besides its definition.
+type Settings struct {
+	Register bool        `json:"register,omitempty"`
+	HA       *api.HAArgs `json:"ha,omitempty"`
+	Protect  bool        `json:"protect,omitempty"`
+	NoFreeze bool        `json:"no_freeze,omitempty"`
+}
+
+// SettingsOf returns those in a backup. It leaves out the allowed hosts that this cluster lacks.
+func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings {
+	s := Settings{Register: m.Registered != nil && *m.Registered, HA: m.HA, Protect: m.Settings.Protected, NoFreeze: m.Settings.NoFreeze}
+	if m.Registered == nil {
+		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was registered or restarted automatically; "+
+			"see 'virtlvm guest register' and 'virtlvm ha enable'", m.ID, m.Guest)
+	}
+	if m.HA == nil || m.HA.Hosts == nil {
+		return s
+	}
+	cluster, _ := d.Engine.Hosts(ctx) // the warning names all that are not found
+	var known, unknown []string
+	for _, host := range *m.HA.Hosts {
+		if cluster[host] != nil {
+			known = append(known, host)
+		} else {
+			unknown = append(unknown, host)
+		}
+	}
+	if len(unknown) > 0 {
+		api.Warn(ctx, api.WarnPlacement, "", "this cluster has no host %s, so guest %s may restart on %s; see 'virtlvm ha enable --hosts'",
+			strings.Join(unknown, " or "), m.Guest, cmp.Or(strings.Join(known, " or "), "any host"))
+	}
+	s.HA = new(*m.HA)
+	if s.HA.Hosts = nil; known != nil {
+		s.HA.Hosts = &known
+	}
+	return s
+}
+
+// Requests returns one command for each setting, so that a failure loses no other.
+func (s Settings) Requests(guest string) (all []api.CommandRequest) {
+	if s.Register {
+		all = append(all, command.NewRequest(api.KindGuestRegister, "", api.RegisterArgs{Guest: guest}))
+	}
+	if s.HA != nil {
+		ha := *s.HA
+		ha.Guest = guest
+		all = append(all, command.NewRequest(api.KindHAEnable, "", ha))
+	}
+	if s.Protect {
+		all = append(all, command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: guest, Protect: new(true)}))
+	}
+	if s.NoFreeze {
+		all = append(all, command.NewRequest(api.KindGuestSet, "", api.GuestSetArgs{Guest: guest, Freeze: new(false)}))
+	}
+	return all
+}
