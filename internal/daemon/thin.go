@@ -37,6 +37,12 @@ func (d *Daemon) newThinMonitor(e *engine.Engine) *thin.Monitor {
 		Libvirt: d.virt, Volumes: e.Extender, Health: e.Health, Log: d.Log, Resolve: resolver.Resolve,
 		Policy: func() capacity.Policy { return d.Config().Thin },
 		Free:   func(vg string) int64 { return e.Catalog.KnownSpace(lvm.VG{Name: vg}).Free },
+		Space: func(ctx context.Context, vg string) (capacity.Group, error) {
+			if _, err := e.Catalog.Inventory(ctx, vg); err != nil {
+				return capacity.Group{}, err
+			}
+			return e.Catalog.Space(ctx, vg)
+		},
 		Status: func(g running.Guest) (*domain.Domain, error) {
 			doc, err := e.Tracker.ReadStatus(g)
 			return doc.Domain, err

@@ -50,7 +50,7 @@ func (s Scratch) ScratchSpace(ctx context.Context, preferred string, image Scrat
 			err = s.sizer.NoRoom(ctx, vg, size, g.Available())
 		}
 		if failed = cmp.Or(failed, err); err == nil && !s.ZeroFirst(vg) {
-			spare := min(ample, (g.Available()-image.Content)/8)
+			spare := min(ample, (g.ScratchRoom()-image.Content)/4)
 			size = max(size, RoundUp(min(image.Content+spare, image.Size+size-image.Content), g.Extent))
 		}
 		return err == nil

@@ -1,6 +1,7 @@
 package thin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,13 +100,12 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 		}
 		return false
 	}
-	if im.scratch() && g.Free != nil && target-im.size > im.vgFree/2 {
-		if g.PushesBackup() { // its volumes were created with room for the copies
+	if im.scratch() && g.Space != nil {
+		g.scratch.Lock()
+		defer g.scratch.Unlock()
+		if target = g.withinBudget(ctx, im, target); target == im.size {
 			return false
 		}
-		im.failed = fmt.Errorf("the remaining space in %s is left to the guests' disks", im.volume.VG)
-		g.abortBackup(ctx, im)
-		return false
 	}
 	size, err := g.Volumes.Extend(ctx, im.volume, target)
 	if im.failed = err; err != nil {
@@ -122,10 +122,22 @@ func (g *guest) extend(ctx context.Context, im *image, extra int64) bool {
 	return true
 }
 
-// scratch reports whether an image is on the scratch volume of a backup.
-func (im *image) scratch() bool {
-	return im.jobTarget && strings.HasPrefix(im.volume.LV, model.ScratchPrefix)
+// withinBudget limits the next size of a scratch volume. It ends a backup for which not even a step is left.
+func (g *guest) withinBudget(ctx context.Context, im *image, target int64) int64 {
+	vg, err := g.Space(ctx, im.volume.VG) // other hosts have scratch volumes too
+	room := vg.ScratchRoom() - vg.ScratchRoom()%max(vg.Extent, 1)
+	if err == nil && room >= min(im.step, target-im.size) {
+		return min(target, im.size+room)
+	}
+	if !g.PushesBackup() { // its volumes were created with room for the copies
+		im.failed = cmp.Or(err, fmt.Errorf("the remaining space in %s is left to the guests' disks", im.volume.VG))
+		g.abortBackup(ctx, im)
+	}
+	return im.size
 }
+
+// scratch reports whether an image is on the scratch volume of a backup or test.
+func (im *image) scratch() bool { return strings.HasPrefix(im.volume.LV, model.ScratchPrefix) }
 
 // abortBackup ends a backup whose scratch volume cannot grow, before a write of the guest fails.
 func (g *guest) abortBackup(ctx context.Context, im *image) {

@@ -49,11 +49,14 @@ type Monitor struct {
 	Log     *slog.Logger
 	Policy  func() capacity.Policy
 	Free    func(vg string) int64 // bytes, without I/O; optional
+	// Space reads the capacity of a VG, which limits its scratch volumes. It is optional.
+	Space   func(ctx context.Context, vg string) (capacity.Group, error)
 	Resolve func(domain.Source) (domain.Ref, bool, error)
 	Status  func(running.Guest) (*domain.Domain, error) // parses the status file
 	Header  func(context.Context, model.Volume) (storage.Header, error)
 	Usage   func(context.Context, model.Volume) (storage.Usage, error)
 
+	scratch     sync.Mutex // orders the extensions of scratch volumes
 	mu          sync.Mutex
 	workers     map[string]*worker // by guest UUID
 	unsubscribe context.CancelFunc // nil without workers

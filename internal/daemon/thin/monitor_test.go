@@ -289,9 +289,16 @@ func TestFaults(t *testing.T) {
 		assert.Equal(t, 2, h.resumes)
 		assert.Zero(t, h.extensions)
 	})
+	withSpace := func(vg capacity.Group) func(*host) {
+		return func(h *host) {
+			h.monitor.Space = func(context.Context, string) (capacity.Group, error) { return vg, nil }
+		}
+	}
 	for name, starve := range map[string]func(*host){
-		"scratch volume cannot grow":           func(h *host) { h.refusal = errors.New("full") },
-		"scratch volume spares the last space": func(h *host) { h.monitor.Free = func(string) int64 { return 600 * mebibyte } },
+		"scratch volume cannot grow":              func(h *host) { h.refusal = errors.New("full") },
+		"scratch volume spares the last space":    withSpace(capacity.Group{Free: 600 * mebibyte}),
+		"scratch volumes share half of the space": withSpace(capacity.Group{Free: 100 << 30, Scratch: 100 << 30}),
+		"scratch volume spares the reserve":       withSpace(capacity.Group{Policy: capacity.Policy{ReservePercent: 10}, Size: 1 << 40, Free: 100 << 30, Growth: 1 << 40}),
 	} {
 		scenario(t, name, func(t *testing.T, h *host) {
 			h.disk.Role, h.disk.Source.Path, h.images[model.ScratchPrefix] = model.RoleMirror, model.ScratchPrefix, h.top

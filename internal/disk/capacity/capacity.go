@@ -39,12 +39,17 @@ type Group struct {
 	Name               string
 	Extent, Size, Free int64
 	// Growth is what the thin volumes would add if their guests wrote every block.
-	Growth   int64
+	Growth int64
+	// Scratch is the size of the temporary volumes of backups and tests.
+	Scratch  int64
 	Metadata Metadata
 }
 
 // Add accounts for the growth of a volume.
 func (g *Group) Add(v model.Volume) {
+	if v.HasTag(model.TagScratch) {
+		g.Scratch += v.Size
+	}
 	if v.Thin() && !v.HasTag(model.TagShared) && !v.HasTag(model.TagSuperseded) {
 		g.Growth = min(g.Growth+max(0, v.TaggedSize()-v.Size), 1<<62)
 	}
@@ -55,6 +60,9 @@ func (g Group) Reserve() int64 { return min(g.Growth, g.Size/100*g.ReservePercen
 
 // Available returns the space for new volumes.
 func (g Group) Available() int64 { return max(0, g.Free-g.Reserve()) }
+
+// ScratchRoom returns what the scratch volumes may still take. Together, they get half of what would be Available without them.
+func (g Group) ScratchRoom() int64 { return max(0, g.Available()-g.Scratch) / 2 }
 
 // ThinSize returns the size, in whole extents, of a thin volume whose image takes used bytes.
 func (g Group) ThinSize(virtual, used int64) int64 {
