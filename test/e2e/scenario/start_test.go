@@ -45,7 +45,11 @@ func exclusiveStart(e *env) {
 func bothAtOnce(e *env) {
 	v := e.one
 	e.define(disk("race", v), e.a, e.b)
-	for round := range 5 {
+	rounds := 5
+	if !e.c.Profile.Container { // each takes 25 s there
+		rounds = 1
+	}
+	for round := range rounds {
 		var wg sync.WaitGroup
 		results, errs := make([]cluster.Result, 2), make([]error, 2)
 		gun := make(chan struct{})
