@@ -78,7 +78,7 @@ test: test-tools
 test-full: test-tools
 	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
-	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd libnbd.so.0:libnbd0
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd libnbd.so.0:libnbd0 rclone:rclone
 
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.

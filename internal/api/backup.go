@@ -115,7 +115,8 @@ type BackupDisk struct {
 // BackupListArgs lists backups without reading their images.
 type BackupListArgs struct {
 	Guest string `json:"guest,omitempty"` // all guests by default
-	Dir   string `json:"dir"`             // absolute path of the backup directory
+	Dir   string `json:"dir"`             // absolute path of the backup directory; empty with a remote
+	FromRemote
 }
 
 // BackupList is the result of backup.list.
@@ -129,6 +130,7 @@ type BackupVerifyArgs struct {
 	Dir       string `json:"dir"`                 // absolute path of the backup directory
 	Backup    string `json:"backup,omitempty"`    // ID; all backups by default
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
+	FromRemote
 }
 
 // BackupVerifyResult is the result of backup.verify, which fails if a backup is damaged.
@@ -154,6 +156,8 @@ type BackupRestoreArgs struct {
 	Network string `json:"network,omitempty"`
 	// AllowDamaged restores a backup regardless of its checksums.
 	AllowDamaged bool `json:"allow_damaged,omitempty"`
+	FromRemote
+	RestoreMaps
 }
 
 // BackupRestoreResult is the result of backup.restore.

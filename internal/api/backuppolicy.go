@@ -34,6 +34,24 @@ type BackupPolicy struct {
 	Test      string    `json:"test,omitempty"`      // the schedule on which the latest backups are booted
 	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
+	PolicyCopy
+	// Resume is set while a policy is suspended after cluster.restore.
+	Resume *Schedules `json:"resume,omitempty"`
+}
+
+// PolicyCopy are the settings of a policy for its off-site copy.
+type PolicyCopy struct {
+	CopyTo        string    `json:"copy_to,omitempty"`        // a remote as for backup.copy
+	CopyBandwidth int64     `json:"copy_bandwidth,omitempty"` // MiB/s for each upload; by default the policy's bandwidth
+	ChainDays     int       `json:"chain_days,omitempty"`     // the age at which a remote chain ends; 30 by default
+	CopySince     time.Time `json:"copy_since,omitzero"`      // when the remote was set
+}
+
+// Schedules are the calendar events of a policy.
+type Schedules struct {
+	Schedule string `json:"schedule"`
+	Verify   string `json:"verify"`
+	Test     string `json:"test,omitempty"`
 }
 
 // NoBackupPolicy is the error for a policy that does not exist.
@@ -43,21 +61,25 @@ func NoBackupPolicy(name string) error {
 
 // BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.
 type BackupPolicySetArgs struct {
-	Name      string    `json:"name"`
-	Guests    []string  `json:"guests,omitempty"`       // names and shell patterns; all guests by default
-	Except    *[]string `json:"except,omitempty"`       // names and shell patterns
-	Dir       string    `json:"dir,omitempty"`          // required for a new policy
-	Schedule  string    `json:"schedule,omitempty"`     // "daily" by default
-	Verify    string    `json:"verify,omitempty"`       // "monthly" by default
-	TimeZone  string    `json:"time_zone,omitempty"`    // by default, that of the host
-	Last      *int      `json:"keep_last,omitempty"`    // as for backup.prune; without any rule, all backups are kept
-	Daily     *int      `json:"keep_daily,omitempty"`   // number of days
-	Weekly    *int      `json:"keep_weekly,omitempty"`  // number of weeks
-	Monthly   *int      `json:"keep_monthly,omitempty"` // number of months
-	Yearly    *int      `json:"keep_yearly,omitempty"`  // number of years
-	Parallel  *int      `json:"parallel,omitempty"`     // 2 by default
-	Test      string    `json:"test,omitempty"`         // "never" by default
-	Bandwidth *int64    `json:"bandwidth,omitempty"`    // MiB/s for each run; 0 for no limit
+	Name          string    `json:"name"`
+	Guests        []string  `json:"guests,omitempty"`         // names and shell patterns; all guests by default
+	Except        *[]string `json:"except,omitempty"`         // names and shell patterns
+	Dir           string    `json:"dir,omitempty"`            // required for a new policy
+	Schedule      string    `json:"schedule,omitempty"`       // "daily" by default
+	Verify        string    `json:"verify,omitempty"`         // "monthly" by default
+	TimeZone      string    `json:"time_zone,omitempty"`      // by default, that of the host
+	Last          *int      `json:"keep_last,omitempty"`      // as for backup.prune; without any rule, all backups are kept
+	Daily         *int      `json:"keep_daily,omitempty"`     // number of days
+	Weekly        *int      `json:"keep_weekly,omitempty"`    // number of weeks
+	Monthly       *int      `json:"keep_monthly,omitempty"`   // number of months
+	Yearly        *int      `json:"keep_yearly,omitempty"`    // number of years
+	Parallel      *int      `json:"parallel,omitempty"`       // 2 by default
+	Test          string    `json:"test,omitempty"`           // "never" by default
+	Bandwidth     *int64    `json:"bandwidth,omitempty"`      // MiB/s for each run; 0 for no limit
+	CopyTo        *string   `json:"copy_to,omitempty"`        // a remote as for backup.copy; empty to end the copies
+	CopyBandwidth *int64    `json:"copy_bandwidth,omitempty"` // MiB/s for each upload; 0 for the policy's bandwidth
+	ChainDays     *int      `json:"chain_days,omitempty"`     // the age at which a remote chain ends; 30 by default
+	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
 }
 
 // BackupPolicyDeleteArgs deletes a policy, but not its backups. It requires root.
@@ -104,7 +126,8 @@ type BackupStatus struct {
 	Problem      string    `json:"problem,omitempty"`  // why the state is "failed" or "overdue"
 	Excluded     []string  `json:"excluded,omitempty"` // targets of the disks that are left out
 	// Omitted lists the other disks that the last backup lacks, such as shareable ones.
-	Omitted []OmittedDisk `json:"omitted,omitempty"`
+	Omitted []OmittedDisk     `json:"omitted,omitempty"`
+	Copy    *BackupCopyStatus `json:"copy,omitempty"` // absent unless the policy has a remote
 	// LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
 	LastTested time.Time `json:"last_tested,omitzero"`
 	LastBooted time.Time `json:"last_booted,omitzero"`

@@ -147,7 +147,7 @@ func (c Checker) check(ctx context.Context, id string) (Backup, []error) {
 }
 
 func (c Checker) attachments(ctx context.Context, m Manifest) (problems []error) {
-	files := m.attachments()
+	files := m.Attachments()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err := c.file(ctx, name, files[name]); err != nil {
 			problems = append(problems, err)

@@ -21,7 +21,7 @@ const MaxDepth = 192
 func (r Repo) Next(ctx context.Context, now time.Time) (string, error) {
 	ids, err := r.IDs(ctx)
 	if len(ids) > 0 {
-		if at, _ := time.Parse(idTime, ids[len(ids)-1][:len(idTime)]); now.Before(at.Add(time.Second)) {
+		if at := TimeOf(ids[len(ids)-1]); now.Before(at.Add(time.Second)) {
 			now = at.Add(time.Second)
 		}
 	}
@@ -71,7 +71,7 @@ func (r Repo) Begin(ctx context.Context, m *Manifest, definition []byte, state g
 			return err
 		}
 	}
-	_, err := r.create(ctx, definitionName(m.ID), definition, false)
+	_, err := r.create(ctx, DefinitionName(m.ID), definition, false)
 	return err
 }
 
@@ -112,7 +112,7 @@ func (r Repo) Commit(ctx context.Context, m Manifest) error {
 }
 
 func (r Repo) store(ctx context.Context, m Manifest) error {
-	data, err := m.encode()
+	data, err := m.Encode()
 	if err != nil {
 		return err
 	}

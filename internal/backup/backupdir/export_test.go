@@ -21,7 +21,7 @@ func (r Repo) Repeat(ctx context.Context, m Manifest, id string, definition []by
 	if err := os.WriteFile(r.Image(id, d.Target).Path, image, 0o600); err != nil {
 		return m, err
 	}
-	if err := os.WriteFile(r.path(definitionName(id)), definition, 0o600); err != nil {
+	if err := os.WriteFile(r.path(DefinitionName(id)), definition, 0o600); err != nil {
 		return m, err
 	}
 	return m, r.store(ctx, m)

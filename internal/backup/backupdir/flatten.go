@@ -13,14 +13,16 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/nbdserver"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 )
 
 const (
-	keyID   = "key"
-	maxKeys = 32 << 20
+	keyID = "key"
+	// MaxKeys limits the offset and the length of a LUKS header in an image, in bytes.
+	MaxKeys = 32 << 20
 )
 
 // Secrets provides the passphrases of encrypted disks.
@@ -50,22 +52,18 @@ func (c Chain) node(format string, file, backing qemuimg.Node) qemuimg.Node {
 	return n
 }
 
-// nameOn returns the name that opens the chain, given the protocol node of each image.
-func (c Chain) nameOn(files []qemuimg.Node) string {
+// nameWith returns the name that opens the chain, given the protocol node of each image.
+func (c Chain) nameWith(file func(i int) qemuimg.Node) string {
 	var top qemuimg.Node
-	for _, file := range slices.Backward(files) {
-		top = c.node(storage.Qcow2, file, top)
+	for i := range slices.Backward(c.Images) {
+		top = c.node(storage.Qcow2, file(i), top)
 	}
 	return qemuimg.JSONName(top)
 }
 
 // name returns the name that opens the files of the chain.
 func (c Chain) name() string {
-	var files []qemuimg.Node
-	for _, image := range c.Images {
-		files = append(files, qemuimg.Node{"filename": image.File.Ref()})
-	}
-	return c.nameOn(files)
+	return c.nameWith(func(i int) qemuimg.Node { return qemuimg.Node{"filename": c.Images[i].File.Ref()} })
 }
 
 var jsonName = regexp.MustCompile(`'?json:\{.*\}'?`)
@@ -108,10 +106,11 @@ func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format string) error {
 	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	return from.Serve(ctx, func(files []qemuimg.Node) error {
+	return from.Serve(ctx, func(socket string) error {
+		name := c.nameWith(func(i int) qemuimg.Node { return nbdserver.Node(socket, i) })
 		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
 		return r.run(ctx, c, r.Progress, qemuimg.Copy{
-			From:  qemuimg.Image{Name: c.nameOn(files), Format: storage.Qcow2},
+			From:  qemuimg.Image{Name: name, Format: storage.Qcow2},
 			To:    qemuimg.Image{Name: qemuimg.JSONName(to), Format: format},
 			Empty: format == storage.Qcow2,
 		}.Convert())
@@ -127,13 +126,21 @@ func (c Chain) Spec() qemuimg.ImageSpec {
 func (r Reader) keys(ctx context.Context, c Chain) (start, header []byte, err error) {
 	top := c.Images[0]
 	at := top.Header.Keys
-	if at.Offset < 0 || at.Offset > maxKeys || at.Length > maxKeys {
+	if at.Offset < 0 || at.Offset > MaxKeys || at.Length > MaxKeys {
 		return nil, nil, refuse("%s has an invalid encryption header", top.File.Path)
 	}
 	start = make([]byte, at.Offset+at.Length)
 	data, err := r.FS.Read(ctx, top.File, 0, int64(len(start)))
 	copy(start, data)
 	return start, start[at.Offset:], err
+}
+
+// Keys returns the LUKS header of a chain, or nil.
+func (r Reader) Keys(ctx context.Context, c Chain) (header []byte, err error) {
+	if c.Encrypted() {
+		_, header, err = r.keys(ctx, c)
+	}
+	return header, err
 }
 
 // RawSize returns the size of a raw image with the content of a chain, including any LUKS header.

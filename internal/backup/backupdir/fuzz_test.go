@@ -10,20 +10,20 @@ import (
 
 func FuzzManifest(f *testing.F) {
 	const id = "20260102T030405Z-abcdef"
-	seed, err := Manifest{ID: id, Guest: "vm1", State: map[string]State{"tpm": {}}, Disks: []Disk{{Target: "vda", Format: "raw", VirtualSize: 512}}}.encode()
+	seed, err := Manifest{ID: id, Guest: "vm1", State: map[string]State{"tpm": {}}, Disks: []Disk{{Target: "vda", Format: "raw", VirtualSize: 512}}}.Encode()
 	require.NoError(f, err)
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		// Encoding again gives a mutated manifest a valid checksum.
 		var mutated Manifest
 		_ = json.Unmarshal(data, &mutated)
-		sealed, _ := mutated.encode()
+		sealed, _ := mutated.Encode()
 		for _, text := range [][]byte{data, sealed} {
-			m, err := decode(id, text)
+			m, err := Decode(id, text)
 			if err != nil {
 				continue
 			}
-			names := m.attachments()
+			names := m.Attachments()
 			for _, d := range m.Disks {
 				names[ImageName(m.ID, d.Target)] = d.Checksum
 			}

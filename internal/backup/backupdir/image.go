@@ -18,16 +18,22 @@ func (r Repo) WriteImage(ctx context.Context, id, target string, write func(qcow
 		return Checksum{}, err
 	}
 	return r.storeSums(ctx, id, target, func(sums *hostfile.Handle) (size int64, _ error) {
-		w := &imageWriter{sums: bufio.NewWriterSize(sums, blockSize), block: xxhash.New()}
-		err := r.FS.Use(ctx, file, func(image *hostfile.Handle) error {
-			w.image = bufio.NewWriterSize(image, 1<<20)
-			if err := write(w); err != nil {
+		err := r.FS.Use(ctx, file, func(image *hostfile.Handle) (err error) {
+			if size, err = writeWithSums(image, sums, write); err != nil {
 				return err
 			}
-			return w.finish(image, sums)
+			return image.Sync()
 		})
-		return w.size, err
+		return size, err
 	})
+}
+
+func writeWithSums(image, sums qcow2.Output, write func(qcow2.Output) error) (size int64, _ error) {
+	w := &imageWriter{image: bufio.NewWriterSize(image, 1<<20), sums: bufio.NewWriterSize(sums, blockSize), block: xxhash.New()}
+	if err := write(w); err != nil {
+		return 0, err
+	}
+	return w.size, w.finish(image, sums)
 }
 
 // imageWriter computes the sums of what passes through it. It keeps the first block, whose header comes last.
@@ -60,7 +66,7 @@ func (w *imageWriter) endBlock() error {
 	return binary.Write(w.sums, binary.BigEndian, max(w.block.Sum64(), unknown+1))
 }
 
-func (w *imageWriter) finish(image, sums *hostfile.Handle) error {
+func (w *imageWriter) finish(image, sums qcow2.Output) error {
 	if w.size%blockSize != 0 {
 		_ = w.endBlock() // Flush repeats the error
 	}
@@ -74,8 +80,5 @@ func (w *imageWriter) finish(image, sums *hostfile.Handle) error {
 	if err == nil {
 		_, err = sums.WriteAt(binary.BigEndian.AppendUint64(nil, sumOf(w.head)), 0)
 	}
-	if err != nil {
-		return err
-	}
-	return image.Sync()
+	return err
 }

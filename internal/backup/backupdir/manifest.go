@@ -160,9 +160,9 @@ func (m Manifest) fileName() string {
 	return m.ID + manifestSuffix
 }
 
-// attachments returns the files other than images by name.
-func (m Manifest) attachments() map[string]Checksum {
-	files := map[string]Checksum{definitionName(m.ID): m.Definition}
+// Attachments returns the files other than images by name.
+func (m Manifest) Attachments() map[string]Checksum {
+	files := map[string]Checksum{DefinitionName(m.ID): m.Definition}
 	for location, s := range m.State {
 		files[stateName(m.ID, location)] = s.Checksum
 	}
@@ -174,7 +174,7 @@ func checksumOf(data []byte) Checksum {
 }
 
 func (m Manifest) validate() error {
-	for name := range m.attachments() {
+	for name := range m.Attachments() {
 		if !validID(m.ID) || idOf(name) != m.ID {
 			return fmt.Errorf("invalid file name %q", name)
 		}
@@ -196,7 +196,8 @@ func (m Manifest) validate() error {
 	return nil
 }
 
-func (m Manifest) encode() ([]byte, error) {
+// Encode returns the content of the manifest's file.
+func (m Manifest) Encode() ([]byte, error) {
 	m.Version, m.SHA256 = Version, ""
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
@@ -209,7 +210,8 @@ func (m Manifest) encode() ([]byte, error) {
 
 var errNewer = errors.New("requires a newer virtlvm")
 
-func decode(id string, data []byte) (m Manifest, err error) {
+// Decode verifies the content of a manifest's file.
+func Decode(id string, data []byte) (m Manifest, err error) {
 	switch err := json.Unmarshal(data, &m); {
 	case m.Version > Version:
 		return m, fmt.Errorf("it has version %d, which %w", m.Version, errNewer)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 	"unicode"
 )
 
@@ -20,6 +21,7 @@ const (
 
 // fileName matches every file that a backup can have, and captures its ID. The targets are those of libvirt's schema.
 var fileName = regexp.MustCompile(`^(\d{8}T\d{6}Z-[0-9a-f]{6})\.(?:(?:manifest|retired|verified|tested)\.json|xml|screenshot\.(?:png|ppm)|` +
+	`[0-9a-f]{16}\.cop(?:ied|ying)|` +
 	`(?:(?:fd|hd|sd|vd|xvd|ubd|nvme)\w+|nvram)\.(?:qcow2|[0-9a-f]{16}\.sums)|(?:nvram|varstore|pstore|tpm)\.tar\.gz)(?:\.tmp|\.damaged)?$`)
 
 // idOf returns the backup that a file belongs to, or "".
@@ -40,7 +42,23 @@ func sumsName(id, target string, c Checksum) string {
 	return fmt.Sprintf("%s.%s.%.16s%s", id, target, c.Blocks, sumsSuffix)
 }
 
-func definitionName(id string) string { return id + ".xml" }
+// ManifestName returns the name of a backup's manifest.
+func ManifestName(id string) string { return id + manifestSuffix }
+
+// SumsName returns the name of the sums of a disk's image.
+func SumsName(id string, d Disk) string { return sumsName(id, d.Target, d.Checksum) }
+
+// SumsSize returns the size of the sums of a disk's image, in bytes.
+func SumsSize(d Disk) int64 { return int64(blocksIn(d.Size)) * sumSize }
+
+// TimeOf returns the time in a valid ID.
+func TimeOf(id string) time.Time {
+	at, _ := time.Parse(idTime, id[:len(idTime)])
+	return at
+}
+
+// DefinitionName returns the name of a backup's guest definition.
+func DefinitionName(id string) string { return id + ".xml" }
 
 func stateName(id, location string) string { return id + "." + location + ".tar.gz" }
 

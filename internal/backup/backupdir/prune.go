@@ -79,6 +79,7 @@ func (s selection) needs(id string) bool {
 // result counts the backups. unusable is set if the latest one is.
 func (s selection) result(left []string) (result api.BackupPruneResult, unusable error) {
 	damaged := 0
+	result.Notes = s.notes
 	for i, b := range s.all {
 		if !slices.Contains(left, b.ID) {
 			result.Removed++

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	maxManifest   = 1 << 20
-	maxAttachment = 256 << 20
+	// MaxManifest and MaxAttachment limit the files that are read into memory, in bytes.
+	MaxManifest   = 1 << 20
+	MaxAttachment = 256 << 20
 )
 
 // Repo is the directory with the backups of one guest.
@@ -98,11 +99,11 @@ func (r Repo) load(ctx context.Context, id, suffix string) (Manifest, error) {
 	if !validID(id) {
 		return Manifest{}, refuse("invalid backup ID %q; see 'virtlvm backup list'", id)
 	}
-	data, err := r.read(ctx, id+suffix, maxManifest)
+	data, err := r.read(ctx, id+suffix, MaxManifest)
 	if err != nil {
 		return Manifest{}, err
 	}
-	m, err := decode(id, data)
+	m, err := Decode(id, data)
 	if err == nil {
 		m.retired, err = suffix == retiredSuffix, r.resolveMerges(ctx, m)
 	}
@@ -142,22 +143,31 @@ func (r Repo) Scheduled(ctx context.Context, policy string, due time.Time) (_ Ma
 	return Manifest{}, false, err
 }
 
-// Guest returns the verified definition and state of a backup.
-func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state gueststate.Bundle, err error) {
-	content := map[string][]byte{}
-	for name, want := range m.attachments() {
-		if content[name], err = r.read(ctx, name, maxAttachment); err != nil {
-			return nil, nil, err
+// ReadAttachments returns the verified files of a backup other than images, by name.
+func (r Repo) ReadAttachments(ctx context.Context, m Manifest) (content map[string][]byte, err error) {
+	content = map[string][]byte{}
+	for name, want := range m.Attachments() {
+		if content[name], err = r.read(ctx, name, MaxAttachment); err != nil {
+			return nil, err
 		}
 		if checksumOf(content[name]) != want {
-			return nil, nil, mismatch(r.path(name))
+			return nil, mismatch(r.path(name))
 		}
+	}
+	return content, nil
+}
+
+// Guest returns the verified definition and state of a backup.
+func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state gueststate.Bundle, err error) {
+	content, err := r.ReadAttachments(ctx, m)
+	if err != nil {
+		return nil, nil, err
 	}
 	state = gueststate.Bundle{}
 	for location, s := range m.State {
 		state[location] = gueststate.Item{Archive: content[stateName(m.ID, location)], Digest: s.Digest}
 	}
-	return content[definitionName(m.ID)], state, nil
+	return content[DefinitionName(m.ID)], state, nil
 }
 
 // View describes a backup for the API.
@@ -181,8 +191,12 @@ func (r Repo) View(m Manifest) api.Backup {
 
 // lock waits for the directory's lock. Only Prune takes it exclusively.
 func (r Repo) lock(ctx context.Context, exclusive bool) (unlock func(), err error) {
-	_, _ = r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(lockName)}, nil) // it usually exists
-	f, err := r.stat(ctx, lockName)
+	return r.lockFile(ctx, lockName, exclusive)
+}
+
+func (r Repo) lockFile(ctx context.Context, name string, exclusive bool) (unlock func(), err error) {
+	_, _ = r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(name)}, nil) // it usually exists
+	f, err := r.stat(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func (r Repo) storeResult(ctx context.Context, name string, t api.BackupTest) er
 // loadResult returns nil for a file that is missing or unreadable.
 func (r Repo) loadResult(ctx context.Context, name string) *api.BackupTest {
 	var stored result
-	if data, err := r.read(ctx, name, maxManifest); err != nil || json.Unmarshal(data, &stored) != nil || stored.Version != resultVersion {
+	if data, err := r.read(ctx, name, MaxManifest); err != nil || json.Unmarshal(data, &stored) != nil || stored.Version != resultVersion {
 		return nil
 	}
 	return &stored.BackupTest

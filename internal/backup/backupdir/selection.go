@@ -30,6 +30,8 @@ type Retention struct {
 	// Disks contains the targets and sources of the guest's disks, each of which keeps its last intact backup.
 	// If it is nil, they are unknown, and all do.
 	Disks []string `json:"disks"`
+	// Copies are those of the directory's policies.
+	Copies []Copy `json:"copies,omitempty"`
 	// Delete replaces all rules with the IDs of the backups to remove.
 	Delete []string `json:"delete,omitempty"`
 }
@@ -42,6 +44,7 @@ type selection struct {
 	wanted  []Backup          // the intact ones that stay for their own sake
 	stays   map[string]string // the reasons, by ID
 	frozen  map[string]bool   // these stay together with all that they depend on
+	notes   []string
 }
 
 func (c Checker) selectBackups(ctx context.Context, policy Retention) (s selection, _ error) {
@@ -158,6 +161,9 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 	}
 	s.spare(ctx, "policy "+policy.Policy+" has not created it", foreign)
 	s.spareLastCopies(ctx, policy.Disks)
+	for _, c := range policy.Copies {
+		s.holdForCopy(ctx, c)
+	}
 	return nil
 }
 
@@ -218,7 +224,7 @@ func (s selection) toVerify(ctx context.Context) (names []string) {
 		if i+1 == len(s.all) || slices.ContainsFunc(s.all[i+1].Disks, func(d Disk) bool { return d.Parent != b.ID }) { // a chain ends
 			links = append(links, s.checker.repo.modified(ctx, b, times)...)
 		}
-		for name := range b.attachments() {
+		for name := range b.Attachments() {
 			names = append(names, name)
 		}
 	}

@@ -1,13 +1,12 @@
 package backupdir
 
 import (
-	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +14,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/nbdserver"
 	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/disk/qemuimg"
 )
 
 // Source reads a chain, and verifies each block as it passes.
@@ -28,9 +26,9 @@ type Source struct {
 	Unverified bool
 }
 
-// Serve calls use with a QEMU protocol node for each image of the chain. Afterwards, it verifies the blocks of local images
+// Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the blocks of local images
 // that QEMU has not read.
-func (s Source) Serve(ctx context.Context, use func(files []qemuimg.Node) error) error {
+func (s Source) Serve(ctx context.Context, use func(socket string) error) error {
 	var images []*verifiedImage
 	var files []nbdserver.File
 	for _, l := range s.Chain.Images {
@@ -39,19 +37,26 @@ func (s Source) Serve(ctx context.Context, use func(files []qemuimg.Node) error)
 			return err
 		}
 		defer image.close()
-		images, files = append(images, image), append(files, image)
+		images, files = append(images, image), append(files, withoutBacking{image})
 	}
-	err := nbdserver.Serve(ctx, files, func(socket string) error {
-		var nodes []qemuimg.Node
-		for i := range files {
-			nodes = append(nodes, qemuimg.Node{"driver": "nbd", "export": strconv.Itoa(i), "server": qemuimg.Node{"type": "unix", "path": socket}})
-		}
-		return use(nodes)
-	})
+	err := nbdserver.Serve(ctx, files, use)
 	for i := 0; i < len(images) && err == nil && s.Images == nil && !s.Unverified; i++ {
 		err = images[i].verifyRest()
 	}
 	return err
+}
+
+// withoutBacking hides the name of an image's backing file, which QEMU cannot resolve over NBD even if it is given that node.
+type withoutBacking struct{ *verifiedImage }
+
+func (w withoutBacking) Read(offset int64, length int, use func([]byte)) error {
+	const first, end = 8, 20 // the name's offset and length in the header
+	return w.verifiedImage.Read(offset, length, func(data []byte) {
+		for at := max(offset, first); at < min(offset+int64(length), end); at++ {
+			data[at-offset] = 0
+		}
+		use(data)
+	})
 }
 
 // Stream calls use with the verified content of the chain's top image from an offset on.
@@ -61,12 +66,20 @@ func (s Source) Stream(ctx context.Context, offset int64, use func(io.Reader) er
 		return err
 	}
 	defer image.close()
-	return use(bufio.NewReaderSize(io.NewSectionReader(image, offset, image.Size()-offset), hostfile.Chunk))
+	return use(image.stream(offset))
+}
+
+// StreamSums is Stream for the sums of that image.
+func (s Source) StreamSums(ctx context.Context, offset int64, use func(io.Reader) error) error {
+	f, err := s.verifiedSums(ctx, s.Chain.Images[0])
+	if err != nil {
+		return err
+	}
+	return s.FS.Use(ctx, f, func(sums *hostfile.Handle) error { return use(io.NewSectionReader(sums, offset, f.Size-offset)) })
 }
 
 func (s Source) open(ctx context.Context, l Link) (_ *verifiedImage, err error) {
-	image := &verifiedImage{size: l.File.Size, seen: make([]atomic.Uint64, blocksIn(l.File.Size)/64+1), sums: strings.NewReader("")}
-	image.damaged = func() error { return s.markIfUnchanged(ctx, l, mismatch(l.File.Path)) }
+	image := newVerifiedImage(nil, strings.NewReader(""), l.File.Size, func() error { return s.markIfUnchanged(ctx, l, mismatch(l.File.Path)) })
 	open := func(f hostfile.File) (*hostfile.Handle, error) {
 		h, err := s.FS.Open(ctx, f)
 		if err == nil {
@@ -105,13 +118,38 @@ func (r Repo) markIfUnchanged(ctx context.Context, l Link, damage error) error {
 	return r.mark(ctx, l.name(), damage)
 }
 
-// verifiedImage implements nbdserver.File and io.ReaderAt.
+// verifiedImage implements nbdserver.File.
 type verifiedImage struct {
 	data, sums io.ReaderAt
 	size       int64
 	seen       []atomic.Uint64 // one bit for each verified block
 	damaged    func() error
 	handles    []*hostfile.Handle
+}
+
+func newVerifiedImage(data, sums io.ReaderAt, size int64, damaged func() error) *verifiedImage {
+	return &verifiedImage{data: data, sums: sums, size: size, seen: make([]atomic.Uint64, blocksIn(size)/64+1), damaged: damaged}
+}
+
+// stream reads each block once, from an offset that begins one.
+func (v *verifiedImage) stream(offset int64) io.Reader {
+	return &blockReader{image: v, offset: offset}
+}
+
+type blockReader struct {
+	image  *verifiedImage
+	offset int64
+	rest   bytes.Buffer
+}
+
+func (r *blockReader) Read(into []byte) (int, error) {
+	if length := min(hostfile.Chunk, r.image.size-r.offset); r.rest.Len() == 0 && length > 0 {
+		if err := r.image.Read(r.offset, int(length), func(data []byte) { r.rest.Write(data) }); err != nil {
+			return 0, err
+		}
+		r.offset += length
+	}
+	return r.rest.Read(into)
 }
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -150,11 +188,6 @@ func (v *verifiedImage) Read(offset int64, length int, use func([]byte)) error {
 	}
 	use(data[offset%blockSize:][:length])
 	return nil
-}
-
-func (v *verifiedImage) ReadAt(into []byte, offset int64) (n int, err error) {
-	err = v.Read(offset, len(into), func(data []byte) { n = copy(into, data) })
-	return n, err
 }
 
 func (v *verifiedImage) verifyRest() error {

@@ -47,6 +47,14 @@ type block struct {
 
 // copyDisk writes the image of a disk. It is the same for running and stopped guests.
 func (j Job) copyDisk(ctx context.Context, d *disk, from source) error {
+	return j.copyTo(ctx, d, from, func(ctx context.Context, write func(qcow2.Output) error) (err error) {
+		d.Checksum, err = j.repo().WriteImage(ctx, j.Manifest.ID, d.Target, write)
+		return err
+	})
+}
+
+// copyTo calls store with the function that writes the image.
+func (j Job) copyTo(ctx context.Context, d *disk, from source, store func(context.Context, func(qcow2.Output) error) error) error {
 	spec := qcow2.Spec{Size: d.VirtualSize, Keys: d.keys}
 	if d.Parent != "" {
 		spec.Backing, spec.Cluster = backupdir.ImageName(d.Parent, d.Target), incrementCluster(d.VirtualSize)
@@ -63,12 +71,11 @@ func (j Job) copyDisk(ctx context.Context, d *disk, from source) error {
 		return nil
 	})
 	group.Go(func() error {
-		return j.withCipher(copying, d, func(encrypt func(int64, []byte) error) (err error) {
+		return j.withCipher(copying, d, func(encrypt func(int64, []byte) error) error {
 			spec.Encrypt = encrypt
-			d.Checksum, err = j.repo().WriteImage(copying, j.Manifest.ID, d.Target, func(out qcow2.Output) error {
+			return store(copying, func(out qcow2.Output) error {
 				return j.write(copying, qcow2.NewWriter(out, spec), d.VirtualSize, batches)
 			})
-			return err
 		})
 	})
 	err := group.Wait()

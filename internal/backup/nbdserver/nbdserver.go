@@ -15,6 +15,8 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+
+	"virtlvm/internal/disk/qemuimg"
 )
 
 const (
@@ -35,6 +37,11 @@ type File interface {
 	Size() int64
 	// Read calls use with exactly length bytes, which are zeros beyond the end of the file.
 	Read(offset int64, length int, use func([]byte)) error
+}
+
+// Node returns QEMU's block node for an export.
+func Node(socket string, index int) qemuimg.Node {
+	return qemuimg.Node{"driver": "nbd", "export": strconv.Itoa(index), "server": qemuimg.Node{"type": "unix", "path": socket}}
 }
 
 // Serve exports files until use returns. If a file cannot be read, its error is the result, because QEMU sees only EIO.

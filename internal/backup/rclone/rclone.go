@@ -1,0 +1,144 @@
+// Package rclone accesses a remote through the rclone program.
+package rclone
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"virtlvm/internal/api"
+)
+
+// Remote is a directory that rclone can reach.
+type Remote struct {
+	Path      string `json:"path"`                // a result of Config.Clean
+	Config    string `json:"config"`              // path of the configuration
+	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s
+	// Versions also shows what a versioned bucket has below delete markers and newer versions. It allows no write.
+	Versions bool `json:"versions,omitempty"`
+	// Root is that of hostfile.FS.
+	Root string `json:"-"`
+}
+
+// File is a file, or a version of one.
+type File struct {
+	Path    string // in the Remote; see Name
+	Size    int64
+	ModTime time.Time // of the upload, where the remote records that
+}
+
+// versionSuffix is what rclone adds to the name of a version that is not the current one.
+var versionSuffix = regexp.MustCompile(`-v\d{4}-\d\d-\d\d-\d{6}-\d{3}`)
+
+// Name returns the file's name without its directory and version, and a key that sorts the oldest version first.
+func (f File) Name() (name, version string) {
+	name = path.Base(f.Path)
+	return versionSuffix.ReplaceAllString(name, ""), cmp.Or(versionSuffix.FindString(name), "current")
+}
+
+func (r Remote) join(dir string) string {
+	if strings.HasSuffix(r.Path, ":") {
+		return r.Path + dir
+	}
+	return path.Join(r.Path, dir)
+}
+
+func (r Remote) command(ctx context.Context, dir string, args ...string) (*exec.Cmd, *messages) {
+	args = append(args,
+		"--config="+r.Config, "--ask-password=false", "--log-format=", "--stats=0", "--contimeout=15s", "--retries=1", "--low-level-retries=5",
+		"--use-server-modtime",
+		"--s3-upload-cutoff=0", // only then does each request have the Content-MD5 that Object Lock requires
+		"--s3-no-head-object",  // some servers answer HEAD for a directory, which rclone then takes for a file
+	)
+	if r.Versions {
+		args = append(args, "--s3-versions", "--b2-versions")
+	}
+	if r.Bandwidth > 0 {
+		args = append(args, fmt.Sprintf("--bwlimit=%dM", r.Bandwidth))
+	}
+	cmd, log := exec.CommandContext(ctx, "rclone", append(args, "--", r.join(dir))...), &messages{}
+	cmd.Dir, cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = "/", log, time.Second, &syscall.SysProcAttr{Chroot: r.Root}
+	return cmd, log
+}
+
+// messages keeps the end of rclone's log.
+type messages struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (m *messages) Write(data []byte) (int, error) {
+	const kept = 4 << 10
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.text = append(m.text, data...)
+	m.text = m.text[max(0, len(m.text)-kept):]
+	return len(data), nil
+}
+
+var (
+	logEntry = regexp.MustCompile(`(?m)^(?:[\d/]{10} [\d:]{8} )?(?:(?:ERROR|NOTICE|CRITICAL) ?: (?:: )?|Failed to )`)
+	address  = regexp.MustCompile(`"?(https?://)(?:[^/@\s"]*@)?([^/\s"?]*)[^\s"]*"?`)
+)
+
+func (m *messages) clear() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.text = nil
+}
+
+// last returns the last entry. Every user can read alarms, so it has no more of a URL than the server.
+func (m *messages) last() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	entries := logEntry.Split(string(m.text), -1)
+	return api.OneLine(address.ReplaceAllString(entries[len(entries)-1], "$1$2"))
+}
+
+func (r Remote) failure(ctx context.Context, verb, name string, log *messages, err error) error {
+	switch {
+	case errors.Is(err, exec.ErrNotFound):
+		return api.Errorf(api.KindUnsupported, "cannot %s %s: rclone is not installed; install the package rclone on all hosts", verb, r.Path)
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return refuse("cannot %s %s: the remote does not respond; check its server and the network", verb, r.Path)
+	}
+	return cmp.Or(ctx.Err(), refuse("cannot %s %s: %s", verb, r.join(name), cmp.Or(log.last(), err.Error())))
+}
+
+// Dirs lists the subdirectories of a directory, which need not exist.
+func (r Remote) Dirs(ctx context.Context, dir string) ([]File, error) {
+	return r.list(ctx, dir, "--dirs-only")
+}
+
+// Files lists all files below a directory, which need not exist.
+func (r Remote) Files(ctx context.Context, dir string) ([]File, error) {
+	return r.list(ctx, dir, "--files-only", "--recursive", "--fast-list")
+}
+
+func (r Remote) list(ctx context.Context, dir string, options ...string) (all []File, _ error) {
+	const exitNoDirectory = 3
+	cmd, log := r.command(ctx, dir, append([]string{"lsjson", "--no-mimetype"}, options...)...)
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNoDirectory {
+		return nil, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(out, &all)
+	}
+	if err != nil {
+		return nil, r.failure(ctx, "list", dir, log, err)
+	}
+	for i := range all {
+		all[i].Path = path.Join(dir, all[i].Path)
+	}
+	return all, nil
+}
