@@ -21,3 +21,13 @@ func (c *Client) BackupStatus(ctx context.Context) ([]api.BackupStatus, error) {
 func (c *Client) Backups(ctx context.Context, uuid string) ([]api.BackupDirectory, error) {
 	return get[[]api.BackupDirectory](ctx, c, api.RouteBackups, url.Values{"uuid": {uuid}})
 }
+
+// BackupRemotes lists the remotes of the rclone configuration.
+func (c *Client) BackupRemotes(ctx context.Context) ([]api.BackupRemote, error) {
+	return get[[]api.BackupRemote](ctx, c, api.RouteBackupRemotes, nil)
+}
+
+// SetBackupRemotes replaces the rclone configuration.
+func (c *Client) SetBackupRemotes(ctx context.Context, req api.BackupRemotesRequest) (api.Replication, error) {
+	return post[api.Replication](ctx, c, api.RouteBackupRemotesSet, req)
+}

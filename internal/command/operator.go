@@ -27,7 +27,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
 		p.Preempt(ctx, req.Args)
 	}
-	if err := m.place(ctx, &req); err != nil {
+	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
 	}
 	e, kind, err := m.newEntry(req, by)

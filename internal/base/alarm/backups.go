@@ -31,6 +31,18 @@ var (
 		Title:  "backup policy {name} makes progress, but is overdue for {objects}",
 		Remedy: "raise its --parallel or --bandwidth, or run it less often",
 	})
+	CopyBehind = declare(Type{
+		Key: "backup-copy/{name}", Cause: "copy-behind", Severity: critical, Shared: true,
+		Title: "the off-site copy of backup policy {name} is behind for {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	CopyDamaged = declare(Type{
+		Key: "backup-copy/{name}", Cause: "copy-damaged", Severity: critical, Shared: true,
+		Title: "backup policy {name} cannot verify the off-site copy of {objects}", Remedy: "see 'virtlvm backup status'",
+	})
+	CopyFailed = declare(Type{
+		Key: "backup-copy/{name}", Cause: "copy-failed", Severity: warning, Shared: true,
+		Title: "backup policy {name} has failed to upload the backups of {objects}", Remedy: "see 'virtlvm backup status'",
+	})
 	Policies = declare(Type{
 		Key: "cluster/backup-policies", Cause: "policies-unreadable", Severity: critical, Follows: true,
 		Former: "problem/{host}/backup-policies", Shared: true, Reboot: true,

@@ -69,6 +69,8 @@ type Supervisor struct {
 	Evaluate func(context.Context, ...placement.Guest) []placement.Fit
 	// Unable returns why this host must not restart any guest, such as a missing watchdog.
 	Unable func(context.Context) error
+	// MakeRoom, if set, ends the backup tests on this host, and reports whether there were any.
+	MakeRoom func(context.Context) bool
 
 	// Restarted and Failed count this host's attempts. Any goroutine may read them, and call States.
 	Restarted, Failed atomic.Uint64
@@ -137,6 +139,10 @@ func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	groups := running(guests)
 	for _, violation := range groups.Violations() {
 		problems["group "+violation.Name] = violation
+	}
+	due := slices.ContainsFunc(ready, func(g guest) bool { return s.Uptime() >= s.turns[g.UUID].at })
+	if due && s.MakeRoom != nil && s.MakeRoom(ctx) {
+		s.fits = nil
 	}
 	s.evaluate(ctx, append(soon, ready...))
 	if s.restart(ctx, ready, groups) {

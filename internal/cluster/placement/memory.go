@@ -16,9 +16,12 @@ type Memory struct {
 	FreeHuge int64 `json:"free_huge"`
 }
 
-// Memory reads proc_meminfo(5).
-func (l Local) Memory() (Memory, error) {
-	text, err := os.ReadFile(l.Host.Resolver.Root + "/proc/meminfo")
+// Memory returns that of this host.
+func (l Local) Memory() (Memory, error) { return ReadMemory(l.Host.Resolver.Root) }
+
+// ReadMemory reads proc_meminfo(5) below a root directory.
+func ReadMemory(root string) (Memory, error) {
+	text, err := os.ReadFile(root + "/proc/meminfo")
 	if err != nil {
 		return Memory{}, fmt.Errorf("cannot determine the available memory: %w", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -25,12 +26,15 @@ type Calendar interface {
 	Next(ctx context.Context, event, zone string, after time.Time) (time.Time, error)
 }
 
-// Run is the next backup, verification or test of a guest.
+// Run is the next backup, upload, verification or test of a guest.
 type Run struct {
 	Policy      api.BackupPolicy
 	UUID, Guest string
 	Kind        string // of its first command
 	Task
+	// Latest is the time of the policy's latest backup, and Copied the ID of the remote's.
+	Latest time.Time
+	Copied string
 	// Due is its scheduled time, which identifies it on all hosts. It is zero if the schedule has no further run.
 	Due time.Time
 	// At is the time of the next attempt, and Overdue the time by which it should have succeeded.
@@ -45,10 +49,10 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 	for uuid, g := range d.Guests {
 		for name, runs := range g.Runs {
 			for kind, task := range runs.tasks() {
-				if kind != api.KindBackupCreate && runs.Backup.Succeeded.IsZero() {
+				r := Run{Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task, Latest: runs.Backup.Succeeded, Copied: runs.Copied}
+				if kind != api.KindBackupCreate && r.Latest.IsZero() || r.Remote() && r.Policy.CopyTo == "" || kind == KindVerifyCopy && r.Copied == "" {
 					continue
 				}
-				r := Run{Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task}
 				scheduled := r.schedule(ctx, c, now)
 				failed = cmp.Or(failed, scheduled)
 				all = append(all, r)
@@ -63,13 +67,18 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 
 // tasks are by Run.Kind.
 func (r *Runs) tasks() map[string]*Task {
-	return map[string]*Task{api.KindBackupCreate: &r.Backup, api.KindBackupVerify: &r.Verify, api.KindBackupTest: &r.Test}
+	return map[string]*Task{
+		api.KindBackupCreate: &r.Backup, api.KindBackupVerify: &r.Verify, api.KindBackupTest: &r.Test,
+		api.KindBackupCopy: &r.Copy, KindVerifyCopy: &r.VerifyCopy,
+	}
 }
 
 func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err error) {
 	event, longestPause := r.Policy.Schedule, 4*time.Hour
 	switch r.Kind {
-	case api.KindBackupVerify:
+	case api.KindBackupCopy:
+		return r.scheduleCopy(ctx, c, now)
+	case api.KindBackupVerify, KindVerifyCopy:
 		event, longestPause = r.Policy.Verify, 24*time.Hour
 	case api.KindBackupTest:
 		event, longestPause = cmp.Or(r.Policy.Test, api.Never), 24*time.Hour
@@ -83,10 +92,15 @@ func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err erro
 		r.At = now
 	}
 	r.Overdue = later(r.At, r.Policy.Since).Add(min(max(period, leastGrace), mostGrace))
-	if r.Failures > 0 && r.Failed.Sub(now) < longestPause {
-		r.At = later(r.At, r.Failed.Add(min(firstRetry<<(2*min(r.Failures-1, 6)), longestPause, period)))
-	}
+	r.pause(now, min(longestPause, period))
 	return err
+}
+
+// pause delays the attempt after a failure.
+func (r *Run) pause(now time.Time, longest time.Duration) {
+	if r.Failures > 0 && r.Failed.Sub(now) < max(longest, mostGrace) {
+		r.At = later(r.At, r.Failed.Add(min(firstRetry<<(2*min(r.Failures-1, 6)), longest)))
+	}
 }
 
 // Result is the outcome of an attempt.
@@ -97,7 +111,9 @@ type Result struct {
 	Cause       Cause // of Error
 	// Interrupted means that the attempt has given way to a guest, which is no failure.
 	Interrupted bool
-	Excluded    []string // from the backup
+	Excluded    []string          // from the backup
+	Omitted     []api.OmittedDisk // from the backup, for other reasons
+	Copied      string            // ID of the remote's latest backup
 }
 
 // Record stores the result of an attempt, unless the run has succeeded elsewhere or its policy no longer applies.
@@ -105,17 +121,25 @@ func (d Document) Record(run Run, result Result) {
 	runs, selected := d.Guests[run.UUID].Runs[run.Policy.Name]
 	task := runs.tasks()[run.Kind]
 	switch {
-	case !selected || !task.Covered.Equal(run.Covered) || d.Policies[run.Policy.Name].Dir != run.Policy.Dir:
+	case !selected || !task.Covered.Equal(run.Covered) || d.Policies[run.Policy.Name].Dir != run.Policy.Dir,
+		run.Remote() && d.Policies[run.Policy.Name].CopyTo != run.Policy.CopyTo:
 		return
 	case result.Interrupted:
 		task.Failures, task.Failed = max(task.Failures, run.Failures+1), result.At
 	case result.Error != "":
 		task.Failures, task.Failed, task.Error, task.Cause = max(task.Failures, run.Failures+1), result.At, result.Error, result.Cause
+	case run.Kind == api.KindBackupCopy:
+		*task, runs.Copied = Task{Covered: run.Latest, Succeeded: result.At}, result.Copied
+		runs.VerifyCopy.Covered = cmp.Or(runs.VerifyCopy.Covered, result.At)
+		if runs.VerifyCopy.Error != "" { // the upload may have replaced a damaged chain
+			runs.VerifyCopy.Failed = time.Time{}
+		}
 	default:
 		if *task = (Task{Covered: result.At, Succeeded: result.At}); run.Due.Sub(result.At) <= clockTolerance {
 			task.Covered = later(result.At, run.Due)
 		}
 		if g := d.Guests[run.UUID]; run.Kind == api.KindBackupCreate {
+			runs.Omitted = result.Omitted
 			if runs.setFlaw(result.Flaw); g.ByDisk {
 				g.Excluded = result.Excluded
 				d.Guests[run.UUID] = g
@@ -153,7 +177,7 @@ func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed
 		if runs.failedTestOf(deleted) {
 			runs.Test.Error = ""
 		}
-		if d.Policies[name].Dir == dir && runs != before {
+		if d.Policies[name].Dir == dir && !reflect.DeepEqual(runs, before) {
 			d.Guests[uuid].Runs[name], changed = runs, true
 		}
 	}
@@ -204,6 +228,12 @@ func (d Document) Status(all []Run, now time.Time) (list []api.BackupStatus) {
 			list = append(list, g.Status(uuid))
 		}
 	}
+	uploads := map[string]Run{}
+	for _, r := range all {
+		if r.Kind == api.KindBackupCopy {
+			uploads[r.UUID+r.Policy.Name] = r
+		}
+	}
 	for _, r := range all {
 		if r.Kind != api.KindBackupCreate {
 			continue
@@ -211,6 +241,11 @@ func (d Document) Status(all []Run, now time.Time) (list []api.BackupStatus) {
 		runs, s := d.Guests[r.UUID].Runs[r.Policy.Name], d.Guests[r.UUID].Status(r.UUID)
 		s.Policy, s.Dir, s.State = r.Policy.Name, r.Policy.Dir, api.BackupOK
 		s.LastSuccess, s.LastVerified, s.NextRun = r.Succeeded, runs.Verify.Succeeded, r.At
+		if s.Omitted = runs.Omitted; r.Policy.CopyTo != "" {
+			upload := uploads[r.UUID+r.Policy.Name] // there is none before the first backup
+			upload.Policy = r.Policy
+			s.Copy = copyStatus(upload, runs, now)
+		}
 		s.Overdue, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.Verify.Error, runs.Test.Error, runs.Flaw)
 		switch {
 		case s.Problem != "":

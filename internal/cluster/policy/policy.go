@@ -41,7 +41,8 @@ type Runs struct {
 	// Flaw is what was wrong with the last backup, or with the prune after it.
 	Flaw string `json:"prune_error,omitempty"`
 	// FlawCause is CauseDamage or CauseOther. Releases before 0.3.0 drop it.
-	FlawCause Cause `json:"flaw_cause,omitempty"`
+	FlawCause Cause      `json:"flaw_cause,omitempty"`
+	CopyRuns  `json:"-"` // see copies
 }
 
 // Cause classifies a failure.
@@ -65,7 +66,18 @@ type Task struct {
 	Cause    Cause     `json:"cause,omitempty"` // releases before 0.3.0 drop it
 }
 
-func matches(patterns []string, name string) bool {
+// CheckPatterns refuses a guest pattern that is empty or malformed.
+func CheckPatterns(patterns []string) error {
+	for _, pattern := range patterns {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
+			return api.Errorf(api.KindBadRequest, "invalid guest pattern %q; specify a name, or a pattern such as 'web*'", pattern)
+		}
+	}
+	return nil
+}
+
+// Matches reports whether a guest's name is among some names and shell patterns.
+func Matches(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		matched, _ := path.Match(pattern, name) // a name need not be a valid pattern
 		return matched || pattern == name
@@ -74,7 +86,7 @@ func matches(patterns []string, name string) bool {
 
 // selectedBy reports whether a policy applies to a guest.
 func (g Guest) selectedBy(p api.BackupPolicy) bool {
-	return (matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !matches(p.Except, g.Name) &&
+	return (Matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !Matches(p.Except, g.Name) &&
 		!strings.HasPrefix(g.Name, api.TestGuestPrefix)
 }
 
@@ -112,13 +124,23 @@ func (d Document) Put(uuid string, g Guest) {
 	}
 }
 
-// Set stores a policy. Results from another directory are forgotten.
+// Set stores a policy. Results from another directory or remote are forgotten.
 func (d Document) Set(p api.BackupPolicy) {
-	moved := d.Policies[p.Name].Dir != p.Dir
+	old := d.Policies[p.Name]
 	d.Policies[p.Name] = p
 	for _, g := range d.Guests {
-		if r, known := g.Runs[p.Name]; known && moved {
-			g.Runs[p.Name] = Runs{Selected: r.Selected, Backup: Task{Covered: r.Backup.Covered}, Verify: Task{Covered: r.Verify.Covered}}
+		r, known := g.Runs[p.Name]
+		if old.Dir != p.Dir {
+			r = Runs{Selected: r.Selected, Backup: Task{Covered: r.Backup.Covered}, Verify: Task{Covered: r.Verify.Covered}}
+		}
+		if old.CopyTo != p.CopyTo {
+			r.CopyRuns = CopyRuns{Omitted: r.Omitted}
+		}
+		if old.Retention != p.Retention { // the next prune may free the space that a backup lacked
+			r.Backup.Failed = time.Time{}
+		}
+		if known {
+			g.Runs[p.Name] = r
 		}
 	}
 	d.reselect()

@@ -75,7 +75,9 @@ func decode(r record.Record) (Document, error) {
 	d, err := section.Read(r)
 	more, unread := additionsSection.Read(r)
 	more.addTo(*d)
-	return *d, cmp.Or(err, unread)
+	offsite, alsoUnread := copiesSection.Read(r)
+	offsite.addTo(*d)
+	return *d, cmp.Or(err, unread, alsoUnread)
 }
 
 // Update changes the document under the record's lock. A missing record is created in one of
@@ -88,7 +90,7 @@ func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, chan
 		if err := change(d); err != nil {
 			return err
 		}
-		if err := additionsSection.Put(wr, additionsOf(d)); err != nil {
+		if err := errors.Join(additionsSection.Put(wr, additionsOf(d)), copiesSection.Put(wr, copiesOf(d))); err != nil {
 			return err
 		}
 		return section.Save(ctx, wr, &d)

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/move"
 	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/vg"
 )
 
@@ -75,7 +76,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(
 		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
 		hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), policies.PeerRoute(d)},
+		policies.PeerRoutes(d),
+		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

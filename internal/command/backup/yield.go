@@ -27,6 +27,8 @@ type Claim struct {
 	Guest string `json:"guest,omitempty"` // name
 	Host  string `json:"host,omitempty"`  // all hosts by default
 	For   string `json:"for"`             // such as "guest.start"
+	// Tests restricts it to the tests, which take memory.
+	Tests bool `json:"tests,omitempty"`
 }
 
 // PeerRoute answers the Yield of another host.
@@ -68,7 +70,7 @@ func (c Claim) interrupt(ctx context.Context, d deps.Deps) bool {
 			return c.Guest == ""
 		}
 		var p createPlan
-		return running.Kind == api.KindBackupCreate && deps.DecodePlan(running, &p) == nil && p.Scheduled != nil &&
+		return !c.Tests && running.Kind == api.KindBackupCreate && deps.DecodePlan(running, &p) == nil && p.Scheduled != nil &&
 			cmp.Or(c.Guest, p.Guest) == p.Guest && (c.For != api.KindGuestStart || !p.Running)
 	})
 }

@@ -22,8 +22,11 @@ type probe struct {
 	Mount string `json:"mount,omitempty"`
 }
 
-// PeerRoute answers a probe with the problem, or with "".
-func PeerRoute(d deps.Deps) api.PeerRoute {
+// PeerRoutes answers the host that sets a policy.
+func PeerRoutes(d deps.Deps) []api.PeerRoute { return []api.PeerRoute{probeRoute(d), tryRoute(d)} }
+
+// probeRoute answers with the problem, or with "".
+func probeRoute(d deps.Deps) api.PeerRoute {
 	return callProbe.Handle(func(ctx context.Context, _ string, p probe) (string, error) {
 		return p.run(command.WithRoot(ctx, true), d), nil // only root sets a policy
 	})

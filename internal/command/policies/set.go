@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,6 +53,11 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	p := setPlan{Old: d.Policies[a.Name]}
+	if a.Resume {
+		if a, err = resuming(p.Old, a); err != nil {
+			return command.Plan{}, err
+		}
+	}
 	if p.New, err = merged(p.Old, a); err != nil {
 		return command.Plan{}, err
 	}
@@ -69,6 +73,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	}
 	if err == nil {
 		err = k.planDirectory(ctx, &p, a.Dir)
+	}
+	if err == nil {
+		err = k.planCopy(ctx, &p, a, d)
 	}
 	if err != nil {
 		return command.Plan{}, err
@@ -91,6 +98,18 @@ func timing(p api.BackupPolicy) string {
 	return asJSON([]any{p.Guests, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
 }
 
+// resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
+func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySetArgs, error) {
+	if p.Resume == nil {
+		return a, deps.BadRequest("policy %s was not suspended by 'virtlvm cluster restore'; specify its --schedule instead", a.Name)
+	}
+	a.Schedule, a.Verify, a.Test = cmp.Or(a.Schedule, p.Resume.Schedule), cmp.Or(a.Verify, p.Resume.Verify), cmp.Or(a.Test, p.Resume.Test)
+	if a.Dir = cmp.Or(a.Dir, p.Dir); p.CopyTo != "" {
+		a.CopyTo = cmp.Or(a.CopyTo, &p.CopyTo)
+	}
+	return a, nil
+}
+
 // merged applies the arguments, except for the directory, to a policy or to the defaults.
 func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, error) {
 	if p.Name == "" {
@@ -104,6 +123,9 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	if slices.ContainsFunc([]string{zone, verifyZone, testZone}, func(z string) bool { return z != "" && z != p.TimeZone }) {
 		return p, deps.BadRequest("all schedules of a policy use its time zone, %s; specify another one only with --time-zone", p.TimeZone)
 	}
+	if a.Schedule != "" {
+		p.Resume = nil
+	}
 	if a.Guests != nil {
 		p.Guests = a.Guests
 	}
@@ -115,11 +137,6 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 }
 
 func check(p api.BackupPolicy) error {
-	for _, pattern := range slices.Concat(p.Guests, p.Except) {
-		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
-			return deps.BadRequest("invalid guest pattern %q; specify a name, or a pattern such as 'web*'", pattern)
-		}
-	}
 	switch {
 	case len(p.Guests) == 0:
 		return deps.BadRequest("specify at least one guest or pattern")
@@ -128,7 +145,7 @@ func check(p api.BackupPolicy) error {
 	case !calendar.ValidZone(p.TimeZone):
 		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
 	}
-	return cmp.Or(retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
+	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
 }
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {

@@ -3,6 +3,7 @@ package produce
 import (
 	"cmp"
 	"context"
+	"os"
 	"slices"
 	"strings"
 
@@ -14,8 +15,13 @@ import (
 )
 
 // Finish implements deps.Command. It does not access the sources, whose server may be gone.
-func (k sequence[A, P]) Finish(ctx context.Context, c command.Command, p P, s command.Status) (command.Verdict, error) {
+func (k sequence[A, P]) Finish(ctx context.Context, c command.Command, p P, s command.Status) (v command.Verdict, err error) {
 	product := k.Product(c, p)
+	defer func() {
+		if err == nil && v.Outcome != command.NotYet && product.Temporary != "" {
+			_ = os.RemoveAll(product.Temporary) // it also expires
+		}
+	}()
 	if k.publisher != nil {
 		return k.finishGuest(ctx, c, p, s, product)
 	}

@@ -32,6 +32,8 @@ type Product struct {
 	Success string // the reason of the verdict
 	NoJob   bool   // Prepare returns no steps
 	Guest   string // UUID of the guest in whose record Publish stores an intent
+	// Temporary is a local directory that is removed when the command ends.
+	Temporary string
 	// Next are commands that a Publisher submits after its success, one after the other. A failure does not undo it.
 	Next []api.CommandRequest
 	// Optional are submitted before Next. Their failure is only a warning.

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -26,6 +27,9 @@ type directoryPlan struct {
 	Step    []string `json:"step,omitempty"`    // of the job, if there is one
 	Deleted []string `json:"deleted,omitempty"` // IDs
 	UUID    string   `json:"uuid,omitempty"`    // of the guest whose last backup may be deleted
+	// Remote and Selected take the place of Dirs for an off-site copy.
+	Remote   string            `json:"remote,omitempty"`
+	Selected offsite.Selection `json:"selected,omitzero"`
 }
 
 // encode uses a shared target, because the directory has its own lock.

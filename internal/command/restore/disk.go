@@ -49,7 +49,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	now, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID}) // a recovery must not depend on the cluster
 	need := map[string]int64{}
 	for _, c := range b.Chains {
-		vg := cmp.Or(a.ToVG, k.presentVG(ctx, now.Disks, b, c.Target))
+		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, now.Disks, b.Manifest, c.Target))
 		if vg == "" {
 			return nil, deps.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
 		}
@@ -80,9 +80,9 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	return disks, nil
 }
 
-// presentVG returns the VG in which the guest has a disk now, or else its other disks. For a deleted guest, it returns the
+// PresentVG returns the VG in which the guest has a disk now, or else its other disks. For a deleted guest, it returns the
 // VG at the time of the backup or, if that is gone, the only one.
-func (k restorer) presentVG(ctx context.Context, now []lookup.Disk, b backupdir.Backup, target string) string {
+func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.Manifest, target string) string {
 	var same, others []string
 	for _, d := range now {
 		if top := deps.VGOf(cmp.Or(d.Layers...)); d.Target == target {
@@ -91,7 +91,8 @@ func (k restorer) presentVG(ctx context.Context, now []lookup.Disk, b backupdir.
 			others = append(others, top)
 		}
 	}
-	then := []string{deps.VGOf(b.Chain(target).Source)}
+	saved, _ := b.Disk(target)
+	then := []string{deps.VGOf(saved.Source)}
 	for _, d := range b.Disks {
 		then = append(then, deps.VGOf(d.Source))
 	}
@@ -110,6 +111,18 @@ func (k restorer) mostData(ctx context.Context, c backupdir.Chain) (int64, error
 		files += image.Size
 	}
 	return k.Sizer().ImageSize(ctx, c.VirtualSize, files, nil)
+}
+
+// measure returns the size of an image with the content of a chain, or an upper bound.
+func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64, error) {
+	if p.Origin == nil {
+		limited, cancel := context.WithTimeout(ctx, measureTimeout)
+		defer cancel()
+		if data, err := k.reader().Measure(limited, c); limited.Err() == nil {
+			return data, err
+		}
+	}
+	return k.mostData(ctx, c)
 }
 
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
@@ -159,23 +172,18 @@ func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backu
 }
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
-func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain, bandwidth int64) (model.Volume, error) {
+func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain, p plan) (model.Volume, error) {
 	spec, image := dest.Spec{Format: d.Format, Size: d.Need}, c.Spec()
 	if d.Thin {
 		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
 	}
 	if d.Overlay {
-		if bandwidth > 0 {
-			spec.Tags = append(spec.Tags, fmt.Sprint(model.TagRestoringRate, bandwidth))
+		if p.Bandwidth > 0 {
+			spec.Tags = append(spec.Tags, fmt.Sprint(model.TagRestoringRate, p.Bandwidth))
 		}
 		spec.Tags, image.Backing, image.BackingFormat = append(spec.Tags, model.TagRestoring), d.From, deps.FormatQcow2
 	} else if d.Thin {
-		limited, cancel := context.WithTimeout(ctx, measureTimeout)
-		defer cancel()
-		data, err := k.reader().Measure(limited, c)
-		if limited.Err() != nil {
-			data, err = k.mostData(ctx, c)
-		}
+		data, err := k.measure(ctx, p, c)
 		if err == nil {
 			spec.Size, err = k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
 		}

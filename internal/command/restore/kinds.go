@@ -1,4 +1,4 @@
-// Package restore implements the commands that use existing backups: list, verify, test, prune, delete and restore.
+// Package restore implements the commands that use existing backups: list, verify, copy, test, prune, delete and restore.
 // They run on the host that the user selects, because only that host is known to have the directory.
 package restore
 
@@ -19,6 +19,10 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}})},
 		{Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}})},
 		{Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}})},
+		{
+			Name: api.KindBackupCopy, Access: deps.Root("copy backups to a remote, because that needs its credentials"),
+			Kind: deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
+		},
 		{
 			Name: api.KindBackupTest, Access: deps.Root("test a backup, because that runs its guest definition"),
 			Kind: deps.Typed(tester{d}),

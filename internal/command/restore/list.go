@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -16,6 +17,13 @@ type lister struct {
 }
 
 func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
+	if a.Remote != "" {
+		remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		return directoryPlan{Remote: remote.Path, Selected: selection(ctx, k.Deps, a.Guest)}.encode(remote.Path, a.Guest)
+	}
 	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
@@ -29,6 +37,14 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 
 func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, _ command.Status) (command.Verdict, error) {
 	list := api.BackupList{Backups: []api.Backup{}}
+	if p.Remote != "" {
+		limited, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		defer cancel()
+		found, err := listRemote(limited, k.Deps, p.Remote, p.Selected)
+		if list.Backups = append(list.Backups, found...); err != nil {
+			return deps.NotDone("%v", err), ctx.Err()
+		}
+	}
 	for _, dir := range p.Dirs {
 		r := backupdir.Repo{FS: k.Files, Path: dir}
 		ids, err := r.IDs(ctx)

@@ -111,6 +111,9 @@ func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p pla
 // restoredSuffix matches what planDisks appends to the volume names of the original guest.
 var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
 
+// Created reports whether a volume has a name that a restore of its guest gives it.
+func Created(volume string) bool { return restoredSuffix.MatchString(volume) }
+
 func (p plan) restoredEarlier(v model.Volume) bool {
 	suffix := restoredSuffix.FindString(v.LV)
 	return suffix != "" && slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == deps.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/produce"
@@ -26,6 +27,8 @@ var _ produce.Publisher[plan] = restorer{}
 type plan struct {
 	Dir    string `json:"dir"` // the guest's subdirectory
 	Backup string `json:"backup"`
+	// Origin is set for a remote backup. Dir is then its outline.
+	Origin *offsite.Origin `json:"origin,omitempty"`
 	// Name and UUID identify the guest to define, which is the original unless New is set.
 	Name  string `json:"name"`
 	UUID  string `json:"uuid"`
@@ -50,6 +53,8 @@ type plan struct {
 	Drives map[string]string `json:"drives,omitempty"`
 	// Network is an <interface> whose connection all interfaces get, or derive.NoNetwork.
 	Network string `json:"network,omitempty"`
+	// Networks has such a replacement for each network or bridge that is mapped.
+	Networks map[string]string `json:"networks,omitempty"`
 	// Port, if set, adapts the definition to the executor.
 	Port *derive.Port `json:"port,omitempty"`
 	Settings
@@ -71,8 +76,10 @@ func checkArgs(a api.BackupRestoreArgs) error {
 		return deps.BadRequest("specify either --thin or --thick")
 	case a.Start && a.Thick:
 		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
-	case a.Disk != "" && (a.Start || a.Name+a.Network != ""):
+	case a.Disk != "" && (a.Start || a.Name+a.Network != "" || len(a.Networks) > 0):
 		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
+	case a.Network != "" && len(a.Networks) > 0:
+		return deps.BadRequest("specify either one network for all interfaces, or a map")
 	case a.Name != "" && err != nil:
 		return deps.BadRequest("%v", err)
 	}
@@ -83,16 +90,25 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err := checkArgs(a); err != nil {
 		return command.Plan{}, err
 	}
+	if a.Remote != "" {
+		return k.planRemote(ctx, a)
+	}
 	r, b, name, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	p := plan{Dir: r.Path, Backup: b.ID, Name: cmp.Or(a.Name, name, b.Guest), UUID: b.UUID, New: a.Name+a.Disk != "", Only: a.Disk, Start: a.Start}
+	return k.plan(ctx, a, plan{Dir: r.Path, Name: name}, b)
+}
+
+// plan completes one that has the directory and the present name of the backup's guest.
+func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (_ command.Plan, err error) {
+	p.Backup, p.Name, p.UUID = b.ID, cmp.Or(a.Name, p.Name, b.Guest), b.UUID
+	p.New, p.Only, p.Start = a.Name+a.Disk != "", a.Disk, a.Start
 	p.Bandwidth, p.AllowDamaged = a.Bandwidth, a.AllowDamaged
 	if a.AllowDamaged {
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
-	if test := r.Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
+	if test := k.repo(p).Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
 		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
 	}
 	out := command.Plan{Once: true, Backend: true}

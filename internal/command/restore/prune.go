@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -42,6 +43,10 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s", r.Path, a.Guest, r.UUID)
 	}
 	keep := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks}
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if keep.Copies = copiesOf(stored, r.UUID, filepath.Dir(r.Path)); err != nil { // freeing space comes first
+		api.Warn(ctx, api.WarnNotChecked, "", "backups that wait for their upload may be removed: %v", err)
+	}
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)
 	for _, b := range out.Backups {
 		if !b.Keep && b.Policy != a.Policy {

@@ -44,13 +44,28 @@ func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p
 	case a.Network != "":
 		p.Network, err = provision.Connection(ctx, k.Deps, a.Network)
 	case len(networks) > 0:
-		k.warnNetworks(ctx, *p, networks)
+		if p.Networks, err = Connections(ctx, k.Deps, a.Networks, networks); err == nil {
+			k.warnNetworks(ctx, *p, slices.DeleteFunc(networks, func(name string) bool { return p.Networks[name] != "" }))
+		}
 	}
 	return err
 }
 
+// Connections resolves the entries of a map that concern the given networks, for derive.WithNetworks.
+func Connections(ctx context.Context, d deps.Deps, mapped map[string]string, networks []string) (all map[string]string, err error) {
+	all = map[string]string{}
+	for _, name := range networks {
+		if to := mapped[name]; to == derive.NoNetwork {
+			all[name] = to
+		} else if to != "" && err == nil {
+			all[name], err = provision.Connection(ctx, d, to)
+		}
+	}
+	return all, err
+}
+
 func (k restorer) warnNetworks(ctx context.Context, p plan, networks []string) {
-	if p.New {
+	if p.New && len(networks) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "guest %s is on the networks of the original, with any static address that it has; --network none or another network avoids that", p.Name)
 	}
 	available, err := provision.Networks(ctx, k.Deps, nil)
@@ -138,6 +153,9 @@ func (p plan) withReferences(doc []byte) ([]byte, error) {
 	}
 	if err == nil && p.Network != "" {
 		return derive.WithNetwork(doc, p.Network)
+	}
+	if err == nil && len(p.Networks) > 0 {
+		return derive.WithNetworks(doc, p.Networks)
 	}
 	return doc, err
 }

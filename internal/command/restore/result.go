@@ -30,6 +30,9 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	if !p.New && p.Only == "" {
 		out.Guest = p.UUID
 	}
+	if p.Origin != nil {
+		out.Temporary = p.Dir
+	}
 	out.Optional = p.Requests(p.Name)
 	if p.Start {
 		out.Success = fmt.Sprintf("guest %s was defined on %s with backup %s, which is copied while the guest runs", p.Name, c.Executor, p.Backup)

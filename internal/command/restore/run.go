@@ -25,9 +25,12 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	if !slices.EqualFunc(p.Disks, b.Chains, func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }) {
 		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
-	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Bandwidth: p.Bandwidth, Unverified: p.AllowDamaged}
+	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Bandwidth: p.Bandwidth, Unverified: p.AllowDamaged, Origin: p.Origin}
+	if p.Origin != nil {
+		restore.Bandwidth = 0 // rclone applies it
+	}
 	for i, d := range p.Disks {
-		v, err := k.createImage(ctx, outputs[i], d, b.Chains[i], p.Bandwidth)
+		v, err := k.createImage(ctx, outputs[i], d, b.Chains[i], p)
 		if err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -30,11 +31,32 @@ type testPlan struct {
 	Timeout  time.Duration `json:"timeout"`
 	// Agent is set if the guest is known to have one, so that the test fails without it.
 	Agent bool `json:"agent,omitempty"`
+	// Memory is what the guest needs of the host's normal memory, in bytes.
+	Memory int64 `json:"memory,omitempty"`
 	// State lists the paths of the transient guest's NVRAM and TPM state.
 	State []string `json:"state,omitempty"`
 }
 
-func (tester) Place(context.Context, api.BackupTestArgs) (string, error) { return "", nil }
+// Place implements deps.Command. If this host lacks the memory, it selects the one with the most that has the backup's files
+// and secrets. Plan reports all errors.
+func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error) {
+	r, b, _, err := k.selectBackup(ctx, a)
+	var definition []byte
+	if err == nil {
+		definition, _, err = r.Repo.Guest(ctx, b.Manifest)
+	}
+	need, _, _ := placement.RequiredMemory(definition)
+	if here, _ := k.Placement().Memory(); err != nil || !command.ByRoot(ctx) || here.Free >= need && !k.Placement().Mark.Drained() {
+		return "", ctx.Err()
+	}
+	var best Readiness
+	for _, h := range (Needs{Files: []string{filepath.Join(r.Path, backupdir.ManifestName(b.ID))}, Secrets: SecretsOf(b.Manifest)}).Survey(ctx, k.Deps) {
+		if h.Problem == "" && len(h.Missing) == 0 && h.Memory.Free >= max(need, best.Memory.Free) {
+			best = h
+		}
+	}
+	return best.Host, nil
+}
 
 func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, error) {
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
@@ -144,8 +166,12 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 	default:
 		p.Timeout = 2 * time.Minute
 	}
-	if fit := k.Placement().Evaluate(ctx, placement.Guest{Name: p.Name, Definition: g.xml})[0]; fit.Memory > fit.Free {
-		return deps.InUse("it needs %s of memory, but %s is available; select another host with --host", api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
+	fit := k.Placement().Evaluate(ctx, placement.Guest{Name: p.Name, Definition: g.xml})[0]
+	if !fit.Huge {
+		p.Memory = fit.Memory
+	}
+	if fit.Memory > fit.Free {
+		return deps.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory", api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
 	}
 	return nil
 }

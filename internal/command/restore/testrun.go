@@ -51,6 +51,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		return err
 	}
 	boot := step.BootBackup{Dir: p.Dir, ID: p.Backup, Definition: k.definitionFile(p), Timeout: p.Timeout}
+	boot.Turn, boot.Memory, boot.Root = filepath.Join(k.Dirs.State, "backup-test.lock"), p.Memory, k.Resolver.Root
 	return deps.StartJob(ctx, k.Jobs, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
 }
 

@@ -15,6 +15,9 @@ type verifier struct {
 }
 
 func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+	if a.Remote != "" {
+		return k.planRemote(ctx, a)
+	}
 	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
@@ -31,6 +34,20 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 		return command.Plan{}, noBackup(k.Deps, a.Dir, a.Guest, a.Backup)
 	}
 	return directoryPlan{Dirs: dirs, Step: step.VerifyBackupsStep(dirs, a.Backup, a.Bandwidth)}.encode(a.Dir, a.Guest)
+}
+
+// planRemote selects the current files, so that it also finds those that were hidden in a versioned bucket.
+func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+	remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+		return command.Plan{}, err
+	}
+	remote.Bandwidth = a.Bandwidth
+	s := step.VerifyCopies{Remote: remote, Guest: selection(ctx, k.Deps, a.Guest), ID: a.Backup}
+	if s.Scratch, err = k.Remotes().Outlines(ctx); err != nil {
+		return command.Plan{}, err
+	}
+	return directoryPlan{Remote: remote.Path, Step: s.Step()}.encode(remote.Path, a.Guest)
 }
 
 func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {

@@ -30,6 +30,8 @@ type document struct {
 	Announced  table[api.Alarm]    `json:"announced,omitempty"`  // the alarms that were raised and not cleared, by key
 	Deliveries table[time.Time]    `json:"deliveries,omitempty"` // the last to each target
 	Outbox     map[string]letter   `json:"outbox,omitempty"`     // by the ID of the event
+	// Secrets are other settings that must not be on the shared storage. Release 0.2.0 neither stores nor passes them on.
+	Secrets table[string] `json:"secrets,omitempty"`
 }
 
 // entry is a value with the time and author of its last change. Without a value, it records a deletion.
@@ -87,6 +89,7 @@ func (l letter) only(keep func(target string) bool) letter {
 
 func (d *document) merge(other document) {
 	d.Targets.merge(other.Targets)
+	d.Secrets.merge(other.Secrets)
 	d.Silences.merge(other.Silences)
 	d.Announced.merge(other.Announced)
 	d.Deliveries.merge(other.Deliveries)

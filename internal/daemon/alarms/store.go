@@ -39,6 +39,9 @@ type store struct {
 	state    *state // nil until the file has been read
 	saved    []byte
 	writeErr error
+	// exported is the rclone configuration that exportRemotes has written, and exportErr its last failure.
+	exported  string
+	exportErr error
 }
 
 // load reads the file, unless that has succeeded before.
@@ -87,6 +90,7 @@ func (s *store) update(change func(*state) error) error {
 		return err
 	}
 	s.state.prune(s.now())
+	s.exportErr = s.exportRemotes()
 	data, err := json.Marshal(s.state)
 	if err != nil || s.writeErr == nil && bytes.Equal(data, s.saved) {
 		return err
@@ -110,5 +114,5 @@ func (s *store) apply(change func(*state)) {
 func (s *store) problem() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errors.Join(s.load(), s.writeErr)
+	return errors.Join(s.load(), s.writeErr, s.exportErr)
 }

@@ -29,7 +29,7 @@ func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, slow fu
 	sortStatus(status)
 	problems, affected := map[string][]*alarm.Problem{}, map[string]int{}
 	for _, g := range status {
-		if g.Problem != "" {
+		if g.Problem != "" || g.Copy != nil && g.Copy.Problem != "" {
 			affected[g.Policy]++
 		}
 		for _, p := range problemsOf(g, d.Guests[g.UUID].Runs[g.Policy], slow) {
@@ -74,6 +74,14 @@ func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) boo
 	add(alarm.BackupDamaged, runs.Verify.Error)
 	add(alarm.BackupTestFailed, runs.Test.Error)
 	add(alarm.BackupFlawed, runs.Flaw)
+	switch c := g.Copy; {
+	case c == nil:
+	case c.Behind:
+		add(alarm.CopyBehind, c.Problem)
+	default:
+		add(alarm.CopyFailed, runs.Copy.Error)
+	}
+	add(alarm.CopyDamaged, runs.VerifyCopy.Error)
 	return all
 }
 
@@ -121,7 +129,9 @@ func (s *Scheduler) progress(ctx context.Context) progress {
 	s.mu.Lock()
 	var runs []policy.Run
 	for _, a := range s.attempts {
-		runs = append(runs, a.run)
+		if !a.run.Remote() {
+			runs = append(runs, a.run)
+		}
 	}
 	s.mu.Unlock()
 	p := progress{}

@@ -1,10 +1,12 @@
 package autobackup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +22,8 @@ type submitter struct {
 	commands      command.Submitter
 	health        *health.Board
 	host, purpose string
+	// anywhere leaves the choice of the host to the command.
+	anywhere bool
 }
 
 var errInterrupted = errors.New("the command has given way to a guest")
@@ -28,7 +32,11 @@ var errInterrupted = errors.New("the command has given way to a guest")
 func (s submitter) run(ctx context.Context, key, kind string, args any) (command.Child, error) {
 	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.health.Event(api.EventGuest, "", s.purpose+": warning: "+w.Message) })
 	children := command.Children{Commands: s.commands, Cause: "operator uid 0, " + s.purpose}
-	c, err := children.Ensure(ctx, key, command.NewRequest(kind, s.host, args))
+	request := command.NewRequest(kind, s.host, args)
+	if s.anywhere {
+		request.Executor = ""
+	}
+	c, err := children.Ensure(ctx, key, request)
 	for err == nil && c.Status == command.ChildRunning {
 		c, err = children.Await(ctx, c, time.Hour)
 	}
@@ -45,24 +53,46 @@ func (s submitter) run(ctx context.Context, key, kind string, args any) (command
 
 // keyOf identifies a command of one attempt.
 func keyOf(r policy.Run, kind string) string {
-	return fmt.Sprintf("policy %.16x", spread(r.Policy.Name, r.Policy.Dir, r.UUID, r.Covered.UnixNano(), r.Failures, kind))
+	var remote string
+	if r.Remote() {
+		remote = fmt.Sprint(r.Policy.CopyTo, r.Policy.CopySince.UnixNano(), r.Latest.UnixNano())
+	}
+	return fmt.Sprintf("policy %.16x", spread(r.Policy.Name, r.Policy.Dir+remote, r.UUID, r.Covered.UnixNano(), r.Failures, kind))
+}
+
+// submit runs a command of an attempt. step tells it from the others.
+func (s *Scheduler) submit(ctx context.Context, r policy.Run, step, kind string, args any) (command.Child, error) {
+	return submitter{s.Commands, s.Health, s.Host, "backup policy " + r.Policy.Name, kind == api.KindBackupTest}.run(ctx, keyOf(r, step), kind, args)
 }
 
 // execute runs the commands of an attempt.
-func (s *Scheduler) execute(ctx context.Context, r policy.Run) (result policy.Result, _ error) {
+func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, error) {
 	p := r.Policy
-	run := func(kind string, args any) (command.Child, error) {
-		return submitter{s.Commands, s.Health, s.Host, "backup policy " + p.Name}.run(ctx, keyOf(r, kind), kind, args)
+	var err error
+	switch r.Kind {
+	case api.KindBackupCreate:
+		return s.backUp(ctx, r)
+	case api.KindBackupCopy:
+		return s.upload(ctx, r)
+	case api.KindBackupVerify:
+		_, err = s.submit(ctx, r, r.Kind, r.Kind, api.BackupVerifyArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth})
+	case api.KindBackupTest:
+		_, err = s.submit(ctx, r, r.Kind, r.Kind, api.BackupTestArgs{Guest: r.Guest, Dir: p.Dir})
+	case policy.KindVerifyCopy:
+		args := api.BackupVerifyArgs{Guest: r.UUID, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo}}
+		_, err = s.submit(ctx, r, r.Kind, api.KindBackupVerify, args)
 	}
-	if args, isCheck := map[string]any{
-		api.KindBackupVerify: api.BackupVerifyArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth},
-		api.KindBackupTest:   api.BackupTestArgs{Guest: r.Guest, Dir: p.Dir},
-	}[r.Kind]; isCheck {
-		_, err := run(r.Kind, args)
-		return policy.Result{At: s.Now().UTC()}, err
+	return policy.Result{At: s.Now().UTC()}, err
+}
+
+// backUp also prunes before it tries again, because the backup may have failed for lack of space.
+func (s *Scheduler) backUp(ctx context.Context, r policy.Run) (result policy.Result, _ error) {
+	p := r.Policy
+	if r.Failures > 0 && r.Error != "" {
+		_ = s.prune(ctx, r, "earlier "+api.KindBackupPrune) // the prune after the backup reports what remains wrong
 	}
 	scheduled := &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount}
-	c, err := run(api.KindBackupCreate, api.BackupCreateArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Scheduled: scheduled})
+	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCreateArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Scheduled: scheduled})
 	if err != nil {
 		return result, err
 	}
@@ -70,14 +100,36 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (result policy.Re
 	if json.Unmarshal(c.Answer, &b) != nil || b.Created.IsZero() {
 		return result, fmt.Errorf("command %d on %s has not reported its backup", c.ID, s.Host)
 	}
+	result.Omitted = slices.DeleteFunc(b.Omitted, func(d api.OmittedDisk) bool { return d.Reason == api.OmittedExcluded })
 	if result.At, result.Excluded = b.Created, b.Excluded; b.Problem != "" {
 		result.Flaw = fmt.Sprintf("backup %s is of no use: %s; except the guest from the policy", b.ID, b.Problem)
 	}
-	if p.Retention != (api.Retention{}) {
-		own := api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created, Bandwidth: p.Bandwidth}
-		if _, err := run(api.KindBackupPrune, own); err != nil {
-			result.Flaw = err.Error()
-		}
+	if err := s.prune(ctx, r, api.KindBackupPrune); err != nil {
+		result.Flaw = err.Error()
 	}
 	return result, nil
+}
+
+func (s *Scheduler) prune(ctx context.Context, r policy.Run, step string) error {
+	p := r.Policy
+	if p.Retention == (api.Retention{}) {
+		return nil
+	}
+	own := api.BackupPruneArgs{Guest: r.Guest, Dir: p.Dir, Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created, Bandwidth: p.Bandwidth}
+	_, err := s.submit(ctx, r, step, api.KindBackupPrune, own)
+	return err
+}
+
+// upload prunes afterwards, because backups have stayed for it.
+func (s *Scheduler) upload(ctx context.Context, r policy.Run) (policy.Result, error) {
+	p := r.Policy
+	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCopyArgs{Guest: r.Guest, Dir: p.Dir, Remote: p.CopyTo, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth)})
+	var copied api.BackupCopyResult
+	if err == nil && json.Unmarshal(c.Answer, &copied) != nil {
+		err = fmt.Errorf("command %d on %s has not reported its upload", c.ID, s.Host)
+	}
+	if err == nil {
+		_ = s.prune(ctx, r, api.KindBackupPrune) // the prune after the next backup reports what remains wrong
+	}
+	return policy.Result{At: s.Now().UTC(), Copied: copied.Latest}, err
 }

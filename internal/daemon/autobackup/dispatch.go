@@ -45,10 +45,13 @@ func (s *Scheduler) dispatch(ctx context.Context, ready []policy.Run, cluster fu
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == r.UUID }); i >= 0 {
+		i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == r.UUID })
+		if i >= 0 {
 			if mine, obstacle := s.claim(ctx, r, all.Guests[i], hosts); mine {
 				s.start(ctx, r, obstacle)
 			}
+		} else if r.Remote() && s.uploads(ctx, r, api.ClusterGuest{}, hosts) { // its only host is down
+			s.start(ctx, r, nil)
 		}
 	}
 	return nil
@@ -59,11 +62,11 @@ func (s *Scheduler) hasRoom(r policy.Run) bool {
 	defer s.mu.Unlock()
 	running := 0
 	for _, a := range s.attempts {
-		if a.result == nil {
+		if a.result == nil && a.run.Remote() == r.Remote() {
 			running++
 		}
 	}
-	_, busy := s.attempts[r.UUID]
+	_, busy := s.attempts[laneOf(r)]
 	return !busy && running < r.Policy.Parallel
 }
 
@@ -81,6 +84,8 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 	switch {
 	case g.Host == s.Host:
 		return true, nil
+	case r.Remote():
+		return s.uploads(ctx, r, g, hosts), nil
 	case g.Host != "": // if that host does not answer, the backup becomes overdue
 		return api.KindOf(unable(g.Host)) == api.KindUnsupported, unable(g.Host)
 	case g.HA != nil && g.Wanted == "running" && g.HA.State != string(registration.Failed):
@@ -102,6 +107,32 @@ func (s *Scheduler) claim(ctx context.Context, r policy.Run, g api.ClusterGuest,
 	return host == "" || err != nil, err
 }
 
+// uploads decides whether this host does the remote work for a guest that does not run here. That needs no lock of the guest,
+// so any host can, if the guest's own does not answer or has an older release.
+func (s *Scheduler) uploads(ctx context.Context, r policy.Run, g api.ClusterGuest, answers map[string]error) bool {
+	unable := func(host string) bool {
+		key := api.FeatureOffsite + " " + host
+		if _, asked := answers[key]; !asked && host != s.Host {
+			limited, cancel := context.WithTimeout(ctx, noticeTimeout)
+			defer cancel()
+			answers[key] = api.Require(limited, s.Lookup.Peers, host, api.FeatureOffsite)
+		}
+		return answers[key] != nil
+	}
+	if g.Host != "" && !unable(g.Host) {
+		return false
+	}
+	live, _, _ := s.Lookup.Cluster.Membership(ctx) // two uploads wait for each other
+	for _, hosts := range [][]string{g.DefinedOn, live} {
+		able := slices.DeleteFunc(slices.Clone(hosts), unable)
+		slices.SortFunc(able, func(a, b string) int { return bytes.Compare(spread(r.UUID, a), spread(r.UUID, b)) })
+		if len(able) > 0 {
+			return able[r.Failures%len(able)] == s.Host
+		}
+	}
+	return true
+}
+
 func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) error {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
@@ -112,14 +143,14 @@ func (s *Scheduler) notify(ctx context.Context, host string, n policy.Notice) er
 	return err
 }
 
-// start makes an attempt in the background, unless the guest has one.
+// start makes an attempt in the background, unless its lane has one.
 func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, busy := s.attempts[r.UUID]; busy {
+	if _, busy := s.attempts[laneOf(r)]; busy {
 		return
 	}
-	s.attempts[r.UUID] = attempt{run: r}
+	s.attempts[laneOf(r)] = attempt{run: r}
 	s.workers.Go(func() {
 		var result policy.Result
 		if obstacle == nil {
@@ -136,8 +167,10 @@ func (s *Scheduler) start(ctx context.Context, r policy.Run, obstacle error) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.attempts[r.UUID] = attempt{r, &result}
-		delete(s.assigned, r.UUID)
+		s.attempts[laneOf(r)] = attempt{r, &result}
+		if !r.Remote() {
+			delete(s.assigned, r.UUID)
+		}
 		s.wake.Set()
 	})
 }

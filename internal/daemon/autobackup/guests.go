@@ -15,8 +15,10 @@ import (
 // outdated reports whether the document lacks a guest, its name, or a policy that selects it.
 func outdated(d policy.Document, uuid, name string) bool {
 	stored, known := d.Guests[uuid]
-	return uuid != "" && (known && stored.Name != name || !maps.Equal(stored.Runs, d.Under(uuid, name, time.Time{}).Runs))
+	return uuid != "" && (known && stored.Name != name || !maps.EqualFunc(stored.Runs, d.Under(uuid, name, time.Time{}).Runs, sameSelection))
 }
+
+func sameSelection(a, b policy.Runs) bool { return a.Selected == b.Selected }
 
 // changedGuests returns the guests whose entries must be updated, by UUID. A deleted guest is zero. Other hosts are asked
 // only if this host's guests differ from the document.

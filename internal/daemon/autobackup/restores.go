@@ -134,7 +134,7 @@ func (r *Restores) start(ctx context.Context, g *restore, v model.Volume) {
 // copy verifies the backup first: afterwards, nothing would show that the guest has damaged data.
 func (r *Restores) copy(ctx context.Context, g *restore, v model.Volume) error {
 	run := func(kind string, args any) error {
-		_, err := submitter{r.Deps.Commands(), r.Health, r.Host, "restore of " + v.Name()}.run(ctx, "restore "+rand.Text(), kind, args)
+		_, err := submitter{r.Deps.Commands(), r.Health, r.Host, "restore of " + v.Name(), false}.run(ctx, "restore "+rand.Text(), kind, args)
 		return err
 	}
 	image, err := r.Deps.StoredBacking(ctx, v)

@@ -56,10 +56,18 @@ type Scheduler struct {
 	passed  time.Time // start of the last pass that has stored its findings
 
 	mu       sync.Mutex
-	attempts map[string]attempt // by the UUID of the guest, until their results are stored
-	assigned map[string]bool    // UUIDs; see policy.Notice
+	attempts map[lane]attempt // until their results are stored
+	assigned map[string]bool  // UUIDs; see policy.Notice
 	status   []api.BackupStatus
 }
+
+// lane has one attempt at a time.
+type lane struct {
+	uuid   string
+	remote bool
+}
+
+func laneOf(r policy.Run) lane { return lane{r.UUID, r.Remote()} }
 
 // attempt is a run that this host has started.
 type attempt struct {
@@ -69,7 +77,7 @@ type attempt struct {
 
 // New returns a Scheduler.
 func New(o Options) *Scheduler {
-	return &Scheduler{Options: o, wake: make(env.Flag, 1), attempts: map[string]attempt{}, assigned: map[string]bool{}}
+	return &Scheduler{Options: o, wake: make(env.Flag, 1), attempts: map[lane]attempt{}, assigned: map[string]bool{}}
 }
 
 // Run runs the policies until ctx ends. The next daemon finds the commands that are still in progress.
@@ -130,7 +138,7 @@ func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func()
 	s.mu.Lock()
 	finished := maps.Clone(s.attempts)
 	s.mu.Unlock()
-	maps.DeleteFunc(finished, func(_ string, a attempt) bool { return a.result == nil })
+	maps.DeleteFunc(finished, func(_ lane, a attempt) bool { return a.result == nil })
 	changed, unknown := s.changedGuests(ctx, d, cluster)
 	if len(finished)+len(changed) == 0 {
 		return d, unknown
@@ -150,8 +158,8 @@ func (s *Scheduler) store(ctx context.Context, d policy.Document, cluster func()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for uuid := range finished {
-		delete(s.attempts, uuid)
+	for l := range finished {
+		delete(s.attempts, l)
 	}
 	return stored, unknown
 }

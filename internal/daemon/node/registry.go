@@ -47,6 +47,9 @@ func (n *Node) newSupervisor() *ha.Supervisor {
 		Evaluate: func(ctx context.Context, guests ...placement.Guest) []placement.Fit {
 			return n.Deps().Placement().Evaluate(ctx, guests...)
 		},
+		MakeRoom: func(ctx context.Context) bool {
+			return backup.Yield(ctx, n.Deps(), backup.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
+		},
 		Unable: func(ctx context.Context) error {
 			if n.GoingDown() {
 				return errors.New("it is shutting down")

@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Notifier manages the alarms, silences and notification targets of the cluster.
+// Notifier manages the alarms, silences, notification targets and rclone configuration of the cluster.
 type Notifier interface {
 	Alarms(context.Context) []api.Alarm
 	// Knows reports whether a host belonged to the cluster when the lockspaces were last read.
@@ -19,6 +19,8 @@ type Notifier interface {
 	Set(context.Context, api.NotifySetRequest) (api.Replication, error)
 	Delete(context.Context, api.NotifyNameRequest) (api.Replication, error)
 	Test(context.Context, api.NotifyNameRequest) ([]api.NotifyTest, error)
+	Remotes() ([]api.BackupRemote, error)
+	SetRemotes(context.Context, api.BackupRemotesRequest) (api.Replication, error)
 }
 
 func (s *Server) notifyRoutes() []route {
@@ -32,6 +34,8 @@ func (s *Server) notifyRoutes() []route {
 		{"POST " + api.RouteNotifySet, AccessRoot, posted(n, Notifier.Set)},
 		{"POST " + api.RouteNotifyDelete, AccessRoot, posted(n, Notifier.Delete)},
 		{"POST " + api.RouteNotifyTest, AccessRoot, posted(n, Notifier.Test)},
+		{"GET " + api.RouteBackupRemotes, AccessWrite, func(*http.Request) (any, error) { return n.Remotes() }},
+		{"POST " + api.RouteBackupRemotesSet, AccessRoot, posted(n, Notifier.SetRemotes)},
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/qemuimg"
 )
@@ -120,6 +121,8 @@ type RestoreBackup struct {
 	Bandwidth int64            `json:"bandwidth,omitempty"` // MiB/s
 	// Unverified skips the checksums.
 	Unverified bool `json:"unverified,omitempty"`
+	// Origin, if set, has the images. Dir is then their outline.
+	Origin *offsite.Origin `json:"origin,omitempty"`
 }
 
 type restoredDisk struct {
@@ -150,8 +153,15 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 		if err == nil {
 			err = h.Devices.Verify(d.Path, d.UUID)
 		}
-		if err == nil {
-			err = h.backupReader().CopyToDevice(ctx, backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Unverified: s.Unverified}, d.Path, d.Format)
+		if err != nil {
+			return err
+		}
+		from := backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Unverified: s.Unverified}
+		write := func(from backupdir.Source) error { return h.backupReader().CopyToDevice(ctx, from, d.Path, d.Format) }
+		if s.Origin != nil {
+			err = s.Origin.Read(ctx, from, write)
+		} else {
+			err = write(from)
 		}
 		if err != nil {
 			return err

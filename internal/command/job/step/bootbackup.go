@@ -3,10 +3,14 @@ package step
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 )
 
@@ -17,6 +21,12 @@ type BootBackup struct {
 	// Definition is the path of the test guest's XML.
 	Definition string        `json:"definition"`
 	Timeout    time.Duration `json:"timeout"`
+	// Turn is the path of a lock that the tests of a host take one after the other. A guest takes its memory only as it
+	// uses it, so what is available says nothing while another test runs.
+	Turn   string `json:"turn,omitempty"`
+	Memory int64  `json:"memory,omitempty"` // bytes
+	// Root is the prefix of /proc. It is empty on a real host.
+	Root string `json:"root,omitempty"`
 }
 
 // BootResult is what BootBackup has observed.
@@ -33,6 +43,13 @@ func (s *BootBackup) Step() []string { return commandLine("test-backup", s) }
 
 func (s *BootBackup) run(ctx context.Context, h Host) error {
 	h.useShare(0)
+	if s.Turn != "" {
+		end, err := s.awaitTurn(ctx, h)
+		if err != nil {
+			return err
+		}
+		defer end()
+	}
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
 	defer h.share(ctx, r)()
 	doc, err := os.ReadFile(s.Definition)
@@ -54,4 +71,24 @@ func (s *BootBackup) run(ctx context.Context, h Host) error {
 		result.Screenshot, result.NoScreenshot = "", err.Error()
 	}
 	return json.NewEncoder(h.Stdout).Encode(result)
+}
+
+// awaitTurn waits for the other tests of this host, and then checks its memory.
+func (s *BootBackup) awaitTurn(ctx context.Context, h Host) (end func(), err error) {
+	qemuimg.Announce(h.Stdout, "waiting for another test", 0)
+	var f hostfile.File
+	if err = os.WriteFile(s.Turn, nil, 0o600); err == nil {
+		f, err = h.Files.Stat(ctx, s.Turn)
+	}
+	if err == nil {
+		end, err = h.Files.Lock(ctx, f, true)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if memory, err := placement.ReadMemory(s.Root); err == nil && memory.Free < s.Memory {
+		end()
+		return nil, fmt.Errorf("it needs %s of memory, but only %s is available now; repeat the command", api.FormatSize(s.Memory), api.FormatSize(memory.Free))
+	}
+	return end, nil
 }

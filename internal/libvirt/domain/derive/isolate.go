@@ -1,6 +1,10 @@
 package derive
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/beevik/etree"
+)
 
 // NoNetwork is the argument with which WithNetwork removes all interfaces.
 const NoNetwork = "none"
@@ -9,27 +13,46 @@ const NoNetwork = "none"
 func Networks(definition []byte) (names []string) {
 	if doc, err := read(definition); err == nil {
 		for _, e := range doc.Root().FindElements("devices/interface") {
-			names = append(names, child(e, "source").SelectAttrValue(e.SelectAttrValue("type", ""), ""))
+			names = append(names, networkOf(e))
 		}
 	}
 	return names
 }
 
-// WithNetwork connects all interfaces as the given <interface> is connected.
+func networkOf(nic *etree.Element) string {
+	return child(nic, "source").SelectAttrValue(nic.SelectAttrValue("type", ""), "")
+}
+
+// WithNetwork connects all interfaces as the given <interface> is connected, or removes them for NoNetwork.
 func WithNetwork(definition []byte, nic string) ([]byte, error) {
+	return reconnected(definition, func(string) string { return nic }, false)
+}
+
+// WithNetworks is WithNetwork for the interfaces on the networks in a map. They keep their VLANs, unless the map has others.
+func WithNetworks(definition []byte, nics map[string]string) ([]byte, error) {
+	return reconnected(definition, func(network string) string { return nics[network] }, true)
+}
+
+func reconnected(definition []byte, nicFor func(network string) string, keepVLAN bool) ([]byte, error) {
 	doc, err := read(definition)
 	if err != nil {
 		return nil, err
 	}
-	if nic == NoNetwork {
-		remove(doc.Root(), "devices/interface")
-	}
 	for _, e := range doc.Root().FindElements("devices/interface") {
+		nic := nicFor(networkOf(e))
+		if nic == NoNetwork {
+			e.Parent().RemoveChild(e)
+		}
+		if nic == NoNetwork || nic == "" {
+			continue
+		}
 		to, err := read([]byte(nic))
 		if err != nil {
 			return nil, err
 		}
-		remove(e, "source", "virtualport", "vlan", "target", "backend", "script")
+		if remove(e, "source", "virtualport", "target", "backend", "script"); !keepVLAN || to.Root().SelectElement("vlan") != nil {
+			remove(e, "vlan")
+		}
 		e.Attr = to.Root().Attr
 		for _, part := range to.Root().ChildElements() {
 			e.AddChild(part)

@@ -1,0 +1,111 @@
+package policy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record"
+)
+
+// KindVerifyCopy is the Run.Kind of the verification of an off-site copy.
+const KindVerifyCopy = api.KindBackupVerify + "-copy"
+
+// CopyRuns are the parts of Runs that release 0.2.0 would drop.
+type CopyRuns struct {
+	// Copy has the Backup.Succeeded of the last uploaded backup as its Covered, and Copied is the ID of the remote's latest.
+	Copy       Task   `json:"copy,omitzero"`
+	Copied     string `json:"copied,omitempty"`
+	VerifyCopy Task   `json:"verify,omitzero"`
+	// Omitted is that of api.BackupStatus.
+	Omitted []api.OmittedDisk `json:"omitted,omitempty"`
+}
+
+// copies is a section like additions, for the fields that release 0.2.0 would drop.
+type copies struct {
+	Version  int                   `json:"version"`
+	Policies map[string]copyPolicy `json:"policies"` // by name
+	Runs     map[string]CopyRuns   `json:"runs"`     // by "UUID POLICY"
+}
+
+type copyPolicy struct {
+	api.PolicyCopy
+	Resume *api.Schedules `json:"resume,omitempty"`
+}
+
+var copiesSection = record.Section[copies]{
+	Name: "backup-copies", What: "backup policies", Version: 1,
+	New:   func(record.Record) *copies { return copiesOf(Document{}) },
+	Empty: func(c *copies) bool { return len(c.Policies)+len(c.Runs) == 0 },
+}
+
+func copiesOf(d Document) *copies {
+	c := &copies{1, map[string]copyPolicy{}, map[string]CopyRuns{}}
+	for name, p := range d.Policies {
+		if stored := (copyPolicy{p.PolicyCopy, p.Resume}); stored != (copyPolicy{}) {
+			c.Policies[name] = stored
+		}
+	}
+	for uuid, g := range d.Guests {
+		for name, runs := range g.Runs {
+			if runs.Copy != (Task{}) || len(runs.Omitted) > 0 {
+				c.Runs[uuid+" "+name] = runs.CopyRuns
+			}
+		}
+	}
+	return c
+}
+
+func (c copies) addTo(d Document) {
+	for name, p := range d.Policies {
+		p.PolicyCopy, p.Resume = c.Policies[name].PolicyCopy, c.Policies[name].Resume
+		d.Policies[name] = p
+	}
+	for uuid, g := range d.Guests {
+		for name, runs := range g.Runs {
+			runs.CopyRuns = c.Runs[uuid+" "+name]
+			g.Runs[name] = runs
+		}
+	}
+}
+
+// Remote reports whether a run accesses a remote. It then runs beside the guest's other runs, so that it delays none.
+func (r Run) Remote() bool { return r.Kind == api.KindBackupCopy || r.Kind == KindVerifyCopy }
+
+// scheduleCopy makes an upload due from the first backup on that the remote lacks. It is overdue after one period of the
+// backups, but within limits.
+func (r *Run) scheduleCopy(ctx context.Context, c Calendar, now time.Time) error {
+	const longestPause, longestLag = time.Hour, 24 * time.Hour
+	if r.Covered.Equal(r.Latest) {
+		return nil
+	}
+	first, err := c.Next(ctx, r.Policy.Schedule, r.Policy.TimeZone, cmp.Or(r.Covered, r.Policy.CopySince))
+	if first.IsZero() || first.After(r.Latest) {
+		first = r.Latest
+	}
+	following, _ := c.Next(ctx, r.Policy.Schedule, r.Policy.TimeZone, first) // it fails like the first
+	period := cmp.Or(following, first.Add(longestLag)).Sub(first)
+	r.Due, r.At = later(first, r.Policy.CopySince), now
+	r.Overdue = r.Due.Add(min(max(period, leastGrace), longestLag))
+	r.pause(now, min(longestPause, period))
+	return err
+}
+
+// copyStatus describes the copy of a guest, given its next upload.
+func copyStatus(r Run, runs Runs, now time.Time) *api.BackupCopyStatus {
+	s := &api.BackupCopyStatus{Remote: r.Policy.CopyTo, State: api.CopyOK, Latest: r.Covered, Waiting: r.Due, LastVerified: runs.VerifyCopy.Succeeded}
+	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.VerifyCopy.Error)
+	switch {
+	case s.Problem != "":
+		s.State = api.CopyFailed
+	case s.Behind:
+		s.State, s.Problem = api.CopyBehind, fmt.Sprintf("a backup has been waiting for its upload since %s UTC; check 'virtlvm command list' on the guest's host", r.Due.Format(time.DateTime))
+	case !r.Due.IsZero():
+		s.State = api.CopyDue
+	case r.Succeeded.IsZero():
+		s.State = api.CopyPending
+	}
+	return s
+}

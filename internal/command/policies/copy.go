@@ -1,0 +1,78 @@
+package policies
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// planCopy applies the arguments for the off-site copy.
+func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetArgs, d policy.Document) error {
+	c := &p.New.PolicyCopy
+	c.CopyBandwidth, c.ChainDays = *cmp.Or(a.CopyBandwidth, &c.CopyBandwidth), *cmp.Or(a.ChainDays, &c.ChainDays)
+	switch {
+	case a.ChainDays != nil && (c.ChainDays < 1 || c.ChainDays > 3650):
+		return deps.BadRequest("invalid age of %d days for a chain; specify 1 to 3650", c.ChainDays)
+	case a.CopyTo != nil && *a.CopyTo == "":
+		if *c = (api.PolicyCopy{}); p.Old.CopyTo != "" {
+			api.Warn(ctx, api.WarnProtection, "", "its backups are no longer copied to %s, and the copies there no longer expire", p.Old.CopyTo)
+		}
+	case a.CopyTo != nil:
+		if err := k.planRemote(ctx, p, *a.CopyTo); err != nil {
+			return err
+		}
+	case c.CopyTo == "" && (a.CopyBandwidth != nil || a.ChainDays != nil):
+		return deps.BadRequest("policy %s has no off-site copy; specify --copy-to", a.Name)
+	}
+	for _, other := range d.Policies {
+		if c.CopyTo != "" && other.Name != a.Name && other.CopyTo == c.CopyTo && other.Dir != p.New.Dir {
+			return deps.BadRequest("policy %s copies the directory %s to %s; specify another path in the remote", other.Name, other.Dir, c.CopyTo)
+		}
+	}
+	return deps.CheckBandwidth(c.CopyBandwidth)
+}
+
+// planRemote accepts a remote that is down, because uploads wait for it.
+func (k setter) planRemote(ctx context.Context, p *setPlan, name string) error {
+	remote, err := k.Remotes().Open(ctx, name)
+	if err != nil {
+		return err
+	}
+	if strings.HasPrefix(remote.Path+"/", p.New.Dir+"/") {
+		return deps.BadRequest("%s is in the backup directory itself; specify another remote", remote.Path)
+	}
+	if p.New.CopyTo = remote.Path; p.New.CopyTo != p.Old.CopyTo {
+		p.New.CopySince = k.Now().UTC()
+	}
+	k.Remotes().WarnUnencrypted(ctx, remote.Path)
+	problems := k.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, k.Peers, host, remote.Path) })
+	if err := k.Remotes().Try(ctx, remote.Path); api.KindOf(err) == api.KindUnsupported {
+		return err
+	} else if err != nil {
+		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
+	}
+	for _, host := range slices.Sorted(maps.Keys(problems)) {
+		if api.Outdated(problems[host]) {
+			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, whose prunes do not wait for uploads; upgrade it", host)
+		} else {
+			api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, problems[host])
+		}
+	}
+	return nil
+}
+
+// callTry has a host read a remote.
+var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Feature: api.FeatureOffsite}
+
+func tryRoute(d deps.Deps) api.PeerRoute {
+	return callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
+		return api.None{}, d.Remotes().Try(command.WithRoot(ctx, true), remote) // only root sets a policy
+	})
+}

@@ -1,0 +1,102 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/provision"
+	"virtlvm/internal/engine/env"
+)
+
+// callReadiness asks a host whether it can use backups.
+var callReadiness = api.PeerCall[Needs, Readiness]{Path: "/v1/peer/backup/readiness", Feature: api.FeatureOffsite}
+
+// Needs are what restores or tests need on a host.
+type Needs struct {
+	Remote  string   `json:"remote,omitempty"`
+	Files   []string `json:"files,omitempty"`
+	Secrets []string `json:"secrets,omitempty"` // UUIDs and usage IDs
+}
+
+// Readiness is a host's answer to Needs.
+type Readiness struct {
+	Host     string           `json:"host"`
+	Problem  string           `json:"problem,omitempty"` // why it can take no work
+	Missing  []string         `json:"missing,omitempty"` // files and secrets
+	Networks []string         `json:"networks,omitempty"`
+	Memory   placement.Memory `json:"memory"`
+}
+
+// PeerRoute answers Survey.
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return callReadiness.Handle(func(ctx context.Context, _ string, n Needs) (Readiness, error) {
+		return n.check(command.WithRoot(ctx, true), d), nil // only root restores and tests
+	})
+}
+
+// Survey asks all live hosts, and returns this one first.
+func (n Needs) Survey(ctx context.Context, d deps.Deps) []Readiness {
+	live, _, _ := d.Engine.Membership(ctx) // this host can still do the work
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == d.Host })
+	return env.Map(append([]string{d.Host}, others...), func(host string) Readiness {
+		if host == d.Host {
+			return n.check(ctx, d)
+		}
+		r, err := callReadiness.Do(ctx, d.Peers, host, n)
+		if r.Host = host; err != nil {
+			r.Problem = err.Error()
+		}
+		return r
+	})
+}
+
+func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
+	memory, err := d.Placement().Memory()
+	if r.Host, r.Memory = d.Host, memory; err == nil && d.Placement().Mark.Drained() {
+		err = errors.New("it is drained")
+	}
+	if err == nil && n.Remote != "" {
+		err = d.Remotes().Try(ctx, n.Remote)
+	}
+	if err != nil {
+		r.Problem = err.Error()
+		return r
+	}
+	for _, path := range n.Files {
+		if _, err := d.Files.Stat(ctx, path); api.KindOf(err) == api.KindUnknown {
+			r.Problem = err.Error()
+			return r
+		} else if err != nil {
+			r.Missing = append(r.Missing, path)
+		}
+	}
+	for _, id := range n.Secrets {
+		if _, err := d.Virt.FindSecret(ctx, id); err != nil {
+			r.Missing = append(r.Missing, id)
+		}
+	}
+	r.Networks, _ = provision.Networks(ctx, d, nil) // they then count as missing
+	return r
+}
+
+// Lacks returns those of some files or secrets that the host does not have.
+func (r Readiness) Lacks(needed []string) []string {
+	return slices.DeleteFunc(slices.Clone(needed), func(item string) bool { return !slices.Contains(r.Missing, item) })
+}
+
+// SecretsOf lists the secrets without which the disks of a backup cannot be read.
+func SecretsOf(m backupdir.Manifest) (ids []string) {
+	for _, d := range m.Disks {
+		if d.Encrypted() {
+			ids = append(ids, cmp.Or(d.Encryption.UUID, d.Encryption.Usage))
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(ids)))
+}

@@ -1,0 +1,71 @@
+package alarms
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/base/atomicfile"
+)
+
+// The rclone configuration is replicated like the notification targets, because it is as secret, and needed on every host.
+
+// exportRemotes keeps the file that rclone reads up to date. rclone may add refreshed tokens to it.
+func (s *store) exportRemotes() error {
+	path, stored := filepath.Join(filepath.Dir(s.path), rclone.ConfigName), s.state.Secrets[rclone.ConfigName]
+	if stored.Changed == 0 {
+		return nil
+	}
+	info, err := os.Stat(path)
+	switch {
+	case stored.Value == nil:
+		return os.RemoveAll(path)
+	case err == nil && info.Size() > 0 && s.exported == *stored.Value:
+		return nil
+	}
+	if err = atomicfile.Write(path, []byte(*stored.Value), 0o600); err == nil {
+		s.exported = *stored.Value
+	}
+	return err
+}
+
+// Remotes answers api.RouteBackupRemotes.
+func (s *Service) Remotes() ([]api.BackupRemote, error) {
+	st, err := s.store.read()
+	config, invalid := rclone.ParseConfig(*cmp.Or(st.Secrets[rclone.ConfigName].Value, new("")))
+	return config.Remotes(), cmp.Or(err, invalid)
+}
+
+// SetRemotes replaces the rclone configuration, or deletes it if it is empty.
+func (s *Service) SetRemotes(ctx context.Context, q api.BackupRemotesRequest) (api.Replication, error) {
+	config, err := rclone.ParseConfig(q.Config)
+	value := &q.Config
+	switch {
+	case err != nil:
+		return api.Replication{}, err
+	case q.Config == "":
+		value = nil
+	case len(config) == 0:
+		return api.Replication{}, api.NewError(api.KindBadRequest, "the rclone configuration has no remote; create one with 'rclone config'")
+	}
+	r, err := s.change(ctx, "", func(d *document, now time.Time) error {
+		d.Secrets.put(rclone.ConfigName, value, s.Host, now)
+		return nil
+	})
+	r.Hosts = slices.DeleteFunc(r.Hosts, func(host string) bool {
+		if host == s.Host {
+			return false
+		}
+		lacks := api.Require(ctx, s.Peers, host, api.FeatureOffsite)
+		if api.Outdated(lacks) {
+			r.Missed = append(r.Missed, api.MissedHost{Host: host, Problem: errOlder.Error()})
+		}
+		return api.Outdated(lacks)
+	})
+	return r, err
+}
