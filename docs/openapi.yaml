@@ -387,6 +387,33 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Replication"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/remotes:
+    get:
+      operationId: listBackupRemotes
+      tags: [host]
+      summary: List the remotes in the rclone configuration, without their secrets
+      x-access: write
+      responses:
+        "200":
+          description: The remotes, by name.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupRemote"}}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/remotes/set:
+    post:
+      operationId: setBackupRemotes
+      tags: [host]
+      summary: Replace or delete the rclone configuration on all hosts
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/BackupRemotesRequest"}}}
+      responses:
+        "200":
+          description: The hosts that have stored the change.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Replication"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/notify:
     get:
       operationId: listNotifyTargets
@@ -1057,16 +1084,26 @@ components:
           type: string
         id:
           type: string
+        omitted:
+          description: Omitted lists all disks of the guest that it lacks, including those.
+          type: array
+          items: {$ref: '#/components/schemas/OmittedDisk'}
         policy:
           description: that created it
           type: string
         problem:
           description: why it cannot be restored
           type: string
+        running:
+          description: the guest was running
+          type: boolean
         size:
           description: bytes in its own images
           type: integer
           format: int64
+        test:
+          description: the result of its last backup.test
+          allOf: [{$ref: '#/components/schemas/BackupTest'}]
         type:
           description: incremental if any disk is, one of "full", "incremental"
           type: string
@@ -1074,6 +1111,106 @@ components:
         uuid:
           description: of the guest
           type: string
+        verified:
+          description: when backup.verify last found it intact
+          type: string
+          format: date-time
+    BackupCopyArgs:
+      description: BackupCopyArgs uploads the backups of a guest that a remote lacks. It requires root.
+      type: object
+      required: [guest, dir, remote]
+      additionalProperties: false
+      properties:
+        bandwidth:
+          description: MiB/s to the remote; 0 for no limit
+          type: integer
+          format: int64
+        dir:
+          description: absolute path of the backup directory
+          type: string
+        guest:
+          type: string
+        new_chain:
+          description: upload the next backup in full
+          type: boolean
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
+          type: string
+    BackupCopyRequest:
+      description: Submits backup.copy. The type of the result is BackupCopyResult.
+      x-result: BackupCopyResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupCopyArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.copy]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupCopyResult:
+      description: BackupCopyResult is the result of backup.copy.
+      type: object
+      required: [latest, bytes]
+      properties:
+        bytes:
+          description: uploaded
+          type: integer
+          format: int64
+        copied:
+          description: IDs of the backups that were uploaded
+          type: array
+          items: {type: string}
+        expired:
+          description: number of chains that were removed
+          type: integer
+          format: int64
+        latest:
+          description: ID of the latest backup, which the remote now has
+          type: string
+        notes:
+          description: why a chain has begun or remains
+          type: array
+          items: {type: string}
+    BackupCopyStatus:
+      description: BackupCopyStatus is the state of a guest's off-site copy.
+      type: object
+      required: [remote, state]
+      properties:
+        behind:
+          description: also set if the state is "failed"
+          type: boolean
+        last_verified:
+          type: string
+          format: date-time
+        latest:
+          description: Latest is the time of the policy's latest backup that the remote has.
+          type: string
+          format: date-time
+        problem:
+          description: why the state is "failed" or "behind"
+          type: string
+        remote:
+          type: string
+        state:
+          description: one of "pending", "ok", "due", "behind", "failed"
+          type: string
+          enum: [pending, ok, due, behind, failed]
+        waiting:
+          description: Waiting is the time since which a backup has been waiting for its upload.
+          type: string
+          format: date-time
     BackupCreateArgs:
       description: BackupCreateArgs backs up a guest's disks, definition, NVRAM and TPM state.
       type: object
@@ -1271,10 +1408,13 @@ components:
       additionalProperties: false
       properties:
         dir:
-          description: absolute path of the backup directory
+          description: absolute path of the backup directory; empty with a remote
           type: string
         guest:
           description: all guests by default
+          type: string
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string
     BackupListRequest:
       description: Submits backup.list. The type of the result is BackupList.
@@ -1308,6 +1448,21 @@ components:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
+        chain_days:
+          description: the age at which a remote chain ends; 30 by default
+          type: integer
+          format: int64
+        copy_bandwidth:
+          description: MiB/s for each upload; by default the policy's bandwidth
+          type: integer
+          format: int64
+        copy_since:
+          description: when the remote was set
+          type: string
+          format: date-time
+        copy_to:
+          description: a remote as for backup.copy
+          type: string
         created:
           description: it prunes no earlier backup
           type: string
@@ -1352,6 +1507,9 @@ components:
           description: a run waits while its host has this many runs of any policy
           type: integer
           format: int64
+        resume:
+          description: Resume is set while a policy is suspended after cluster.restore.
+          allOf: [{$ref: '#/components/schemas/Schedules'}]
         schedule:
           description: a calendar event as in systemd.time(7), or "never"
           type: string
@@ -1409,6 +1567,17 @@ components:
           description: MiB/s for each run; 0 for no limit
           type: integer
           format: int64
+        chain_days:
+          description: the age at which a remote chain ends; 30 by default
+          type: integer
+          format: int64
+        copy_bandwidth:
+          description: MiB/s for each upload; 0 for the policy's bandwidth
+          type: integer
+          format: int64
+        copy_to:
+          description: a remote as for backup.copy; empty to end the copies
+          type: string
         dir:
           description: required for a new policy
           type: string
@@ -1446,6 +1615,9 @@ components:
           description: 2 by default
           type: integer
           format: int64
+        resume:
+          description: give a restored policy its schedules back
+          type: boolean
         schedule:
           description: '"daily" by default'
           type: string
@@ -1577,6 +1749,27 @@ components:
           description: number of backups
           type: integer
           format: int64
+    BackupRemote:
+      description: BackupRemote is a remote in the rclone configuration, without its secrets.
+      type: object
+      required: [name, type, encrypted]
+      properties:
+        encrypted:
+          type: boolean
+        name:
+          type: string
+        type:
+          description: rclone's backend, such as "s3" or "crypt"
+          type: string
+    BackupRemotesRequest:
+      description: BackupRemotesRequest replaces the rclone configuration on all hosts. It requires root.
+      type: object
+      required: [config]
+      additionalProperties: false
+      properties:
+        config:
+          description: the content of an unencrypted rclone.conf; empty to delete it
+          type: string
     BackupRestoreArgs:
       description: BackupRestoreArgs restores a backup to new volumes and defines the guest with them. It requires root.
       type: object
@@ -1608,6 +1801,14 @@ components:
         network:
           description: Network replaces the networks of all interfaces; "none" removes the interfaces.
           type: string
+        networks:
+          description: Networks maps networks and bridges to a network as in `guest.set`, or to "none".
+          type: object
+          additionalProperties:
+            type: string
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
+          type: string
         start:
           description: Start starts the guest from the backup, on thin overlays. The data is copied while the guest runs.
           type: boolean
@@ -1620,6 +1821,10 @@ components:
         to_vg:
           description: volume group of the new volumes; by default where the guest is now
           type: string
+        vgs:
+          type: object
+          additionalProperties:
+            type: string
     BackupRestoreRequest:
       description: Submits backup.restore. The type of the result is BackupRestoreResult.
       x-result: BackupRestoreResult
@@ -1674,6 +1879,9 @@ components:
       type: object
       required: [guest, uuid, state]
       properties:
+        copy:
+          description: absent unless the policy has a remote
+          allOf: [{$ref: '#/components/schemas/BackupCopyStatus'}]
         dir:
           type: string
         excluded:
@@ -1700,6 +1908,10 @@ components:
           description: in the past while a backup is waiting or running
           type: string
           format: date-time
+        omitted:
+          description: Omitted lists the other disks that the last backup lacks, such as shareable ones.
+          type: array
+          items: {$ref: '#/components/schemas/OmittedDisk'}
         overdue:
           description: also set if the state is "failed"
           type: boolean
@@ -1714,6 +1926,18 @@ components:
           enum: [no policy, pending, ok, due, overdue, failed, suspended]
         uuid:
           type: string
+    BackupTest:
+      description: BackupTest is what a backup.test has found.
+      type: object
+      required: [time, result]
+      properties:
+        result:
+          description: one of "booted", "unconfirmed", "failed"
+          type: string
+          enum: [booted, unconfirmed, failed]
+        time:
+          type: string
+          format: date-time
     BackupTestArgs:
       description: BackupTestArgs boots a backup as a temporary guest without a network. It requires root.
       type: object
@@ -1789,6 +2013,9 @@ components:
           type: string
         guest:
           description: all guests by default
+          type: string
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
           type: string
     BackupVerifyRequest:
       description: Submits backup.verify. The type of the result is BackupVerifyResult.
@@ -2023,6 +2250,93 @@ components:
           description: Hosts that did not answer. Their unregistered guests are missing.
           type: array
           items: {type: string}
+    ClusterRestoreArgs:
+      description: ClusterRestoreArgs restores all guests that the cluster lacks, with their settings and the backup policies. It requires root.
+      type: object
+      required: [from]
+      additionalProperties: false
+      properties:
+        as_of:
+          description: ignore later backups
+          type: string
+          format: date-time
+        bandwidth:
+          description: MiB/s for each restore; 0 for no limit
+          type: integer
+          format: int64
+        except:
+          description: Guests and Except are names and shell patterns; by default all guests are restored.
+          type: array
+          items: {type: string}
+        from:
+          description: a backup directory, or a remote as for backup.copy
+          type: string
+        guests:
+          description: Guests and Except are names and shell patterns; by default all guests are restored.
+          type: array
+          items: {type: string}
+        networks:
+          description: Networks maps networks and bridges to a network as in `guest.set`, or to "none".
+          type: object
+          additionalProperties:
+            type: string
+        parallel:
+          description: restores at a time on each host; 4 by default
+          type: integer
+          format: int64
+        start:
+          description: start the guests that were running
+          type: boolean
+        to_vg:
+          description: for the volume groups that are not in the map
+          type: string
+        vgs:
+          type: object
+          additionalProperties:
+            type: string
+    ClusterRestoreRequest:
+      description: Submits cluster.restore. The type of the result is ClusterRestoreResult.
+      x-result: ClusterRestoreResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/ClusterRestoreArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [cluster.restore]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    ClusterRestoreResult:
+      description: ClusterRestoreResult is the result of cluster.restore, which fails unless all selected guests exist afterwards.
+      type: object
+      properties:
+        existing:
+          description: guests that the cluster already had
+          type: array
+          items: {type: string}
+        policies:
+          description: that were added, suspended
+          type: array
+          items: {type: string}
+        restored:
+          description: guests
+          type: array
+          items: {type: string}
+        started:
+          description: guests
+          type: array
+          items: {type: string}
     ClusterSelftestRequest:
       description: Submits cluster.selftest. The type of the result is SelftestResult.
       x-result: SelftestResult
@@ -2105,6 +2419,7 @@ components:
           description: Result of a successful command; the request schema of each command type names its type. Absent if an operator resolved the command or the executor did not report a result.
           type: object
           anyOf:
+            - $ref: '#/components/schemas/BackupCopyResult'
             - $ref: '#/components/schemas/Backup'
             - $ref: '#/components/schemas/BackupPruneResult'
             - $ref: '#/components/schemas/BackupExcludeResult'
@@ -2114,6 +2429,7 @@ components:
             - $ref: '#/components/schemas/BackupTestResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/HostResult'
+            - $ref: '#/components/schemas/ClusterRestoreResult'
             - $ref: '#/components/schemas/SelftestResult'
             - $ref: '#/components/schemas/DiskResult'
             - $ref: '#/components/schemas/CloneResult'
@@ -2288,6 +2604,7 @@ components:
     CommandRequest:
       description: CommandRequest submits a background command.
       oneOf:
+        - $ref: '#/components/schemas/BackupCopyRequest'
         - $ref: '#/components/schemas/BackupCreateRequest'
         - $ref: '#/components/schemas/BackupDeleteRequest'
         - $ref: '#/components/schemas/BackupExcludeRequest'
@@ -2299,6 +2616,7 @@ components:
         - $ref: '#/components/schemas/BackupTestRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/ClusterBalanceRequest'
+        - $ref: '#/components/schemas/ClusterRestoreRequest'
         - $ref: '#/components/schemas/ClusterSelftestRequest'
         - $ref: '#/components/schemas/ClusterShutdownRequest'
         - $ref: '#/components/schemas/ClusterStartRequest'
@@ -2352,6 +2670,7 @@ components:
         - $ref: '#/components/schemas/VolumeTemplateRequest'
       discriminator:
         mapping:
+          backup.copy: '#/components/schemas/BackupCopyRequest'
           backup.create: '#/components/schemas/BackupCreateRequest'
           backup.delete: '#/components/schemas/BackupDeleteRequest'
           backup.exclude: '#/components/schemas/BackupExcludeRequest'
@@ -2363,6 +2682,7 @@ components:
           backup.test: '#/components/schemas/BackupTestRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
           cluster.balance: '#/components/schemas/ClusterBalanceRequest'
+          cluster.restore: '#/components/schemas/ClusterRestoreRequest'
           cluster.selftest: '#/components/schemas/ClusterSelftestRequest'
           cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
           cluster.start: '#/components/schemas/ClusterStartRequest'
@@ -3588,6 +3908,9 @@ components:
           format: int64
         description:
           type: string
+        freeze:
+          description: let backups and snapshots freeze its file systems, as they do by default
+          type: boolean
         guest:
           type: string
         interface:
@@ -3680,6 +4003,9 @@ components:
           description: bytes
           type: integer
           format: int64
+        no_freeze:
+          description: backups and snapshots do not freeze its file systems
+          type: boolean
         panic_device:
           type: boolean
         pending:
@@ -4854,6 +5180,17 @@ components:
         problem:
           description: absent if the target accepted the message
           type: string
+    OmittedDisk:
+      description: OmittedDisk is a disk of a guest that a backup does not contain.
+      type: object
+      required: [target, reason]
+      properties:
+        reason:
+          description: one of "excluded", "shareable", "read-only", "passthrough LUN"
+          type: string
+          enum: [excluded, shareable, read-only, passthrough LUN]
+        target:
+          type: string
     PVMoveArgs:
       description: PVMoveArgs is a step of vg.reduce. It moves the extents of a volume off a LUN.
       type: object
@@ -5253,6 +5590,17 @@ components:
           type: string
         uuid:
           description: of the guest
+          type: string
+    Schedules:
+      description: Schedules are the calendar events of a policy.
+      type: object
+      required: [schedule, verify]
+      properties:
+        schedule:
+          type: string
+        test:
+          type: string
+        verify:
           type: string
     SelftestArgs:
       description: SelftestArgs starts a self-test.

@@ -94,6 +94,8 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-b", Seconds: 3600})
 	s.call(200, api.RouteNotifySet, api.NotifySetRequest{Name: "ops", Mail: &api.MailSettings{Server: "localhost", From: "a@localhost", To: []string{"b@localhost"}}})
 	s.call(200, api.RouteNotifySet, hookTarget)
+	s.call(200, api.RouteBackupRemotesSet, api.BackupRemotesRequest{Config: "[far]\ntype = local\n"})
+	s.call(200, api.RouteBackupRemotes, nil)
 	s.call(200, api.RouteNotifyTest, api.NotifyNameRequest{Name: "ops"})
 	s.call(404, api.RouteNotifyDelete, api.NotifyNameRequest{Name: "none"})
 	s.call(404, api.RouteRepair, api.RepairRequest{ID: "none"})

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/command/rename"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/selftest"
+	"virtlvm/internal/command/site"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume"
@@ -40,6 +41,7 @@ func Types(d deps.Deps) []deps.Type {
 		rename.Types(d),
 		restore.Types(d),
 		selftest.Types(d),
+		site.Types(d),
 		snapshot.Types(d),
 		vg.Types(d),
 		volume.Types(d),

@@ -1,0 +1,116 @@
+// Package site implements cluster.restore. It restores each guest, setting and start with a command of its own, and plans
+// only what the cluster lacks, so it can be repeated on any host.
+package site
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{{
+		Name: api.KindClusterRestore, Access: deps.Root("restore guests, because their definitions can grant access to any file on a host"),
+		Kind: deps.Typed(restorer{d, &sync.Map{}}),
+	}}
+}
+
+type restorer struct {
+	deps.Deps
+	// refused maps the keys of commands that were not accepted to the reason. A restarted daemon tries them again.
+	refused *sync.Map
+}
+
+// plan is the stored plan.
+type plan struct {
+	Parallel int    `json:"parallel"`
+	Tasks    []task `json:"tasks"` // the highest priority first, and those of one guest in order
+	// Impossible has the reason for each guest that cannot be restored.
+	Impossible map[string]string  `json:"impossible,omitempty"`
+	Existing   []string           `json:"existing,omitempty"`
+	Policies   []api.BackupPolicy `json:"policies,omitempty"`
+}
+
+// task is a sub-command. It begins when the previous task of its guest has ended, and not at all if the restore has failed.
+type task struct {
+	Guest   string             `json:"guest"`
+	Request api.CommandRequest `json:"request"`
+	// Follows is set if the previous task must have succeeded.
+	Follows bool  `json:"follows,omitempty"`
+	Bytes   int64 `json:"bytes,omitempty"`
+	// A start waits for those with a higher Priority, and for their Delay in seconds.
+	Priority int   `json:"priority,omitempty"`
+	Delay    int64 `json:"delay,omitempty"`
+}
+
+func (restorer) Place(context.Context, api.ClusterRestoreArgs) (string, error) { return "", nil }
+
+func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	t, err := k.tally(ctx, c, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	result, failed := api.ClusterRestoreResult{Restored: t.restored, Existing: p.Existing, Started: t.started}, t.failed
+	switch result.Policies, err = k.addPolicies(ctx, c, p.Policies); {
+	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
+		return command.Verdict{}, err
+	case err != nil:
+		failed = append(failed, "the backup policies ("+err.Error()+")")
+	}
+	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
+		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
+	}
+	for i := range p.Tasks {
+		k.refused.Delete(keyOf(c, i))
+	}
+	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(p.Existing))
+	if len(result.Policies) > 0 {
+		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy set NAME --resume'", strings.Join(result.Policies, ", "))
+	}
+	v := deps.NotDone("%s; not completed: %s; correct that, and repeat the command", summary, strings.Join(failed, ", "))
+	if len(failed) == 0 {
+		if v, err = deps.WithResult(deps.Done("%s", summary), result); err != nil {
+			return v, err
+		}
+	}
+	return k.Conclude(ctx, c.Key, v)
+}
+
+// addPolicies stores policies without checking their directories, which may not exist yet.
+func (k restorer) addPolicies(ctx context.Context, c command.Command, policies []api.BackupPolicy) (names []string, _ error) {
+	if len(policies) == 0 {
+		return nil, nil
+	}
+	vgs, err := k.OpenVGs(ctx)
+	if err == nil {
+		_, err = k.Policies().Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error {
+			for _, p := range policies {
+				if d.Policies[p.Name].Name == "" {
+					d.Set(p)
+				}
+			}
+			return nil
+		})
+	}
+	for i := 0; i < len(policies) && err == nil; i++ {
+		names = append(names, policies[i].Name)
+	}
+	return names, err
+}
+
+func (restorer) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s failed during the restore; repeat the command, which does only what is missing", c.Executor), nil
+}
+
+// Result implements deps.Command. Finish has attached the result.
+func (restorer) Result(context.Context, command.Command, plan) any { return nil }
