@@ -19,6 +19,8 @@ func (p *program) backupCommand() *cli.Command {
 		p.backupRestoreCommand(),
 		p.backupPruneCommand(),
 		p.backupDeleteCommand(),
+		p.backupCopyCommand(),
+		p.backupRemoteCommand(),
 		p.backupPolicyCommand(),
 		p.backupStatusCommand(),
 		p.backupExcludeCommand(),
@@ -80,10 +82,10 @@ func (p *program) backupVerifyCommand() *cli.Command {
 		text: "Reads every file that the backups depend on. The command fails if one is missing or damaged, and names the " +
 			"file and the backups that it affects. Encrypted images need no key.",
 		example: "virtlvm backup verify vm1 --dir /srv/backup",
-		flags:   backgroundFlags(backupDirFlag(), bandwidthFlag("reading")),
-		prepare: prepareBackupDir("dir"),
+		flags:   backgroundFlags(backupDirFlag(), remoteFlag(), bandwidthFlag("reading")),
+		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1), Bandwidth: c.Int64("bandwidth")})
+			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c)})
 		},
 	}.command()
 }
@@ -94,7 +96,7 @@ func (p *program) backupTestCommand() *cli.Command {
 		args:    "GUEST [BACKUP]",
 		summary: "Check that a backup boots",
 		text: "Boots a backup, by default the latest, as a temporary guest without a network, and waits for its guest agent. " +
-			"Without an agent, the boot is unconfirmed. Only a screenshot remains, next to the backup. Neither GUEST nor " +
+			"It runs on another host if this one lacks the memory. Without an agent, the boot is unconfirmed. Only a screenshot remains, next to the backup. Neither GUEST nor " +
 			"the backup is changed. Only root can test a backup.",
 		example: "virtlvm backup test vm1",
 		flags: backgroundFlags(
@@ -125,7 +127,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 		args:    "GUEST [BACKUP]",
 		needs:   "--dir DIR",
 		summary: "Restore a guest from a backup",
-		text: "Copies a backup, by default the latest, to new volumes, verifies them, and restores the definition, NVRAM " +
+		text: "Copies a backup, by default the latest, to new volumes while verifying it, and restores the definition, NVRAM " +
 			"and TPM state. If GUEST still exists, it must be shut off. Its previous volumes are kept, but no guest can " +
 			"start from them.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
@@ -135,6 +137,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 		example: "virtlvm backup restore vm1 --dir /srv/backup --name vm1-test",
 		flags: backgroundFlags(
 			backupDirFlag(),
+			remoteFlag(),
 			valueFlag("name", "Restore to a new guest called `NAME`", "", "to-guest"),
 			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "where the guest is now", "vg"),
 			boolFlag("thin", "Create thin qcow2 volumes, whatever the originals were"),
@@ -145,7 +148,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			boolFlag("allow-damaged", "Ignore the checksums of the disks"),
 			bandwidthFlag("reading"),
 		),
-		prepare: prepareBackupDir("dir"),
+		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
 			if slices.ContainsFunc([]string{"name", "disk", "network"}, func(name string) bool { return c.IsSet(name) && c.String(name) == "" }) || len(args) > 1 && args[1] == "" {
 				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
@@ -153,7 +156,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			return p.submit(c, api.KindBackupRestore, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
 				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
-				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"),
+				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
 			})
 		},
 	}.command()

@@ -21,10 +21,10 @@ func (p *program) backupListCommand() *cli.Command {
 		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
 			"damage, why a backup is full, and the disks that it lacks.",
 		example: "virtlvm backup list vm1 --dir /srv/backup",
-		flags:   []cli.Flag{backupDirFlag()},
-		prepare: prepareBackupDir("dir"),
+		flags:   []cli.Flag{backupDirFlag(), remoteFlag()},
+		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
-			list, err := p.fetchBackups(c, api.BackupListArgs{Guest: optional(args), Dir: c.String("dir")})
+			list, err := p.fetchBackups(c, api.BackupListArgs{Guest: optional(args), Dir: c.String("dir"), FromRemote: fromRemote(c)})
 			if err != nil {
 				return err
 			}

@@ -38,6 +38,10 @@ func (p *program) policySetCommand() *cli.Command {
 			valueFlag("verify", "Verify all backups at `CALENDAR`", "monthly"),
 			valueFlag("test", "Boot the latest backup of each guest at `CALENDAR`", api.Never),
 			bandwidthFlag("each run"),
+			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),
+			valueFlag("copy-bandwidth", "Limit each upload to `RATE`", "as for --bandwidth"),
+			valueFlag("chain-days", "Begin a new chain in the remote after `NUMBER` days", strconv.Itoa(api.DefaultChainDays)),
+			boolFlag("resume", "Give the policy its schedules back after a cluster restore"),
 			valueFlag("time-zone", "`ZONE` of the schedules and rules, such as Europe/Berlin", "that of the host"),
 			valueFlag("parallel", "Run at most `NUMBER` backups at a time on each host", "2"),
 		}, retentionFlags()...)...),
@@ -60,10 +64,19 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	}
 	a := api.BackupPolicySetArgs{
 		Name: args[0], Dir: c.String("dir"), Guests: listOption(c, "guests"), Schedule: c.String("schedule"), Verify: c.String("verify"), TimeZone: c.String("time-zone"),
-		Last: keep[0], Daily: keep[1], Weekly: keep[2], Monthly: keep[3], Yearly: keep[4], Test: c.String("test"),
+		Last: keep[0], Daily: keep[1], Weekly: keep[2], Monthly: keep[3], Yearly: keep[4], Test: c.String("test"), Resume: c.Bool("resume"),
 	}
 	if c.IsSet("bandwidth") {
 		a.Bandwidth = new(c.Int64("bandwidth"))
+	}
+	if c.IsSet("copy-to") {
+		a.CopyTo = new(c.String("copy-to"))
+	}
+	if c.IsSet("copy-bandwidth") {
+		a.CopyBandwidth = new(c.Int64("copy-bandwidth"))
+	}
+	if a.ChainDays, err = optionalNumber(c, "chain-days"); err != nil {
+		return err
 	}
 	if c.IsSet("guests") && (c.Bool("all") || len(a.Guests) == 0) {
 		return misuse(c, "specify either --all, or --guests with at least one name or pattern")
@@ -88,8 +101,8 @@ func (p *program) policyListCommand() *cli.Command {
 		example: "virtlvm backup policy list",
 		run: func(c *cli.Context, _ []string) error {
 			return requestList(p, c, slow, "backup policies", (*client.Client).BackupPolicies, func(all []api.BackupPolicy) error {
-				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP", collect(all, func(b api.BackupPolicy) []string {
-					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, retentionText(b.Retention)}
+				return p.table("POLICY|GUESTS|DIRECTORY|SCHEDULE|KEEP|COPY TO", collect(all, func(b api.BackupPolicy) []string {
+					return []string{b.Name, policyGuests(b), b.Dir, b.Schedule, retentionText(b.Retention), b.CopyTo}
 				}))
 			})
 		},
@@ -157,6 +170,16 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"parallel", strconv.Itoa(b.Parallel)},
 	} {
 		p.field(f[0], cell(f[1]))
+	}
+	if b.CopyTo != "" {
+		text := fmt.Sprintf("%s, with a new chain after %d days", b.CopyTo, cmp.Or(b.ChainDays, api.DefaultChainDays))
+		if b.CopyBandwidth > 0 {
+			text += fmt.Sprint(", at ", b.CopyBandwidth, " MiB/s")
+		}
+		p.field("copy to", cell(text))
+	}
+	if b.Resume != nil {
+		p.field("suspended", cell("--resume restores the schedule "+b.Resume.Schedule))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ func (p *program) backupStatusCommand() *cli.Command {
 		args:    "[GUEST]",
 		summary: "Show the scheduled backups of all guests",
 		text: "STATE is no policy, pending (before the first run), ok, due (waiting or running), overdue, failed or suspended. " +
-			"Backups that no policy has created do not count.",
+			"Backups that no policy has created do not count. The state of an off-site copy is pending, ok, due, behind or failed.",
 		example: "virtlvm backup status",
 		run: func(c *cli.Context, args []string) error {
 			return requestList(p, c, slow, "guests", func(conn *client.Client, ctx context.Context) ([]api.BackupStatus, error) {
@@ -40,10 +41,19 @@ func (p *program) backupStatus(all []api.BackupStatus) error {
 		}
 		return []string{s.Guest, s.Policy, s.State, backupTime(s.LastSuccess), backupTime(s.LastVerified), booted, backupTime(s.NextRun), strings.Join(s.Excluded, ",")}
 	}))
+	if copied := slices.DeleteFunc(slices.Clone(all), func(s api.BackupStatus) bool { return s.Copy == nil }); err == nil && len(copied) > 0 {
+		p.printf("\n")
+		err = p.table("GUEST|POLICY|OFF-SITE COPY|STATE|LATEST BACKUP|WAITING SINCE|LAST VERIFIED", collect(copied, func(s api.BackupStatus) []string {
+			c := s.Copy
+			return []string{s.Guest, s.Policy, c.Remote, c.State, backupTime(c.Latest), backupTime(c.Waiting), backupTime(c.LastVerified)}
+		}))
+	}
 	for _, s := range all {
-		if s.Problem != "" {
-			p.printf("\n")
-			p.paragraph("", cell(s.Guest+" ("+s.Policy+"): "+s.Problem))
+		for _, text := range []string{s.Problem, cmp.Or(s.Copy, &api.BackupCopyStatus{}).Problem, after("its backups lack ", api.ListOmitted(s.Omitted))} {
+			if text != "" {
+				p.printf("\n")
+				p.paragraph("", cell(s.Guest+" ("+s.Policy+"): "+text))
+			}
 		}
 	}
 	return err

@@ -27,12 +27,15 @@ func backgroundFlags(flags ...cli.Flag) []cli.Flag {
 
 // submit starts a background command and watches it, subject to --plan and --detach.
 func (p *program) submit(c *cli.Context, kind string, arguments any) error {
+	if c.Bool("plan") || c.Bool("print-xml") {
+		return p.showPlan(c, kind, arguments)
+	}
 	encoded, err := json.Marshal(arguments)
 	if err != nil {
 		return err
 	}
 	deadline := c.Duration("deadline")
-	if c.IsSet("deadline") && deadline < time.Second && !c.Bool("plan") {
+	if c.IsSet("deadline") && deadline < time.Second {
 		return usageError("--deadline must be at least 1s")
 	}
 	conn, executor, done, err := connectOrigin(c)
@@ -41,16 +44,6 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	}
 	defer done()
 	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
-	if c.Bool("plan") || c.Bool("print-xml") {
-		plan, err := limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
-		if err != nil {
-			return err
-		}
-		if c.Bool("print-xml") {
-			return show(p, c, plan, p.definition)
-		}
-		return show(p, c, plan, p.plan)
-	}
 	req.Timeout = int64(deadline.Seconds())
 	command, err := limited(c, slow, func(ctx context.Context) (api.Command, error) { return conn.Run(ctx, req) })
 	switch {
@@ -67,6 +60,28 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	return p.watch(c, conn, command.ID, c.String("host"))
 }
 
+// showPlan prints what a command would do.
+func (p *program) showPlan(c *cli.Context, kind string, arguments any) error {
+	encoded, err := json.Marshal(arguments)
+	if err != nil {
+		return err
+	}
+	conn, executor, done, err := connectOrigin(c)
+	if err != nil {
+		return err
+	}
+	defer done()
+	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
+	plan, err := limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
+	if err != nil {
+		return err
+	}
+	if c.Bool("print-xml") {
+		return show(p, c, plan, p.definition)
+	}
+	return show(p, c, plan, p.plan)
+}
+
 func (p *program) plan(plan api.CommandPlan) error {
 	defer p.warnings(slices.DeleteFunc(plan.Warnings, func(w api.Warning) bool { return slices.Contains(plan.Notes, w.Message) }))
 	p.field("runs on", plan.Host)
@@ -76,7 +91,7 @@ func (p *program) plan(plan api.CommandPlan) error {
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename || plan.Kind == api.KindGuestSet {
 		return p.guestChangePlan(plan)
 	}
-	batches := []string{api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart}
+	batches := []string{api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart, api.KindClusterRestore}
 	if len(plan.Guests) > 0 || slices.Contains(batches, plan.Kind) {
 		return p.guestPlan(plan)
 	}
