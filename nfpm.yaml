@@ -40,6 +40,7 @@ overrides:
       - sanlock
       - qemu-utils
       - libnbd0
+      - rclone
       - openssh-client
       - openssh-server
     suggests:
@@ -66,6 +67,7 @@ overrides:
       - sanlock
       - qemu-img
       - libnbd
+      - rclone
       - openssh-clients
       - openssh-server
     suggests:
