@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -101,7 +100,11 @@ func (s Source) open(ctx context.Context, l Link) (_ *verifiedImage, err error) 
 		image.data, err = s.Images(l.name(), l.File.Size)
 		image.damaged = func() error { return mismatch("the off-site copy of " + l.name()) }
 	} else if err == nil {
-		image.data, err = open(l.File)
+		var data *hostfile.Handle
+		if data, err = open(l.File); err == nil {
+			image.data = data
+			data.Direct()
+		}
 	}
 	if err != nil {
 		image.close()
@@ -165,7 +168,9 @@ func (v *verifiedImage) Size() int64 { return v.size }
 func (v *verifiedImage) Read(offset int64, length int, use func([]byte)) error {
 	first, end := int(offset/blockSize), blocksIn(offset+int64(length))
 	buffer := buffers.Get().(*[]byte)
-	*buffer = slices.Grow((*buffer)[:0], (end-first)*blockSize)
+	if size := (end - first) * blockSize; len(*buffer) < size {
+		*buffer = hostfile.Buffer(size)
+	}
 	data, stored := (*buffer)[:(end-first)*blockSize], make([]byte, (end-first)*sumSize)
 	inFile := int(max(0, min(int64(len(data)), v.size-int64(first)*blockSize)))
 	clear(data[inFile:])

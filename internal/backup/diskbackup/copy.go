@@ -152,7 +152,7 @@ func (s source) read(ctx context.Context, size int64, out chan<- batch) error {
 	if conns[0].Size != size {
 		return fmt.Errorf("it has %d bytes instead of %d; repeat the command", conns[0].Size, size)
 	}
-	b, spare := batch{data: make([]byte, 0, hostfile.Chunk)}, make([]byte, 0, hostfile.Chunk)
+	b, spare := batch{data: hostfile.Buffer(hostfile.Chunk)[:0]}, hostfile.Buffer(hostfile.Chunk)[:0]
 	send := func() error {
 		if err := conns[0].Read(b.data, b.reads); err != nil {
 			return err

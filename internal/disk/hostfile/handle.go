@@ -8,10 +8,11 @@ import (
 	"os"
 	"slices"
 	"time"
-
-	"virtlvm/internal/base/wait"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/wait"
 )
 
 // Chunk is the most that a Handle transfers in one call, in bytes.
@@ -20,11 +21,12 @@ const Chunk = 4 << 20
 // Handle is an open file. The timeout applies to each transfer, so a file of any size takes as long as it makes progress.
 // After an error, an abandoned call may still use the caller's buffer.
 type Handle struct {
-	fs   *FS
-	ctx  context.Context //nolint:containedctx // for the methods of package io
-	path string
-	file *os.File
-	end  int64 // of what Write has appended
+	fs     *FS
+	ctx    context.Context //nolint:containedctx // for the methods of package io
+	path   string
+	file   *os.File
+	end    int64 // of what Write has appended
+	direct bool
 }
 
 // Open opens a file until ctx ends. The temporary file of a Target is writable.
@@ -99,10 +101,30 @@ func (h *FS) throttle(ctx context.Context, n int) {
 	wait.Sleep(ctx, owed)
 }
 
+// Buffer returns aligned memory for large transfers. It asks for huge pages, with which they take fewer requests.
+func Buffer(size int) []byte {
+	const hugePage = 2 << 20
+	size = (size + hugePage - 1) / hugePage * hugePage
+	memory := make([]byte, size+hugePage)
+	memory = memory[hugePage-uintptr(unsafe.Pointer(&memory[0]))%hugePage:][:size:size] //nolint:gosec // only the address is used
+	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE)                                        // it is a hint
+	return memory
+}
+
+// Direct makes reads bypass the page cache, until one is not aligned. See Buffer.
+func (f *Handle) Direct() {
+	_, err := unix.FcntlInt(f.file.Fd(), unix.F_SETFL, unix.O_DIRECT)
+	f.direct = err == nil
+}
+
 // ReadAt implements io.ReaderAt.
 func (f *Handle) ReadAt(data []byte, offset int64) (int, error) {
 	return f.transfer("read", data, func(part []byte, done int64) (int, error) {
 		n, err := f.file.ReadAt(part, offset+done)
+		if errors.Is(err, unix.EINVAL) && f.direct { // it was not aligned
+			_, _ = unix.FcntlInt(f.file.Fd(), unix.F_SETFL, 0) // the repetition reports a failure
+			n, err = f.file.ReadAt(part, offset+done)
+		}
 		if errors.Is(err, io.EOF) {
 			err = nil
 		}

@@ -27,6 +27,8 @@ type Copy struct {
 	Options []string
 	// Empty promises that To reads as zeros.
 	Empty bool
+	// Unordered allows parallel writes to a qcow2 To, whose clusters may then be out of order by a few MiB.
+	Unordered bool
 	// Backing is the backing image of both sides; only the top layer is copied.
 	Backing string
 	Bitmaps bool // copy the consistent dirty bitmaps too
@@ -50,7 +52,8 @@ func (c Copy) Convert() []string {
 	add(!c.To.Direct, "-t", "writeback") // by default, qemu-img does not flush
 	add(c.From.Direct, "-T", "none")
 	add(true, "-f", c.From.Format, "-O", c.To.Format)
-	add(!c.Create && c.To.Format == storage.Raw, "-W") // parallel writes cannot fragment a raw volume
+	add(c.Unordered || !c.Create && c.To.Format == storage.Raw, "-W") // parallel writes cannot fragment a raw volume
+	add(c.Unordered, "-m", "16")
 	add(c.Empty, "--target-is-zero")
 	add(c.Backing != "", "-B", c.Backing)
 	add(c.Bitmaps, "--bitmaps", "--skip-broken-bitmaps")
