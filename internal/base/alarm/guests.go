@@ -80,11 +80,11 @@ var (
 	})
 	Unreconciled = declare(Type{
 		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-not-applied", Severity: warning, Follows: true, Reboot: true,
-		Title: "registered guest {guest}",
+		Title: "the record of guest {guest} cannot be applied",
 	})
 	RecordLost = declare(Type{
 		Key: "problem/{host}/registered-guest-{uuid}", Cause: "record-lost", Severity: critical, Follows: true, Reboot: true,
-		Title: "registered guest {guest}",
+		Title: "the record of guest {guest} cannot be read",
 	})
 	StaleCopy = declare(Type{
 		Key: "problem/{host}/unregistered-guest-{uuid}", Cause: "copy-not-removed", Severity: warning, Reboot: true,

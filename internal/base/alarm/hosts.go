@@ -39,10 +39,10 @@ var (
 		Key: "break-glass/{host}", Cause: "break-glass", Severity: critical, Kind: "break-glass",
 		Title: "guests start without protection", Remedy: "remove the break-glass file when the emergency is over",
 	})
-	Database = declare(Type{Key: "database/{host}", Cause: "database", Severity: critical, Title: "database"})
+	Database = declare(Type{Key: "database/{host}", Cause: "database", Severity: critical, Title: "the journal cannot be used"})
 	Locks    = declare(Type{
 		Key: "locks/{host}", Cause: "locks", Severity: critical, Reboot: true,
-		Title: "locks", Remedy: "run 'virtlvm check'",
+		Title: "the lock manager cannot be queried", Remedy: "run 'virtlvm check'",
 	})
 	Spool = declare(Type{
 		Key: "spool/{host}", Cause: "spool", Severity: warning,
