@@ -75,6 +75,9 @@ type Left struct {
 	Time time.Time `json:"time"`
 }
 
+// RestartTime is how long other hosts are given to start a guest, after the time for its shutdown.
+const RestartTime = 5 * time.Minute
+
 // NoReturn is how long a host makes no offer for a guest that has left it.
 const NoReturn = time.Hour
 

@@ -19,8 +19,8 @@ import (
 const (
 	// answerTime is how long a host has to notice a request. It lists the volumes, and so finds a new record, once a minute.
 	answerTime = 3 * time.Minute
-	// restartTime is how long the guests have to start again, after the time for their shutdown.
-	restartTime = 6 * time.Minute
+	// reportTime is how long that host has to report its result.
+	reportTime = time.Minute
 )
 
 // evacuate implements host.evacuate. The request travels through the cluster's record, and takes effect only if this command
@@ -63,7 +63,7 @@ func (k evacuate) Status(ctx context.Context, c command.Command, p evacuatePlan)
 		return command.Status{Where: command.Running, Progress: model.Progress{Phase: phase}}, nil
 	}
 	switch d := p.request(c, b); {
-	case k.Now().Sub(c.Created) > answerTime+time.Duration(p.Timeout)*time.Second+restartTime:
+	case k.Now().Sub(c.Created) > answerTime+time.Duration(p.Timeout)*time.Second+departure.RestartTime+reportTime:
 	case d == nil && k.asking(c), d != nil && d.Phase == departure.Asked:
 		return running("waiting for " + p.Host + " to answer through the shared storage")
 	case d != nil && (d.Phase == departure.Begun || k.starting(ctx, c, p)):

@@ -24,8 +24,6 @@ const (
 	busyPause = time.Second
 	// stampLife is how long a host acts on the answers to its stamp.
 	stampLife = time.Minute
-	// restartTime is how long other hosts are given to start a guest, after the time for its shutdown.
-	restartTime = 5 * time.Minute
 	// forgottenAfter, in addition to that, is when any host removes a departure that has not changed.
 	forgottenAfter = 10 * time.Minute
 )
@@ -159,7 +157,7 @@ func (a *Agent) forget(ctx context.Context, b *departure.Board) error {
 		if !known {
 			since = a.Uptime()
 		}
-		if a.seen[identity(host, d)] = since; a.Uptime()-since > timeout(d)+restartTime+forgottenAfter {
+		if a.seen[identity(host, d)] = since; a.Uptime()-since > timeout(d)+departure.RestartTime+forgottenAfter {
 			return a.remove(ctx, host, d)
 		}
 	}

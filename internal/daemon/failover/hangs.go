@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/hosting"
@@ -137,7 +138,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	}
 	h.Mishaps.Handle(rpc.Mishap{Guest: g.Name, UUID: g.UUID, ID: g.ID, Watchdog: watchdog}, h.screenshot(ctx, g))
 	registry := h.Deps().Registry
-	if err = registry.BeginLeaving(g.UUID, reason, restartTime); err == nil {
+	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
 		stop := command.NewRequest(api.KindGuestStop, h.Host, api.StopArgs{Guest: g.Name, Force: true})
 		_, err = commands.Ensure(hosting.ForRestart(ctx), key, stop)
 	}

@@ -105,7 +105,7 @@ func (r round) migrate(ctx context.Context, uuid string, g *departure.Guest) out
 
 // stop shuts a guest down, powers it off after the timeout, and waits until another host has started it.
 func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcome {
-	k, limit := r.Deps(), timeout(r.Departure)+restartTime
+	k, limit := r.Deps(), timeout(r.Departure)+departure.RestartTime
 	e, _ := k.Registry.Lookup(uuid)
 	if !r.runsHere(e) || e.Guest.Run.Serial != g.Serial {
 		awaited := e.Guest != nil && e.Guest.Run.Wanted && (!e.Guest.Run.Open || e.Guest.Run.Starting)
@@ -166,6 +166,7 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 	for uuid, g := range r.Guests {
 		if failure := outcomes[uuid].failure; failure != "" {
 			r.Log.Warn("cannot move a guest off this host", "guest", g.Name, "to", g.To, "err", failure)
+			maps.DeleteFunc(r.failures, func(earlier run, _ int) bool { return earlier != run{uuid, g.Serial} && earlier.uuid == uuid })
 			r.failures = with(r.failures, run{uuid, g.Serial}, r.failures[run{uuid, g.Serial}]+1)
 		} else if g.Migrates {
 			r.Moved(g.Name, fmt.Sprintf("migrated %s to %s, because %s has no uplink here", g.Name, g.To, g.Links[0]))
