@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -44,6 +45,8 @@ func (m *diskModel) power(on bool) {
 		require.NoError(m.t, m.start())
 	} else {
 		require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
+		released := func() bool { return len(m.a.Engine().HoldsBy(UUID(1))) == 0 }
+		require.Eventually(m.t, released, patience, time.Millisecond)
 	}
 }
 
