@@ -2,18 +2,12 @@ package backup
 
 import (
 	"context"
-	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/step"
 )
-
-// awaiter is job.Jobs. An increment is so short that the pause between two polls would be a large part of it.
-type awaiter interface {
-	Await(ctx context.Context, id string)
-}
 
 func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {
 	if p.Push {
@@ -24,16 +18,13 @@ func (k backupCreate) Status(ctx context.Context, c command.Command, p createPla
 	if s.Where == command.Running && printed(k.Jobs, c.Key, step.FailedWord) {
 		s.Where = command.Ended
 	}
-	_, s.Busy = k.Jobs.(awaiter)
+	s.Busy = deps.CanAwait(k.Jobs)
 	return s, nil
 }
 
+// Tend implements command.Tender.
 func (k backupCreate) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	if jobs, ok := k.Jobs.(awaiter); ok {
-		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		defer cancel()
-		jobs.Await(ctx, c.Key)
-	}
+	deps.AwaitJob(ctx, k.Jobs, c.Key)
 	return nil
 }
 

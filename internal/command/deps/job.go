@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
@@ -37,6 +38,26 @@ func JobStatus(ctx context.Context, jobs Jobs, key string) (command.Status, job.
 	case job.Running:
 	}
 	return s, r
+}
+
+// awaiter is job.Jobs.
+type awaiter interface {
+	Await(ctx context.Context, id string)
+}
+
+// CanAwait reports whether AwaitJob waits, so that a Status can be Busy.
+func CanAwait(jobs Jobs) bool {
+	_, ok := jobs.(awaiter)
+	return ok
+}
+
+// AwaitJob waits briefly for the end of a job. The pause between two polls would be a large part of a short one.
+func AwaitJob(ctx context.Context, jobs Jobs, key string) {
+	if jobs, ok := jobs.(awaiter); ok {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		jobs.Await(ctx, key)
+	}
 }
 
 // JobResult ensures that a job can no longer run, and returns how it ended.
