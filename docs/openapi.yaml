@@ -1103,7 +1103,7 @@ components:
           format: int64
         test:
           description: the result of its last backup.test
-          allOf: [{$ref: '#/components/schemas/BackupTest'}]
+          allOf: [{$ref: '#/components/schemas/BootTest'}]
         type:
           description: incremental if any disk is, one of "full", "incremental"
           type: string
@@ -1926,18 +1926,6 @@ components:
           enum: [no policy, pending, ok, due, overdue, failed, suspended]
         uuid:
           type: string
-    BackupTest:
-      description: BackupTest is what a backup.test has found.
-      type: object
-      required: [time, result]
-      properties:
-        result:
-          description: one of "booted", "unconfirmed", "failed"
-          type: string
-          enum: [booted, unconfirmed, failed]
-        time:
-          type: string
-          format: date-time
     BackupTestArgs:
       description: BackupTestArgs boots a backup as a temporary guest without a network. It requires root.
       type: object
@@ -2069,6 +2057,18 @@ components:
           description: number of simultaneous migrations, at most 64; 4 by default
           type: integer
           format: int64
+    BootTest:
+      description: BootTest is what a backup.test has found.
+      type: object
+      required: [time, result]
+      properties:
+        result:
+          description: one of "booted", "unconfirmed", "failed"
+          type: string
+          enum: [booted, unconfirmed, failed]
+        time:
+          type: string
+          format: date-time
     CancelRequest:
       description: CancelRequest cancels a running command.
       type: object

@@ -60,7 +60,7 @@ type Backup struct {
 	Omitted  []OmittedDisk `json:"omitted,omitempty"`
 	Running  bool          `json:"running,omitempty"` // the guest was running
 	Verified time.Time     `json:"verified,omitzero"` // when backup.verify last found it intact
-	Test     *BackupTest   `json:"test,omitempty"`    // the result of its last backup.test
+	Test     *BootTest     `json:"test,omitempty"`    // the result of its last backup.test
 }
 
 // Reasons of an OmittedDisk.
@@ -88,15 +88,15 @@ func ListOmitted(disks []OmittedDisk) string {
 	return strings.Join(all, ", ")
 }
 
-// Results of a BackupTest.
+// Results of a BootTest.
 const (
 	TestBooted      = "booted"
 	TestUnconfirmed = "unconfirmed"
 	TestFailed      = "failed"
 )
 
-// BackupTest is what a backup.test has found.
-type BackupTest struct {
+// BootTest is what a backup.test has found.
+type BootTest struct {
 	Time   time.Time `json:"time"`
 	Result string    `json:"result"` // one of "booted", "unconfirmed", "failed"
 }

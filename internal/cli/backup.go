@@ -85,7 +85,9 @@ func (p *program) backupVerifyCommand() *cli.Command {
 		flags:   backgroundFlags(backupDirFlag(), remoteFlag(), bandwidthFlag("reading")),
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c)})
+			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{
+				Guest: optional(args), Dir: c.String("dir"), Backup: c.Args().Get(1), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
+			})
 		},
 	}.command()
 }
@@ -96,8 +98,8 @@ func (p *program) backupTestCommand() *cli.Command {
 		args:    "GUEST [BACKUP]",
 		summary: "Check that a backup boots",
 		text: "Boots a backup, by default the latest, as a temporary guest without a network, and waits for its guest agent. " +
-			"It runs on another host if this one lacks the memory. Without an agent, the boot is unconfirmed. Only a screenshot remains, next to the backup. Neither GUEST nor " +
-			"the backup is changed. Only root can test a backup.",
+			"Without an agent, the boot is unconfirmed. It runs on another host if this one lacks the memory. Only the result " +
+			"and a screenshot remain, next to the backup. Only root can test a backup.",
 		example: "virtlvm backup test vm1",
 		flags: backgroundFlags(
 			valueFlag("dir", "Backup directory `DIR`", "the known one with the latest backup", "from-dir"),

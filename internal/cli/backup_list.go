@@ -71,7 +71,7 @@ func (p *program) backups(list api.BackupList) error {
 		if len(b.Omitted) > 0 {
 			note = strings.TrimPrefix(note+"; without "+api.ListOmitted(b.Omitted), "; ")
 		}
-		test := cmp.Or(b.Test, &api.BackupTest{}).Result
+		test := cmp.Or(b.Test, &api.BootTest{}).Result
 		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, api.FormatSize(b.Size), backupTime(b.Verified), test, note}
 	}))
 }

@@ -78,7 +78,9 @@ func (p *program) setRemotes(c *cli.Context, config, done string) error {
 		if remotes, unlisted := conn.BackupRemotes(ctx); err == nil && unlisted == nil {
 			stranded, _ = conn.BackupPolicies(ctx) // their uploads raise an alarm anyway
 			stranded = slices.DeleteFunc(stranded, func(b api.BackupPolicy) bool {
-				return b.CopyTo == "" || b.CopyTo[0] == '/' || slices.ContainsFunc(remotes, func(r api.BackupRemote) bool { return strings.HasPrefix(b.CopyTo, r.Name+":") })
+				return b.CopyTo == "" || b.CopyTo[0] == '/' || slices.ContainsFunc(remotes, func(r api.BackupRemote) bool {
+					return strings.HasPrefix(b.CopyTo, r.Name+":")
+				})
 			})
 		}
 		return r, err
@@ -111,21 +113,21 @@ func (p *program) backupCopyCommand() *cli.Command {
 	return spec{
 		name:    "backup copy",
 		args:    "GUEST",
-		needs:   "--dir DIR --to REMOTE",
+		needs:   "--dir DIR --remote REMOTE",
 		summary: "Upload the backups of a guest to a remote",
 		text: "Uploads the backups that follow the remote's latest, or else the latest one. It continues an interrupted upload of " +
 			"any host. A policy with --copy-to runs this after each backup. Only root can copy backups.",
-		example: "virtlvm backup copy vm1 --dir /srv/backup --to offsite:",
+		example: "virtlvm backup copy vm1 --dir /srv/backup --remote offsite:",
 		flags: backgroundFlags(
 			backupDirFlag(),
-			valueFlag("to", "Upload to `REMOTE`", "", "remote"),
+			valueFlag("remote", "Upload to `REMOTE`", "", "copy-to"),
 			boolFlag("new-chain", "Upload the next backup in full, or the latest again"),
 			bandwidthFlag("the upload"),
 		),
-		prepare: func(c *cli.Context) error { return cmp.Or(prepareBackupDir("dir")(c), required(c, "to")) },
+		prepare: func(c *cli.Context) error { return cmp.Or(prepareBackupDir("dir")(c), required(c, "remote")) },
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupCopy, api.BackupCopyArgs{
-				Guest: args[0], Dir: c.String("dir"), Remote: c.String("to"), NewChain: c.Bool("new-chain"), Bandwidth: c.Int64("bandwidth"),
+				Guest: args[0], Dir: c.String("dir"), Remote: c.String("remote"), NewChain: c.Bool("new-chain"), Bandwidth: c.Int64("bandwidth"),
 			})
 		},
 	}.command()

@@ -43,13 +43,16 @@ func (p *program) backupStatus(all []api.BackupStatus) error {
 	}))
 	if copied := slices.DeleteFunc(slices.Clone(all), func(s api.BackupStatus) bool { return s.Copy == nil }); err == nil && len(copied) > 0 {
 		p.printf("\n")
-		err = p.table("GUEST|POLICY|OFF-SITE COPY|STATE|LATEST BACKUP|WAITING SINCE|LAST VERIFIED", collect(copied, func(s api.BackupStatus) []string {
-			c := s.Copy
-			return []string{s.Guest, s.Policy, c.Remote, c.State, backupTime(c.Latest), backupTime(c.Waiting), backupTime(c.LastVerified)}
-		}))
+		err = p.table("GUEST|POLICY|OFF-SITE COPY|STATE|LATEST BACKUP|WAITING SINCE|LAST VERIFIED",
+			collect(copied, func(s api.BackupStatus) []string {
+				c := s.Copy
+				return []string{s.Guest, s.Policy, c.Remote, c.State, backupTime(c.Latest), backupTime(c.Waiting), backupTime(c.LastVerified)}
+			}))
 	}
 	for _, s := range all {
-		for _, text := range []string{s.Problem, cmp.Or(s.Copy, &api.BackupCopyStatus{}).Problem, after("its backups lack ", api.ListOmitted(s.Omitted))} {
+		for _, text := range []string{
+			s.Problem, cmp.Or(s.Copy, &api.BackupCopyStatus{}).Problem, after("its backups lack ", api.ListOmitted(s.Omitted)),
+		} {
 			if text != "" {
 				p.printf("\n")
 				p.paragraph("", cell(s.Guest+" ("+s.Policy+"): "+text))

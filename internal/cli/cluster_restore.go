@@ -24,9 +24,14 @@ func (p *program) clusterRestoreCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("from", "The backup directory or the remote `SOURCE`", "", "dir", "remote"),
 			valueFlag("as-of", "Restore the guests that existed at `TIME`, such as '2027-03-01 06:00', from their last backups until then", "now"),
-			&cli.StringSliceFlag{Name: "guests", Aliases: []string{"guest"}, Usage: "Restore only the guests in `LIST`, by name or pattern, and no policy", DefaultText: "all"},
+			&cli.StringSliceFlag{
+				Name: "guests", Aliases: []string{"guest"}, Usage: "Restore only the guests in `LIST`, by name or pattern, and no policy",
+				DefaultText: "all",
+			},
 			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`"},
-			&cli.StringSliceFlag{Name: "map-network", Usage: "Replace a network or bridge as in `OLD=NEW`; none removes its interfaces; can be repeated"},
+			&cli.StringSliceFlag{
+				Name: "map-network", Usage: "Replace a network or bridge as in `OLD=NEW`; none removes its interfaces; can be repeated",
+			},
 			&cli.StringSliceFlag{Name: "map-vg", Usage: "Replace a volume group as in `OLD=NEW`; can be repeated"},
 			valueFlag("to-vg", "Create all other volumes in the volume group `VG`", "the original or the only one", "vg"),
 			boolFlag("start", "Start the guests that were running"),

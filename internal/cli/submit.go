@@ -91,7 +91,9 @@ func (p *program) plan(plan api.CommandPlan) error {
 	if plan.Kind == api.KindGuestDelete || plan.Kind == api.KindGuestRename || plan.Kind == api.KindGuestSet {
 		return p.guestChangePlan(plan)
 	}
-	batches := []string{api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart, api.KindClusterRestore}
+	batches := []string{
+		api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart, api.KindClusterRestore,
+	}
 	if len(plan.Guests) > 0 || slices.Contains(batches, plan.Kind) {
 		return p.guestPlan(plan)
 	}

@@ -118,7 +118,8 @@ func (s scrape) backups(all []api.BackupStatus) {
 	overdue := s.gauges("virtlvm_backup_overdue", "1 while a scheduled backup is overdue.", "guest", "policy")
 	failed := s.gauges("virtlvm_backup_failed", "1 if the last scheduled backup, prune, verification or test has failed.", "guest", "policy")
 	booted := s.gauges("virtlvm_backup_last_booted_timestamp_seconds", "Time at which a guest last booted from its backup, as its agent confirmed; 0 if never.", "guest")
-	copied := s.gauges("virtlvm_backup_last_copied_timestamp_seconds", "Time of the latest backup in a guest's off-site copy; 0 if it has none.", "guest", "policy")
+	copied := s.gauges("virtlvm_backup_last_copied_timestamp_seconds",
+		"Time of the latest backup in a guest's off-site copy; 0 if it has none.", "guest", "policy")
 	for _, b := range all {
 		if booted.WithLabelValues(validLabel(b.Guest)).Set(float64(max(0, b.LastBooted.Unix()))); b.Policy == "" {
 			continue

@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/wait"
+	"virtlvm/test/backupfixture"
 )
 
 // addAgentGuest defines vm1 with the channel of a guest agent, which connects in a test while boots is true.
@@ -42,6 +43,19 @@ func TestResultsStayWithTheirBackup(t *testing.T) {
 		assert.Contains(t, s.must(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.dir, Name: "new"}).Outcome, "did not boot")
 		s.must(api.KindBackupTest, api.BackupTestArgs{Guest: "vm1"})
 		assert.Equal(t, api.BackupOK, s.status()["vm1"].State)
+	})
+}
+
+func TestResultPrecedesTheFirstPassOfItsPolicy(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.must(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.dir})
+		s.newBackup()
+		backupfixture.Flip(t, s.backups("vm1")[0].Disks[0].File)
+		s.Submit("kvm-a", api.KindBackupVerify, api.BackupVerifyArgs{Dir: s.dir})
+		s.after(0)
+		assert.Equal(t, api.BackupFailed, s.status()["vm1"].State)
 	})
 }
 

@@ -81,6 +81,8 @@ func lostKinds(dir string) map[string]lostKind {
 		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
 		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
 		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
+		"backup copy":                {api.KindBackupCopy, &backups.upload, backups.prepare, notYet, notYet, nil},
+		"cluster restore":            {api.KindClusterRestore, &backups.site, backups.prepare, notDone, notDone, nil},
 		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
 		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.prepare, notYet, notYet, nil},
 		"backup test":                {api.KindBackupTest, &backups.test, backups.prepare, notDone, notDone, nil},

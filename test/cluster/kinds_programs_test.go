@@ -34,7 +34,7 @@ type cost struct {
 
 // budgets are the most programs that each step of programStory may run.
 var budgets = map[string]cost{
-	"backup.create":           {2, 2, 11, 0},
+	"backup.create":           {3, 2, 13, 0},
 	"backup.delete":           {3, 0, 2, 0},
 	"backup.exclude":          {2, 2, 9, 1},
 	"backup.policy-delete":    {3, 2, 13, 1},

@@ -44,6 +44,8 @@ type backupCommands struct {
 	restore api.BackupRestoreArgs
 	test    api.BackupTestArgs
 	remove  api.BackupDeleteArgs
+	upload  api.BackupCopyArgs
+	site    api.ClusterRestoreArgs
 }
 
 // prepare stores two backups of vm1.
@@ -54,6 +56,7 @@ func (b *backupCommands) prepare(r *rig) {
 	*b = backupCommands{
 		read: api.BackupListArgs{Dir: args.Dir}, prune: api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, restore: args,
 		test: api.BackupTestArgs{Guest: "vm1", Dir: args.Dir}, remove: api.BackupDeleteArgs{Guest: "vm1", Dir: args.Dir, Backup: ids[0]},
+		upload: api.BackupCopyArgs{Guest: "vm1", Dir: args.Dir, Remote: r.t.TempDir()}, site: api.ClusterRestoreArgs{From: args.Dir},
 	}
 	r.setMemory(r.a, 1024)
 }

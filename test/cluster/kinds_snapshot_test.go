@@ -195,6 +195,15 @@ func (r *rig) withAgent() {
 	require.NoError(r.t, err)
 }
 
+func TestFreezingCanBeTurnedOff(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.withAgent()
+	r.startGuest()
+	assert.Contains(t, r.completes(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Freeze: new(false)}), "freezing of file systems: off")
+	assert.Contains(t, r.completes(api.KindVolumeSnapshot, snapshotArgs), "freezing is turned off")
+}
+
 // The guest's file systems are thawed by the daemon where the job that has frozen them is gone.
 func TestVolumeSnapshotThaws(t *testing.T) {
 	t.Parallel()

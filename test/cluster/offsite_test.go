@@ -41,7 +41,9 @@ func TestOffsiteCopyBringsTheSiteBack(t *testing.T) {
 		s.must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Protect: new(true), Freeze: new(false)})
 		s.must(api.KindBackupExclude, api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vdb"}})
 		s.startOn(s.a)
-		assert.Contains(t, s.setPolicy(api.BackupPolicySetArgs{CopyTo: new("far:site/"), Last: new(1), Verify: "daily"}), "far:site is not encrypted")
+		assert.Contains(t, s.setPolicy(api.BackupPolicySetArgs{
+			CopyTo: new("far:site/"), Last: new(1), Verify: "daily",
+		}), "far:site is not encrypted")
 		s.after(oneDay)
 		early := s.now().Add(time.Minute)
 		s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm3"})
@@ -49,7 +51,9 @@ func TestOffsiteCopyBringsTheSiteBack(t *testing.T) {
 		s.after(oneDay)
 		s.after(0)
 		status := s.status()["vm1"]
-		assert.Equal(t, &api.BackupCopyStatus{Remote: "far:site", State: api.CopyOK, Latest: status.LastSuccess, LastVerified: status.Copy.LastVerified}, status.Copy)
+		assert.Equal(t, &api.BackupCopyStatus{
+			Remote: "far:site", State: api.CopyOK, Latest: status.LastSuccess, LastVerified: status.Copy.LastVerified,
+		}, status.Copy)
 		assert.NotZero(t, status.Copy.LastVerified)
 		assert.Len(t, s.backups("vm1"), 1)
 
@@ -59,7 +63,9 @@ func TestOffsiteCopyBringsTheSiteBack(t *testing.T) {
 		s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})
 		s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm2"})
 		result, c := s.restoreCluster(api.ClusterRestoreArgs{From: "far:site", Start: true})
-		assert.Equal(t, api.ClusterRestoreResult{Restored: []string{"vm1", "vm2"}, Started: []string{"vm1"}, Policies: []string{"nightly"}}, result)
+		assert.Equal(t, api.ClusterRestoreResult{
+			Restored: []string{"vm1", "vm2"}, Started: []string{"vm1"}, Policies: []string{"nightly"},
+		}, result)
 		assert.Regexp(t, "had been deleted.*: vm3.*content of disk vdb", c.Outcome)
 		e, _ := s.a.Node().Registry.Lookup("vm1")
 		assert.Equal(t, 7, e.Policy().Priority)
@@ -102,7 +108,8 @@ func TestAbsentRemoteDelaysNothingAndIsReported(t *testing.T) {
 		assert.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
 		assert.NotContains(t, s.alarms(), "cop")
 		var list api.BackupList
-		require.NoError(t, json.Unmarshal(s.must(api.KindBackupList, api.BackupListArgs{FromRemote: api.FromRemote{Remote: remote + "/site"}}).Answer, &list))
+		require.NoError(t, json.Unmarshal(s.must(api.KindBackupList,
+			api.BackupListArgs{FromRemote: api.FromRemote{Remote: remote + "/site"}}).Answer, &list))
 		assert.Len(t, list.Backups, 2)
 	})
 }
@@ -137,7 +144,8 @@ func TestClusterRestoreFromDirectory(t *testing.T) {
 		} {
 			assert.Contains(t, s.Submit("kvm-a", api.KindClusterRestore, a).Error, want)
 		}
-		assert.Regexp(t, "restored: 1.*vm2.*is damaged.*no host lost", s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir}).Error)
+		assert.Regexp(t, "restored: 1.*vm2.*is damaged.*no host lost",
+			s.Submit("kvm-a", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir}).Error)
 		e, _ := s.a.Node().Registry.Lookup("vm1")
 		assert.Equal(t, 7, e.Policy().Priority)
 

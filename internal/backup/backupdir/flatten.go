@@ -83,12 +83,10 @@ func (r Reader) run(ctx context.Context, c Chain, stdout io.Writer, argv []strin
 	}
 	var stderr strings.Builder
 	code, err := r.FS.RunWithSecret(ctx, files, key, argv, stdout, &stderr)
-	switch message := api.OneLine(jsonName.ReplaceAllString(stderr.String(), "the image")); {
-	case code == 0:
-		return err
-	default:
-		return refuse("cannot %s disk %s: %s", verb, c.Target, message)
+	if code != 0 {
+		return refuse("cannot %s disk %s: %s", verb, c.Target, api.OneLine(jsonName.ReplaceAllString(stderr.String(), "the image")))
 	}
+	return err
 }
 
 // Measure returns the size of a single unencrypted qcow2 image with the content of a chain.

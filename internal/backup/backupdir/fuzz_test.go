@@ -10,7 +10,9 @@ import (
 
 func FuzzManifest(f *testing.F) {
 	const id = "20260102T030405Z-abcdef"
-	seed, err := Manifest{ID: id, Guest: "vm1", State: map[string]State{"tpm": {}}, Disks: []Disk{{Target: "vda", Format: "raw", VirtualSize: 512}}}.Encode()
+	seed, err := Manifest{
+		ID: id, Guest: "vm1", State: map[string]State{"tpm": {}}, Disks: []Disk{{Target: "vda", Format: "raw", VirtualSize: 512}},
+	}.Encode()
 	require.NoError(f, err)
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {

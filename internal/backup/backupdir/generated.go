@@ -68,7 +68,9 @@ func (g *Generated) Stream(offset int64, use func(io.Reader) error) error {
 	if _, err := io.CopyN(io.Discard, content, offset); err != nil {
 		return err
 	}
-	image := newVerifiedImage(sequential{content}, g.Sums, g.Size, func() error { return errors.New("the full image has changed during its upload") })
+	image := newVerifiedImage(sequential{content}, g.Sums, g.Size, func() error {
+		return errors.New("the full image has changed during its upload")
+	})
 	return use(image.stream(offset))
 }
 

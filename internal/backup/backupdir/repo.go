@@ -15,8 +15,8 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
+// Limits of the files that are read into memory, in bytes.
 const (
-	// MaxManifest and MaxAttachment limit the files that are read into memory, in bytes.
 	MaxManifest   = 1 << 20
 	MaxAttachment = 256 << 20
 )

@@ -12,47 +12,47 @@ import (
 
 // Each result has a file of its own, because the manifest never changes for one, and several commands can report at once.
 const (
-	verifiedSuffix = ".verified.json"
-	testedSuffix   = ".tested.json"
+	verifiedSuffix = ".verified"
+	testedSuffix   = ".tested"
 	resultVersion  = 1
 )
 
 type result struct {
 	Version int `json:"version"`
-	api.BackupTest
+	api.BootTest
 }
 
-func (r Repo) storeResult(ctx context.Context, name string, t api.BackupTest) error {
+func (r Repo) storeResult(ctx context.Context, name string, t api.BootTest) error {
 	data, _ := json.Marshal(result{resultVersion, t}) // plain data
 	return r.replace(ctx, name, append(data, '\n'))
 }
 
 // loadResult returns nil for a file that is missing or unreadable.
-func (r Repo) loadResult(ctx context.Context, name string) *api.BackupTest {
+func (r Repo) loadResult(ctx context.Context, name string) *api.BootTest {
 	var stored result
 	if data, err := r.read(ctx, name, MaxManifest); err != nil || json.Unmarshal(data, &stored) != nil || stored.Version != resultVersion {
 		return nil
 	}
-	return &stored.BackupTest
+	return &stored.BootTest
 }
 
 // SetVerified records that a backup was found intact.
 func (r Repo) SetVerified(ctx context.Context, id string, now time.Time) error {
-	return r.storeResult(ctx, id+verifiedSuffix, api.BackupTest{Time: now.UTC(), Result: "intact"})
+	return r.storeResult(ctx, id+verifiedSuffix, api.BootTest{Time: now.UTC(), Result: "intact"})
 }
 
 // Verified returns when a backup was last found intact, or zero.
 func (r Repo) Verified(ctx context.Context, id string) time.Time {
-	return cmp.Or(r.loadResult(ctx, id+verifiedSuffix), &api.BackupTest{}).Time
+	return cmp.Or(r.loadResult(ctx, id+verifiedSuffix), &api.BootTest{}).Time
 }
 
 // SetTest records the result of a backup's boot.
-func (r Repo) SetTest(ctx context.Context, id string, t api.BackupTest) error {
+func (r Repo) SetTest(ctx context.Context, id string, t api.BootTest) error {
 	return r.storeResult(ctx, id+testedSuffix, t)
 }
 
 // Test returns the result of a backup's last boot, or nil.
-func (r Repo) Test(ctx context.Context, id string) *api.BackupTest {
+func (r Repo) Test(ctx context.Context, id string) *api.BootTest {
 	return r.loadResult(ctx, id+testedSuffix)
 }
 

@@ -25,8 +25,8 @@ type Source struct {
 	Unverified bool
 }
 
-// Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the blocks of local images
-// that QEMU has not read.
+// Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the
+// blocks of local images that QEMU has not read.
 func (s Source) Serve(ctx context.Context, use func(socket string) error) error {
 	var images []*verifiedImage
 	var files []nbdserver.File
@@ -78,7 +78,9 @@ func (s Source) StreamSums(ctx context.Context, offset int64, use func(io.Reader
 }
 
 func (s Source) open(ctx context.Context, l Link) (_ *verifiedImage, err error) {
-	image := newVerifiedImage(nil, strings.NewReader(""), l.File.Size, func() error { return s.markIfUnchanged(ctx, l, mismatch(l.File.Path)) })
+	image := newVerifiedImage(nil, strings.NewReader(""), l.File.Size, func() error {
+		return s.markIfUnchanged(ctx, l, mismatch(l.File.Path))
+	})
 	open := func(f hostfile.File) (*hostfile.Handle, error) {
 		h, err := s.FS.Open(ctx, f)
 		if err == nil {

@@ -94,9 +94,10 @@ func (s *site) glob(name string) []string {
 	return paths
 }
 
-func (s *site) prune(keep int) []string {
+// prune keeps one backup, and returns all that remain.
+func (s *site) prune() []string {
 	s.t.Helper()
-	rules := backupdir.Retention{Keep: keep, Copies: []backupdir.Copy{{Remote: s.settings.Remote.Path}}}
+	rules := backupdir.Retention{Keep: 1, Copies: []backupdir.Copy{{Remote: s.settings.Remote.Path}}}
 	_, err := s.Prune(s.t.Context(), rules, backupdir.Reader{FS: s.FS, Secrets: s, Progress: io.Discard}, time.Now())
 	require.NoError(s.t, err)
 	ids, _ := s.IDs(s.t.Context())
@@ -144,7 +145,7 @@ func TestEachBackupIsUploadedOnceAndUnmerged(t *testing.T) {
 	first := s.addLarge()
 	assert.Equal(t, []string{first}, s.upload().Copied)
 	ids := s.Add(t, 3)
-	assert.Len(t, s.prune(1), 4, "all wait for their upload")
+	assert.Len(t, s.prune(), 4, "all wait for their upload")
 	var local int64
 	for _, id := range ids {
 		info, _ := os.Stat(s.Image(id, "vda").Path)
@@ -153,7 +154,7 @@ func TestEachBackupIsUploadedOnceAndUnmerged(t *testing.T) {
 	result := s.upload()
 	assert.Equal(t, ids, result.Copied)
 	assert.Less(t, result.Bytes, local*11/10)
-	assert.Equal(t, ids[2:], s.prune(1))
+	assert.Equal(t, ids[2:], s.prune())
 	last := s.Add(t, 1)
 	assert.Equal(t, last, s.upload().Copied)
 	assert.Zero(t, s.upload().Bytes)
@@ -171,9 +172,9 @@ func TestAbsentRemoteCannotFillTheDirectory(t *testing.T) {
 	s.Add(t, 1)
 	s.upload()
 	s.Add(t, 10)
-	assert.Len(t, s.prune(1), 11)
+	assert.Len(t, s.prune(), 11)
 	last := s.Add(t, 1)
-	assert.Equal(t, last, s.prune(1))
+	assert.Equal(t, last, s.prune())
 	assert.Contains(t, s.upload().Notes[0], "begins a chain")
 	s.restores(last[0])
 }
@@ -203,7 +204,7 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	whole := s.upload().Bytes
 	require.NoError(t, os.Truncate(s.glob("*.part000001")[0], 100))
 	require.NoError(t, os.Truncate(s.glob("*.json")[0], 100))
-	s.prune(1) // the image is now another file with the same content
+	s.prune() // the image is now another file with the same content
 	s.settings.Since = time.Time{}
 	assert.Equal(t, []string{id}, s.upload().Copied)
 	s.restores(id)

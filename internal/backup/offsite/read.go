@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/base/lazy"
 )
 
 const (
@@ -49,7 +50,8 @@ func Latest(ctx context.Context, s *rclone.Session, entries []Entry) (r *Reader,
 
 // damaged is the error for a file that the remote lacks, or has with other content.
 func (r *Reader) damaged(name, why string) error {
-	return api.WrapError(api.KindBadRequest, fmt.Sprintf("%s in %s is damaged: %s", path.Join(r.Chain.Dir, name), r.Path, why), backupdir.ErrDamaged)
+	return api.WrapError(api.KindBadRequest, fmt.Sprintf("%s in %s is damaged: %s", path.Join(r.Chain.Dir, name), r.Path, why),
+		backupdir.ErrDamaged)
 }
 
 // Manifest reads the oldest intact version of a manifest.
@@ -127,7 +129,7 @@ func (r *Reader) chunk(ctx context.Context, p part) func() ([]byte, error) {
 		r.chunks = map[part]func() ([]byte, error){}
 	}
 	if r.chunks[p] == nil {
-		r.chunks[p] = sync.OnceValues(func() ([]byte, error) { return r.Read(ctx, p.name, p.offset, p.size) })
+		r.chunks[p] = lazy.Values(func() ([]byte, error) { return r.Read(ctx, p.name, p.offset, p.size) })
 		if r.order = append(r.order, p); len(r.order) > cachedChunks {
 			delete(r.chunks, r.order[0])
 			r.order = r.order[1:]

@@ -51,7 +51,9 @@ func (t *transfer) prepare(ctx context.Context, b backupdir.Backup, begins bool)
 	m.Disks, m.Directory = slices.Clone(m.Disks), ""
 	for i, c := range b.Chains {
 		d, from := &m.Disks[i], backupdir.Source{Repo: t.Repo, Chain: c}
-		image := outgoing{backupdir.ImageName(m.ID, d.Target), d.Size, func(offset int64, use func(io.Reader) error) error { return from.Stream(ctx, offset, use) }}
+		image := outgoing{backupdir.ImageName(m.ID, d.Target), d.Size, func(offset int64, use func(io.Reader) error) error {
+			return from.Stream(ctx, offset, use)
+		}}
 		if begins && (d.Parent != "" || d.Blocks == "") {
 			g, err := backupdir.Generate(func(out qcow2.Output) error { return t.Flatten(ctx, from, out) })
 			if err != nil {
@@ -61,9 +63,12 @@ func (t *transfer) prepare(ctx context.Context, b backupdir.Backup, begins bool)
 			t.generated, image.size, image.stream = append(t.generated, g), g.Size, g.Stream
 			t.add(backupdir.SumsName(m.ID, *d), g.Sums, backupdir.SumsSize(*d))
 		} else {
-			t.files = append(t.files, outgoing{backupdir.SumsName(m.ID, *d), backupdir.SumsSize(*d), func(offset int64, use func(io.Reader) error) error {
-				return from.StreamSums(ctx, offset, use)
-			}})
+			t.files = append(t.files, outgoing{
+				backupdir.SumsName(m.ID, *d), backupdir.SumsSize(*d),
+				func(offset int64, use func(io.Reader) error) error {
+					return from.StreamSums(ctx, offset, use)
+				},
+			})
 		}
 		t.files = append(t.files, image)
 		content.Write([]byte(d.Blocks))

@@ -55,7 +55,8 @@ func ParseConfig(text string) (Config, error) {
 		case isSetting && section != nil:
 			section[strings.TrimSpace(key)] = strings.TrimSpace(value)
 		default:
-			return nil, refuse("line %d of the rclone configuration is neither [NAME] nor a KEY = VALUE below one; pass the output of 'rclone config show'", i+1)
+			return nil, refuse("line %d of the rclone configuration is neither [NAME] nor a KEY = VALUE below one; pass the output "+
+				"of 'rclone config show'", i+1)
 		}
 	}
 	for _, r := range config.Remotes() {

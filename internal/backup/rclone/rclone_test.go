@@ -14,12 +14,15 @@ import (
 )
 
 const sample = "\ufeff# off-site\r\n[s3]\r\ntype = s3\r\nsecret_access_key = a=b\r\n\r\n[safe box]\ntype=crypt\nremote = s3:bucket\n" +
-	"[short]\ntype = alias\nremote = safe box:site\n[names]\ntype = crypt\nremote = s3:\nno_data_encryption = true\n[loop]\ntype = alias\nremote = loop:\n"
+	"[short]\ntype = alias\nremote = safe box:site\n[names]\ntype = crypt\nremote = s3:\nno_data_encryption = " +
+	"true\n[loop]\ntype = alias\nremote = loop:\n"
 
 func TestConfig(t *testing.T) {
 	c, err := ParseConfig(sample)
 	require.NoError(t, err)
-	for path, want := range map[string]bool{"s3:b": false, "safe box:": true, "short:x": true, "names:": false, "loop:": false, "/srv": false} {
+	for path, want := range map[string]bool{
+		"s3:b": false, "safe box:": true, "short:x": true, "names:": false, "loop:": false, "/srv": false,
+	} {
 		assert.Equal(t, want, c.Encrypted(path), path)
 	}
 	for given, want := range map[string]string{
@@ -32,7 +35,9 @@ func TestConfig(t *testing.T) {
 			assert.NotContains(t, err.Error(), "secret")
 		}
 	}
-	for _, bad := range []string{"RCLONE_ENCRYPT_V0:\nsecret", "key = secret", "[a]\nsecret", "[a]\nkey = secret", "[a]\ntype=s3\n[a]\ntype=s3", "[a\ntype=s3"} {
+	for _, bad := range []string{
+		"RCLONE_ENCRYPT_V0:\nsecret", "key = secret", "[a]\nsecret", "[a]\nkey = secret", "[a]\ntype=s3\n[a]\ntype=s3", "[a\ntype=s3",
+	} {
 		_, err := ParseConfig(bad)
 		require.Error(t, err, bad)
 		assert.NotContains(t, err.Error(), "secret")

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/lazy"
 )
 
 // Session transfers files through one rclone process, which speaks restic's REST protocol over its standard input and
@@ -51,12 +53,15 @@ func (r Remote) Open(ctx context.Context) (*Session, error) {
 		return nil, r.failure(ctx, "open", "", s.log, err)
 	}
 	var dialled atomic.Bool
-	s.client = &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1, DialContext: func(context.Context, string, string) (net.Conn, error) {
-		if dialled.Swap(true) {
-			return nil, errors.New("rclone has exited")
-		}
-		return s.conn, nil
-	}}
+	s.client = &http.Transport{
+		Protocols: new(http.Protocols), MaxConnsPerHost: 1,
+		DialContext: func(context.Context, string, string) (net.Conn, error) {
+			if dialled.Swap(true) {
+				return nil, errors.New("rclone has exited")
+			}
+			return s.conn, nil
+		},
+	}
 	s.client.Protocols.SetUnencryptedHTTP2(true)
 	return s, nil
 }
@@ -88,7 +93,7 @@ func (s *Session) do(ctx context.Context, verb string, q *http.Request, name str
 
 // know lists the directory of a file once. rclone keeps the sizes and versions that it finds, and needs them to read.
 func (s *Session) know(ctx context.Context, name string) error {
-	list, _ := s.listed.LoadOrStore(path.Dir(name), sync.OnceValue(func() error {
+	list, _ := s.listed.LoadOrStore(path.Dir(name), lazy.Value(func() error {
 		q := &http.Request{Method: http.MethodGet, Header: http.Header{"Accept": {"application/vnd.x.restic.rest.v2"}}}
 		return s.do(ctx, "list", q, path.Dir(name)+"/", io.Discard)
 	}))

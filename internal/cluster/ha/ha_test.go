@@ -113,6 +113,19 @@ func TestPrioritiesGetTheMemory(t *testing.T) {
 	assert.Equal(t, []string{"cannot restart guest low on b: not enough memory: 2.00 GiB required, 1.00 GiB available"}, s.Health.Problems())
 }
 
+func TestBackupTestsGiveWayToARestart(t *testing.T) {
+	c := &cluster{}
+	c.add("vm", 0, "b")
+	s, run := c.supervisor()
+	free := int64(0)
+	s.Evaluate = func(context.Context, ...placement.Guest) []placement.Fit {
+		return []placement.Fit{{Memory: 1, Free: free}}
+	}
+	s.MakeRoom = func(context.Context) bool { free++; return true }
+	run(time.Second)
+	assert.Equal(t, []string{"vm"}, c.started)
+}
+
 // expiring is a cluster in which the leases of a end after some seconds.
 type expiring struct {
 	*cluster

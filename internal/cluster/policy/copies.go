@@ -95,13 +95,16 @@ func (r *Run) scheduleCopy(ctx context.Context, c Calendar, now time.Time) error
 
 // copyStatus describes the copy of a guest, given its next upload.
 func copyStatus(r Run, runs Runs, now time.Time) *api.BackupCopyStatus {
-	s := &api.BackupCopyStatus{Remote: r.Policy.CopyTo, State: api.CopyOK, Latest: r.Covered, Waiting: r.Due, LastVerified: runs.VerifyCopy.Succeeded}
+	s := &api.BackupCopyStatus{
+		Remote: r.Policy.CopyTo, State: api.CopyOK, Latest: r.Covered, Waiting: r.Due, LastVerified: runs.VerifyCopy.Succeeded,
+	}
 	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.VerifyCopy.Error)
 	switch {
 	case s.Problem != "":
 		s.State = api.CopyFailed
 	case s.Behind:
-		s.State, s.Problem = api.CopyBehind, fmt.Sprintf("a backup has been waiting for its upload since %s UTC; check 'virtlvm command list' on the guest's host", r.Due.Format(time.DateTime))
+		s.State, s.Problem = api.CopyBehind, fmt.Sprintf("a backup has been waiting for its upload since %s UTC; check 'virtlvm "+
+			"command list' on the guest's host", r.Due.Format(time.DateTime))
 	case !r.Due.IsZero():
 		s.State = api.CopyDue
 	case r.Succeeded.IsZero():

@@ -49,8 +49,11 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 	for uuid, g := range d.Guests {
 		for name, runs := range g.Runs {
 			for kind, task := range runs.tasks() {
-				r := Run{Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task, Latest: runs.Backup.Succeeded, Copied: runs.Copied}
-				if kind != api.KindBackupCreate && r.Latest.IsZero() || r.Remote() && r.Policy.CopyTo == "" || kind == KindVerifyCopy && r.Copied == "" {
+				r := Run{
+					Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task, Latest: runs.Backup.Succeeded, Copied: runs.Copied,
+				}
+				if kind != api.KindBackupCreate && r.Latest.IsZero() || r.Remote() && r.Policy.CopyTo == "" ||
+					kind == KindVerifyCopy && r.Copied == "" {
 					continue
 				}
 				scheduled := r.schedule(ctx, c, now)
@@ -168,8 +171,9 @@ func (r Runs) flawIsDamage() bool {
 
 // SetDamage records what is known to be wrong with a guest's backups in a directory, and reports whether that is news.
 // deleted lists backups whose failed tests no longer count.
-func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed bool) {
-	for name, before := range d.Guests[uuid].Runs {
+func (d Document) SetDamage(uuid, guest, dir, damage string, deleted []string) (changed bool) {
+	g := d.Tracked(uuid, guest)
+	for name, before := range g.Runs {
 		runs := before
 		if runs.Verify.Error = damage; damage == "" && runs.flawIsDamage() {
 			runs.setFlaw("")
@@ -178,7 +182,8 @@ func (d Document) SetDamage(uuid, dir, damage string, deleted []string) (changed
 			runs.Test.Error = ""
 		}
 		if d.Policies[name].Dir == dir && !reflect.DeepEqual(runs, before) {
-			d.Guests[uuid].Runs[name], changed = runs, true
+			g.Runs[name], changed = runs, true
+			d.Guests[uuid] = g
 		}
 	}
 	return changed
@@ -191,7 +196,7 @@ func (r Runs) failedTestOf(ids []string) bool {
 
 // Test is the result of a backup's boot.
 type Test struct {
-	api.BackupTest
+	api.BootTest
 	Guest, UUID, Host, Dir string
 	Failure                string
 	// Later lists the later backups in the directory, whose failures remain.
@@ -200,8 +205,8 @@ type Test struct {
 
 // SetTest records the result of a test.
 func (d Document) SetTest(t Test) {
-	g := d.Guests[t.UUID]
-	if g.Name, g.Host = cmp.Or(g.Name, t.Guest), cmp.Or(g.Host, t.Host); t.Result != api.TestFailed {
+	g := d.Tracked(t.UUID, t.Guest)
+	if g.Host = cmp.Or(g.Host, t.Host); t.Result != api.TestFailed {
 		g.Tested = t.Time
 	}
 	if t.Result == api.TestBooted {

@@ -3,6 +3,7 @@
 package policy
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -115,6 +116,11 @@ func (d Document) Under(uuid, name string, since time.Time) Guest {
 	}
 	g.Runs = selected
 	return g
+}
+
+// Tracked returns a guest with its policies, even if no host has stored it since it was created or a policy was set.
+func (d Document) Tracked(uuid, name string) Guest {
+	return d.Under(uuid, cmp.Or(d.Guests[uuid].Name, name), time.Time{})
 }
 
 // Put stores a guest, or forgets one about which there is nothing to remember.

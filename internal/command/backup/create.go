@@ -116,7 +116,8 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	}
 	for _, d := range src.omitted {
 		if d.Reason == api.OmittedShareable {
-			api.Warn(ctx, api.WarnProtection, "", "the backup lacks the shareable disk %s, which other hosts can write; back it up from within a guest", d.Target)
+			api.Warn(ctx, api.WarnProtection, "",
+				"the backup lacks the shareable disk %s, which other hosts can write; back it up from within a guest", d.Target)
 		}
 	}
 	for _, target := range a.ExcludeDisks {

@@ -32,11 +32,15 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 	e, registered := k.Registry.Lookup(p.UUID)
 	m.Registered = &registered
 	if ha := e.Policy(); e.Guest != nil && e.Guest.HA != nil {
-		m.HA = &api.HAArgs{Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay}
+		m.HA = &api.HAArgs{
+			Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay,
+		}
 	}
 	stored, _ := k.Policies().ReadIfListed(ctx)
 	own, _ := k.Records().Read(ctx, p.UUID, "")
-	m.Settings = backupdir.Settings{Protected: own.Protected(), NoFreeze: own.NoFreeze(), Excluded: k.excludedVolumes(ctx, src, stored.Guests[p.UUID])}
+	m.Settings = backupdir.Settings{
+		Protected: own.Protected(), NoFreeze: own.NoFreeze(), Excluded: k.excludedVolumes(ctx, src, stored.Guests[p.UUID]),
+	}
 	m.Cluster = k.describeCluster(ctx, stored)
 	return m
 }
@@ -50,7 +54,9 @@ func (k backupCreate) excludedVolumes(ctx context.Context, src source, g policy.
 			continue
 		}
 		if d, err := k.readDisk(ctx, src, src.Disks[i]); err == nil && len(d.volumes) > 0 && d.chain[0].Keys.Length == 0 {
-			all = append(all, backupdir.ExcludedDisk{Target: d.Target, Bus: drive.Bus, VG: d.volumes[0].VG, VirtualSize: d.VirtualSize, Thin: d.Thin})
+			all = append(all, backupdir.ExcludedDisk{
+				Target: d.Target, Bus: drive.Bus, VG: d.volumes[0].VG, VirtualSize: d.VirtualSize, Thin: d.Thin,
+			})
 		}
 	}
 	return all

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -27,6 +28,9 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkMounted(ctx, remote.Path); err != nil {
+		return command.Plan{}, err
+	}
 	_, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
@@ -39,7 +43,7 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	}
 	remote.Bandwidth = a.Bandwidth
 	s := step.CopyBackups{Dir: r.Path, Settings: offsite.Settings{Remote: remote, UUID: r.UUID, Since: k.Now(), NewChain: a.NewChain}}
-	for _, name := range slices.Sorted(maps.Keys(stored.Guests[r.UUID].Runs)) {
+	for _, name := range slices.Sorted(maps.Keys(stored.Tracked(r.UUID, r.Guest).Runs)) {
 		if p := stored.Policies[name]; p.CopyTo == remote.Path {
 			s.Keep, s.ChainDays = append(s.Keep, offsite.Rules{Retention: p.Retention, TimeZone: p.TimeZone}), max(s.ChainDays, p.ChainDays)
 			s.Since = slices.MinFunc([]time.Time{s.Since, p.CopySince}, time.Time.Compare)
@@ -49,6 +53,20 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 		k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	}
 	return directoryPlan{Dirs: []string{r.Path}, Remote: remote.Path, Step: s.Step()}.encode(a.Dir, a.Guest)
+}
+
+// checkMounted keeps the copies for a local path off the root file system while its own is missing.
+func (k copier) checkMounted(ctx context.Context, path string) error {
+	for ; filepath.IsAbs(path) && path != "/"; path = filepath.Dir(path) {
+		resolved, err := k.Files.Resolve(ctx, path)
+		if err == nil {
+			_, err = k.Files.CheckMounted(ctx, resolved, "")
+		}
+		if !deps.IsNotFound(err) {
+			return deps.Refusal(err)
+		}
+	}
+	return nil
 }
 
 func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
@@ -67,10 +85,10 @@ func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, 
 	return deps.WithResult(v, result)
 }
 
-// copiesOf returns the off-site copies for which the backups of a guest in a directory must wait.
-func copiesOf(d policy.Document, uuid, dir string) (all []backupdir.Copy) {
-	for _, name := range slices.Sorted(maps.Keys(d.Guests[uuid].Runs)) {
-		if p := d.Policies[name]; p.CopyTo != "" && p.Dir == dir {
+// copiesOf returns the off-site copies for which the backups in a guest's directory must wait.
+func copiesOf(d policy.Document, r backupdir.Owned) (all []backupdir.Copy) {
+	for _, name := range slices.Sorted(maps.Keys(d.Tracked(r.UUID, r.Guest).Runs)) {
+		if p := d.Policies[name]; p.CopyTo != "" && p.Dir == filepath.Dir(r.Path) {
 			all = append(all, backupdir.Copy{Remote: p.CopyTo, Since: p.CopySince})
 		}
 	}

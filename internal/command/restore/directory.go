@@ -94,7 +94,7 @@ func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command
 			damage = found.Error() + "; see 'virtlvm backup delete'"
 		}
 		set := func(d policy.Document) bool {
-			return d.SetDamage(cmp.Or(p.UUID, owner.UUID), filepath.Dir(r.Path), damage, p.Deleted)
+			return d.SetDamage(cmp.Or(p.UUID, owner.UUID), owner.Guest, filepath.Dir(r.Path), damage, p.Deleted)
 		}
 		if set(known) {
 			updateStatus(ctx, k.Deps, c, func(d policy.Document) { set(d) })

@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -44,7 +43,7 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	}
 	keep := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks}
 	stored, err := k.Policies().ReadIfListed(ctx)
-	if keep.Copies = copiesOf(stored, r.UUID, filepath.Dir(r.Path)); err != nil { // freeing space comes first
+	if keep.Copies = copiesOf(stored, r); err != nil { // freeing space comes first
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that wait for their upload may be removed: %v", err)
 	}
 	out, err := k.planRemoval(ctx, r, a.Guest, keep, a.Bandwidth)

@@ -50,9 +50,11 @@ func (k restorer) outline(ctx context.Context, a api.BackupRestoreArgs) (origin 
 	case err != nil:
 		return nil, "", "", err
 	case len(found) == 0 || a.Guest == "":
-		return nil, "", "", api.Errorf(api.KindNotFound, "%s has no such backup of guest %s; see 'virtlvm backup list --remote'", remote.Path, a.Guest)
+		return nil, "", "", api.Errorf(api.KindNotFound, "%s has no such backup of guest %s; see 'virtlvm backup list --remote'",
+			remote.Path, a.Guest)
 	case len(found) > 1:
-		return nil, "", "", deps.BadRequest("%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)", remote.Path, a.Guest, guests[0].UUID, guests[1].UUID)
+		return nil, "", "", deps.BadRequest("%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
+			remote.Path, a.Guest, guests[0].UUID, guests[1].UUID)
 	}
 	session, err := remote.Open(ctx)
 	if err != nil {
@@ -88,7 +90,8 @@ func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (_ co
 	b, err := r.Checker(backupdir.Structure).OpenDisk(ctx, id, a.Disk)
 	if err != nil {
 		why := strings.ReplaceAll(err.Error(), dir, origin.Chain)
-		return command.Plan{}, deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote'", id, origin.Remote.Path, why)
+		return command.Plan{}, deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote'",
+			id, origin.Remote.Path, why)
 	}
 	name := b.Guest
 	if now, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID}); now.Name == a.Guest {

@@ -50,7 +50,8 @@ func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error)
 		return "", ctx.Err()
 	}
 	var best Readiness
-	for _, h := range (Needs{Files: []string{filepath.Join(r.Path, backupdir.ManifestName(b.ID))}, Secrets: SecretsOf(b.Manifest)}).Survey(ctx, k.Deps) {
+	needs := Needs{Files: []string{filepath.Join(r.Path, backupdir.ManifestName(b.ID))}, Secrets: SecretsOf(b.Manifest)}
+	for _, h := range needs.Survey(ctx, k.Deps) {
 		if h.Problem == "" && len(h.Missing) == 0 && h.Memory.Free >= max(need, best.Memory.Free) {
 			best = h
 		}
@@ -171,7 +172,8 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 		p.Memory = fit.Memory
 	}
 	if fit.Memory > fit.Free {
-		return deps.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory", api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
+		return deps.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory",
+			api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s com
 
 // record stores a result with its backup. The guest's status shows that of its latest tested backup.
 func (k tester) record(ctx context.Context, c command.Command, p testPlan, v command.Verdict, confirmed bool) {
-	r, result, failure := restorer(k).repo(p.plan), api.BackupTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}, ""
+	r, result, failure := restorer(k).repo(p.plan), api.BootTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}, ""
 	if v.Outcome != command.Done {
 		result.Result, failure = api.TestFailed, v.Reason
 	} else if confirmed {
@@ -116,7 +116,9 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, v com
 	ids, _ := r.IDs(ctx) // the test has just read the directory
 	later := slices.DeleteFunc(ids, func(id string) bool { return id <= p.Backup })
 	if !slices.ContainsFunc(later, func(id string) bool { return r.Test(ctx, id) != nil }) {
-		t := policy.Test{BackupTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir), Failure: failure, Later: later}
+		t := policy.Test{
+			BootTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir), Failure: failure, Later: later,
+		}
 		updateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetTest(t) })
 	}
 }

@@ -82,10 +82,14 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 		if r.Problem != "" || slices.Contains(r.Missing, g.file) {
 			continue
 		} else if lacking := r.Lacks(keys); len(lacking) > 0 {
-			problem = "no host has the secret " + strings.Join(lacking, " or ") + " of its disks; define it with 'virsh secret-define' and 'virsh secret-set-value'"
+			problem = "no host has the secret " + strings.Join(lacking, " or ") +
+				" of its disks; define it with 'virsh secret-define' and 'virsh secret-set-value'"
 			continue
 		}
-		rank := []float64{float64(len(r.Lacks(o.secrets)) + len(missingNetworks(r, g, mapped))), 0, float64(h.promised[r.Host]+memory+1) / float64(r.Memory.Free+1)}
+		rank := []float64{
+			float64(len(r.Lacks(o.secrets)) + len(missingNetworks(r, g, mapped))), 0,
+			float64(h.promised[r.Host]+memory+1) / float64(r.Memory.Free+1),
+		}
 		if g.HA != nil && g.HA.Hosts != nil && !slices.Contains(*g.HA.Hosts, r.Host) {
 			rank[1] = 1
 		}
@@ -119,7 +123,8 @@ func (h *hosts) lacks(ctx context.Context, r restore.Readiness, g saved, mapped 
 		all = append(all, "secret "+id)
 	}
 	for _, m := range o.media {
-		if _, exists, _ := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m); !exists && (m.Source.Path == "" || slices.Contains(r.Missing, m.Source.Path)) {
+		if _, exists, _ := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m); !exists &&
+			(m.Source.Path == "" || slices.Contains(r.Missing, m.Source.Path)) {
 			all = append(all, fmt.Sprintf("the %s %s", m.Device, m.Source))
 		}
 	}

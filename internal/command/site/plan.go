@@ -55,10 +55,15 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 	if err := k.checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
-	p := planner{Deps: k.Deps, args: a, space: map[string]int64{}, plan: plan{Parallel: cmp.Or(a.Parallel, defaultParallel), Impossible: map[string]string{}}}
+	p := planner{
+		Deps: k.Deps, args: a, space: map[string]int64{}, plan: plan{
+			Parallel: cmp.Or(a.Parallel, defaultParallel), Impossible: map[string]string{},
+		},
+	}
 	var all []saved
 	if p.source, all, err = k.readSource(ctx, a.From, a.AsOf); err == nil && len(all) == 0 {
-		err = api.Errorf(api.KindNotFound, "%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote", a.From)
+		err = api.Errorf(api.KindNotFound, "%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote",
+			a.From)
 	}
 	if err != nil {
 		return command.Plan{}, err
@@ -125,7 +130,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 		Guest: g.UUID, Dir: p.source.dir, FromRemote: p.source.remote, Backup: g.ID,
 		RestoreMaps: p.args.RestoreMaps, ToVG: p.args.ToVG, Bandwidth: p.args.Bandwidth,
 	}
-	t, vg, need := task{Guest: g.name}, "", map[string]int64{}
+	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", map[string]int64{}
 	for _, d := range g.Disks {
 		if vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, restore.PresentVG(ctx, p.Deps, nil, g.Manifest, d.Target)); vg == "" {
 			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg", d.Target, d.Source)
@@ -183,7 +188,7 @@ func (p *planner) addExcluded(ctx context.Context, g saved, fallbackVG string, p
 		if missing {
 			vg := cmp.Or(p.args.VGs[d.VG], p.args.ToVG, fallbackVG)
 			volume := p.NewDiskName(ctx, vg, g.name, d.Target)
-			add(false, api.KindVolumeCreate, api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin})
+			add(false, api.KindVolumeCreate, api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin, Zeroing: api.Zeroing{Zero: !d.Thin}})
 			add(true, api.KindGuestAttach, api.AttachArgs{Guest: g.name, Volume: volume, Target: d.Target, Bus: d.Bus, Config: true})
 		}
 		if missing || !slices.Contains(p.stored.Guests[g.UUID].Excluded, d.Target) {

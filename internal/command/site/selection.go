@@ -43,7 +43,8 @@ func selectGuests(ctx context.Context, a api.ClusterRestoreArgs, all []saved) (s
 	}
 	if len(deleted) > 0 {
 		slices.Sort(deleted)
-		api.Warn(ctx, api.WarnOther, "", "these guests had been deleted, and are restored only if --guests names them: %s", strings.Join(deleted, ", "))
+		api.Warn(ctx, api.WarnOther, "", "these guests had been deleted, and are restored only if --guests names them: %s",
+			strings.Join(deleted, ", "))
 	}
 	slices.SortFunc(selected, func(a, b saved) int {
 		return cmp.Or(cmp.Compare(b.priority(), a.priority()), cmp.Compare(a.name, b.name))

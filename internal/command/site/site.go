@@ -44,6 +44,7 @@ type plan struct {
 // task is a sub-command. It begins when the previous task of its guest has ended, and not at all if the restore has failed.
 type task struct {
 	Guest   string             `json:"guest"`
+	UUID    string             `json:"uuid,omitempty"` // set if the request names the guest by it
 	Request api.CommandRequest `json:"request"`
 	// Follows is set if the previous task must have succeeded.
 	Follows bool  `json:"follows,omitempty"`
@@ -75,7 +76,8 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	}
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(p.Existing))
 	if len(result.Policies) > 0 {
-		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy set NAME --resume'", strings.Join(result.Policies, ", "))
+		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy "+
+			"set NAME --resume'", strings.Join(result.Policies, ", "))
 	}
 	v := deps.NotDone("%s; not completed: %s; correct that, and repeat the command", summary, strings.Join(failed, ", "))
 	if len(failed) == 0 {

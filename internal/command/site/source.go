@@ -148,7 +148,8 @@ func readRemote(ctx context.Context, remote rclone.Remote, inTime func(id string
 			case err == nil && found.UUID != g.UUID:
 				err = errors.New("it belongs to another guest")
 			case err == nil && r.Chain.Damaged():
-				api.Warn(ctx, api.WarnOther, "", "the chain of backup %s of guest %s has failed a verification; --as-of selects an earlier one", found.ID, found.name)
+				api.Warn(ctx, api.WarnOther, "", "the chain of backup %s of guest %s has failed a verification; if older versions of "+
+					"its files do not help, its restore fails", found.ID, found.name)
 			}
 			return found, err
 		})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -16,6 +17,17 @@ import (
 )
 
 func keyOf(c command.Command, task int) string { return fmt.Sprintf("command %s task %d", c.Key, task) }
+
+// naming makes the warnings of a task name its guest instead of the UUID, once.
+func (t task) naming(ctx context.Context) context.Context {
+	return api.WithWarnings(ctx, func(w api.Warning) {
+		text, byUUID := strings.CutPrefix(w.Message, t.UUID+": ")
+		if byUUID && !strings.Contains(text, t.Guest) {
+			text = t.Guest + ": " + text
+		}
+		api.Warn(ctx, w.Code, w.Host, "%s", text)
+	})
+}
 
 // tally sorts the tasks by their state.
 type tally struct {
@@ -35,7 +47,7 @@ func (k restorer) tally(ctx context.Context, c command.Command, p plan) (t tally
 		if i == 0 || task.Guest != p.Tasks[i-1].Guest {
 			previous, lost = command.ChildDone, false
 		}
-		child, err := k.Commands().Children(c).Find(ctx, keyOf(c, i))
+		child, err := k.Commands().Children(c).Find(task.naming(ctx), keyOf(c, i))
 		if err != nil {
 			return t, err
 		}
@@ -126,7 +138,7 @@ func (k restorer) Tend(ctx context.Context, c command.Command, _ command.Status)
 		return q.Kind == api.KindBackupRestore && busy[q.Executor] > p.Parallel
 	})
 	env.Map(next, func(i int) error {
-		_, err := k.Commands().Children(c).Ensure(ctx, keyOf(c, i), p.Tasks[i].Request)
+		_, err := k.Commands().Children(c).Ensure(p.Tasks[i].naming(ctx), keyOf(c, i), p.Tasks[i].Request)
 		if err != nil && ctx.Err() == nil {
 			k.refused.Store(keyOf(c, i), err)
 		}

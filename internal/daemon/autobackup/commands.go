@@ -62,7 +62,8 @@ func keyOf(r policy.Run, kind string) string {
 
 // submit runs a command of an attempt. step tells it from the others.
 func (s *Scheduler) submit(ctx context.Context, r policy.Run, step, kind string, args any) (command.Child, error) {
-	return submitter{s.Commands, s.Health, s.Host, "backup policy " + r.Policy.Name, kind == api.KindBackupTest}.run(ctx, keyOf(r, step), kind, args)
+	by := submitter{s.Commands, s.Health, s.Host, "backup policy " + r.Policy.Name, kind == api.KindBackupTest}
+	return by.run(ctx, keyOf(r, step), kind, args)
 }
 
 // execute runs the commands of an attempt.
@@ -79,7 +80,9 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, e
 	case api.KindBackupTest:
 		_, err = s.submit(ctx, r, r.Kind, r.Kind, api.BackupTestArgs{Guest: r.Guest, Dir: p.Dir})
 	case policy.KindVerifyCopy:
-		args := api.BackupVerifyArgs{Guest: r.UUID, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo}}
+		args := api.BackupVerifyArgs{
+			Guest: r.UUID, Backup: r.Copied, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), FromRemote: api.FromRemote{Remote: p.CopyTo},
+		}
 		_, err = s.submit(ctx, r, r.Kind, api.KindBackupVerify, args)
 	}
 	return policy.Result{At: s.Now().UTC()}, err
@@ -123,7 +126,9 @@ func (s *Scheduler) prune(ctx context.Context, r policy.Run, step string) error 
 // upload prunes afterwards, because backups have stayed for it.
 func (s *Scheduler) upload(ctx context.Context, r policy.Run) (policy.Result, error) {
 	p := r.Policy
-	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCopyArgs{Guest: r.Guest, Dir: p.Dir, Remote: p.CopyTo, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth)})
+	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCopyArgs{
+		Guest: r.Guest, Dir: p.Dir, Remote: p.CopyTo, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth),
+	})
 	var copied api.BackupCopyResult
 	if err == nil && json.Unmarshal(c.Answer, &copied) != nil {
 		err = fmt.Errorf("command %d on %s has not reported its upload", c.ID, s.Host)

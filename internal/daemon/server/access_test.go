@@ -23,6 +23,9 @@ func TestAccessTable(t *testing.T) {
 		"POST /v1/notify/set":    AccessRoot,  // the daemon connects to what the caller names
 		"POST /v1/notify/delete": AccessRoot,
 		"POST /v1/notify/test":   AccessRoot,
+
+		"GET /v1/backup/remotes":      AccessWrite,
+		"POST /v1/backup/remotes/set": AccessRoot, // rclone can run programs
 	}
 	s := New(Options{PeerRoutes: new(echoPeer).options().PeerRoutes, Locks: &fakeLocks{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}})
 	routes := s.routes()

@@ -298,7 +298,9 @@ func TestFaults(t *testing.T) {
 		"scratch volume cannot grow":              func(h *host) { h.refusal = errors.New("full") },
 		"scratch volume spares the last space":    withSpace(capacity.Group{Free: 600 * mebibyte}),
 		"scratch volumes share half of the space": withSpace(capacity.Group{Free: 100 << 30, Scratch: 100 << 30}),
-		"scratch volume spares the reserve":       withSpace(capacity.Group{Policy: capacity.Policy{ReservePercent: 10}, Size: 1 << 40, Free: 100 << 30, Growth: 1 << 40}),
+		"scratch volume spares the reserve": withSpace(capacity.Group{
+			Policy: capacity.Policy{ReservePercent: 10}, Size: 1 << 40, Free: 100 << 30, Growth: 1 << 40,
+		}),
 	} {
 		scenario(t, name, func(t *testing.T, h *host) {
 			h.disk.Role, h.disk.Source.Path, h.images[model.ScratchPrefix] = model.RoleMirror, model.ScratchPrefix, h.top

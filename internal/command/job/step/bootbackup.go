@@ -88,7 +88,8 @@ func (s *BootBackup) awaitTurn(ctx context.Context, h Host) (end func(), err err
 	}
 	if memory, err := placement.ReadMemory(s.Root); err == nil && memory.Free < s.Memory {
 		end()
-		return nil, fmt.Errorf("it needs %s of memory, but only %s is available now; repeat the command", api.FormatSize(s.Memory), api.FormatSize(memory.Free))
+		return nil, fmt.Errorf("it needs %s of memory, but only %s is available now; repeat the command",
+			api.FormatSize(s.Memory), api.FormatSize(memory.Free))
 	}
 	return end, nil
 }

@@ -61,6 +61,10 @@ func (s *VerifyCopies) run(ctx context.Context, h Host) error {
 		if s.ID != "" {
 			ids = []string{s.ID}
 		}
+		if s.ID != "" && c.Damaged() { // a policy's retries would download it each time
+			problems = append(problems, c.Dir+" has failed an earlier verification")
+			continue
+		}
 		qemuimg.Announce(h.Stdout, "verifying "+c.Dir, 0)
 		if err := s.verify(ctx, h, c, ids); errors.Is(err, backupdir.ErrDamaged) {
 			problems = append(problems, err.Error())
