@@ -55,3 +55,6 @@ export function useLastBackups(dir?: string): (uuid: string) => LastBackup {
     return statusQuery.isLoading || directoryQuery.isLoading ? {} : { state: complete ? "none" : "unknown" };
   };
 }
+
+export const listOmitted = (disks: Schemas["OmittedDisk"][]) =>
+  disks.map(({ target, reason }) => `${target} (${reason})`).join(", ");

@@ -1,6 +1,6 @@
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
 import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups";
-import { newestFirst, type FoundBackup } from "../api/backups";
+import { listOmitted, newestFirst, type FoundBackup } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Schemas } from "../api/types";
 import { formatSize, formatTime } from "../format";
@@ -17,7 +17,7 @@ export function DirectoryProblems({ directories = [] }: { directories?: Schemas[
 }
 
 function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
-  const { created, type, size, policy, dir, reader, excluded, problem } = backup;
+  const { created, type, size, policy, dir, reader, omitted, test, problem } = backup;
   const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
   return (
     <li className={type}>
@@ -31,8 +31,10 @@ function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
       </ActionButtons>
       <div className="subtle">
         {formatSize(size)}, {origin}
-        {excluded && `, without ${excluded.join(", ")}`}
+        {omitted && `, without ${listOmitted(omitted)}`}
+        {test?.result === "booted" && ", has booted"}
       </div>
+      {test?.result === "failed" && <Warning text="It did not boot in its test." />}
       <Warning text={problem} />
     </li>
   );

@@ -2,7 +2,7 @@ import { SearchInput } from "@patternfly/react-core";
 import { useState } from "react";
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
 import { createPolicy, deletePolicy, editPolicy, formatKeep, periods } from "../actions/backups";
-import { newestFirst, useLastBackups } from "../api/backups";
+import { listOmitted, newestFirst, useLastBackups } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Policy, Schemas } from "../api/types";
 import { href } from "../route";
@@ -32,6 +32,7 @@ function Policies({ policies }: { policies: Policy[] }) {
         Schedule: (policy) => `${policy.schedule} (${policy.time_zone})`,
         Keeps: retentionOf,
         Directory: (policy) => <span className="message">{policy.dir}</span>,
+        "Copy to": (policy) => <span className="message">{policy.copy_to}</span>,
         Actions: (policy) => <ActionButtons inline of={[editPolicy(policy), deletePolicy(policy)]} />,
       }}
     />
@@ -53,6 +54,15 @@ function OtherDirectory({ dir = "" }: { dir?: string }) {
         onSearch={() => (location.hash = href("backups", undefined, text.trim()))}
       />
     </div>
+  );
+}
+
+/** The state of an off-site copy, and the age of its latest backup. */
+function Copy({ copy }: { copy: Schemas["BackupCopyStatus"] }) {
+  return (
+    <>
+      <State state={copy.state} /> {copy.latest && <Age time={copy.latest} />} <Warning text={copy.problem} />
+    </>
   );
 }
 
@@ -80,9 +90,11 @@ function ByGuest({ status, dir }: { status: Row[]; dir?: string }) {
           State: (row) => (
             <>
               <State state={row.state} /> <Warning text={row.problem} />
+              <Warning text={row.omitted && `Its backups lack ${listOmitted(row.omitted)}`} />
             </>
           ),
           "Last backup": (row) => <BackupAge {...lastBackup(row.uuid)} />,
+          "Off-site copy": ({ copy }) => copy && <Copy copy={copy} />,
           "Next run": (row) => row.next_run && <Age time={row.next_run} />,
           Verified: (row) => row.last_verified && <Age time={row.last_verified} />,
           Booted: (row) => (row.last_booted ? <Age time={row.last_booted} /> : row.last_tested && "unconfirmed"),
