@@ -13,6 +13,8 @@ func backupActions() map[string]action {
 		api.KindBackupCreate:       {5, (*administrator).createBackup},
 		api.KindBackupList:         {1, withBackup((*administrator).listBackups)},
 		api.KindBackupVerify:       {1, withBackup((*administrator).verifyBackups)},
+		api.KindBackupCopy:         {1, withBackup((*administrator).copyBackups)},
+		api.KindClusterRestore:     {1, (*administrator).restoreCluster},
 		api.KindBackupPrune:        {1, withBackup((*administrator).prune)},
 		api.KindBackupDelete:       {1, withBackup((*administrator).deleteBackup)},
 		api.KindBackupTest:         {1, withBackup((*administrator).testBackup)},
@@ -120,6 +122,41 @@ func (a *administrator) verifyBackups(b *backup) {
 	if !a.neutral(api.KindBackupVerify, api.BackupVerifyArgs{Guest: a.subject(b), Dir: a.Dir}) {
 		violated("a backup is damaged: %s", b.of.name)
 	}
+}
+
+// remote is on rclone's local backend. A listing of the backup directory finds no backup in it.
+func (a *administrator) remote() string { return a.Dir + "/.offsite" }
+
+// copyBackups uploads the backups of a guest, and restores the latest from there.
+func (a *administrator) copyBackups(b *backup) {
+	ids := a.backupIDs(b.of)
+	args := api.BackupCopyArgs{Guest: a.subject(b), Dir: a.Dir, Remote: a.remote(), NewChain: a.chance(30)}
+	copied := command(a, api.KindBackupCopy, args, func(r api.BackupCopyResult, _ api.Command) {
+		if r.Latest != ids[len(ids)-1] {
+			violated("the remote lacks the latest backup: it has %s instead of %s", r.Latest, ids[len(ids)-1])
+		}
+	})
+	latest := a.backups[slices.IndexFunc(a.backups, func(other *backup) bool { return other.id == ids[len(ids)-1] })]
+	if !copied || latest.contents == nil || a.hostile {
+		return
+	}
+	from := api.BackupRestoreArgs{Guest: b.of.uuid, Backup: latest.id, Name: a.newName("g"), FromRemote: api.FromRemote{Remote: a.remote()}}
+	command(a, api.KindBackupRestore, from, func(r api.BackupRestoreResult, _ api.Command) { a.addGuest(r.UUID, r.Host, latest.contents) })
+	a.trim()
+}
+
+// restoreCluster must leave a guest that exists as it is. One that runs gets no setting back either.
+func (a *administrator) restoreCluster() {
+	g := a.runningGuest()
+	if a.backUp(g); !g.running && !a.hostile {
+		return
+	}
+	command(a, api.KindClusterRestore, api.ClusterRestoreArgs{From: a.Dir, Guests: []string{g.uuid}},
+		func(r api.ClusterRestoreResult, _ api.Command) {
+			if len(r.Restored) > 0 {
+				violated("cluster.restore has replaced a guest: %s", g.name)
+			}
+		})
 }
 
 func (a *administrator) prune(b *backup) {

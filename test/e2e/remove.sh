@@ -4,5 +4,7 @@ set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=container/cgroup.sh
 . "$(dirname "$0")/container/cgroup.sh"
 remove_cgroup "$(run_cgroup "$1")"
-[ ! -e "$1/run/san/san.lock" ] || SAN_DIR=$1/run/san "$1/run/sanfake" release
+for run in "$1"/run*; do
+    [ ! -e "$run/san/san.lock" ] || SAN_DIR=$run/san "$run/sanfake" release
+done
 rm -rf --one-file-system "$1"

@@ -32,8 +32,9 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | times | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)
         tests+="${tests:+|}Shapes" minutes=$((minutes + 120))
@@ -175,6 +176,8 @@ fi
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
     export E2E_CLOUD_IMAGE
+    [[ $PROFILE != container || ! site_loss =~ ${E2E_RUN:-.} ]] || E2E_WEED=$("$here/weed.sh")
+    export E2E_WEED
 fi
 export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
 if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then

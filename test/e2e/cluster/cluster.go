@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,8 @@ type Options struct {
 
 	Profile   Profile
 	ThirdHost bool // adds kvm-c
+	// site replaces "kvm" in the names of the hosts; see NewSite.
+	site string
 }
 
 // Cluster is two or three KVM hosts on one SAN.
@@ -43,16 +46,17 @@ type Cluster struct {
 }
 
 func newCluster(opts Options) *Cluster {
-	host := func(name string, id int) *Host {
+	host := func(letter string, id int) *Host {
+		name := cmp.Or(opts.site, "kvm") + "-" + letter
 		m := &machine{
-			id: id, image: opts.Image, emulator: opts.Emulator, scripts: opts.Scripts, dir: opts.Dir,
+			name: name, id: id, image: opts.Image, emulator: opts.Emulator, scripts: opts.Scripts, dir: opts.Dir,
 			uml: opts.Profile.UML, container: opts.Profile.Container, options: opts.Profile.kernelOptions(),
 		}
 		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: m}
 	}
-	c := &Cluster{A: host("kvm-a", 1), B: host("kvm-b", 2), Profile: opts.Profile, opts: opts}
+	c := &Cluster{A: host("a", 1), B: host("b", 2), Profile: opts.Profile, opts: opts}
 	if opts.ThirdHost {
-		c.C = host("kvm-c", 3)
+		c.C = host("c", 3)
 	}
 	return c
 }

@@ -106,7 +106,9 @@ func (h *Host) AgeNextBoot() error { return h.machine.ageNextBoot() }
 func (m *machine) ageNextBoot() error { return os.WriteFile(m.path("aged"), nil, 0o644) }
 
 func (m *machine) power(action string, args ...string) *exec.Cmd {
-	return exec.Command(filepath.Join(m.scripts, "host.sh"), append([]string{action, m.dir, strconv.Itoa(m.id)}, args...)...)
+	cmd := exec.Command(filepath.Join(m.scripts, "host.sh"), append([]string{action, m.dir, strconv.Itoa(m.id)}, args...)...)
+	cmd.Env = append(os.Environ(), "HOST_NAME="+m.name)
+	return cmd
 }
 
 // containerCommand starts the host in its own namespaces.

@@ -22,6 +22,7 @@ const hostMemory = 2048
 // machine is the virtual hardware of one host. Its ports stay the same for its life, so
 // that a host can be started again while the others run.
 type machine struct {
+	name      string
 	id        int    // 1 to 3; host_id too
 	image     string // directory created by image/build.sh
 	emulator  string // see Options

@@ -9,7 +9,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/cgroup.sh"
 action=$1 dir=$2 id=$3
 names=('' kvm-a kvm-b kvm-c)
-name=${names[id]}
+name=${HOST_NAME:-${names[id]}}
 cgroup=$(run_cgroup "${dir%/*}")/$name
 export SAN_DIR=$dir/san SAN_HOST=$name
 

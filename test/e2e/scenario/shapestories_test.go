@@ -289,6 +289,7 @@ func backupSteps() []matrixStep {
 		create, again,
 		inDir(api.KindBackupList, nil),
 		inDir(api.KindBackupVerify, nil),
+		inDir(api.KindBackupCopy, map[string]any{"remote": "/srv/matrix-remote"}),
 		inDir(api.KindBackupTest, map[string]any{"timeout": 1}),
 		inDir(api.KindBackupPrune, map[string]any{"keep": 1}),
 		exclude(false), exclude(true),
