@@ -150,6 +150,9 @@ func (s *Service) tell(ctx context.Context, hosts []string, target string, test 
 		if stored != nil && stored.Extended != nil && a.Standing != nil && !a.Standing.Extended {
 			return errors.New("its virtlvm is too old for the format, proxy or CA of this target; upgrade it")
 		}
+		if target == allSecrets && a.Standing != nil && !a.Standing.Extended {
+			return errOlder
+		}
 		if a.Problem != "" {
 			return errors.New(a.Problem)
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -14,6 +13,9 @@ import (
 )
 
 // The rclone configuration is replicated like the notification targets, because it is as secret, and needed on every host.
+
+// allSecrets takes the place of a target in a change to document.Secrets. No target can have that name.
+const allSecrets = "all secrets"
 
 // exportRemotes keeps the file that rclone reads up to date. rclone may add refreshed tokens to it.
 func (s *store) exportRemotes() error {
@@ -53,19 +55,8 @@ func (s *Service) SetRemotes(ctx context.Context, q api.BackupRemotesRequest) (a
 	case len(config) == 0:
 		return api.Replication{}, api.NewError(api.KindBadRequest, "the rclone configuration has no remote; create one with 'rclone config'")
 	}
-	r, err := s.change(ctx, "", func(d *document, now time.Time) error {
+	return s.change(ctx, allSecrets, func(d *document, now time.Time) error {
 		d.Secrets.put(rclone.ConfigName, value, s.Host, now)
 		return nil
 	})
-	r.Hosts = slices.DeleteFunc(r.Hosts, func(host string) bool {
-		if host == s.Host {
-			return false
-		}
-		lacks := api.Require(ctx, s.Peers, host, api.FeatureOffsite)
-		if api.Outdated(lacks) {
-			r.Missed = append(r.Missed, api.MissedHost{Host: host, Problem: errOlder.Error()})
-		}
-		return api.Outdated(lacks)
-	})
-	return r, err
 }

@@ -85,7 +85,9 @@ func (s *Service) Wait() { s.workers.Wait() }
 func (s *Service) Round(ctx context.Context) {
 	if st, _ := s.store.read(); len(st.Targets.keys()) == 0 { // an unreadable file is an alarm
 		s.announcer = announcer{}
-		s.courier.retain(document{})
+		if s.courier.retain(document{}); len(st.Secrets) > 0 { // a new host, or one that was down, needs them
+			s.survey(ctx, false)
+		}
 		return
 	}
 	found := s.survey(ctx, false)
