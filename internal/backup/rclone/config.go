@@ -24,6 +24,7 @@ const MaxConfig = 48 << 10
 
 var (
 	sectionLine = regexp.MustCompile(`^\[([\w.][\w.+@ -]*)\]$`)
+	backendName = regexp.MustCompile(`^[\w ]+$`)
 	remotePath  = regexp.MustCompile(`^([\w.][\w.+@ -]*):`)
 )
 
@@ -60,8 +61,8 @@ func ParseConfig(text string) (Config, error) {
 		}
 	}
 	for _, r := range config.Remotes() {
-		if r.Type == "" {
-			return nil, refuse("remote %s in the rclone configuration has no type; create it with 'rclone config'", r.Name)
+		if !backendName.MatchString(r.Type) {
+			return nil, refuse("remote %s in the rclone configuration has no valid type; rclone takes no quotes or comments in a value", r.Name)
 		}
 	}
 	return config, nil

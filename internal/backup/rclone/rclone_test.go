@@ -37,6 +37,7 @@ func TestConfig(t *testing.T) {
 	}
 	for _, bad := range []string{
 		"RCLONE_ENCRYPT_V0:\nsecret", "key = secret", "[a]\nsecret", "[a]\nkey = secret", "[a]\ntype=s3\n[a]\ntype=s3", "[a\ntype=s3",
+		"[a]\ntype = \"s3\"",
 	} {
 		_, err := ParseConfig(bad)
 		require.Error(t, err, bad)
