@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -111,6 +112,9 @@ func pointInTime(c *cli.Context, name string) (time.Time, error) {
 	}
 	if t, err := time.Parse("20060102T150405Z", strings.Split(text, "-")[0]); err == nil { // a backup's ID
 		return t, nil
+	}
+	if seconds, err := strconv.ParseInt(strings.TrimPrefix(text, "@"), 10, 33); err == nil && text[0] == '@' {
+		return time.Unix(seconds, 0), nil
 	}
 	text = strings.Replace(strings.Replace(text, " UTC", "Z", 1), "T", " ", 1)
 	for _, zone := range []string{"", "Z07:00", " -0700"} {

@@ -175,10 +175,16 @@ func answerOf(route string) any {
 		return &[]api.Alarm{}
 	case api.RouteSilences:
 		return &[]api.Silence{}
-	case api.RouteSilence, api.RouteUnsilence, api.RouteNotifySet, api.RouteNotifyDelete:
+	case api.RouteSilence, api.RouteUnsilence, api.RouteNotifySet, api.RouteNotifyDelete, api.RouteBackupRemotesSet:
 		return &api.Replication{}
 	case api.RouteNotify:
 		return &[]api.NotifyTarget{}
+	case api.RouteBackupRemotes:
+		return new([]api.BackupRemote)
+	case api.RouteBackupPolicies:
+		return new([]api.BackupPolicy)
+	case api.RouteBackupStatus:
+		return new([]api.BackupStatus)
 	case api.RouteNotifyTest:
 		return &[]api.NotifyTest{}
 	case api.RouteVolumes:
