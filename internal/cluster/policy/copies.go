@@ -89,7 +89,7 @@ func (r *Run) scheduleCopy(ctx context.Context, c Calendar, now time.Time) error
 	period := cmp.Or(following, first.Add(longestLag)).Sub(first)
 	r.Due, r.At = later(first, r.Policy.CopySince), now
 	r.Overdue = r.Due.Add(min(max(period, leastGrace), longestLag))
-	r.pause(now, min(longestPause, period))
+	r.pause(now, longestPause, period)
 	return err
 }
 

@@ -95,14 +95,14 @@ func (r *Run) schedule(ctx context.Context, c Calendar, now time.Time) (err erro
 		r.At = now
 	}
 	r.Overdue = later(r.At, r.Policy.Since).Add(min(max(period, leastGrace), mostGrace))
-	r.pause(now, min(longestPause, period))
+	r.pause(now, longestPause, period)
 	return err
 }
 
 // pause delays the attempt after a failure.
-func (r *Run) pause(now time.Time, longest time.Duration) {
-	if r.Failures > 0 && r.Failed.Sub(now) < max(longest, mostGrace) {
-		r.At = later(r.At, r.Failed.Add(min(firstRetry<<(2*min(r.Failures-1, 6)), longest)))
+func (r *Run) pause(now time.Time, longest, period time.Duration) {
+	if r.Failures > 0 && r.Failed.Sub(now) < longest {
+		r.At = later(r.At, r.Failed.Add(min(firstRetry<<(2*min(r.Failures-1, 6)), longest, period)))
 	}
 }
 
