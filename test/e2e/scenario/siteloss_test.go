@@ -171,18 +171,23 @@ virtlvm run vg_new/$v -- qemu-io --object secret,id=key,data=paper -c 'read -P 1
 func replicatedLUN(first *env) {
 	e := first.otherSite("old")
 	require.NoError(e, e.c.MakeVG(e.ctx))
+	e.until(e.a, "set -o pipefail; virtlvm peer test | grep old-b && ssh old-b virtlvm peer test | grep old-a")
 	e.step(e.a, `set -e; head -c 4M /dev/urandom >/srv/small.raw
 for g in protected plain; do
 	virtlvm guest create $g --image /srv/small.raw --vg vg_san --memory 64M --network none; virtlvm guest start $g
 done
 virtlvm ha enable protected; virtlvm backup policy set nightly --dir /srv`)
 	second := first.otherSite("new")
+	for _, h := range second.hosts {
+		second.step(h, fmt.Sprintf("virtlvm setup --host-id %d --yes", 10+h.ID))
+	}
 	require.NoError(e, e.c.Close())
 	require.NoError(e, e.c.ReplicateTo(e.ctx, second.c))
 
 	e = second
 	for _, h := range e.hosts {
-		e.step(h, fmt.Sprintf("udevadm trigger -w -s block; virtlvm setup --vg vg_san --name %s --host-id %d --yes", h.Name, 10+h.ID))
+		// Its final check can fail, because it cannot reach the old hosts.
+		e.step(h, "udevadm trigger -w -s block; virtlvm setup --vg vg_san --yes || test $? = 9")
 	}
 	e.step(e.a, "virtlvm host list; virtlvm guest list --cluster; virtlvm backup policy set nightly --schedule never")
 	e.until(e.a, "test $(virtlvm host list | grep -c 'old-.*dead') = 2")
