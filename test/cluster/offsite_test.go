@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
 	"virtlvm/test/backupfixture"
 )
 
@@ -156,5 +157,17 @@ func TestClusterRestoreFromDirectory(t *testing.T) {
 		assert.Equal(t, api.ClusterRestoreResult{Restored: []string{"vm2"}, Existing: []string{"vm1"}}, result)
 		e, _ = s.a.Node().Registry.Lookup("vm1")
 		assert.Equal(t, 7, e.Policy().Priority)
+	})
+}
+
+func TestClusterRestoreSparesTheGuestsOfAFailedHost(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.newBackup()
+		s.Fail("kvm-a")
+		c := s.Submit("kvm-b", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir})
+		assert.Contains(t, c.Error, "kvm-a, which is down, may have the guest")
+		assert.NotContains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
@@ -101,15 +102,18 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 	row := api.PlannedGuest{Guest: g.name}
 	defer func() { p.out.Guests = append(p.out.Guests, row) }()
 	copies := slices.DeleteFunc(slices.Clone(p.present.Copies), func(c lookup.Copy) bool { return g.UUID == "" || c.UUID != g.UUID })
-	if len(copies) > 0 {
-		p.plan.Existing, row.Reason = append(p.plan.Existing, copies[0].Name), "it exists already"
-		if g.problem == "" && p.complete(ctx, g, copies) {
+	if len(copies) > 0 || g.UUID != "" && p.Registered(g.UUID) {
+		p.plan.Existing, row.Reason = append(p.plan.Existing, g.name), "it exists already"
+		if g.problem == "" && len(copies) > 0 && p.complete(ctx, g, copies) {
 			row.Reason += "; its restore is completed"
 		}
 		return
 	}
 	if g.problem == "" && slices.ContainsFunc(p.present.Copies, func(c lookup.Copy) bool { return c.Name == g.name }) {
 		g.problem = "another guest has that name; rename that one"
+	}
+	if g.problem == "" {
+		g.problem = p.checkSurvivors(ctx, g)
 	}
 	if g.problem == "" {
 		row.To, g.problem = p.addRestore(ctx, g)
@@ -122,6 +126,23 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 	if p.args.Start && g.Running {
 		row.Reason += ", then started"
 	}
+}
+
+// checkSurvivors looks for the volumes of a guest that no live host has. They may have newer data than its backup.
+func (p *planner) checkSurvivors(ctx context.Context, g saved) (problem string) {
+	for _, d := range g.Disks {
+		v, err := p.Engine.Lookup(ctx, d.Source)
+		switch {
+		case err != nil || deps.CheckCurrent(v) != nil:
+		case len(p.present.Down) > 0:
+			return fmt.Sprintf("%s still exists, and %s, which is down, may have the guest; start or remove that host, or use "+
+				"'virtlvm backup restore'",
+				d.Source, strings.Join(p.present.Down, " or "))
+		default:
+			api.Warn(ctx, api.WarnOther, "", "%s still exists, and may have newer data than the backup of guest %s; it is kept", d.Source, g.name)
+		}
+	}
+	return ""
 }
 
 // addRestore returns the host that restores a guest, or why none can.
