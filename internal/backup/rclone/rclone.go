@@ -87,6 +87,7 @@ func (m *messages) Write(data []byte) (int, error) {
 
 var (
 	logEntry = regexp.MustCompile(`(?m)^(?:[\d/]{10} [\d:]{8} )?(?:(?:ERROR|NOTICE|CRITICAL) ?: (?:: )?|Failed to )`)
+	preamble = regexp.MustCompile(`^lsjson(?: with \d+ errors: last error was)?: (?:error in ListJSON: )?`)
 	address  = regexp.MustCompile(`"?(https?://)(?:[^/@\s"]*@)?([^/\s"?]*)[^\s"]*"?`)
 )
 
@@ -101,7 +102,7 @@ func (m *messages) last() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	entries := logEntry.Split(string(m.text), -1)
-	return api.OneLine(address.ReplaceAllString(entries[len(entries)-1], "$1$2"))
+	return api.OneLine(address.ReplaceAllString(preamble.ReplaceAllString(entries[len(entries)-1], ""), "$1$2"))
 }
 
 func (r Remote) failure(ctx context.Context, verb, name string, log *messages, err error) error {

@@ -57,6 +57,6 @@ func TestFailures(t *testing.T) {
 
 	_, err = Remote{Path: "unknown:", Config: os.DevNull}.Dirs(t.Context(), "")
 	require.ErrorContains(t, err, "didn't find section")
-	log := &messages{text: []byte("ERROR : first\nFailed to list: Get \"https://user:secret@example.com/bucket?key=secret\": refused\n")}
-	assert.Equal(t, "list: Get https://example.com: refused", log.last())
+	log := &messages{text: []byte("ERROR : first\nFailed to lsjson: Get \"https://user:secret@example.com/bucket?key=secret\": refused\n")}
+	assert.Equal(t, "Get https://example.com: refused", log.last())
 }
