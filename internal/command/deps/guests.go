@@ -6,7 +6,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // VolumeOf returns the managed volume of a disk's top image; ours is false if there is none.
@@ -105,4 +107,15 @@ func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error
 		return false, Undetermined("%v", err)
 	}
 	return at, nil
+}
+
+// RunsBackupTest reports whether the guest of a backup test is known to run on this host.
+func RunsBackupTest(guests lookup.Guests) bool {
+	now, _ := guests.Observe()
+	for _, g := range now.ByUUID {
+		if g.Alive != running.Gone && strings.HasPrefix(g.Name, api.TestGuestPrefix) {
+			return true
+		}
+	}
+	return false
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,7 +19,6 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
-	"virtlvm/internal/libvirt/running"
 )
 
 // tester implements backup.test. It runs a transient guest on scratch overlays, which are based on the backup.
@@ -141,17 +139,6 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 	return nil
 }
 
-// testing reports whether another test runs on this host. The next one waits for its memory.
-func (k tester) testing() bool {
-	now, _ := k.Guests.Observe() // without any, the memory must be available
-	for _, g := range now.ByUUID {
-		if g.Alive != running.Gone && strings.HasPrefix(g.Name, api.TestGuestPrefix) {
-			return true
-		}
-	}
-	return false
-}
-
 // planGuest sets the timeout, and refuses a test that would take the memory of other guests.
 func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) error {
 	source, _, err := restorer(k).repo(p.plan).Guest(ctx, b.Manifest)
@@ -184,7 +171,7 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 	if !fit.Huge {
 		p.Memory = fit.Memory
 	}
-	if fit.Memory > fit.Free && !k.testing() {
+	if fit.Memory > fit.Free && !deps.RunsBackupTest(k.Guests) { // the job waits for that memory
 		return deps.InUse("it needs %s of memory, but %s is available; free memory on a host that has the backup directory",
 			api.FormatSize(fit.Memory), api.FormatSize(max(fit.Free, 0)))
 	}

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/backup"
+	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/engine/env"
 )
@@ -48,7 +49,8 @@ func (n *Node) newSupervisor() *ha.Supervisor {
 			return n.Deps().Placement().Evaluate(ctx, guests...)
 		},
 		MakeRoom: func(ctx context.Context) bool {
-			return backup.Yield(ctx, n.Deps(), backup.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
+			d := n.Deps() // without a test, a restart must not wait for the journal
+			return deps.RunsBackupTest(d.Guests) && backup.Yield(ctx, d, backup.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
 		},
 		Unable: func(ctx context.Context) error {
 			if n.GoingDown() {
