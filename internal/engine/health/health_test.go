@@ -22,10 +22,13 @@ func TestProblemsAreClearedByTopic(t *testing.T) {
 		b.Set(topic, alarm.Locks.Raise(alarm.About{Detail: topic, Remedy: "r"}))
 	}
 	b.ClearExcept("guest ", map[string]bool{"guest b": true})
-	assert.Equal(t, []string{"locks: database; r", "locks: guest b; r", b.env.Host + " cannot use volume group a: stuck"}, b.Problems())
+	assert.Equal(t, []string{
+		"the lock manager cannot be queried: database; r", "the lock manager cannot be queried: guest b; r",
+		b.env.Host + " cannot use volume group a: stuck",
+	}, b.Problems())
 	b.PruneVGs(nil)
 	b.Set("database", nil)
-	assert.Equal(t, []string{"locks: guest b; r"}, b.Problems())
+	assert.Equal(t, []string{"the lock manager cannot be queried: guest b; r"}, b.Problems())
 }
 
 func TestPendingVolumeKeepsItsStartTime(t *testing.T) {
