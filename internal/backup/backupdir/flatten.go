@@ -104,7 +104,7 @@ func (r Reader) Measure(ctx context.Context, c Chain) (int64, error) {
 func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format string) error {
 	c := from.Chain
 	qemuimg.Announce(r.Progress, "copying "+c.Target, c.VirtualSize)
-	return from.Serve(ctx, func(socket string) error {
+	return from.Serve(ctx, func(ctx context.Context, socket string) error {
 		name := c.nameWith(func(i int) qemuimg.Node { return nbdserver.Node(socket, i) })
 		to := c.node(format, qemuimg.Node{"filename": device, "cache.direct": true}, nil)
 		return r.run(ctx, c, r.Progress, qemuimg.Copy{

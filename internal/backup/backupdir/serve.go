@@ -27,7 +27,7 @@ type Source struct {
 
 // Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the
 // blocks of local images that QEMU has not read.
-func (s Source) Serve(ctx context.Context, use func(socket string) error) error {
+func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket string) error) error {
 	var images []*verifiedImage
 	var files []nbdserver.File
 	for _, l := range s.Chain.Images {

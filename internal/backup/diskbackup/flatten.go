@@ -21,7 +21,7 @@ func (j Job) Flatten(ctx context.Context, from backupdir.Source, out qcow2.Outpu
 	if d.keys, err = (backupdir.Reader{FS: j.Files}).Keys(ctx, c); err != nil {
 		return err
 	}
-	return from.Serve(ctx, func(socket string) error {
+	return from.Serve(ctx, func(ctx context.Context, socket string) error {
 		g := newGraph()
 		var top any
 		for i, l := range slices.Backward(c.Images) {

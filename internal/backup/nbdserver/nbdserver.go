@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/disk/qemuimg"
 )
@@ -44,8 +45,9 @@ func Node(socket string, index int) qemuimg.Node {
 	return qemuimg.Node{"driver": "nbd", "export": strconv.Itoa(index), "server": qemuimg.Node{"type": "unix", "path": socket}}
 }
 
-// Serve exports files until use returns. If a file cannot be read, its error is the result, because QEMU sees only EIO.
-func Serve(ctx context.Context, files []File, use func(socket string) error) error {
+// Serve exports files until use returns. If a file cannot be read, the context of use ends. That error is the result, because
+// QEMU sees only EIO.
+func Serve(ctx context.Context, files []File, use func(ctx context.Context, socket string) error) error {
 	dir, err := os.MkdirTemp("", "virtlvm-nbd-")
 	if err != nil {
 		return err
@@ -55,14 +57,16 @@ func Serve(ctx context.Context, files []File, use func(socket string) error) err
 	if err != nil {
 		return err
 	}
-	s := server{files: files}
+	serving, stop := context.WithCancel(ctx)
+	defer stop()
+	s := server{files: files, stop: stop}
 	var clients sync.WaitGroup
 	clients.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
 			clients.Go(func() { s.serve(conn) })
 		}
 	})
-	err = use(listener.Addr().String())
+	err = use(serving, listener.Addr().String())
 	_ = listener.Close() // it was open
 	if clients.Wait(); s.failed != nil && ctx.Err() == nil {
 		return s.failed
@@ -72,6 +76,7 @@ func Serve(ctx context.Context, files []File, use func(socket string) error) err
 
 type server struct {
 	files  []File
+	stop   func()
 	once   sync.Once
 	failed error
 }
@@ -96,16 +101,18 @@ func (s *server) serve(conn net.Conn) {
 		if binary.Read(in, be, &q) != nil || q.Command != commandRead || q.Length > maxRequest || q.Offset < 0 {
 			break
 		}
+		reply := func(errno unix.Errno, data []byte) {
+			writing.Lock()
+			defer writing.Unlock()
+			header := be.AppendUint64(be.AppendUint32(be.AppendUint32(nil, replyMagic), uint32(errno)), q.Cookie) //nolint:gosec // 0 or EIO
+			// The client reports a broken connection.
+			_, _ = (&net.Buffers{header, data}).WriteTo(conn)
+		}
 		requests.Go(func() error {
-			err := file.Read(q.Offset, int(q.Length), func(data []byte) {
-				writing.Lock()
-				defer writing.Unlock()
-				header := be.AppendUint64(be.AppendUint32(be.AppendUint32(nil, replyMagic), 0), q.Cookie)
-				_, _ = (&net.Buffers{header, data}).WriteTo(conn) // the client reports a broken connection
-			})
-			if err != nil {
+			if err := file.Read(q.Offset, int(q.Length), func(data []byte) { reply(0, data) }); err != nil {
 				s.once.Do(func() { s.failed = err })
-				_ = conn.Close() // that fails all requests of the client
+				reply(unix.EIO, nil)
+				s.stop()
 			}
 			return nil
 		})

@@ -125,7 +125,7 @@ func (s *site) restores(id string) {
 	require.NoError(s.t, err)
 	origin := offsite.Origin{Remote: s.settings.Remote, Chain: r.Chain.Dir}
 	require.NoError(s.t, origin.Read(s.t.Context(), backupdir.Source{Repo: outline, Chain: b.Chains[0]}, func(from backupdir.Source) error {
-		return from.Serve(s.t.Context(), func(socket string) error {
+		return from.Serve(s.t.Context(), func(_ context.Context, socket string) error {
 			var options []string
 			for i := range from.Chain.Images {
 				at := strings.Repeat("backing.", i)
