@@ -129,7 +129,8 @@ func TestKnownDamage(t *testing.T) {
 		assert.Contains(t, s.backups("vm1")[1].Problem, "damaged")
 		assert.Equal(t, api.BackupFailed, s.status()["vm1"].State)
 		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.dir, Name: "copy", Start: true}).Error, "--allow-damaged")
-		copied := s.restore(api.BackupRestoreArgs{Name: "copy", AllowDamaged: true, Bandwidth: 100}).Disks[0].To
+		// A bandwidth would wait for the simulated clock, which stands still while qemu-img runs.
+		copied := s.restore(api.BackupRestoreArgs{Name: "copy", AllowDamaged: true}).Disks[0].To
 		assert.Equal(t, "\xcdx", string(s.flatContent(copied)[511:513]))
 
 		s.after(oneDay)
