@@ -290,6 +290,13 @@ func backupSteps() []matrixStep {
 		inDir(api.KindBackupList, nil),
 		inDir(api.KindBackupVerify, nil),
 		inDir(api.KindBackupCopy, map[string]any{"remote": "/srv/matrix-remote"}),
+		{
+			kind: api.KindClusterRestore, quiet: true,
+			args: func(g *shapeGuest) any { return api.ClusterRestoreArgs{From: dir(g), Guests: []string{g.name}} },
+			then: func(g *shapeGuest, c api.Command) {
+				require.Equal(g, api.ClusterRestoreResult{Existing: []string{g.name}}, result[api.ClusterRestoreResult](g, c))
+			},
+		},
 		inDir(api.KindBackupTest, map[string]any{"timeout": 1}),
 		inDir(api.KindBackupPrune, map[string]any{"keep": 1}),
 		exclude(false), exclude(true),
