@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
 	"virtlvm/test/backupfixture"
 )
 
@@ -169,5 +171,36 @@ func TestClusterRestoreSparesTheGuestsOfAFailedHost(t *testing.T) {
 		c := s.Submit("kvm-b", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir})
 		assert.Contains(t, c.Error, "kvm-a, which is down, may have the guest")
 		assert.NotContains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
+	})
+}
+
+// unreadable is an engine that cannot look up one volume.
+type unreadable struct {
+	deps.Engine
+	volume string
+}
+
+func (e unreadable) Lookup(ctx context.Context, name string) (model.Volume, error) {
+	if name == e.volume {
+		return model.Volume{}, api.NewError(api.KindStuck, "its volume group does not respond")
+	}
+	return e.Engine.Lookup(ctx, name)
+}
+
+func TestClusterRestoreDoesNotTakeUnreadableVolumesForLost(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.newBackup()
+		s.Fail("kvm-b")
+		before := s.adapt
+		s.adapt = func(h *Host, d *deps.Deps) {
+			before(h, d)
+			d.Engine = unreadable{d.Engine, "vg_san/vm1"}
+		}
+		s.recover(s.b)
+		s.Fail("kvm-a")
+		c := s.Submit("kvm-b", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir})
+		assert.Contains(t, c.Error, "it is unknown whether vg_san/vm1 still exists")
 	})
 }

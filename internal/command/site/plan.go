@@ -56,11 +56,8 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 	if err := k.checkArgs(ctx, a); err != nil {
 		return command.Plan{}, err
 	}
-	p := planner{
-		Deps: k.Deps, args: a, space: map[string]int64{}, plan: plan{
-			Parallel: cmp.Or(a.Parallel, defaultParallel), Impossible: map[string]string{},
-		},
-	}
+	p := planner{Deps: k.Deps, args: a, space: map[string]int64{}}
+	p.plan = plan{Parallel: cmp.Or(a.Parallel, defaultParallel), Impossible: map[string]string{}}
 	var all []saved
 	if p.source, all, err = k.readSource(ctx, a.From, a.AsOf); err == nil && len(all) == 0 {
 		err = api.Errorf(api.KindNotFound, "%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote",
@@ -132,12 +129,14 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 func (p *planner) checkSurvivors(ctx context.Context, g saved) (problem string) {
 	for _, d := range g.Disks {
 		v, err := p.Engine.Lookup(ctx, d.Source)
+		absent := slices.Contains([]api.Kind{api.KindNotFound, api.KindOutOfScope, api.KindBadRequest}, api.KindOf(err))
 		switch {
+		case err != nil && !absent:
+			return fmt.Sprintf("it is unknown whether %s still exists: %v", d.Source, err)
 		case err != nil || deps.CheckCurrent(v) != nil:
 		case len(p.present.Down) > 0:
-			return fmt.Sprintf("%s still exists, and %s, which is down, may have the guest; start or remove that host, or use "+
-				"'virtlvm backup restore'",
-				d.Source, strings.Join(p.present.Down, " or "))
+			return fmt.Sprintf("%s still exists, and %s, which is down, may have the guest; "+
+				"start or remove that host, or use 'virtlvm backup restore'", d.Source, strings.Join(p.present.Down, " or "))
 		default:
 			api.Warn(ctx, api.WarnOther, "", "%s still exists, and may have newer data than the backup of guest %s; it is kept", d.Source, g.name)
 		}
