@@ -108,3 +108,26 @@ func TestBackupTestsTakeTurnsWhereThereIsMemory(t *testing.T) {
 		assert.Equal(t, "kvm-b", s.must(api.KindBackupTest, api.BackupTestArgs{Guest: "vm1"}).Executor)
 	})
 }
+
+func TestBackupTestYieldsToAnAutomaticRestart(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.addGuest(2)
+		s.must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm2", Dir: s.dir})
+		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		s.must(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+		s.startOn(s.a)
+		s.setMemory(s.a, 0)
+		s.boots = func(job context.Context, _ string) bool {
+			s.setMemory(s.b, 0)
+			defer s.setMemory(s.b, 1024)
+			s.Fail("kvm-a")
+			return wait.Sleep(job, 20*time.Minute)
+		}
+		c := s.Submit("kvm-b", api.KindBackupTest, api.BackupTestArgs{Guest: "vm2", Dir: s.dir, Timeout: 1800})
+		assert.Contains(t, c.Error, "an automatic restart")
+		time.Sleep(time.Minute)
+		assert.Same(t, s.b, s.runner())
+	})
+}
