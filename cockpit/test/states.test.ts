@@ -375,6 +375,23 @@ test("a guest starts from a backup on the host that has it, after its name was t
   assert.deepEqual(submitted(), { kind: "backup.restore", executor: "kvm-b", args });
 });
 
+test("a late off-site copy, omitted disks and a failed boot test are shown", async () => {
+  const omitted = [{ target: "vdb", reason: "shareable" }];
+  const copy = { remote: "far:site", state: "behind", problem: "the remote is unreachable" };
+  const backup = { guest: "db", uuid: "db", id: "1", size: GiB, omitted, test: { result: "failed" } };
+  daemon.respond({
+    ...guests(guest("db")),
+    "/v1/backup/status": [{ guest: "db", uuid: "db", policy: "nightly", dir: "/mnt", state: "ok", omitted, copy }],
+    "/v1/backups": [{ host: "kvm-a", dir: "/mnt", backups: [backup] }],
+  });
+  await visit(page, "Backups");
+  await row(page, "db").getByText("behind").waitFor();
+  assert.match(await row(page, "db").innerText(), /Its backups lack vdb \(shareable\).*the remote is unreachable/s);
+  await visit(page, "Guests", "db");
+  await page.getByText("It did not boot in its test.").waitFor();
+  await page.getByText("without vdb (shareable)").waitFor();
+});
+
 test("500 guests and 5,000 volumes are searchable and render one page at a time", async () => {
   const volumes = Array.from({ length: 5000 }, (_, i) => volume(`vg/disk-${i}`));
   const many = Array.from({ length: 500 }, (_, i) => guest(`guest-${i}`));
