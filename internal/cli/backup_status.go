@@ -50,9 +50,8 @@ func (p *program) backupStatus(all []api.BackupStatus) error {
 			}))
 	}
 	for _, s := range all {
-		for _, text := range []string{
-			s.Problem, cmp.Or(s.Copy, &api.BackupCopyStatus{}).Problem, after("its backups lack ", api.ListOmitted(s.Omitted)),
-		} {
+		copyProblem := cmp.Or(s.Copy, &api.BackupCopyStatus{}).Problem
+		for _, text := range []string{s.Problem, copyProblem, after("its backups lack ", api.ListOmitted(s.Omitted))} {
 			if text != "" {
 				p.printf("\n")
 				p.paragraph("", cell(s.Guest+" ("+s.Policy+"): "+text))

@@ -11,9 +11,8 @@ import (
 )
 
 func (p *program) clusterCommand() *cli.Command {
-	return noun("cluster", "Stop, start, balance and restore all guests", p.clusterShutdownCommand(),
-		p.clusterStartCommand(), p.clusterBalanceCommand(),
-		p.clusterRestoreCommand())
+	return noun("cluster", "Stop, start, balance and restore all guests",
+		p.clusterShutdownCommand(), p.clusterStartCommand(), p.clusterBalanceCommand(), p.clusterRestoreCommand())
 }
 
 func (p *program) clusterShutdownCommand() *cli.Command {

@@ -144,9 +144,8 @@ func (p *program) guestPlan(plan api.CommandPlan) error {
 	p.printf("\n")
 	p.bullets("WARNINGS", plan.Notes)
 	if len(plan.Guests) == 0 {
-		p.printf("no guests to %s\n", cmp.Or(map[string]string{
-			api.KindClusterShutdown: "stop", api.KindClusterStart: "start", api.KindClusterRestore: "restore",
-		}[plan.Kind], "migrate"))
+		verbs := map[string]string{api.KindClusterShutdown: "stop", api.KindClusterStart: "start", api.KindClusterRestore: "restore"}
+		p.printf("no guests to %s\n", cmp.Or(verbs[plan.Kind], "migrate"))
 		return nil
 	}
 	err := p.table("GUEST|FROM|TO|REASON", collect(plan.Guests, func(g api.PlannedGuest) []string { return []string{g.Guest, g.From, g.To, g.Reason} }))

@@ -64,8 +64,8 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 	}
 	for _, drive := range s.Drives {
 		if slices.Contains(exclude, drive.Target) {
-			s.excluded, s.omitted = append(s.excluded, drive.Target),
-				append(s.omitted, api.OmittedDisk{Target: drive.Target, Reason: api.OmittedExcluded})
+			s.excluded = append(s.excluded, drive.Target)
+			s.omitted = append(s.omitted, api.OmittedDisk{Target: drive.Target, Reason: api.OmittedExcluded})
 		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
 			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
 		}
