@@ -1517,6 +1517,10 @@ components:
           description: when the schedules or the selection of guests last changed
           type: string
           format: date-time
+        tags:
+          description: it also selects the guests that have any of these
+          type: array
+          items: {type: string}
         test:
           description: the schedule on which the latest backups are booted
           type: string
@@ -1621,6 +1625,10 @@ components:
         schedule:
           description: '"daily" by default'
           type: string
+        tags:
+          description: guests and tags together replace the selection
+          type: array
+          items: {type: string}
         test:
           description: '"never" by default'
           type: string
@@ -2229,6 +2237,10 @@ components:
         state:
           description: libvirt's state, "shut off" or "unknown"
           type: string
+        tags:
+          description: sorted
+          type: array
+          items: {type: string}
         uuid:
           type: string
         wanted:
@@ -3278,6 +3290,9 @@ components:
         start:
           description: start the guest on the most suitable host
           type: boolean
+        tags:
+          type: array
+          items: {type: string}
         tpm:
           type: boolean
         uefi:
@@ -3475,6 +3490,10 @@ components:
         state:
           description: libvirt's state, GuestShutOff or Unknown
           type: string
+        tags:
+          description: sorted
+          type: array
+          items: {type: string}
         uuid:
           description: empty if the definition cannot be read
           type: string
@@ -3895,6 +3914,9 @@ components:
           description: each like `network`; skipped if the guest has such an interface
           type: array
           items: {type: string}
+        add_tags:
+          type: array
+          items: {type: string}
         boot:
           description: Each is "disk", "cdrom", "network", the target of a drive, or a MAC address.
           type: array
@@ -3931,6 +3953,9 @@ components:
           type: boolean
         remove_networks:
           description: each like `interface`
+          type: array
+          items: {type: string}
+        remove_tags:
           type: array
           items: {type: string}
         tune_disks:
@@ -4014,6 +4039,10 @@ components:
           items: {type: string}
         protected:
           type: boolean
+        tags:
+          description: sorted
+          type: array
+          items: {type: string}
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object

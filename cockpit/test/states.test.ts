@@ -392,6 +392,23 @@ test("a late off-site copy, omitted disks and a failed boot test are shown", asy
   await page.getByText("without vdb (shareable)").waitFor();
 });
 
+test("tags are shown, searched and edited", async () => {
+  daemon.respond({
+    ...guests(guest("db", { tags: ["prod", "sql"] }), guest("web", { tags: ["preprod"] }), guest("lab")),
+    "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false, tags: ["prod", "sql"] },
+  });
+  await visit(page, "Guests");
+  await row(page, "db").getByText("prod, sql").waitFor();
+  await page.getByLabel("Search guests").fill("prod");
+  await page.getByText("2 rows").waitFor();
+  await page.getByLabel("Search guests").fill("tag:prod");
+  await page.getByText("1 row").waitFor();
+  await page.getByLabel("Search guests").fill("");
+  await visit(page, "Guests", "db");
+  await act(page, "Edit settings", { Tags: "sql, test" });
+  assert.deepEqual(submitted(), { kind: "guest.set", args: { guest: "db", add_tags: ["test"], remove_tags: ["prod"] } });
+});
+
 test("500 guests and 5,000 volumes are searchable and render one page at a time", async () => {
   const volumes = Array.from({ length: 5000 }, (_, i) => volume(`vg/disk-${i}`));
   const many = Array.from({ length: 500 }, (_, i) => guest(`guest-${i}`));

@@ -22,6 +22,7 @@ const Never = "never"
 type BackupPolicy struct {
 	Name     string   `json:"name"`
 	Guests   []string `json:"guests"`           // names and shell patterns
+	Tags     []string `json:"tags,omitempty"`   // it also selects the guests that have any of these
 	Except   []string `json:"except,omitempty"` // names and shell patterns
 	Dir      string   `json:"dir"`              // absolute path of the backup directory on every host
 	Mount    string   `json:"mount,omitempty"`  // mount point that the directory must be on
@@ -63,6 +64,7 @@ func NoBackupPolicy(name string) error {
 type BackupPolicySetArgs struct {
 	Name          string    `json:"name"`
 	Guests        []string  `json:"guests,omitempty"`         // names and shell patterns; all guests by default
+	Tags          []string  `json:"tags,omitempty"`           // guests and tags together replace the selection
 	Except        *[]string `json:"except,omitempty"`         // names and shell patterns
 	Dir           string    `json:"dir,omitempty"`            // required for a new policy
 	Schedule      string    `json:"schedule,omitempty"`       // "daily" by default

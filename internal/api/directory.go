@@ -13,11 +13,12 @@ type GuestDirectory struct {
 
 // GuestEntry identifies a guest on one host.
 type GuestEntry struct {
-	Name  string `json:"name"`
-	UUID  string `json:"uuid"` // empty if the definition cannot be read
-	Host  string `json:"host"`
-	ID    int    `json:"id,omitempty"` // libvirt's ID of a running guest on Host
-	State string `json:"state"`        // libvirt's state, GuestShutOff or Unknown
+	Name  string   `json:"name"`
+	UUID  string   `json:"uuid"` // empty if the definition cannot be read
+	Host  string   `json:"host"`
+	ID    int      `json:"id,omitempty"`   // libvirt's ID of a running guest on Host
+	State string   `json:"state"`          // libvirt's state, GuestShutOff or Unknown
+	Tags  []string `json:"tags,omitempty"` // sorted
 	// DiskChanges says how the disks of a running guest differ from its definition on Host.
 	DiskChanges []string `json:"disk_changes,omitempty"`
 }

@@ -26,6 +26,7 @@ const (
 	FeatureAlarmCauses   = "alarm-causes"          // also alarms about guests, links and checks, and the formats of chat services
 	FeatureFailover      = "failover"              // after a lost network, a panic and a shutdown; also host drain --restart
 	FeatureOffsite       = "off-site-copies"       // also cluster restore, the placement of backup tests, and guest set --freeze
+	FeatureTags          = "tags"                  // also the audit log
 )
 
 // Features returns those of this release, oldest first.
@@ -33,7 +34,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite,
+		FeatureFailover, FeatureOffsite, FeatureTags,
 	}
 }
 

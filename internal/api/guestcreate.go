@@ -32,6 +32,7 @@ type GuestCreateArgs struct {
 	TPM      bool     `json:"tpm,omitempty"`
 	HA       bool     `json:"ha,omitempty"`    // enable automatic restart
 	Start    bool     `json:"start,omitempty"` // start the guest on the most suitable host
+	Tags     []string `json:"tags,omitempty"`
 	// Public keys for cloud-init, each a line of authorized_keys.
 	SSHKeys []string `json:"ssh_keys,omitempty"`
 	// Content of cloud-init's user-data. It is confidential: the journal shows it as "(redacted)".

@@ -36,6 +36,8 @@ type GuestSetArgs struct {
 	Protect        *bool    `json:"protect,omitempty"`         // refuse the deletion of the guest and its volumes
 	PanicDevice    *bool    `json:"panic_device,omitempty"`    // let the guest report a crash of its operating system
 	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
+	AddTags        []string `json:"add_tags,omitempty"`
+	RemoveTags     []string `json:"remove_tags,omitempty"`
 }
 
 // GuestSetResult is the result of guest.set.
@@ -52,6 +54,7 @@ type GuestSettings struct {
 	CPU         string           `json:"cpu,omitempty"`  // the model or mode
 	Boot        []string         `json:"boot,omitempty"` // as in GuestSetArgs
 	Description string           `json:"description,omitempty"`
+	Tags        []string         `json:"tags,omitempty"` // sorted
 	Interfaces  []GuestInterface `json:"interfaces,omitempty"`
 	CDDrives    []string         `json:"cd_drives,omitempty"` // targets
 	Protected   bool             `json:"protected"`

@@ -62,6 +62,7 @@ type ClusterGuest struct {
 	Registered bool     `json:"registered"`
 	Wanted     string   `json:"wanted,omitempty"` // of a registered guest, "running" or "stopped"
 	HA         *GuestHA `json:"ha,omitempty"`     // absent unless automatic restart is enabled
+	Tags       []string `json:"tags,omitempty"`   // sorted
 	Problem    string   `json:"problem,omitempty"`
 }
 

@@ -25,13 +25,14 @@ func (p *program) policySetCommand() *cli.Command {
 		summary: "Create or change a backup policy",
 		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
 			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
-			"An existing one keeps the settings that are not specified.\n\n" +
+			"An existing one keeps the settings that are not specified, except that --guests, --tag and --all together replace its selection.\n\n" +
 			"CALENDAR is a calendar event as in systemd.time(7), or never. N is a number or unlimited; without any " +
 			"rule, all backups are kept. Only root can set a policy.",
 		example: "virtlvm backup policy set nightly --dir /srv/backup --schedule 02:00 --keep-daily 7 --keep-weekly 4",
 		flags: backgroundFlags(append([]cli.Flag{
 			backupDirFlag(),
 			&cli.StringSliceFlag{Name: "guests", Aliases: []string{"guest"}, Usage: "Select the guests in `LIST`, by name or by a pattern such as 'web*'; can be repeated", DefaultText: "all"},
+			tagFlag("Select the guests that have `TAG`"),
 			boolFlag("all", "Select all guests"),
 			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`; an empty one removes the exceptions"},
 			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
@@ -78,8 +79,9 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	if a.ChainDays, err = optionalNumber(c, "chain-days"); err != nil {
 		return err
 	}
-	if c.IsSet("guests") && (c.Bool("all") || len(a.Guests) == 0) {
-		return misuse(c, "specify either --all, or --guests with at least one name or pattern")
+	a.Tags = listOption(c, "tag")
+	if c.IsSet("guests") && len(a.Guests) == 0 || c.Bool("all") && len(a.Guests)+len(a.Tags) > 0 {
+		return misuse(c, "specify either --all, or --tag, or --guests with at least one name or pattern")
 	}
 	if c.Bool("all") || slices.Equal(a.Guests, []string{"all"}) {
 		a.Guests = []string{"*"}
@@ -110,7 +112,7 @@ func (p *program) policyListCommand() *cli.Command {
 }
 
 func policyGuests(b api.BackupPolicy) string {
-	text := strings.Join(b.Guests, ", ")
+	text := strings.Join(slices.Concat(b.Guests, collect(b.Tags, func(tag string) string { return "tag " + tag })), ", ")
 	if text == "*" {
 		text = "all"
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
 )
 
 func boolFlag(name, usage string) cli.Flag { return &cli.BoolFlag{Name: name, Usage: usage} }
@@ -71,4 +73,15 @@ func listOption(c *cli.Context, name string) []string {
 		}
 	}
 	return values
+}
+
+// tagFlag takes tags of guests, which listOption returns.
+func tagFlag(usage string) cli.Flag {
+	return &cli.StringSliceFlag{Name: "tag", Usage: usage + "; can be repeated", Action: func(c *cli.Context, _ []string) error {
+		tags := listOption(c, "tag")
+		if len(tags) == 0 {
+			return usageError("--tag must not be empty")
+		}
+		return api.CheckTags(tags...)
+	}}
 }

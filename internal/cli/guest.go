@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -42,13 +43,22 @@ func (p *program) guestListCommand() *cli.Command {
 		flags: []cli.Flag{
 			boolFlag("cluster", "List each guest of the cluster once, with its state and host"),
 			boolFlag("all", "List the running and defined guests of all hosts, with one row per host"),
+			tagFlag("List the guests of the cluster that have `TAG`"),
 		},
 		run: func(c *cli.Context, _ []string) error {
-			if c.Bool("cluster") {
-				return request(p, c, slow, (*client.Client).ClusterGuests, p.clusterGuests)
+			if c.Bool("cluster") || c.IsSet("tag") && !c.Bool("all") {
+				return request(p, c, slow, func(d *client.Client, ctx context.Context) (api.ClusterGuests, error) {
+					all, err := d.ClusterGuests(ctx)
+					all.Guests = slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool { return lacksTag(c, g.Tags) })
+					return all, err
+				}, p.clusterGuests)
 			}
 			if c.Bool("all") {
-				return request(p, c, quick, (*client.Client).GuestDirectory, p.directory)
+				return request(p, c, quick, func(d *client.Client, ctx context.Context) (api.GuestDirectory, error) {
+					all, err := d.GuestDirectory(ctx)
+					all.Guests = slices.DeleteFunc(all.Guests, func(g api.GuestEntry) bool { return lacksTag(c, g.Tags) })
+					return all, err
+				}, p.directory)
 			}
 			err := requestList(p, c, quick, "guests", (*client.Client).Guests, p.guests)
 			if err == nil && p.width > 0 && !c.Bool("json") {
@@ -57,6 +67,11 @@ func (p *program) guestListCommand() *cli.Command {
 			return err
 		},
 	}.command()
+}
+
+// lacksTag reports whether a guest lacks any of the tags of --tag.
+func lacksTag(c *cli.Context, tags []string) bool {
+	return slices.ContainsFunc(listOption(c, "tag"), func(tag string) bool { return !slices.Contains(tags, tag) })
 }
 
 func (p *program) guests(guests []api.Guest) error {
@@ -75,8 +90,8 @@ func (p *program) guests(guests []api.Guest) error {
 
 func (p *program) directory(d api.GuestDirectory) error {
 	p.warnUnreachable(d.Unreachable)
-	return p.table("GUEST|HOST|ID|STATE|UUID", collect(d.Guests, func(g api.GuestEntry) []string {
-		return []string{g.Name, g.Host, identifier(g.ID), g.State, g.UUID}
+	return p.table("GUEST|HOST|ID|STATE|UUID|TAGS", collect(d.Guests, func(g api.GuestEntry) []string {
+		return []string{g.Name, g.Host, identifier(g.ID), g.State, g.UUID, strings.Join(g.Tags, ",")}
 	}))
 }
 

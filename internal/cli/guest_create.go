@@ -59,6 +59,7 @@ func (p *program) guestCreateCommand() *cli.Command {
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", Value: 1},
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect to `NETWORK`, a libvirt network, a bridge or none; can be repeated", DefaultText: "the only network"},
 			valueFlag("vg", "Create the volumes in the volume group `VG`", "that of the template, or the only one", "to-vg"),
+			tagFlag("Give the guest `TAG`"),
 			boolFlag("uefi", "Boot with UEFI instead of the BIOS"),
 			boolFlag("tpm", "Add an emulated TPM 2.0"),
 			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Authorize the public keys in `FILE` for the default user; can be repeated"},
@@ -69,7 +70,7 @@ func (p *program) guestCreateCommand() *cli.Command {
 			a := api.GuestCreateArgs{
 				Name: args[0], Linked: c.Bool("linked"), Networks: networkOption(c, "network"), PXE: c.Bool("pxe"), OS: strings.ToLower(c.String("os")), VG: c.String("vg"),
 				UEFI: c.Bool("uefi"), TPM: c.Bool("tpm"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
-				CPU: c.String("cpu"), Machine: c.String("machine"),
+				CPU: c.String("cpu"), Machine: c.String("machine"), Tags: listOption(c, "tag"),
 			}
 			if len(media) > 2 {
 				return misuse(c, "--cdrom can be specified at most twice")

@@ -113,11 +113,11 @@ func (p *program) warnUnreachable(hosts []string) {
 
 func (p *program) clusterGuests(all api.ClusterGuests) error {
 	p.warnUnreachable(all.Unreachable)
-	return p.table("GUEST|STATE|HOST|REGISTERED|HA|DEFINED ON|PROBLEM", collect(all.Guests, func(g api.ClusterGuest) []string {
+	return p.table("GUEST|STATE|HOST|REGISTERED|HA|DEFINED ON|TAGS|PROBLEM", collect(all.Guests, func(g api.ClusterGuest) []string {
 		ha := ""
 		if g.HA != nil {
 			ha = g.HA.State
 		}
-		return []string{g.Name, g.State, g.Host, api.YesNo(g.Registered), ha, strings.Join(g.DefinedOn, ","), g.Problem}
+		return []string{g.Name, g.State, g.Host, api.YesNo(g.Registered), ha, strings.Join(g.DefinedOn, ","), strings.Join(g.Tags, ","), g.Problem}
 	}))
 }

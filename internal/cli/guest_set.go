@@ -18,8 +18,8 @@ func (p *program) guestSetCommand() *cli.Command {
 		name:    "guest set",
 		args:    "GUEST",
 		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
-		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces and the description also change in the " +
-			"running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
+		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces, tags and the description also change in " +
+			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
 		flags: backgroundFlags(
@@ -28,6 +28,8 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("cpu", "CPU `MODEL`, best, host-model or host-passthrough, then any of ,+FEATURE and ,-FEATURE", ""),
 			&cli.StringSliceFlag{Name: "boot", Usage: "Boot from the `DEVICES` in this order: disk, cdrom, network, a target or a MAC address"},
 			valueFlag("description", "`TEXT` that describes the guest; empty to remove it", ""),
+			tagFlag("Add `TAG`"),
+			&cli.StringSliceFlag{Name: "remove-tag", Aliases: []string{"untag"}, Usage: "Remove `TAG`; can be repeated"},
 			&cli.StringSliceFlag{Name: "network", Usage: "Connect an existing interface to `NETWORK`"},
 			valueFlag("interface", "The `INTERFACE` that --network changes", "the only one"),
 			&cli.StringSliceFlag{Name: "add-network", Usage: "Add an interface on `NETWORK`, unless there is one; can be repeated"},
@@ -45,6 +47,7 @@ func (p *program) guestSetCommand() *cli.Command {
 				Guest: args[0], CPU: c.String("cpu"), Boot: listOption(c, "boot"), Network: cmp.Or(networks...), Interface: c.String("interface"),
 				AddNetworks: networkOption(c, "add-network"), RemoveNetworks: networkOption(c, "remove-network"), AddCDROM: c.Bool("add-cdrom"), TuneDisks: c.Bool("tune-disks"),
 			}
+			a.AddTags, a.RemoveTags = listOption(c, "tag"), listOption(c, "remove-tag")
 			switch {
 			case len(networks) > 1:
 				return misuse(c, "--network changes one interface; use --add-network for others")
@@ -98,6 +101,9 @@ func (p *program) guestRebootCommand() *cli.Command {
 func (p *program) settings(s api.GuestSettings) {
 	if s.Description != "" {
 		p.field("description", cell(s.Description))
+	}
+	if len(s.Tags) > 0 {
+		p.field("tags", cell(strings.Join(s.Tags, ", ")))
 	}
 	p.field("CPUs", fmt.Sprint(s.CPUs, after(", ", s.CPU)))
 	p.field("memory", api.FormatSize(s.Memory))

@@ -14,6 +14,9 @@ func (a *administrator) setGuest() {
 	if a.chance(30) {
 		args.PanicDevice = new(a.chance(70))
 	}
+	if a.chance(50) {
+		args.AddTags, args.RemoveTags = []string{a.newName("tag")}, []string{"absent"}
+	}
 	if !a.neutral(api.KindGuestSet, args) {
 		return
 	}

@@ -61,6 +61,7 @@ export const checkbox = (name: string, label: string, more?: Partial<Field>): Fi
 /** Returns undefined for an empty field, so that the command's default applies. */
 export const ifSet = <T>(text: string, parse: (text: string) => T) => (text ? parse(text) : undefined);
 
+export const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 export const lines = (text: string) =>
   text
     .split("\n")

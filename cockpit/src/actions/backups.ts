@@ -2,7 +2,7 @@ import type { FoundBackup } from "../api/backups";
 import type { Policy } from "../api/types";
 import { formatTime, parseInteger } from "../format";
 import { href } from "../route";
-import { checkbox, lines, subject, type Action, type Field } from "./action";
+import { checkbox, ifSet, lines, subject, words, type Action, type Field } from "./action";
 
 export const backUp = (...guests: { name: string }[]): Action => ({
   verb: "Back up",
@@ -109,7 +109,15 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
         label: "Guests",
         type: "lines",
         initial: policy.guests?.join("\n"),
+        optional: true,
         help: "One name or pattern per line.",
+      },
+      {
+        name: "tags",
+        label: "Tags",
+        initial: policy.tags?.join(", "),
+        optional: true,
+        help: "Also the guests with any of these.",
       },
       { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
       { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
@@ -128,6 +136,7 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
           name: policy.name ?? value("name"),
           dir: value("dir"),
           guests: lines(value("guests")),
+          tags: ifSet(value("tags"), words),
           except: lines(value("except")),
           schedule: value("schedule"),
           verify: value("verify"),

@@ -1,7 +1,7 @@
 // Actions that change the settings of a guest.
 import type { Schemas } from "../api/types";
 import { parseInteger, parseSize } from "../format";
-import { checkbox, ifSet, sizeHelp, type Action, type Field, type Value } from "./action";
+import { checkbox, ifSet, sizeHelp, words, type Action, type Field, type Value } from "./action";
 
 type Settings = Schemas["GuestSettings"];
 type Interface = Schemas["GuestInterface"];
@@ -14,6 +14,7 @@ export function editSettings(guest: string, now: Settings): Action {
     { name: "memory", label: "Memory", initial: `${now.memory / 2 ** 20}M`, help: sizeHelp },
     { name: "boot", label: "Boot order", initial: now.boot?.join(", "), optional: true, help: "Such as: cdrom, disk, network." },
     { name: "description", label: "Description", type: "lines", initial: now.description, optional: true },
+    { name: "tags", label: "Tags", initial: now.tags?.join(", "), optional: true },
     { name: "cpu", label: "CPU model", initial: now.cpu, optional: true, advanced: true, help: "A model, or best." },
     checkbox("add-cdrom", "Add a CD drive"),
     checkbox("tune-disks", "Tune the disks", { advanced: true, help: "Give them the settings of a new guest." }),
@@ -31,8 +32,10 @@ export function editSettings(guest: string, now: Settings): Action {
         guest,
         cpus: edited("cpus", (text) => parseInteger(text, 1)),
         memory: edited("memory", parseSize),
-        boot: edited("boot", (text) => text.split(/[\s,]+/).filter(Boolean)),
+        boot: edited("boot", words),
         description: edited("description", String),
+        add_tags: edited("tags", (text) => words(text).filter((tag) => !now.tags?.includes(tag))),
+        remove_tags: edited("tags", (text) => now.tags?.filter((tag) => !words(text).includes(tag))),
         cpu: edited("cpu", String),
         add_cdrom: ifSet(value("add-cdrom"), Boolean),
         tune_disks: ifSet(value("tune-disks"), Boolean),

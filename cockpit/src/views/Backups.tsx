@@ -28,7 +28,9 @@ function Policies({ policies }: { policies: Policy[] }) {
       id={(policy) => policy.name}
       columns={{
         Name: (policy) => <strong>{policy.name}</strong>,
-        Guests: ({ guests, except }) => guests.join(", ").replace(/^\*$/, "all") + (except ? ` except ${except.join(", ")}` : ""),
+        Guests: ({ guests, tags = [], except }) =>
+          [...guests, ...tags.map((tag) => `tag ${tag}`)].join(", ").replace(/^\*$/, "all") +
+          (except ? ` except ${except.join(", ")}` : ""),
         Schedule: (policy) => `${policy.schedule} (${policy.time_zone})`,
         Keeps: retentionOf,
         Directory: (policy) => <span className="message">{policy.dir}</span>,

@@ -96,6 +96,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
               rows={cluster.guests.filter((guest) => only?.verdict(guest) !== "safe")}
               id={(guest) => guest.uuid + guest.name}
               text={(guest) => [guest.name, guest.state, guest.host, guest.ha?.state, ...addressesOf(byUUID.get(guest.uuid))]}
+              tags={(guest) => guest.tags}
               bulk={(guests) => (
                 <div role="group" aria-label="Selected guests">
                   <ActionButtons of={[...mainActions(...guests), backUp(...guests)]} />
@@ -107,6 +108,7 @@ export function Guests({ only }: { only?: { title: string; verdict: (guest: Gues
                   <>
                     <Link view="guests" name={guest.name} />{" "}
                     {only?.verdict(guest) === "unknown" && <State state="undetermined" />}
+                    {guest.tags && <div className="subtle message">{guest.tags.join(", ")}</div>}
                   </>
                 ),
                 State: (guest) => <State state={guest.state} />,

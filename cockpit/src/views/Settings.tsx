@@ -45,6 +45,7 @@ export function Settings({ guest }: { guest: Guest }) {
           <Facts
             facts={{
               Description: now.description,
+              Tags: now.tags?.join(", "),
               "CPU model": now.cpu,
               "Boot order": now.boot?.join(", "),
               Interfaces: now.interfaces?.map((nic) => <Interface key={nic.mac} guest={name} nic={nic} />),

@@ -51,20 +51,23 @@ const pageSize = 50;
 interface ListingProps<Row> extends Props<Row> {
   /** The first entry names the row. */
   text: (row: Row) => (string | undefined)[];
+  /** The search covers these too. The term `tag:NAME` selects the rows that have exactly that one. */
+  tags?: (row: Row) => string[] | undefined;
   /** Makes the rows selectable, and renders the actions for those that are selected and match the search. */
   bulk?: (selected: Row[]) => ReactNode;
 }
 
 /** A table that renders one page of the rows whose `text` contains every search term. */
-export function Listing<Row>({ text, bulk, ...table }: ListingProps<Row>) {
+export function Listing<Row>({ text, tags, bulk, ...table }: ListingProps<Row>) {
   const selectable = useClient().writable && bulk;
   const [marked, setMarked] = useState<ReadonlySet<string | number>>(new Set());
   const [search, setSearch] = useState("");
   const [wantedPage, setPage] = useState(1);
   const terms = search.toLowerCase().split(/\s+/).filter(Boolean);
   const found = table.rows.filter((row) => {
-    const all = text(row).join(" ").toLowerCase();
-    return terms.every((term) => all.includes(term));
+    const own = tags?.(row) ?? [];
+    const all = [...text(row), ...own].join(" ").toLowerCase();
+    return terms.every((term) => all.includes(term) || own.some((tag) => `tag:${tag.toLowerCase()}` === term));
   });
   const page = Math.min(wantedPage, Math.ceil(found.length / pageSize) || 1);
   const first = (page - 1) * pageSize;

@@ -31,6 +31,9 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 		if entry.State != api.GuestShutOff && (g.Host == "" || entry.State == "running") {
 			g.State, g.Host = entry.State, entry.Host
 		}
+		if g.Tags == nil || g.Host == entry.Host && entry.Tags != nil { // an older release lists none
+			g.Tags = entry.Tags
+		}
 	}
 	for _, g := range guests {
 		if g.Host == "" && len(directory.Unreachable) > 0 {
@@ -81,6 +84,10 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 	if g.Wanted = "stopped"; run.Wanted {
 		g.Wanted = "running"
 	}
+	dom, unreadable := domain.Parse([]byte(e.Guest.Definition.XML))
+	if unreadable == nil {
+		g.Tags = dom.Tags
+	}
 	p := e.Guest.HA
 	if p == nil {
 		return
@@ -89,7 +96,7 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: p.Apart, Delay: p.Delay,
 		Priority: p.Priority, Hosts: p.Hosts, Restarts: len(run.Attempts), MaxRestarts: p.MaxRestarts,
 	}
-	if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil {
+	if unreadable == nil {
 		g.HA.NoPanicDevice = !dom.Panic.Device
 	}
 	if table == nil || e.Err != nil {

@@ -36,10 +36,11 @@ type Copy struct {
 	Name string `json:"name"`
 	UUID string `json:"uuid"` // empty if it cannot be determined
 	// State is libvirt's, api.Unknown if a QEMU cannot be ruled out, and empty if the guest is not running.
-	State      string `json:"state,omitempty"`
-	Defined    bool   `json:"defined,omitempty"`
-	Saved      bool   `json:"saved,omitempty"` // it has a managed-save image
-	Registered bool   `json:"registered,omitempty"`
+	State      string   `json:"state,omitempty"`
+	Defined    bool     `json:"defined,omitempty"`
+	Saved      bool     `json:"saved,omitempty"` // it has a managed-save image
+	Registered bool     `json:"registered,omitempty"`
+	Tags       []string `json:"tags,omitempty"` // of the definition
 
 	// Digest and Disks describe the definition. Digest is empty if that is unreadable, or if the host has an older release.
 	Digest   string    `json:"digest,omitempty"`
@@ -102,7 +103,7 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 }
 
 func (h Host) describe(d *domain.Domain, withState bool) Copy {
-	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, LastRun: h.Runs.Last(d.UUID)}
+	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags, LastRun: h.Runs.Last(d.UUID)}
 	doc, unread := h.Document(d.Name)
 	info, err := os.Stat(h.Path(d.Name))
 	if d.Err != nil || unread != nil || err != nil {

@@ -26,29 +26,34 @@ type CopyRuns struct {
 // copies is a section like additions, for the fields that release 0.2.0 would drop.
 type copies struct {
 	Version  int                   `json:"version"`
-	Policies map[string]copyPolicy `json:"policies"` // by name
-	Runs     map[string]CopyRuns   `json:"runs"`     // by "UUID POLICY"
+	Policies map[string]copyPolicy `json:"policies"`       // by name
+	Runs     map[string]CopyRuns   `json:"runs"`           // by "UUID POLICY"
+	Tags     map[string][]string   `json:"tags,omitempty"` // of guests, by UUID
 }
 
 type copyPolicy struct {
 	api.PolicyCopy
 	Resume *api.Schedules `json:"resume,omitempty"`
+	Tags   []string       `json:"tags,omitempty"`
 }
 
 var copiesSection = record.Section[copies]{
 	Name: "backup-copies", What: "backup policies", Version: 1,
 	New:   func(record.Record) *copies { return copiesOf(Document{}) },
-	Empty: func(c *copies) bool { return len(c.Policies)+len(c.Runs) == 0 },
+	Empty: func(c *copies) bool { return len(c.Policies)+len(c.Runs)+len(c.Tags) == 0 },
 }
 
 func copiesOf(d Document) *copies {
-	c := &copies{1, map[string]copyPolicy{}, map[string]CopyRuns{}}
+	c := &copies{1, map[string]copyPolicy{}, map[string]CopyRuns{}, map[string][]string{}}
 	for name, p := range d.Policies {
-		if stored := (copyPolicy{p.PolicyCopy, p.Resume}); stored != (copyPolicy{}) {
-			c.Policies[name] = stored
+		if p.PolicyCopy != (api.PolicyCopy{}) || p.Resume != nil || len(p.Tags) > 0 {
+			c.Policies[name] = copyPolicy{p.PolicyCopy, p.Resume, p.Tags}
 		}
 	}
 	for uuid, g := range d.Guests {
+		if len(g.Tags) > 0 {
+			c.Tags[uuid] = g.Tags
+		}
 		for name, runs := range g.Runs {
 			if runs.Copy != (Task{}) || len(runs.Omitted) > 0 {
 				c.Runs[uuid+" "+name] = runs.CopyRuns
@@ -60,10 +65,12 @@ func copiesOf(d Document) *copies {
 
 func (c copies) addTo(d Document) {
 	for name, p := range d.Policies {
-		p.PolicyCopy, p.Resume = c.Policies[name].PolicyCopy, c.Policies[name].Resume
+		p.PolicyCopy, p.Resume, p.Tags = c.Policies[name].PolicyCopy, c.Policies[name].Resume, c.Policies[name].Tags
 		d.Policies[name] = p
 	}
 	for uuid, g := range d.Guests {
+		g.Tags = c.Tags[uuid]
+		d.Guests[uuid] = g
 		for name, runs := range g.Runs {
 			runs.CopyRuns = c.Runs[uuid+" "+name]
 			g.Runs[name] = runs

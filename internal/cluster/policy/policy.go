@@ -29,6 +29,7 @@ type Guest struct {
 	Host           string          `json:"host"`
 	Excluded       []string        `json:"excluded,omitempty"` // targets of disks
 	Runs           map[string]Runs `json:"runs,omitempty"`     // by policy
+	Tags           []string        `json:"-"`                  // see copies
 	GuestAdditions `json:"-"`
 }
 
@@ -87,15 +88,16 @@ func Matches(patterns []string, name string) bool {
 
 // selectedBy reports whether a policy applies to a guest.
 func (g Guest) selectedBy(p api.BackupPolicy) bool {
-	return (Matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)) && !Matches(p.Except, g.Name) &&
-		!strings.HasPrefix(g.Name, api.TestGuestPrefix)
+	named := Matches(p.Guests, g.Name) || slices.Contains(p.Guests, g.Runs[p.Name].Selected)
+	tagged := slices.ContainsFunc(p.Tags, func(tag string) bool { return slices.Contains(g.Tags, tag) })
+	return (named || tagged) && !Matches(p.Except, g.Name) && !strings.HasPrefix(g.Name, api.TestGuestPrefix)
 }
 
-// Under returns a guest with its current name and the policies that now select it. Their runs up to the time since do
+// Under returns a guest with its current name and tags, and the policies that now select it. Their runs up to the time since do
 // not concern a guest that is new to them.
-func (d Document) Under(uuid, name string, since time.Time) Guest {
+func (d Document) Under(uuid, name string, tags []string, since time.Time) Guest {
 	g := d.Guests[uuid]
-	g.Name = name
+	g.Name, g.Tags = name, tags
 	var selected map[string]Runs
 	for _, p := range d.Policies {
 		if !g.selectedBy(p) {
@@ -120,7 +122,7 @@ func (d Document) Under(uuid, name string, since time.Time) Guest {
 
 // Tracked returns a guest with its policies, even if no host has stored it since it was created or a policy was set.
 func (d Document) Tracked(uuid, name string) Guest {
-	return d.Under(uuid, cmp.Or(d.Guests[uuid].Name, name), time.Time{})
+	return d.Under(uuid, cmp.Or(d.Guests[uuid].Name, name), d.Guests[uuid].Tags, time.Time{})
 }
 
 // Put stores a guest, or forgets one about which there is nothing to remember.
@@ -160,13 +162,13 @@ func (d Document) Delete(name string) {
 
 func (d Document) reselect() {
 	for uuid, g := range d.Guests {
-		d.Put(uuid, d.Under(uuid, g.Name, time.Time{}))
+		d.Put(uuid, d.Under(uuid, g.Name, g.Tags, time.Time{}))
 	}
 }
 
-// Protects reports whether a policy that is not suspended selects a guest with a name.
-func (d Document) Protects(uuid, name string) bool {
-	for policy := range d.Under(uuid, name, time.Time{}).Runs {
+// Protects reports whether a policy that is not suspended selects a guest with a name and tags.
+func (d Document) Protects(uuid, name string, tags []string) bool {
+	for policy := range d.Under(uuid, name, tags, time.Time{}).Runs {
 		if d.Policies[policy].Schedule != api.Never {
 			return true
 		}

@@ -22,6 +22,7 @@ var (
 	callDefinition = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/definition", Feature: api.FeatureLifecycle}
 	callEdit       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/edit", Feature: api.FeatureSettings}
 	callPanic      = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/panic", Feature: api.FeatureFailover}
+	callTags       = api.PeerCall[Change, api.None]{Path: "/v1/peer/guest/tags", Feature: api.FeatureTags}
 )
 
 // Change describes what is to be changed, and leaves the rest of each host's definition alone. It is secret.
@@ -53,6 +54,9 @@ type Change struct {
 }
 
 func (c Change) call() api.PeerCall[Change, api.None] {
+	if c.Edit != nil && c.Edit.Tags != nil {
+		return callTags
+	}
 	if c.Edit != nil && c.Edit.Panic != nil { // callEdit of an earlier release would ignore it
 		return callPanic
 	}
@@ -108,7 +112,10 @@ func (u Updater) Here(ctx context.Context, c Change) error { return u.apply(ctx,
 
 // PeerRoutes returns the routes through which other hosts change this host's definitions.
 func (u Updater) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{callLayers.Handle(u.answer), callDefinition.Handle(u.answer), callEdit.Handle(u.answer), callPanic.Handle(u.answer)}
+	return []api.PeerRoute{
+		callLayers.Handle(u.answer), callDefinition.Handle(u.answer), callEdit.Handle(u.answer), callPanic.Handle(u.answer),
+		callTags.Handle(u.answer),
+	}
 }
 
 func (u Updater) answer(ctx context.Context, _ string, c Change) (none struct{}, err error) {

@@ -14,13 +14,28 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// Define finishes a definition and gives it to this host's libvirt. Commands define guests in no other way.
+// Define finishes a definition and gives it to this host's libvirt. Commands define guests in no other way. A guest that this host
+// has keeps its tags, because they select its backup policies: a revert or restore must not take them back in time.
 func (u Updater) Define(ctx context.Context, doc []byte) error {
 	doc, err := u.Finish(ctx, doc)
+	if err == nil {
+		doc, err = u.withPresentTags(doc)
+	}
 	if err != nil {
 		return err
 	}
 	return u.Libvirt.Define(ctx, string(doc))
+}
+
+func (u Updater) withPresentTags(doc []byte) ([]byte, error) {
+	dom, err := domain.Parse(doc)
+	if err != nil {
+		return nil, err
+	}
+	if present, _ := u.Lookup.Definition(dom.Name, dom.UUID); present != nil { // an unreadable definition is replaced whole
+		return derive.WithTags(doc, present.Tags)
+	}
+	return doc, nil
 }
 
 // Finish returns derive.Finished for the images as they are now. The settings of an unreadable image are kept.

@@ -105,7 +105,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
-	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest) {
+	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest, doc.Tags) {
 		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
 	}
 	return command.Plan{Targets: targets, Record: p}, nil

@@ -48,17 +48,18 @@ func encode(p edit, name string) (command.Plan, error) {
 
 // warnUnprotected names the guests that an edit leaves without scheduled backups. It changes d.
 func (k editor[A, P]) warnUnprotected(ctx context.Context, d policy.Document, p edit) {
-	names := map[string]string{}
+	names, tags := map[string]string{}, map[string][]string{}
 	for uuid, g := range d.Guests {
-		names[uuid] = g.Name
+		names[uuid], tags[uuid] = g.Name, g.Tags
 	}
 	local, _ := k.Definitions() // the document lacks the guests of the last minute
 	for _, dom := range local {
-		names[dom.UUID] = dom.Name
+		names[dom.UUID], tags[dom.UUID] = dom.Name, dom.Tags
 	}
-	maps.DeleteFunc(names, func(uuid, name string) bool { return !d.Protects(uuid, name) })
+	protects := func(uuid, name string) bool { return d.Protects(uuid, name, tags[uuid]) }
+	maps.DeleteFunc(names, func(uuid, name string) bool { return !protects(uuid, name) })
 	_ = p.apply(d) // it was planned for d
-	if maps.DeleteFunc(names, d.Protects); len(names) > 0 {
+	if maps.DeleteFunc(names, protects); len(names) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "no policy backs up these guests any more: %s", strings.Join(slices.Sorted(maps.Values(names)), ", "))
 	}
 }

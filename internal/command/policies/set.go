@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
 	"virtlvm/internal/backup/retention"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -68,6 +70,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		p.New.Created = p.New.Since
 	}
 	err = check(p.New)
+	if err == nil && len(a.Tags) > 0 {
+		err = k.checkTags(ctx, a.Tags)
+	}
 	if err == nil {
 		err = k.planSchedules(ctx, &p)
 	}
@@ -95,7 +100,7 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 
 // timing is what decides when a guest is due.
 func timing(p api.BackupPolicy) string {
-	return asJSON([]any{p.Guests, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
+	return asJSON([]any{p.Guests, p.Tags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
 }
 
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
@@ -126,8 +131,8 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 	if a.Schedule != "" {
 		p.Resume = nil
 	}
-	if a.Guests != nil {
-		p.Guests = a.Guests
+	if a.Guests != nil || a.Tags != nil {
+		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedTags(a.Tags)
 	}
 	p.Except = *cmp.Or(a.Except, &p.Except)
 	for setting, value := range map[*int]*int{&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel} {
@@ -138,14 +143,15 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 
 func check(p api.BackupPolicy) error {
 	switch {
-	case len(p.Guests) == 0:
-		return deps.BadRequest("specify at least one guest or pattern")
+	case len(p.Guests)+len(p.Tags) == 0:
+		return deps.BadRequest("specify at least one guest, pattern or tag")
 	case p.Parallel < 1:
 		return deps.BadRequest("invalid number of parallel backups: %d; specify at least 1", p.Parallel)
 	case !calendar.ValidZone(p.TimeZone):
 		return deps.BadRequest("unknown time zone %q; see 'timedatectl list-timezones'", p.TimeZone)
 	}
-	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
+	return cmp.Or(policy.CheckPatterns(slices.Concat(p.Guests, p.Except)), api.CheckTags(p.Tags...),
+		retention.Check(p.Retention), deps.CheckBandwidth(p.Bandwidth))
 }
 
 func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
@@ -192,4 +198,23 @@ func (k setter) unknownGuests(ctx context.Context, patterns []string) (warnings 
 		}
 	}
 	return warnings
+}
+
+// checkTags refuses tags while a host has an older release, which would remove the guests from the policy. It warns about
+// those that may be misspelled.
+func (k setter) checkTags(ctx context.Context, tags []string) error {
+	problems := k.Updater().Each(ctx, func(host string) error { return k.Require(ctx, api.FeatureTags, host) })
+	for _, host := range slices.Sorted(maps.Keys(problems)) {
+		if api.Outdated(problems[host]) {
+			return problems[host]
+		}
+		api.Warn(ctx, api.WarnOutdated, host, "if %s has a release before 0.3.0, upgrade it, or it keeps the policy from running", host)
+	}
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
+	for _, tag := range tags {
+		if err == nil && !slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return slices.Contains(c.Tags, tag) }) {
+			api.Warn(ctx, api.WarnOther, "", "no guest has the tag %s yet", tag)
+		}
+	}
+	return nil
 }

@@ -49,6 +49,9 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	if a.OS == osWindows { // the requirements of Windows 11
 		s.windows, s.uefi, s.secureBoot, s.tpm, s.memory, s.cpus = true, true, true, true, cmp.Or(a.Memory, 4<<30), cmp.Or(a.CPUs, 2)
 	}
+	if s.tags, err = guestTags(a.Tags); err != nil {
+		return command.Plan{}, err
+	}
 	d, err := k.begin(ctx, s)
 	if err == nil {
 		err = addInterfaces(d, a)

@@ -125,6 +125,9 @@ func (d *draft) definition() (string, error) {
 		return "", err
 	}
 	doc, _, err := derive.Tuned([]byte(text), t)
+	if err == nil {
+		doc, err = derive.WithTags(doc, d.tags)
+	}
 	var tuned libvirtxml.Domain // restores the indentation
 	if err == nil {
 		err = tuned.Unmarshal(string(doc))

@@ -35,7 +35,8 @@ type spec struct {
 	secureBoot bool
 	ha, start  bool
 	windows    bool
-	uuid       string // optional
+	uuid       string   // optional
+	tags       []string // sorted
 }
 
 // draft is a plan in the making. A command gets it from begin, adds its disks and interfaces, and calls finish.
@@ -43,6 +44,7 @@ type draft struct {
 	plan
 	cluster
 	domain     *libvirtxml.Domain
+	tags       []string
 	interfaces []derive.Interface
 	moved      []string // the imported interfaces whose network has another name
 }
@@ -60,6 +62,7 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 		return nil, err
 	}
 	d := &draft{plan: plan{Name: s.name, UUID: cmp.Or(s.uuid, uuid.NewString()), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
+	d.tags = s.tags
 	live, down, _ := k.Engine.Membership(ctx) // checkName refuses a list that is incomplete
 	checked := make(chan error, 1)
 	go func(p plan) {

@@ -27,11 +27,12 @@ type setPlan struct {
 	UUID  string       `json:"uuid"`
 	Edit  *derive.Edit `json:"edit,omitempty"`
 	// Live is the part of Edit that the running guest can take, in terms of its own devices. Earlier releases used Edit itself.
-	Live    *derive.Edit `json:"live,omitempty"`
-	Protect *bool        `json:"protect,omitempty"`
-	Freeze  *bool        `json:"freeze,omitempty"`
-	VG      string       `json:"vg,omitempty"` // for a new record
-	Changes []string     `json:"changes,omitempty"`
+	Live     *derive.Edit `json:"live,omitempty"`
+	Protect  *bool        `json:"protect,omitempty"`
+	Freeze   *bool        `json:"freeze,omitempty"`
+	OnlyTags bool         `json:"only_tags,omitempty"` // Edit is harmless for a saved guest
+	VG       string       `json:"vg,omitempty"`        // for a new record
+	Changes  []string     `json:"changes,omitempty"`
 }
 
 func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ command.Status) (command.Verdict, error) {
@@ -69,7 +70,7 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) erro
 	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
 	if err == nil && p.Edit != nil {
-		if _, _, err = k.editable(g); err == nil {
+		if _, _, err = k.editable(g, p.OnlyTags); err == nil {
 			err = k.Updater().Apply(ctx, definition.Change{Guest: p.Guest, UUID: p.UUID, Edit: p.Edit})
 		}
 	}
@@ -104,7 +105,7 @@ func (k guestSet) apply(ctx context.Context, c command.Command, p *setPlan) erro
 // applyLive changes the running guest. If the definition already had the settings, it adds what the guest lacked to p.Changes.
 func (k guestSet) applyLive(ctx context.Context, p *setPlan) {
 	live, before := cmp.Or(p.Live, p.Edit), k.pending(ctx, *p)
-	if live == nil || len(before) == 0 {
+	if live == nil || len(before) == 0 && (p.Live == nil || live.Tags == nil) { // tags are never pending
 		return
 	}
 	if err := k.Virt.EditLive(ctx, p.UUID, *live); err != nil && ctx.Err() == nil {

@@ -23,6 +23,9 @@ func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error)
 	if err != nil {
 		return "", err
 	}
+	if len(a.AddTags)+len(a.RemoveTags) > 0 {
+		return host, k.Require(ctx, api.FeatureTags, host)
+	}
 	if a.Freeze != nil {
 		return host, k.Require(ctx, api.FeatureOffsite, host)
 	}
@@ -67,8 +70,11 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 }
 
 // editable returns this host's definition of a guest, if it is the current one and can change now.
-func (k guestSet) editable(g lookup.Guest) (*domain.Domain, []byte, error) {
-	if err := cmp.Or(g.CheckHere(), g.CheckCurrent(), g.CheckNotSaved()); err != nil {
+func (k guestSet) editable(g lookup.Guest, onlyTags bool) (*domain.Domain, []byte, error) {
+	if err := cmp.Or(g.CheckHere(), g.CheckCurrent()); err != nil {
+		return nil, nil, err
+	}
+	if err := g.CheckNotSaved(); err != nil && !onlyTags {
 		return nil, nil, err
 	}
 	if _, err := k.Local().Running(g.Name); g.Running() && err != nil {
@@ -83,7 +89,9 @@ func (k guestSet) editable(g lookup.Guest) (*domain.Domain, []byte, error) {
 }
 
 func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a api.GuestSetArgs) error {
-	dom, before, err := k.editable(g)
+	tags := api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze, AddTags: a.AddTags, RemoveTags: a.RemoveTags}
+	p.OnlyTags = reflect.DeepEqual(a, tags)
+	dom, before, err := k.editable(g, p.OnlyTags)
 	if err = cmp.Or(checkSize(cmp.Or(a.Memory, defaultMemory), cmp.Or(a.CPUs, 1)), checkDescription(a.Description), err); err != nil {
 		return err
 	}
@@ -91,8 +99,11 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 	if a.PanicDevice != nil && !*a.PanicDevice && dom.Panic.Managed {
 		api.Warn(ctx, api.WarnProtection, "", "a crash of the operating system of guest %s is no longer noticed", g.Name)
 	}
+	if p.Edit.Tags, err = k.planTags(ctx, dom, a); err != nil {
+		return err
+	}
 	if g.Running() {
-		p.Live = &derive.Edit{Description: a.Description}
+		p.Live = &derive.Edit{Description: a.Description, Tags: p.Edit.Tags}
 	}
 	for _, name := range a.Boot {
 		name = strings.ToLower(strings.TrimSpace(name))
@@ -117,7 +128,11 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 	if err != nil {
 		return err
 	}
-	if p.Changes, err = derive.Differences(before, after); len(p.Changes) == 0 && !bytes.Equal(before, after) {
+	p.Changes, err = derive.Differences(before, after)
+	if tags := p.Edit.Tags; tags != nil && !slices.Equal(*tags, dom.Tags) {
+		p.Changes = append(p.Changes, "tags: "+cmp.Or(strings.Join(*tags, ", "), "none"))
+	}
+	if len(p.Changes) == 0 && !bytes.Equal(before, after) {
 		p.Changes = []string{"settings of its devices"}
 	}
 	return err

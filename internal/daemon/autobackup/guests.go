@@ -12,10 +12,11 @@ import (
 	"virtlvm/internal/cluster/policy"
 )
 
-// outdated reports whether the document lacks a guest, its name, or a policy that selects it.
-func outdated(d policy.Document, uuid, name string) bool {
+// outdated reports whether the document lacks a guest, its name or tags, or a policy that selects it.
+func outdated(d policy.Document, uuid, name string, tags []string) bool {
 	stored, known := d.Guests[uuid]
-	return uuid != "" && (known && stored.Name != name || !maps.EqualFunc(stored.Runs, d.Under(uuid, name, time.Time{}).Runs, sameSelection))
+	changed := known && (stored.Name != name || !slices.Equal(stored.Tags, tags))
+	return uuid != "" && (changed || !maps.EqualFunc(stored.Runs, d.Under(uuid, name, tags, time.Time{}).Runs, sameSelection))
 }
 
 func sameSelection(a, b policy.Runs) bool { return a.Selected == b.Selected }
@@ -38,7 +39,7 @@ func (s *Scheduler) changedGuests(ctx context.Context, d policy.Document, cluste
 	changed = s.deleted(ctx, d, all)
 	for _, g := range all.Guests {
 		stored, known := d.Guests[g.UUID]
-		if outdated(d, g.UUID, g.Name) || known && len(g.DefinedOn) > 0 && !slices.Contains(g.DefinedOn, stored.Host) {
+		if outdated(d, g.UUID, g.Name, g.Tags) || known && len(g.DefinedOn) > 0 && !slices.Contains(g.DefinedOn, stored.Host) {
 			changed[g.UUID] = g
 		}
 	}
@@ -66,7 +67,7 @@ func (s *Scheduler) agrees(d policy.Document, local []lookup.Copy) bool {
 	const trustedFor = 15 * time.Minute
 	here := map[string]bool{}
 	for _, c := range local {
-		if here[c.UUID] = true; outdated(d, c.UUID, c.Name) {
+		if here[c.UUID] = true; outdated(d, c.UUID, c.Name, c.Tags) {
 			return false
 		}
 	}
@@ -82,7 +83,7 @@ func (s *Scheduler) agrees(d policy.Document, local []lookup.Copy) bool {
 func (s *Scheduler) track(d policy.Document, uuid string, g api.ClusterGuest) {
 	var entry policy.Guest
 	if g.UUID != "" {
-		entry = d.Under(uuid, g.Name, s.passed)
+		entry = d.Under(uuid, g.Name, g.Tags, s.passed)
 		entry.Host = cmp.Or(g.Host, cmp.Or(g.DefinedOn...), s.Host)
 	}
 	d.Put(uuid, entry)

@@ -48,7 +48,7 @@ func (s *Scheduler) Status(ctx context.Context) ([]api.BackupStatus, error) {
 	}
 	for _, g := range cluster.Guests {
 		if !strings.HasPrefix(g.Name, api.TestGuestPrefix) {
-			d.Guests[g.UUID] = d.Under(g.UUID, g.Name, now)
+			d.Guests[g.UUID] = d.Under(g.UUID, g.Name, g.Tags, now)
 		}
 	}
 	runs, err := d.Runs(ctx, s.Calendar, now)

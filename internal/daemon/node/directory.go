@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -68,18 +69,23 @@ func (n *Node) localGuests(context.Context, string, struct{}) ([]api.GuestEntry,
 func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapshot) []api.GuestEntry {
 	byName := map[string]api.GuestEntry{}
 	for _, g := range defined {
-		entry := api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.GuestShutOff}
+		entry := api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.GuestShutOff, Tags: g.Tags}
 		if snapshot.Liveness(g.UUID, g.Name) != running.Gone {
 			entry.State = api.Unknown
 		}
 		byName[g.Name] = entry
 	}
 	for _, g := range snapshot.ByUUID {
+		entry, isDefined := byName[g.Name]
+		if !isDefined {
+			live, _ := derive.Settings(g.XML) // the guest is listed even without its tags
+			entry.Tags = live.Tags
+		}
 		switch g.Alive {
 		case running.Alive:
-			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: g.State, ID: g.ID}
+			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: g.State, ID: g.ID, Tags: entry.Tags}
 		case running.Unknown:
-			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.Unknown}
+			byName[g.Name] = api.GuestEntry{Name: g.Name, UUID: g.UUID, Host: host, State: api.Unknown, Tags: entry.Tags}
 		case running.Gone:
 		}
 	}

@@ -29,6 +29,7 @@ type Domain struct {
 	// Links are the networks of its interfaces, without repetitions.
 	Links []Link
 	Panic Panic
+	Tags  []string // sorted
 	// MigrationBlockers lists the devices and settings that prevent live migration. Only ParseStatus sets it.
 	MigrationBlockers []string
 	// Power is set only by ParseStatus.

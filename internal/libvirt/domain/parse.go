@@ -143,7 +143,7 @@ func (p *parser) domain() (*element, error) {
 		case "uuid":
 			return p.once(e, &p.out.UUID)
 		case "metadata":
-			return p.doc.dec.Skip()
+			return p.metadata()
 		}
 		return p.collect(dom, e)
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -19,11 +20,23 @@ func (v *Virt) EditLive(ctx context.Context, uuid string, e derive.Edit) error {
 			}
 			failed = l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataDescription), text, nil, nil, libvirt.DomainAffectLive)
 		}
+		if e.Tags != nil {
+			failed = errors.Join(failed, setTags(l, dom, *e.Tags))
+		}
 		for _, i := range e.Interfaces {
 			failed = errors.Join(failed, editInterface(l, dom, i))
 		}
 		return failed
 	})
+}
+
+func setTags(l *libvirt.Libvirt, dom libvirt.Domain, tags []string) error {
+	var element libvirt.OptString // none removes it
+	if len(tags) > 0 {
+		element = append(element, derive.TagsXML(tags))
+	}
+	prefix, namespace := libvirt.OptString{domain.TagsPrefix}, libvirt.OptString{domain.TagsNamespace}
+	return l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), element, prefix, namespace, libvirt.DomainAffectLive)
 }
 
 func editInterface(l *libvirt.Libvirt, dom libvirt.Domain, i derive.Interface) error {

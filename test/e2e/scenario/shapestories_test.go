@@ -143,6 +143,7 @@ func settingSteps() []matrixStep {
 	return []matrixStep{
 		set(api.GuestSetArgs{CPUs: 2, Memory: 160 << 20, Description: new(text)}, `.vcpu|.cpu/(topology|numa)|~memory|~currentMemory|.description`,
 			shapes.Settings{"description": text, "currentMemory": "163840"}),
+		set(api.GuestSetArgs{AddTags: []string{"env=prod"}}, `.metadata/tags`, shapes.Settings{"metadata/tags/tag": "env=prod"}),
 		set(api.GuestSetArgs{TuneDisks: true, AddCDROM: true, Boot: []string{"cdrom", "disk"}, AddNetworks: []string{shapes.Bridge + ",model=e1000"}},
 			anyOf(tuning, threads, bootOrder, controllers, `\+devices/(disk|interface)`), shapes.Settings{}),
 		{

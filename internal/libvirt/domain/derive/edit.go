@@ -28,6 +28,7 @@ type Edit struct {
 	CDSlot      Slot        `json:"cd_slot,omitzero"`
 	Tuning      Tuning      `json:"tuning,omitzero"`
 	Panic       *bool       `json:"panic,omitempty"` // whether it has virtlvm's panic device
+	Tags        *[]string   `json:"tags,omitempty"`  // all of them, sorted; empty, but not nil, for none
 }
 
 // Apply returns the changed definition, or the argument itself if it has the settings.
@@ -44,6 +45,7 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 			root.CreateElement("description").SetText(*e.Description)
 		}
 	}
+	setTags(root, e.Tags)
 	for _, i := range e.Interfaces {
 		i.apply(root)
 	}

@@ -44,7 +44,7 @@ func settingsOf(root *etree.Element) api.GuestSettings {
 		CPUs:   number(cmp.Or(attrAt(root, "vcpu", "current"), at(root, "vcpu").Text(), "1")),
 		Memory: memoryOf(at(root, "memory")),
 		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
-		PanicDevice: hasPanicDevice(root),
+		PanicDevice: hasPanicDevice(root), Tags: tagsOf(root),
 	}
 	for _, e := range root.FindElements("os/boot") {
 		s.Boot = append(s.Boot, strings.Replace(e.SelectAttrValue("dev", ""), "hd", "disk", 1))
