@@ -560,6 +560,39 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/HostCommands"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/audit:
+    get:
+      operationId: listAuditEntries
+      tags: [command]
+      summary: List what people have done on all hosts
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          description: Name of a guest at the time of the entry.
+          schema: {type: string}
+        - name: user
+          in: query
+          description: Name of a user.
+          schema: {type: string}
+        - name: since
+          in: query
+          description: Omit earlier entries.
+          schema: {type: string, format: date-time}
+        - name: until
+          in: query
+          description: Omit later entries.
+          schema: {type: string, format: date-time}
+        - name: limit
+          in: query
+          description: Number of newest entries.
+          schema: {type: integer, minimum: 0, maximum: 10000, default: 100}
+      responses:
+        "200":
+          description: The entries, and the hosts that did not answer.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/AuditLog"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/backups:
     get:
       operationId: listBackups
@@ -1062,6 +1095,59 @@ components:
         volume:
           description: '"vg/lv"'
           type: string
+    AuditEntry:
+      description: AuditEntry is one request that changes something or opens a console, or a start, stop or migration through libvirt.
+      type: object
+      required: [time, host, command, result]
+      properties:
+        command:
+          description: A command type such as "guest.delete", a request such as "alarm.silence", or "libvirt.start", "libvirt.stop" or "libvirt.migrate".
+          type: string
+        command_id:
+          description: in the journal of that host
+          type: integer
+          format: int64
+        detail:
+          description: the outcome or the reason, abridged
+          type: string
+        guests:
+          description: all that it concerns
+          type: array
+          items: {type: string}
+        host:
+          description: that received the request
+          type: string
+        object:
+          type: string
+        plan:
+          description: the command was refused in the dry run that precedes a confirmation
+          type: boolean
+        result:
+          description: one of "running", "succeeded", "failed", "refused", "unknown"
+          type: string
+          enum: [running, succeeded, failed, refused, unknown]
+        time:
+          type: string
+          format: date-time
+        user:
+          description: 'The name of the person: the login user or the user behind sudo, rather than root. Absent if it is unknown.'
+          type: string
+    AuditLog:
+      description: AuditLog is the newest part of the audit logs of all hosts.
+      type: object
+      required: [entries]
+      properties:
+        entries:
+          description: newest first
+          type: array
+          items: {$ref: '#/components/schemas/AuditEntry'}
+        missed:
+          description: the hosts whose entries are missing
+          type: array
+          items: {$ref: '#/components/schemas/MissedHost'}
+        more:
+          description: older entries match too
+          type: boolean
     Backup:
       description: Backup describes one backup of a guest.
       type: object

@@ -144,16 +144,20 @@ test("a volume is created, and deleted only after its name was typed", async () 
 
 test("a command is found and shows its history", async () => {
   await visit(page, "Commands");
+  await row(page, "volume.delete").getByText("succeeded").first().waitFor();
+  await inspect(page, "audit");
+  await button(page, "All commands").click();
+  await page.getByLabel("Search commands").waitFor();
   await row(page, "volume.create").waitFor();
   await row(page, "kvm-a").first().waitFor();
   assert.equal(await row(page, "activate").count(), 0);
   await inspect(page, "commands");
-  await page.getByText("Show steps and queries").click();
+  await button(page, "Steps and queries").click();
   await page.getByLabel("Search commands").fill("activate");
   // Earlier activations may no longer be among the newest commands.
   for (const verb of ["activate", "deactivate"]) await on("kvm-a", "virtlvm", "volume", verb, "vg_san/vm2");
   await row(page, "activate").first().waitFor();
-  await page.getByText("Show steps and queries").click();
+  await button(page, "All commands").click();
   await page.getByLabel("Search commands").fill("volume.create data");
   await row(page, "volume.delete").waitFor({ state: "detached" });
   await row(page, "volume.create").getByRole("link").click();

@@ -243,6 +243,7 @@ test("another host's command shows its progress and can be cancelled", async () 
     ],
   });
   await visit(page, "Commands");
+  await button(page, "All commands").click();
   assert.equal(await row(page, "kvm-b").getByRole("progressbar").getAttribute("aria-valuenow"), "25");
   await page.getByText("Cannot list the commands of kvm-c").waitFor();
   await row(page, "kvm-a").getByText("failed").waitFor();

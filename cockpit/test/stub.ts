@@ -107,7 +107,7 @@ export class StubDaemon {
       ...{ "/v1/backups": [], "/v1/backup/status": [], "/v1/backup/policies": [], "/v1/cluster/networks": [] },
       ...{ "/v1/cluster/guests": { host: "kvm-a", guests: [] }, "/v1/volumes": [], "/v1/locks": [], "/v1/snapshots": [] },
       ...{ "/v1/cluster/load": [], "/v1/notify": [], "/v1/alarms/silences": [] },
-      ...{ "/v1/cluster/commands": [], "/v1/commands/{id}": command() },
+      ...{ "/v1/audit": { entries: [] }, "/v1/cluster/commands": [], "/v1/commands/{id}": command() },
       "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false },
       ...responses,
     };

@@ -88,7 +88,8 @@ func (p *program) app(stderr io.Writer) *cli.App {
 // commands lists the top-level commands in the order of the help.
 func (p *program) commands() []*cli.Command {
 	return slices.Concat(
-		subject("Monitoring", p.statusCommand(), p.alarmCommand(), p.notifyCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand()),
+		subject("Monitoring", p.statusCommand(), p.alarmCommand(), p.notifyCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand(),
+			p.auditCommand()),
 		subject("Guests", p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
 		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),

@@ -33,8 +33,10 @@ func yesFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "Do not ask for confirmation"}
 }
 
-func limitFlag() cli.Flag {
-	return &cli.IntFlag{Name: "limit", Usage: "Show at most `N` entries", Value: 20, Action: func(_ *cli.Context, n int) error {
+func limitFlag() cli.Flag { return limitFlagOf(20) }
+
+func limitFlagOf(fallback int) cli.Flag {
+	return &cli.IntFlag{Name: "limit", Usage: "Show at most `N` entries", Value: fallback, Action: func(_ *cli.Context, n int) error {
 		if n < 1 {
 			return usageError("--limit must be at least 1")
 		}

@@ -136,7 +136,8 @@ type Metrics struct {
 
 // Journal bounds the database.
 type Journal struct {
-	Keep time.Duration // retention of finished rows
+	Keep      time.Duration // retention of finished rows
+	KeepAudit time.Duration // retention of the audit log
 }
 
 // Log configures logging.

@@ -122,7 +122,7 @@ socket_group = ""
 		LVM:       LVM{Timeout: time.Second, LockstartRetry: 1500 * time.Millisecond},
 		Boot:      Boot{Wait: 0},
 		Reconcile: Reconcile{Interval: 2 * time.Second},
-		Journal:   Journal{Keep: time.Hour},
+		Journal:   Journal{Keep: time.Hour, KeepAudit: 8760 * time.Hour},
 		Locks:     Locks{Retain: true},
 		Log:       Log{Level: slog.LevelWarn},
 		Peers: Peers{

@@ -59,6 +59,8 @@ var Sections = []Section{
 	{"journal", "", []Key{
 		key("keep", `"30d"`, duration(func(c *Config) *time.Duration { return &c.Journal.Keep }, time.Hour, 3650*24*time.Hour),
 			"Retention period for finished commands and hook calls."),
+		key("keep_audit", `"365d"`, duration(func(c *Config) *time.Duration { return &c.Journal.KeepAudit }, 24*time.Hour, 3650*24*time.Hour),
+			"Retention period for the audit log."),
 	}},
 	{"log", "", []Key{
 		key("level", `"info"`, rule{set: setLevel}, "`\"debug\"`, `\"info\"`, `\"warn\"` or `\"error\"`."),

@@ -160,7 +160,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 
 func (d *Daemon) serve(listeners map[net.Listener]string) {
 	o := d.ServerOptions()
-	o.Engine = meteredEngine{confiningEngine{o.Engine, d.Deps(), d.profiles()}, d.counters}
+	o.Engine = meteredEngine{d.Auditing(confiningEngine{o.Engine, d.Deps(), d.profiles()}), d.counters}
 	o.Metrics, o.Checker, o.Console = d.writeMetrics, d.checker, d.console
 	o.Peers, o.PeerAllowed, o.PeerConns = d.listPeers, d.peerAllowed, d.peerConns
 	srv := server.New(o)
@@ -200,6 +200,7 @@ func (d *Daemon) background(ctx context.Context) {
 	guests.PingAgent = d.virt.PingAgent
 	d.Monitor.Start(ctx, d.Engine.Signals.AwaitReady, append(guests.Sources(), d.checkSource())...)
 	go d.Alarms.Run(ctx)
+	go d.Audit.Log.Run(ctx)
 	go d.watchLUNs(ctx)
 	go d.Engine.Lockspaces.StartLockspaces(ctx)
 	go d.endBootWindow(ctx)

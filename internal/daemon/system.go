@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/diagnostics"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/disk/hostfile"
@@ -61,7 +62,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		Store: store, Runner: meteredRunner{d.exec, d.counters}, Jobs: d.jobs, Notify: notify.Send,
 		Virt: d.virt, RegistryVirt: registryVirt, Pools: d.pools, GuestLoad: d.guestLoad(),
 		Transport: transport{d.peers}, Alone: d.alone, FenceStatus: d.fenceStatus, URI: d.libvirtURI, ForgetPeer: d.forgetPeer,
-		GoingDown: d.hostGoesDown, Report: report.Part,
+		GoingDown: d.hostGoesDown, Report: report.Part, PublishAudit: audit.Journald(log),
 
 		Files:          func() *hostfile.FS { return d.platform.newFiles(paths) },
 		LiveHosts:      func(ctx context.Context) ([]string, error) { return d.liveHosts(ctx, liveFor) },

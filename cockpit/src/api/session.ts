@@ -34,6 +34,7 @@ export function useConnection() {
 const intervals: Partial<Record<GetRoute, number>> = {
   "/v1/alarms": 10,
   "/v1/alarms/silences": 10,
+  "/v1/audit": 3,
   "/v1/backups": 60,
   "/v1/backup/policies": 30,
   "/v1/backup/status": 30,

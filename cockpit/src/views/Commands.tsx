@@ -1,4 +1,4 @@
-import { Switch } from "@patternfly/react-core";
+import { ToggleGroup, ToggleGroupItem } from "@patternfly/react-core";
 import { useState } from "react";
 import { useLive } from "../api/session";
 import type { Schemas } from "../api/types";
@@ -11,6 +11,7 @@ import { Message } from "../widgets/Message";
 import { Facts, Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { Audit } from "./Audit";
 
 const limit = 100;
 
@@ -24,13 +25,27 @@ function merge(hosts: Schemas["HostCommands"][]) {
 const abridge = (names: string[]) =>
   names.length > 3 ? `${names.slice(0, 2).join(", ")} and ${names.length - 2} more` : names.join(", ");
 
+const modes = ["Audit log", "All commands", "Steps and queries"] as const;
+
 export function Commands() {
-  const [steps, setSteps] = useState(false);
+  const [mode, setMode] = useState<(typeof modes)[number]>("Audit log");
+  const actions = (
+    <ToggleGroup isCompact aria-label="Entries">
+      {modes.map((text) => (
+        <ToggleGroupItem key={text} text={text} isSelected={mode === text} onChange={() => setMode(text)} />
+      ))}
+    </ToggleGroup>
+  );
   return (
-    <Section
-      title="Commands"
-      actions={<Switch label="Show steps and queries" isChecked={steps} onChange={(_, on) => setSteps(on)} />}
-    >
+    <Section title="Commands" actions={actions}>
+      {mode === "Audit log" ? <Audit /> : <Journal steps={mode === "Steps and queries"} />}
+    </Section>
+  );
+}
+
+function Journal({ steps }: { steps: boolean }) {
+  return (
+    <>
       <p className="subtle">The unfinished and the {limit} newest commands of each live host.</p>
       <Loaded query={useLive("/v1/cluster/commands", { limit, submitted: !steps })} what="the commands">
         {(hosts) => (
@@ -67,7 +82,7 @@ export function Commands() {
           </>
         )}
       </Loaded>
-    </Section>
+    </>
   );
 }
 

@@ -2,7 +2,7 @@ import { Label, type LabelProps } from "@patternfly/react-core";
 
 const colors = new Map<string, LabelProps["color"]>([
   ...["live", "running", "protected", "succeeded", "ok", "possible", "ready"].map((state) => [state, "green"] as const),
-  ...["fail", "dead", "failed", "crashed", "blocked", "behind", "unusable", "offline", "transport-offline"].map(
+  ...["fail", "dead", "failed", "crashed", "blocked", "behind", "refused", "unusable", "offline", "transport-offline"].map(
     (state) => [state, "red"] as const,
   ),
   ...["unknown", "undetermined", "unreachable", "unresolved", "paused", "waiting", "overdue", "suspended", "incomplete"].map(

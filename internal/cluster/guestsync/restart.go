@@ -61,6 +61,9 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	return failed
 }
 
+// Restarting reports whether this host is starting a guest automatically.
+func (r *Registry) Restarting(uuid string) bool { return r.memory(uuid).restart != nil }
+
 // attempt starts a guest. counted is set if the hook has admitted it.
 func (r *Registry) attempt(ctx context.Context, uuid string) (counted bool, failed error) {
 	attempt := &restart{}

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/alarms"
+	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/autobackup"
 	"virtlvm/internal/daemon/failover"
 	"virtlvm/internal/daemon/monitor"
@@ -67,6 +68,8 @@ type System struct {
 	GoingDown   func() bool
 	// CompleteStatus is server.Server.CompleteStatus.
 	CompleteStatus func(context.Context, api.Status) api.Status
+	// PublishAudit is audit.Options.Publish.
+	PublishAudit func(api.AuditEntry)
 	// Report returns a file of this host for a bug report.
 	Report func(ctx context.Context, file string) (api.ReportPart, error)
 
@@ -95,6 +98,7 @@ type Node struct {
 	Alarms     *alarms.Service
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
+	Audit      *audit.Libvirt
 
 	commands atomic.Pointer[command.Manager]
 	backups  atomic.Pointer[autobackup.Scheduler]
@@ -123,6 +127,7 @@ func New(s System) *Node {
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
+	n.Audit = n.newAudit()
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
 	return n

@@ -40,7 +40,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),
-			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(),
+			n.crashes().PeerRoute(), n.Deps().Lookup().SettleRoute(), n.Failover.PeerRoute(), n.Audit.PeerRoute(), n.Audit.Log.PeerRoute(),
 		},
 	)
 }

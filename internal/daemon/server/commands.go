@@ -41,11 +41,8 @@ func (s *Server) commands(r *http.Request) (any, error) {
 	if f.Submitted, err = boolean(r, "submitted"); err != nil {
 		return nil, err
 	}
-	if text := query.Get("since"); query.Has("since") {
-		// The unescaped "+" of a time zone arrives as a space.
-		if f.Since, err = time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+")); err != nil {
-			return nil, badRequest("since=%q is not a time such as 2006-01-02T15:04:05Z", text)
-		}
+	if f.Since, err = timestamp(r, "since"); err != nil {
+		return nil, err
 	}
 	return s.Commands.List(r.Context(), f)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 )
@@ -30,6 +31,7 @@ var queryParameters = map[string]parameters{
 	"GET " + api.RouteGuestResources:  {optional: []string{"guest"}},
 	"GET " + api.RouteBackups:         {optional: []string{"uuid", "dir"}},
 	"GET " + api.RouteEvents:          {optional: []string{"after", "limit", "follow"}},
+	"GET " + api.RouteAudit:           {optional: []string{"guest", "user", "since", "until", "limit"}},
 	"GET " + api.RouteHooks:           {optional: []string{"limit", "guest"}},
 	"GET " + api.RouteLocks:           {optional: []string{"vg", "cluster"}},
 	"GET " + api.RouteLock:            {required: []string{"volume"}},
@@ -95,4 +97,17 @@ func boolean(r *http.Request, name string) (bool, error) {
 		return false, nil
 	}
 	return false, badRequest("%s=%q is neither true nor false", name, query.Get(name))
+}
+
+// timestamp reads an optional query parameter that defaults to the zero time.
+func timestamp(r *http.Request, name string) (time.Time, error) {
+	query := r.URL.Query()
+	if !query.Has(name) {
+		return time.Time{}, nil
+	}
+	t, err := time.Parse(time.RFC3339, strings.ReplaceAll(query.Get(name), " ", "+")) // the unescaped "+" of a zone arrives as a space
+	if err != nil {
+		return t, badRequest("%s=%q is not a time such as 2006-01-02T15:04:05Z", name, query.Get(name))
+	}
+	return t, nil
 }

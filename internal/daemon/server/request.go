@@ -35,13 +35,16 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, need Access, hand
 		defer cancel()
 		r = r.WithContext(ctx)
 	}
+	audited := s.audit(r)
 	if err := s.may(r, need); err != nil {
+		audited(nil, err)
 		if c.peer != nil { // not recorded in the journal
 			s.Log.Warn("refused a request", "caller", c, "method", r.Method, "path", r.URL.Path, "reason", err)
 		}
 		return err
 	}
 	if err := checkQuery(r); err != nil {
+		audited(nil, err)
 		return err
 	}
 	if r.Pattern == "GET "+api.RouteCommand { // a long poll must not occupy a worker
@@ -56,6 +59,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, need Access, hand
 		return c.limits.queries.run(r.Context(), c.uid, compute, send)
 	}
 	compute()
+	audited(result, err)
 	send()
 	return nil
 }

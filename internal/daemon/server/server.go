@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/daemon/audit"
 )
 
 // Engine provides the host's state and synchronous operations.
@@ -78,6 +79,7 @@ type Options struct {
 	PeerRoutes []api.PeerRoute
 	Overview   Overview
 	Notifier   Notifier
+	Audit      *audit.Log
 	Locks      Locks
 	Metrics    func(context.Context, io.Writer) error // writes the Prometheus text format
 	Checker    Checker
@@ -104,6 +106,7 @@ type Server struct {
 	stopping chan struct{} // closed when the first socket is shut down
 	stop     func()        // closes stopping
 	conns    peerConns
+	refusals refusals
 }
 
 // route is a row of the access table.
@@ -157,6 +160,7 @@ func (s *Server) routes() []route {
 		{"POST " + api.RouteCommandResolve, AccessWrite, s.resolveCommand},
 		{"GET " + api.RouteEvents, AccessRead, s.events},
 		{"GET " + api.RouteHooks, AccessRead, s.hooks},
+		{"GET " + api.RouteAudit, AccessRead, s.auditLog},
 		{"GET " + api.RouteMetrics, AccessRead, s.metrics},
 		{"GET " + api.RoutePeers, AccessRead, s.peers},
 		{"POST " + api.RouteHook, AccessRoot, s.hook},

@@ -1,0 +1,208 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// The commands of the entries that stem from the hook.
+const (
+	libvirtStart   = "libvirt.start"
+	libvirtStop    = "libvirt.stop"
+	libvirtMigrate = "libvirt.migrate"
+)
+
+// causes lists the verbs of virsh and the command types that lead to each of them.
+var causes = map[string]struct{ verbs, kinds []string }{
+	libvirtStart:   {[]string{"start", "create", "restore"}, []string{api.KindGuestStart, api.KindGuestReboot}},
+	libvirtStop:    {[]string{"destroy", "shutdown", "save", "managedsave"}, []string{api.KindGuestStop, api.KindGuestReboot}},
+	libvirtMigrate: {[]string{"migrate"}, []string{api.KindGuestMigrate, api.KindGuestMove}},
+}
+
+// action is something that libvirt does with a guest.
+type action struct {
+	Command string `json:"command"`
+	Guest   string `json:"guest"`
+	UUID    string `json:"uuid"`
+}
+
+// actor is what a host knows about the cause of an action.
+type actor struct {
+	Ours  bool   `json:"ours,omitempty"`  // it is virtlvm itself, whose command has an entry if a person has submitted it
+	Virsh bool   `json:"virsh,omitempty"` // it is somebody's virsh
+	User  string `json:"user,omitempty"`
+}
+
+var callActor = api.PeerCall[action, actor]{Path: "/v1/peer/audit/actor", Feature: api.FeatureTags}
+
+// Libvirt derives entries from the calls of libvirt's hook. The destination records a migration.
+type Libvirt struct {
+	Log *Log
+	// Restarting reports whether a guest is being restarted automatically, and Leaving whether it is being migrated from this host.
+	Restarting, Leaving func(uuid string) bool
+
+	mu       sync.Mutex
+	attempts map[string]*attempt // by UUID
+	work     sync.WaitGroup
+}
+
+// attempt is a start or an incoming migration that has not succeeded yet.
+type attempt struct {
+	action
+	began   time.Time
+	found   chan actor // receives one value
+	refused bool
+}
+
+// PeerRoute answers the destination of a migration.
+func (v *Libvirt) PeerRoute() api.PeerRoute {
+	return callActor.Handle(func(ctx context.Context, _ string, a action) (actor, error) { return v.localActor(ctx, a), nil })
+}
+
+// Wait returns when the entries of all earlier calls are stored.
+func (v *Libvirt) Wait() { v.work.Wait() }
+
+// Hook passes a call to decide, and records its effect in the background.
+func (v *Libvirt) Hook(ctx context.Context, call api.HookCall, decide func() api.HookVerdict) api.HookVerdict {
+	uuid, err := domain.UUID(call.XML)
+	if err != nil || strings.HasPrefix(call.Guest, api.TestGuestPrefix) {
+		return decide()
+	}
+	ctx = context.WithoutCancel(ctx)
+	v.mu.Lock()
+	a := v.attemptOf(ctx, call, uuid)
+	v.mu.Unlock()
+	verdict := decide()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	switch {
+	case a == nil, a.refused:
+	case !verdict.Allow:
+		a.refused = true // libvirt goes on to call "stopped"
+		v.record(a, api.AuditRefused, verdict.Message)
+	case call.Op == "started", a.Command == libvirtStop:
+		v.record(a, api.AuditSucceeded, "")
+	case call.Op == "stopped":
+		v.record(a, api.AuditFailed, "")
+	}
+	if call.Op == "stopped" || call.Op == "started" && verdict.Allow {
+		delete(v.attempts, uuid)
+	}
+	return verdict
+}
+
+// attemptOf returns the attempt to which a call belongs or that it begins, or nil.
+func (v *Libvirt) attemptOf(ctx context.Context, call api.HookCall, uuid string) *attempt {
+	const betweenCalls = 2 * time.Minute // "migrate" and "restore" precede "prepare", but nothing follows an offline migration
+	a, begins := v.attempts[uuid], ""
+	switch call.Op {
+	case "migrate":
+		begins = libvirtMigrate
+	case "restore":
+		begins = libvirtStart
+	case "prepare":
+		begins = libvirtStart
+		if a != nil && !a.refused && v.Log.Now().Sub(a.began) < betweenCalls && (a.Command == libvirtStart || hasGrant(call)) {
+			begins = ""
+		}
+	case "stopped":
+		if a == nil && !v.Leaving(uuid) && !slices.Contains([]string{"migrated", "crashed", "failed"}, call.Extra) {
+			begins = libvirtStop
+		}
+	}
+	if begins == "" {
+		return a
+	}
+	a = &attempt{action: action{begins, call.Guest, uuid}, began: v.Log.Now(), found: make(chan actor, 1)}
+	v.work.Go(func() { a.found <- v.findActor(ctx, a.action) })
+	if v.attempts == nil {
+		v.attempts = map[string]*attempt{}
+	}
+	v.attempts[uuid] = a
+	return a
+}
+
+func hasGrant(call api.HookCall) bool {
+	_, found, _ := domain.GrantOf(call.XML)
+	return found
+}
+
+func (v *Libvirt) record(a *attempt, result, reason string) {
+	v.work.Go(func() {
+		by := <-a.found
+		if by.Ours {
+			return
+		}
+		detail := "by virsh"
+		if !by.Virsh {
+			detail = "by virsh or another client of libvirt"
+		}
+		if !by.Virsh && a.Command == libvirtStop {
+			detail += ", or by the guest"
+		}
+		v.Log.Record(api.AuditEntry{
+			Time: a.began, User: by.User, Command: a.Command, Object: a.Guest, Guests: []string{a.Guest},
+			Result: result, Detail: strings.TrimSuffix(detail+": "+reason, ": "),
+		})
+	})
+}
+
+// findActor also asks the other hosts about a migration.
+func (v *Libvirt) findActor(ctx context.Context, a action) actor {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	here := v.localActor(ctx, a)
+	if a.Command != libvirtMigrate || here != (actor{}) {
+		return here
+	}
+	live, _, _ := v.Log.Membership(ctx) // the user may remain unknown
+	return cmp.Or(env.Map(live, func(host string) (there actor) {
+		if host != v.Log.Host {
+			there, _ = callActor.Do(ctx, v.Log.Peers, host, a)
+		}
+		return there
+	})...)
+}
+
+func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {
+	found.Ours = a.Command == libvirtStart && v.Restarting(a.UUID)
+	var users []string
+	for _, p := range v.Log.virshProcesses() {
+		switch {
+		case !p.runs(causes[a.Command].verbs, a.Guest, a.UUID):
+		case p.ours:
+			found.Ours = true
+		default:
+			users = append(users, v.Log.User(p.pid, p.uid))
+		}
+	}
+	switch users = slices.Compact(slices.Sorted(slices.Values(users))); {
+	case found.Ours:
+	case len(users) == 1:
+		found = actor{Virsh: true, User: users[0]}
+	case len(users) > 1:
+		found.Virsh = true
+	default:
+		found.Ours = v.hasCommand(ctx, a)
+	}
+	return found
+}
+
+// hasCommand reports whether a command explains an action. A guest.stop can end just before libvirt calls the hook.
+func (v *Libvirt) hasCommand(ctx context.Context, a action) bool {
+	const limit, lag = 500, 3 * time.Second
+	open, _ := v.Log.Commands().List(ctx, api.CommandFilter{Limit: limit, Submitted: true, States: []string{api.StateOpen}})
+	newest, _ := v.Log.Commands().List(ctx, api.CommandFilter{Limit: 20, Submitted: true})
+	return slices.ContainsFunc(append(open, newest...), func(c api.Command) bool {
+		current := c.Finished.IsZero() || a.Command == libvirtStop && v.Log.Now().Sub(c.Finished) < lag
+		return current && slices.Contains(causes[a.Command].kinds, c.Kind) && slices.Contains(c.Targets, a.Guest)
+	})
+}

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/daemon/audit"
+	"virtlvm/internal/daemon/server"
+)
+
+func (n *Node) newAudit() *audit.Libvirt {
+	paths := n.Config().Paths
+	log := audit.New(audit.Options{
+		Host: n.Host, Dir: filepath.Join(paths.StateDir, "audit"), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
+		Membership: n.Engine.Cluster.Membership, Publish: n.PublishAudit,
+		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
+		Commands: func() audit.Commands { return n.Commands() },
+	})
+	return &audit.Libvirt{Log: log, Restarting: n.Registry.Restarting, Leaving: func(uuid string) bool {
+		peer, _ := n.Engine.History.Outgoing(uuid)
+		return peer != ""
+	}}
+}
+
+// auditingEngine records what libvirt does.
+type auditingEngine struct {
+	server.Engine
+	audit *audit.Libvirt
+}
+
+func (e auditingEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
+	return e.audit.Hook(ctx, call, func() api.HookVerdict { return e.Engine.Hook(ctx, call) })
+}
+
+// Auditing returns an engine whose verdicts enter the audit log.
+func (n *Node) Auditing(e server.Engine) server.Engine { return auditingEngine{e, n.Audit} }
