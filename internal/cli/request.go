@@ -122,3 +122,13 @@ func requestList[T any](p *program, c *cli.Context, limit time.Duration, what st
 		return nil
 	})
 }
+
+// reach returns a client of another host's daemon.
+func reach(host string) (conn *client.Client, done func(), err error) {
+	target, err := api.ParseTarget(host)
+	if err != nil {
+		return nil, nil, usageError("--host: %v", err)
+	}
+	conn, done = client.Reach(target)
+	return conn, done, nil
+}

@@ -1,4 +1,4 @@
-package cli
+package client
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/client"
 	"virtlvm/internal/peer/relay"
 )
 
@@ -19,25 +18,21 @@ const (
 	closeTimeout   = 2 * time.Second  // until ssh exits
 )
 
-// reach returns a client of another host's daemon.
-func reach(host string) (conn *client.Client, done func(), err error) {
-	target, err := api.ParseTarget(host)
-	if err != nil {
-		return nil, nil, usageError("--host: %v", err)
-	}
+// Reach returns a client of another host's daemon, and the function that closes it.
+func Reach(target api.Target) (conn *Client, done func()) {
 	if target.Socket != "" {
-		conn = client.New(client.Options{Socket: target.Socket})
-		return conn, conn.Close, nil
+		conn = New(Options{Socket: target.Socket})
+		return conn, conn.Close
 	}
 	r := &remote{target: target}
 	// A login outlives the request that started it, and ends with the client.
 	ctx, cancel := context.WithCancel(context.Background())
-	conn = client.New(client.Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host})
+	conn = New(Options{Dial: func(context.Context) (net.Conn, error) { return r.dial(ctx) }, Name: target.Host})
 	return conn, func() {
 		conn.Close()
 		cancel()
 		r.close()
-	}, nil
+	}
 }
 
 // remote connects to another host's daemon with the user's own SSH keys, configuration and permissions.
@@ -52,7 +47,7 @@ type remote struct {
 func (r *remote) dial(ctx context.Context) (net.Conn, error) {
 	cmd, err := relay.SSH(r.target, connectTimeout, nil, "virtlvm", "relay")
 	if err != nil {
-		return nil, usageError("%v", err)
+		return nil, api.NewError(api.KindBadRequest, err.Error())
 	}
 	r.logins.RLock()
 	defer r.logins.RUnlock()
