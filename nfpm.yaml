@@ -127,5 +127,6 @@ contents:
   - {src: "${STAGE}/doc/", dst: /usr/share/doc/virtlvm, file_info: {mode: 0644}, expand: true}
   - {src: packaging/prometheus/virtlvm.rules.yml, dst: /usr/share/virtlvm/prometheus/virtlvm.rules.yml, file_info: {mode: 0644}}
   - {src: packaging/ansible/rolling-update.yml, dst: /usr/share/virtlvm/ansible/rolling-update.yml, file_info: {mode: 0644}}
+  - {src: packaging/ansible/inventory, dst: /usr/share/virtlvm/ansible/inventory, file_info: {mode: 0755}}
   - {src: packaging/selinux/virtlvm.cil, dst: /usr/share/virtlvm/selinux/virtlvm.cil, packager: rpm, file_info: {mode: 0644}}
   - {src: packaging/deb/lintian-overrides, dst: /usr/share/lintian/overrides/virtlvm, packager: deb, file_info: {mode: 0644}}

@@ -1,5 +1,10 @@
 package api
 
+import (
+	"slices"
+	"strings"
+)
+
 // RouteGuestAddresses lists the IP addresses of a guest on any host.
 const RouteGuestAddresses = "/v1/guests/addresses" // GET ?guest=NAME -> []GuestAddress
 
@@ -10,4 +15,14 @@ type GuestAddress struct {
 	MAC       string `json:"mac,omitempty"`
 	Interface string `json:"interface,omitempty"` // its name in the guest, if the agent reports it
 	Source    string `json:"source"`              // one of "agent", "lease", "arp"
+}
+
+// PlainAddresses returns the addresses in their order, but those of IPv4 first.
+func PlainAddresses(all []GuestAddress) (plain []string) {
+	for _, a := range all {
+		plain = append(plain, a.Address)
+	}
+	version := func(address string) int { return min(strings.Count(address, ":"), 1) }
+	slices.SortStableFunc(plain, func(a, b string) int { return version(a) - version(b) })
+	return plain
 }

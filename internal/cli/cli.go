@@ -96,7 +96,7 @@ func (p *program) commands() []*cli.Command {
 		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),
 		subject("Journal and background commands", p.commandCommand()),
 		subject("Installation", p.setupCommand(p.localHost), p.selftestCommand(), p.configCommand(), p.reportCommand(), p.versionCommand()),
-		subject("Used by other programs", p.relayCommand(), p.leaseLostCommand()),
+		subject("Used by other programs", p.inventoryCommand(), p.relayCommand(), p.leaseLostCommand()),
 		[]*cli.Command{
 			alias("guests", p.guestListCommand()),
 			alias("volumes", p.volumeListCommand(true)),

@@ -118,6 +118,8 @@ func (p *program) clusterGuests(all api.ClusterGuests) error {
 		if g.HA != nil {
 			ha = g.HA.State
 		}
-		return []string{g.Name, g.State, g.Host, api.YesNo(g.Registered), ha, strings.Join(g.DefinedOn, ","), strings.Join(g.Tags, ","), g.Problem}
+		return []string{
+			g.Name, g.State, g.Host, api.YesNo(g.Registered), ha, strings.Join(g.DefinedOn, ","), strings.Join(g.Tags, ","), g.Problem,
+		}
 	}))
 }

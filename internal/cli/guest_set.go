@@ -19,7 +19,8 @@ func (p *program) guestSetCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Change the CPUs, memory, interfaces and other settings of a guest",
 		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces, tags and the description also change in " +
-			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command changes nothing.\n\n" +
+			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command " +
+			"changes nothing.\n\n" +
 			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
 		flags: backgroundFlags(
