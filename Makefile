@@ -23,6 +23,7 @@
 # make e2e-full   Run all end-to-end suites
 # make packages   Build the .deb and the .rpm in build/packages
 # make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
+# make packages-provider  Build the provider for OpenTofu as a .deb and an .rpm in build/packages
 # make docs       Regenerate the references, man pages, OpenAPI schemas, CHANGELOG.md and the list of command types
 # make install    Install as root, or into DESTDIR
 
@@ -50,6 +51,7 @@ LDFLAGS := -s -w -X virtlvm/internal/base/version.Version=$(VERSION) -X virtlvm/
 # With the same flags, the programs, the tests and the linters share the build cache, also between checkouts.
 export GOFLAGS += -trimpath -buildvcs=false
 GOBUILD := $(GO) build -ldflags '$(LDFLAGS)'
+PROVIDER := cmd/terraform-provider-virtlvm
 
 # The tools are pinned in tools/go.mod and built from source: nothing is installed.
 TOOL := $(GO) tool -modfile=tools/go.mod
@@ -74,7 +76,7 @@ setup:
 # The parts of each target run in parallel, because they spend much of their time waiting.
 .PHONY: test test-full test-tools
 test: test-tools
-	@$(MAKE) --no-print-directory -j2 test-cluster test-units
+	@$(MAKE) --no-print-directory -j2 test-cluster test-units test-provider
 test-full: test-tools
 	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
@@ -83,12 +85,14 @@ test-tools: setup
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.
 GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
-.PHONY: test-cluster test-units test-programs test-race test-sweeps
+.PHONY: test-cluster test-units test-provider test-programs test-race test-sweeps
 SWEEPS ?= sample
 test-cluster:
-	$(GOTEST) ./test/cluster -sweeps.$(SWEEPS) -rapid.seed=1
+	$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
 test-units:
 	$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
+test-provider:
+	cd $(PROVIDER) && CGO_ENABLED=0 $(GOTEST) .
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
 # The sweeps repeat the code of other tests many times. RACE_SWEEPS=sample includes them.
@@ -211,7 +215,7 @@ e2e-image:
 # Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
 E2E_RELEASE := $(or $(SUITE),trixie)
 E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
-E2E_TWO     := smoke regression platform migrate rows locks commands volumes adopt thin guests messages alarms outages storage stock package reboot
+E2E_TWO     := smoke regression provider platform migrate rows locks commands volumes adopt thin guests messages alarms outages storage stock package reboot
 .PHONY: e2e-containers e2e-containers-two e2e-containers-ha
 e2e-containers: setup
 	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
@@ -230,12 +234,13 @@ e2e-sample: setup
 	test/e2e/new-package.sh $(BUILD)/e2e-sample
 	@E2E_PACKAGES=$(abspath $(BUILD))/e2e-sample $(MAKE) --no-print-directory -j2 e2e-sample-trixie e2e-sample-bookworm
 e2e-sample-trixie: OFFSET = 0
+e2e-sample-trixie: MORE = provider
 e2e-sample-bookworm: OFFSET = 6
 e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
 	SUITE=$* PROFILE=container SAMPLE=77 E2E_SAMPLE_OFFSET=$(OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$*-shapes \
-		test/e2e/run.sh regression shapes
+		test/e2e/run.sh regression shapes $(MORE)
 	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=24 SAMPLE_OFFSET=$(OFFSET) \
-		E2E_TWO='$(filter-out regression package,$(E2E_TWO))'
+		E2E_TWO='$(filter-out regression provider package,$(E2E_TWO))'
 
 # libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
 .PHONY: e2e-modular
@@ -261,7 +266,7 @@ e2e-full: e2e-containers e2e-modular e2e-harness
 	E2E_RUN=selftest test/e2e/run.sh platform
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
@@ -301,6 +306,7 @@ check-lines:
 .PHONY: check-lint
 check-lint: setup
 	$(TOOL) golangci-lint run
+	lint=$$($(TOOL) -n golangci-lint) && cd $(PROVIDER) && CGO_ENABLED=0 $$lint run
 
 .PHONY: check-scripts
 check-scripts:
@@ -314,6 +320,7 @@ check-scripts:
 check-modules: setup
 	$(GO) mod verify
 	$(GO) mod tidy -diff
+	cd $(PROVIDER) && $(GO) mod tidy -diff
 
 # systemd-analyze needs the programs that the units run, so this checks a scratch installation.
 .PHONY: check-units
@@ -357,6 +364,14 @@ packages: build
 	@tools/need.sh objdump:binutils gzip:gzip
 	@tools/packages.sh '$(BUILD)' '$(VERSION)' '$(GO)'
 
+# The provider is a module of its own.
+.PHONY: provider packages-provider
+provider:
+	@tools/check-go.sh '$(GO)'
+	cd $(PROVIDER) && CGO_ENABLED=0 $(GOBUILD) -o $(abspath $(BUILD))/terraform-provider-virtlvm .
+packages-provider: provider
+	@tools/packages-provider.sh '$(BUILD)' '$(VERSION)' '$(GO)'
+
 # The libvirt hook goes where libvirt's AppArmor and SELinux profiles let it run; see
 # packaging/install-hook.sh. An existing configuration is kept.
 .PHONY: install
@@ -385,6 +400,7 @@ install-files:
 	install -D -m 0644 -t $(DESTDIR)$(mandir)/man5 packaging/man/virtlvm.toml.5
 	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/prometheus packaging/prometheus/virtlvm.rules.yml
 	install -D -m 0644 -t $(DESTDIR)/usr/share/virtlvm/ansible packaging/ansible/rolling-update.yml
+	install -D -m 0755 -t $(DESTDIR)/usr/share/virtlvm/ansible packaging/ansible/inventory
 	tools/install-docs.sh $(DESTDIR)$(docdir)
 	install -D -m 0644 packaging/completion/virtlvm.bash $(DESTDIR)$(bashdir)/virtlvm
 	install -D -m 0644 packaging/completion/_virtlvm $(DESTDIR)$(zshdir)/_virtlvm

@@ -3542,6 +3542,9 @@ components:
         format:
           description: such as "raw"
           type: string
+        seed:
+          description: it contains the configuration for cloud-init
+          type: boolean
         size:
           description: bytes that the guest sees
           type: integer

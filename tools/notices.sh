@@ -12,7 +12,7 @@ notice() {
 }
 
 notice "Go standard library $("$go" env GOVERSION)" "$("$go" env GOROOT)/LICENSE"
-"$go" list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}{{"\t"}}{{.Dir}}{{end}}{{end}}' "$@" |
+"$go" list -deps -f '{{with .Module}}{{if not (or .Main .Replace)}}{{.Path}} {{.Version}}{{"\t"}}{{.Dir}}{{end}}{{end}}' "$@" |
 	sort -u | while IFS=$'\t' read -r name dir; do
 	mapfile -t files < <(find "$dir" -maxdepth 1 -type f \( -iname 'license*' -o -iname 'copying*' -o -iname 'notice*' \) | sort)
 	[ "${#files[@]}" -gt 0 ] || { echo "notices.sh: $name has no license file" >&2; exit 1; }

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Shared by packages.sh and packages-web.sh, which source it with their arguments: BUILD VERSION GO.
+# Shared by the packages*.sh scripts, which source it with their arguments: BUILD VERSION GO.
 
 export BUILD=$1
 version=$2 go=$3

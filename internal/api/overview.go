@@ -31,6 +31,7 @@ type GuestDrive struct {
 	Size      int64  `json:"size,omitempty"`      // bytes that the guest sees
 	Allocated int64  `json:"allocated,omitempty"` // bytes of the volume and the guest's snapshot layers below it
 	Used      int64  `json:"used,omitempty"`      // bytes of those that contain data; only for a thin volume
+	Seed      bool   `json:"seed,omitempty"`      // it contains the configuration for cloud-init
 }
 
 // Values of HostCapacity.Takeover, besides Unknown.

@@ -34,6 +34,11 @@ func (c *Client) Commands(ctx context.Context, f api.CommandFilter) ([]api.Comma
 	return get[[]api.Command](ctx, c, api.RouteCommands, query)
 }
 
+// LatestCommands lists the unfinished commands of each live host, and its newest one.
+func (c *Client) LatestCommands(ctx context.Context) ([]api.HostCommands, error) {
+	return get[[]api.HostCommands](ctx, c, api.RouteClusterCommands, url.Values{"limit": {"1"}, "submitted": {"true"}})
+}
+
 // Command asks for one row of the journal.
 func (c *Client) Command(ctx context.Context, id int64) (api.Command, error) {
 	return get[api.Command](ctx, c, commandRoute(api.RouteCommand, id), nil)
@@ -52,8 +57,13 @@ func (c *Client) AwaitCommand(ctx context.Context, id int64) (api.Command, error
 // Run submits a command with a new idempotency key, and returns once it is in the journal. If the connection breaks, as in
 // a restart of the daemon, it repeats the request: the daemon then returns the command that it has already accepted.
 func (c *Client) Run(ctx context.Context, req api.CommandRequest) (api.Command, error) {
+	return c.RunWithKey(ctx, req, rand.Text())
+}
+
+// RunWithKey is Run with the caller's idempotency key.
+func (c *Client) RunWithKey(ctx context.Context, req api.CommandRequest, key string) (api.Command, error) {
 	// With the canonical name, net/http would repeat the request by itself, even to a daemon that ignores the key.
-	header := http.Header{strings.ToLower(api.HeaderIdempotencyKey): {rand.Text()}}
+	header := http.Header{strings.ToLower(api.HeaderIdempotencyKey): {key}}
 	command, err := roundTrip[api.Command](ctx, c.write, http.MethodPost, api.RouteCommands, nil, header, req)
 	if !errors.Is(err, errBroken) || !c.honoursKeys(ctx) {
 		return command, err

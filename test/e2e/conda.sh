@@ -1,14 +1,14 @@
 #!/bin/bash
-# Prints the path of SeaweedFS, which serves the locked bucket of the scenario site_loss. Unless it is installed, this
-# fetches it from conda-forge.
+# conda.sh PACKAGE PROGRAM - prints the path of a program that Debian 12 lacks. Unless it is installed, this fetches its
+# package from conda-forge.
 set -euo pipefail
-command -v weed && exit
-prefix=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e-seaweedfs
-if [ ! -x "$prefix/bin/weed" ]; then
+command -v "$2" && exit
+prefix=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e-$1
+if [ ! -x "$prefix/bin/$2" ]; then
     command -v micromamba >/dev/null || {
-        echo "weed.sh: install SeaweedFS, or micromamba to fetch it" >&2
+        echo "conda.sh: install $1, or micromamba to fetch it" >&2
         exit 1
     }
-    micromamba create -q -y -p "$prefix" -c conda-forge seaweedfs >&2
+    micromamba create -q -y -p "$prefix" -c conda-forge "$1" >&2
 fi
-echo "$prefix/bin/weed"
+echo "$prefix/bin/$2"

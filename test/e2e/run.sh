@@ -2,7 +2,7 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
 # Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, storage, stock, scale, many, livedin, soak; paths, dlm, rhel and selinux, which need their profiles; and setup, readme, ha and linux, which must each run alone.
+# conformance, provider, storage, stock, scale, many, livedin, soak; paths, dlm, rhel and selinux, which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -32,7 +32,7 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | provider | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
@@ -176,8 +176,14 @@ fi
 if [[ $tests == Linux* ]]; then
     E2E_CLOUD_IMAGE=$("$here/cloudimage/build.sh")
     export E2E_CLOUD_IMAGE
-    [[ $PROFILE != container || ! site_loss =~ ${E2E_RUN:-.} ]] || E2E_WEED=$("$here/weed.sh")
+    [[ $PROFILE != container || ! site_loss =~ ${E2E_RUN:-.} ]] || E2E_WEED=$("$here/conda.sh" seaweedfs weed)
     export E2E_WEED
+fi
+if [[ $tests == *Provider* || $tests == Linux* && $PROFILE == container && as_code =~ ${E2E_RUN:-.} ]]; then
+    E2E_TOFU=$("$here/conda.sh" opentofu tofu)
+    make -s -C "$repo" packages-provider BUILD="$scratch/provider" LINTIAN=true >/dev/null
+    E2E_PROVIDER_DEB=$(echo "$scratch"/provider/packages/*.deb)
+    export E2E_TOFU E2E_PROVIDER_DEB
 fi
 export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
 if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then

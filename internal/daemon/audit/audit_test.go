@@ -153,7 +153,9 @@ func TestQueryCombinesHostsAndFilters(t *testing.T) {
 	torn := filepath.Join(f.Dir, fileOf(day(1)))
 	require.NoError(t, os.WriteFile(torn, []byte(`{"version":2,"id":"a"}`+"\n"+`{"version":1,"id":"b","ti`), 0o600))
 	for n, user := range []string{"ann", "bob", "ann"} {
-		f.Record(api.AuditEntry{Time: day(1 + 2*n), User: user, Command: "c", Object: fmt.Sprint(n), Result: "ok", Guests: []string{user + "-vm"}})
+		f.Record(api.AuditEntry{
+			Time: day(1 + 2*n), User: user, Command: "c", Object: fmt.Sprint(n), Result: "ok", Guests: []string{user + "-vm"},
+		})
 	}
 	assert.Equal(t, []string{"ann c 2 ok", "ann c 0 ok"}, f.lines(api.AuditFilter{User: "ann"}))
 	assert.Equal(t, []string{"bob c 1 ok"}, f.lines(api.AuditFilter{Guest: "bob-vm"}))
@@ -185,13 +187,17 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 		restarting, leaving  bool
 		want                 []string
 	}{
-		"start":             {calls: start, virsh: "start web", want: []string{nameless + " libvirt.start web succeeded"}},
-		"another guest":     {calls: start, virsh: "start web2", want: []string{"- libvirt.start web succeeded"}},
-		"managed save":      {calls: "restore " + start, want: []string{"- libvirt.start web succeeded"}},
-		"refused start":     {calls: "prepare! stopped release", want: []string{"- libvirt.start web refused"}},
-		"failed start":      {calls: "prepare start stopped release", want: []string{"- libvirt.start web failed"}},
-		"destroy":           {calls: "stopped release", virsh: "destroy --domain=" + uuid, want: []string{nameless + " libvirt.stop web succeeded"}},
-		"migration":         {calls: "migrate " + start, virsh: "migrate --live web", want: []string{nameless + " libvirt.migrate web succeeded"}},
+		"start":         {calls: start, virsh: "start web", want: []string{nameless + " libvirt.start web succeeded"}},
+		"another guest": {calls: start, virsh: "start web2", want: []string{"- libvirt.start web succeeded"}},
+		"managed save":  {calls: "restore " + start, want: []string{"- libvirt.start web succeeded"}},
+		"refused start": {calls: "prepare! stopped release", want: []string{"- libvirt.start web refused"}},
+		"failed start":  {calls: "prepare start stopped release", want: []string{"- libvirt.start web failed"}},
+		"destroy": {
+			calls: "stopped release", virsh: "destroy --domain=" + uuid, want: []string{nameless + " libvirt.stop web succeeded"},
+		},
+		"migration": {
+			calls: "migrate " + start, virsh: "migrate --live web", want: []string{nameless + " libvirt.migrate web succeeded"},
+		},
 		"refused migration": {calls: "migrate! " + start, want: []string{"- libvirt.start web succeeded", "- libvirt.migrate web refused"}},
 		"beside a backup":   {calls: "stopped release", command: api.KindBackupCreate, want: []string{"- libvirt.stop web succeeded"}},
 

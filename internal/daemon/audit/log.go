@@ -97,7 +97,9 @@ func (r Request) Follow(c api.Command) {
 
 func (l *Log) hasEntry(c api.Command) bool {
 	const longestSubmission = time.Hour
-	found, _ := l.store.find(c.Created.Add(-longestSubmission), c.Created.Add(time.Second), 1, func(e line) bool { return e.CommandID == c.ID })
+	found, _ := l.store.find(c.Created.Add(-longestSubmission), c.Created.Add(time.Second), 1, func(e line) bool {
+		return e.CommandID == c.ID
+	})
 	return len(found) > 0
 }
 

@@ -43,7 +43,9 @@ var ourUnit = regexp.MustCompile(`(?m)/virtlvm[^/]*\.service$`)
 
 // runs reports whether the command line has one of the verbs, and names a guest. Some verbs take only a file.
 func (p virsh) runs(verbs []string, guest, uuid string) bool {
-	words := slices.Concat(p.args, strings.FieldsFunc(strings.Join(p.args, " "), func(r rune) bool { return strings.ContainsRune(" \n;=", r) }))
+	words := slices.Concat(p.args, strings.FieldsFunc(strings.Join(p.args, " "), func(r rune) bool {
+		return strings.ContainsRune(" \n;=", r)
+	}))
 	named := slices.Contains(words, guest) || uuid != "" && slices.Contains(words, uuid)
 	return slices.ContainsFunc(verbs, func(verb string) bool {
 		return slices.Contains(words, verb) && (named || verb == "create" || verb == "restore")

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
@@ -110,6 +111,7 @@ func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 		if i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == d.Target }); i >= 0 {
 			source := dom.Disks[i].Source
 			d.Source, d.Format = c.Deps.Local().ImageName(source), cmp.Or(source.Format, storage.Raw)
+			d.Seed = dom.Disks[i].Serial == seed.Serial
 		}
 		r.Drives = append(r.Drives, d)
 	}

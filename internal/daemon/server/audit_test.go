@@ -53,12 +53,15 @@ func TestAuditHasRefusalsButNoSecrets(t *testing.T) {
 	t.Parallel()
 	var entries []api.AuditEntry
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
-	s := New(Options{Engine: &fakeEngine{}, Commands: refusingCommands{}, Notifier: rejectingNotifier{}, Log: quiet, Audit: audit.New(audit.Options{
-		Dir: dir, Proc: t.TempDir(), Now: time.Now, Log: quiet, Publish: func(e api.AuditEntry) {
-			e.Time = time.Time{}
-			entries = append(entries, e)
-		},
-	})})
+	s := New(Options{
+		Engine: &fakeEngine{}, Commands: refusingCommands{}, Notifier: rejectingNotifier{},
+		Log: quiet, Audit: audit.New(audit.Options{
+			Dir: dir, Proc: t.TempDir(), Now: time.Now, Log: quiet, Publish: func(e api.AuditEntry) {
+				e.Time = time.Time{}
+				entries = append(entries, e)
+			},
+		}),
+	})
 	post := func(c caller, path, body string) {
 		r := httptest.NewRequestWithContext(context.WithValue(t.Context(), callerKey{}, c), http.MethodPost, path, strings.NewReader(body))
 		s.mux.ServeHTTP(httptest.NewRecorder(), r)

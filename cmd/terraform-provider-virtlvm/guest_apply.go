@@ -1,0 +1,264 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
+)
+
+func (k guests) create(ctx context.Context, c *cluster, m *guest) (err error) {
+	a := m.createArgs()
+	for _, source := range []*string{&a.Image, &a.CDROM} {
+		if *source, _, err = c.resolve(ctx, *source); err != nil {
+			return err
+		}
+	}
+	uuid, err := c.create(ctx, newRequest(api.KindGuestCreate, a), a.Name, func() (string, error) {
+		g, err := c.findGuest(ctx, a.Name)
+		if _, undecided := errors.AsType[unlisted](err); undecided || errors.Is(err, errGone) {
+			return "", nil // the daemon refuses a name that may be taken
+		}
+		return g.UUID, err
+	})
+	if err != nil {
+		return err
+	}
+	m.ID = types.StringValue(uuid)
+	next := *m
+	m.Disks, m.HA, m.Protect = mapOfDisks(nil), readHA(m.HA, nil), types.BoolValue(false)
+	if err := k.update(ctx, c, m, next); err != nil {
+		return incomplete{err}
+	}
+	return nil
+}
+
+// updater takes a guest from what the cluster reports to what is wanted. Each step does only what is missing.
+type updater struct {
+	*cluster
+	observed
+	reached *guest
+	next    guest
+}
+
+func (guests) update(ctx context.Context, c *cluster, reached *guest, next guest) error {
+	u := &updater{cluster: c, reached: reached, next: next}
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	if next.DiskTarget.IsUnknown() {
+		u.next.DiskTarget, reached.DiskTarget = u.systemTarget(), u.systemTarget()
+	}
+	// The protection comes last, so that a guest whose creation has failed can be replaced.
+	for _, step := range []func(context.Context) error{
+		u.unprotect, u.stop, u.rename, u.set, u.changeDisks, u.setHA, u.start, u.protect, u.finish,
+	} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	*reached = u.next
+	return nil
+}
+
+func (u *updater) refresh(ctx context.Context) (err error) {
+	u.observed, err = u.observe(ctx, u.reached.ID.ValueString())
+	return err
+}
+
+// do runs a command for the guest, and observes it again.
+func (u *updater) do(ctx context.Context, kind string, args any) error {
+	if err := u.run(ctx, kind, u.Name, args); err != nil {
+		return err
+	}
+	return u.refresh(ctx)
+}
+
+func (u *updater) unprotect(ctx context.Context) error {
+	if !u.settings.Protected || u.next.Protect.ValueBool() {
+		return nil
+	}
+	return u.do(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: u.Name, Protect: new(false)})
+}
+
+func (u *updater) protect(ctx context.Context) error {
+	if u.settings.Protected || !u.next.Protect.ValueBool() {
+		return nil
+	}
+	return u.run(ctx, api.KindGuestSet, u.Name, api.GuestSetArgs{Guest: u.Name, Protect: new(true)})
+}
+
+func (u *updater) stop(ctx context.Context) error {
+	renames := u.Name != u.next.Name.ValueString() && u.next.AllowReboot.ValueBool()
+	if !u.running() || u.next.Running.ValueBool() && !renames {
+		return nil
+	}
+	return u.do(ctx, api.KindGuestStop, api.StopArgs{Guest: u.Name})
+}
+
+func (u *updater) rename(ctx context.Context) error {
+	if u.Name == u.next.Name.ValueString() {
+		return nil
+	}
+	return u.do(ctx, api.KindGuestRename, api.GuestRenameArgs{Guest: u.Name, Name: u.next.Name.ValueString()})
+}
+
+// settingChanges returns the commands that give a guest the settings of next, and its interfaces with their addresses.
+func settingChanges(prior, next guest, now api.GuestSettings, name string) (changes []api.GuestSetArgs, interfaces []nic) {
+	a, tags := api.GuestSetArgs{Guest: name}, elements[string](next.Tags)
+	if known(next.CPUs) && intOf(next.CPUs) != now.CPUs {
+		a.CPUs = intOf(next.CPUs)
+	}
+	if known(next.Memory) && bytesOf(next.Memory) != now.Memory {
+		a.Memory = bytesOf(next.Memory)
+	}
+	if !next.CPU.Equal(prior.CPU) {
+		a.CPU = next.CPU.ValueString()
+	}
+	if next.Description.ValueString() != now.Description {
+		a.Description = new(next.Description.ValueString())
+	}
+	a.AddTags, a.RemoveTags = without(tags, now.Tags), without(now.Tags, tags)
+	if known(next.Interfaces) {
+		interfaces, changes = changeInterfaces(elements[nic](next.Interfaces), now.Interfaces, &a)
+	}
+	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: name}) {
+		changes = slices.Insert(changes, 0, a)
+	}
+	return changes, interfaces
+}
+
+func without(all, others []string) (rest []string) {
+	for _, s := range all {
+		if !slices.Contains(others, s) {
+			rest = append(rest, s)
+		}
+	}
+	return rest
+}
+
+func (u *updater) set(ctx context.Context) error {
+	changes, interfaces := settingChanges(*u.reached, u.next, u.settings, u.Name)
+	if u.next.AllowReboot.ValueBool() { // nothing stays pending
+		outer := ctx
+		ctx = api.WithWarnings(ctx, func(w api.Warning) {
+			if w.Code != api.WarnPending {
+				api.Warn(outer, w.Code, w.Host, "%s", w.Message)
+			}
+		})
+	}
+	for _, a := range changes {
+		if err := u.do(ctx, api.KindGuestSet, a); err != nil {
+			return err
+		}
+	}
+	u.next.Interfaces = readInterfaces(interfaces, u.settings.Interfaces)
+	return nil
+}
+
+func (u *updater) setHA(ctx context.Context) error {
+	switch present := (guest{HA: readHA(u.next.HA, u.HA)}); {
+	case u.next.HA.Equal(present.HA):
+		return nil
+	case u.next.HA.IsNull():
+		return u.do(ctx, api.KindHADisable, api.RegisterArgs{Guest: u.Name})
+	case !u.Registered:
+		if err := u.do(ctx, api.KindGuestRegister, api.RegisterArgs{Guest: u.Name}); err != nil {
+			return err
+		}
+	}
+	return u.do(ctx, api.KindHAEnable, u.next.haArgs(u.Name))
+}
+
+func (u *updater) start(ctx context.Context) error {
+	switch {
+	case !u.next.Running.ValueBool():
+		return nil
+	case !u.running():
+		return u.do(ctx, api.KindGuestStart, api.StartArgs{Guest: u.Name})
+	case len(u.settings.Pending) > 0 && u.next.AllowReboot.ValueBool() && u.asksForReboot():
+		return u.do(ctx, api.KindGuestReboot, api.StopArgs{Guest: u.Name})
+	}
+	return nil
+}
+
+// asksForReboot keeps a change of tags, for example, from applying what somebody else has left pending.
+func (u *updater) asksForReboot() bool {
+	prior, next := u.reached, u.next
+	return !prior.AllowReboot.ValueBool() || !next.CPUs.Equal(prior.CPUs) || bytesOf(next.Memory) != bytesOf(prior.Memory) ||
+		!next.CPU.Equal(prior.CPU) || !next.Interfaces.Equal(prior.Interfaces)
+}
+
+// finish fills in what the plan has left unknown.
+func (u *updater) finish(ctx context.Context) error {
+	m := &u.next
+	if m.CPUs.IsUnknown() {
+		m.CPUs = types.Int64Value(int64(u.settings.CPUs))
+	}
+	if m.Memory.IsUnknown() {
+		m.Memory = sizeText(m.Memory, u.settings.Memory, 0)
+	}
+	if m.DiskSize.IsUnknown() {
+		m.DiskSize = sizeText(m.DiskSize, u.drive(m.DiskTarget).Size, 0)
+	}
+	if !m.Addresses.IsUnknown() {
+		return nil
+	}
+	timeout := time.Duration(m.AddressTimeout.ValueInt64()) * time.Second
+	expected := timeout > 0 && u.running() && len(u.settings.Interfaces) > 0
+	for began := time.Now(); expected && len(u.addresses) == 0; {
+		if time.Since(began) > timeout || !wait.Sleep(ctx, 2*time.Second) {
+			api.Warn(ctx, api.WarnOther, "", "guest %s has no known address yet; a later run finds it", u.Name)
+			break
+		}
+		u.addresses, _ = askAbout(ctx, u.cluster, u.Name, host.GuestAddresses) // the guest is complete without
+	}
+	m.Addresses = listOf(types.StringType, u.ownAddresses())
+	return nil
+}
+
+// delete keeps the volumes that the guest has not created, including those that the state does not know.
+func (guests) delete(ctx context.Context, c *cluster, m guest) error {
+	u := &updater{cluster: c, reached: &m}
+	if err := u.refresh(ctx); err != nil {
+		return err
+	}
+	if u.settings.Protected {
+		return fmt.Errorf("guest %s is protected against deletion; nothing was changed", u.Name)
+	}
+	foreign := u.foreignDrives()
+	if u.running() { // the file systems on the kept volumes need a shutdown
+		if err := u.do(ctx, api.KindGuestStop, api.StopArgs{Guest: u.Name, Force: len(foreign) == 0}); err != nil {
+			return err
+		}
+	}
+	if len(foreign) > 0 {
+		if err := u.mergeSnapshots(ctx); err != nil {
+			return err
+		}
+	}
+	for _, d := range foreign {
+		if err := u.detach(ctx, d.Target); err != nil {
+			return err
+		}
+	}
+	return c.run(ctx, api.KindGuestDelete, u.Name, api.GuestDeleteArgs{Guest: u.Name})
+}
+
+// mergeSnapshots brings the newest data of each disk back into its own volume.
+func (u *updater) mergeSnapshots(ctx context.Context) error {
+	all, err := askAbout(ctx, u.cluster, u.Name, host.Snapshots)
+	for _, s := range slices.Backward(all) {
+		if err == nil {
+			err = u.do(ctx, api.KindSnapshotDelete, api.GuestSnapshotArgs{Guest: u.Name, Name: s.Name})
+		}
+	}
+	return err
+}

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"virtlvm/internal/api"
+)
+
+// observed is what the cluster reports about a guest.
+type observed struct {
+	api.ClusterGuest
+	settings  api.GuestSettings
+	drives    []api.GuestDrive
+	addresses []api.GuestAddress
+}
+
+// findGuest returns the guest with a UUID or, failing that, a name. It returns errGone only if all hosts have answered.
+func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, error) {
+	if _, err := c.usableHost(ctx); err != nil {
+		return api.ClusterGuest{}, err
+	}
+	all, err := ask(ctx, c, host.ClusterGuests)
+	i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == id })
+	if i < 0 {
+		i = slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Name == id })
+	}
+	switch {
+	case i >= 0:
+		return all.Guests[i], nil
+	case err == nil && len(all.Unreachable) > 0:
+		err = unlisted{id, all.Unreachable}
+	}
+	return api.ClusterGuest{}, cmp.Or(err, errGone)
+}
+
+// unlisted is the error for a guest that only an unreachable host can have.
+type unlisted struct {
+	id    string
+	hosts []string
+}
+
+func (e unlisted) Error() string {
+	return fmt.Sprintf("guest %s was not found, but %s did not answer and may have it; start or remove that host",
+		e.id, strings.Join(e.hosts, " and "))
+}
+
+func (c *cluster) observe(ctx context.Context, id string) (o observed, err error) {
+	if o.ClusterGuest, err = c.findGuest(ctx, id); err != nil {
+		return o, err
+	}
+	if o.State == api.Unknown && !o.restarting() {
+		return o, fmt.Errorf("the state of guest %s is unknown, because a host does not answer; see 'virtlvm host list'", o.Name)
+	}
+	if o.settings, err = askAbout(ctx, c, o.Name, host.GuestSettings); err != nil {
+		return o, err
+	}
+	all, err := askAbout(ctx, c, o.Name, host.GuestResources)
+	i := slices.IndexFunc(all, func(r api.GuestResources) bool { return r.UUID == o.UUID })
+	switch {
+	case err != nil:
+		return o, err
+	case i < 0:
+		return o, fmt.Errorf("no host describes guest %s; see 'virtlvm guest show'", o.Name)
+	case all[i].Problem != "":
+		return o, fmt.Errorf("cannot read the disks of guest %s: %s", o.Name, all[i].Problem)
+	}
+	o.drives, o.addresses = all[i].Drives, all[i].Addresses
+	for i, d := range o.drives {
+		if d.Size == 0 && d.Device == "disk" && lvName(d.Source) != d.Source { // only its header has the size
+			v, err := askAbout(ctx, c, d.Source, host.Volume)
+			if o.drives[i].Size = v.VirtualSize; !isAnswer(err) {
+				return o, err
+			}
+		}
+	}
+	return o, nil
+}
+
+// restarting reports whether the cluster is going to start the guest by itself.
+func (o observed) restarting() bool {
+	return o.HA != nil && o.Wanted == "running" && (o.HA.State == "waiting" || o.HA.State == "restarting")
+}
+
+func (o observed) running() bool { return o.State != api.GuestShutOff || o.restarting() }
+
+// drive returns the zero value if the guest has no such disk.
+func (o observed) drive(target types.String) (d api.GuestDrive) {
+	if i := slices.IndexFunc(o.drives, func(d api.GuestDrive) bool { return d.Target == target.ValueString() }); i >= 0 {
+		d = o.drives[i]
+	}
+	return d
+}
+
+// dataDrives returns the disks other than the seed. That of the system is the first.
+func (o observed) dataDrives() []api.GuestDrive {
+	return slices.DeleteFunc(slices.Clone(o.drives), func(d api.GuestDrive) bool { return d.Device != "disk" && d.Device != "lun" || d.Seed })
+}
+
+func (o observed) systemTarget() types.String {
+	all := o.dataDrives()
+	if i := slices.IndexFunc(all, func(d api.GuestDrive) bool { return slices.Contains(o.settings.Boot, d.Target) }); i > 0 {
+		all = all[i:]
+	}
+	if len(all) == 0 {
+		return types.StringNull()
+	}
+	return types.StringValue(all[0].Target)
+}
+
+// ownAddresses omits those of the bridges and tunnels inside the guest, unless it has no others.
+func (o observed) ownAddresses() []string {
+	own := slices.DeleteFunc(slices.Clone(o.addresses), func(a api.GuestAddress) bool {
+		return !slices.ContainsFunc(o.settings.Interfaces, func(i api.GuestInterface) bool { return strings.EqualFold(i.MAC, a.MAC) })
+	})
+	if len(own) == 0 {
+		own = o.addresses
+	}
+	return api.PlainAddresses(own)
+}
+
+func (guests) read(ctx context.Context, c *cluster, m *guest) error {
+	o, err := c.observe(ctx, m.ID.ValueString())
+	if err != nil {
+		return err
+	}
+	if c.forget("guest", o.Name); m.Name.IsNull() { // it is being imported
+		m.DiskTarget, m.AllowReboot, m.AddressTimeout = o.systemTarget(), types.BoolValue(false), types.Int64Value(defaultAddressTimeout)
+		m.Disks = mapOfDisks(importedDisks(o, m.DiskTarget))
+	}
+	m.ID, m.Name, m.Running = types.StringValue(o.UUID), types.StringValue(o.Name), types.BoolValue(o.running())
+	m.CPUs, m.Memory = types.Int64Value(int64(o.settings.CPUs)), sizeText(m.Memory, o.settings.Memory, 0)
+	m.Description, m.Protect = text(m.Description, o.settings.Description), types.BoolValue(o.settings.Protected)
+	m.Tags, m.HA = setOf(m.Tags, types.StringType, o.settings.Tags), readHA(m.HA, o.HA)
+	m.Interfaces = readInterfaces(elements[nic](m.Interfaces), o.settings.Interfaces)
+	m.DiskSize, m.Disks = sizeText(m.DiskSize, o.drive(m.DiskTarget).Size, extentSize), readDisks(m.Disks, o)
+	if now := o.ownAddresses(); len(now) > 0 || m.Addresses.IsNull() { // a guest that is booting has none
+		m.Addresses = listOf(types.StringType, now)
+	}
+	return nil
+}
+
+func readHA(prior types.Object, now *api.GuestHA) types.Object {
+	attributeTypes := haAttribute().GetType().(types.ObjectType).AttrTypes
+	if now == nil {
+		return types.ObjectNull(attributeTypes)
+	}
+	p := fields[restartPolicy](prior)
+	v, _ := types.ObjectValueFrom(context.Background(), attributeTypes, restartPolicy{ // the types match
+		Priority: types.Int64Value(int64(now.Priority)), Hosts: setOf(p.Hosts, types.StringType, now.Hosts),
+		MaxRestarts: types.Int64Value(int64(now.MaxRestarts)), Apart: text(p.Apart, now.Apart), Delay: types.Int64Value(now.Delay),
+	})
+	return v
+}

@@ -1,0 +1,209 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
+	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringdefault"
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/calendar"
+)
+
+// policy is virtlvm_backup_policy.
+type policy struct {
+	ID            types.String `tfsdk:"id"`
+	Name          types.String `tfsdk:"name"`
+	Dir           types.String `tfsdk:"dir"`
+	ResolvedDir   types.String `tfsdk:"resolved_dir"`
+	Guests        types.Set    `tfsdk:"guests"`
+	Tags          types.Set    `tfsdk:"tags"`
+	Except        types.Set    `tfsdk:"except"`
+	Schedule      types.String `tfsdk:"schedule"`
+	Verify        types.String `tfsdk:"verify"`
+	Test          types.String `tfsdk:"test"`
+	TimeZone      types.String `tfsdk:"time_zone"`
+	KeepLast      types.Int64  `tfsdk:"keep_last"`
+	KeepDaily     types.Int64  `tfsdk:"keep_daily"`
+	KeepWeekly    types.Int64  `tfsdk:"keep_weekly"`
+	KeepMonthly   types.Int64  `tfsdk:"keep_monthly"`
+	KeepYearly    types.Int64  `tfsdk:"keep_yearly"`
+	Parallel      types.Int64  `tfsdk:"parallel"`
+	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
+	CopyTo        types.String `tfsdk:"copy_to"`
+	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
+	ChainDays     types.Int64  `tfsdk:"chain_days"`
+}
+
+type policies struct{}
+
+func (policies) schema() schema.Schema {
+	const most = 1 << 20
+	event := func(fallback, description string) schema.StringAttribute {
+		return schema.StringAttribute{
+			Optional: true, Computed: true, Default: stringdefault.StaticString(fallback), Description: description, Validators: checked(checkEvent),
+		}
+	}
+	attributes := map[string]schema.Attribute{
+		"id": schema.StringAttribute{Computed: true, Description: "Its name."},
+		"name": schema.StringAttribute{
+			Required: true, Description: "A change replaces the policy; the new one prunes no earlier backup.",
+		},
+		"dir":          schema.StringAttribute{Required: true, Description: "The backup directory on every host."},
+		"resolved_dir": schema.StringAttribute{Computed: true, Description: "That directory without symbolic links."},
+		"guests":       setAttribute("Names and patterns. Without guests and tags, it selects all."),
+		"tags":         setAttribute("It also selects the guests that have any of these.", check(checkTag)),
+		"except":       setAttribute("Names and patterns to leave out."),
+		"schedule":     event("daily", "When it creates backups: a calendar event, or never."),
+		"verify":       event("monthly", "When it verifies them."),
+		"test":         event(api.Never, "When it boots the latest."),
+		"time_zone":    schema.StringAttribute{Optional: true, Computed: true, Description: "By default that of the host."},
+		"parallel":     numberAttribute(2, 1, most, "Backups at a time on each host."),
+		"bandwidth":    numberAttribute(0, 0, most, "MiB/s for each run; 0 for no limit."),
+		"copy_to": schema.StringAttribute{
+			Optional: true, Validators: matching(`[^/]$`, "a remote without a final slash"), Description: "The remote.",
+		},
+		"copy_bandwidth": schema.Int64Attribute{Optional: true, Validators: between(1, most), Description: "MiB/s for each upload."},
+		"chain_days": schema.Int64Attribute{
+			Optional: true, Validators: between(1, 3650), Description: "The age at which a remote chain ends.",
+		},
+	}
+	for _, rule := range []string{"last", "daily", "weekly", "monthly", "yearly"} {
+		attributes["keep_"+rule] = numberAttribute(0, api.KeepUnlimited, most, "As --keep-"+rule+"; -1 is unlimited.")
+	}
+	return schema.Schema{Description: "A backup policy. Only root can change one.", Attributes: attributes}
+}
+
+// checkEvent refuses what the daemon would store in another form.
+func checkEvent(event string) error {
+	if plain, _ := calendar.Split(event); plain != event || event == "" {
+		return fmt.Errorf("specify the schedule as %q, and any zone as time_zone", cmp.Or(plain, api.Never))
+	}
+	return nil
+}
+
+func (m policy) args() api.BackupPolicySetArgs {
+	a := api.BackupPolicySetArgs{
+		Name: m.Name.ValueString(), Dir: m.Dir.ValueString(), Guests: elements[string](m.Guests), Tags: elements[string](m.Tags),
+		Except:   new(append([]string{}, elements[string](m.Except)...)),
+		Schedule: m.Schedule.ValueString(), Verify: m.Verify.ValueString(), Test: m.Test.ValueString(), TimeZone: m.TimeZone.ValueString(),
+		Last: new(intOf(m.KeepLast)), Daily: new(intOf(m.KeepDaily)), Weekly: new(intOf(m.KeepWeekly)),
+		Monthly: new(intOf(m.KeepMonthly)), Yearly: new(intOf(m.KeepYearly)), Parallel: new(intOf(m.Parallel)),
+		Bandwidth: new(m.Bandwidth.ValueInt64()), CopyTo: new(m.CopyTo.ValueString()),
+	}
+	if m.Guests.IsNull() && m.Tags.IsNull() {
+		a.Guests = []string{"*"}
+	}
+	if !m.CopyTo.IsNull() {
+		a.CopyBandwidth, a.ChainDays = new(m.CopyBandwidth.ValueInt64()), new(cmp.Or(intOf(m.ChainDays), api.DefaultChainDays))
+	}
+	return a
+}
+
+func (policies) plan(ctx context.Context, c *cluster, ch change[policy]) (replace []string, _ error) {
+	m, config := ch.next, ch.config
+	if m.ID = m.Name; ch.prior != nil && m.Name.Equal(ch.prior.Name) {
+		if m.TimeZone = kept(config.TimeZone, ch.prior.TimeZone, m.TimeZone); m.Dir.Equal(ch.prior.Dir) {
+			m.ResolvedDir = ch.prior.ResolvedDir
+		}
+	} else if ch.prior != nil {
+		replace = []string{"name"}
+	}
+	switch a := m.args(); {
+	case m.CopyTo.IsNull() && (!m.CopyBandwidth.IsNull() || !m.ChainDays.IsNull()):
+		return nil, errors.New("copy_bandwidth and chain_days require copy_to")
+	case !ch.complete || ch.prior != nil && reflect.DeepEqual(a, ch.prior.args()):
+		return replace, nil
+	case len(a.Guests)+len(a.Tags) == 0:
+		return nil, errors.New("it selects no guest; to select all, omit guests and tags")
+	default:
+		return replace, c.probe(ctx, api.KindBackupPolicySet, a)
+	}
+}
+
+func (policies) planDelete(policy) error { return nil }
+
+// create takes over a policy with the same settings, which an interrupted run may have left.
+func (k policies) create(ctx context.Context, c *cluster, m *policy) error {
+	present := *m
+	switch err := k.read(ctx, c, &present); {
+	case errors.Is(err, errGone):
+	case err != nil:
+		return err
+	default:
+		if m.TimeZone.IsUnknown() {
+			present.TimeZone = m.TimeZone
+		}
+		if filepath.Clean(m.Dir.ValueString()) == present.Dir.ValueString() {
+			present.Dir = m.Dir
+		}
+		if !reflect.DeepEqual(present.args(), m.args()) {
+			return fmt.Errorf("policy %s already exists with other settings; import it, or choose another name", m.Name.ValueString())
+		}
+	}
+	return k.update(ctx, c, m, *m)
+}
+
+func (k policies) update(ctx context.Context, c *cluster, reached *policy, next policy) error {
+	if err := c.run(ctx, api.KindBackupPolicySet, next.Name.ValueString(), next.args()); err != nil {
+		return err
+	}
+	p, err := k.find(ctx, c, next.ID)
+	if err != nil {
+		return err
+	}
+	if *reached = next; next.TimeZone.IsUnknown() {
+		reached.TimeZone = types.StringValue(p.TimeZone)
+	}
+	if next.ResolvedDir.IsUnknown() {
+		reached.ResolvedDir = types.StringValue(p.Dir)
+	}
+	return nil
+}
+
+func (policies) find(ctx context.Context, c *cluster, id types.String) (api.BackupPolicy, error) {
+	all, err := ask(ctx, c, host.BackupPolicies)
+	if i := slices.IndexFunc(all, func(p api.BackupPolicy) bool { return p.Name == id.ValueString() }); i >= 0 {
+		return all[i], nil
+	}
+	return api.BackupPolicy{}, cmp.Or(err, errGone)
+}
+
+func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
+	p, err := k.find(ctx, c, m.ID)
+	if err != nil {
+		return err
+	}
+	if p.Dir != m.ResolvedDir.ValueString() {
+		m.Dir, m.ResolvedDir = types.StringValue(p.Dir), types.StringValue(p.Dir)
+	}
+	if !m.Guests.IsNull() || len(p.Tags) > 0 || !slices.Equal(p.Guests, []string{"*"}) {
+		m.Guests = setOf(m.Guests, types.StringType, api.SortedTags(p.Guests))
+	}
+	if !m.ChainDays.IsNull() || p.ChainDays != api.DefaultChainDays {
+		m.ChainDays = number(m.ChainDays, p.ChainDays)
+	}
+	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
+	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)
+	m.Tags, m.Except = setOf(m.Tags, types.StringType, p.Tags), setOf(m.Except, types.StringType, api.SortedTags(p.Except))
+	m.Schedule, m.Verify, m.Test = types.StringValue(p.Schedule), types.StringValue(p.Verify), types.StringValue(cmp.Or(p.Test, api.Never))
+	m.KeepLast, m.KeepDaily, m.KeepWeekly = count(p.Last), count(p.Daily), count(p.Weekly)
+	m.KeepMonthly, m.KeepYearly, m.Parallel, m.Bandwidth = count(p.Monthly), count(p.Yearly), count(p.Parallel), types.Int64Value(p.Bandwidth)
+	m.CopyTo, m.CopyBandwidth = text(m.CopyTo, p.CopyTo), number(m.CopyBandwidth, int(p.CopyBandwidth))
+	return nil
+}
+
+func (k policies) delete(ctx context.Context, c *cluster, m policy) error {
+	p, err := k.find(ctx, c, m.ID)
+	if err != nil {
+		return err
+	}
+	return c.run(ctx, api.KindBackupPolicyDelete, p.Name, api.BackupPolicyDeleteArgs{Name: p.Name})
+}

@@ -1,0 +1,153 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/e2e/cluster"
+)
+
+func TestProvider(t *testing.T) {
+	defer withoutSecond(t)
+	run(t, scenario{"resources", providerResources, true})
+}
+
+const providerConfig = `
+resource "virtlvm_volume" "base" {
+  name     = "tf-base"
+  vg       = "vg_san"
+  source   = "` + cluster.SharedDir + `/tf.raw"
+  template = true
+}
+resource "virtlvm_volume" "data" {
+  name = "tf-data"
+  vg   = "vg_san"
+  size = "10M"
+}
+resource "virtlvm_guest" "web" {
+  name            = "tf-web"
+  image           = virtlvm_volume.base.id
+  memory          = "64M"
+  disk_size       = "16M"
+  description     = "<b> & $HOME"
+  tags            = ["web"]
+  protect         = true
+  address_timeout = 0
+  cloud_init      = { user_data = "#cloud-config\npassword: s3cret\n" }
+  interfaces      = [{ network = "default" }]
+  disks           = { logs = { size = "8M" }, data = { volume = virtlvm_volume.data.id } }
+}
+resource "virtlvm_backup_policy" "nightly" {
+  name       = "tf-nightly"
+  dir        = "` + cluster.SharedDir + `/tf-backups/"
+  tags       = ["web"]
+  schedule   = "never"
+  keep_daily = 7
+}
+`
+
+const importConfig = `
+import {
+  to = virtlvm_guest.old
+  id = "tf-old"
+}
+resource "virtlvm_guest" "old" {
+  name    = "tf-old"
+  running = false
+}
+`
+
+// providerResources takes guests without an operating system through everything that the provider does.
+func providerResources(e *env) {
+	e.second()
+	before := e.volumeNames()
+	e.must(e.a, "cd "+cluster.SharedDir+" && head -c 4M /dev/urandom >tf.raw && mkdir -p tf-backups")
+	t := e.newTofu(providerConfig)
+	t.refuses("plan", "must be one of", `memory `, "os = \"plan9\"\nmemory ")
+	t.refuses("plan", "nowhere", `"default"`, `"nowhere"`)
+	e.interruptApply("virtlvm command list | grep guest.create")
+	t.apply()
+	assert.Regexp(e, `(?s)<b> & \$HOME.*tags: +web.*protected`, e.must(e.a, "virtlvm guest show tf-web"))
+	e.must(e.b, `! grep -r s3cret /var/lib/virtlvm/audit && ! ssh kvm-a grep -r s3cret /var/lib/virtlvm/audit`)
+
+	t.refuses("plan", "would shrink", `"16M"`, `"8M"`)
+	t.refuses("plan -destroy", "is protected")
+	t.refuses("plan", "needs a replacement, but guest tf-web is protected", "s3cret", "other")
+	t.refuses("plan", "must be stopped to be renamed", `"tf-web"`, `"tf-www"`)
+
+	home := e.runners("tf-web")[0]
+	e.step(home, "set -e; virtlvm guest migrate tf-web --to-host "+e.hosts[2-home.ID].Name+
+		"; virtlvm guest move tf-web --to-vg "+cluster.Second+"; virtlvm snapshot create tf-web")
+	t.settled()
+
+	process := e.must(e.runners("tf-web")[0], "cat /run/libvirt/qemu/tf-web.pid")
+	t.edit(`"64M"`, `"128M"`, `"16M"`, `"32M"`, `["web"]`, `["web", "env=prod"]`, "protect         = true", "",
+		`{ network = "default" }`, `{ network = "default", model = "e1000" }, { network = "default" }`, `{ size = "8M" }`, `{ size = "12M" }`)
+	assert.Regexp(e, `(?s)pending until.*0 added, 2 changed, 0 destroyed`, t.apply())
+	assert.Equal(e, process, e.must(e.runners("tf-web")[0], "cat /run/libvirt/qemu/tf-web.pid"))
+
+	e.step(e.a, `set -e; virtlvm guest stop tf-web --force; virtlvm guest create tf-old --image vg_san/tf-base --memory 64M --tag old
+virtlvm volume create vg_san/tf-manual --size 8M; virtlvm guest attach tf-web vg_san/tf-manual --persistent`)
+	t.write(strings.Replace(t.config, `"tf-web"`, "\"tf-www\"\nrunning = false", 1) + importConfig)
+	assert.Contains(e, t.apply(), "1 imported, 0 added, 2 changed, 0 destroyed")
+
+	t.must("destroy -auto-approve")
+	e.step(e.a, "virtlvm volume delete vg_san/tf-manual --yes")
+	assert.Empty(e, e.must(e.a, "lvs --noheadings -o lv_name | grep tf- || true"))
+	assert.Subset(e, append(before, clusterRecord), e.volumeNames())
+}
+
+// interruptApply kills OpenTofu and the provider as soon as a command succeeds on kvm-a.
+func (e *env) interruptApply(reached string) {
+	e.must(e.b, "systemd-run -q --unit=tofu --collect sh -c "+cluster.Quote("export HOME=/root; "+tofuCommand("apply -auto-approve")))
+	e.must(e.a, "timeout 120 sh -c "+cluster.Quote("until "+reached+"; do sleep 0.05; done"))
+	e.must(e.b, "systemctl kill --signal=KILL tofu; while systemctl -q is-active tofu; do sleep 0.1; done")
+}
+
+func TestRegressionAudit(t *testing.T) { run(t, scenario{"audit", auditNamesPeople, true}) }
+
+// asAlice runs a command with sudo.
+func asAlice(command string) string {
+	return `id alice >/dev/null 2>&1 || { useradd alice && echo 'alice ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/alice; }
+runuser -u alice -- sudo ` + command
+}
+
+func auditNamesPeople(e *env) {
+	e.step(e.a, asAlice("virtlvm guest create audited --pxe --size 8M --memory 64M --network default --vg vg_san --start"))
+	home := e.runners("audited")[0]
+	other := e.hosts[2-home.ID]
+	e.step(other, "virtlvm guest set audited --protect --tag a --tag b && virtlvm guest set audited --remove-tag a")
+	assert.Regexp(e, `(?s)<virtlvm-tags:tag>b<.*\naudited +running .* b `,
+		e.must(home, "virsh dumpxml audited | grep -v '>a<' && virtlvm guest list --tag b"))
+	e.step(home, "virtlvm guest migrate audited --to-host "+other.Name)
+	e.step(other, asAlice("virsh migrate --live audited qemu+ssh://"+home.Name+"/system"))
+	e.step(home, asAlice("virsh managedsave audited"))
+	e.step(home, "virtlvm guest set audited --tag saved && virtlvm guest start audited && virtlvm guest show audited | grep 'b, saved'")
+	e.step(home, asAlice("virsh destroy audited"))
+	e.step(home, "virsh start audited && virtlvm guest stop audited --force")
+	e.step(other, "! virtlvm guest delete audited --yes && virtlvm guest set audited --unprotect")
+	e.step(e.b, asAlice("virtlvm guest delete audited --yes"))
+
+	want := `alice guest.create succeeded
+root guest.set succeeded
+root guest.set succeeded
+root guest.migrate succeeded
+alice libvirt.migrate succeeded
+alice libvirt.stop succeeded
+root guest.set succeeded
+root guest.start succeeded
+alice libvirt.stop succeeded
+root libvirt.start succeeded
+root guest.stop succeeded
+root guest.delete refused
+root guest.set succeeded
+alice guest.delete succeeded`
+	e.until(e.b, "journalctl -t virtlvm-audit VIRTLVM_USER=alice VIRTLVM_COMMAND=guest.delete VIRTLVM_OBJECT=audited | grep succeeded")
+	e.step(e.a, "virtlvm audit --guest audited")
+	require.Equal(e, want, e.must(e.a, "virtlvm audit --guest audited --limit 14 | awk '$4 ~ /^kvm-/ { print $3, $5, $7 }' | tac"))
+}
