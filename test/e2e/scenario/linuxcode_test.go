@@ -56,7 +56,9 @@ func linuxAsCode(e *env) {
 	migrated := e.linux("web0")
 	e.step(e.b, asAlice("virtlvm guest migrate web0 --to-host "+e.hosts[2-migrated.host.ID].Name))
 	e.step(e.b, "virtlvm snapshot create web1")
-	e.step(e.b, "virtlvm guest migrate web2 --to-host kvm-a")
+	if e.linux("web2").host != e.a {
+		e.step(e.b, "virtlvm guest migrate web2 --to-host kvm-a")
+	}
 	require.NoError(e, e.a.Kill())
 	for _, name := range []string{"web0", "web1", "web2"} {
 		e.linux(name).awaitOn(e.b)
