@@ -187,6 +187,7 @@ linters:
           allow:
             - virtlvm/internal/api
             - virtlvm/internal/base
+            - virtlvm/internal/peer/relay
         # The CLI is built without cgo, and reaches the journal and the engine only through the daemon.
         cli:
           files: ["**/internal/cli/**", "**/cmd/virtlvm/*.go", "!$test"]

@@ -58,7 +58,9 @@ func (t *tofu) edit(pairs ...string) {
 	t.write(strings.NewReplacer(pairs...).Replace(t.config))
 }
 
-func tofuCommand(args string) string { return "cd /root/tofu && TF_CLI_ARGS=-no-color tofu " + args + " 2>&1" }
+func tofuCommand(args string) string {
+	return "cd /root/tofu && TF_CLI_ARGS=-no-color tofu " + args + " 2>&1"
+}
 
 func (t *tofu) must(args string) string {
 	t.e.Helper()
