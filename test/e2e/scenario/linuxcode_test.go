@@ -49,7 +49,7 @@ func linuxAsCode(e *env) {
 	t := e.newTofu(linuxConfig)
 	assert.Regexp(e, `(?s)addresses = \[(\s+"10\.78\.0\.\d+",){3}`, t.apply())
 	for _, name := range []string{"web0", "web1", "web2"} {
-		e.linux(name).ready()
+		e.linux(name).ready().must("sync") // its new host keys must survive the power cut
 	}
 	assert.Regexp(e, `(?s)(web\d \| CHANGED.*){3}`, e.ansible("tag_web", "hostname"))
 
