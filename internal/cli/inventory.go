@@ -21,7 +21,7 @@ func (p *program) inventoryCommand() *cli.Command {
 		summary: "Print the guests as an Ansible inventory",
 		text: "Ansible runs this through /usr/share/virtlvm/ansible/inventory. The groups are `virtlvm_guests`, `virtlvm_running`, and " +
 			"`tag_TAG` with an underscore for each character other than a letter or digit.",
-		example: "ansible -i /usr/share/virtlvm/ansible/inventory tag_web -m ping",
+		example: "virtlvm inventory",
 		run: func(c *cli.Context, _ []string) error {
 			all, err := ask(c, slow, func(d *client.Client, ctx context.Context) (map[string]any, error) {
 				guests, err := d.ClusterGuests(ctx)

@@ -66,7 +66,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(404, "/v1/handoff?guest=vm1", nil)
 	s.run(api.KindGuestMigrate, migrateArgs)
 	s.call(200, "/v1/handoff?guest=vm1", nil)
-	assert.Contains(t, string(s.call(200, "/v1/audit?limit=1000&since=2000-01-01T00:00:00Z", nil)), `"command":"command.resolve"`)
+	assert.Contains(t, string(s.call(200, "/v1/audit?limit=1000&since=2000-01-01T00:00:00Z", nil)), `"command":"guest.migrate"`)
 
 	r.volume("vg_san", "brief", rigSize)
 	define(t, r.a, "brief", 40, Disk{Path: "brief"})
