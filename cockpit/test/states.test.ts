@@ -379,7 +379,14 @@ test("a guest starts from a backup on the host that has it, after its name was t
 test("a late off-site copy, omitted disks and a failed boot test are shown", async () => {
   const omitted = [{ target: "vdb", reason: "shareable" as const }];
   const copy = { remote: "far:site", state: "behind" as const, problem: "the remote is unreachable" };
-  const backup = { guest: "db", uuid: "db", id: "1", size: GiB, omitted, test: { result: "failed" as const, time: new Date().toISOString() } };
+  const backup = {
+    guest: "db",
+    uuid: "db",
+    id: "1",
+    size: GiB,
+    omitted,
+    test: { result: "failed" as const, time: new Date().toISOString() },
+  };
   daemon.respond({
     ...guests(guest("db")),
     "/v1/backup/status": [{ guest: "db", uuid: "db", policy: "nightly", dir: "/mnt", state: "ok", omitted, copy }],
