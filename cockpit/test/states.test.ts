@@ -406,13 +406,13 @@ test("tags are shown, searched and edited", async () => {
     "/v1/guests/settings": { cpus: 1, memory: GiB, protected: false, tags: ["prod", "sql"] },
   });
   await visit(page, "Guests");
-  await row(page, "db").getByText("prod, sql").waitFor();
+  await page.getByText("prod, sql").waitFor();
   await page.getByLabel("Search guests").fill("prod");
   await page.getByText("2 rows").waitFor();
   await page.getByLabel("Search guests").fill("tag:prod");
   await page.getByText("1 row").waitFor();
   await page.getByLabel("Search guests").fill("");
-  await visit(page, "Guests", "db");
+  await page.getByRole("link", { name: "db", exact: true }).click();
   await act(page, "Edit settings", { Tags: "sql, test" });
   assert.deepEqual(submitted(), { kind: "guest.set", args: { guest: "db", add_tags: ["test"], remove_tags: ["prod"] } });
 });
