@@ -87,7 +87,20 @@ func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error)
 			all = append(all, obstacle{defined[i], err.Error(), false})
 		}
 	}
-	return all, nil
+	return d.stillValid(ctx, all)
+}
+
+// stillValid drops the obstacles of guests that a command has begun to change, or has changed, during the evaluation.
+func (d *definitions) stillValid(ctx context.Context, all []obstacle) ([]obstacle, error) {
+	all = slices.DeleteFunc(all, func(o obstacle) bool { return d.Commands().WorksOn(ctx, model.VolumeID{LV: o.dom.UUID}) })
+	if len(all) == 0 {
+		return nil, nil
+	}
+	now, err := d.defined()
+	return slices.DeleteFunc(all, func(o obstacle) bool {
+		i := slices.IndexFunc(now, func(dom *domain.Domain) bool { return dom.Name == o.dom.Name })
+		return i < 0 || !reflect.DeepEqual(now[i].Disks, o.dom.Disks)
+	}), err
 }
 
 func (d *definitions) runsHere(dom *domain.Domain, all lookup.Answers) bool {
