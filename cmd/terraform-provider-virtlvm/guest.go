@@ -172,7 +172,7 @@ func (m guest) createArgs() api.GuestCreateArgs {
 func (m guest) haArgs(name string) api.HAArgs {
 	p := fields[restartPolicy](m.HA)
 	return api.HAArgs{
-		Guest: name, Priority: new(intOf(p.Priority)), Hosts: new(append([]string{}, api.SortedTags(elements[string](p.Hosts))...)),
+		Guest: name, Priority: new(intOf(p.Priority)), Hosts: new(append([]string{}, api.SortedSet(elements[string](p.Hosts))...)),
 		MaxRestarts: new(intOf(p.MaxRestarts)), Apart: new(p.Apart.ValueString()), Delay: new(p.Delay.ValueInt64()),
 	}
 }

@@ -185,14 +185,14 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 		m.Dir, m.ResolvedDir = types.StringValue(p.Dir), types.StringValue(p.Dir)
 	}
 	if !m.Guests.IsNull() || len(p.Tags) > 0 || !slices.Equal(p.Guests, []string{"*"}) {
-		m.Guests = setOf(m.Guests, types.StringType, api.SortedTags(p.Guests))
+		m.Guests = setOf(m.Guests, types.StringType, api.SortedSet(p.Guests))
 	}
 	if !m.ChainDays.IsNull() || p.ChainDays != api.DefaultChainDays {
 		m.ChainDays = number(m.ChainDays, p.ChainDays)
 	}
 	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
 	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)
-	m.Tags, m.Except = setOf(m.Tags, types.StringType, p.Tags), setOf(m.Except, types.StringType, api.SortedTags(p.Except))
+	m.Tags, m.Except = setOf(m.Tags, types.StringType, p.Tags), setOf(m.Except, types.StringType, api.SortedSet(p.Except))
 	m.Schedule, m.Verify, m.Test = types.StringValue(p.Schedule), types.StringValue(p.Verify), types.StringValue(cmp.Or(p.Test, api.Never))
 	m.KeepLast, m.KeepDaily, m.KeepWeekly = count(p.Last), count(p.Daily), count(p.Weekly)
 	m.KeepMonthly, m.KeepYearly, m.Parallel, m.Bandwidth = count(p.Monthly), count(p.Yearly), count(p.Parallel), types.Int64Value(p.Bandwidth)

@@ -31,5 +31,5 @@ func CheckTags(tags ...string) error {
 	return nil
 }
 
-// SortedTags returns each tag once, in order.
-func SortedTags(tags []string) []string { return slices.Compact(slices.Sorted(slices.Values(tags))) }
+// SortedSet returns each name once, in order.
+func SortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

@@ -76,7 +76,7 @@ func inventory(cluster api.ClusterGuests, resources []api.GuestResources, warnin
 		if g.State == "running" {
 			names = append(names, "virtlvm_running")
 		}
-		for _, name := range api.SortedTags(names) {
+		for _, name := range api.SortedSet(names) {
 			groups[name] = append(groups[name], g.Name)
 		}
 	}

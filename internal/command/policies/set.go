@@ -132,7 +132,7 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 		p.Resume = nil
 	}
 	if a.Guests != nil || a.Tags != nil {
-		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedTags(a.Tags)
+		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedSet(a.Tags)
 	}
 	p.Except = *cmp.Or(a.Except, &p.Except)
 	for setting, value := range map[*int]*int{&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel} {

@@ -11,7 +11,7 @@ import (
 
 // guestTags checks and sorts all tags of one guest. The result is never nil.
 func guestTags(tags []string) ([]string, error) {
-	if tags = append([]string{}, api.SortedTags(tags)...); len(tags) > api.MaxTags {
+	if tags = append([]string{}, api.SortedSet(tags)...); len(tags) > api.MaxTags {
 		return nil, deps.BadRequest("a guest can have at most %d tags; remove some", api.MaxTags)
 	}
 	return tags, api.CheckTags(tags...)

@@ -184,7 +184,7 @@ func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {
 			users = append(users, v.Log.User(p.pid, p.uid))
 		}
 	}
-	switch users = slices.Compact(slices.Sorted(slices.Values(users))); {
+	switch users = api.SortedSet(users); {
 	case found.Ours:
 	case len(users) == 1:
 		found = actor{Virsh: true, User: users[0]}

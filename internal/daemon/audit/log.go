@@ -176,7 +176,7 @@ func (l *Log) follow(ctx context.Context, e line) {
 		}
 		if err == nil && !c.Finished.IsZero() {
 			e.Result, e.Detail = ResultOf(c)
-			e.Guests = slices.Compact(slices.Sorted(slices.Values(append(guestsIn(c.Answer), e.Guests...))))
+			e.Guests = api.SortedSet(append(guestsIn(c.Answer), e.Guests...))
 			break
 		}
 		if !wait.Sleep(ctx, time.Minute) {

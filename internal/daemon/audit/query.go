@@ -38,7 +38,7 @@ func (l *Log) Query(ctx context.Context, f api.AuditFilter) api.AuditLog {
 	if err != nil {
 		all.Missed = append(all.Missed, api.MissedHost{Host: "other hosts", Problem: api.OneLine(err.Error())})
 	}
-	live = slices.Compact(slices.Sorted(slices.Values(append([]string{l.Host}, live...))))
+	live = api.SortedSet(append([]string{l.Host}, live...))
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	for i, r := range env.Map(live, func(host string) (r reply) {

@@ -40,5 +40,5 @@ func (p *parser) metadata() error {
 
 // ValidTags sorts the tags of a document, and drops what an editor has put there that is no tag.
 func ValidTags(found []string) []string {
-	return api.SortedTags(slices.DeleteFunc(found, func(tag string) bool { return api.CheckTags(tag) != nil }))
+	return api.SortedSet(slices.DeleteFunc(found, func(tag string) bool { return api.CheckTags(tag) != nil }))
 }
