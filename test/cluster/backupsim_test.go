@@ -36,11 +36,12 @@ type backupSim struct {
 }
 
 // withBackupSim runs a test that starts on 1 January 2027 at noon.
-func withBackupSim(t *testing.T, test func(*testing.T, *backupSim)) {
+func withBackupSim(t *testing.T, test func(*testing.T, *backupSim), adapt ...func(*Host, *deps.Deps)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &backupSim{}
-		s.adminSim = newAdminSim(t, []string{"kvm-a", "kvm-b"}, func(_ *Host, d *deps.Deps) { d.Now = s.now })
+		clock := func(_ *Host, d *deps.Deps) { d.Now = s.now }
+		s.adminSim = newAdminSim(t, []string{"kvm-a", "kvm-b"}, append(adapt, clock)...)
 		s.b = s.c.Hosts["kvm-b"]
 		s.setClock(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
 		s.newScheduler(s.a)

@@ -192,15 +192,12 @@ func TestClusterRestoreDoesNotTakeUnreadableVolumesForLost(t *testing.T) {
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.newBackup()
-		s.Fail("kvm-b")
-		before := s.adapt
-		s.adapt = func(h *Host, d *deps.Deps) {
-			before(h, d)
-			d.Engine = unreadable{d.Engine, "vg_san/vm1"}
-		}
-		s.recover(s.b)
 		s.Fail("kvm-a")
 		c := s.Submit("kvm-b", api.KindClusterRestore, api.ClusterRestoreArgs{From: s.dir})
 		assert.Contains(t, c.Error, "it is unknown whether vg_san/vm1 still exists")
+	}, func(h *Host, d *deps.Deps) {
+		if h.Name == "kvm-b" {
+			d.Engine = unreadable{d.Engine, "vg_san/vm1"}
+		}
 	})
 }
