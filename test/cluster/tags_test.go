@@ -109,3 +109,19 @@ func TestOlderHostRefusesTagsInPolicies(t *testing.T) {
 		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
 	})
 }
+
+func TestOlderHostRefusesTagsInARestoredPolicy(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.tag("vm1", "prod")
+		s.setPolicy(api.BackupPolicySetArgs{Tags: []string{"prod"}})
+		s.after(oneDay)
+		s.must(api.KindBackupPolicyDelete, deleteNightly)
+		result, _ := s.restoreCluster(api.ClusterRestoreArgs{From: s.dir})
+		assert.Equal(t, []string{"nightly"}, result.Policies)
+		s.b.release.Set(secondRelease)
+		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Resume: true})
+		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
+	})
+}

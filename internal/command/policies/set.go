@@ -70,8 +70,8 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 		p.New.Created = p.New.Since
 	}
 	err = check(p.New)
-	if err == nil && len(a.Tags) > 0 {
-		err = k.checkTags(ctx, a.Tags)
+	if err == nil && len(p.New.Tags) > 0 && (a.Tags != nil || p.Old.Resume != nil) {
+		err = k.checkTags(ctx, p.New.Tags)
 	}
 	if err == nil {
 		err = k.planSchedules(ctx, &p)
