@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +12,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // monitored runs the sources about guests on all hosts, and returns their alarms.
@@ -93,4 +98,32 @@ func TestADefinitionThatCannotStartRaisesAnAlarm(t *testing.T) {
 	assert.Empty(t, r.monitored(), "kvm-b can start it")
 	r.defineOn(r.b, broken)
 	assert.Contains(t, r.alarmed("cannot-start").Detail, "vg_san/missing")
+}
+
+// overtaken is an engine that runs change while it evaluates a definition, and then rejects that.
+type overtaken struct {
+	deps.Engine
+	change func()
+}
+
+func (e overtaken) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.Need, error) {
+	needs, _ := e.Engine.StartNeeds(ctx, dom)
+	e.change()
+	return needs, errors.New("its volume was superseded")
+}
+
+func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	assert.Empty(t, r.monitored())
+	alarms := func(change func()) []api.Alarm {
+		guests := r.a.Node().GuestMonitor()
+		guests.Deps = r.deps(r.a.Daemon(), &killer{})
+		guests.Engine = overtaken{guests.Engine, change}
+		r.a.Node().Monitor.Pass(ctx, guests.Sources()...)
+		all, _ := r.a.Node().Monitor.Alarms()
+		return all
+	}
+	assert.Len(t, alarms(func() {}), 1)
+	assert.Empty(t, alarms(func() { r.defineOn(r.a, XML("vm1", UUID(1), Disk{Path: "successor"})) }))
 }
