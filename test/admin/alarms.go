@@ -14,6 +14,7 @@ func alarmActions() map[string]action {
 	return map[string]action{
 		"alarm.list":    {1, (*administrator).listAlarms},
 		"alarm.silence": {1, (*administrator).silenceAlarm},
+		"audit":         {1, (*administrator).readAudit},
 		"notify.set":    {1, (*administrator).setTarget},
 	}
 }
@@ -87,4 +88,18 @@ func (a *administrator) setTarget() {
 	}
 	a.replicate(api.RouteNotifyDelete, api.NotifyNameRequest{Name: Prefix}, api.RouteNotify, 0)
 	a.tally.count("notify.set", true)
+}
+
+// readAudit checks that the audit log says which host it lacks. request checks that it has no secret of a target.
+func (a *administrator) readAudit() {
+	log := request[api.AuditLog](a, a.anyHost(), api.RouteAudit, nil)
+	if a.failed != "" && !slices.ContainsFunc(log.Missed, func(m api.MissedHost) bool { return m.Host == a.failed }) {
+		violated("the audit log does not report that it lacks the failed host %s", a.failed)
+	}
+	for i, e := range log.Entries {
+		if e.Command == "" || e.Result == "" || i > 0 && e.Time.After(log.Entries[i-1].Time) {
+			violated("an entry of the audit log is incomplete or out of order: %+v", e)
+		}
+	}
+	a.tally.count("audit", true)
 }

@@ -14,7 +14,7 @@ import (
 type Driver interface {
 	// Submit submits a command on a host and waits for its end. A refusal is returned as Command.Error.
 	Submit(host, kind string, args any) api.Command
-	// Request calls a route of the alarms or notifications, with POST unless body is nil.
+	// Request calls a route of the alarms, notifications or audit log, with POST unless body is nil.
 	Request(host, route string, body, answer any) error
 	// Run runs virsh or LVM, and with Site.Shapes also qemu-img.
 	Run(host, stdin string, argv ...string) error

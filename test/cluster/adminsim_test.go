@@ -143,6 +143,8 @@ func (s *adminSim) Request(host, route string, body, answer any) (err error) {
 	switch n := s.c.Hosts[host].Node().Alarms; route {
 	case api.RouteAlarms:
 		result = n.Alarms(ctx)
+	case api.RouteAudit:
+		result = s.c.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
 	case api.RouteSilences:
 		result, err = n.Silences()
 	case api.RouteSilence:
