@@ -220,7 +220,7 @@ func TestHookCallsBecomeEntries(t *testing.T) {
 				return api.HookVerdict{Allow: !refused}
 			})
 			require.Equal(t, !refused, verdict.Allow)
-			if v.Wait(); call == "migrate" {
+			if v.work.Wait(); call == "migrate" {
 				doc, _ = domain.WithGrant(doc, domain.Grant{ID: "1", From: "kvm-b"})
 			}
 		}

@@ -67,9 +67,6 @@ func (v *Libvirt) PeerRoute() api.PeerRoute {
 	return callActor.Handle(func(ctx context.Context, _ string, a action) (actor, error) { return v.localActor(ctx, a), nil })
 }
 
-// Wait returns when the entries of all earlier calls are stored.
-func (v *Libvirt) Wait() { v.work.Wait() }
-
 // Hook passes a call to decide, and records its effect in the background.
 func (v *Libvirt) Hook(ctx context.Context, call api.HookCall, decide func() api.HookVerdict) api.HookVerdict {
 	uuid, err := domain.UUID(call.XML)
