@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// guest is virtlvm_guest. It has no host and no names of volumes, so that migrations, restarts, snapshots and moves change nothing in it.
+// guest is virtlvm_guest. It has no host and no current volumes, so that migrations, restarts, snapshots and moves change nothing in it.
 type guest struct {
 	ID   types.String `tfsdk:"id"`
 	Name types.String `tfsdk:"name"`
@@ -41,6 +41,7 @@ type guest struct {
 	VG         types.String `tfsdk:"vg"`
 	DiskSize   types.String `tfsdk:"disk_size"`
 	DiskTarget types.String `tfsdk:"disk_target"`
+	DiskLV     types.String `tfsdk:"disk_lv"`
 	Disks      types.Map    `tfsdk:"disks"`
 
 	Running        types.Bool  `tfsdk:"running"`
@@ -112,6 +113,7 @@ func (guests) schema() schema.Schema {
 		},
 		"disk_size":   sizeAttribute("The size of the system disk, which can only grow."),
 		"disk_target": schema.StringAttribute{Computed: true, Description: "The target of the system disk."},
+		"disk_lv":     schema.StringAttribute{Computed: true, Description: "The name of the volume with which the system disk began."},
 		"disks":       disksAttribute(),
 
 		"running":         flagAttribute(true, "Start the guest, or shut it down."),

@@ -54,7 +54,9 @@ func (guests) update(ctx context.Context, c *cluster, reached *guest, next guest
 		return err
 	}
 	if next.DiskTarget.IsUnknown() {
-		u.next.DiskTarget, reached.DiskTarget = u.systemTarget(), u.systemTarget()
+		reached.DiskTarget = u.systemTarget()
+		reached.DiskLV = types.StringValue(lvName(u.drive(reached.DiskTarget).Source))
+		u.next.DiskTarget, u.next.DiskLV = reached.DiskTarget, reached.DiskLV
 	}
 	// The protection comes last, so that a guest whose creation has failed can be replaced.
 	for _, step := range []func(context.Context) error{
@@ -233,7 +235,10 @@ func (guests) delete(ctx context.Context, c *cluster, m guest) error {
 	if u.settings.Protected {
 		return fmt.Errorf("guest %s is protected against deletion; nothing was changed", u.Name)
 	}
-	foreign := u.foreignDrives()
+	foreign, err := u.foreignDrives(ctx)
+	if err != nil {
+		return err
+	}
 	if u.running() { // the file systems on the kept volumes need a shutdown
 		if err := u.do(ctx, api.KindGuestStop, api.StopArgs{Guest: u.Name, Force: len(foreign) == 0}); err != nil {
 			return err

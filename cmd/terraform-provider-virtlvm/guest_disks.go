@@ -109,17 +109,6 @@ func planDisks(ctx context.Context, prior, next guest, config types.Map) (types.
 	return mapOfDisks(wanted), nil
 }
 
-// importedDisks labels each disk with its target. One that is no volume is left out.
-func importedDisks(o observed, system types.String) map[string]disk {
-	all := map[string]disk{}
-	for _, d := range o.dataDrives() {
-		if d.Target != system.ValueString() && d.Size > 0 {
-			all[d.Target] = disk{Size: types.StringValue("1M"), Target: types.StringValue(d.Target), LV: types.StringValue(lvName(d.Source))}
-		}
-	}
-	return all
-}
-
 func readDisks(prior types.Map, o observed) types.Map {
 	all, _ := disksOf(prior)
 	for label, d := range all {
@@ -131,20 +120,6 @@ func readDisks(prior types.Map, o observed) types.Map {
 		}
 	}
 	return mapOfDisks(all)
-}
-
-// foreignDrives returns the volumes that are neither the system disk nor a disk that belongs to the guest.
-func (u *updater) foreignDrives() []api.GuestDrive {
-	disks, _ := disksOf(u.reached.Disks)
-	own := []string{cmp.Or(u.reached.DiskTarget.ValueString(), u.systemTarget().ValueString())}
-	for _, d := range disks {
-		if d.owned() {
-			own = append(own, d.Target.ValueString())
-		}
-	}
-	return slices.DeleteFunc(u.dataDrives(), func(d api.GuestDrive) bool {
-		return slices.Contains(own, d.Target) || lvName(d.Source) == d.Source
-	})
 }
 
 // changeDisks stores each change in the state at once, because a target that is free again would be taken for another disk.

@@ -138,7 +138,7 @@ func (c *cluster) checkReferences(ctx context.Context, ch change[guest]) (err er
 
 func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err error) {
 	m, prior, config := ch.next, ch.prior, ch.config
-	m.ID, m.DiskTarget = prior.ID, prior.DiskTarget
+	m.ID, m.DiskTarget, m.DiskLV = prior.ID, prior.DiskTarget, prior.DiskLV
 	m.CPUs, m.Memory = kept(config.CPUs, prior.CPUs, m.CPUs), kept(config.Memory, prior.Memory, m.Memory)
 	m.DiskSize, m.Interfaces = kept(config.DiskSize, prior.DiskSize, m.DiskSize), planInterfaces(config.Interfaces, prior.Interfaces)
 	if m.Disks, err = planDisks(ctx, *prior, *m, config.Disks); err != nil {

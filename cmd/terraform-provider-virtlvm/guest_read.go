@@ -130,8 +130,10 @@ func (guests) read(ctx context.Context, c *cluster, m *guest) error {
 		return err
 	}
 	if c.forget("guest", o.Name); m.Name.IsNull() { // it is being imported
-		m.DiskTarget, m.AllowReboot, m.AddressTimeout = o.systemTarget(), types.BoolValue(false), types.Int64Value(defaultAddressTimeout)
-		m.Disks = mapOfDisks(importedDisks(o, m.DiskTarget))
+		m.AllowReboot, m.AddressTimeout = types.BoolValue(false), types.Int64Value(defaultAddressTimeout)
+		if err := c.importDisks(ctx, o, m); err != nil {
+			return err
+		}
 	}
 	m.ID, m.Name, m.Running = types.StringValue(o.UUID), types.StringValue(o.Name), types.BoolValue(o.running())
 	m.CPUs, m.Memory = types.Int64Value(int64(o.settings.CPUs)), sizeText(m.Memory, o.settings.Memory, 0)

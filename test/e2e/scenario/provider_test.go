@@ -95,8 +95,10 @@ virtlvm volume create vg_san/tf-manual --size 8M; virtlvm guest attach tf-web vg
 	t.write(strings.Replace(t.config, `"tf-web"`, "\"tf-www\"\nrunning = false", 1) + importConfig)
 	assert.Contains(e, t.apply(), "1 imported, 0 added, 2 changed, 0 destroyed")
 
-	t.must("destroy -auto-approve")
-	e.step(e.a, "virtlvm volume delete vg_san/tf-manual --yes")
+	e.step(e.a, `set -e; virtlvm volume create vg_san/tf-swapped --size 8M; virtlvm guest detach tf-old vda --persistent
+virtlvm guest attach tf-old vg_san/tf-swapped --target vda --persistent`)
+	assert.Contains(e, t.must("destroy -auto-approve"), "volume tf-swapped is kept")
+	e.step(e.a, "set -e; for lv in tf-manual tf-swapped tf-old-vda; do virtlvm volume delete vg_san/$lv --yes; done")
 	assert.Empty(e, e.must(e.a, "lvs --noheadings -o lv_name | grep tf- || true"))
 	assert.Subset(e, append(before, clusterRecord), e.volumeNames())
 
