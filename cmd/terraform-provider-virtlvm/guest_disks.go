@@ -197,17 +197,25 @@ func (u *updater) addDisk(ctx context.Context, label string, d disk) (_ disk, er
 	return d, nil
 }
 
-// removeDisk deletes a volume only if it is certainly the one that the disk began with.
+// removeDisk deletes a volume only if it is the one that the disk began with, or its restored copy.
 func (u *updater) removeDisk(ctx context.Context, d disk) error {
 	now := u.drive(d.Target)
 	if now.Target == "" {
 		return nil
 	}
+	lv, err := u.origin(ctx, u.observed, now)
+	if err != nil {
+		return err
+	}
 	if err := u.detach(ctx, now.Target); err != nil || !d.owned() {
 		return err
 	}
-	if lvName(now.Source) != d.LV.ValueString() {
+	if lv != d.LV.ValueString() && !u.restored(lv, now.Target) {
 		api.Warn(ctx, api.WarnLeftover, "", "%s was detached but not deleted, because the disk began as %s", now.Source, d.LV.ValueString())
+		return nil
+	}
+	if lv != lvName(now.Source) {
+		api.Warn(ctx, api.WarnLeftover, "", "%s was detached but not deleted, because it is in a snapshot; delete that, then the volume", lv)
 		return nil
 	}
 	if err := u.run(ctx, api.KindVolumeDelete, now.Source, api.DeleteArgs{Volume: now.Source}); err != nil {
