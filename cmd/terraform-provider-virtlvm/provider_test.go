@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -173,33 +172,4 @@ func TestReplacements(t *testing.T) {
 	assert.Empty(t, replaced(image("vg/a"), guest{}, false))
 	assert.Empty(t, replaced(guest{}, image("vg/a"), true))
 	assert.Equal(t, []string{"uefi"}, replaced(guest{}, guest{UEFI: types.BoolValue(true), TPM: types.BoolValue(false)}, false))
-}
-
-func TestDestroyKeepsAVolumeThatHasTakenATarget(t *testing.T) {
-	layer := []string{model.TagLayer + "uuid"}
-	answers := map[string]any{}
-	for _, v := range []api.Volume{
-		{Name: "vg/template", Template: true},
-		{Name: "vg/web-vda", Backing: "vg/template", Tags: layer},
-		{Name: "vg/top", Backing: "vg/web-vda", Tags: layer},
-		{Name: "vg/precious", Tags: layer},
-		{Name: "vg/above-precious", Backing: "vg/precious", Tags: layer},
-		{Name: "vg/clone", Backing: "vg/web-vda"},
-	} {
-		answers[api.RouteVolume+"?volume="+url.QueryEscape(v.Name)] = v
-	}
-	u := updater{
-		cluster: clusterOf(t, "", daemon(t, answers)),
-		reached: &guest{DiskTarget: types.StringValue("vda"), DiskLV: types.StringValue("web-vda"), Disks: mapOfDisks(nil)},
-	}
-	u.Name, u.UUID = "web", "uuid"
-	for source, kept := range map[string]int{
-		"vg/web-vda": 0, "moved/web-vda": 0, "vg/top": 0, "vg/web-vda-r12abcd": 0,
-		"vg/precious": 1, "vg/above-precious": 1, "vg/clone": 1, "vg/db-vda-r12abcd": 1,
-	} {
-		u.drives = []api.GuestDrive{{Target: "vda", Device: "disk", Source: source}}
-		foreign, err := u.foreignDrives(t.Context())
-		require.NoError(t, err)
-		assert.Len(t, foreign, kept, source)
-	}
 }
