@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
@@ -22,6 +23,9 @@ import (
 
 // Program is the name of the executable.
 const Program = "qemu-storage-daemon"
+
+// signalGrace is the time after which the daemon is assumed to have missed SIGTERM.
+const signalGrace = time.Second
 
 // Args are the arguments of a QMP command.
 type Args = map[string]any
@@ -49,15 +53,17 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 	argv := slices.Concat([]string{Program}, options, []string{"--chardev", "socket,id=qmp,path=" + listener.Addr().String(), "--monitor", "chardev=qmp"})
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	exited := make(chan error, 1)
+	var exit error
+	exited := make(chan struct{})
 	go func() {
+		defer close(exited)
 		defer func() { _ = listener.Close() }()
 		var stderr strings.Builder
 		code, err := fs.Run(running, files, argv, io.Discard, &stderr)
 		if code != 0 {
 			err = fmt.Errorf("%s (exit code %d)", api.OneLine(stderr.String()), code)
 		}
-		exited <- err
+		exit = err
 	}()
 	conn, err := listener.Accept()
 	if err == nil {
@@ -66,14 +72,26 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 		m.Do("qmp_capabilities", Args{})
 		use(m)
 		err = m.err
-		// The daemon can miss a SIGTERM that arrives just before its main loop sleeps. A write fails only if it has exited.
-		_ = m.out.Encode(Args{"execute": "quit"})
+		m.quit(ctx, exited)
 	}
 	stop()
-	if exit := <-exited; !errors.Is(exit, context.Canceled) {
+	if <-exited; !errors.Is(exit, context.Canceled) {
 		err = cmp.Or(exit, err)
 	}
 	return cmp.Or(ctx.Err(), err)
+}
+
+// quit returns when the daemon has agreed to exit, or has exited. SIGTERM alone is not enough, because the daemon can miss one
+// that arrives just before its main loop sleeps. The two must not overlap: QEMU 7.2 can hang if it receives a command while it exits.
+func (m *Monitor) quit(ctx context.Context, exited <-chan struct{}) {
+	if ctx.Err() != nil { // it has been sent SIGTERM
+		select {
+		case <-exited:
+		case <-time.After(signalGrace):
+		}
+	}
+	m.err = nil
+	m.Do("quit", Args{})
 }
 
 // Do runs a command.
