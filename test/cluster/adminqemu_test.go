@@ -105,7 +105,10 @@ func (q qemuHost) storageDaemon(ctx context.Context, argv []string, stderr io.Wr
 			pause()
 		}
 	}
-	_ = cmd.Process.Signal(syscall.SIGTERM)
+	for !ended() { // it can miss a signal, and meanwhile no timer of its client expires
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		pause()
+	}
 	_ = cmd.Wait()
 	text, _ := os.ReadFile(messages.Name())
 	_, _ = stderr.Write(text)
