@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait"
 	"virtlvm/internal/peer/relay"
 )
 
@@ -77,6 +78,8 @@ func (w where) openSocket(ctx context.Context) (net.Conn, error) {
 		return conn, nil
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return nil, w.unreachable("virtlvmd is not running on that host", err)
+	case wait.Err(ctx) != nil:
+		return nil, w.unreachable("timed out waiting for a response", err)
 	}
 	return nil, w.unreachable(err.Error(), err)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait/waittest"
 	"virtlvm/internal/daemon/server"
 )
 
@@ -165,6 +166,8 @@ func TestProbeFails(t *testing.T) {
 	hangs := newHost(t, func(_ int, _ net.Conn, r *bufio.Reader) { _, _ = io.Copy(io.Discard, r) })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	_, err = knowing(t, hangs).Probe(ctx, "kvm-b")
-	refusal(t, err, api.KindUnreachable, "timed out waiting for a response")
+	for _, ctx := range []context.Context{ctx, waittest.Overdue{Context: t.Context()}} {
+		_, err = knowing(t, hangs).Probe(ctx, "kvm-b")
+		refusal(t, err, api.KindUnreachable, "timed out waiting for a response")
+	}
 }

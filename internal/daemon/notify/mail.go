@@ -19,6 +19,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/fqdn"
+	"virtlvm/internal/base/wait"
 )
 
 func checkMail(m api.MailSettings) error {
@@ -75,7 +76,7 @@ func sendMail(ctx context.Context, settings api.MailSettings, config *tls.Config
 		return nil
 	}
 	text := err.Error()
-	if ctx.Err() != nil {
+	if wait.Err(ctx) != nil {
 		text = "no response in time"
 	}
 	if p := settings.Password; p != "" { // a server may quote what it refuses

@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait/waittest"
 	"virtlvm/test/receiver"
 )
 
@@ -106,6 +107,7 @@ func TestMailFailures(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	assert.ErrorContains(t, send(ctx, ca, silent), "no response in time")
+	assert.ErrorContains(t, send(waittest.Overdue{Context: t.Context()}, ca, silent), "no response in time")
 }
 
 func webhookTarget(base string) Target {
