@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/wait/waittest"
 )
 
 // serve answers on a unix socket until the test ends.
@@ -224,14 +225,16 @@ func TestPermissionDeniedIsForbidden(t *testing.T) {
 
 func TestSilentDaemon(t *testing.T) {
 	rw, _ := sockets(t)
-	release := make(chan struct{})
-	serve(t, rw, func(http.ResponseWriter, *http.Request) { <-release })
+	received, release := make(chan struct{}, 1), make(chan struct{})
+	serve(t, rw, func(http.ResponseWriter, *http.Request) {
+		received <- struct{}{}
+		<-release
+	})
 	t.Cleanup(func() { close(release) })
 	c := New(Options{Socket: rw})
 	t.Cleanup(c.Close)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
+	ctx := waittest.Until(t.Context(), received)
 	_, err := c.Status(ctx)
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err))
 	assert.EqualError(t, err, "virtlvmd did not respond in time; see `systemctl status virtlvmd`")
@@ -239,14 +242,12 @@ func TestSilentDaemon(t *testing.T) {
 	_, err = c.Status(ctx)
 	assert.Equal(t, api.KindUnreachable, api.KindOf(err), "deadline passed before the connection")
 
-	ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	_, err = c.Activate(ctx, api.VolumeRequest{Volume: "vg/a"})
+	_, err = c.Activate(waittest.Until(t.Context(), received), api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
 	assert.ErrorContains(t, err, "virtlvmd did not respond in time, so the outcome is unknown")
 
-	ctx, cancel = context.WithCancel(t.Context())
-	time.AfterFunc(20*time.Millisecond, cancel)
+	ctx, cancel := context.WithCancel(t.Context())
+	context.AfterFunc(waittest.Until(t.Context(), received), cancel)
 	_, err = c.Deactivate(ctx, api.VolumeRequest{Volume: "vg/a"})
 	assert.Equal(t, api.KindUnknown, api.KindOf(err))
 	assert.ErrorContains(t, err, "had not responded when the request was interrupted")

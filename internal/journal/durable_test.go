@@ -4,6 +4,7 @@ import (
 	"database/sql"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -41,7 +42,9 @@ func TestModeOfACommit(t *testing.T) {
 
 // An intent is synced, and so is a verdict where something was done for it that is not
 // yet; a call that changed nothing waits for no disk.
-func TestWhatAVerdictWaitsFor(t *testing.T) {
+func TestWhatAVerdictWaitsFor(t *testing.T) { synctest.Test(t, whatAVerdictWaitsFor) }
+
+func whatAVerdictWaitsFor(t *testing.T) {
 	s, _ := open(t)
 	call, err := s.AddHookCall(ctx, api.HookCall{Guest: "vm1", Op: "prepare"})
 	require.NoError(t, err)

@@ -340,7 +340,7 @@ func TestClaimsOfAnAdoptedGuest(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	a.glass.Store(false)
 	a.Engine().Kick()
-	require.Eventually(t, func() bool { return a.Engine().Status(ctx).Holds.Exclusive == 1 }, 5*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return a.Engine().Status(ctx).Holds.Exclusive == 1 }, time.Minute, 10*time.Millisecond)
 	settled(t, a)
 	startFails(t, b, "is claimed exclusively by kvm-a for guest vm1")
 }

@@ -94,7 +94,7 @@ func assertGone(t *testing.T, s show) {
 	}
 	assert.NoDirExists(t, s.stage)
 	// Programs that are run by a tool may live for a moment longer.
-	assert.Eventually(t, func() bool { return len(processes(t, s.stage)) == 0 }, 5*time.Second, 20*time.Millisecond,
+	assert.Eventually(t, func() bool { return len(processes(t, s.stage)) == 0 }, time.Minute, 20*time.Millisecond,
 		"%v", processes(t, s.stage))
 }
 

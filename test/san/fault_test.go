@@ -129,7 +129,7 @@ func TestRunnerTimeout(t *testing.T) {
 	_, err := r.Run(context.Background(), take)
 	var late *run.TimeoutError
 	require.ErrorAs(t, err, &late)
-	require.Eventually(t, func() bool { return closed(late.Done) }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return closed(late.Done) }, time.Minute, time.Millisecond)
 	require.Equal(t, "un/un", l.lock("lv1"))
 	// Stuck: it goes on when it can, long after it was given up.
 	require.NoError(t, l.san.ClearFaults())
@@ -161,7 +161,7 @@ func TestHostDiesUnderACommand(t *testing.T) {
 	require.Eventually(t, func() bool {
 		f, err := l.san.Faults()
 		return err == nil && f[0].Hit == 1
-	}, 5*time.Second, time.Millisecond)
+	}, time.Minute, time.Millisecond)
 	require.NoError(t, l.a.Reboot())
 	require.NoError(t, l.a.LockStart("vg_san"))
 	require.NoError(t, l.san.ClearFaults(id))

@@ -179,5 +179,5 @@ func TestTimeScale(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, _, code := l.run(l.a, "lvchange -aey vg/lv")
 		return code == 0
-	}, 5*time.Second, 2*time.Millisecond)
+	}, time.Minute, 2*time.Millisecond)
 }

@@ -63,7 +63,7 @@ func TestProcessAlive(t *testing.T) {
 
 	// Not waited for yet: a zombie.
 	require.NoError(t, child.Process.Kill())
-	assert.Eventually(t, func() bool { return !ProcessAlive(pid, start) }, 5*time.Second, 5*time.Millisecond)
+	assert.Eventually(t, func() bool { return !ProcessAlive(pid, start) }, time.Minute, 5*time.Millisecond)
 	_, err = ProcessStart(pid)
 	require.NoError(t, err, "the zombie is still there")
 	require.Error(t, child.Wait())

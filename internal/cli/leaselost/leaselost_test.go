@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -130,7 +131,7 @@ func (h *fakeHost) Run(_ context.Context, cmd run.Cmd) (run.Result, error) {
 	return run.Result{Stdout: []byte(table + "\n")}, nil
 }
 
-func (h *fakeHost) stop(vg string) error {
+func (h *fakeHost) stop(vg string) (err error) {
 	s := &Stopper{
 		Runner: h, Sys: h.sys, Proc: h.proc, Kill: h.kill, Pause: time.Millisecond,
 		DeviceOf: func(link string) string {
@@ -140,9 +141,12 @@ func (h *fakeHost) stop(vg string) error {
 		},
 		Say: func(format string, args ...any) { h.said = append(h.said, fmt.Sprintf(format, args...)) },
 	}
-	ctx, cancel := context.WithTimeout(h.t.Context(), 200*time.Millisecond)
-	defer cancel()
-	return s.Stop(ctx, vg)
+	synctest.Test(h.t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		err = s.Stop(ctx, vg)
+	})
+	return err
 }
 
 const qemuBin = "/usr/bin/qemu-system-x86_64"

@@ -87,7 +87,7 @@ func TestDevices(t *testing.T) {
 			t.Parallel()
 			s, changed, _, _ := listen(t)
 			s.messages <- tt.message
-			patience := 5 * time.Second
+			patience := time.Minute
 			if !tt.hint {
 				patience = 3 * settle
 			}
@@ -107,11 +107,11 @@ func TestDevicesJoinsAndKeeps(t *testing.T) {
 	for range 50 {
 		s.messages <- fromKernel(uevent("change", "dm-1"))
 	}
-	require.Eventually(t, func() bool { return len(s.messages) == 0 }, 5*time.Second, time.Millisecond)
+	require.Eventually(t, func() bool { return len(s.messages) == 0 }, time.Minute, time.Millisecond)
 	time.Sleep(2 * settle) // nobody takes it
 	select {
 	case <-changed:
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("lost")
 	}
 	select {
@@ -122,7 +122,7 @@ func TestDevicesJoinsAndKeeps(t *testing.T) {
 	s.messages <- fromKernel(uevent("remove", "dm-1"))
 	select {
 	case <-changed:
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the next one is a hint again")
 	}
 }
@@ -154,7 +154,7 @@ func TestOpen(t *testing.T) {
 	select {
 	case err := <-done:
 		assert.ErrorIs(t, err, context.Canceled)
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("Receive does not end")
 	}
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -183,6 +184,9 @@ func TestDeadline(t *testing.T) {
 		f.hang, f.hangOn = make(chan struct{}), proc
 		v := New(Options{Dir: f.dir, Timeout: 50 * time.Millisecond})
 		_, err := v.State(ctx, uuid)
+		for errors.Is(err, context.DeadlineExceeded) && api.KindOf(err) == api.KindUnreachable { // too slow to connect
+			_, err = v.State(ctx, uuid)
+		}
 		require.ErrorContains(t, err, "libvirt timed out", proc)
 		assert.Equal(t, api.KindUnknown, api.KindOf(err))
 		f.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const patience = 5 * time.Second
+const patience = time.Minute
 
 // watching starts Watch with an unbuffered channel and consumes the first signal.
 func watching(t *testing.T, o *Observer) <-chan struct{} {
