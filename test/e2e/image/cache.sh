@@ -59,12 +59,15 @@ debian() {
     shift 2
     MIRROR=${MIRROR:-$(debian_mirror "$suite")}
     say "packages of $suite from $MIRROR"
+    local sources=("$MIRROR")
+    # Packages drop out of testing for months, as rclone does. Those come from the stable release.
+    [ "$suite" != testing ] || sources+=("deb $MIRROR trixie main")
     apt-config dump --format '%f "%v";%n' Acquire::http Acquire::https Acquire::Check-Valid-Until >"$tmp/apt.conf"
     mmdebstrap --mode=root --format=directory --architectures=amd64 \
         --aptopt="$tmp/apt.conf" --aptopt='APT::Install-Recommends "false"' \
         --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt=force-unsafe-io \
-        "$@" "$suite" "$dir" "$MIRROR" >"$tmp/log" 2>&1 9>&- || {
+        "$@" "$suite" "$dir" "${sources[@]}" >"$tmp/log" 2>&1 9>&- || {
         tail -30 "$tmp/log" >&2
         die "mmdebstrap failed"
     }
