@@ -180,7 +180,9 @@ func (g *shapeGuest) storage(s *libvirtxml.DomainDiskSource, name, format string
 		tags = fmt.Sprint(" --addtag virtlvm.thin --addtag virtlvm.format=qcow2 --addtag virtlvm.size=", shapeDiskSize)
 	}
 	s.Block.Dev = "/dev/" + cluster.VG + "/" + name
-	return s.Block.Dev, fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s%s %s >/dev/null\n", size, name, tags, cluster.VG), "lvchange -an " + s.Block.Dev + "\n"
+	allocate = fmt.Sprintf("lvcreate -qq -y -aey -L %db -n %s%s %s >/dev/null\n", size, name, tags, cluster.VG)
+	// The pool refresh of another cell can have it open for a moment.
+	return s.Block.Dev, allocate, fmt.Sprintf("lvchange -an %s || { sleep 2; lvchange -an %[1]s; }\n", s.Block.Dev)
 }
 
 // sourcePath returns the path of an image on the hosts, or "" if there is none.
