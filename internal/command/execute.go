@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -239,7 +240,8 @@ func (m *Manager) end(ctx context.Context, e journal.Entry, v Verdict) (time.Dur
 			return errMoved
 		}
 		if v.Outcome != Done && now.Cancelled != "" {
-			v.Reason = "cancelled (" + now.Cancelled + ")" + colon(v.Reason)
+			rest := strings.Replace(colon(v.Reason), ": it was cancelled: "+now.Cancelled, "", 1)
+			v.Reason = "cancelled (" + now.Cancelled + ")" + rest
 		}
 		return conclude(now, v)
 	})

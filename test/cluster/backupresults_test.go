@@ -126,7 +126,7 @@ func TestBackupTestYieldsToAnAutomaticRestart(t *testing.T) {
 			return wait.Sleep(job, 20*time.Minute)
 		}
 		c := s.Submit("kvm-b", api.KindBackupTest, api.BackupTestArgs{Guest: "vm2", Dir: s.dir, Timeout: 1800})
-		assert.Contains(t, c.Error, "an automatic restart")
+		assert.Equal(t, 1, strings.Count(c.Error, "an automatic restart"), c.Error)
 		time.Sleep(time.Minute)
 		assert.Same(t, s.b, s.runner())
 	})
