@@ -32,8 +32,8 @@ tests=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | provider | alarms | outages | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
-    adopt | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    adopt | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)

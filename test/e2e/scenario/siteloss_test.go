@@ -44,6 +44,12 @@ func (e *env) otherSite(name string) *env {
 	return &env{T: e.T, ctx: e.ctx, c: c, a: c.A, b: c.B, hosts: c.Hosts()}
 }
 
+// awaitPeers waits until the two hosts of a new site have found each other in its volume group.
+func (e *env) awaitPeers() {
+	const both = "set -o pipefail; virtlvm peer test | grep %[2]s && ssh %[2]s virtlvm peer test | grep %[1]s"
+	e.until(e.a, fmt.Sprintf(both, e.a.Name, e.b.Name))
+}
+
 const (
 	bucketDir  = cluster.SharedDir + "/bucket"
 	siteSecret = "7c9e6679-7425-40de-944b-e07fc1f90ae7"
@@ -118,6 +124,7 @@ func siteLoss(first *env) {
 	e := first.otherSite("old")
 	require.NoError(e, e.c.MakeVG(e.ctx))
 	e.serveBucket()
+	e.awaitPeers()
 	const share = cluster.SharedDir + "/backup"
 	db := e.siteGuests()
 	e.step(e.b, siteConfig+" && install -d -m 755 "+share)
@@ -152,6 +159,7 @@ rclone delete offsite: --exclude 'vault.*/**'; rclone cleanup s3:locked || true;
 	require.NoError(e, os.Rename(old.c.SharedPath(bucketDir), e.c.SharedPath(bucketDir)))
 	e.must(e.a, "sanfake vg vg_new")
 	e.serveBucket()
+	e.awaitPeers()
 	e.step(e.a, siteConfig)
 	e.until(e.a, "virtlvm cluster restore --from offsite: --plan | grep -E 'vault +- +- +cannot be restored: no host has the secret'")
 	e.defineSiteSecret()
@@ -171,7 +179,7 @@ virtlvm run vg_new/$v -- qemu-io --object secret,id=key,data=paper -c 'read -P 1
 func replicatedLUN(first *env) {
 	e := first.otherSite("old")
 	require.NoError(e, e.c.MakeVG(e.ctx))
-	e.until(e.a, "set -o pipefail; virtlvm peer test | grep old-b && ssh old-b virtlvm peer test | grep old-a")
+	e.awaitPeers()
 	e.step(e.a, `set -e; head -c 4M /dev/urandom >/srv/small.raw
 for g in protected plain; do
 	virtlvm guest create $g --image /srv/small.raw --vg vg_san --memory 64M --network none; virtlvm guest start $g
