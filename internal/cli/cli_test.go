@@ -63,10 +63,8 @@ func TestDurationFormat(t *testing.T) {
 }
 
 func TestStampIsLocal(t *testing.T) {
-	old := time.Local
-	time.Local = time.FixedZone("here", 2*3600)
-	t.Cleanup(func() { time.Local = old })
-	assert.Equal(t, "2026-01-02 05:04:05", stamp(time.Date(2026, 1, 2, 3, 4, 5, 6, time.UTC)))
+	there := time.FixedZone("there", 2*3600) // TestMain has set the local zone to UTC
+	assert.Equal(t, "2026-01-02 03:04:05", stamp(time.Date(2026, 1, 2, 5, 4, 5, 6, there)))
 	assert.Empty(t, stamp(time.Time{}))
 }
 

@@ -387,10 +387,12 @@ func TestGatherPools(t *testing.T) {
 	assert.Len(t, f.Pools.Value, 3)
 }
 
+func TestMain(m *testing.M) {
+	time.Local = time.UTC // as in testdata/systemctl-show.txt
+	m.Run()
+}
+
 func TestGatherUnits(t *testing.T) {
-	old := time.Local
-	time.Local = time.UTC
-	t.Cleanup(func() { time.Local = old })
 	data, err := os.ReadFile("testdata/systemctl-show.txt")
 	require.NoError(t, err)
 	units := parseUnits(string(data))
