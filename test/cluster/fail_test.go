@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 	"virtlvm/test/san"
@@ -289,13 +290,21 @@ func TestDatabaseUnwritable(t *testing.T) {
 // breakDatabase makes every write fail, as on a full or read-only disk.
 func (h *Host) breakDatabase(t *testing.T) {
 	t.Helper()
+	require.NoError(t, os.WriteFile(filepath.Join(h.dir, "state.away"), nil, 0o600))
+	h.swapState(t)
 	require.NoError(t, h.Store().Close())
-	require.NoError(t, os.Rename(filepath.Join(h.dir, "state"), filepath.Join(h.dir, "state.away")))
+}
+
+// swapState exchanges the state directory and a file in one step, because the daemon would recreate a missing directory.
+func (h *Host) swapState(t *testing.T) {
+	t.Helper()
+	state := filepath.Join(h.dir, "state")
+	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, state, unix.AT_FDCWD, state+".away", unix.RENAME_EXCHANGE))
 }
 
 func (h *Host) mendDatabase(t *testing.T) {
 	t.Helper()
-	require.NoError(t, os.Rename(filepath.Join(h.dir, "state.away"), filepath.Join(h.dir, "state")))
+	h.swapState(t)
 	h.c.Advance(time.Minute)
 }
 

@@ -434,16 +434,12 @@ func TestSafetyOperatorReleasesWithoutDatabase(t *testing.T) {
 	lvs(t, c, "disk")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	require.NoError(t, err)
-	state := filepath.Join(a.dir, "state")
-	require.NoError(t, a.Store().Close())
-	require.NoError(t, os.Rename(state, state+".away"))
-	require.NoError(t, os.WriteFile(state, nil, 0o600))
+	a.breakDatabase(t)
 	c.Advance(3 * time.Second)
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	assert.NoError(t, err)
 	assert.Equal(t, "un", a.Mode("disk"))
-	require.NoError(t, os.Remove(state))
-	require.NoError(t, os.Rename(state+".away", state))
+	a.swapState(t)
 }
 
 // A volume whose guest is gone but that something still has open must not go to another
