@@ -214,6 +214,27 @@ func TestHAIgnoresAPartition(t *testing.T) {
 	assert.Zero(t, r.haStatus(c).HA.Restarts)
 }
 
+func TestHAWaitsForAFailedHostThatSharesAVolume(t *testing.T) {
+	t.Parallel()
+	r, _ := registeredRig(t)
+	lvs(t, r.c, "common")
+	common := Disk{Path: "common", Extra: "<readonly/>"}
+	r.redefineVM1(Disk{Path: "vm1"}, common)
+	r.sync()
+	r.startOn(r.a)
+	r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+	define(t, r.b, "reader", 7, common)
+	require.NoError(t, r.b.Virt.Start(ctx, "reader"))
+	r.sync()
+
+	r.b.PowerCut()
+	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
+	r.supervise(50 * time.Second)
+	require.Nil(t, r.runner())
+	require.Zero(t, r.haStatus(r.a).HA.Restarts, "a start that must wait for the host's leases is not counted")
+	r.restarted()
+}
+
 func TestHAGivesUp(t *testing.T) {
 	t.Parallel()
 	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})

@@ -103,7 +103,7 @@ func (r *Registry) countFailure(ctx context.Context, e registration.Entry, count
 	})
 }
 
-// disksLocked reports whether somebody else holds a disk of a guest, or whether that cannot be determined.
+// disksLocked reports whether somebody else holds or writes a disk of a guest, or whether that cannot be determined.
 func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 	local, err := r.files.read(e.UUID, e.Name)
 	if err != nil || local.domain == nil {
@@ -112,7 +112,8 @@ func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 	images, err := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
 	kind := api.KindOf(err)
 	return kind == api.KindLocking || kind == api.KindStuck || slices.ContainsFunc(images, func(im inventory.Image) bool {
-		return im.Managed && r.e.Commands.Free(ctx, work(e.UUID), im.Need.Volume, im.Role) != nil
+		return im.Managed && (r.e.Commands.Free(ctx, work(e.UUID), im.Need.Volume, im.Role) != nil ||
+			r.e.Commands.Acquirer.CheckSharers(ctx, im.Need.Volume, im.Role) != nil)
 	})
 }
 

@@ -86,6 +86,14 @@ func (aq *Acquirer) checkSharers(ctx context.Context, all []Acquired) error {
 	return nil
 }
 
+// CheckSharers is the check of a start for one volume, which it does not acquire.
+func (aq *Acquirer) CheckSharers(ctx context.Context, v model.Volume, role model.Role) error {
+	if !aq.Remote.Configured() || role.Mode() != model.ModeSH || v.HasTag(model.TagShared) {
+		return nil
+	}
+	return aq.askSharers(ctx, v.VG, []model.Volume{v})
+}
+
 // askSharers makes two rounds, because a single one could reach the destination before the writer arrives and the
 // source after it leaves. The writer cannot migrate again while this host shares the volume.
 func (aq *Acquirer) askSharers(ctx context.Context, vg string, vols []model.Volume) error {
