@@ -1,6 +1,9 @@
 package cluster
 
-import "context"
+import (
+	"context"
+	"sync"
+)
 
 // task is the unit of work of a goroutine: an administrator's command, a peer request or the loop of a daemon. The
 // context carries it across hosts and programs. Only the simulation uses it.
@@ -13,6 +16,8 @@ type task struct {
 	free bool
 	// looked is the simulation step at which it last read the leases.
 	looked int
+	// lending orders the children of a task that calls several hosts at once.
+	lending sync.Mutex
 }
 
 type taskKey struct{}
@@ -38,7 +43,13 @@ func (c *Cluster) child(ctx context.Context, what string) (_ context.Context, ba
 	if t == nil {
 		return ctx, func() {}
 	}
+	t.lending.Lock()
+	defer t.lending.Unlock()
 	k := &task{name: t.name + " > " + what, budget: t.budget, looked: t.looked}
 	t.budget = 0
-	return withTask(ctx, k), func() { t.budget, t.looked = k.budget, k.looked }
+	return withTask(ctx, k), func() {
+		t.lending.Lock()
+		defer t.lending.Unlock()
+		t.budget, t.looked = k.budget, k.looked
+	}
 }
