@@ -47,7 +47,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 	time.Sleep(time.Until(info.ModTime())) // the bubble's clock begins in 2000, and that of files does not
 
 	s := &adminSim{dir: dir, scheduling: make(chan struct{}), stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
-	s.writer.last = map[string]int{}
+	s.writer.last = map[string]lastWrite{}
 	var locks sync.Map
 	c := NewWith(t, Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},

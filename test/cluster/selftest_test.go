@@ -30,12 +30,15 @@ import (
 // writes whenever it is observed.
 type numberWriter struct {
 	mu   sync.Mutex
-	last map[string]int // by UUID
-	// host and count describe the QEMU that has written last.
-	host  string
-	count int
+	last map[string]lastWrite // by UUID
 	// lose is a number whose write is acknowledged, but not made.
 	lose int
+}
+
+// lastWrite has the number that a guest has written last, the host of that QEMU, and the count of its writes.
+type lastWrite struct {
+	number, count int
+	host          string
 }
 
 // observingVirsh adds domblkstat to the virsh of a host.
@@ -59,12 +62,13 @@ func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error
 	dom, err := admin.ParseDomain(string(status))
 	require.NoError(v.s.t, err)
 	w.mu.Lock()
-	if w.host != h.Name+dom.UUID {
-		w.host, w.count = h.Name+dom.UUID, 0
+	last := w.last[dom.UUID]
+	if last.host != h.Name {
+		last.count = 0
 	}
-	first := w.last[dom.UUID] + 1
-	w.last[dom.UUID], w.count = first+1, w.count+2
-	out := fmt.Appendf(nil, "vda wr_req %d\n", w.count)
+	first := last.number + 1
+	w.last[dom.UUID] = lastWrite{number: first + 1, count: last.count + 2, host: h.Name}
+	out := fmt.Appendf(nil, "vda wr_req %d\n", last.count+2)
 	w.mu.Unlock()
 
 	if first == 1 {
