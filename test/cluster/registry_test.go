@@ -159,6 +159,23 @@ func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
 	r.startOn(c)
 }
 
+// The host that runs the guest has listed the record before the overruled host returned.
+func TestRegisteredEditOfAHostThatWasOverruled(t *testing.T) {
+	t.Parallel()
+	r, c := registeredRig(t)
+	r.startOn(r.b)
+	_, err := r.b.Run("lvchange", "--addtag", model.TagOverruled+"kvm-a", vm1Record)
+	require.NoError(t, err)
+	r.b.Node().Registry.Sync(ctx)
+	r.a.Node().Registry.Sync(ctx)
+	require.NotContains(t, r.tags(vm1Record), model.TagOverruled+"kvm-a")
+
+	r.edit(r.a, 51)
+	require.NoError(t, r.a.Node().Registry.Publish(ctx, UUID(1), false))
+	r.sync()
+	r.hasVersion(51, r.b, c)
+}
+
 func TestRegisteredConflictKeepsBoth(t *testing.T) {
 	t.Parallel()
 	for keep, want := range map[string]int{"kvm-b": 62, api.KeepStored: 61, "kvm-a": 61} {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
 )
@@ -48,14 +49,16 @@ func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[str
 }
 
 // answerSync answers callSync when the guest is up to date here.
-func (r *Registry) answerSync(ctx context.Context, _ string, q syncRequest) (none struct{}, err error) {
+func (r *Registry) answerSync(ctx context.Context, peer string, q syncRequest) (none struct{}, err error) {
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
 	}
 	if err := r.e.Signals.AwaitReady(ctx); err != nil || !r.e.Scope.IsManaged(q.VG) {
 		return none, err
 	}
-	if q.Scan || r.memory(q.UUID).entry.Guest == nil {
+	listed, _ := r.e.Catalog.CachedRecord(q.UUID)
+	overruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
+	if q.Scan || overruled || r.memory(q.UUID).entry.Guest == nil {
 		r.Scan(ctx, q.VG)
 	} else {
 		r.reread(ctx, q.UUID)
