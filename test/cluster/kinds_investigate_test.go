@@ -222,6 +222,28 @@ func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
 	assert.Equal(t, notDone, v.Outcome, v.Reason)
 }
 
+// A volume that a guest holds on another host is no sign that the executor is still at work.
+func TestInvestigatedWhileAnotherHostHoldsTheVolume(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "kvm-c")
+	r.startOn(r.b)
+	args := json.RawMessage(`{"volume":"vg_san/vm1"}`)
+	for kind, args := range map[string]json.RawMessage{
+		api.KindVolumeDelete: args, api.KindVolumeResize: fmt.Appendf(nil, `{"volume":"vg_san/vm1","size":%d}`, 2*rigSize),
+	} {
+		for _, origin := range []*Host{r.b, r.c.Hosts["kvm-c"]} {
+			v, err := r.kind(origin, kind).Investigate(ctx, command.Command{Key: origin.Name + "-7", Args: args, Executor: "kvm-a"})
+			require.NoError(t, err)
+			assert.Equal(t, notDone, v.Outcome, "%s from %s: %s", kind, origin.Name, v.Reason)
+		}
+		for _, executor := range []string{"kvm-b", "KVM-B.example.org", "renamed"} {
+			v, err := r.kind(r.a, kind).Investigate(ctx, command.Command{Key: "kvm-a-7", Args: args, Executor: executor})
+			require.NoError(t, err)
+			assert.Equal(t, notYet, v.Outcome, "%s on %s: %s", kind, executor, v.Reason)
+		}
+	}
+}
+
 // Without lvmlockd no lease tells which hosts are alive: a destination that does not answer may
 // run the guest, until somebody has said that it is off.
 func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {

@@ -82,6 +82,18 @@ func (l *Locks) Holder(ctx context.Context, name string) string {
 	return holders[0].Host
 }
 
+// HeldByOthers reports whether a volume is locked, and certainly not by a host. It reads nothing but the lock.
+func (l *Locks) HeldByOthers(ctx context.Context, v model.Volume, host string) bool {
+	hosts, _ := l.Leases.Hosts(ctx, v.VG) // a host that is not known may be any holder
+	host = canonicalName(hosts, host)
+	if !slices.ContainsFunc(slices.Collect(maps.Values(hosts)), func(h lease.Host) bool { return h.Name == host }) {
+		return false
+	}
+	holders, err := l.Leases.Holders(ctx, v)
+	mayBeHost := func(h model.Holder) bool { return h.Host == "" || h.Host == host }
+	return err == nil && len(holders) > 0 && !slices.ContainsFunc(holders, mayBeHost)
+}
+
 // holderFor selects the holder that runs the operation. Host is empty if the volume has no holder.
 func (l *Locks) holderFor(e api.Endpoint, seen observedLock, hosts map[int]lease.Host) (api.Endpoint, error) {
 	var sharing []api.LockHost

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/engine/activation"
 )
 
 // Locks is the cluster lock manager.
@@ -17,7 +18,18 @@ type Locks interface {
 	Lease(ctx context.Context, volume string) (api.Lock, error)
 	Where(ctx context.Context, volume, op, on string) (api.Endpoint, error)
 	Holder(ctx context.Context, volume string) string
+	HeldByOthers(ctx context.Context, v model.Volume, host string) bool
 	Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error)
+}
+
+// LeftByExecutor returns nil if the executor of a command does not hold a volume, and so is not writing to it. A guest
+// may have started with the volume on another host since.
+func (d Deps) LeftByExecutor(ctx context.Context, c command.Command, v model.Volume) error {
+	err := d.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable)
+	if err != nil && d.Locks.HeldByOthers(ctx, v, c.Executor) {
+		return nil
+	}
+	return err
 }
 
 // UnlessRetained returns the result of checking that a volume is free, or nil if other hosts only retain it: they

@@ -8,7 +8,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/engine/activation"
 )
 
 // destFileState derives for a file what the tags of a volume record. The file exists once it has its final name. It
@@ -83,7 +82,7 @@ func (k mover) investigateFile(ctx context.Context, c command.Command, d moveDis
 	if err != nil || !src.exists || src.superseded {
 		return undetermined(c, d), err
 	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, src.Volume, model.RoleWritable); err != nil {
+	if err := k.LeftByExecutor(ctx, c, src.Volume); err != nil {
 		return deps.NotYet("the copy may still be running: %v", err), nil
 	}
 	return deps.NotDone("cannot move %s to %s: %s became unavailable before the guest switched; remove the incomplete %s or %s", d.Volume, d.Dest, c.Executor, d.Dest, d.Target.Part(c.Key).Path), nil

@@ -246,7 +246,7 @@ func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d
 	case !dst.incomplete:
 		return deps.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
 	case !dst.pivot:
-		if err := k.Engine.Free(ctx, p.work(c.Key), dst.Volume, model.RoleMirror); err != nil {
+		if err := k.LeftByExecutor(ctx, c, dst.Volume); err != nil {
 			return deps.NotYet("the copy may still be running: %v", err), nil
 		}
 		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil

@@ -10,7 +10,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/engine/activation"
 )
 
 // offlineDisk is a disk with the current state of its ends.
@@ -226,7 +225,7 @@ func (k mover) investigateOffline(ctx context.Context, c command.Command, p move
 		}
 		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", d.Dest, d.Volume, c.Executor), nil
 	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, dst.Volume, model.RoleWritable); err != nil {
+	if err := k.LeftByExecutor(ctx, c, dst.Volume); err != nil {
 		return deps.NotYet("the copy may still be running: %v", err), nil
 	}
 	if dst.copied() {

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
-	"virtlvm/internal/engine/activation"
 )
 
 // output is the observed state of a destination.
@@ -66,7 +65,7 @@ func (p Product) Investigate(ctx context.Context, d deps.Deps, c command.Command
 	case len(left) == 0:
 		return p.failed(c.Executor + " became unavailable before it created anything"), nil
 	}
-	if err := d.Engine.Free(ctx, activation.Work{Key: c.Key}, left[0].volume, model.RoleWritable); err != nil {
+	if err := d.LeftByExecutor(ctx, c, left[0].volume); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
 	return p.failed(c.Executor + " is unavailable, and these volumes are incomplete: " + left.String() + "; unless it returns, overwrite them or remove them with 'virtlvm volume delete'"), nil

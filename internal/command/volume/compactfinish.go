@@ -129,7 +129,7 @@ func (k volumeCompact) Investigate(ctx context.Context, c command.Command) (comm
 		return command.Verdict{}, err
 	case p.reduced(v):
 		return deps.Done("%s", p.summary(v)), nil
-	case k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable) != nil:
+	case k.LeftByExecutor(ctx, c, v) != nil:
 		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil
 	case v.HasTag(model.TagCompacting):
 		return deps.NotDone("cannot compact %s: %s is unavailable%s", p.Volume, c.Executor, resumeNote(v)), nil

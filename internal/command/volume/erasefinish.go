@@ -203,7 +203,7 @@ func (k volumeErase) Investigate(ctx context.Context, c command.Command) (comman
 	case !there:
 		return deps.NotDone("cannot %s %s: it was removed or replaced", k.verb(), p.Volume), nil
 	}
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+	if err := k.LeftByExecutor(ctx, c, v); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
 	from, incomplete := zeroedTo(v)

@@ -159,7 +159,7 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 	switch {
 	case cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content) && !declared && len(v.TagsWith(model.TagBacking)) == 0:
 		return deps.Done("%s", p.summary()), nil
-	case k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable) != nil:
+	case k.LeftByExecutor(ctx, c, v) != nil:
 		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil
 	}
 	return p.failure(c.Executor + " is unavailable; the data is intact: repeat the command"), nil

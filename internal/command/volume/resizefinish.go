@@ -221,7 +221,7 @@ func (k volumeResize) Investigate(ctx context.Context, c command.Command) (comma
 		return deps.Done("resized %s to %s", v.Name(), api.FormatSize(v.Size)), nil
 	}
 	// The executor may be alive and have lost only its journal.
-	if err := k.Engine.Free(ctx, activation.Work{Key: c.Key}, v, model.RoleWritable); err != nil {
+	if err := k.LeftByExecutor(ctx, c, v); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
 	switch {
