@@ -52,7 +52,7 @@ var mutants = []mutant{
 	},
 	{
 		"a reader does not ask whether a writer is lent", "activation/contention.go",
-		"if !aq.Remote.Configured() {\n\t\treturn nil // without peers", "if true {\n\t\treturn nil // without peers",
+		"return aq.Remote.Configured() && mode == model.ModeSH", "return false && mode == model.ModeSH",
 	},
 	{
 		"promotes while the migration is under way", "handoff/grant.go",

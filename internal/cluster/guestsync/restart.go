@@ -113,7 +113,7 @@ func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 	kind := api.KindOf(err)
 	return kind == api.KindLocking || kind == api.KindStuck || slices.ContainsFunc(images, func(im inventory.Image) bool {
 		return im.Managed && (r.e.Commands.Free(ctx, work(e.UUID), im.Need.Volume, im.Role) != nil ||
-			r.e.Commands.Acquirer.CheckSharers(ctx, im.Need.Volume, im.Role) != nil)
+			r.e.Commands.Acquirer.CanShare(ctx, im.Need.Volume, im.Role) != nil)
 	})
 }
 

@@ -66,15 +66,18 @@ func (aq *Acquirer) requestRelease(ctx context.Context, needs []model.Need, refu
 	return nil
 }
 
-// checkSharers refuses shared access to a volume that a guest on another host writes, which is possible while that
-// guest migrates. Volumes tagged as shared have no exclusive writer. Hosts of unknown liveness are queried too.
+// mayHaveWriter reports whether a guest on another host may be writing a volume in spite of a lock in that mode. That
+// is possible while the guest migrates, which needs peers. Volumes tagged as shared have no exclusive writer.
+func (aq *Acquirer) mayHaveWriter(v model.Volume, mode model.LockMode) bool {
+	return aq.Remote.Configured() && mode == model.ModeSH && !v.HasTag(model.TagShared)
+}
+
+// checkSharers refuses shared access to a volume that a guest on another host writes. Hosts of unknown liveness are
+// queried too.
 func (aq *Acquirer) checkSharers(ctx context.Context, all []Acquired) error {
-	if !aq.Remote.Configured() {
-		return nil // without peers, no guest migrates
-	}
 	byVG := map[string][]model.Volume{}
 	for _, t := range all {
-		if t.hold.Phase == model.PhaseHeld && t.hold.Mode == model.ModeSH && !t.volume.HasTag(model.TagShared) {
+		if t.hold.Phase == model.PhaseHeld && aq.mayHaveWriter(t.volume, t.hold.Mode) {
 			byVG[t.vg] = append(byVG[t.vg], t.volume)
 		}
 	}
@@ -86,9 +89,9 @@ func (aq *Acquirer) checkSharers(ctx context.Context, all []Acquired) error {
 	return nil
 }
 
-// CheckSharers is the check of a start for one volume, which it does not acquire.
-func (aq *Acquirer) CheckSharers(ctx context.Context, v model.Volume, role model.Role) error {
-	if !aq.Remote.Configured() || role.Mode() != model.ModeSH || v.HasTag(model.TagShared) {
+// CanShare predicts the result of checkSharers for one volume, which it does not acquire.
+func (aq *Acquirer) CanShare(ctx context.Context, v model.Volume, role model.Role) error {
+	if !aq.mayHaveWriter(v, role.Mode()) {
 		return nil
 	}
 	return aq.askSharers(ctx, v.VG, []model.Volume{v})
