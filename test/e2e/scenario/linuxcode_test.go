@@ -75,6 +75,11 @@ func linuxAsCode(e *env) {
 	assert.Equal(e, "4294967296", g.must("blockdev --getsize64 /dev/vda"))
 	assert.Regexp(e, `alice +kvm-b +guest.migrate +web0 +succeeded`, e.step(e.a, "virtlvm audit --user alice"))
 
+	t.edit("linked ", "allow_reboot = count.index == 1\nlinked ")
+	assert.Contains(e, t.apply(), "0 added, 1 changed, 0 destroyed")
+	assert.NotEqual(e, boot, e.linux("web1").ready().bootID())
+	assert.Regexp(e, `Max memory: +524288 KiB`, e.must(e.runner("web1"), "virsh dominfo web1"))
+
 	t.must("destroy -auto-approve")
 	assert.Subset(e, append(before, clusterRecord), e.volumeNames())
 }
