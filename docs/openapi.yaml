@@ -1275,7 +1275,7 @@ components:
       required: [remote, state]
       properties:
         behind:
-          description: also set if the state is "failed"
+          description: the state is "behind"
           type: boolean
         last_verified:
           type: string

@@ -69,7 +69,7 @@ type BackupCopyStatus struct {
 	Latest time.Time `json:"latest,omitzero"`
 	// Waiting is the time since which a backup has been waiting for its upload.
 	Waiting      time.Time `json:"waiting,omitzero"`
-	Behind       bool      `json:"behind,omitempty"` // also set if the state is "failed"
+	Behind       bool      `json:"behind,omitempty"` // the state is "behind"
 	LastVerified time.Time `json:"last_verified,omitzero"`
 	Problem      string    `json:"problem,omitempty"` // why the state is "failed" or "behind"
 }

@@ -99,9 +99,10 @@ func TestAbsentRemoteDelaysNothingAndIsReported(t *testing.T) {
 		s.setPolicy(api.BackupPolicySetArgs{CopyTo: new(remote + "/site"), Last: new(1), Verify: api.Never})
 		s.after(13 * time.Hour)
 		assert.Contains(t, s.alarms(), "failed to upload")
+		assert.Equal(t, api.CopyFailed, s.status()["vm1"].Copy.State)
 		s.after(2 * oneDay)
 		status := s.status()["vm1"]
-		assert.Equal(t, []any{api.BackupOK, api.CopyFailed, true}, []any{status.State, status.Copy.State, status.Copy.Behind})
+		assert.Equal(t, []any{api.BackupOK, api.CopyBehind, true}, []any{status.State, status.Copy.State, status.Copy.Behind})
 		assert.Contains(t, s.alarms(), "is behind")
 		assert.Len(t, s.backups("vm1"), 2)
 

@@ -107,11 +107,12 @@ func copyStatus(r Run, runs Runs, now time.Time) *api.BackupCopyStatus {
 	}
 	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.VerifyCopy.Error)
 	switch {
+	case s.Behind:
+		s.State = api.CopyBehind
+		s.Problem = cmp.Or(s.Problem, fmt.Sprintf("a backup has been waiting for its upload since %s UTC; check 'virtlvm "+
+			"command list' on the guest's host", r.Due.Format(time.DateTime)))
 	case s.Problem != "":
 		s.State = api.CopyFailed
-	case s.Behind:
-		s.State, s.Problem = api.CopyBehind, fmt.Sprintf("a backup has been waiting for its upload since %s UTC; check 'virtlvm "+
-			"command list' on the guest's host", r.Due.Format(time.DateTime))
 	case !r.Due.IsZero():
 		s.State = api.CopyDue
 	case r.Succeeded.IsZero():
