@@ -82,7 +82,7 @@ func (l *Locks) Holder(ctx context.Context, name string) string {
 	return holders[0].Host
 }
 
-// HeldByOthers reports whether a volume is locked, and certainly not by a host. It reads nothing but the lock.
+// HeldByOthers reports whether a volume is locked, and the given host is certainly not among its holders.
 func (l *Locks) HeldByOthers(ctx context.Context, v model.Volume, host string) bool {
 	hosts, _ := l.Leases.Hosts(ctx, v.VG) // a host that is not known may be any holder
 	host = canonicalName(hosts, host)
