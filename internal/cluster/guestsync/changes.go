@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -128,6 +129,10 @@ func (c changes) of(g *registration.Guest) changes {
 		// The host may not have learnt yet that its previous edit was stored.
 		if stored := g.Definition.Digest; g.Definition.Host == c.Definition.Host && slices.Contains(c.Offered, stored) {
 			c.Base = registration.Base{Stored: stored, Local: stored}
+		}
+		c.State = maps.Clone(c.State)
+		for name, s := range c.State {
+			c.State[name] = stateChange{s.Item, c.baseAfterArrival(g, name), s.path}
 		}
 		return c
 	}

@@ -68,20 +68,6 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 	})
 }
 
-// expectArrival notes the run that a migration brings here. QEMU transfers the state.
-func (r *Registry) expectArrival(ctx context.Context, uuid string, v model.Volume) error {
-	var serial uint64
-	if err := r.update(ctx, uuid, v, func(d *draft) error {
-		serial = d.Run.Serial
-		return nil
-	}); err != nil {
-		r.e.Log.Warn("guest arrives with an unreadable record", "guest", uuid, "err", err)
-		return nil
-	}
-	r.with(uuid, func(g *guest) { g.since = time.Time{} })
-	return r.agree(uuid, changes{}, func(n *note) { n.Serial, n.Own, n.End = serial, false, nil })
-}
-
 // admit merges the changes of all hosts and opens a run, unless the guest must not start with this host's definition.
 func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (changes, error) {
 	name, automatic := dom.Name, r.memory(d.uuid).restart != nil
@@ -89,8 +75,7 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	if err != nil {
 		return c, err
 	}
-	d.mergeStopped(c)
-	if err := r.mergeOthers(ctx, d, name, automatic); err != nil {
+	if err := r.mergeHosts(ctx, d, c, name, automatic); err != nil {
 		return c, err
 	}
 	resumes, err := r.checkImage(ctx, dom, d.Guest)
@@ -131,9 +116,9 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	return c, nil
 }
 
-// mergeOthers fetches the changes of the other hosts. It fails if a host that is known to have some does not answer,
-// or if an automatic restart is no longer due.
-func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, automatic bool) error {
+// mergeHosts merges this host's changes and fetches those of the others. It fails if a host that is known to have some
+// does not answer, or if an automatic restart is no longer due.
+func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name string, automatic bool) error {
 	vg, age, timeout := d.volume.VG, recent, pullTimeout
 	if d.Run.Open {
 		age = 0
@@ -145,8 +130,14 @@ func (r *Registry) mergeOthers(ctx context.Context, d *draft, name string, autom
 	if err != nil {
 		return err
 	}
-	heard := []string{r.e.Host}
-	for _, reply := range r.pull(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout) {
+	replies := append([]reply{{changes: own, host: r.e.Host}}, r.pull(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout)...)
+	for range replies { // the record may lack several migrations in a row
+		for _, reply := range replies {
+			r.handOver(ctx, d, reply.host, reply.End)
+		}
+	}
+	var heard []string
+	for _, reply := range replies {
 		switch {
 		case reply.err == nil:
 			d.mergeStopped(reply.changes)
@@ -189,6 +180,9 @@ func editors(v model.Volume) (hosts []string) {
 // Started implements lifecycle.Registry. From now on, the guest is wanted running.
 func (r *Registry) Started(ctx context.Context, uuid string) {
 	h, held := r.recordHold(uuid)
+	if held && h.Phase == model.PhaseIncoming {
+		r.logFailure(uuid, r.noteStateBeforeArrival(uuid, h.Guest))
+	}
 	if !held || h.Phase != model.PhaseHeld {
 		return
 	}
@@ -245,8 +239,8 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	r.logFailure(uuid, r.tagStop(ctx, uuid))
 }
 
-// storeEnd writes the final state of a run. Unless the run is this host's own, the state files may never have been
-// written: QEMU does so only when it resumes a migrated guest.
+// storeEnd writes the final state of a run. Unless the run is this host's own, baseAfterArrival decides which state
+// files the guest has written.
 func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *end) error {
 	c, local, unread := r.localChanges(uuid, name, true)
 	if unread != nil {
@@ -276,10 +270,8 @@ func (r *Registry) closeRun(ctx context.Context, d *draft, e *end) {
 		d.Run.Close(e.Reason)
 	case e.To == "": // unknown, so whether it should be running is unknown too
 		d.Run.Close(registration.EndStopped)
-	case d.Run.Host.Name == r.e.Host:
-		table, _ := r.hosts.table(ctx, d.volume.VG, recent) // without it, the name identifies the host
-		there, _ := registration.Host{Name: e.To}.In(table)
-		d.Run.Host = registration.Host{Name: e.To, ID: there.ID, Generation: there.Gen, Watchdog: d.Run.Host.Watchdog}
+	default:
+		r.handOver(ctx, d, r.e.Host, e)
 	}
 }
 

@@ -128,7 +128,7 @@ func (r *Registry) installState(d *draft, local copyOf, c changes) error {
 		}
 		item, err := d.Item(d.sections, l.Name)
 		if err == nil {
-			err = r.replaceState(local.domain, l, item, relation == registration.Diverged)
+			err = r.replaceState(local.domain, l, item, relation == registration.Diverged && !r.notes.get(d.uuid).leftBehind())
 		}
 		if err != nil {
 			return fmt.Errorf("cannot install its newest %s state: %w", l.Name, err)

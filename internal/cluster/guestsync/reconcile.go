@@ -207,7 +207,8 @@ func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended
 		})
 	}
 	return errors.Join(err, r.agree(e.UUID, c, func(n *note) {
-		if n.End == nil || n.End.Reason != registration.EndMigrated || !n.Own || n.End.Serial == e.Guest.Run.Serial {
+		// Until the destination has opened a run, this host may have the newest state.
+		if !n.leftBehind() || n.End.Serial == e.Guest.Run.Serial && (e.Guest.Run.Open || state) {
 			return
 		}
 		// What the guest has left here is neither an edit nor a conflict.

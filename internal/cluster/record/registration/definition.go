@@ -69,6 +69,9 @@ var Foreign = Base{Stored: "foreign"}
 // Superseded returns the Base of a copy that is older than whatever the record has.
 func Superseded(digest string) Base { return Base{Stored: "superseded", Local: digest} }
 
+// BeforeArrival returns the Base of the copy that an incoming migration is about to overwrite.
+func BeforeArrival(digest string) Base { return Base{Stored: "before arrival", Local: digest} }
+
 // CanTake reports whether a definition can replace the stored one now. libvirt cannot rename a guest on the host where
 // it is running or saved.
 func (g *Guest) CanTake(d Definition) bool {

@@ -1,0 +1,70 @@
+package guestsync
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record/registration"
+)
+
+// In a migration, QEMU transfers the NVRAM and TPM state. It writes the NVRAM only when it resumes the guest, and no
+// hook reports that. A guest can thus run and stop on the destination before reconciliation has seen it running. The
+// destination therefore notes its state files when QEMU is launched: those that differ afterwards are the guest's.
+
+// expectArrival notes the run that a migration brings here.
+func (r *Registry) expectArrival(ctx context.Context, uuid string, v model.Volume) error {
+	var serial uint64
+	if err := r.update(ctx, uuid, v, func(d *draft) error {
+		serial = d.Run.Serial
+		return nil
+	}); err != nil {
+		r.e.Log.Warn("guest arrives with an unreadable record", "guest", uuid, "err", err)
+		return nil
+	}
+	r.with(uuid, func(g *guest) { g.since = time.Time{} })
+	return r.agree(uuid, changes{}, func(n *note) { n.Serial, n.Own, n.End = serial, false, nil })
+}
+
+// noteStateBeforeArrival must be called after libvirt has copied the NVRAM template, and before the transfer begins.
+func (r *Registry) noteStateBeforeArrival(uuid, name string) error {
+	c, _, err := r.localChanges(uuid, name, true)
+	if err != nil {
+		return err
+	}
+	return r.agree(uuid, changes{}, func(n *note) {
+		for name, s := range c.State {
+			n.agreeOn(name, s.path, registration.BeforeArrival(s.Item.Digest))
+		}
+	})
+}
+
+// baseAfterArrival returns the base of a state, taking into account what a migrated guest has written to it.
+func (c changes) baseAfterArrival(g *registration.Guest, name string) registration.Base {
+	s, e := c.State[name], cmp.Or(c.End, &end{Arriving: true})
+	switch {
+	case s.Base != registration.BeforeArrival(s.Base.Local), s.Item.Digest == s.Base.Local:
+	case e.Reason == "" && e.To != "": // it may have been migrated further
+	case e.Reason == registration.EndMigrated:
+		return registration.Superseded(s.Item.Digest)
+	case g.Run.Host.Name == c.Definition.Host, !e.Arriving && e.Serial == g.Run.Serial: // the migration has succeeded
+		return registration.Base{Stored: g.State[name]} // an edit of whatever the source has stored
+	}
+	return s.Base
+}
+
+// handOver makes the destination responsible for the run, if e is its migration from the responsible host.
+func (r *Registry) handOver(ctx context.Context, d *draft, from string, e *end) {
+	if e == nil || e.Reason != registration.EndMigrated || e.To == "" || !d.Run.Open || d.Run.Serial != e.Serial || d.Run.Host.Name != from {
+		return
+	}
+	table, _ := r.hosts.table(ctx, d.volume.VG, recent) // without it, the name identifies the host
+	there, _ := registration.Host{Name: e.To}.In(table)
+	d.Run.Host = registration.Host{Name: e.To, ID: there.ID, Generation: there.Gen, Watchdog: d.Run.Host.Watchdog}
+}
+
+// leftBehind reports whether the state files on this host are those of a guest that was migrated away.
+func (n note) leftBehind() bool {
+	return n.Own && n.End != nil && n.End.Reason == registration.EndMigrated
+}
