@@ -76,6 +76,32 @@ func TestGuestRename(t *testing.T) {
 	}
 }
 
+func TestGuestRenameMovesKeptNVRAM(t *testing.T) {
+	t.Parallel()
+	for _, registered := range []bool{false, true} {
+		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			if withNVRAM(r); registered {
+				r.completes(api.KindGuestRegister, vm1Args)
+			}
+			renamed := strings.Replace(coldNVRAM, "vm1", renameVM1.Name, 1)
+			for _, h := range r.c.Hosts {
+				r.putFile(h, coldNVRAM+".replaced-conflict.1", "kept")
+			}
+			r.putFile(r.b, renamed+".replaced-conflict.1", "of an earlier guest")
+			r.completes(api.KindGuestRename, renameVM1)
+			r.hasNewName()
+			assert.Equal(t, "kept", hostFile(r.a, renamed+".replaced-conflict.1"))
+			assert.Equal(t, "of an earlier guest", hostFile(r.b, renamed+".replaced-conflict.1"))
+			assert.Equal(t, "kept", hostFile(r.b, renamed+".replaced-conflict.2"))
+			for _, h := range r.c.Hosts {
+				assert.NoFileExists(t, h.dir+coldNVRAM+".replaced-conflict.1")
+			}
+		})
+	}
+}
+
 func TestGuestRenameLeavesNoRecord(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

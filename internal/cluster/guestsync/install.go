@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
@@ -113,7 +114,11 @@ func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, for
 			files[l.Path] = r.notes.get(e.UUID).Files[l.Path]
 		}
 	}
-	return r.removeState(e.UUID, files)
+	err = r.removeState(e.UUID, files)
+	for path := range files {
+		err = errors.Join(err, r.moveKeptCopies(e.UUID, path, derive.RenamedNVRAM(path, former.domain.Name, e.Name)))
+	}
+	return err
 }
 
 // installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's

@@ -81,7 +81,23 @@ func (r *Registry) rename(ctx context.Context, q renameQuery, late bool) error {
 	if !moves || gueststate.OtherUser(former, q.UUID, all, r.Resolver) != "" {
 		return nil
 	}
+	if err := r.moveKeptCopies(q.UUID, former, path); err != nil {
+		return err
+	}
 	return gueststate.Replace(r.Resolver.Root+former, gueststate.Item{}, labelOutdated)
+}
+
+// moveKeptCopies lets the NVRAM that was set aside follow a renamed guest, so that it is deleted with that guest, and
+// not with a new one of the former name.
+func (r *Registry) moveKeptCopies(uuid, from, to string) error {
+	all, err := r.Defined()
+	if err != nil || from == to || gueststate.OtherUser(from, uuid, all, r.Resolver) != "" {
+		return err
+	}
+	if err := gueststate.MoveReplaced(r.Resolver.Root+from, r.Resolver.Root+to); err != nil {
+		return fmt.Errorf("cannot move the replaced copies of %s: %w", from, err)
+	}
+	return nil
 }
 
 func (r *Registry) checkRenamable(dom *domain.Domain, to, nvram string, all []*domain.Domain) error {

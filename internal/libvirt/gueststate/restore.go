@@ -70,8 +70,10 @@ func SetAside(path, label string) error {
 	return errors.Join(os.Rename(path, replacedName(path, label, len(Replaced(path, label)))), atomicfile.Sync(filepath.Dir(path)))
 }
 
+const replacedInfix = ".replaced-"
+
 func replacedName(path, label string, n int) string {
-	return path + ".replaced-" + label + "." + strconv.Itoa(n+1)
+	return path + replacedInfix + label + "." + strconv.Itoa(n+1)
 }
 
 // Replaced lists the state that Restore has set aside under a label.
@@ -211,15 +213,39 @@ func Replace(path string, item Item, label string) error {
 
 // Purge deletes the state at a path, and all that was set aside next to it under any label.
 func Purge(path string) error {
-	dir, name := filepath.Split(filepath.Clean(path))
+	path = filepath.Clean(path)
+	kept, err := allReplaced(path)
+	for _, name := range kept {
+		err = errors.Join(err, Remove(name))
+	}
+	return errors.Join(err, Replace(path, Item{}, ""), os.RemoveAll(path+".virtlvm-tmp"))
+}
+
+// MoveReplaced moves all that was set aside next to one path, so that it is next to another in the same directory.
+func MoveReplaced(from, to string) error {
+	from = filepath.Clean(from)
+	kept, err := allReplaced(from)
+	if err != nil || len(kept) == 0 {
+		return err
+	}
+	for _, name := range kept {
+		label := strings.TrimSuffix(strings.TrimPrefix(name, from+replacedInfix), filepath.Ext(name))
+		err = errors.Join(err, os.Rename(name, replacedName(to, label, len(Replaced(to, label)))))
+	}
+	return errors.Join(err, atomicfile.Sync(filepath.Dir(to)))
+}
+
+// allReplaced lists what was set aside next to a clean path under any label.
+func allReplaced(path string) (names []string, err error) {
+	dir, name := filepath.Split(path)
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, nil
 	}
 	for _, e := range entries {
-		if e.Name() == name || strings.HasPrefix(e.Name(), name+".replaced-") {
-			err = errors.Join(err, Remove(dir+e.Name()))
+		if strings.HasPrefix(e.Name(), name+replacedInfix) {
+			names = append(names, dir+e.Name())
 		}
 	}
-	return errors.Join(err, os.RemoveAll(dir+name+".virtlvm-tmp"))
+	return names, err
 }
