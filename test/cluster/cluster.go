@@ -146,6 +146,9 @@ type Host struct {
 	daemon      *Daemon       // nil while it is down
 	up          chan struct{} // closed when the daemon has started
 	spool       []api.HookCall
+
+	hidesReasons atomic.Bool            // its release hook gets no reason, as with libvirt before 10.5
+	hiddenReason atomic.Pointer[string] // of the last such call
 }
 
 // New creates a cluster with the shared VG vg_san, the plain VG vg_plain and running daemons.

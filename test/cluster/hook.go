@@ -15,6 +15,10 @@ func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResu
 		spy(h.Name, fc)
 	}
 	call := api.HookCall{Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.glass.Load(), Stamp: h.stamp()}
+	if fc.Op == "release" && h.hidesReasons.Load() {
+		h.hiddenReason.Store(&fc.Extra)
+		call.Extra = "-"
+	}
 	if h.c.o.Tamper != nil {
 		h.c.o.Tamper(h, &call)
 	}

@@ -74,6 +74,9 @@ func (v registryVirt) ShutoffReason(ctx context.Context, uuid string) (reason st
 		active, err := v.d.Host.Virt.Active(name)
 		if !active {
 			reason = "unknown"
+			if hidden := v.d.Host.hiddenReason.Load(); hidden != nil {
+				reason = *hidden
+			}
 		}
 		return err
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -102,6 +103,24 @@ func TestStateOfAGuestThatWasNeverResumed(t *testing.T) {
 	r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{Suspend: true}, map[fakevirt.Step]string{fakevirt.StepLaunched: "template"})
 	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
 	r.allHaveVars("source")
+}
+
+// libvirt before 10.5 does not tell the release hook that the guest was migrated.
+func TestStateLeftBehindWithoutAReason(t *testing.T) {
+	t.Parallel()
+	r, _ := uefiRig(t)
+	r.a.hidesReasons.Store(true)
+	r.startOn(r.a)
+	r.putFile(r.a, vm1Vars, "source")
+	r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{}, map[fakevirt.Step]string{fakevirt.StepSwitched: "destination"})
+	require.Eventually(t, func() bool {
+		r.b.Engine().Kick()
+		r.c.Advance(time.Second)
+		r.b.Daemon().Node.Registry.Sync(ctx)
+		return r.registration(r.b).Run.Host.Name == "kvm-b"
+	}, patience, time.Millisecond)
+	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+	r.allHaveVars("destination")
 }
 
 func TestStateOfAFailedMigrationIsNotStored(t *testing.T) {

@@ -64,6 +64,26 @@ func (r *Registry) handOver(ctx context.Context, d *draft, from string, e *end) 
 	d.Run.Host = registration.Host{Name: e.To, ID: there.ID, Generation: there.Gen, Watchdog: d.Run.Host.Watchdog}
 }
 
+// noteMigration completes an end that may have been a migration, because libvirt before 10.5 gives the release hook no
+// reason. The destination may have taken the run over already, in which case endOf does not ask.
+func (r *Registry) noteMigration(ctx context.Context, uuid string) error {
+	unexplained := r.notes.get(uuid).End
+	if unexplained == nil || unexplained.Reason != "" || unexplained.To == "" {
+		return nil
+	}
+	reason, err := r.Libvirt.ShutoffReason(ctx, uuid)
+	if err != nil || reason != registration.EndMigrated {
+		return err
+	}
+	migrated := *unexplained
+	migrated.Reason = reason
+	return r.notes.update(uuid, func(n *note) {
+		if n.End == unexplained {
+			n.End = &migrated
+		}
+	})
+}
+
 // leftBehind reports whether the state files on this host are those of a guest that was migrated away.
 func (n note) leftBehind() bool {
 	return n.Own && n.End != nil && n.End.Reason == registration.EndMigrated

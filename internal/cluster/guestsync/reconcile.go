@@ -65,6 +65,9 @@ func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) e
 	if r.inTransition(e.UUID) {
 		return errLater
 	}
+	if err := r.noteMigration(ctx, e.UUID); err != nil {
+		return err
+	}
 	ended, err := r.endOf(ctx, e)
 	if err != nil {
 		return err
