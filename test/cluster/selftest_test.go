@@ -151,6 +151,18 @@ func TestSelftestNamesTheCauseOfAFailure(t *testing.T) {
 	})
 }
 
+func TestSelftestEndsAtOnceIfItCannotCreateItsGuest(t *testing.T) {
+	t.Parallel()
+	withSelftest(t, unchanged, func(s *adminSim) {
+		s.c.Hosts["kvm-b"].StopDaemon()
+		defer s.c.Hosts["kvm-b"].StartDaemon()
+		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "cannot ask kvm-b")
+		steps := s.lastSelftest().Steps
+		require.Len(t, steps, 2)
+		assert.Equal(t, api.CheckPass, steps[1].State, steps[1].Detail)
+	})
+}
+
 func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 	t.Parallel()
 	reached := make(chan struct{}, 1)

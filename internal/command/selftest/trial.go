@@ -147,6 +147,9 @@ func (t *trial) follow(ctx context.Context, child command.Child, cancelled func(
 func (t *trial) cleanUp(ctx context.Context) (string, error) {
 	for n := 1; ; n++ { // an earlier daemon may have left a sub-command running
 		child, err := t.Commands().Children(t.c).Find(ctx, t.childKey(n))
+		if n == 1 && err == nil && child.Status == command.ChildAbsent { // no guest was created
+			return "", os.RemoveAll(t.Dirs.Selftest)
+		}
 		if err != nil || child.Status == command.ChildAbsent {
 			break
 		}
