@@ -115,5 +115,20 @@ func (a *administrator) reinstallFrom(fromBackup bool) {
 	a.Logf("    %s is reinstalled with %d definitions", a.failed, len(definitions))
 	a.driver.Reinstall(a.failed, definitions)
 	a.tally.count("host.reinstall", true)
+	host := a.failed
 	a.recoverHost()
+	// The host has forgotten which guests last ran there, so only the administrator knows which disks are right.
+	for _, g := range a.guests {
+		if g.home == host && !g.registered && !g.running && a.targetsDiffer(g) {
+			a.neutral(api.KindGuestResolve, api.ResolveEditArgs{Guest: g.name, Keep: host})
+		}
+	}
+}
+
+// targetsDiffer reports whether another host defines a guest with other disk targets than its current definition has.
+func (a *administrator) targetsDiffer(g *guest) bool {
+	current := a.current(g)
+	return current != nil && slices.ContainsFunc(a.definers(g), func(host string) bool {
+		return !slices.EqualFunc(current.Disks, a.definition(host, g).Disks, func(x, y Disk) bool { return x.Target == y.Target })
+	})
 }
