@@ -44,7 +44,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 	}
 	sockets := filepath.Dir(paths.LibvirtRun)
 	hookRuns := func() bool { return d.counters.runningHooks.Load() > 0 }
-	d.virt = rpc.New(rpc.Options{Dir: sockets, Profiles: d.profiles(), HookRuns: hookRuns})
+	d.virt = rpc.New(rpc.Options{Dir: sockets, StatusDir: paths.LibvirtRun, Profiles: d.profiles(), HookRuns: hookRuns})
 	registryVirt := rpc.New(rpc.Options{Dir: sockets, Timeout: registryTimeout, HookRuns: hookRuns})
 	d.pools = poolDriver{
 		rpc.NewStorage(sockets, d.exec, log),

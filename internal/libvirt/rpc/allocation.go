@@ -27,6 +27,9 @@ func (v *Virt) Allocations(ctx context.Context, guest string) ([]Allocation, err
 		return nil, api.NewError(api.KindUnreachable, "cannot "+what+": libvirt is not running")
 	}
 	return ask(ctx, v, what, guest, readSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) ([]Allocation, error) {
+		if s := v.pulling(dom); s != nil {
+			return v.allocationsDuringPull(ctx, what, guest, s)
+		}
 		records, err := l.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(libvirt.DomainStatsBlock), uint32(libvirt.ConnectGetAllDomainsStatsBacking))
 		if err != nil || len(records) == 0 {
 			return nil, err

@@ -40,7 +40,7 @@ func (m *LoadMeter) Read(ctx context.Context) (map[string]api.LoadCounters, erro
 	}
 	answer := m.flight.DoChan("", func() (any, error) {
 		began := time.Now()
-		all, err := call(context.WithoutCancel(ctx), m.virt, what, readSockets, guestCounters)
+		all, err := call(context.WithoutCancel(ctx), m.virt, what, readSockets, m.virt.guestCounters)
 		if err == nil && time.Since(began) > m.patience { // the time of the sample is unknown
 			return nil, explain(what, context.DeadlineExceeded)
 		}
@@ -57,10 +57,29 @@ func (m *LoadMeter) Read(ctx context.Context) (map[string]api.LoadCounters, erro
 	}
 }
 
-func guestCounters(l *libvirt.Libvirt) (map[string]api.LoadCounters, error) {
-	records, err := l.ConnectGetAllDomainStats(nil,
-		uint32(libvirt.DomainStatsCPUTotal|libvirt.DomainStatsBlock|libvirt.DomainStatsInterface),
-		uint32(libvirt.ConnectGetAllDomainsStatsRunning|libvirt.ConnectGetAllDomainsStatsNowait))
+// guestStats omits the block statistics of guests with a block pull.
+func (v *Virt) guestStats(l *libvirt.Libvirt) (all []libvirt.DomainStatsRecord, _ error) {
+	guests, _, err := l.ConnectListAllDomains(1, libvirt.ConnectListDomainsRunning)
+	if err != nil {
+		return nil, err
+	}
+	for _, dom := range guests {
+		groups := libvirt.DomainStatsCPUTotal | libvirt.DomainStatsInterface
+		if v.pulling(dom) == nil {
+			groups |= libvirt.DomainStatsBlock
+		}
+		records, err := l.ConnectGetAllDomainStats([]libvirt.Domain{dom}, uint32(groups),
+			uint32(libvirt.ConnectGetAllDomainsStatsRunning|libvirt.ConnectGetAllDomainsStatsNowait))
+		if err != nil && !libvirt.IsNotFound(err) {
+			return nil, err
+		}
+		all = append(all, records...)
+	}
+	return all, nil
+}
+
+func (v *Virt) guestCounters(l *libvirt.Libvirt) (map[string]api.LoadCounters, error) {
+	records, err := v.guestStats(l)
 	all := map[string]api.LoadCounters{}
 	for _, r := range records {
 		n, _ := parameters(r.Params)

@@ -14,7 +14,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-const procAllStats = 344
+const (
+	procAllStats  = 344
+	procAllGuests = 273
+)
 
 // newRunningFake is a libvirtd with a PID file.
 func newRunningFake(t *testing.T) *fakeLibvirt {
@@ -22,7 +25,9 @@ func newRunningFake(t *testing.T) *fakeLibvirt {
 	run := newFake(t).dir
 	require.NoError(t, os.WriteFile(filepath.Join(run, "libvirtd.pid"), []byte(strconv.Itoa(os.Getpid())), 0o600))
 	require.NoError(t, os.Mkdir(filepath.Join(run, "libvirt"), 0o700))
-	return newFakeIn(t, filepath.Join(run, "libvirt"), both...)
+	f := newFakeIn(t, filepath.Join(run, "libvirt"), both...)
+	f.set(procAllGuests, xdr(uint32(1), "vm1", [16]byte{1, 2, 3}, uint32(5), uint32(1)))
+	return f
 }
 
 func TestLoadMeter(t *testing.T) {
@@ -41,7 +46,23 @@ func TestLoadMeter(t *testing.T) {
 		uuid:                                   {Epoch: "5", CPU: &cpu, Disk: &api.Traffic{In: 11, Out: 22}, Network: &api.Traffic{Out: 40}},
 		"04000000-0000-0000-0000-000000000000": {Epoch: "6"},
 	}, all)
-	assert.Equal(t, request{"libvirt-sock-ro", procAllStats, xdr(uint32(0), uint32(2|16|32), uint32(16|1<<29))}, f.last(procAllStats))
+	assert.Equal(t, statsRequest(2|16|32), f.last(procAllStats))
+}
+
+func statsRequest(groups uint32) request {
+	return request{"libvirt-sock-ro", procAllStats, xdr(uint32(1), "vm1", [16]byte{1, 2, 3}, uint32(5), groups, uint32(16|1<<29))}
+}
+
+func TestLoadMeterSparesAGuestWithABlockPull(t *testing.T) {
+	f := newRunningFake(t)
+	f.set(procAllStats, xdr(uint32(0)))
+	for job, groups := range map[string]uint32{"pull": 2 | 16, "copy": 2 | 16 | 32} {
+		status := "<domstatus><blockjobs><blockjob name='job' type='" + job + "'/></blockjobs></domstatus>"
+		require.NoError(t, os.WriteFile(filepath.Join(f.dir, "vm1.xml"), []byte(status), 0o600))
+		_, err := New(Options{Dir: f.dir, StatusDir: f.dir}).LoadMeter(time.Minute).Read(ctx)
+		require.NoError(t, err)
+		assert.Equal(t, statsRequest(groups), f.last(procAllStats), job)
+	}
 }
 
 func TestLoadMeterDoesNotStartLibvirt(t *testing.T) {

@@ -32,6 +32,8 @@ type Options struct {
 	Dir      string
 	Timeout  time.Duration // of one call; 0: DefaultTimeout
 	Profiles apparmor.Profiles
+	// StatusDir has the status files of running guests. It is needed to read their statistics.
+	StatusDir string
 	// HookRuns, if set, reports whether libvirt is waiting for a hook; see release.
 	HookRuns func() bool
 
