@@ -194,6 +194,39 @@ func TestFlattenInterrupted(t *testing.T) {
 	}
 }
 
+// QEMU removes the backing image from the header before it writes the tables of what it has pulled.
+func TestFlattenWhoseGuestCrashesAtTheEnd(t *testing.T) {
+	t.Parallel()
+	m := linkedClone(newRig(t), true)
+	m.power(true)
+	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
+	_, s := w.once()
+	require.Equal(t, command.Running, s.Where)
+	m.power(false)
+	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
+	v := w.end()
+	require.NotEqual(t, command.Done, v.Outcome, v.Reason)
+	assert.Contains(t, v.Reason, "are intact")
+	m.verify()
+	m.rejects(api.KindVolumeTemplate, undoArgs, "is a backing image of vg_san/top")
+	m.flatten("vg_san/top")
+}
+
+// Without the tag, the former backing volume may have been deleted or reused.
+func TestFlattenDoesNotRelinkAReleasedImage(t *testing.T) {
+	t.Parallel()
+	m := linkedClone(newRig(t), true)
+	m.power(true)
+	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
+	w.once()
+	require.NoError(t, m.completePull(m.a, "vm1", "vda"))
+	m.power(false)
+	m.changeLV("--deltag", model.TagBacking+m.lookUp("vg_san/vm1").ID.LV, "vg_san/top")
+	v := w.end()
+	require.Equal(t, command.Done, v.Outcome, v.Reason)
+	m.verifyFlat()
+}
+
 // virsh leaves the tag and the definitions on other hosts behind.
 func TestFlattenAfterVirshBlockPull(t *testing.T) {
 	t.Parallel()

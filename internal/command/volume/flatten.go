@@ -34,6 +34,11 @@ type flattenPlan struct {
 	Linked bool       `json:"linked,omitempty"`
 	Bytes  int64      `json:"bytes,omitempty"` // upper bound for the data to copy
 	User   *deps.User `json:"user,omitempty"`  // the guest that runs with the volume
+	PID    int        `json:"pid,omitempty"`   // of its QEMU
+	// Link is the backing image as the header names it, for relink.
+	Link api.Image `json:"link,omitzero"`
+	// Protected is set if a tag keeps the backing image from being deleted.
+	Protected bool `json:"protected,omitempty"`
 }
 
 func (k volumeFlatten) Place(ctx context.Context, a api.FlattenArgs) (string, error) {
@@ -46,7 +51,7 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 		return command.Plan{}, err
 	}
 	a.Volume = v.Name()
-	p := flattenPlan{FlattenArgs: a, ID: v.ID, Old: v.Size}
+	p := flattenPlan{FlattenArgs: a, ID: v.ID, Old: v.Size, Protected: len(backingTags(v)) > 0}
 	if p.User, err = k.UserOf(v); err != nil {
 		return command.Plan{}, err
 	}
@@ -59,6 +64,10 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	}
 	if err == nil && needsCopy(content) {
 		p.Backing, p.Linked, p.Bytes = layerNames(content.Backing), content.Image.Header.Backing != "", k.backingData(ctx, content)
+		p.Link = api.Image{Path: content.Image.Header.Backing, Format: content.Image.Header.BackingFormat}
+		if len(content.Backing) > 0 {
+			p.Link.Format = cmp.Or(p.Link.Format, content.Backing[0].Format)
+		}
 		err = k.checkRoom(ctx, p, content)
 	} else if err == nil {
 		p.Stale = k.declaredBacking(content)
@@ -69,6 +78,8 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	out := command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Volumes: []api.PlannedVolume{p.describe()}, Backend: p.copies(), Once: true}
 	if p.User != nil {
 		out.Targets = append(out.Targets, deps.GuestTarget(p.User.UUID, p.User.Guest))
+		now, _ := k.Local().Running(p.User.Guest) // Start refuses a guest that has stopped
+		p.PID = now.PID
 	}
 	out.Record = p
 	return out, nil

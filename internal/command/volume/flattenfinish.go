@@ -33,17 +33,20 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	if err := k.giveBack(ctx, w, p, v); err != nil {
 		return command.Verdict{}, err
 	}
-	// The copy may have completed just before the guest stopped or the host failed.
-	if failed != nil && (!p.Linked || !k.selfContained(ctx, v)) {
-		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed)))
-	}
-	if failed == nil && p.User != nil && p.copies() { // until then, a host failure would lose what was pulled
-		err = k.Virt.FlushDisks(ctx, p.User.UUID)
-	}
-	if err == nil {
-		err = k.unlink(ctx, w, p, v)
+	if failed == nil && p.User != nil && p.copies() { // until then, a crash would lose what was pulled
+		if failed = k.Virt.FlushDisks(ctx, p.User.UUID); deps.Retryable(ctx, failed) {
+			return command.Verdict{}, failed
+		}
 	}
 	switch {
+	case failed == nil:
+	case !p.Linked || !k.selfContained(ctx, v):
+		return k.Conclude(ctx, c.Key, p.intact(failed))
+	case p.Protected && len(backingTags(v)) == 0: // it was flushed and unlinked before an interruption
+	case p.User != nil: // a job, in contrast, changes the header only when all is written
+		return k.relink(ctx, c, p, failed)
+	}
+	switch err = k.unlink(ctx, w, p, v); {
 	case deps.Retryable(ctx, err):
 		return command.Verdict{}, err
 	case err != nil:
@@ -54,6 +57,38 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 
 func (p flattenPlan) failure(reason string) command.Verdict {
 	return deps.NotDone("cannot flatten %s: %s", p.Volume, reason)
+}
+
+func (p flattenPlan) intact(failed error) command.Verdict {
+	return p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed))
+}
+
+// relink names the backing image in the header again after a pull whose end was not flushed. QEMU removes the name
+// before it has written its tables, so the volume alone may lack data.
+func (k volumeFlatten) relink(ctx context.Context, c command.Command, p flattenPlan, failed error) (command.Verdict, error) {
+	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	switch {
+	case err != nil:
+	case p.Link.Path == "":
+		err = errors.New("an earlier release has started the command")
+	case c.Rebooted && !p.Protected:
+		err = errors.New("its backing image may have changed since the host failed")
+	default:
+		content := k.Engine.Describe(ctx, v, deps.FormatQcow2)
+		var key []byte
+		if key, err = passphrase(ctx, k.Deps, content, "flatten"); err == nil {
+			err = k.Images.Rebase(ctx, content.Image.Image, p.Link.Path, p.Link.Format, key)
+		}
+	}
+	switch {
+	case deps.Retryable(ctx, err):
+		return command.Verdict{}, err
+	case err != nil:
+		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header "+
+			"cannot be repaired: %v; keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u'",
+			err, strings.Join(p.Backing, ", "), p.User.Guest)))
+	}
+	return k.Conclude(ctx, c.Key, p.intact(failed))
 }
 
 func (p flattenPlan) summary() string {
@@ -123,13 +158,17 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 			return err
 		}
 	}
-	if err := k.Engine.Retag(ctx, w, v, nil, append(v.TagsWith(model.TagBacking), v.TagsWith(model.TagRestoring)...)); err != nil {
+	if err := k.Engine.Retag(ctx, w, v, nil, backingTags(v)); err != nil {
 		return err
 	}
 	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
 		_ = backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID})
 	}
 	return nil
+}
+
+func backingTags(v model.Volume) []string {
+	return append(v.TagsWith(model.TagBacking), v.TagsWith(model.TagRestoring)...)
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.

@@ -76,7 +76,7 @@ func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth i
 
 func pulling(d *domain.Disk) bool { return d != nil && d.Job.Type == "pull" }
 
-// liveDisk returns the planned disk, or nil if the guest no longer runs with the volume here. It asks libvirt first,
+// liveDisk returns the planned disk, or nil if the planned QEMU no longer runs with the volume here. It asks libvirt first,
 // which answers only after it has processed a request that timed out.
 func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Disk, rpc.BlockJob, error) {
 	job, unanswered := k.Virt.BlockJob(ctx, p.User.UUID, p.User.Target)
@@ -85,7 +85,7 @@ func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Dis
 	switch {
 	case err != nil:
 		return nil, job, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
-	case !present || g.Alive == running.Gone:
+	case !present, g.Alive == running.Gone, p.PID != 0 && g.PID != p.PID:
 		return nil, job, nil
 	case deps.Retryable(ctx, unanswered):
 		return nil, job, unanswered
