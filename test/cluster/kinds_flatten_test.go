@@ -234,6 +234,7 @@ func TestFlattenAfterVirshBlockPull(t *testing.T) {
 	m.power(true)
 	require.NoError(t, m.blockPull(m.a, "vm1", "vda"))
 	assert.Equal(t, []string{"vg_san/vm1"}, m.flatten("vg_san/top").FormerBacking)
+	settled(t, m.a)
 	m.completes(api.KindVolumeTemplate, undoArgs)
 }
 
