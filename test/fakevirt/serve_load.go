@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	procAllStats = 344
-	typeULLong   = 4 // of a virTypedParameter
+	procListGuests = 273
+	procAllStats   = 344
+	typeULLong     = 4 // of a virTypedParameter
 )
 
 // Counter simulates a cumulative counter. Its rate per second varies around a mean below scale, in a pattern that
@@ -20,15 +21,25 @@ func Counter(name string, scale float64, now time.Time) int64 {
 	return int64(scale * (0.1 + 0.8*seed) * (t + 0.5*slow*(1+math.Sin(t/slow)) + 0.3*fast*(1+math.Sin(t/fast))))
 }
 
-// allStats reports a simulated load for each running guest, and nothing for a query of particular guests.
-func (h *Host) allStats(args arguments) ([]byte, error) {
-	if args.number() > 0 {
-		return xdr(0), nil
+// listRunning lists the running guests, whatever the flags ask for.
+func (h *Host) listRunning() ([]byte, error) {
+	guests, err := h.List()
+	var running []any
+	for _, g := range guests {
+		if g.State == "running" {
+			running = append(running, encodeDomain(g))
+		}
 	}
+	return xdr(len(running), xdr(running...), len(running)), err
+}
+
+// allStats reports a simulated load for one running guest. The counters name no image.
+func (h *Host) allStats(args []byte) ([]byte, error) {
+	name := firstString(args[4:]) // after the number of guests
 	guests, err := h.List()
 	var records []any
 	for _, g := range guests {
-		if g.State != "running" {
+		if g.State != "running" || g.Name != name {
 			continue
 		}
 		counter := func(name string, scale float64) []byte {
