@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -65,7 +66,14 @@ func (g *shapeGuest) perform(h *cluster.Host, s matrixStep) bool {
 	return true
 }
 
+// restoringCluster serializes cluster.restore among the cells, because a host refuses a second one.
+var restoringCluster sync.Mutex
+
 func (g *shapeGuest) command(h *cluster.Host, kind string, args any) api.Command {
+	if kind == api.KindClusterRestore {
+		restoringCluster.Lock()
+		defer restoringCluster.Unlock()
+	}
 	text, err := json.Marshal(args)
 	require.NoError(g, err)
 	began := time.Now()
