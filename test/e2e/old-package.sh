@@ -2,7 +2,7 @@
 # Prints the path of the .deb of the release that the package suite upgrades from: the commit E2E_OLD, or the latest.
 # It is built from the git history once and cached under XDG_CACHE_HOME.
 set -euo pipefail
-commit=${E2E_OLD:-24c8fcac}
+commit=${E2E_OLD:-e8bd3fd4}
 version=0.0.1 # older than every other build; the scenarios recognize the package by it
 repo=$(cd "$(dirname "$0")/../.." && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/virtlvm-e2e
