@@ -2,7 +2,8 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
 # Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, provider, storage, stock, scale, many, livedin, soak; paths, dlm, rhel and selinux, which need their profiles; and setup, readme, ha and linux, which must each run alone.
+# conformance, provider, storage, stock, scale, many, livedin, soak, loss; paths, dlm, rhel and selinux, which need their profiles;
+# and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -33,7 +34,7 @@ minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
     smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
-    adopt | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
     shapes)
