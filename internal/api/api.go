@@ -97,6 +97,16 @@ type HookCall struct {
 	Spooled bool `json:"spooled,omitempty"`
 }
 
+// The operations that the gate sends as a HookCall, with a UUID and without XML.
+const (
+	// OpImage asks whether a running guest may write the image whose path is in Extra.
+	OpImage = "image"
+	// SubOpShared accompanies OpImage for a shareable disk.
+	SubOpShared = "shared"
+	// OpArrive asks the daemon to tell the source of a migration that the guest is about to run here.
+	OpArrive = "arrive"
+)
+
 // Verdicting reports whether op may be refused. Other operations (reconnect, stopped, release, unknown ones) must
 // never fail.
 func Verdicting(op string) bool {
@@ -113,6 +123,8 @@ type HookVerdict struct {
 	// Message is one line for the administrator, present when Allow is false.
 	Message string `json:"message,omitempty"`
 	XML     []byte `json:"xml,omitempty"` // replacement domain XML, for migrate and restore only
+	// the source of the migration has recorded the takeover; only for the operation "arrive"
+	Announced bool `json:"announced,omitempty"`
 }
 
 // VolumeRequest activates or deactivates a volume on this host.

@@ -90,6 +90,11 @@ func (c *Client) Handoff(ctx context.Context, guest string) (api.GuestHandoff, e
 	return get[api.GuestHandoff](ctx, c, api.RouteHandoff, url.Values{"guest": {guest}})
 }
 
+// Hook sends a call of the gate.
+func (c *Client) Hook(ctx context.Context, call api.HookCall) (api.HookVerdict, error) {
+	return post[api.HookVerdict](ctx, c, api.RouteHook, call)
+}
+
 // Hooks lists the hook calls received, newest first, of one guest where guest is not
 // empty. limit as in Commands.
 func (c *Client) Hooks(ctx context.Context, limit int, guest string) ([]api.HookRecord, error) {

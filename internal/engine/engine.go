@@ -26,6 +26,7 @@ import (
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/engine/volume"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -44,6 +45,7 @@ type Deps struct {
 	// Definitions reads the guests that are defined on this host, running or not.
 	Definitions func() ([]*domain.Domain, error)
 	Runs        running.Runs
+	Gate        gate.Store
 	Records     volume.RecordSearch
 	Lockspaces  string // directory of the activation.LockspaceHistory
 	// Saved reports whether a guest has a managed save image. It is optional.
@@ -83,6 +85,7 @@ type Deps struct {
 type Engine struct {
 	*env.Env
 	Journal       env.Journal
+	Gate          gate.Store
 	Signals       *env.Signals
 	Holds         *hold.Table
 	Health        *health.Board
@@ -143,7 +146,7 @@ func New(d Deps) *Engine {
 	if d.Branch == nil {
 		d.Branch = func(ctx context.Context, _ string) context.Context { return ctx }
 	}
-	e := &Engine{Journal: d.Journal, Signals: env.NewSignals(), Activity: executor.NewActivity()}
+	e := &Engine{Journal: d.Journal, Gate: d.Gate, Signals: env.NewSignals(), Activity: executor.NewActivity()}
 	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Resumed: d.Resumed, Settings: d.Settings}
 	e.Holds = hold.NewTable(e.Env, d.Journal)
 	e.Health = health.NewBoard(e.Env)

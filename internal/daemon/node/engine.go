@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/dlm"
@@ -28,6 +29,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Peers: n.Peers, Alone: n.Alone, FenceStatus: n.FenceStatus,
 		LVM: n.LVM, Leases: n.Leases, Members: dlm.Reader{Runner: n.Looks, Sys: os.DirFS(paths.Sys)}, Records: record.Search,
 		Lockspaces: filepath.Join(paths.RunDir, "lockspaces"),
+		Gate:       gate.StoreIn(paths.RunDir),
 		Guests:     n.Guests, Definitions: n.Definitions, Runs: running.RunsIn(paths.StateDir),
 		Disks: &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
 		Saved: func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },

@@ -62,6 +62,9 @@ type Registry interface {
 // Hook decides one call of the libvirt hook. If ctx ends first, the verdict cannot reach libvirt and the start is
 // rolled back.
 func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
+	if call.Op == api.OpImage {
+		return hk.imageCall(ctx, call)
+	}
 	judged := api.Verdicting(call.Op) && !call.Bypassed && !call.Spooled
 	d, parseErr := parseCall(&call, judged)
 	id, journalErr := hk.Journal.AddHookCall(ctx, call)

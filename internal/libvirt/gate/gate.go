@@ -1,0 +1,123 @@
+// Package gate answers libvirt's lockd driver, which asks before it starts a guest's CPUs and before it gives QEMU a
+// writable image. The gate holds no lock: it enforces those of LVM where libvirt calls no hook. See
+// docs/explanation/gate.md.
+//
+// libvirt holds the domain's mutex during each call, so nothing here may call libvirt.
+package gate
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
+)
+
+// Gate decides the calls of the lock driver. All its state is in the Store, so it can be restarted at any time.
+type Gate struct {
+	Store     Store
+	StatusDir string // of libvirt's status files
+	Resolver  *domain.Resolver
+	LVM       LVM
+	Runner    run.Runner
+	// Ask sends a call to virtlvmd.
+	Ask        func(context.Context, api.HookCall) (api.HookVerdict, error)
+	BreakGlass func() bool
+	// Patience is how long the resume of a migration's source waits for virtlvmd to find the evidence, and how long a
+	// destination retries a Mark.
+	Patience time.Duration
+	Log      *slog.Logger
+}
+
+// LVM reads volume groups and devices.
+type LVM interface {
+	VGReader
+	Devices() (map[string]lvm.Device, error)
+}
+
+// Guest is the domain for which libvirt calls.
+type Guest struct {
+	Name, UUID string
+	PID        int // of its QEMU
+}
+
+// Image is a writable image. The driver does not announce read-only or network images.
+type Image struct {
+	Path   string // empty if the driver is configured to send a digest or a lease instead
+	Shared bool   // the disk is shareable
+}
+
+// Launched notes that libvirt is about to execute a guest's QEMU, and so uses the gate.
+func (g *Gate) Launched(guest Guest) {
+	state, err := g.Store.Read(guest.UUID)
+	if err == nil && state.Arrival != nil {
+		err = g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Gated = true })
+	}
+	if err != nil {
+		g.Log.Warn("cannot record the launch of a guest", "guest", guest.Name, "err", err)
+	}
+}
+
+// Acquire decides a resume or a new image; the driver does not say which it is. The error is the refusal.
+func (g *Gate) Acquire(ctx context.Context, guest Guest, image Image) error {
+	if g.BreakGlass() {
+		g.bypass(ctx, guest)
+		return nil
+	}
+	err := g.decide(ctx, guest, image)
+	if err != nil {
+		g.Log.Warn("refused", "guest", guest.Name, "image", image.Path, "reason", err)
+	}
+	return err
+}
+
+// bypass still announces an arrival, because the source relies on that.
+func (g *Gate) bypass(ctx context.Context, guest Guest) {
+	state, err := g.Store.Read(guest.UUID)
+	if err == nil {
+		err = g.admitArrival(ctx, guest, state.Arrival)
+	}
+	if err != nil {
+		err = errors.Join(err, g.noteResumed(guest))
+	}
+	g.Log.Warn("BREAK GLASS: guest allowed without protection", "guest", guest.Name, "err", err)
+}
+
+func (g *Gate) decide(ctx context.Context, guest Guest, image Image) error {
+	state, err := g.Store.Read(guest.UUID)
+	if err != nil {
+		return err
+	}
+	status, statusErr := running.ReadSummary(g.StatusDir, guest.Name)
+	if d := departureOf(state, guest); d != nil {
+		if err := g.admitSource(ctx, guest, d, status); err != nil {
+			return err
+		}
+	}
+	if err := g.admitArrival(ctx, guest, state.Arrival); err != nil {
+		return err
+	}
+	if status.Job.Async == running.JobStart || status.Job.Async == running.JobIn {
+		return nil // the hooks have admitted these disks
+	}
+	var live *domain.Domain
+	if statusErr == nil {
+		live, statusErr = domain.ParseStatus(status.XML)
+	}
+	if statusErr != nil {
+		g.Log.Warn("cannot read the disks of a guest, so its image counts as new", "guest", guest.Name, "err", statusErr)
+		live = &domain.Domain{}
+	}
+	if g.isNew(live, image) {
+		return g.admitImage(ctx, guest, live, image)
+	}
+	if state.Bar != "" && status.State != "running" {
+		return errors.New(state.Bar)
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/base/wait"
+	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/san/lvm"
+)
+
+// pollInterval separates the reads of the state while the gate waits for virtlvmd.
+const pollInterval = 20 * time.Millisecond
+
+// departureOf ignores the Departure of an earlier QEMU.
+func departureOf(state State, guest Guest) *Departure {
+	if state.Departure == nil || state.Departure.PID != guest.PID {
+		return nil
+	}
+	return state.Departure
+}
+
+// Survived reports whether a guest runs although its migration has ended, and the destination has not taken over. Only
+// a failure before the switchover leaves that state without the gate's consent.
+func (d *Departure) Survived(status running.Guest) bool {
+	return status.State == "running" && !d.Owns(status.Job) && d.Outcome != TakenOver
+}
+
+// transferring reports whether the migration has not yet reached its switchover. libvirt stores the next phase before it
+// lets the destination run.
+func (d *Departure) transferring(job running.Job) bool {
+	early := job.Phase == "begin3" || job.Phase == "perform3"
+	return early && d.Owns(job) && d.Outcome != TakenOver
+}
+
+// Release notes a pause, or the removal of an image. libvirt has not yet stored the new state, so this is the last
+// chance to see that the guest has survived a failed migration while virtlvmd was down.
+func (g *Gate) Release(guest Guest) {
+	if err := g.noteSurvival(guest); err != nil {
+		g.Log.Warn("cannot check a pause against the guest's last migration", "guest", guest.Name, "err", err)
+	}
+}
+
+func (g *Gate) noteSurvival(guest Guest) error {
+	state, err := g.Store.Read(guest.UUID)
+	if err != nil {
+		return err
+	}
+	d := departureOf(state, guest)
+	if d == nil {
+		return nil
+	}
+	status, err := running.ReadSummary(g.StatusDir, guest.Name)
+	if err != nil || !d.Survived(status) {
+		return err
+	}
+	return g.Store.UpdateDeparture(guest.UUID, d, (*Departure).Continue)
+}
+
+// admitSource decides for the source of a migration. status is zero if it is unreadable.
+func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, status running.Guest) error {
+	if d.transferring(status.Job) || d.Survived(status) {
+		return nil
+	}
+	d, err := g.awaitEvidence(ctx, guest)
+	if err != nil || d == nil {
+		return err
+	}
+	if d.Outcome == Undecided && !d.Open {
+		g.readMark(ctx, guest, d)
+	}
+	switch {
+	case d.Outcome == TakenOver:
+		if err := g.isolate(ctx, d); err != nil {
+			g.Log.Error("cannot isolate a stale source domain from its volumes", "guest", guest.Name, "err", err)
+		}
+		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run 'virsh destroy %[1]s' on this host", guest.Name, d.Peer)
+	case d.Open:
+		return nil
+	case d.Outcome == NeverRan:
+		return fmt.Errorf("guest %s has no exclusive locks yet after its failed migration to %s; see 'virtlvm status'", guest.Name, d.Peer)
+	}
+	return fmt.Errorf("guest %s may have run on %s since its migration, and stays paused until virtlvmd has ruled that out; "+
+		"see 'virtlvm status'", guest.Name, d.Peer)
+}
+
+// awaitEvidence returns the Departure once it is decided or Patience has passed, and nil if virtlvmd has settled it.
+func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*Departure, error) {
+	deadline := time.Now().Add(g.Patience)
+	for {
+		state, err := g.Store.Read(guest.UUID)
+		if err != nil {
+			return nil, err
+		}
+		d := departureOf(state, guest)
+		decided := d == nil || d.Open || d.Outcome == TakenOver
+		if decided || !time.Now().Before(deadline) || !wait.Sleep(ctx, pollInterval) {
+			return d, nil
+		}
+	}
+}
+
+// readMark learns of a takeover without virtlvmd.
+func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) {
+	if d.Mark.IsZero() {
+		return
+	}
+	set, err := d.Mark.IsSet(ctx, g.LVM)
+	if set {
+		err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Outcome = TakenOver })
+	}
+	if err != nil {
+		g.Log.Warn("cannot determine whether the destination has taken over", "guest", guest.Name, "err", err)
+	}
+}
+
+// isolate loads error tables before the refusal. libvirt 11.1 and later answer it by reactivating the images, and QEMU
+// would then repair lazy refcounts and update bitmaps under the running destination.
+func (g *Gate) isolate(ctx context.Context, d *Departure) error {
+	devices, err := g.LVM.Devices()
+	if err != nil {
+		return err
+	}
+	var failed error
+	for _, uuid := range d.Devices {
+		if device, active := devices[uuid]; active {
+			_, err := g.Runner.Run(ctx, lvm.WipeCmd(device.Name))
+			failed = errors.Join(failed, err)
+		}
+	}
+	return failed
+}

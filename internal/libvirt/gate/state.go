@@ -1,0 +1,71 @@
+package gate
+
+import "virtlvm/internal/libvirt/running"
+
+// State is what the gate and virtlvmd know about one guest. The format is described in docs/explanation/gate.md.
+type State struct {
+	Version   int        `json:"version"`
+	Departure *Departure `json:"departure,omitempty"`
+	Arrival   *Arrival   `json:"arrival,omitempty"`
+	// Bar is the reason why a command keeps the guest paused, or empty.
+	Bar string `json:"bar,omitempty"`
+}
+
+func (s State) empty() bool { return s.Departure == nil && s.Arrival == nil && s.Bar == "" }
+
+// Outcome is what the source of a migration knows about the destination.
+type Outcome string
+
+// Outcomes.
+const (
+	Undecided Outcome = ""
+	TakenOver Outcome = "taken-over" // the source's copy is stale
+	NeverRan  Outcome = "never-ran"  // and the destination no longer can
+)
+
+// Departure is an outgoing migration. It exists from before the grant until the source's QEMU has exited, or may run
+// and has exclusive locks again.
+type Departure struct {
+	Grant   string `json:"grant"`
+	Attempt string `json:"attempt"`
+	Peer    string `json:"peer"`
+	PID     int    `json:"pid"` // of the source's QEMU
+	// JobStarted identifies libvirt's job; see running.Job.
+	JobStarted uint64 `json:"job_started"`
+	// ArrivesPaused is set if libvirt does not start the CPUs on the destination.
+	ArrivesPaused bool `json:"arrives_paused,omitempty"`
+	// Devices are the device-mapper UUIDs of the volumes from which a stale copy is isolated.
+	Devices []string `json:"devices,omitempty"`
+	// Mark is set once the destination has promised to run the guest only after it has told this host or set that mark.
+	Mark    Mark    `json:"mark,omitzero"`
+	Outcome Outcome `json:"outcome,omitempty"`
+	// Open is set once the source may run.
+	Open bool `json:"open,omitempty"`
+	// Resume is set while virtlvmd has to resume the guest if the migration fails.
+	Resume bool `json:"resume,omitempty"`
+}
+
+// Owns reports whether a job is the migration of d.
+func (d *Departure) Owns(job running.Job) bool {
+	return job.Async == running.JobOut && job.Started == d.JobStarted
+}
+
+// Continue records that the source runs, or is about to.
+func (d *Departure) Continue() {
+	d.Open = true
+	d.Resume = false
+}
+
+// Arrival is an incoming migration. It exists from the prepare hook until the guest has exclusive locks, or for
+// Retention after a failure.
+type Arrival struct {
+	Grant   string `json:"grant"`
+	Attempt string `json:"attempt"`
+	Peer    string `json:"peer"`
+	// Gated is set once libvirt has registered the guest's QEMU with the gate. Resumed means nothing without it.
+	Gated bool `json:"gated,omitempty"`
+	// Mark is set if the source may rely on it; see Departure.
+	Mark Mark `json:"mark,omitzero"`
+	// Resumed is set before the guest first runs.
+	Resumed bool `json:"resumed,omitempty"`
+}
