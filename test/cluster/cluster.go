@@ -130,6 +130,8 @@ type Host struct {
 	retain atomic.Bool     // [locks] release = "retain"
 	alone  Setting[string] // why the host has no peers, or ""
 	report atomic.Bool     // [migration] leftover = "report"
+	// ungated is set if its libvirt has no lock driver.
+	ungated atomic.Bool
 	// unguarded is set if the host has no watchdog, and goingDown while it shuts down.
 	unguarded, goingDown atomic.Bool
 	// release is the commit of an earlier release whose peer protocol it speaks, or "".
@@ -217,6 +219,7 @@ func (c *Cluster) newHost(name string) *Host {
 	h.dir = h.LVM.Dir()
 	h.qemus = fakevirt.NewInProcess(filepath.Join(h.dir, "proc"))
 	o := fakevirt.Options{Name: name, Dir: h.dir, Hook: h.hook, Launcher: h.qemus, Documents: c.o.Documents, IgnoredReboot: c.o.IgnoredReboot}
+	o.LockDriver = h.lockDriver
 	if c.o.Lock != nil {
 		o.Lock = func(lock string) (func(), error) { return c.o.Lock(name, lock) }
 	}

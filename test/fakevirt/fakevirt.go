@@ -53,6 +53,8 @@ type Options struct {
 	Root string
 	// Hook is called for every operation. If it is nil, no hook is installed.
 	Hook HookFunc
+	// LockDriver answers the lock driver. If it is nil, none is configured.
+	LockDriver func(context.Context, LockCall) error
 	// Launcher starts the QEMU processes.
 	Launcher Launcher
 	// IgnoredReboot behaves as if each guest had ignored a `virsh reboot` and stopped in another way. libvirt then

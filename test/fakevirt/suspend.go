@@ -20,6 +20,9 @@ func (h *Host) Suspend(ctx context.Context, name string) error {
 		if s.State == "paused" {
 			return nil
 		}
+		if err := h.lock(ctx, s, LockCall{Op: LockRelease}); err != nil {
+			return err
+		}
 		s.State, s.Reason = "paused", "user"
 		if kind == migrationOut {
 			// libvirt treats it as the migration's own pause, which ends with the migration.
@@ -40,12 +43,15 @@ func (h *Host) Panic(ctx context.Context, name string) error {
 		if kind, _ := s.async(); kind != "" || s.State != "running" {
 			return errBusy
 		}
+		if err := h.lock(ctx, s, LockCall{Op: LockRelease}); err != nil {
+			return err
+		}
 		s.State, s.Reason = "crashed", "panicked"
 		return h.writeStatus(*s)
 	}))
 }
 
-// Resume restarts the CPUs of a paused guest, even of a stale source, like `virsh resume`. The error is *Error.
+// Resume restarts the CPUs of a paused guest, like `virsh resume`. The error is *Error.
 func (h *Host) Resume(ctx context.Context, name string) error {
 	return failed(fmt.Sprintf("Failed to resume domain '%s'", name), h.withGuest(ctx, name, func() error {
 		s, err := h.running(ctx, name)
@@ -57,6 +63,9 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 		}
 		if s.State == "running" {
 			return errors.New("Requested operation is not valid: domain is already running") //nolint:staticcheck // libvirt's words
+		}
+		if err := h.lockResume(ctx, s); err != nil {
+			return err
 		}
 		s.State, s.Reason = "running", "unpaused"
 		return h.writeStatus(*s)

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
+	"virtlvm/internal/san/lvm"
+	"virtlvm/test/fakevirt"
+)
+
+// WithoutGate removes the lock driver from the libvirt of all hosts.
+func (c *Cluster) WithoutGate() {
+	for _, h := range c.Hosts {
+		h.ungated.Store(true)
+	}
+}
+
+// lockDriver passes a call of libvirt's lock driver to the real gate. The gate does not wait for evidence here, so a
+// refused source is always resumed by the daemon.
+func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
+	if h.ungated.Load() || h.release.Get() != "" {
+		return nil
+	}
+	paths := h.config()().Paths
+	volumes := lvm.New(h.LVM.Runner(), paths.Sys)
+	g := &gate.Gate{
+		Store:      gate.StoreIn(paths.RunDir),
+		StatusDir:  paths.LibvirtRun,
+		Resolver:   &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs},
+		LVM:        devices{volumes, h.LVM},
+		Runner:     h.LVM.Runner(),
+		Ask:        h.askForGate,
+		BreakGlass: h.glass.Load,
+		Log:        slog.New(slog.NewTextHandler(h.log, nil)).With("program", "gate"),
+	}
+	guest := gate.Guest{Name: call.Guest, UUID: call.UUID, PID: call.PID}
+	switch call.Op {
+	case fakevirt.LockLaunch:
+		g.Launched(guest)
+	case fakevirt.LockRelease:
+		g.Release(guest)
+	case fakevirt.LockAcquire:
+		if err := g.Acquire(ctx, guest, gate.Image{Path: call.Path, Shared: call.Shared}); err != nil {
+			return fmt.Errorf("virtlvm: %w", err)
+		}
+	}
+	return nil
+}
+
+func (h *Host) askForGate(ctx context.Context, call api.HookCall) (api.HookVerdict, error) {
+	verdict, told := h.tell(ctx, call)
+	if !told {
+		return verdict, errors.New("virtlvmd cannot be reached")
+	}
+	return verdict, nil
+}
