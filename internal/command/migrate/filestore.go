@@ -68,10 +68,11 @@ func (s fileStore) seal(ctx context.Context) error {
 	return s.Files.Commit(ctx, s.Copy.File, s.Key)
 }
 
-func (s fileStore) modified(ctx context.Context) bool {
+// modified counts a file that cannot be examined as modified.
+func (s fileStore) modified(ctx context.Context) (bool, error) {
 	f, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
 	marker, unmarked := s.Files.StatResolved(ctx, s.marker().Part(s.Key).Path)
-	return err != nil || unmarked != nil || f.Modified > marker.Modified
+	return err != nil || unmarked != nil || f.Modified > marker.Modified, nil
 }
 
 func (s fileStore) commit(ctx context.Context) error { return s.Files.Discard(ctx, s.marker(), s.Key) }

@@ -12,9 +12,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -43,10 +43,17 @@ func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.
 	if ran {
 		v, err = k.judge(ctx, c, p, s)
 	}
-	if err == nil && v.Outcome == command.Done {
+	arrived := err == nil && v.Outcome == command.Done
+	if arrived && (job.OK() || p.Offline || len(p.disks()) == 0) {
 		return k.commit(ctx, c, p, v)
 	}
 	there, silence := callUsage.Do(ctx, k.peers(), p.To, p.request(c))
+	if arrived && silence == nil {
+		if there.Running || there.Defined {
+			return k.commit(ctx, c, p, v)
+		}
+		v = deps.NotDone("the migration of %s was interrupted, and it is running on %s without the copies", p.Guest, p.To)
+	}
 	if silence == nil && err == nil && v.Outcome == command.NotDone {
 		v, silence = k.rollBack(ctx, c, p, v, there)
 	}
@@ -55,7 +62,8 @@ func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.
 	}
 	// A guest that libvirt has left on this host need not wait for a destination that may never return.
 	if at.exhausted(ctx, silence, k.Now()) && !job.OK() && (!ran || k.stayed(p)) {
-		return deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)", p.Guest, p.To, at.Failure, p.From, p.leftovers(), silence), nil
+		return deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)",
+			p.Guest, p.To, at.Failure, p.From, p.leftovers(), silence), k.unmarkLeaving(ctx, c, p)
 	}
 	return v, cmp.Or(k.workspace(c).save(at), silence, err)
 }
@@ -79,28 +87,63 @@ func (k Mover) stayed(p Plan) bool {
 		return err == nil
 	}
 	g, err := k.Local().Running(p.Guest)
-	return err == nil && (p.Paused || g.State == deps.StateRunning)
+	undecided := slices.ContainsFunc(k.Engine.HoldsBy(p.UUID), func(h model.Hold) bool { return h.Phase == model.PhaseLent })
+	return err == nil && !undecided && (p.Paused || g.State == deps.StateRunning)
 }
 
 // rollBack removes the copies after a failure, unless they may contain the guest's latest data.
 func (k Mover) rollBack(ctx context.Context, c command.Command, p Plan, v command.Verdict, there usage) (command.Verdict, error) {
-	_, _, err := k.Local().Find(p.Guest)
-	switch gone := deps.IsNotFound(err); {
-	case gone && there.Defined:
-		return k.commit(ctx, c, p, deps.Done("guest %s is defined on %s, and no longer on %s", p.Guest, p.To, p.From))
-	case gone:
+	tags, err := k.readSources(ctx, c, p)
+	if err != nil {
+		return v, err
+	}
+	dom, _, err := k.Local().Find(p.Guest)
+	gone := deps.IsNotFound(err)
+	if err != nil && !gone {
+		return v, err
+	}
+	// The record of a registered guest brings the destination's definition here.
+	followed := slices.ContainsFunc(p.disks(), func(im image) bool { return refersTo(dom, im.Copy) })
+	switch {
+	case len(tags.retired) > 0, there.Defined && (gone || followed):
+		return k.commit(ctx, c, p, deps.Done("guest %s is defined on %s with the copies of its disks", p.Guest, p.To))
+	case gone: // a start decides about the sources
 		v.Reason += p.leftovers()
 		return v, nil
-	case err != nil:
-		return v, err
 	case there.Written:
-		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks you do not want, and the command will finish", p.Guest, p.From, p.To), nil
+		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks "+
+			"you do not want (unregister it first, if it is registered), and the command will finish", p.Guest, p.From, p.To), nil
 	case there.Running:
 		return deps.NotYet("guest %s still uses the incomplete copies on %s", p.Guest, p.To), nil
 	}
+	if len(tags.leaving) > 0 && !k.stayed(p) {
+		if err := k.checkNotMovedOn(ctx, p); err != nil {
+			return v, err
+		}
+	}
 	note, err := callDiscard.Do(ctx, k.peers(), p.To, p.request(c))
+	if err != nil {
+		return v, err
+	}
 	v.Reason += "; the guest keeps its disks on " + p.From + note
-	return v, err
+	return v, keepSources(ctx, k.Deps, p.leaving(c), tags.leaving)
+}
+
+// checkNotMovedOn fails if a third host has the guest with the copies, as it may after a long absence of this one.
+func (k Mover) checkNotMovedOn(ctx context.Context, p Plan) error {
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: p.UUID})
+	if err != nil {
+		return err
+	}
+	copied := func(d lookup.Disk) bool {
+		return slices.ContainsFunc(p.disks(), func(im image) bool { return slices.Contains(d.Layers, im.Copy.name()) })
+	}
+	for _, c := range all.Copies {
+		if slices.ContainsFunc(c.Disks, copied) {
+			return deps.InUse("guest %s uses the copies on %s; undefine it on %s, and the command will finish", p.Guest, c.Host, p.From)
+		}
+	}
+	return all.Err()
 }
 
 // leftovers names the copies that a failed command has not removed.
@@ -122,6 +165,14 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 	if err := k.checkFiles(ctx, p); err != nil {
 		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: to keep the disks on %[4]s, define it there again%s", p.Guest, p.To, err, p.From, p.leftovers()), nil
 	}
+	tags, err := k.readSources(ctx, c, p)
+	if err != nil {
+		return v, err
+	}
+	if len(tags.usable) > 0 {
+		return deps.NotDone("guest %s reached %s, but %s has since been put back into use%s",
+			p.Guest, p.To, tags.usable[0].Name(), p.leftovers()), nil
+	}
 	if err := k.undefine(ctx, p); err != nil {
 		return v, err
 	}
@@ -132,8 +183,9 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 		case im.Copy.Template:
 			v.Reason += fmt.Sprintf("; %s was copied to %s", im.name(), im.Copy.name())
 		default:
-			note, err := k.supersede(ctx, c, p.UUID, im)
-			if deps.Retryable(ctx, err) && im.managed() {
+			note, err := k.supersede(ctx, c, p, im)
+			mustMark := im.Guarded && err != nil && !deps.IsNotFound(err)
+			if mustMark || deps.Retryable(ctx, err) && im.managed() {
 				return v, err
 			} else if err != nil {
 				note = fmt.Sprintf("%s, which is outdated but could not be marked (%v)", im.name(), err)
@@ -148,6 +200,9 @@ func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.
 		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
 	}
 	if err := callCommit.Send(ctx, k.peers(), p.To, p.request(c)); err != nil {
+		return v, err
+	}
+	if err := k.unmarkRetired(ctx, c, p); err != nil {
 		return v, err
 	}
 	return deps.WithResult(v, p.result(v.Answer))
@@ -184,11 +239,10 @@ func (k Mover) undefine(ctx context.Context, p Plan) error {
 }
 
 // supersede marks a source so that no guest starts from it, and describes what remains.
-func (k Mover) supersede(ctx context.Context, c command.Command, guest string, im image) (string, error) {
+func (k Mover) supersede(ctx context.Context, c command.Command, p Plan, im image) (string, error) {
 	switch {
 	case im.managed():
-		v := deps.VolumeOf(model.Hold{Volume: im.ID, Name: im.Layer.Volume})
-		return im.name() + ", tagged " + model.TagSuperseded, k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, []string{model.TagSuperseded, model.TagLeftover + guest}, nil)
+		return im.name() + ", tagged " + model.TagSuperseded, retireSource(ctx, k.Deps, p.leaving(c), p.UUID, im.source())
 	case im.File.Device != 0:
 		return "", errors.New("virtlvm does not manage that device")
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -25,7 +26,7 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 	}
 	if p.Offline {
 		p.Options = []string{"--xml", definition}
-		return k.migration().Start(ctx, c, p.MigrationPlan)
+		return k.startMigration(ctx, c, p)
 	}
 	if err := k.writeXML(ctx, p, rpc.InGuest, live); err != nil {
 		return err
@@ -41,7 +42,18 @@ func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
 	if err := k.growCopies(ctx, c, p); err != nil {
 		return err
 	}
-	if err := callExpect.Send(ctx, k.peers(), p.To, p.request(c)); err != nil {
+	q := p.request(c)
+	if slices.ContainsFunc(k.Engine.HoldsBy(p.UUID), func(h model.Hold) bool { return h.Mode == model.ModeEX }) {
+		q.Grantor = k.Host
+	}
+	if err := callExpect.Send(ctx, k.peers(), p.To, q); err != nil {
+		return err
+	}
+	return k.startMigration(ctx, c, p)
+}
+
+func (k Mover) startMigration(ctx context.Context, c command.Command, p Plan) error {
+	if err := k.markLeaving(ctx, c, p); err != nil {
 		return err
 	}
 	return k.migration().Start(ctx, c, p.MigrationPlan)

@@ -61,6 +61,8 @@ type image struct {
 	ID   model.VolumeID `json:"id,omitzero"`
 	File hostfile.File  `json:"file,omitzero"`
 	Copy replica        `json:"copy"`
+	// Guarded is set if the source is tagged as leaving before the migration, because the guest can run on the copy before the commit.
+	Guarded bool `json:"guarded,omitempty"`
 }
 
 func (im image) managed() bool { return im.ID != model.VolumeID{} }

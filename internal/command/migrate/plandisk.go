@@ -108,6 +108,8 @@ func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume
 			return deps.Unsupported("disk %s also uses %s; detach one of the disks", other.Disk, im.name())
 		}
 	}
+	runsUncommitted := pl.live || pl.args.ToDir != "" // no hook refuses an incomplete file
+	im.Guarded = runsUncommitted && !template && im.managed() && src.HasLock()
 	err = pl.reserve(ctx, &im, src, taken)
 	pl.plan.Images = append(pl.plan.Images, im)
 	return err

@@ -70,6 +70,8 @@ type request struct {
 	// Copies and Replaced describe the whole migration.
 	Copies   []replica        `json:"copies,omitempty"`
 	Replaced []model.VolumeID `json:"replaced,omitempty"`
+	// Grantor names the source in callExpect, if the guest has an exclusive lock there.
+	Grantor string `json:"grantor,omitempty"`
 
 	// Copy is the subject of callOpen, callWrite and callSeal.
 	Copy   replica `json:"copy,omitzero"`

@@ -67,7 +67,7 @@ type store interface {
 	// seal completes a template, and readies a disk for the migration.
 	seal(ctx context.Context) error
 	// modified reports whether a stopped guest's disk may have been written since it was sealed.
-	modified(ctx context.Context) bool
+	modified(ctx context.Context) (bool, error)
 	commit(ctx context.Context) error
 	// discard removes the copy, unless it is a complete template, which another guest may be using.
 	discard(ctx context.Context) (note string, err error)
@@ -114,7 +114,7 @@ func (r *receiver) write(ctx context.Context, q request) error {
 
 // expect lets the hooks admit the live migration.
 func (r *receiver) expect(_ context.Context, q request) error {
-	a := migration.Arrival{Command: q.Key, Replaced: q.Replaced}
+	a := migration.Arrival{Command: q.Key, From: q.Grantor, Replaced: q.Replaced}
 	for _, c := range q.Copies {
 		if c.Template {
 			a.Templates = append(a.Templates, c.path())
@@ -147,8 +147,16 @@ func (r *receiver) usage(ctx context.Context, q request) (u usage, _ error) {
 		}
 		held := slices.ContainsFunc(r.Engine.HoldsBy(q.UUID), func(h model.Hold) bool { return h.Name == c.Volume })
 		u.Running = u.Running || held || running && refersTo(current, c)
-		if refersTo(defined, c) {
-			u.Defined, u.Written = true, u.Written || c.Mirrored || r.storeOf(q, c).modified(ctx)
+		if !refersTo(defined, c) {
+			continue
+		}
+		u.Defined = true
+		if u.Written || c.Mirrored {
+			u.Written = true
+			continue
+		}
+		if u.Written, err = r.storeOf(q, c).modified(ctx); err != nil {
+			return u, err
 		}
 	}
 	return u, nil

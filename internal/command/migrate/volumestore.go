@@ -24,6 +24,7 @@ type volumeStore struct {
 func (s volumeStore) volume(tags ...string) dest.Volume {
 	v := dest.NewVolume(s.Deps, s.work(), s.Copy.Volume, append(tags, s.Copy.Tags...)...)
 	v.Properties, v.KeepSize = s.Copy.Properties, true // the guest may be running on it
+	v.Drop = []string{tagArriving + s.Key}
 	return v
 }
 
@@ -107,6 +108,10 @@ func (s volumeStore) seal(ctx context.Context) error {
 		}
 		return err
 	}
+	// A recovery can complete the volume without knowing its tags.
+	if err := s.Engine.Retag(ctx, s.work(), v, append([]string{tagArriving + s.Key}, s.Copy.Tags...), nil); err != nil {
+		return err
+	}
 	// libvirt requires the device to exist before it calls the prepare hook.
 	if err = s.open(ctx); err == nil {
 		s.Engine.RetainVolume(ctx, s.work(), v)
@@ -114,9 +119,16 @@ func (s volumeStore) seal(ctx context.Context) error {
 	return err
 }
 
-func (s volumeStore) modified(ctx context.Context) bool {
-	_, complete, _ := s.own(ctx)
-	return complete
+// modified relies on the hook, which starts no guest from an incomplete volume.
+func (s volumeStore) modified(ctx context.Context) (bool, error) { return s.complete(ctx) }
+
+// complete reports whether the volume exists and has been committed.
+func (s volumeStore) complete(ctx context.Context) (bool, error) {
+	_, complete, err := s.own(ctx)
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
+	return complete, err
 }
 
 func (s volumeStore) commit(ctx context.Context) error {
@@ -125,7 +137,11 @@ func (s volumeStore) commit(ctx context.Context) error {
 }
 
 func (s volumeStore) discard(ctx context.Context) (string, error) {
-	if _, complete, _ := s.own(ctx); complete && s.Copy.Template {
+	complete, err := s.complete(ctx)
+	if err != nil {
+		return "", err
+	}
+	if complete && s.Copy.Template {
 		return keptTemplate(s.Copy), nil
 	}
 	return s.volume().Discard(ctx)

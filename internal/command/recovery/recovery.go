@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/migrate"
 	"virtlvm/internal/command/move"
 	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/snapshot"
@@ -61,6 +62,9 @@ func volumes(ctx context.Context, d deps.Deps, uuid string) (found bool, err err
 		v, _, _ := d.VolumeOf(ctx, dom, dom.Disks[i]) // the hook reports a missing volume
 		if key := volume.Interrupted(v); key != "" {
 			found, err = true, inTurn(ctx, d, key, v.Name(), func() error { return volume.Recover(ctx, d, v) })
+		} else if key := migrate.Interrupted(v); key != "" {
+			found = true
+			err = inTurn(ctx, d, key, api.KindGuestMove, func() error { return migrate.Recover(ctx, d, uuid, v) })
 		}
 	}
 	return found, err

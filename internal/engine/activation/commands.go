@@ -78,6 +78,9 @@ func (co *Commands) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model
 	}
 	needs, err := inventory.MergeNeeds(found)
 	for _, n := range needs {
+		if _, leaving := n.Volume.Leaving(); leaving { // the guest is migrating, or its start begins with a recovery
+			continue
+		}
 		if err := checkContent(n.Volume, n.Role); err != nil {
 			return nil, err
 		}

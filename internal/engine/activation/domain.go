@@ -117,6 +117,12 @@ func checkContent(v model.Volume, role model.Role) error {
 			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
 			v.Name(), key, afterHostFailure)
 	}
+	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
+		return api.Errorf(api.KindHeld,
+			"%s may be out of date: command %s is moving its guest to %s or was interrupted; 'virtlvm guest start' finds out while that host "+
+				"is up; to give up whatever the guest has written there, run 'lvchange --deltag %s --deltag %s %[1]s'",
+			v.Name(), l.Command, l.To, model.TagSuperseded, l.Tag())
+	}
 	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
 		return api.Errorf(api.KindHeld,
 			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",

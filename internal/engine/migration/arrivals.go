@@ -17,6 +17,8 @@ import (
 type Arrival struct {
 	Command string   // its key
 	Disks   []string // paths of the images that QEMU will fill
+	// From names the source if it must issue a grant. No lease shows that host once all disks are replaced.
+	From string
 	// Templates are the paths of read-only images that have already been copied.
 	Templates []string
 	// Replaced are the source's volumes that the guest will no longer use.

@@ -83,6 +83,9 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 			return nil, err
 		}
 		if source == "" {
+			source = arrival.From
+		}
+		if source == "" {
 			source = dst.runsElsewhere(asking, t.Owner, slices.DeleteFunc(slices.Clone(found), arrival.provides))
 		}
 		if source == "" {
