@@ -27,6 +27,7 @@ const (
 	FeatureFailover      = "failover"              // after a lost network, a panic and a shutdown; also host drain --restart
 	FeatureOffsite       = "off-site-copies"       // also cluster restore, the placement of backup tests, and guest set --freeze
 	FeatureTags          = "tags"                  // also the audit log
+	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
 )
 
 // Features returns those of this release, oldest first.
@@ -34,7 +35,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite, FeatureTags,
+		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory,
 	}
 }
 

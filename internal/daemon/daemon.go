@@ -208,6 +208,7 @@ func (d *Daemon) background(ctx context.Context) {
 	go d.Locks.WatchHosts(ctx)
 	go d.watchDevices(ctx)
 	go d.watchLibvirt(ctx)
+	go d.stampGuests(ctx)
 	go d.watchPools(ctx)
 	go d.surveySpace(ctx)
 	go d.pruneArchives(ctx)

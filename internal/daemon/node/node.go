@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/config"
@@ -93,6 +94,7 @@ type Node struct {
 	Engine     *engine.Engine
 	Locks      *holders.Locks
 	Registry   *guestsync.Registry
+	Memory     *savedmemory.Guard
 	Supervisor *ha.Supervisor
 	Failover   *failover.Agent
 	Alarms     *alarms.Service
@@ -125,6 +127,7 @@ func New(s System) *Node {
 	n.Engine.Hooks.Ending = n.Mishaps.Ending
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
+	n.Memory = n.newMemory(ports.Guests)
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
 	n.Audit = n.newAudit()

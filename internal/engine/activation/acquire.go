@@ -32,6 +32,7 @@ type Acquirer struct {
 	Verifier   *Verifier
 	Protocols  *Protocols
 	Reconciler *Reconciler
+	Writing    WritingFunc // optional
 }
 
 // Request describes on whose behalf volumes are acquired.
@@ -194,7 +195,11 @@ func (aq *Acquirer) acquireOne(ctx context.Context, t Request, v model.Volume, r
 	if err != nil {
 		return err
 	}
-	if err := aq.checkSharers(ctx, got); err != nil {
+	err = aq.checkSharers(ctx, got)
+	if err == nil && t.Owner == model.OwnerOperator { // a command does so from its own view
+		err = aq.announceWrites(ctx, t.Owner, got)
+	}
+	if err != nil {
 		aq.Rollback(context.WithoutCancel(ctx), got)
 		return err
 	}

@@ -140,7 +140,7 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	if err != nil {
 		return v, err
 	}
-	return co.Catalog.Lookup(ctx, name)
+	return co.lookupAcquired(ctx, w, name, role)
 }
 
 // AcquireAll acquires volumes exclusively, with one activation per VG. It is idempotent. The caller must list them again,

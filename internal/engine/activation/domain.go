@@ -173,7 +173,7 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 	for _, n := range needs {
 		v := n.Volume
 		history, ok := aq.Locks.For(v.VG).(locking.OwnerHistory)
-		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV {
+		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV || v.HasTag(model.TagAnyMemory) {
 			continue
 		}
 		last, self, err := history.LastOwner(ctx, v)
@@ -186,8 +186,10 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 				return aq.Locks.ExplainHeld(ctx, v)
 			}
 			return api.Errorf(api.KindInUse,
-				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %s was only read there, or only shared for a migration that failed before the save, run 'virtlvm volume activate %s' and 'virtlvm volume deactivate %s' instead)",
-				last, v.Name(), message.Quote(t.Guest), v.Name(), v.Name(), v.Name())
+				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could "+
+					"corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %[2]s was only read there, or "+
+					"only shared for a migration that failed before the save, run 'lvchange --addtag %[4]s %[2]s' instead)",
+				last, v.Name(), message.Quote(t.Guest), model.TagAnyMemory)
 		}
 	}
 	return nil

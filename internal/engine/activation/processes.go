@@ -86,6 +86,9 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 		if err == nil {
 			err = ps.Publish(ctx, p.Owner(), &domain.Domain{Disks: disks})
 		}
+		if err == nil {
+			err = ps.Acquirer.announceWrites(ctx, p.Owner(), all)
+		}
 		if err != nil {
 			ps.Acquirer.Rollback(context.WithoutCancel(ctx), all)
 			return "", err

@@ -39,6 +39,7 @@ type Adopter struct {
 	Layers     *layers.Guard
 	JobGuard   *JobGuard
 	LVM        env.LVM
+	Memory     Memory // optional
 }
 
 // Adopt creates the holds that running guests lack, for example after break-glass or a hot plug, and releases those of
@@ -128,6 +129,9 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
 		if errors.Is(err, errOutdated) {
 			ad.Signals.Kick()
 			continue
+		}
+		if ad.Memory != nil {
+			err = errors.Join(err, ad.Memory.Adopted(ctx, uuid))
 		}
 		ad.report(g, err)
 		ad.Tracker.update(uuid, func(r *guestRecord) {

@@ -42,6 +42,7 @@ type Hooks struct {
 	Saved      func(guest string) (bool, error)
 	Runs       running.Runs
 	Registry   Registry // optional
+	Memory     Memory   // optional
 	// Ending corrects libvirt's reason for the end of a guest, and describes the end if it is a failure. It is optional.
 	Ending func(uuid, guest, reason string) (corrected, failure string)
 }
@@ -153,6 +154,9 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 	hk.Tracker.beginDecision(d.UUID)
 	defer func() { answered = hk.Tracker.endDecision(d.UUID, err == nil) }()
 	xml, err = hk.decide(ctx, call, d)
+	if err == nil {
+		err = hk.decideMemory(ctx, call, d)
+	}
 	if err == nil && call.Op == "prepare" {
 		if err = hk.Publisher.Publish(ctx, d.UUID, d); err == nil && hk.Registry != nil {
 			err = hk.Registry.Starting(ctx, d)
@@ -306,6 +310,9 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 	}
 	hk.markEnd(uuid, call)
 	if call.Op == "release" && uuid != "" {
+		if hk.Memory != nil {
+			hk.Memory.Ended(ctx, uuid, call)
+		}
 		if reason := hk.closeRun(uuid, call); hk.Registry != nil {
 			hk.Registry.Ended(context.WithoutCancel(ctx), uuid, reason, call.Spooled)
 		}

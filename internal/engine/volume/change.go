@@ -51,6 +51,11 @@ func (ed *Editor) ChangeTags(ctx context.Context, v model.Volume, add, del []str
 	return ed.changeTags(ctx, []model.Volume{v}, add, del)
 }
 
+// ChangeTagsInVG is ChangeTags for one or more volumes of a VG.
+func (ed *Editor) ChangeTagsInVG(ctx context.Context, vols []model.Volume, add, del []string) error {
+	return ed.changeTags(ctx, vols, add, del)
+}
+
 // RetagAll is Retag for many volumes, with one lvchange per VG. After an error, some of them may be tagged.
 func (ed *Editor) RetagAll(ctx context.Context, w activation.Work, vols []model.Volume, add, del []string) error {
 	for _, group := range byVG(vols) {

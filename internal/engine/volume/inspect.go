@@ -143,7 +143,7 @@ func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 // whileActive holds a volume for the duration of read. The key belongs to no journalled command, so a hold that a
 // crash leaves behind is released as abandoned.
 func (ins *Inspector) whileActive(ctx context.Context, volume string, read func() error) error {
-	w := activation.Work{Key: fmt.Sprint("read.header-", ins.Now().UnixNano())}
+	w := activation.Work{Key: fmt.Sprint(model.HeaderReadKey, ins.Now().UnixNano())}
 	if _, err := ins.Commands.Acquire(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
 		return err
 	}

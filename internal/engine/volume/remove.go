@@ -40,7 +40,7 @@ func (ed *Editor) Remove(ctx context.Context, w activation.Work, v model.Volume)
 	if now, err = ed.Catalog.Lookup(ctx, v.Name()); err != nil {
 		return err
 	}
-	if !slices.Equal(now.Tags, v.Tags) {
+	if !slices.Equal(now.TagsExceptMemory(), v.TagsExceptMemory()) {
 		return api.Errorf(api.KindUnknown, "the tags of %s changed during the operation", v.Name())
 	}
 	if err := ed.remove(context.WithoutCancel(ctx), w, now, func(now model.Volume) bool { return now.ID == v.ID }); err != nil {

@@ -23,16 +23,21 @@ func (d *Domain) SavedConfig() *Domain {
 		return nil
 	}
 	defer func() { _ = f.Close() }()
+	saved, err := Parse(SavedXML(f))
+	if err != nil {
+		return nil
+	}
+	saved.Name, saved.Saved = d.Name, true
+	return saved
+}
+
+// SavedXML returns the XML in a complete save image, or nil for any other file.
+func SavedXML(f io.Reader) []byte {
 	header := make([]byte, saveHeaderSize)
 	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte(saveMagic)) {
 		return nil
 	}
 	data, _ := io.ReadAll(io.LimitReader(f, min(maxSaveData, int64(binary.NativeEndian.Uint32(header[saveDataLength:]))))) // Parse detects a short read
 	doc, _, _ := bytes.Cut(data, []byte{0})
-	saved, err := Parse(doc)
-	if err != nil {
-		return nil
-	}
-	saved.Name, saved.Saved = d.Name, true
-	return saved
+	return doc
 }

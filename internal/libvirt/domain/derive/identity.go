@@ -21,6 +21,7 @@ func (g Guest) setIdentity(root *etree.Element, old *domain.Domain) {
 	for _, e := range root.FindElements("sysinfo/*/entry[@name='serial']") {
 		e.SetText(strings.ReplaceAll(e.Text(), old.UUID, g.UUID))
 	}
+	remove(root, "metadata/*[namespace-uri()='"+domain.StampNamespace+"']")
 	remove(root, "hwuuid", "metadata/*[namespace-uri()='"+domain.GrantNamespace+"']",
 		"devices/tpm/backend/source", "devices/pstore/path", "devices/interface/target")
 	for path, attr := range map[string]string{"mac": "address", "filterref/parameter[@name='MAC']": "value"} {

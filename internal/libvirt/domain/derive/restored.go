@@ -18,6 +18,7 @@ func Restored(source []byte, disks map[string]Disk, secrets map[string]api.Encry
 		return nil, err
 	}
 	root := doc.Root()
+	remove(root, "metadata/*[namespace-uri()='"+domain.StampNamespace+"']")
 	remove(root, "metadata/*[namespace-uri()='"+domain.GrantNamespace+"']")
 	for _, e := range root.FindElements("devices/disk") {
 		if _, replaced := disks[targetOf(e)]; !replaced {

@@ -1,0 +1,46 @@
+package activation
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+)
+
+// WritingFunc is told of volumes, as read under their locks, before an owner other than a guest can write to them. It
+// reports whether it has changed their metadata.
+type WritingFunc func(ctx context.Context, owner string, vols []model.Volume) (changed bool, err error)
+
+// announceWrites calls Writing for the volumes that were acquired in a role that can write.
+func (aq *Acquirer) announceWrites(ctx context.Context, owner string, all []Acquired) error {
+	if aq.Writing == nil {
+		return nil
+	}
+	ctx = view.New(ctx)
+	var vols []model.Volume
+	for _, a := range all {
+		if !a.hold.Role.Writes() {
+			continue
+		}
+		v, err := aq.Catalog.ResolveName(ctx, a.volume.Name())
+		if err != nil {
+			return err
+		}
+		vols = append(vols, v)
+	}
+	_, err := aq.Writing(ctx, owner, vols)
+	return err
+}
+
+// lookupAcquired returns a volume that a command has acquired, and first calls Writing if its role can write.
+func (co *Commands) lookupAcquired(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
+	v, err := co.Catalog.Lookup(ctx, name)
+	if err != nil || !role.Writes() || co.Acquirer.Writing == nil {
+		return v, err
+	}
+	changed, err := co.Acquirer.Writing(ctx, w.Owner(), []model.Volume{v})
+	if err != nil || !changed {
+		return v, err
+	}
+	return co.Catalog.Lookup(ctx, name)
+}
