@@ -197,6 +197,7 @@ linters:
             - virtlvm/internal/api
             - virtlvm/internal/base
             - virtlvm/internal/san
+            - virtlvm/internal/libvirt
             - virtlvm/internal/peer
             - virtlvm/internal/config
             - virtlvm/internal/client

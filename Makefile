@@ -1,4 +1,4 @@
-# make build      Build the hook, the daemon and the CLI in build/
+# make build      Build the hook, the gate, the daemon and the CLI in build/
 # make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
 # make test       Run the tests that need neither root nor virtual machines
 # make test-full  Run the crash sweeps in full, the other tests with the race detector, and the tests of the demo and the packages
@@ -64,6 +64,7 @@ help:
 build: setup
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/hook/qemu ./hooks/qemu
 	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm ./cmd/virtlvm
+	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm-gate ./cmd/virtlvm-gate
 	CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/virtlvmd ./cmd/virtlvmd
 
 # Report missing prerequisites before they cause an obscure build failure.
@@ -215,7 +216,7 @@ e2e-image:
 # Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
 E2E_RELEASE := $(or $(SUITE),trixie)
 E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
-E2E_TWO     := smoke regression provider platform migrate rows locks commands volumes adopt thin guests messages alarms outages storage stock package reboot
+E2E_TWO     := smoke regression provider platform migrate rows locks commands volumes adopt thin guests messages alarms outages loss storage stock package reboot
 .PHONY: e2e-containers e2e-containers-two e2e-containers-ha
 e2e-containers: setup
 	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
@@ -266,7 +267,7 @@ e2e-full: e2e-containers e2e-modular e2e-harness
 	E2E_RUN=selftest test/e2e/run.sh platform
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages loss package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*
@@ -384,6 +385,9 @@ install-files:
 	install -D -m 0755 $(BUILD)/virtlvm $(DESTDIR)$(bindir)/virtlvm
 	install -D -m 0755 $(BUILD)/hook/qemu $(DESTDIR)/usr/lib/virtlvm/qemu
 	install -D -m 0755 packaging/install-hook.sh $(DESTDIR)/usr/lib/virtlvm/install-hook
+	install -D -m 0755 $(BUILD)/virtlvm-gate $(DESTDIR)$(sbindir)/virtlvm-gate
+	install -D -m 0755 packaging/remove-gate.sh $(DESTDIR)/usr/lib/virtlvm/remove-gate
+	install -D -m 0644 -t $(DESTDIR)/usr/lib/virtlvm/gate systemd/gate/virtlockd.service.conf systemd/gate/virtlockd.socket.conf
 	packaging/install-hook.sh $(BUILD)/hook/qemu $(DESTDIR)$(hooksdir)
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvmd.service systemd/virtlvmd.socket systemd/virtlvmd-ro.socket systemd/virtlvmd-peer.socket
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-backup@.service systemd/virtlvm-backup@.timer

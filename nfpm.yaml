@@ -32,6 +32,7 @@ overrides:
     recommends:
       - libvirt-daemon-system
       - libvirt-clients
+      - libvirt-daemon-plugin-lockd | libvirt-daemon (<< 10.6.0-2~)
       - qemu-kvm | qemu-system
       - ca-certificates
       - kmod
@@ -60,6 +61,8 @@ overrides:
     recommends:
       - libvirt-daemon-kvm
       - libvirt-client
+      - libvirt-daemon-lock
+      - libvirt-daemon-plugin-lockd
       - ca-certificates
       - kmod
       - lvm2
@@ -90,6 +93,13 @@ contents:
   - {src: packaging/notes.sh, dst: /usr/lib/virtlvm/notes, file_info: {mode: 0755}}
   - {dst: /etc/libvirt/hooks, type: dir, packager: deb, file_info: {mode: 0755}}
 
+  # `virtlvm setup` links the drop-ins into /etc/systemd/system, because a host may need the real virtlockd.
+  - {src: "${BUILD}/virtlvm-gate", dst: /usr/sbin/virtlvm-gate, file_info: {mode: 0755}, expand: true}
+  - {src: packaging/remove-gate.sh, dst: /usr/lib/virtlvm/remove-gate, file_info: {mode: 0755}}
+  - {dst: /usr/lib/virtlvm/gate, type: dir, file_info: {mode: 0755}}
+  - {src: systemd/gate/virtlockd.service.conf, dst: /usr/lib/virtlvm/gate/virtlockd.service.conf, file_info: {mode: 0644}}
+  - {src: systemd/gate/virtlockd.socket.conf, dst: /usr/lib/virtlvm/gate/virtlockd.socket.conf, file_info: {mode: 0644}}
+
   - {src: systemd/virtlvmd.service, dst: /usr/lib/systemd/system/virtlvmd.service, file_info: {mode: 0644}}
   - {src: systemd/virtlvmd.socket, dst: /usr/lib/systemd/system/virtlvmd.socket, file_info: {mode: 0644}}
   - {src: systemd/virtlvmd-ro.socket, dst: /usr/lib/systemd/system/virtlvmd-ro.socket, file_info: {mode: 0644}}
@@ -115,6 +125,7 @@ contents:
 
   - {src: "${STAGE}/man/virtlvm.8.gz", dst: /usr/share/man/man8/virtlvm.8.gz, file_info: {mode: 0644}, expand: true}
   - {src: "${STAGE}/man/virtlvmd.8.gz", dst: /usr/share/man/man8/virtlvmd.8.gz, file_info: {mode: 0644}, expand: true}
+  - {src: virtlvmd.8.gz, dst: /usr/share/man/man8/virtlvm-gate.8.gz, type: symlink}
   - {src: "${STAGE}/man/virtlvm.toml.5.gz", dst: /usr/share/man/man5/virtlvm.toml.5.gz, file_info: {mode: 0644}, expand: true}
   - {src: packaging/completion/virtlvm.bash, dst: /usr/share/bash-completion/completions/virtlvm, file_info: {mode: 0644}}
   - {src: packaging/completion/_virtlvm, dst: /usr/share/zsh/vendor-completions/_virtlvm, packager: deb, file_info: {mode: 0644}}

@@ -75,7 +75,7 @@ func newHost(t *testing.T) *host {
 		require.NoError(t, os.WriteFile(filepath.Join(h.bin, name), []byte(standIn), 0o755))
 	}
 	h.write(shipped, string(ours(t)), 0o755)
-	for from, to := range map[string]string{"install-hook.sh": "install-hook", "notes.sh": "notes"} {
+	for from, to := range map[string]string{"install-hook.sh": "install-hook", "notes.sh": "notes", "remove-gate.sh": "remove-gate"} {
 		script, err := os.ReadFile(from)
 		require.NoError(t, err)
 		h.write("usr/lib/virtlvm/"+to, string(script), 0o755)

@@ -69,7 +69,16 @@ reload() {
 	done
 }
 
+# gate reminds a configured host of the gate. rpm/preun of other versions looks for the word virtlvm-gate in this file.
+gate() {
+	[ -L "$root/etc/systemd/system/virtlockd.service.d/50-virtlvm-gate.conf" ] && return
+	[ -e "$root/etc/virtlvm/no-gate" ] && return
+	grep -qs '^[^#]*use_lvmlockd *= *1' "$root"/etc/lvm/lvm*.conf || return
+	say "the gate is not enabled, so a failed migration can leave a guest writing on two hosts. Run: virtlvm setup --gate on"
+}
+
 missing
+gate
 if [ -d "$root/run/systemd/system" ]; then
 	daemon
 	reload

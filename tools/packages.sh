@@ -27,6 +27,6 @@ for page in packaging/man/*.[58]; do
 done
 tools/install-docs.sh "$STAGE/doc"
 tools/changelog.sh "$PKG_VERSION" "$MAINTAINER" | gzip -9n >"$STAGE/changelog.gz"
-tools/notices.sh "$go" ./cmd/virtlvm ./cmd/virtlvmd ./hooks/qemu | gzip -9n >"$STAGE/third-party-notices.gz"
+tools/notices.sh "$go" ./cmd/virtlvm ./cmd/virtlvmd ./cmd/virtlvm-gate ./hooks/qemu | gzip -9n >"$STAGE/third-party-notices.gz"
 
 package virtlvm "$ARCH" nfpm.yaml

@@ -93,6 +93,7 @@ func candidates(ctx context.Context, daemon *client.Client, placeholder, current
 	return map[string][]string{
 		"FORMAT":    {"raw", "qcow2"},
 		"ACTION":    {string(model.DisconnectContinue), string(model.DisconnectCancel)},
+		"SWITCH":    {"on", "off"},
 		"RESULT":    {"completed", "failed"},
 		"OPERATION": {api.OpRead, api.OpWrite, api.OpResize, api.OpSnapshot, api.OpDelete},
 	}[placeholder]

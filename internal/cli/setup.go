@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cli/setup"
 	"virtlvm/internal/config"
+	"virtlvm/internal/libvirt/gate"
 )
 
 // hostOpener returns the host to configure. dir is a temporary directory for the output of programs.
@@ -25,7 +27,8 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 		summary: "Configure this host for shared volume groups",
 		text: "Configures sanlock, LVM, the watchdog and their services, creates or joins shared volume groups, and exchanges " +
 			"peer keys with the hosts that root can reach over SSH. If firewalld or ufw is active, it opens the migration " +
-			"ports for those hosts only. Run it as root, on one host at a time. Setup prints its plan, " +
+			"ports for those hosts only. It enables the gate, which restarts libvirt but no guest, unless libvirt has another " +
+			"lock driver. Run it as root, on one host at a time. Setup prints its plan, " +
 			"asks for confirmation, backs up each file that it edits, and ends with `virtlvm check`. It is safe to run again. " +
 			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.",
 		example: "virtlvm setup --vg vg_san --device /dev/mapper/mpatha",
@@ -35,6 +38,7 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 			valueFlag("name", "Set the `NAME` at which other hosts reach this one", "the configured name, or the host name"),
 			valueFlag("host-id", "Set the sanlock host ID to `N`, from 1 to 2000", "the configured ID, or the lowest unused one"),
 			boolFlag("keep-firewall", "Do not open the migration ports"),
+			valueFlag("gate", "Only turn the gate on, in place of any other lock driver, or off; `SWITCH` is on or off", ""),
 			planFlag(),
 			yesFlag(),
 			&cli.StringFlag{Name: setup.ExchangeFlag, Hidden: true},
@@ -57,7 +61,7 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 	}.command()
 }
 
-// setupReport is the JSON output of `setup`. Check is omitted with --plan.
+// setupReport is the JSON output of `setup`. Check is omitted with --plan and --gate.
 type setupReport struct {
 	setup.Plan
 	Log   []string          `json:"log,omitempty"`
@@ -77,6 +81,10 @@ func checkSetupUsage(c *cli.Context) error {
 		return usageError("--host-id must be a number between 1 and %d", setup.MaxHostID)
 	case c.IsSet("vg") && c.String("vg") == "":
 		return usageError("--vg requires the name of a volume group")
+	case c.IsSet("gate") && c.String("gate") != "on" && c.String("gate") != "off":
+		return usageError("--gate must be on or off")
+	case c.IsSet("gate") && slices.ContainsFunc([]string{"vg", "device", "name", "host-id", "keep-firewall"}, c.IsSet):
+		return usageError("--gate changes only the gate; run setup with the other options separately")
 	case c.Bool("json") && !c.Bool("plan") && !c.Bool("yes"):
 		return usageError("setup cannot ask for confirmation with --json; add --plan or --yes")
 	case c.String("socket") != "" && c.String("socket") != api.SocketPath:
@@ -101,6 +109,11 @@ func (p *program) localHost(c *cli.Context, dir string) (*setup.Host, error) {
 		Root: "/", Hostname: hostname, Config: cfg, After: time.After,
 		Runner: run.NewExec(run.ExecOptions{OutDir: dir, Env: []string{"SSH_AUTH_SOCK=" + os.Getenv("SSH_AUTH_SOCK")}}),
 		Check:  func(context.Context) ([]api.CheckReport, error) { return p.reports(c) },
+		ProbeGate: func(ctx context.Context) (bool, error) {
+			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+			defer cancel()
+			return gate.Probe(ctx, gate.SocketPath)
+		},
 	}, nil
 }
 
@@ -122,10 +135,7 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 	if c.IsSet(setup.ForgetFlag) {
 		return host.Forget(c.String(setup.ForgetFlag))
 	}
-	report.Plan, err = host.Plan(c.Context, setup.Options{
-		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
-		KeepFirewall: c.Bool("keep-firewall"),
-	})
+	report.Plan, err = planSetup(c, host)
 	if err != nil {
 		return err
 	}
@@ -140,6 +150,12 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 	if err := host.Apply(c.Context, report.Plan); err != nil {
 		return err
 	}
+	if c.IsSet("gate") {
+		return show(p, c, report, func(setupReport) error {
+			p.printf("The gate is %s.\n", c.String("gate"))
+			return nil
+		})
+	}
 	host.Log("Running 'virtlvm check'")
 	if report.Check, err = host.Check(c.Context); err != nil {
 		return err
@@ -148,6 +164,16 @@ func (p *program) runSetup(c *cli.Context, host *setup.Host) (err error) {
 		return err
 	}
 	return problemsFound{}
+}
+
+func planSetup(c *cli.Context, host *setup.Host) (setup.Plan, error) {
+	if c.IsSet("gate") {
+		return host.PlanGate(c.Context, c.String("gate") == "on")
+	}
+	return host.Plan(c.Context, setup.Options{
+		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
+		KeepFirewall: c.Bool("keep-firewall"),
+	})
 }
 
 func (p *program) confirmSetup(c *cli.Context, report setupReport) error {
@@ -166,10 +192,14 @@ func (p *program) confirmSetup(c *cli.Context, report setupReport) error {
 }
 
 func (p *program) setupPlan(r setupReport) error {
+	host := r.Name
+	if r.HostID != 0 {
+		host += fmt.Sprintf(" (host_id %d)", r.HostID)
+	}
 	if len(r.Steps) == 0 {
-		p.printf("Host %s (host_id %d) needs no changes.\n", r.Name, r.HostID)
+		p.printf("Host %s needs no changes.\n", host)
 	} else {
-		p.printf("Plan for host %s (host_id %d):\n", r.Name, r.HostID)
+		p.printf("Plan for host %s:\n", host)
 	}
 	for i, step := range r.Steps {
 		p.paragraph(fmt.Sprintf("%3d. ", i+1), step.Summary)

@@ -27,6 +27,7 @@ import (
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/relay"
 )
@@ -90,6 +91,9 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 				return ""
 			}
 			return cfg.Paths.BreakGlass
+		},
+		ProbeGate: func(ctx context.Context) (bool, error) {
+			return gate.Probe(ctx, filepath.Join(cfg.Paths.Root, gate.SocketPath))
 		},
 		Spool: d.CountSpool, Ports: d.Ports().Test,
 		Untuned: func(ctx context.Context) []string { return provision.Untuned(view.New(ctx), d.Deps()) },

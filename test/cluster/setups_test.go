@@ -54,6 +54,7 @@ func (h *Host) setUp() *setup {
 	} {
 		s.write(path, text)
 	}
+	h.configureLockDriver("lockd", true)
 	old := h.c.Now().Add(-48 * time.Hour)
 	for _, path := range []string{"etc/libvirt/hooks/qemu", "usr/lib/virtlvm/qemu"} {
 		require.NoError(t, os.Chmod(filepath.Join(h.dir, path), 0o755))
@@ -78,6 +79,7 @@ func (h *Host) setUp() *setup {
 		RunDir: "/run/virtlvm", StateDir: "/var/lib/virtlvm", BreakGlass: func() string { return "" },
 		Spool: func() api.SpoolSummary { return api.SpoolSummary{} },
 	}
+	s.ProbeGate = func(context.Context) (bool, error) { return true, nil }
 	return s
 }
 

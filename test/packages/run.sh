@@ -40,14 +40,14 @@ say "three versions of the packages, and one whose hook does not run"
 # package VERSION FOLDER
 package() {
 	mkdir -p "$2"
-	cp -a "$build/virtlvm" "$build/virtlvmd" "$build/hook" "$2/"
+	cp -a "$build/virtlvm" "$build/virtlvmd" "$build/virtlvm-gate" "$build/hook" "$2/"
 	"$tools/packages.sh" "$2" "$1" "$go" | tail -n 2
 	cp "$2"/packages/*.deb "$2"/packages/*.rpm "$root/tmp/"
 }
 package 0.1.0-dev "$work/a"
 package 0.1.0 "$work/b"
 mkdir "$work/c"
-cp -a "$build/virtlvm" "$build/virtlvmd" "$work/c/"
+cp -a "$build/virtlvm" "$build/virtlvmd" "$build/virtlvm-gate" "$work/c/"
 mkdir "$work/c/hook"
 head -c 4096 "$build/hook/qemu" >"$work/c/hook/qemu"
 "$tools/packages.sh" "$work/c" 0.1.1 "$go" | tail -n 2

@@ -17,21 +17,28 @@ type unit map[string]string
 
 func (u unit) active() bool { return u["ActiveState"] == "active" }
 
-func (p *planner) readServices(ctx context.Context) error {
-	required := []string{"wdmd", "sanlock", "lvmlockd", "virtlvmd"}
-	show := []string{"systemctl", "show", "--property=Id,LoadState,ActiveState,UnitFileState", "libvirtd", "virtqemud", shutdownUnit}
-	out, err := p.output(ctx, append(show, required...)...)
+func (h *Host) readUnits(ctx context.Context, names ...string) (map[string]unit, error) {
+	show := []string{"systemctl", "show", "--property=Id,LoadState,ActiveState,UnitFileState,MainPID"}
+	out, err := h.output(ctx, append(show, names...)...)
 	if err != nil {
-		return fmt.Errorf("cannot query systemd: %w", err)
+		return nil, fmt.Errorf("cannot query systemd: %w", err)
 	}
-	p.units = map[string]unit{}
+	units := map[string]unit{}
 	for block := range strings.SplitSeq(out, "\n\n") {
 		u := unit{}
 		for property := range strings.FieldsSeq(block) {
 			key, value, _ := strings.Cut(property, "=")
 			u[key] = value
 		}
-		p.units[strings.TrimSuffix(u["Id"], ".service")] = u
+		units[strings.TrimSuffix(u["Id"], ".service")] = u
+	}
+	return units, nil
+}
+
+func (p *planner) readServices(ctx context.Context) (err error) {
+	required := []string{"wdmd", "sanlock", "lvmlockd", "virtlvmd"}
+	if p.units, err = p.readUnits(ctx, append([]string{"libvirtd", "virtqemud", shutdownUnit}, required...)...); err != nil {
+		return err
 	}
 	for _, name := range required {
 		switch state := p.units[name]["LoadState"]; state {

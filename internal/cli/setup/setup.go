@@ -28,6 +28,8 @@ type Host struct {
 	After    func(time.Duration) <-chan time.Time
 	// Check returns the check report of the running virtlvmd.
 	Check func(context.Context) ([]api.CheckReport, error)
+	// ProbeGate reports whether the gate is what answers libvirt's lockd driver.
+	ProbeGate func(context.Context) (bool, error)
 	// Log receives progress messages.
 	Log func(message string)
 }
@@ -79,7 +81,7 @@ func (h *Host) Plan(ctx context.Context, opts Options) (Plan, error) {
 		// sanlock comes before LVM: once LVM is configured, virtlvmd may start a lockspace, and
 		// sanlock can then no longer be restarted.
 		p.planSanlockConfig, p.planWatchdog, p.planLockServices, p.planShutdown, p.planLVMConfig, p.planGroups, p.planDaemons,
-		p.planPeers, p.planFirewall, p.planReturn,
+		p.planPeers, p.planFirewall, p.planGate, p.planReturn,
 	} {
 		if err := errors.Join(phase(ctx), ctx.Err()); err != nil {
 			return Plan{}, err

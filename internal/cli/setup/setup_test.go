@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/cli/setup"
 	"virtlvm/internal/cli/setup/setuptest"
+	"virtlvm/internal/libvirt/lockdriver"
 	"virtlvm/internal/san/lease"
 )
 
@@ -96,16 +97,21 @@ func TestCreate(t *testing.T) {
 		lvmConf:                "global {\n\t# use_lvmlockd = 0\n\tuse_lvmlockd = 1\n\tlvmlockctl_kill_command = \"/usr/bin/virtlvm lease-lost\"\n}\n",
 		localConf:              "local {\n\t# host_id = 0\n\thost_id = 1\n}\n",
 		"/etc/default/sanlock": "sanlock_opts=\"-w 1\"\n",
+		lockdriver.QEMUConf: "#lock_manager = \"lockd\"\n" +
+			"lock_manager = \"lockd\" # virtlvm's gate; remove it with 'virtlvm setup --gate off'\n",
 	} {
 		want[file], want[file+".virtlvm-backup"] = content, want[file]
 	}
 	want[sanlockConf], want["/etc/modules-load.d/virtlvm-softdog.conf"] = "our_host_name = kvm-b\n", "softdog\n"
+	want[lockdriver.ServiceLink] = "[Service]\n"
+	want[lockdriver.SocketLink] = "[Socket]\n"
 	f.complete()
 	assert.Equal(t, want, f.Files())
 	assert.Equal(t, []string{
 		"modprobe softdog", "systemctl enable --now wdmd", "systemctl restart sanlock", "systemctl enable --now lvmlockd",
 		"lvm vgcreate --shared --setautoactivation n --metadatasize=128m vg_san /dev/sdb", "vgchange --lockstart vg_san",
 		"systemctl restart virtlvmd", "systemctl try-reload-or-restart libvirtd",
+		"systemctl daemon-reload", "systemctl restart virtlockd", "systemctl restart libvirtd",
 	}, f.Changes)
 }
 

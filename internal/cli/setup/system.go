@@ -89,9 +89,12 @@ func (p *planner) checkPrograms(context.Context) error {
 		return nil
 	}
 	slices.Sort(missing)
-	installer := "apt"
-	if p.program("apt") == "" && p.program("dnf") != "" {
-		installer = "dnf"
+	return api.Errorf(api.KindNotFound, "required packages are not installed; run '%s install %s'", p.installer(), strings.Join(missing, " "))
+}
+
+func (h *Host) installer() string {
+	if h.program("apt") == "" && h.program("dnf") != "" {
+		return "dnf"
 	}
-	return api.Errorf(api.KindNotFound, "required packages are not installed; run '%s install %s'", installer, strings.Join(missing, " "))
+	return "apt"
 }

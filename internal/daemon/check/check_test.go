@@ -33,6 +33,14 @@ type row struct {
 func rows() []row {
 	const p, w, f, s = api.CheckPass, api.CheckWarn, api.CheckFail, api.CheckSkip
 	return []row{
+		{"libvirt.gate", "off", func(f *Facts) { f.Gate = Gate{} }, w, "not enabled", "setup --gate on"},
+		{"libvirt.gate", "qemu.conf replaced", func(f *Facts) { f.Gate.Driver = "" }, w, "not enabled", "setup --gate on"},
+		{"libvirt.gate", "no restart", func(f *Facts) { f.Gate.Loaded = "" }, w, "libvirtd has not been restarted", "setup --gate on"},
+		{"libvirt.gate", "virtlockd", func(f *Facts) { f.Gate.Gate = false }, w, "uses virtlockd", "drain"},
+		{"libvirt.gate", "defeated", func(f *Facts) { f.Gate.Overrides = []string{"auto_disk_leases"} }, w, "hides images", "--gate on"},
+		{"libvirt.gate", "no driver", func(f *Facts) { f.Gate.Installed = false }, f, "libvirt cannot start", "plugin-lockd"},
+		{"libvirt.gate", "silent", func(f *Facts) { f.Gate.Silent = errBroken }, f, "does not answer", "journalctl"},
+
 		{"lvm.tools", "no sanlock", func(f *Facts) { f.Missing = []string{"sanlock"} }, f, "not installed: sanlock", "install sanlock"},
 		{"lvm.tools", "no qemu-img", func(f *Facts) { f.Missing = []string{"qemu-img"} }, w, "guests with backing chains cannot start", "qemu-utils"},
 		{"lvm.tools", "both", func(f *Facts) { f.Missing = []string{"ssh", "lvs"} }, f, "ssh is not installed: live migration is unavailable; not installed: lvs", "install openssh-client or openssh-clients; install lvm2"},

@@ -69,6 +69,7 @@ type Facts struct {
 	Libvirt   Got[[]Process] // libvirtd and virtqemud
 	Hook      Hook
 	HookCalls map[int]Got[time.Time] // the last call, by pid of Libvirt
+	Gate      Gate
 	AppArmor  AppArmor
 	SELinux   SELinux
 	Pools     Got[[]Pool]

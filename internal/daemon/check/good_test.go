@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/engine/status"
+	"virtlvm/internal/libvirt/lockdriver"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
@@ -88,6 +89,9 @@ func good() *Facts {
 		Hook: Hook{Same: true, Ours: []HookFile{{
 			Path: "/etc/libvirt/hooks/qemu", Mode: 0o755, Modified: boot.Add(-time.Hour), Changed: boot.Add(-time.Hour),
 		}}},
+		Gate: Gate{Installed: true, State: lockdriver.State{
+			Config: lockdriver.Config{Driver: "lockd", Gate: true}, Daemon: "libvirtd", Loaded: "lockd",
+		}},
 		HookCalls: map[int]Got[time.Time]{300: {Value: now.Add(-time.Hour)}},
 		Guests: []Guest{{Name: "vm1", UUID: "u1", Disks: []Disk{
 			{Target: "vda", Path: "/dev/vg_san/vm1", Role: model.RoleWritable, Cache: "none", VG: "vg_san", LV: "vm1"},

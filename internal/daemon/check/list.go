@@ -167,6 +167,11 @@ func All() []Check {
 				"the installation. FAIL: it started a guest without the hook.",
 			"Run `systemctl reload libvirtd` (or virtqemud), or use `--fix`. Guests are not affected.", checkHookSeen,
 		}, {
+			"libvirt.gate", groupLibvirt, "gate",
+			"libvirt must ask the gate before it resumes a guest or opens a writable image. WARN: the gate is off, libvirt has another " +
+				"lock driver or needs a restart, or qemu-lockd.conf hides images. FAIL: the driver is missing, or the gate does not answer.",
+			"Run `virtlvm setup --gate on`. It restarts libvirt, but no guest.", checkGate,
+		}, {
 			"libvirt.confinement", groupLibvirt, "AppArmor and SELinux",
 			"If the policy denies the hook, no guest can start. Passes once the running libvirt has called the hook.",
 			"See README.AppArmor and README.SELinux in /usr/share/doc/virtlvm.", checkConfinement,

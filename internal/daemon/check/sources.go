@@ -92,6 +92,8 @@ type Sources struct {
 	Stat func(path string) (fs.FileInfo, error)
 	// Version queries virtlvmd on a socket. On the peer socket it acts as a peer.
 	Version func(ctx context.Context, socket string) error
+	// ProbeGate reports whether the gate is what answers libvirt's lockd driver.
+	ProbeGate func(context.Context) (bool, error)
 	// Space returns the free space in a directory's file system.
 	Space func(path string) Space
 	// Label is the SELinux context of a file, given without the leading slash.

@@ -37,7 +37,7 @@ func coverages() map[string]coverage {
 		"sanlock.renewal": by(alarm.RenewalFailed), "sanlock.orphans": full, "dlm.fencing": full, "dlm.names": full,
 
 		"libvirt.daemon": full, "libvirt.hook": full, "libvirt.hook_current": none, "libvirt.hook_seen": by(alarm.Unprotected),
-		"libvirt.confinement": none, "libvirt.pools": full,
+		"libvirt.confinement": none, "libvirt.pools": full, "libvirt.gate": full,
 
 		"guests.definitions": by(alarm.CannotStart), "guests.migratable": none, "guests.cache": none, "guests.disk_speed": none,
 		"guests.migration_transport": {repeated: true, warnings: true}, "guests.twice": by(alarm.CannotStart),

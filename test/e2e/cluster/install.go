@@ -14,7 +14,7 @@ import (
 // Debs are the packages of two versions of virtlvm.
 type Debs struct{ Old, New string }
 
-// Install puts the package on all hosts and proves that libvirt calls its hook. What the
+// Install puts the package on all hosts, enables the gate and proves that libvirt calls its hook. What the
 // package said on each host is in Host.InstallLog.
 func (c *Cluster) Install(ctx context.Context, deb string) error {
 	return c.All(func(h *Host) error {
@@ -35,8 +35,17 @@ func (c *Cluster) Install(ctx context.Context, deb string) error {
 systemctl stop e2e-client; systemctl reload virtlvmd `+h.Libvirt()); err != nil {
 			return err
 		}
+		if err := h.EnableGate(ctx); err != nil {
+			return err
+		}
 		return h.ProveHook(ctx)
 	})
+}
+
+// EnableGate turns the gate on, if the installed release has one.
+func (h *Host) EnableGate(ctx context.Context) error {
+	_, err := h.Must(ctx, "test ! -e /usr/sbin/virtlvm-gate || virtlvm setup --gate on --yes")
+	return err
 }
 
 // PackagePath is where InstallDeb leaves the package on a host.

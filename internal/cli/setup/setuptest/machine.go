@@ -56,6 +56,7 @@ type Machine struct {
 	// The settings that the running daemons have loaded.
 	SanlockName, DaemonName string
 	Watchdog, HookSeen      bool
+	gateRuns                bool
 
 	// Intercept sees each command line before it runs. A result other than "" is the stderr of a failure.
 	Intercept func(command string) string
@@ -87,6 +88,7 @@ func (c *Cluster) Add(t *testing.T, name string) *Machine {
 	m.Write("/etc/lvm/lvmlocal.conf", "local {\n\t# host_id = 0\n}\n")
 	m.Write("/etc/default/sanlock", "sanlock_opts=\"-w 0\"\n")
 	m.Write("/etc/ssh/ssh_host_ed25519_key.pub", newKey())
+	m.installLibvirt()
 	m.AddDevice("/dev/sdb", "disk", "")
 	m.AddDevice("/dev/sdc", "disk", "")
 	if c.Machines == nil {

@@ -39,12 +39,15 @@ func (m *Machine) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 
 func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 	last := argv[len(argv)-1]
+	if last == "/usr/lib/virtlvm/remove-gate" {
+		return "", m.removeGate(ctx)
+	}
 	var out strings.Builder
 	switch verb := argv[0] + " " + argv[1]; verb {
 	case "systemctl show":
 		for name, state := range m.Units {
 			load := cmp.Or(map[string]string{"active": "loaded", "inactive": "loaded"}[state], state)
-			fmt.Fprintf(&out, "Id=%s.service\nLoadState=%s\nActiveState=%s\nUnitFileState=enabled\n\n", name, load, state)
+			fmt.Fprintf(&out, "Id=%s.service\nLoadState=%s\nActiveState=%s\nUnitFileState=enabled\nMainPID=7\n\n", name, load, state)
 		}
 	case "lvmconfig --typeconfig":
 		for key, unset := range map[string]string{"host_id": "0", "use_lvmlockd": "0", "use_devicesfile": "0", "lvmlockctl_kill_command": `""`} {
@@ -68,6 +71,7 @@ func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 		return m.report(slices.Contains(argv, "--devicesfile"))
 	case "lsblk --json":
 		return marshal(map[string]any{"blockdevices": m.Devices})
+	case "timeout 120": // virsh
 	case "getent ahosts":
 		return m.Addresses[last], nil
 	case "ufw show":
@@ -100,6 +104,9 @@ func (m *Machine) change(verb, last string, argv []string) {
 		}
 	case "systemctl try-reload-or-restart":
 		m.HookSeen = true
+	case "systemctl daemon-reload":
+	case "systemctl stop":
+		m.Units[last] = "inactive"
 	case "modprobe softdog":
 		m.Write("/sys/class/watchdog/watchdog0", "")
 	case "lvm vgcreate":
@@ -123,7 +130,14 @@ func (m *Machine) change(verb, last string, argv []string) {
 
 func (m *Machine) start(unit string) {
 	m.Units[unit] = "active"
-	if unit == "virtlvmd" {
+	switch unit {
+	case "libvirtd":
+		m.RestartLibvirt()
+		return
+	case "virtlockd":
+		m.gateRuns = m.LockDriver().Gate
+		return
+	case "virtlvmd":
 		m.DaemonName = cmp.Or(m.setting("our_host_name"), m.Hostname)
 		return
 	}

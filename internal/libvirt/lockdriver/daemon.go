@@ -1,0 +1,86 @@
+package lockdriver
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// State is the configured lock driver of a host, and that of its running libvirt.
+type State struct {
+	Config
+	Daemon string // "libvirtd" or "virtqemud", or "" if neither runs
+	Loaded string // the driver of that daemon, or ""
+	// Edited is set if qemu-lockd.conf has changed since the daemon started.
+	Edited bool
+}
+
+var mappedDriver = regexp.MustCompile(`/libvirt/lock-driver/(\w+)\.so`)
+
+// Read reads the state of the host whose file system, including /proc, is root.
+func Read(root fs.FS) (s State, err error) {
+	if s.Config, err = readConfig(root); err != nil {
+		return s, err
+	}
+	for _, name := range []string{"libvirtd", "virtqemud"} {
+		if err := s.readDaemon(root, name); err != nil {
+			return s, err
+		}
+	}
+	return s, nil
+}
+
+// readDaemon finds a daemon by its PID file, because users can run their own under the same name.
+func (s *State) readDaemon(root fs.FS, name string) error {
+	pidFile := "/run/" + name + ".pid"
+	text, err := readOptional(root, pidFile)
+	pid, invalid := strconv.Atoi(strings.TrimSpace(text))
+	if err != nil || invalid != nil {
+		return err
+	}
+	maps, err := readOptional(root, "/proc/"+strconv.Itoa(pid)+"/maps")
+	if err != nil || !strings.Contains(maps, "/"+name) {
+		return err
+	}
+	s.Daemon = name
+	if match := mappedDriver.FindStringSubmatch(maps); match != nil {
+		s.Loaded = match[1]
+	}
+	s.Edited, err = newer(root, LockdConf, pidFile)
+	return err
+}
+
+// newer reports whether both files exist, and the first was modified after the second.
+func newer(root fs.FS, first, second string) (bool, error) {
+	a, errA := fs.Stat(root, first[1:])
+	b, errB := fs.Stat(root, second[1:])
+	err := errors.Join(errA, errB)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil && a.ModTime().After(b.ModTime()), err
+}
+
+// Other names the lock manager that libvirt uses instead of the gate, now or from its next start, or returns "".
+func (s State) Other() string { return cmp.Or(s.other(s.Loaded), s.other(s.Driver)) }
+
+func (s State) other(driver string) string {
+	switch {
+	case driver == "", driver == Lockd && s.Gate:
+		return ""
+	case driver == Lockd:
+		return "virtlockd"
+	}
+	return "its " + driver + " driver"
+}
+
+// NeedsRestart reports whether the running libvirt has not read the present configuration.
+func (s State) NeedsRestart() bool { return s.Daemon != "" && (s.Loaded != s.Driver || s.Edited) }
+
+// Announces reports whether libvirt announces the images of its guests to virtlockd or the gate, by their paths.
+func (s State) Announces() bool {
+	return s.Driver == Lockd && len(s.Overrides) == 0 && !s.NeedsRestart()
+}
