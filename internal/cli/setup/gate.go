@@ -102,7 +102,10 @@ func (p *planner) planGateOff(g gateState) error {
 		if err := p.requireNoJobs(); err != nil {
 			return err
 		}
-		return p.run(ctx, removeGate)
+		if err := p.run(ctx, "sh", removeGate); err != nil || g.Daemon == "" {
+			return err
+		}
+		return p.reachLibvirt(ctx)
 	}, removeGate)
 	return p.requireNoJobs()
 }
@@ -184,7 +187,7 @@ func (h *Host) connectGate(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if undo := h.run(ctx, removeGate); undo != nil {
+	if undo := h.run(ctx, "sh", removeGate); undo != nil {
 		return fmt.Errorf("%s does not start with the gate (%w), and the gate cannot be turned off: %w", g.Daemon, err, undo)
 	}
 	return api.Errorf(api.KindUnsupported,

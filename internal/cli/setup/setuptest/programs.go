@@ -39,9 +39,6 @@ func (m *Machine) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 
 func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 	last := argv[len(argv)-1]
-	if last == "/usr/lib/virtlvm/remove-gate" {
-		return "", m.removeGate(ctx)
-	}
 	var out strings.Builder
 	switch verb := argv[0] + " " + argv[1]; verb {
 	case "systemctl show":
@@ -71,6 +68,8 @@ func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 		return m.report(slices.Contains(argv, "--devicesfile"))
 	case "lsblk --json":
 		return marshal(map[string]any{"blockdevices": m.Devices})
+	case "sh /usr/lib/virtlvm/remove-gate":
+		return "", m.removeGate(ctx)
 	case "timeout 120": // virsh
 	case "getent ahosts":
 		return m.Addresses[last], nil
