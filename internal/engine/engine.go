@@ -71,6 +71,10 @@ type Deps struct {
 	SetPaused func(ctx context.Context, uuid string, paused bool) error
 	// AbortBlockJob cancels the block job on a disk of a guest.
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
+	// AwaitOperation returns once libvirt has finished its current synchronous operation on a guest.
+	AwaitOperation func(ctx context.Context, uuid string) error
+	// Checkpointed returns the disks of a guest for which virtlvm has defined a checkpoint in libvirt.
+	Checkpointed func(guest string) ([]string, error)
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
 	// Pools is libvirt's storage driver. It is optional.
@@ -280,6 +284,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		Observer: e.Observer, Resolver: e.Resolver, Reconciler: e.Reconciler, Tracker: e.Tracker, JobGuard: e.JobGuard,
 		LVM: d.LVM, Layers: e.Layers,
+		Acquirer: e.Acquirer, AwaitOperation: d.AwaitOperation, Checkpointed: d.Checkpointed, CheckNotInSnapshot: e.Inspector.CheckNotInSnapshot,
 	}
 	e.Preflight = &migration.Preflight{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Catalog: e.Catalog, Tracker: e.Tracker,
@@ -320,7 +325,8 @@ func (e *Engine) wireVolumes(d Deps) {
 		Inspector: e.Inspector,
 	}
 	e.Operator.CheckLockable, e.Transfers.CheckLockable = e.Inspector.CheckLockable, e.Inspector.CheckLockable
-	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeTags
+	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeAllTags
+	e.Layers.Blank = e.Inspector.Blank
 	e.Processes = &activation.Processes{
 		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,
 		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Selector: e.Inspector, Alive: d.Alive,

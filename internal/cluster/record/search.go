@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
@@ -60,6 +61,7 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 			case err == nil, errors.Is(err, ErrNone):
 			case v.HasTag(model.TagLayer + uuid):
 				out.Layer = uuid
+				out.InSnapshot = true
 			case !IsDamaged(err): // no guest can be recovered from a damaged record
 				out.Err = cmp.Or(out.Err, err)
 			}
@@ -124,6 +126,9 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, definiti
 		}
 	}
 	for _, snapshot := range tree.Snapshots {
+		for _, top := range snapshot.Disks {
+			out.InSnapshot = out.InSnapshot || slices.ContainsFunc(tree.Chain(top), func(l chain.Layer) bool { return l.ID == v.ID })
+		}
 		dom, err := definitions.parse(snapshot.Definition)
 		if err != nil {
 			continue // the guest cannot be reverted to it

@@ -74,6 +74,9 @@ type Engine interface {
 	RemoveAll(ctx context.Context, w activation.Work, vols []model.Volume, tag string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	Settle(ctx context.Context, uuid string) error
+	ExpectImage(uuid, path string) (done func())
+	UndecidedSwitches(ctx context.Context, dom *domain.Domain) (carriers []model.Volume, loss string, err error)
+	ChooseDisks(ctx context.Context, key string, dom *domain.Domain) error
 	ExpectArrival(uuid string, a migration.Arrival)
 	ForgetArrival(uuid string)
 	Shareable(ctx context.Context, uuid string) error
@@ -116,6 +119,7 @@ type Virt interface {
 	RemoveBitmap(ctx context.Context, uuid, target, name string, backing ...string) error
 	BlockCopy(ctx context.Context, uuid, target, device, format string, bandwidth int64, backing ...string) error
 	Pivot(ctx context.Context, uuid, target string) error
+	AwaitOperation(ctx context.Context, uuid string) error
 	AbortBlockJob(ctx context.Context, uuid, target string) error
 	Written(ctx context.Context, uuid, target string) (int64, error)
 	Capacity(ctx context.Context, uuid, target string) (int64, error)

@@ -37,6 +37,8 @@ type plan struct {
 	Disks  []string `json:"disks,omitempty"`
 	// Stranded is set if the record's VG was not found.
 	Stranded bool `json:"stranded,omitempty"`
+	// Switches is set if the definition decides between the images of a disk; see planSwitches.
+	Switches bool `json:"switches,omitempty"`
 
 	Keep   string               `json:"keep,omitempty"`
 	Policy *registration.Policy `json:"policy,omitempty"`

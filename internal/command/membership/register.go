@@ -223,7 +223,8 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 		return k.planCopies(ctx, a)
 	}
 	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
-	if _, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest}); err != nil && !deps.IsNotFound(err) {
+	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest})
+	if err != nil && !deps.IsNotFound(err) {
 		return command.Plan{}, err
 	}
 	e, p, err := k.readable(ctx, a.Guest)
@@ -233,7 +234,7 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 	choices := append(e.Guest.ConflictHosts(), api.KeepStored)
 	switch _, waiting := e.Volume.HasTagOf(model.TagEdited); {
 	case len(choices) == 1 && !waiting:
-		return command.Plan{}, deps.BadRequest("the definition of %s has no conflicting edits", e.Name)
+		return k.planStored(ctx, g, p, a.Keep)
 	case a.Keep == api.KeepStored:
 	case slices.Contains(choices, a.Keep):
 		p.Keep = a.Keep
@@ -247,11 +248,14 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	if p.Record == "" {
 		return k.finishCopies(ctx, c, p)
 	}
-	done := deps.Done("guest %s keeps its stored definition", p.Guest)
+	done := deps.Done("guest %s keeps its stored definition%s", p.Guest, p.Note)
 	if p.Keep != "" {
 		done = deps.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
 	}
 	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
+		if p.Switches {
+			return k.chooseDisks(ctx, c.Key, p)
+		}
 		return k.Registry.Resolve(ctx, p.UUID, p.Keep)
 	})
 }
@@ -260,7 +264,7 @@ func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Ve
 	if p := (plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
 		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil
 	}
-	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool {
-		return registered && len(e.Guest.Conflicts) == 0
+	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
+		return registered && len(e.Guest.Conflicts) == 0 && !p.Switches
 	})
 }

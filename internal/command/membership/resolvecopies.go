@@ -24,6 +24,10 @@ func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command
 		return command.Plan{}, err
 	}
 	kept, _ := g.On(k.Host)
+	p := plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
+	if err := k.planSwitches(ctx, g, &p); err != nil {
+		return command.Plan{}, err
+	}
 	switch {
 	case a.Keep != k.Host:
 		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", a.Keep, k.Host)
@@ -31,18 +35,20 @@ func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command
 		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", a.Guest, k.Host)
 	case g.SavedOn != "" && g.SavedOn != k.Host:
 		return command.Plan{}, g.CheckNotSaved()
-	case k.Lookup().Outdated(ctx, kept):
+	case !p.Switches && k.Lookup().Outdated(ctx, kept):
 		return command.Plan{}, deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", a.Guest, k.Host)
 	}
-	p := plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
 	if g.Copy = kept; len(g.Differences()) > 0 {
-		p.Note = "; before, " + strings.Join(g.Differences(), "; ")
+		p.Note += "; before, " + strings.Join(g.Differences(), "; ")
 	}
 	return p.encode()
 }
 
 func (k resolve) finishCopies(ctx context.Context, c command.Command, p plan) (command.Verdict, error) {
 	return k.conclude(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() error {
+		if err := k.chooseDisks(ctx, c.Key, p); err != nil {
+			return err
+		}
 		return k.Updater().SpreadDisks(ctx, p.Guest, p.UUID)
 	})
 }

@@ -66,6 +66,7 @@ func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDi
 	if err != nil {
 		return err
 	}
+	defer k.Engine.ExpectImage(p.UUID, pathOf(d.Dest))()
 	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*deps.Mebibyte, backing...)
 }
 

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/cluster/holders"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/status"
@@ -31,8 +32,12 @@ func (n *Node) engineDeps() engine.Deps {
 		Lockspaces: filepath.Join(paths.RunDir, "lockspaces"),
 		Gate:       gate.StoreIn(paths.RunDir),
 		Guests:     n.Guests, Definitions: n.Definitions, Runs: running.RunsIn(paths.StateDir),
-		Disks: &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
-		Saved: func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },
+		Disks:          &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
+		Saved:          func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },
+		AwaitOperation: n.Virt.AwaitOperation,
+		Checkpointed: func(guest string) ([]string, error) {
+			return domain.CheckpointedDisks(filepath.Join(paths.ManagedSave, "../checkpoint"), guest, storage.BitmapPrefix)
+		},
 		Snapshots: func(guest string) (int, error) {
 			return domain.CountSnapshots(filepath.Join(paths.ManagedSave, "../snapshot"), guest)
 		},

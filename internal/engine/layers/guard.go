@@ -1,6 +1,7 @@
 // Package layers tags the volumes that a snapshot or pivot has left behind, so that no host starts a guest from them.
-// libvirt calls no hook for these operations. They are detected by comparing a guest's disks with the positions in the
-// holds, and a hold is not released before its volume is tagged.
+// These operations are detected by comparing a guest's disks with the positions in the holds, and a hold is not released
+// before its volume is tagged. In case the host fails first, a model.Switch is announced when the gate asks for the new
+// image. It keeps the guest from starting with the former one until it is settled.
 package layers
 
 import (
@@ -32,13 +33,16 @@ type Guard struct {
 	Definitions func() ([]*domain.Domain, error)
 	// Sources lists the images of a disk, including those that only headers name.
 	Sources func(context.Context, domain.Disk) ([]domain.Source, error)
-	Retag   func(ctx context.Context, v model.Volume, add, del []string) error
+	Retag   func(ctx context.Context, vols []model.Volume, add, del []string) error
+	// Blank reports whether a volume is known not to contain an image of the source's format.
+	Blank func(context.Context, domain.Source) bool
 
 	turns batch.Queue[struct{}] // by owner
 
 	mu sync.Mutex
 	// pending contains the owners whose release waits for Flush, with the last live configuration if it is known.
-	pending map[string]*domain.Domain
+	pending   map[string]*domain.Domain
+	announced map[string][]model.Volume // see remember
 }
 
 func (gu *Guard) serialized(ctx context.Context, owner string, do func() error) error {
@@ -77,13 +81,17 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
-	return gu.Follow(ctx, d)
+	if err := gu.Follow(ctx, d); err != nil {
+		return err
+	}
+	_, err = gu.Settle(ctx, d, nil)
+	return err
 }
 
 // Ending reports whether the holds of an owner must remain until Flush has succeeded. live is the last configuration
 // of a guest that has stopped; without it, the definitions are examined. Ending runs no program.
 func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
-	changed := len(gu.changes(owner, live)) > 0
+	changed := len(gu.changes(owner, live)) > 0 || gu.unsettled(live)
 	gu.mu.Lock()
 	defer gu.mu.Unlock()
 	_, waiting := gu.pending[owner]
@@ -117,6 +125,9 @@ func (gu *Guard) Flush(ctx context.Context, owner string) error {
 			return nil
 		}
 		err := gu.tagAll(ctx, gu.changes(owner, live))
+		if err == nil && gu.unsettled(live) {
+			_, err = gu.settle(ctx, live, stopped)
+		}
 		if gu.Health.Set("layers of "+owner, alarm.Layers.If(err, alarm.About{UUID: owner, Name: owner})); err == nil {
 			gu.mu.Lock()
 			delete(gu.pending, owner)

@@ -180,7 +180,7 @@ func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error 
 		return nil
 	}
 	ctx = executor.WithCause(ctx, &executor.Cause{Text: "changed disk of guest " + message.Quote(guest.Name)})
-	if err := gu.Retag(ctx, v, add, del); err != nil && !inventory.IsGone(err) {
+	if err := gu.Retag(ctx, []model.Volume{v}, add, del); err != nil && !inventory.IsGone(err) {
 		return err
 	}
 	gu.Log.Info("tagged a layer of a changed disk", "guest", guest.Name, "volume", v.Name(), "added", add, "deleted", del)

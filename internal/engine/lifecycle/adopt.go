@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -40,6 +41,13 @@ type Adopter struct {
 	JobGuard   *JobGuard
 	LVM        env.LVM
 	Memory     Memory // optional
+	Acquirer   *activation.Acquirer
+	// AwaitOperation and Checkpointed are those of engine.Deps.
+	AwaitOperation     func(ctx context.Context, uuid string) error
+	Checkpointed       func(guest string) ([]string, error)
+	CheckNotInSnapshot func(context.Context, model.Volume) error
+
+	expected sync.Map // see ExpectImage
 }
 
 // Adopt creates the holds that running guests lack, for example after break-glass or a hot plug, and releases those of
@@ -48,6 +56,7 @@ type Adopter struct {
 func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, all bool) {
 	groups := map[string][]string{}
 	for _, uuid := range slices.Sorted(maps.Keys(s.ByUUID)) {
+		ad.startConclusion(ctx, workers, s.ByUUID[uuid])
 		doc, due := ad.due(s.ByUUID[uuid], all)
 		group := ""
 		if due { // a guest keeps its worker until it is adopted, so that two never handle it at once
@@ -135,7 +144,8 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
 		}
 		ad.report(g, err)
 		ad.Tracker.update(uuid, func(r *guestRecord) {
-			if r.recheck = false; err == nil {
+			// A conclusion may have requested another adoption meanwhile.
+			if r.recheck = r.recheck && s.sequence < r.adoptedAt; err == nil {
 				r.adopted = &doc.key
 			}
 		})
@@ -173,7 +183,8 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, 
 	}
 	untagged := ad.Layers.Follow(ctx, doc.Domain)
 	needs, unresolved, failed := ad.needsOf(ctx, doc)
-	failed = errors.Join(failed, untagged)
+	failed = errors.Join(failed, untagged, ad.settleSwitches(ctx, doc.Domain))
+	shown := ad.shownImages(doc.Domain)
 	var lacks bool
 	ad.Holds.View(func(holds hold.Set) { lacks = len(lacking(holds, g.UUID, needs)) > 0 })
 	a := adoption{guest: g, unresolved: unresolved}
@@ -198,10 +209,12 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, 
 			return
 		}
 		r.adoptedAt = s.sequence
+		r.awaited = slices.DeleteFunc(slices.Clone(r.awaited), func(im awaitedImage) bool { return slices.Contains(shown, im) })
+		a.admissions = r.admissions
 		a.sameDisks = r.adopted == nil || *r.adopted == doc.key
 		failed = errors.Join(failed, ad.addMissing(tx, &a, missing))
 		if failed == nil {
-			restoreRoles(tx, g.UUID, needs)
+			restoreRoles(tx, &a, needs)
 		}
 		if r.status.key == doc.key {
 			restorePositions(tx, g.UUID, needs)
@@ -251,6 +264,7 @@ func (ad *Adopter) needsOf(ctx context.Context, doc Document) (needs []model.Nee
 
 // adoption is the input for updating the holds of one guest.
 type adoption struct {
+	admissions
 	guest      running.Guest
 	open       []model.Hold          // see openUnnamed
 	unresolved bool                  // a path could not be resolved, and could be any volume in open
@@ -296,7 +310,7 @@ func (ad *Adopter) releaseUnused(tx *hold.Tx, a *adoption, needs []model.Need) {
 	for h := range tx.All() {
 		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume }) ||
 			a.unresolved && slices.ContainsFunc(a.open, func(o model.Hold) bool { return o.Volume == h.Volume })
-		if h.Owner != a.guest.UUID || needed || hold.StateOf(h) != hold.Active || !ad.Settings().Scope(h.VG()) {
+		if h.Owner != a.guest.UUID || needed || a.awaits(h.Volume) || hold.StateOf(h) != hold.Active || !ad.Settings().Scope(h.VG()) {
 			continue
 		}
 		ad.Log.Info("running guest no longer uses a volume", "guest", h.Guest, "volume", h.Name)
@@ -332,9 +346,10 @@ func (ad *Adopter) recoverGrant(ctx context.Context, g running.Guest, needs []mo
 
 // openUnnamed returns a guest's holds on open volumes that its disks no longer name.
 func (ad *Adopter) openUnnamed(ctx context.Context, g running.Guest, needs []model.Need) ([]model.Hold, error) {
+	admitted := ad.Tracker.guest(g.UUID).admissions
 	left := slices.DeleteFunc(ad.Holds.HoldsBy(g.UUID), func(h model.Hold) bool {
 		named := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
-		return named || h.Phase == model.PhaseEnding || !h.Attempt.Seen || !ad.Settings().Scope(h.VG())
+		return named || admitted.awaits(h.Volume) || h.Phase == model.PhaseEnding || !h.Attempt.Seen || !ad.Settings().Scope(h.VG())
 	})
 	if len(left) == 0 {
 		return nil, nil
@@ -349,10 +364,11 @@ func quiet(g running.Guest) bool {
 }
 
 // restoreRoles gives the targets of finished jobs their new role, so that the base of a commit becomes shared again.
-func restoreRoles(tx *hold.Tx, uuid string, needs []model.Need) {
+func restoreRoles(tx *hold.Tx, a *adoption, needs []model.Need) {
+	uuid := a.guest.UUID
 	for _, n := range needs {
 		h, _ := tx.Get(uuid, n.Volume.ID)
-		if h.Phase != model.PhaseHeld || h.Role != model.RoleMirror || n.Role == h.Role {
+		if h.Phase != model.PhaseHeld || h.Role != model.RoleMirror || n.Role == h.Role || a.awaits(h.Volume) {
 			continue
 		}
 		h.Role, h.Mode = n.Role, n.Mode()

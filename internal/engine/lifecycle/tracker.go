@@ -51,6 +51,7 @@ func NewTracker(d TrackerDeps) *Tracker {
 // guestRecord is all that the engine remembers of a guest besides its holds. The state mutex guards it, so that it
 // is consistent with them.
 type guestRecord struct {
+	admissions
 	lastCall   uint64        // sequence number of the latest hook call
 	calledAt   time.Time     // time of that call
 	startLock  chan struct{} // serializes starts
@@ -96,7 +97,7 @@ func (tr *Tracker) Stopping(uuid string) bool { return !tr.guest(uuid).stoppedAt
 func (tr *Tracker) InTransition() (busy bool) {
 	tr.Holds.View(func(holds hold.Set) {
 		for _, r := range tr.records {
-			busy = busy || !r.stoppedAt.IsZero() || !r.exitedAt.IsZero()
+			busy = busy || !r.stoppedAt.IsZero() || !r.exitedAt.IsZero() || r.unconcluded
 		}
 		for h := range holds.All() {
 			busy = busy || h.Phase == model.PhaseEnding || model.IsGuest(h.Owner) && !h.Attempt.Seen
@@ -149,6 +150,9 @@ func (tr *Tracker) Prune(s Snapshot) {
 				continue
 			}
 			r.adopted, r.status = nil, Document{}
+			if !r.newerThan(s) {
+				r.forgetImages()
+			}
 			starting := r.starts > 0 || len(r.unmanaged) > 0 && tr.Now().Sub(r.calledAt) < StartGrace
 			if !owners[uuid] && !starting && r.stoppedAt.IsZero() && !r.newerThan(s) {
 				tr.pruned = max(tr.pruned, r.lastCall)

@@ -46,6 +46,7 @@ func (p *parser) chains(d *Disk, top, mirror *element) (err error) {
 	s := p.source(mirror, "source", cmp.Or(mirror.get("format@type"), mirror.get("@format")))
 	s.Path = cmp.Or(s.Path, mirror.get("@file"))
 	d.Mirror, d.MirrorReady = &s, mirror.get("@ready") == "yes"
+	d.MirrorPivoting = mirror.get("@ready") == "pivot"
 	d.MirrorBacking, d.MirrorChainEnd, err = p.backing(mirror)
 	return err
 }

@@ -103,6 +103,7 @@ type Disk struct {
 	// Mirror is the target of a running block job, nil without one.
 	Mirror         *Source
 	MirrorReady    bool // the mirror is synchronized with the disk
+	MirrorPivoting bool // QEMU may have switched to it
 	MirrorBacking  []Source
 	MirrorChainEnd bool
 }

@@ -1,0 +1,37 @@
+package activation
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// checkSwitches is layers.CheckStart, except for a guest that arrives running, whose disks are the current ones.
+func (aq *Acquirer) checkSwitches(t Request, images []inventory.Image) error {
+	arriving := func(h model.Hold) bool { return h.Phase == model.PhaseIncoming }
+	if t.Incoming || slices.ContainsFunc(aq.Holds.HoldsBy(t.Owner), arriving) {
+		return nil
+	}
+	return layers.CheckStart(aq.Resolver, t.Owner, images)
+}
+
+// UndecidedSwitches is layers.Guard.Undecided.
+func (co *Commands) UndecidedSwitches(ctx context.Context, dom *domain.Domain) (carriers []model.Volume, loss string, _ error) {
+	return co.Layers.Undecided(ctx, dom)
+}
+
+// ChooseDisks declares the disks of a definition current. The locks that it takes prove that the guest runs nowhere.
+func (co *Commands) ChooseDisks(ctx context.Context, key string, dom *domain.Domain) error {
+	carriers, _, err := co.Layers.Undecided(ctx, dom)
+	if err != nil {
+		return err
+	}
+	if err := co.AcquireAll(ctx, Work{Key: key}, carriers); err != nil {
+		return err
+	}
+	return co.Layers.Choose(ctx, dom)
+}
