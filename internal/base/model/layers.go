@@ -14,7 +14,7 @@ const (
 	TagDeleted = "virtlvm.deleted="
 	// TagRenamed + host name marks the record of a guest that has an outdated name on that host.
 	TagRenamed = "virtlvm.renamed="
-	// TagOverruled + host name marks the record of a guest whose definition on that host stems from an interrupted command.
+	// TagOverruled + host name marks the record of a guest whose definition on that host stems from an interrupted command or run.
 	TagOverruled = "virtlvm.overruled="
 	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
 	TagLayer = "virtlvm.layer="

@@ -75,7 +75,8 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	if err != nil {
 		return c, err
 	}
-	if err := r.mergeHosts(ctx, d, c, name, automatic); err != nil {
+	heard, err := r.mergeHosts(ctx, d, c, name, automatic)
+	if err != nil {
 		return c, err
 	}
 	resumes, err := r.checkImage(ctx, dom, d.Guest)
@@ -103,6 +104,9 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	if err == nil {
 		err = r.installState(d, local, c)
 	}
+	if err == nil {
+		err = r.overruleSilent(ctx, d, heard)
+	}
 	if err != nil {
 		return c, err
 	}
@@ -118,7 +122,7 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 
 // mergeHosts merges this host's changes and fetches those of the others. It fails if a host that is known to have some
 // does not answer, or if an automatic restart is no longer due.
-func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name string, automatic bool) error {
+func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name string, automatic bool) (heard []string, _ error) {
 	vg, age, timeout := d.volume.VG, recent, pullTimeout
 	if d.Run.Open {
 		age = 0
@@ -128,7 +132,7 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 	}
 	table, err := r.hosts.table(ctx, vg, age)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	replies := append([]reply{{changes: own, host: r.e.Host}}, r.pull(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout)...)
 	for range replies { // the record may lack several migrations in a row
@@ -136,7 +140,6 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 			r.handOver(ctx, d, reply.host, reply.End)
 		}
 	}
-	var heard []string
 	for _, reply := range replies {
 		switch {
 		case reply.err == nil:
@@ -151,20 +154,22 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 			d.Run.Stop()
 		}
 		if condition := d.Condition(table); condition != registration.Due {
-			return inUse("its automatic restart is no longer due (%s)", condition)
+			return nil, inUse("its automatic restart is no longer due (%s)", condition)
 		}
-		return nil
+		return heard, nil
 	}
 	if lost, _ := d.Run.Host.Lost(table); d.Run.Open && !lost && !slices.Contains(heard, d.Run.Host.Name) {
-		return undetermined("it last ran on %s, which has not stored its final NVRAM and TPM state and does not respond; see 'virtlvm status' on that host or, "+
+		return nil, undetermined("it last ran on %s, which has not stored its final NVRAM and TPM state "+
+			"and does not respond; see 'virtlvm status' on that host or, "+
 			"if it is gone for good, unregister the guest and register it again", d.Run.Host.Name)
 	}
 	for _, host := range editors(d.volume) {
 		if !slices.Contains(heard, host) {
-			return undetermined("its definition was edited on %s, which has not stored the edit and does not respond; to start it without that edit, run 'virtlvm guest resolve %s --keep %s'", host, name, api.KeepStored)
+			return nil, undetermined("its definition was edited on %s, which has not stored the edit and does not respond; "+
+				"to start it without that edit, run 'virtlvm guest resolve %s --keep %s'", host, name, api.KeepStored)
 		}
 	}
-	return nil
+	return heard, nil
 }
 
 // editors returns the hosts that have tagged a record because they could not store an edit.

@@ -7,7 +7,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/record/registration"
 )
 
 // recoverCommands finishes the interrupted commands of a guest outside of a command, so their warnings become events.
@@ -24,7 +23,7 @@ func (r *Registry) recoverCommands(ctx context.Context, uuid string) (found bool
 func (r *Registry) recoverLater(uuid string, disks []model.Volume) {
 	blocked := slices.ContainsFunc(disks, func(v model.Volume) bool {
 		_, incomplete := v.HasTagOf(model.TagIncomplete)
-		return incomplete || v.Retired()
+		return incomplete || v.Retired() || v.HasSwitchOf(uuid)
 	})
 	if blocked && r.memory(uuid).restart == nil {
 		select {
@@ -53,22 +52,4 @@ func (r *Registry) Overrule(ctx context.Context, rec model.Volume, host string) 
 		r.Scan(ctx, rec.VG)
 	}
 	return r.Refresh(ctx, uuid)
-}
-
-// dropOverruled makes this host's definition an outdated copy, if the record says so.
-func (r *Registry) dropOverruled(ctx context.Context, e registration.Entry) error {
-	tag := model.TagOverruled + r.e.Host
-	if listed, _ := r.e.Catalog.CachedRecord(e.UUID); !listed.HasTag(tag) {
-		return nil
-	}
-	c, _, err := r.localChanges(e.UUID, e.Name, false)
-	if err == nil && c.hasEdit(e.Guest) {
-		err = r.agree(e.UUID, changes{}, func(n *note) {
-			n.Definition, n.Installing, n.Offered = registration.Superseded(c.Definition.Digest), "", nil
-		})
-	}
-	if err != nil {
-		return err
-	}
-	return r.retag(ctx, e, nil, []string{tag})
 }
