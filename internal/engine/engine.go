@@ -284,6 +284,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		Observer: e.Observer, Resolver: e.Resolver, Reconciler: e.Reconciler, Tracker: e.Tracker, JobGuard: e.JobGuard,
 		LVM: d.LVM, Layers: e.Layers,
+		Gate:     d.Gate,
 		Acquirer: e.Acquirer, AwaitOperation: d.AwaitOperation, Checkpointed: d.Checkpointed, CheckNotInSnapshot: e.Inspector.CheckNotInSnapshot,
 	}
 	e.Preflight = &migration.Preflight{

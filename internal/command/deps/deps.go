@@ -74,6 +74,7 @@ type Engine interface {
 	RemoveAll(ctx context.Context, w activation.Work, vols []model.Volume, tag string) error
 	Needed(ctx context.Context, guest string, vols []model.Volume, overlays map[string][]string) (map[string]string, error)
 	Settle(ctx context.Context, uuid string) error
+	Gate
 	ExpectImage(uuid, path string) (done func())
 	UndecidedSwitches(ctx context.Context, dom *domain.Domain) (carriers []model.Volume, loss string, err error)
 	ChooseDisks(ctx context.Context, key string, dom *domain.Domain) error

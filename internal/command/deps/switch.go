@@ -10,11 +10,21 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
+// Gate keeps a paused guest from being resumed, also while the daemon is down.
+type Gate interface {
+	BarResume(uuid, reason string) error
+	AllowResume(uuid string) error
+}
+
+const whileSwitching = "cannot resume the guest while a command switches its disks, because a host failure would lose its writes; " +
+	"make sure that virtlvmd is running, and see 'virtlvm command list'"
+
 // Switch moves a running guest to the targets of its synchronized block jobs. The guest is paused from before the first
 // pivot until the result is on the shared storage. If this host fails before that, the old disks have all writes, and
 // afterwards the new ones. No LVM command runs during the pause.
 type Switch struct {
 	Virt   Virt
+	Gate   Gate
 	Guests lookup.Guests
 	Log    *slog.Logger
 
@@ -49,8 +59,15 @@ func (s Switch) Run(ctx context.Context, targets []string, commit func(context.C
 }
 
 func (s Switch) pause(ctx context.Context, targets []string) error {
+	if s.Paused == nil || len(targets) == 0 {
+		return nil
+	}
+	// The bar also applies to a guest that somebody else has paused.
+	if err := s.Gate.BarResume(s.UUID, whileSwitching); err != nil {
+		return err
+	}
 	now, err := s.Guests.Observe()
-	if err != nil || s.Paused == nil || len(targets) == 0 || now.ByUUID[s.UUID].State != StateRunning {
+	if err != nil || now.ByUUID[s.UUID].State != StateRunning {
 		return err
 	}
 	*s.Paused = true
@@ -60,8 +77,11 @@ func (s Switch) pause(ctx context.Context, targets []string) error {
 	return s.Virt.SetPaused(ctx, s.UUID, true)
 }
 
-// Resume ends the pause, if Run has begun it.
+// Resume allows resumes again, and ends the pause if Run has begun it.
 func (s Switch) Resume(ctx context.Context) error {
+	if err := s.Gate.AllowResume(s.UUID); err != nil {
+		return Undetermined("%v", err)
+	}
 	if s.Paused == nil || !*s.Paused {
 		return nil
 	}

@@ -52,7 +52,8 @@ func (k mover) pivot(ctx context.Context, w activation.Work, p movePlan, disks [
 
 // commitSwitch pivots some disks, records all that are on their destinations and resumes the guest. It updates disks.
 func (k mover) commitSwitch(ctx context.Context, w activation.Work, p movePlan, disks []observedDisk, targets []string) (err error) {
-	intent, s := deps.Intent{Intent: &record.Intent{}}, deps.Switch{Virt: k.Virt, Guests: k.Guests, Log: k.Log, UUID: p.UUID}
+	intent := deps.Intent{Intent: &record.Intent{}}
+	s := deps.Switch{Virt: k.Virt, Gate: k.Engine, Guests: k.Guests, Log: k.Log, UUID: p.UUID}
 	if k.Intents().HoldsRecord(w, p.Owner.UUID) {
 		if intent, err = k.intend(ctx, w, p); err != nil {
 			return err

@@ -60,6 +60,11 @@ func volumes(ctx context.Context, d deps.Deps, uuid string) (found bool, err err
 	dom, err := d.Local().Definition("", uuid)
 	for i := 0; dom != nil && i < len(dom.Disks) && err == nil; i++ {
 		v, _, _ := d.VolumeOf(ctx, dom, dom.Disks[i]) // the hook reports a missing volume
+		followed, failed := followOverlay(ctx, d, dom, dom.Disks[i], v)
+		if failed != nil {
+			return true, failed
+		}
+		found = found || followed
 		if key := volume.Interrupted(v); key != "" {
 			found, err = true, inTurn(ctx, d, key, v.Name(), func() error { return volume.Recover(ctx, d, v) })
 		} else if key := migrate.Interrupted(v); key != "" {

@@ -125,7 +125,7 @@ func (m *merger) pivot(ctx context.Context, target string) error {
 }
 
 func (m *merger) switcher() deps.Switch {
-	return deps.Switch{Virt: m.Virt, Guests: m.Guests, Log: m.Log, UUID: m.s.UUID, Paused: &m.Paused, Save: m.store}
+	return deps.Switch{Virt: m.Virt, Gate: m.Engine, Guests: m.Guests, Log: m.Log, UUID: m.s.UUID, Paused: &m.Paused, Save: m.store}
 }
 
 // stopJobs ensures that nothing writes the base any more, and undoes the preparations for a pivot.

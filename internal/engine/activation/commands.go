@@ -130,6 +130,9 @@ func (co *Commands) Acquire(ctx context.Context, w Work, name string, role model
 	if err != nil {
 		return v, err
 	}
+	if err := co.Layers.CheckDecided(v); err != nil {
+		return v, err
+	}
 	held := slices.ContainsFunc(co.Holds.HoldsOf(v.ID), func(h model.Hold) bool {
 		return h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
 	})

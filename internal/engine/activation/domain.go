@@ -26,6 +26,9 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 			if err == nil && top && t.Check != nil {
 				err = t.Check(ctx, found)
 			}
+			if err == nil && top {
+				err = aq.checkSwitches(t, found)
+			}
 			if err != nil || len(found) == 0 {
 				return err
 			}
@@ -45,6 +48,9 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 			}
 		}
 	}()
+	if err == nil {
+		err = aq.checkSwitches(t, placed)
+	}
 	if err != nil {
 		aq.Rollback(context.WithoutCancel(ctx), all)
 		placed = nil

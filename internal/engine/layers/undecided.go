@@ -16,8 +16,8 @@ const chooseImage = "make the guest's definition name the current image ('virsh 
 	"then run 'virtlvm guest resolve GUEST --keep HOST' with the host of that definition"
 
 func undecidedError(v model.Volume, s model.Switch) error {
-	return api.Errorf(api.KindHeld, "%s may be outdated: its guest stopped while libvirt could switch to %s, "+
-		"and it is unknown which has the newest writes; %s", origin(v, s), s.To, chooseImage)
+	return api.Errorf(api.KindHeld, "it is unknown whether %s or %s has the newest writes, because libvirt may have switched "+
+		"the guest from one to the other; unless the guest is still running, %s", origin(v, s), s.To, chooseImage)
 }
 
 // CheckStart refuses the images of a starting guest if newer writes may be elsewhere. It runs no program.
@@ -39,9 +39,26 @@ func CheckStart(rs *inventory.Resolver, owner string, images []inventory.Image) 
 				return undecidedError(v, s)
 			}
 		}
+		if v.Retired() && im.Role == model.RoleWritable {
+			if err := checkTarget(rs, owner, v); err != nil {
+				return err
+			}
+		}
 		for _, o := range v.OutdatedImages(owner) {
 			if written(o.Image, o.Disk) {
 				return api.Errorf(api.KindHeld, "%s is outdated: disk %s has continued on another image; %s", o.Image, o.Disk, chooseImage)
+			}
+		}
+	}
+	return nil
+}
+
+// checkTarget refuses a retired volume with the right remedy if a guest may have returned to it.
+func checkTarget(rs *inventory.Resolver, guest string, target model.Volume) error {
+	for _, v := range rs.Catalog.CachedWhere(func(v model.Volume) bool { return v.HasSwitchOf(guest) }) {
+		for _, s := range v.Switches() {
+			if s.Guest == guest && s.To == model.NameImage(target.Name()) {
+				return undecidedError(v, s)
 			}
 		}
 	}

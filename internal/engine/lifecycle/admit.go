@@ -33,6 +33,12 @@ func (ad *Adopter) ExpectImage(uuid, path string) (done func()) {
 	return func() { ad.expected.Delete(key) }
 }
 
+// BarResume makes the gate refuse every resume of a guest, for a command that switches its disks.
+func (ad *Adopter) BarResume(uuid, reason string) error { return ad.Gate.Bar(uuid, reason) }
+
+// AllowResume undoes BarResume.
+func (ad *Adopter) AllowResume(uuid string) error { return ad.Gate.Lift(uuid) }
+
 // admit locks an image for a running guest and records that the guest may switch to it, or returns the reason why the
 // guest must not write it. libvirt is waiting, and must not be called.
 func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role) error {
@@ -93,10 +99,9 @@ func (ad *Adopter) describe(g running.Guest, path string, role model.Role) (newI
 	return newImage{image, layers.Name(ad.Resolver, source), g, doc.Domain}, nil
 }
 
-// maySwitch reports whether the image can replace a top image that outlives the run. At a start, libvirt only adds the
-// overlays of transient disks.
+// maySwitch reports whether the image can replace a top image.
 func (im newImage) maySwitch() bool {
-	return im.Need.Role != model.RoleShareable && !preparesBackup(im.guest) && im.guest.Job.Async != "start"
+	return im.Need.Role != model.RoleShareable && !preparesBackup(im.guest)
 }
 
 // needsNoAdmission reports whether an image is a file that replaces no disk, or a volume that a command holds for this purpose.

@@ -23,6 +23,7 @@ import (
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -42,6 +43,7 @@ type Adopter struct {
 	LVM        env.LVM
 	Memory     Memory // optional
 	Acquirer   *activation.Acquirer
+	Gate       gate.Store
 	// AwaitOperation and Checkpointed are those of engine.Deps.
 	AwaitOperation     func(ctx context.Context, uuid string) error
 	Checkpointed       func(guest string) ([]string, error)
