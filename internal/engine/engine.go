@@ -313,7 +313,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Guests: d.Guests, Definitions: d.Definitions,
 	}
 	e.Hooks = &lifecycle.Hooks{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
+		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
 		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Runs: d.Runs, Publisher: e.Publisher,
 	}

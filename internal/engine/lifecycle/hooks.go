@@ -35,6 +35,7 @@ type Hooks struct {
 	Acquirer   *activation.Acquirer
 	Publisher  *pool.Publisher
 	Tracker    *Tracker
+	Adopter    *Adopter
 	Migrations Migrations
 	Journal    env.Journal
 	Guests     env.Guests
