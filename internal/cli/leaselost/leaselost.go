@@ -38,7 +38,8 @@ type Stopper struct {
 }
 
 // Stop kills exactly the QEMU processes that have a volume of vg open, and loads error tables for all
-// its volumes except the lease volume. It returns nil only after verifying both. ctx limits the wait.
+// its volumes except the lease volume. It returns nil only after verifying both, and that no LVM program
+// can undo this. ctx limits the wait.
 func (s *Stopper) Stop(ctx context.Context, vg string) error {
 	if err := lvm.CheckName(vg + "/lv"); err != nil {
 		return err
@@ -49,6 +50,7 @@ func (s *Stopper) Stop(ctx context.Context, vg string) error {
 		said   = map[string]bool{}
 	)
 	for {
+		programs := s.stopPrograms(vg, said) // first, so that this pass sees the last table that they have loaded
 		devices, err := s.devices(vg)
 		if err != nil {
 			return err
@@ -70,7 +72,7 @@ func (s *Stopper) Stop(ctx context.Context, vg string) error {
 		for _, o := range others {
 			s.once(said, "not killing %s; its open volumes are being isolated", o)
 		}
-		failed := s.cutOff(ctx, devices, tried)
+		failed := errors.Join(programs, s.cutOff(ctx, devices, tried))
 		if len(alive) == 0 && failed == nil {
 			s.Say("killed %d QEMU processes and isolated %d volumes of %s", len(killed), len(devices), vg)
 			return nil
