@@ -316,6 +316,9 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 		op = storage.Delete
 	}
 	err := ins.Describe(ctx, v, "").Check(op)
+	if removed && err == nil {
+		err = ins.checkDownHosts(ctx, v)
+	}
 	if removed {
 		_ = ins.onceExpendable(ctx, v, func() error { return err })
 	}

@@ -44,6 +44,10 @@ func (ins *Inspector) Needed(ctx context.Context, guest string, vols []model.Vol
 		return nil, err
 	}
 	s, names := ins.scanner(false), model.Names(vols)
+	// The record of a registered guest proves that its volumes are still its own, whichever host is down.
+	registered := slices.ContainsFunc(all, func(v model.Volume) bool {
+		return v.HasTag(model.TagRecord+guest) && v.HasTag(model.TagRegistered)
+	})
 	others := slices.DeleteFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagRecord+guest) || slices.Contains(names, v.Name()) })
 	uses, incomplete := ins.usesOf(ctx, s, false, vols...)
 	for i, records := range ins.records(ctx, s, others, incomplete, vols...) {
@@ -54,6 +58,9 @@ func (ins *Inspector) Needed(ctx context.Context, guest string, vols []model.Vol
 		why, err := ins.protected(ctx, v.Volume)
 		if err == nil && why == "" {
 			why, err = v.Obstacle(storage.Delete)
+		}
+		if err == nil && why == "" && !registered {
+			why, err = ins.lastUsedOnDownHost(ctx, v.Volume)
 		}
 		if err != nil {
 			return nil, err
