@@ -69,6 +69,9 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 	if err := k.planMedium(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.checkResumable(p); err != nil {
+		return command.Plan{}, err
+	}
 	if err := k.planVolume(ctx, &p, v); err != nil {
 		return command.Plan{}, err
 	}
@@ -76,6 +79,18 @@ func (k guestAttach) Plan(ctx context.Context, a api.AttachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, p.ReadOnly), deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
+}
+
+// checkResumable refuses a hot-plug after which a paused guest could not resume.
+func (k guestAttach) checkResumable(p attachPlan) error {
+	if !p.Live || p.ReadOnly {
+		return nil
+	}
+	g, err := k.Local().Running(p.Guest)
+	if err != nil || g.State == deps.StateRunning {
+		return err
+	}
+	return deps.CheckPausedImage(k.Deps, "attach a disk to paused guest "+p.Guest, "resume it first")
 }
 
 // fit returns nil if the volume's tags permit the requested access.

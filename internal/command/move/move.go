@@ -203,6 +203,11 @@ func movableVolume(v model.Volume) error {
 
 // full builds the plan of a full move. stays lists the disks that do not move.
 func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
+	if p.running() {
+		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+p.Guest, "shut it down first"); err != nil {
+			return command.Plan{}, err
+		}
+	}
 	var targets []command.Target
 	volumes := stays
 	need := int64(0)

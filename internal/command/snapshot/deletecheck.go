@@ -71,6 +71,11 @@ func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step, sw
 		}
 		return err
 	}
+	if s.running && !switching && s.Writable(step.Top.Path) && s.dom.HasImage(step.Top.Path) {
+		if err := deps.CheckPausedImage(k.Deps, "merge the top layer of running guest "+s.Guest, "shut it down first"); err != nil {
+			return err
+		}
+	}
 	below, baseErr := k.describePrivate(ctx, s, step.Base)
 	if top.HeaderErr != nil && top.HasTag(model.TagReplaced+s.UUID) && s.Detached(step.Top.Path) {
 		return deps.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with 'virtlvm volume delete %[1]s' first", top.Name(), top.HeaderErr)
