@@ -73,7 +73,10 @@ func TestGateObstacles(t *testing.T) {
 		"apt install libvirt-daemon-plugin-lockd": func(f *fixture) { require.NoError(t, os.Remove(f.Root+setuptest.Driver)) },
 		"systemctl unmask virtlockd":              func(f *fixture) { f.Units["virtlockd"] = "masked" },
 		"job 'migration out' of guest vm1":        func(f *fixture) { f.runGuest("migration out") },
-		"guest db has a <lease> device":           func(f *fixture) { f.Write("/etc/libvirt/qemu/db.xml", "<lease></lease>") },
+		"guest db has a <lease> device": func(f *fixture) {
+			f.useDriver("sanlock")
+			f.Write("/etc/libvirt/qemu/db.xml", "<lease></lease>")
+		},
 		"uses virtlockd, which cannot be replaced while guest vm1 runs": func(f *fixture) {
 			f.useDriver("lockd")
 			f.runGuest("none")

@@ -45,8 +45,10 @@ func (h *Host) gateObstacle(g gateState) error {
 	if err := h.requireUnusedDriver(g); err != nil {
 		return err
 	}
-	if err := h.requireNoLeases(); err != nil {
-		return err
+	if g.Other() != "" {
+		if err := h.requireNoLeases(); err != nil {
+			return err
+		}
 	}
 	if g.Announces() {
 		return nil
@@ -85,7 +87,7 @@ func (h *Host) requireUnusedDriver(g gateState) error {
 	return nil
 }
 
-// requireNoLeases refuses guests with lease devices, which could neither start nor resume.
+// requireNoLeases refuses to end the enforcement of lease devices.
 func (h *Host) requireNoLeases() error {
 	for _, dir := range []string{h.Config.Paths.Definitions, h.Config.Paths.LibvirtRun} {
 		files, err := filepath.Glob(h.path(dir + "/*.xml"))
@@ -98,7 +100,7 @@ func (h *Host) requireNoLeases() error {
 				return err
 			}
 			if bytes.Contains(xml, []byte("<lease>")) {
-				return api.Errorf(api.KindUnsupported, "guest %s has a <lease> device, which the gate cannot serve; remove the device",
+				return api.Errorf(api.KindUnsupported, "guest %s has a <lease> device, which the gate does not enforce; remove the device",
 					strings.TrimSuffix(filepath.Base(file), ".xml"))
 			}
 		}
