@@ -28,6 +28,7 @@ const (
 	FeatureOffsite       = "off-site-copies"       // also cluster restore, the placement of backup tests, and guest set --freeze
 	FeatureTags          = "tags"                  // also the audit log
 	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
+	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
 )
 
 // Features returns those of this release, oldest first.
@@ -35,7 +36,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory,
+		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate,
 	}
 }
 

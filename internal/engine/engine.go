@@ -69,6 +69,8 @@ type Deps struct {
 	AbortJob func(ctx context.Context, uuid string) error
 	// SetPaused suspends or resumes a guest.
 	SetPaused func(ctx context.Context, uuid string, paused bool) error
+	// Sources resumes or destroys the source domain of a failed migration.
+	Sources migration.Libvirt
 	// AbortBlockJob cancels the block job on a disk of a guest.
 	AbortBlockJob func(ctx context.Context, uuid, target string) error
 	// AwaitOperation returns once libvirt has finished its current synchronous operation on a guest.
@@ -294,23 +296,24 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Destination = migration.NewDestination(migration.DestinationDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Remote: e.Remote, Locks: e.Locks,
 		Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, History: e.History,
-		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Guests: d.Guests, Saved: d.Saved,
+		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Guests: d.Guests, Saved: d.Saved, Gate: d.Gate,
 	})
 	e.Monitor = &migration.Monitor{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, History: e.History,
 		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
 		Guests: d.Guests, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
+		Observer: e.Observer, Catalog: e.Catalog, LVM: d.LVM, Gate: d.Gate, Libvirt: d.Sources,
 	}
 	e.Extender = &growth.Extender{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Scope: e.Scope, LVM: d.LVM, Guests: d.Guests}
 	e.Source = &migration.Source{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Catalog: e.Catalog,
 		History: e.History, Protocols: e.Protocols, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker,
-		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests, Extender: e.Extender,
+		Adopter: e.Adopter, Preflight: e.Preflight, Monitor: e.Monitor, Guests: d.Guests, Extender: e.Extender, Gate: d.Gate,
 	}
 	e.Responder = &migration.Responder{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Executor: e.Executor, History: e.History,
-		Guests: d.Guests, Definitions: d.Definitions,
+		Guests: d.Guests, Definitions: d.Definitions, Gate: d.Gate,
 	}
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,

@@ -4,7 +4,7 @@ import "virtlvm/internal/api"
 
 // PeerRoutes returns the routes that the engines of other hosts call.
 func (e *Engine) PeerRoutes() []api.PeerRoute {
-	return []api.PeerRoute{
+	routes := []api.PeerRoute{
 		api.CallLend.Handle(e.Source.Share),
 		api.CallGrant.Handle(e.Source.GrantGood),
 		api.CallExtend.Handle(e.Extender.ExtendIncoming),
@@ -19,4 +19,5 @@ func (e *Engine) PeerRoutes() []api.PeerRoute {
 		api.CallClaims.Handle(e.ClaimBackend.Claims),
 		e.Locks.DLM.PeerRoute(),
 	}
+	return append(routes, e.Source.AnnouncementRoutes()...)
 }

@@ -59,3 +59,28 @@ func (h *Host) askForGate(ctx context.Context, call api.HookCall) (api.HookVerdi
 	}
 	return verdict, nil
 }
+
+// sourceVirt implements migration.Libvirt for one daemon process.
+type sourceVirt struct{ d *Daemon }
+
+func (v sourceVirt) RunState(_ context.Context, uuid string) (string, error) {
+	v.d.alive()
+	state, _, err := v.d.Host.Virt.RunState(v.d.Host.runningName(uuid))
+	return state, err
+}
+
+func (v sourceVirt) ResumeSource(ctx context.Context, uuid string) error {
+	h := v.d.Host
+	return around(ctx, v.d, "change", "resume "+uuid, func() error {
+		_, reason, err := h.Virt.RunState(h.runningName(uuid))
+		if err != nil || reason != "migration" {
+			return err
+		}
+		return h.Virt.Resume(ctx, h.runningName(uuid))
+	})
+}
+
+func (v sourceVirt) DestroySource(ctx context.Context, uuid string) error {
+	h := v.d.Host
+	return around(ctx, v.d, "change", "destroy "+uuid, func() error { return h.Virt.Destroy(ctx, h.runningName(uuid)) })
+}

@@ -87,7 +87,8 @@ func cutOffs(t *testing.T, h *Host) int {
 	return n
 }
 
-const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b and may have run there since; if it has, run 'virsh destroy vm1' on kvm-a and start it again, otherwise run 'virsh resume vm1'"
+const mayHaveRun = "guest vm1 is paused on this host after a migration to kvm-b and may have run there since; " +
+	"run 'virsh destroy vm1' on kvm-a and start it again"
 
 const (
 	isHere     = "guest vm1 has a stale source domain on kvm-a: the guest is running on kvm-b"
@@ -97,7 +98,7 @@ const (
 
 func TestLeftOverIsIsolated(t *testing.T) {
 	t.Parallel()
-	c, a, b := two(t)
+	c, a, b := twoWithoutGate(t)
 	lvs(t, c, "vm2")
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
@@ -142,7 +143,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 // volumes back when that one ends.
 func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	t.Parallel()
-	_, a, b := two(t)
+	_, a, b := twoWithoutGate(t)
 	leftOver(t, a, b)
 	problem(t, a, "isolated from its volumes")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
@@ -179,7 +180,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 		require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	}
 	t.Run("seen before", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		a.report.Store(true)
 		leftOver(t, a, b)
 		problem(t, a, isHere)
@@ -188,7 +189,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 		stays(t, a, b)
 	})
 	t.Run("not seen, and told by the other host", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		a.report.Store(true)
 		leftOverWithout(t, a, b, a)
 		require.Eventually(t, func() bool {
@@ -205,7 +206,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 func TestLeftOverIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	t.Run("if so configured", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		a.report.Store(true)
 		leftOver(t, a, b)
 		problem(t, a, isHere+destroyIt)
@@ -213,15 +214,15 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		assert.Zero(t, cutOffs(t, a))
 	})
 	t.Run("where the destination cannot be asked", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		c.Cut.Set(func(from, to, _ string) bool { return from == "kvm-a" && to == "kvm-b" })
 		leftOver(t, a, b)
-		problem(t, a, "kvm-b, which cannot be queried: cannot reach kvm-b: no answer; check where the guest is running")
+		problem(t, a, "kvm-b, which cannot be queried: cannot reach kvm-b: no answer; restore the connection to kvm-b")
 		assert.True(t, canWrite(a, "vm1"))
 		assert.Zero(t, cutOffs(t, a))
 	})
 	t.Run("where the guest does not run there", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		// libvirt does not know either whether it ran there.
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrClientGone)})
 		require.ErrorIs(t, err, fakevirt.ErrClientGone)
@@ -233,7 +234,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 		assert.Zero(t, cutOffs(t, a))
 	})
 	t.Run("where dmsetup fails", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
 		leftOver(t, a, b)
 		problem(t, a, "stale domain cannot be isolated from its volumes (vg_san/vm1: ")
@@ -267,7 +268,7 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 		assert.Equal(t, "sh", a.Mode("vm1"))
 	}
 	t.Run("its journal cannot be read", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		leftOverWithout(t, a, b, a)
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 		ends(t, b, "un")
@@ -276,14 +277,14 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 		stays(t, a, mayHaveRun)
 	})
 	t.Run("its daemon was down", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		leftOverWithout(t, a, b, b)
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 		b.StartDaemon()
 		stays(t, a, mayHaveRun)
 	})
 	t.Run("it ended at once", func(t *testing.T) {
-		_, a, b := two(t)
+		_, a, b := twoWithoutGate(t)
 		leftOver(t, a, b)
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 		stays(t, a, "guest vm1") // one of the hosts may have seen it run, or none
@@ -295,6 +296,7 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
+	c.WithoutGate()
 	lvs(t, c, "vm1")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -310,7 +312,8 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 		}
 		return false
 	})
-	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerforming, assert.AnError)}))
+	failing := fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, assert.AnError)}
+	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", failing))
 	a.Engine().Kick()
 	<-asked
 	lent := func() bool {
@@ -334,7 +337,7 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 func TestLeftOverAndAPowerCut(t *testing.T) {
 	for name, back := range map[string]time.Duration{"": 0, "its clock goes back": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			_, a, b := two(t)
+			_, a, b := twoWithoutGate(t)
 			leftOverWithout(t, a, b, b)
 			b.PowerCut()
 			b.Skew.Set(-back)
@@ -354,7 +357,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 // The journal is lost, and with it that the volumes of a paused guest are lent.
 func TestLeftOverWithoutAJournal(t *testing.T) {
 	t.Parallel()
-	_, a, b := two(t)
+	_, a, b := twoWithoutGate(t)
 	a.report.Store(true)
 	leftOver(t, a, b)
 	problem(t, a, isHere)
@@ -368,7 +371,7 @@ func TestLeftOverWithoutAJournal(t *testing.T) {
 	a.StartDaemon()
 	problem(t, a, isHere)
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	problem(t, a, mayHaveRun)
+	problem(t, a, "ran on kvm-b and is no longer running there")
 	assert.Equal(t, "sh", a.Mode("vm1"))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -402,7 +405,7 @@ func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
 // A guest that had crashed, or slept, before its migration is left over in that state.
 func TestLeftOverOfAPanickedGuest(t *testing.T) {
 	t.Parallel()
-	_, a, b := two(t)
+	_, a, b := twoWithoutGate(t)
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	leftOver(t, a, b)
 	problem(t, a, isHere)

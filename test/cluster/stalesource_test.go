@@ -48,7 +48,7 @@ func loseReply(t *testing.T, from, to *Host, before func()) {
 func TestResumedSourceIsFenced(t *testing.T) {
 	t.Parallel()
 	t.Run("until it is destroyed", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		loseReply(t, a, b, func() {})
 		fenced(t, c, a, b)
 		problem(t, a, isHere+isIsolated+destroyIt)
@@ -71,14 +71,14 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		assert.True(t, canWrite(a, "vm1"))
 	})
 	t.Run("both daemons were down", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		loseReply(t, a, b, func() { a.StopDaemon(); b.StopDaemon() })
 		b.StartDaemon()
 		a.StartDaemon()
 		fenced(t, c, a, b)
 	})
 	t.Run("after a partition and a restart", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		var down atomic.Bool
 		c.Cut.Set(func(string, string, string) bool { return down.Load() })
 		loseReply(t, a, b, func() { down.Store(true) })
@@ -102,7 +102,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		fenced(t, c, a, b)
 	})
 	t.Run("the destination was the previous source", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 		loseReply(t, b, a, func() {})
 		fenced(t, c, b, a)
@@ -111,6 +111,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 	t.Run("a striped volume", func(t *testing.T) {
 		c := New(t, "kvm-a", "kvm-b")
 		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+		c.WithoutGate()
 		_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "striped"})
 		require.NoError(t, err)
 		define(t, a, "vm1", 1, Disk{Path: "vm1"})
@@ -119,7 +120,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		fenced(t, c, a, b)
 	})
 	t.Run("paused although dmsetup fails", func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "Command failed.\n"})
 		loseReply(t, a, b, func() {})
 		problem(t, a, "stale domain cannot be isolated from its volumes")
@@ -131,7 +132,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
 		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrAborted)}))
 		require.Error(t, b.Virt.Start(ctx, "vm1"))
@@ -148,7 +149,7 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 func TestLeftOverIsIsolatedPromptly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, a, b := two(t)
+		c, a, b := twoWithoutGate(t)
 		var down atomic.Bool
 		c.Cut.Set(func(_, _, path string) bool { return down.Load() && path == api.CallGuest.Path })
 		down.Store(true)

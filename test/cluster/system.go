@@ -31,7 +31,7 @@ func (d *Daemon) system() node.System {
 		Log:   slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
 		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.goingDown.Load,
-		WrapEngine: d.injectFaults,
+		WrapEngine: d.injectFaults, Sources: sourceVirt{d},
 
 		WrapCommands: func(k *deps.Deps) {
 			if wire := h.c.Commands.Get(); wire != nil {
@@ -127,15 +127,19 @@ func (v engineVirt) AbortBlockJob(ctx context.Context, uuid, target string) erro
 	return v.h.abortBlockJob.Get()(ctx, uuid, target)
 }
 
-// SetPaused only suspends, because the engine never resumes a guest.
+// SetPaused only suspends, because the engine resumes through sourceVirt.
 func (v engineVirt) SetPaused(ctx context.Context, uuid string, _ bool) error {
-	h, guest := v.h, ""
+	return v.h.Virt.Suspend(ctx, v.h.runningName(uuid))
+}
+
+// runningName returns the name of a guest that has a status file, or "".
+func (h *Host) runningName(uuid string) string {
 	h.c.watch.Lock()
+	defer h.c.watch.Unlock()
 	for name, change := range h.c.runs[h.Name] {
 		if change.UUID == uuid {
-			guest = name
+			return name
 		}
 	}
-	h.c.watch.Unlock()
-	return h.Virt.Suspend(ctx, guest)
+	return ""
 }

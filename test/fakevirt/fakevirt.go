@@ -36,6 +36,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -91,8 +92,11 @@ type Host struct {
 	o Options
 	// migrations maps the UUID of each guest that migrates away to the context.CancelFunc that aborts it.
 	migrations sync.Map
-	identified sync.Map // see once
-	rejected   sync.Map // see Reject
+	// transferred contains the PID of each QEMU that has sent all its memory, and has not run since.
+	transferred sync.Map
+	lastJob     atomic.Int64 // see jobTime
+	identified  sync.Map     // see once
+	rejected    sync.Map     // see Reject
 }
 
 // New creates a host, or opens the one in Options.Dir.

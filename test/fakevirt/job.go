@@ -149,7 +149,7 @@ func (h *Host) still(ctx context.Context, s *status, kind string) error {
 // recoverJob handles a migration after a restart of libvirtd, and returns false if the guest must be killed. A
 // migration that lacks only the destination's confirmation loses its job and is otherwise unchanged: "third party needs
 // to check what to do next" (qemuProcessRecoverMigration in libvirt).
-func recoverJob(s *status) (keep bool) {
+func (h *Host) recoverJob(ctx context.Context, s *status) (keep bool) {
 	kind, phase := s.async()
 	postCopy := s.Reason == reasonPostCopy || s.Reason == reasonPostCopyFailed
 	switch {
@@ -159,15 +159,44 @@ func recoverJob(s *status) (keep bool) {
 	case kind == migrationIn && s.State != "running", kind == migrationOut && phase == phaseConfirm:
 		return false
 	case kind == migrationOut && (phase == phasePerform || phase == phaseCancelled):
-		resume(s)
+		h.resumeSource(ctx, s)
 	}
 	s.Job = jobNone
 	return true
 }
 
-// resume restarts the CPUs of a source that the migration has paused.
-func resume(s *status) {
-	if s.State == "paused" && s.Reason == "migration" {
-		s.State, s.Reason = "running", "migration canceled"
+// resumeSource restarts the CPUs of a source that the migration has paused. libvirt only logs a refusal.
+func (h *Host) resumeSource(ctx context.Context, s *status) {
+	if s.State != "paused" || s.Reason != "migration" || h.lockResume(ctx, s) != nil {
+		return
+	}
+	h.transferred.Delete(s.PID)
+	s.State = "running"
+	s.Reason = "migration canceled"
+}
+
+// RunState is QMP's query-status, for the migrations that this process has driven. reason is libvirt's.
+func (h *Host) RunState(name string) (state, reason string, err error) {
+	s, found, err := h.readStatus(name)
+	if err != nil || !found {
+		return "", "", errors.Join(err, errQuit)
+	}
+	if _, complete := h.transferred.Load(s.PID); complete || strings.HasPrefix(s.Reason, reasonPostCopy) {
+		return "postmigrate", s.Reason, nil
+	}
+	if s.State == "crashed" {
+		return "guest-panicked", s.Reason, nil
+	}
+	return s.State, s.Reason, nil
+}
+
+// jobTime returns the start of a new job. Real jobs never share a millisecond, even if a simulated clock stands still.
+func (h *Host) jobTime() time.Time {
+	for {
+		last := h.lastJob.Load()
+		next := max(h.o.Now().UnixMilli(), last+1)
+		if h.lastJob.CompareAndSwap(last, next) {
+			return time.UnixMilli(next)
+		}
 	}
 }

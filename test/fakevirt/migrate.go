@@ -69,8 +69,10 @@ var (
 	ErrClientGone = errors.New("client has gone")
 	// ErrReplyLost breaks the connection to the destination before its reply, if Step returns it at StepSwitched. The
 	// guest runs there, and libvirt also resumes it on the source ("the lock manager plugins should take care of safety
-	// in this scenario").
+	// in this scenario"). At StepPerformed, the call itself is lost.
 	ErrReplyLost = errors.New("Cannot recv data: Connection reset by peer") //nolint:staticcheck // libvirt's words
+	// ErrFinishLate at StepPerformed breaks the connection too, but the destination runs Finish after the source has given up.
+	ErrFinishLate = errors.New("connection closed due to keepalive timeout")
 	// ErrHostGone is the power failure of a host. On the source, it also kills virsh, so Migrate returns at once; the
 	// destination notices in Host.ConnectionLost.
 	ErrHostGone = errors.New("End of file while reading data: Input/output error")
@@ -109,7 +111,7 @@ type migration struct {
 // Migrate migrates a guest, like `virsh migrate --live`. The error is ErrClientGone, or an *Error that wraps what Step
 // returned.
 func Migrate(ctx context.Context, src, dst *Host, name string, o MigrateOptions) error {
-	m := &migration{src: src, dst: dst, name: name, o: o, flags: o.flags(), begun: src.o.Now()}
+	m := &migration{src: src, dst: dst, name: name, o: o, flags: o.flags(), begun: src.jobTime()}
 	err := m.run(ctx)
 	if errors.Is(err, ErrClientGone) {
 		return err
@@ -187,6 +189,10 @@ func (m *migration) complete(ctx, work context.Context) error {
 		return ErrHostGone
 	case errors.Is(err, ErrClientGone):
 		return errors.Join(err, m.dst.ConnectionLost(work, m.name), m.forget(work))
+	case errors.Is(err, ErrReplyLost):
+		return errors.Join(m.cancel(work, err), m.dst.ConnectionLost(work, m.name))
+	case errors.Is(err, ErrFinishLate):
+		return errors.Join(m.cancel(work, err), m.finish(ctx, work))
 	case err != nil:
 		err = errors.Join(err, m.finishCancelled(work))
 	default:

@@ -22,7 +22,7 @@ func (m *migration) onDest(ctx context.Context, fn func() error) error {
 // finish is Finish on the destination (qemuMigrationDstFinish) after a successful Perform.
 func (m *migration) finish(ctx, work context.Context) error {
 	err := m.onDest(work, func() error {
-		err := m.takeOver()
+		err := m.takeOver(work)
 		if err != nil {
 			return errors.Join(err, m.dst.end(work, &m.in, reasonFailed))
 		}
@@ -53,7 +53,7 @@ func (m *migration) finish(ctx, work context.Context) error {
 }
 
 // takeOver stores the definition and starts the CPUs.
-func (m *migration) takeOver() error {
+func (m *migration) takeOver(ctx context.Context) error {
 	m.arrived(phaseFinish)
 	if err := m.dst.writeStatus(m.in); err != nil {
 		return err
@@ -75,6 +75,11 @@ func (m *migration) takeOver() error {
 		}
 	}
 	paused := m.o.Suspend || m.paused
+	if !paused {
+		if err := m.dst.lockResume(ctx, &m.in); err != nil {
+			return err
+		}
+	}
 	if err := m.up.qemu.Continue(!paused); err != nil {
 		return fmt.Errorf("internal error: resume operation failed: %w", err)
 	}

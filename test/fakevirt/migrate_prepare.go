@@ -34,7 +34,7 @@ func (m *migration) prepare(ctx, work context.Context) error {
 		do   func(context.Context) error
 		then Step
 	}{
-		{m.up.prepare, StepPrepareHook}, {m.up.start, StepStartHook}, {m.up.exec, StepLaunched}, {m.up.started, ""},
+		{m.up.prepare, StepPrepareHook}, {m.up.start, StepStartHook}, {m.launch, StepLaunched}, {m.up.started, ""},
 	} {
 		err := m.dst.withGuest(work, m.name, func() error {
 			if err := m.here(work); err != nil {
@@ -50,6 +50,14 @@ func (m *migration) prepare(ctx, work context.Context) error {
 		}
 	}
 	return nil
+}
+
+// launch registers the incoming QEMU with the lock driver, and executes it.
+func (m *migration) launch(ctx context.Context) error {
+	if err := m.dst.lock(ctx, &m.in, LockCall{Op: LockLaunch}); err != nil {
+		return err
+	}
+	return m.up.exec(ctx)
 }
 
 // preparing is step within Prepare, which continues if the client has gone, although the source has abandoned the

@@ -39,7 +39,10 @@ func (m *migration) perform(ctx, work context.Context) error {
 		err = m.step(ctx, StepPaused)
 	}
 	if err == nil {
-		err = m.moves(work, func() error { return m.phase(phasePerformed) })
+		err = m.moves(work, func() error {
+			m.src.transferred.Store(m.out.PID, true)
+			return m.phase(phasePerformed)
+		})
 	}
 	return err
 }
@@ -103,7 +106,7 @@ func (m *migration) abandon(ctx context.Context, phase string, run bool) error {
 			m.out.Reason = "migration"
 		}
 		if run && !m.paused {
-			resume(&m.out)
+			m.src.resumeSource(ctx, &m.out)
 		}
 		m.out.Job = jobNone
 		return m.src.writeStatus(m.out)

@@ -116,7 +116,7 @@ func (h *Host) Reconnect(ctx context.Context) error {
 			if err != nil || !runs {
 				return err
 			}
-			if !recoverJob(&s) {
+			if !h.recoverJob(ctx, &s) {
 				return h.end(ctx, &s, reasonDaemon)
 			}
 			if err := h.writeStatus(s); err != nil {

@@ -67,6 +67,7 @@ func (h *Host) Resume(ctx context.Context, name string) error {
 		if err := h.lockResume(ctx, s); err != nil {
 			return err
 		}
+		h.transferred.Delete(s.PID)
 		s.State, s.Reason = "running", "unpaused"
 		return h.writeStatus(*s)
 	}))

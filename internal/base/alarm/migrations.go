@@ -25,17 +25,28 @@ var (
 	DestinationUnknown = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-unknown", Severity: critical,
 		Title:  "guest {guest} is paused on this host after a migration to {peer}, which cannot be queried",
-		Remedy: "check where the guest is running before you resume it",
+		Remedy: "restore the connection to {peer} or power that host off; virtlvm then resumes the guest if it never ran there",
 	})
 	PausedTwice = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "paused-twice", Severity: critical,
 		Title:  "guest {guest} is paused on both this host and {peer}",
-		Remedy: "determine which instance is current before you resume one",
+		Remedy: "run 'virsh resume {guest}' on {peer} and destroy this copy; if that resume fails, destroy the copy on {peer} instead",
 	})
 	MayHaveRun = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "may-have-run", Severity: critical,
-		Title:  "guest {guest} is paused on this host after a migration to {peer} and may have run there since",
-		Remedy: "if it has, run 'virsh destroy {guest}' on {host} and start it again, otherwise run 'virsh resume {guest}'",
+		Title: "guest {guest} is paused on this host after a migration to {peer} and may have run there since",
+		Remedy: "run 'virsh destroy {guest}' on {host} and start it again; only if it certainly has not, " +
+			"run 'virsh resume {guest}' while /etc/virtlvm/break-glass exists",
+	})
+	StaleDestination = declare(Type{
+		Key: "problem/{host}/stale-source-{uuid}", Cause: "stale-destination", Severity: critical,
+		Title:  "guest {guest} has continued on {host} after its migration, and has a stale paused copy on {peer}",
+		Remedy: "run 'virsh destroy {guest}' on {peer}, never 'virsh resume'",
+	})
+	HandoffUnfinished = declare(Type{
+		Key: "problem/{host}/handoff-{uuid}", Cause: "handoff-unfinished", Severity: critical,
+		Title:  "cannot complete the lock handoff of guest {guest}",
+		Remedy: "see 'virtlvm status' on both hosts; if the guest stays paused, destroy it and start it again",
 	})
 	PostCopyFailed = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "post-copy-failed", Severity: critical,

@@ -41,7 +41,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Snapshots: func(guest string) (int, error) {
 			return domain.CountSnapshots(filepath.Join(paths.ManagedSave, "../snapshot"), guest)
 		},
-		Pools: n.Pools, Unopened: n.unopened,
+		Pools: n.Pools, Sources: n.Sources, Unopened: n.unopened,
 		AbortJob: n.Virt.AbortJob, SetPaused: n.Virt.SetPaused, AbortBlockJob: n.Virt.AbortBlockJob,
 	}
 	if n.WrapEngine != nil {
@@ -57,6 +57,12 @@ func (n *Node) newLocks() *holders.Locks {
 		Journal: e.Executor, Events: e.Health, Leases: e.Locks, Peers: n.Peers, Hints: n.Store, Attr: n.LVM.Attr,
 		Drained: n.drained, Log: n.Log, Host: n.Host, Version: version.Version, Now: n.Now, Monotonic: n.Monotonic,
 	})
+}
+
+// restarts reports whether a guest is protected by automatic restart.
+func (n *Node) restarts(uuid string) bool {
+	entry, known := n.Registry.Lookup(uuid)
+	return known && entry.Guest != nil && entry.Guest.HA != nil
 }
 
 func (n *Node) drained() bool { return placement.MarkIn(n.Config().Paths.StateDir).Drained() }

@@ -27,6 +27,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/executor"
+	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/domain"
@@ -54,7 +55,8 @@ type System struct {
 
 	Virt         deps.Virt
 	RegistryVirt guestsync.Libvirt // has time for a start
-	Pools        pool.Libvirt      // optional
+	Sources      migration.Libvirt
+	Pools        pool.Libvirt // optional
 	GuestLoad    func(context.Context) (map[string]api.LoadCounters, error)
 
 	Transport holders.Peers
@@ -128,6 +130,7 @@ func New(s System) *Node {
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Memory = n.newMemory(ports.Guests)
+	n.Engine.Monitor.Restarts = n.restarts
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
 	n.Audit = n.newAudit()

@@ -28,7 +28,14 @@ func Stale(h model.Hold) bool {
 // of a post-copy migration, but the recovery phases identify it.
 func Granted(g model.Grant, job running.Job) bool {
 	recovering := job.Phase == "postcopy_failed" || strings.HasSuffix(job.Phase, "_resume")
-	return job.Async == JobOut && (recovering || strings.HasSuffix(g.ID, startOf(job)))
+	return job.Async == JobOut && !Cancelled(job) && (recovering || strings.HasSuffix(g.ID, startOf(job)))
+}
+
+// Cancelled reports whether libvirt has given up a migration, and only has to resume the source. A post-copy migration
+// passes through the same phase, but can be recovered.
+func Cancelled(job running.Job) bool {
+	const flagPostCopy = 0x8000
+	return job.Phase == "confirm3_cancelled" && job.Flags&flagPostCopy == 0
 }
 
 // startOf encodes a job's start time in the alphabet of ValidID.
@@ -38,8 +45,8 @@ func startOf(job running.Job) string {
 
 // The names of libvirt's migration jobs on the source and the destination.
 const (
-	JobOut = "migration out"
-	JobIn  = "migration in"
+	JobOut = running.JobOut
+	JobIn  = running.JobIn
 )
 
 // StateUnknown is reported if it cannot be determined whether a guest has a QEMU process.

@@ -67,6 +67,9 @@ func (hk *Hooks) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	if call.Op == api.OpImage {
 		return hk.imageCall(ctx, call)
 	}
+	if call.Op == api.OpArrive {
+		return hk.Migrations.Announce(ctx, call)
+	}
 	judged := api.Verdicting(call.Op) && !call.Bypassed && !call.Spooled
 	d, parseErr := parseCall(&call, judged)
 	id, journalErr := hk.Journal.AddHookCall(ctx, call)
@@ -229,6 +232,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 		if err := hk.Migrations.Started(ctx, t); err != nil {
 			return nil, err
 		}
+		if err := hk.Migrations.Promise(ctx, d); err != nil {
+			return nil, err
+		}
 		fallthrough
 	default:
 		if hk.holdsAll(ctx, d) {
@@ -240,6 +246,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 		placed, err = hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
 	}
 	hk.Tracker.setUnmanaged(d.UUID, placed)
+	if err == nil && call.Op == "prepare" {
+		err = hk.Migrations.Starting(d.UUID)
+	}
 	return nil, err
 }
 
@@ -295,7 +304,10 @@ func (hk *Hooks) heldFor(d *domain.Domain) (held []model.Hold, all bool) {
 type Migrations interface {
 	Incoming(context.Context, activation.Request, api.HookCall, *domain.Domain) (xml []byte, err error)
 	Prepare(context.Context, activation.Request, api.HookCall) (isMigration bool, err error)
+	Starting(uuid string) error
 	Started(context.Context, activation.Request) error
+	Promise(context.Context, *domain.Domain) error
+	Announce(context.Context, api.HookCall) api.HookVerdict
 }
 
 // handleEvent handles a call that must never fail. The call is only a hint to observe.

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -31,6 +32,8 @@ type Destination struct {
 
 	mu        sync.Mutex
 	confirmed map[string]int64 // by guest UUID: uptime in ms when the source last confirmed the grant
+	// handedOver has the volumes that the source also locks, by guest UUID, until the started hook.
+	handedOver map[string]map[model.VolumeID]bool
 }
 
 // DestinationDeps lists the dependencies of Destination.
@@ -49,12 +52,15 @@ type DestinationDeps struct {
 	Acquirer   *activation.Acquirer
 	Tracker    *lifecycle.Tracker
 	Guests     env.Guests
+	Gate       gate.Store
 	Saved      func(guest string) (bool, error)
 }
 
 // NewDestination returns an initialized Destination.
 func NewDestination(d DestinationDeps) *Destination {
-	return &Destination{DestinationDeps: d, Arrivals: &Arrivals{}, confirmed: map[string]int64{}}
+	return &Destination{
+		DestinationDeps: d, Arrivals: &Arrivals{}, confirmed: map[string]int64{}, handedOver: map[string]map[model.VolumeID]bool{},
+	}
 }
 
 // Incoming decides the migrate hook. It asks the source to share the guest's volumes, acquires them shared, and adds
@@ -229,6 +235,9 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 			return api.Errorf(api.KindHeld, "the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer)
 		}
 	}
+	dst.mu.Lock()
+	dst.handedOver[t.Owner] = offered
+	dst.mu.Unlock()
 	return dst.acquireAll(ctx, t, needs)
 }
 
@@ -298,6 +307,9 @@ func (dst *Destination) Prepare(ctx context.Context, t activation.Request, call 
 		dst.History.AddStep(ctx, t.Owner, model.StepDenied, answer.Reason)
 		dst.Tracker.Abandon(context.WithoutCancel(ctx), t.Owner)
 		return false, nil
+	}
+	if err := dst.expectArrival(t.Owner, grant); err != nil {
+		return false, err
 	}
 	dst.History.AddStep(ctx, t.Owner, model.StepConfirmed, "")
 	dst.setAttempt(t)

@@ -15,8 +15,10 @@ import (
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/gate"
 )
 
 // Monitor detects failed migrations, stale source domains and split brain.
@@ -39,9 +41,17 @@ type Monitor struct {
 	Guests      env.Guests
 	AbortJob    func(ctx context.Context, uuid string) error
 	SetPaused   func(ctx context.Context, uuid string, paused bool) error
+	Observer    *inventory.Observer
+	Catalog     *inventory.Catalog
+	LVM         env.LVM
+	Gate        gate.Store
+	Libvirt     Libvirt
+	// Restarts reports whether a guest is restarted automatically after a failure.
+	Restarts func(uuid string) bool
 
-	requests   atomic.Int64 // calls of Start that no finished round of checks has served
-	background sync.WaitGroup
+	gateWaiting atomic.Bool  // the result of the last settleGate
+	requests    atomic.Int64 // calls of Start that no finished round of checks has served
+	background  sync.WaitGroup
 }
 
 // Start runs the checks that query other hosts, or repeats them once if they are already running. They run in the
@@ -79,6 +89,9 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	for uuid := range shared {
 		found[topicStaleSource+uuid] = true
 	}
+	for uuid := range contested {
+		found[topicStaleSource+uuid] = true
+	}
 	mo.Health.ClearExcept(topicStaleSource, found)
 	var all sync.WaitGroup
 	for uuid := range incoming {
@@ -90,6 +103,7 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	for uuid, h := range contested {
 		all.Go(func() { mo.checkResumedSource(mo.Branch(ctx, "resumed "+uuid), h) })
 	}
+	all.Go(func() { mo.settleGate(mo.Branch(ctx, "gate")) })
 	all.Go(func() { mo.checkSplitBrain(mo.Branch(ctx, "twice")) })
 	for _, vg := range mo.Holds.VGs("") {
 		all.Go(func() { mo.Protocols.For(vg).Negotiate(mo.Branch(ctx, "claims of "+vg), vg) })

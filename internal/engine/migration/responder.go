@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -21,6 +22,7 @@ type Responder struct {
 	Executor    *executor.Executor
 	History     *handoff.History
 	Guests      env.Guests
+	Gate        gate.Store
 	Definitions func() ([]*domain.Domain, error)
 }
 
@@ -51,9 +53,33 @@ func (re *Responder) GuestState(ctx context.Context, peer string, q api.GuestQue
 		if !a.Present && len(re.Holds.HoldsBy(q.UUID)) > 0 {
 			re.Signals.Kick() // a finished migration has left holds here
 		}
-		a.Defined, a.Saved, a.Ran = defined != nil, defined != nil && defined.Saved, re.History.RanSince(ctx, q)
-		return a, nil
+		a.Defined = defined != nil
+		a.Saved = a.Defined && defined.Saved
+		var err error
+		a.Ran, err = re.ranSince(ctx, q, a.Present)
+		return a, err
 	})
+}
+
+// ranSince prefers the gate's record of a migration, which misses no resume, to the journal's.
+func (re *Responder) ranSince(ctx context.Context, q api.GuestQuery, present bool) (api.Ran, error) {
+	if q.Attempt == "" {
+		return api.RanUnknown, nil
+	}
+	state, err := re.Gate.Read(q.UUID)
+	if err != nil {
+		return api.RanUnknown, err
+	}
+	ran := re.History.RanSince(ctx, q)
+	switch arrival := state.Arrival; {
+	case arrival == nil || arrival.Attempt != q.Attempt:
+		return ran, nil
+	case arrival.Resumed:
+		return api.RanThere, nil
+	case arrival.Gated && !present && ran == api.RanUnknown:
+		return api.RanNever, nil
+	}
+	return ran, nil
 }
 
 // defined returns the local definition of a guest, or nil if none can be found.

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/message"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -37,10 +38,12 @@ type Source struct {
 	Monitor    *Monitor
 	Extender   *growth.Extender
 	Guests     env.Guests
+	Gate       gate.Store
 }
 
-// The virDomainMigrateFlags for copying storage and for offline migration.
+// The virDomainMigrateFlags for --suspend, for copying storage and for offline migration.
 const (
+	flagPaused     = 0x20
 	flagsCopyDisks = 0x40 | 0x80
 	flagOffline    = 0x400
 )
@@ -74,6 +77,13 @@ func (src *Source) Share(ctx context.Context, peer string, req api.LendRequest) 
 // left a stale source domain.
 func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error {
 	src.Tracker.Sync(ctx, uuid) // it may just have ended
+	previous, g, err := src.Monitor.endedDeparture(uuid)
+	if err != nil {
+		return err
+	}
+	if previous != nil && handoff.Halted(g.State) && !cleared(previous) {
+		src.Monitor.restoreGrant(ctx, uuid, model.Grant{ID: previous.Grant, Peer: previous.Peer})
+	}
 	for _, h := range src.Holds.HoldsBy(uuid) {
 		if h.Phase != model.PhaseLent {
 			continue
@@ -130,6 +140,9 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 	if err := src.Extender.AwaitExtensions(ctx, req.UUID); err != nil {
 		return api.LendAnswer{}, err
 	}
+	if err := src.closeGate(ctx, req, grant); err != nil {
+		return api.LendAnswer{}, err
+	}
 	src.Log.Info("converted volumes to shared mode for a live migration", "guest", g.Name, "to", peer, "grant", grant.ID)
 	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID)}, nil
 }
@@ -149,7 +162,7 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*runn
 			return nil, api.Errorf(api.KindUnknown, "cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest))
 		case running.Alive:
 		}
-		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 {
+		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 || handoff.Cancelled(g.Job) {
 			return nil, nil //nolint:nilnil // as above
 		}
 		if g.Job.Phase != "" {

@@ -3,6 +3,7 @@ package migration
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/hold"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -28,29 +30,102 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		mo.Health.Set(topic, cmp.Or(postCopy, aborted))
 		return
 	}
-	peer, attempt := h.Grant.Peer, mo.History.AttemptOf(uuid)
-	about := alarm.About{Guest: h.Guest, UUID: uuid, Peer: peer}
+	peer := h.Grant.Peer
+	attempt := mo.History.AttemptOf(uuid)
+	d, unread := mo.gatherEvidence(ctx, uuid)
+	if !mo.Holds.Unchanged(h) {
+		return
+	}
+	stale := handoff.Stale(h) || takenOver(d) || mo.History.Reached(uuid, model.StepLeftOver) || mo.isolated(ctx, uuid)
+	if cleared(d) && !stale {
+		mo.reclaim(ctx, h)
+		return
+	}
+	if stale && mo.markStale(ctx, h, peer, attempt) {
+		h = mo.current(h)
+	}
 	failure := mo.fence(ctx, uuid) // a copy that is known to be stale does not wait for the query
-	there, err := mo.askDestination(ctx, peer, uuid, attempt)
+	there, err := mo.askDestination(ctx, peer, uuid, attemptOf(d, attempt))
 	if !mo.Holds.Unchanged(h) {
 		return // another migration has begun, or checkResumedSource takes over
 	}
+	about := alarm.About{Guest: h.Guest, UUID: uuid, Peer: peer}
 	switch {
-	case err == nil && (there.Runs || there.Ran == api.RanThere), handoff.Stale(h), mo.History.Reached(uuid, model.StepLeftOver), mo.isolated(ctx, uuid):
+	case stale, err == nil && (there.Runs || there.Ran == api.RanThere):
+		mo.noteTakeover(h, d)
 		if mo.markStale(ctx, h, peer, attempt) {
 			failure = mo.fence(ctx, uuid)
 		}
 		mo.reportStale(ctx, h, peer, there, failure)
+		mo.makeWayForRestart(ctx, h, d)
 	case err != nil:
-		mo.Health.Set(topic, alarm.DestinationUnknown.If(err, about))
+		mo.Health.Set(topic, alarm.DestinationUnknown.If(errors.Join(err, unread), about))
 	case there.Present:
 		mo.Health.Set(topic, alarm.PausedTwice.Raise(about))
+	case d != nil && !d.Mark.IsZero(): // the SAN decides, once the destination's locks are gone
+		mo.Health.Set(topic, alarm.HandoffUnfinished.If(cmp.Or(unread, errStillLocked), about))
 	case there.Ran == api.RanNever:
-		mo.Health.Set(topic, nil)
-		mo.Acquirer.Reclaim(ctx, uuid)
-		mo.Signals.Kick()
+		if err := mo.conclude(uuid, d, gate.NeverRan); err != nil {
+			mo.Health.Set(topic, alarm.HandoffUnfinished.If(err, about))
+			return
+		}
+		mo.reclaim(ctx, h)
 	default:
 		mo.Health.Set(topic, alarm.MayHaveRun.Raise(about))
+	}
+}
+
+var errStillLocked = errors.New("it stays paused while another host locks its volumes")
+
+func takenOver(d *gate.Departure) bool { return d != nil && d.Outcome == gate.TakenOver }
+
+// attemptOf falls back to the gate's state if the journal has lost a migration.
+func attemptOf(d *gate.Departure, journalled string) string {
+	if journalled == "" && d != nil {
+		return d.Attempt
+	}
+	return journalled
+}
+
+// current returns the stale hold that has replaced h.
+func (mo *Monitor) current(h model.Hold) model.Hold {
+	for _, now := range mo.staleHolds(h.Owner) {
+		if now.Volume == h.Volume {
+			return now
+		}
+	}
+	return h
+}
+
+// reclaim ends the migration of a hold, so that the guest regains exclusive locks.
+func (mo *Monitor) reclaim(ctx context.Context, h model.Hold) {
+	mo.Health.Set(topicStaleSource+h.Owner, nil)
+	mo.Holds.ApplyWhere(ctx, hold.EndMigration, func(other model.Hold) bool {
+		return other.Owner == h.Owner && other.Phase == model.PhaseLent && other.Grant == h.Grant
+	})
+	mo.Signals.Kick()
+}
+
+// noteTakeover closes the gate for good. A failure must not prevent the fencing.
+func (mo *Monitor) noteTakeover(h model.Hold, d *gate.Departure) {
+	if err := mo.conclude(h.Owner, d, gate.TakenOver); err != nil {
+		mo.Log.Warn("cannot tell the gate of a stale source domain", "guest", h.Guest, "err", err)
+	}
+}
+
+// makeWayForRestart destroys the isolated copy of a protected guest that has ended on the destination. That copy can
+// never run again, and its locks would prevent the restart.
+func (mo *Monitor) makeWayForRestart(ctx context.Context, h model.Hold, d *gate.Departure) {
+	if d == nil || d.Mark.IsZero() || !mo.Restarts(h.Owner) || !mo.isolated(ctx, h.Owner) {
+		return
+	}
+	alone, err := mo.soleHolder(ctx, h.Owner, d.Mark.VG)
+	if alone && len(mo.staleHolds(h.Owner)) > 0 {
+		mo.Health.Event(api.EventGuest, h.Guest, "destroying the stale copy of "+h.Guest+", which no longer runs on "+d.Peer)
+		err = mo.Libvirt.DestroySource(ctx, h.Owner)
+	}
+	if err != nil {
+		mo.Log.Warn("a stale source domain may prevent an automatic restart", "guest", h.Guest, "err", err)
 	}
 }
 
@@ -59,13 +134,41 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 // each has one record of the migration, and a host must hold the volumes exclusively before it becomes a source.
 func (mo *Monitor) checkResumedSource(ctx context.Context, h model.Hold) {
 	peer, attempt := mo.History.Outgoing(h.Owner)
+	d, _, err := mo.endedDeparture(h.Owner)
+	if err != nil {
+		mo.Log.Warn("only the journal identifies the source of a migration", "guest", h.Guest, "err", err)
+	}
+	if peer == "" && d != nil {
+		peer = d.Peer
+	}
 	if peer == "" || !mo.Settings().IsolateLeftovers {
 		return
 	}
-	there, err := mo.askDestination(ctx, peer, h.Owner, attempt)
+	if mo.announced(ctx, d) {
+		mo.fenceResumed(ctx, h, d, peer, attempt, api.GuestAnswer{})
+		return
+	}
+	there, err := mo.askDestination(ctx, peer, h.Owner, attemptOf(d, attempt))
+	if err != nil {
+		return // checkSplitBrain reports it
+	}
 	// If the destination's copy has ended, this one is the only copy and is about to regain its locks.
-	tookOver := there.Runs && there.Ran != api.RanNever || handoff.Halted(there.State) && there.Ran == api.RanThere
-	if err == nil && tookOver && mo.markStale(ctx, h, peer, attempt) {
+	runsThere := there.Runs && there.Ran != api.RanNever
+	pausedThere := handoff.Halted(there.State) && there.Ran == api.RanThere
+	if pausedThere && d != nil && d.ArrivesPaused {
+		// This copy has written since the switchover, and the other has not been seen to.
+		mo.Health.Set(topicStaleSource+h.Owner, alarm.StaleDestination.Raise(alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: peer}))
+		return
+	}
+	mo.Health.Set(topicStaleSource+h.Owner, nil)
+	if runsThere || pausedThere {
+		mo.fenceResumed(ctx, h, d, peer, attempt, there)
+	}
+}
+
+func (mo *Monitor) fenceResumed(ctx context.Context, h model.Hold, d *gate.Departure, peer, attempt string, there api.GuestAnswer) {
+	if mo.markStale(ctx, h, peer, attempt) {
+		mo.noteTakeover(h, d)
 		mo.reportStale(ctx, h, peer, there, mo.fence(ctx, h.Owner))
 	}
 }
@@ -82,6 +185,11 @@ func (mo *Monitor) markStale(ctx context.Context, asked model.Hold, peer, attemp
 	if !mo.Settings().IsolateLeftovers || handoff.Stale(asked) {
 		return false
 	}
+	return mo.regrant(ctx, asked, handoff.StaleGrant(peer), attempt)
+}
+
+// regrant shares a guest's exclusive holds under a grant, unless one of them, asked, or the migration has changed.
+func (mo *Monitor) regrant(ctx context.Context, asked model.Hold, grant model.Grant, attempt string) bool {
 	change := mo.Holds.Commit(ctx, func(tx *hold.Tx) {
 		var holds []model.Hold
 		same := false
@@ -95,7 +203,7 @@ func (mo *Monitor) markStale(ctx context.Context, asked model.Hold, peer, attemp
 			return
 		}
 		for _, h := range holds {
-			h.Grant = handoff.StaleGrant(peer)
+			h.Grant = grant
 			tx.Apply(hold.Share, h)
 		}
 	})
@@ -130,13 +238,11 @@ func (mo *Monitor) mayBeStale(h model.Hold) bool {
 	return err == nil && listed && g.Alive == running.Alive && (handoff.Stale(h) || handoff.Halted(g.State) && !handoff.Granted(h.Grant, g.Job))
 }
 
-// Undecided reports whether a paused source awaits its destination's answer. No local event announces that.
+// Undecided reports whether a paused source awaits its destination's answer or locks. No local event announces that.
 func (mo *Monitor) Undecided() bool {
-	var lent []model.Hold
-	for h := range mo.Holds.All() {
-		if h.Phase == model.PhaseLent && !handoff.Stale(h) {
-			lent = append(lent, h)
-		}
-	}
-	return slices.ContainsFunc(lent, mo.mayBeStale) && mo.Settings().IsolateLeftovers
+	lent := mo.Holds.Where(func(h model.Hold) bool { return h.Phase == model.PhaseLent })
+	return mo.gateWaiting.Load() || slices.ContainsFunc(lent, func(h model.Hold) bool {
+		settled := handoff.Stale(h) && !mo.Restarts(h.Owner)
+		return !settled && mo.mayBeStale(h)
+	})
 }

@@ -56,7 +56,7 @@ type Image struct {
 func (g *Gate) Launched(guest Guest) {
 	state, err := g.Store.Read(guest.UUID)
 	if err == nil && state.Arrival != nil {
-		err = g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Gated = true })
+		err = g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Launched = true })
 	}
 	if err != nil {
 		g.Log.Warn("cannot record the launch of a guest", "guest", guest.Name, "err", err)

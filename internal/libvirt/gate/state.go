@@ -56,13 +56,15 @@ func (d *Departure) Continue() {
 	d.Resume = false
 }
 
-// Arrival is an incoming migration. It exists from the prepare hook until the guest has exclusive locks, or for
-// Retention after a failure.
+// Arrival is an incoming migration. It exists from the prepare hook until the guest's next start or migration here,
+// or until Retention has passed for a guest that has gone.
 type Arrival struct {
 	Grant   string `json:"grant"`
 	Attempt string `json:"attempt"`
 	Peer    string `json:"peer"`
-	// Gated is set once libvirt has registered the guest's QEMU with the gate. Resumed means nothing without it.
+	// Launched is set once libvirt has registered the guest's QEMU with the gate.
+	Launched bool `json:"launched,omitempty"`
+	// Gated is set if libvirt also asks before each resume. Only then does the absence of Resumed prove anything.
 	Gated bool `json:"gated,omitempty"`
 	// Mark is set if the source may rely on it; see Departure.
 	Mark Mark `json:"mark,omitzero"`

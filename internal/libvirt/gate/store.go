@@ -19,7 +19,7 @@ const (
 	scopeFile    = "scope.json"
 )
 
-// Retention is how long a failed Arrival is kept for the source's queries.
+// Retention is how long the Arrival of a guest that has gone is kept for the source's queries.
 const Retention = 7 * 24 * time.Hour
 
 // Store is the state that the gate and virtlvmd share. It is in /run: like the QEMU processes that it describes, it

@@ -1,0 +1,37 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/digitalocean/go-libvirt"
+)
+
+// RunState returns QEMU's run state, which distinguishes more kinds of pause than libvirt does.
+func (v *Virt) RunState(ctx context.Context, uuid string) (string, error) {
+	return ask(ctx, v, "read the run state of the guest", uuid, writeSockets, func(l *libvirt.Libvirt, dom libvirt.Domain) (string, error) {
+		var reply struct{ Status string }
+		err := monitorQuery(l, dom, "query-status", map[string]any{}, &reply)
+		return reply.Status, err
+	})
+}
+
+// ResumeSource resumes a guest that a failed migration has left paused. It ignores a pause with any other reason.
+func (v *Virt) ResumeSource(ctx context.Context, uuid string) error {
+	return tell(ctx, v, "resume the guest", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		state, reason, err := l.DomainGetState(dom, 0)
+		if err != nil || libvirt.DomainState(state) != libvirt.DomainPaused {
+			return err
+		}
+		const pausedByAPIError = 14 // VIR_DOMAIN_PAUSED_API_ERROR: the gate has refused libvirt's own resume
+		switch libvirt.DomainPausedReason(reason) {
+		case libvirt.DomainPausedMigration, libvirt.DomainPausedUnknown, pausedByAPIError:
+			return l.DomainResume(dom)
+		}
+		return nil
+	})
+}
+
+// DestroySource kills the stale source of a migration.
+func (v *Virt) DestroySource(ctx context.Context, uuid string) error {
+	return tell(ctx, v, "destroy the stale source domain", uuid, (*libvirt.Libvirt).DomainDestroy)
+}
