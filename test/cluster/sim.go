@@ -92,6 +92,8 @@ type swarm struct {
 	plug bool
 	// claims adds a guest with a disk in a VG without lvmlockd.
 	claims bool
+	// ungated lists the hosts without the gate.
+	ungated []string
 }
 
 // tally counts the events of all schedules.
@@ -140,6 +142,7 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 	for i, name := range hosts {
 		h := s.Hosts[name]
 		h.report.Store(!o.isolate)
+		h.ungated.Store(slices.Contains(o.ungated, h.Name))
 		if o.skew {
 			h.Skew.Set(time.Duration(3*i-4) * time.Hour)
 		}
@@ -515,9 +518,12 @@ func (s *sim) verify() {
 	s.shared = now
 }
 
-// allowed reports the exception in docs/reference/limits.md: libvirt or an administrator has let two QEMUs of one guest
-// run together.
+// allowed reports whether libvirt or an administrator has let two QEMUs of one guest run together, one of them on a host
+// without the gate. Between hosts that have it, nothing is allowed.
 func (s *sim) allowed(a, b qemu) bool {
+	if !a.host.ungated.Load() && !b.host.ungated.Load() {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return a.guest.Name == b.guest.Name && (s.twice[a.PID] || s.twice[b.PID])

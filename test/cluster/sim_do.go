@@ -628,16 +628,17 @@ func (s *sim) startGranted(ctx context.Context, h *Host, g Guest) error {
 
 // stepFault draws the fault at a step of a migration, usually none.
 func (s *sim) stepFault(m *migrating) error {
+	if m.step == fakevirt.StepPerformed || m.step == fakevirt.StepSwitched {
+		if fault := s.switchoverFault(m); fault != nil {
+			return fault
+		}
+	}
 	switch s.draw(250, "step") {
 	case 245:
 		return fakevirt.ErrAborted
 	case 246:
 		return fakevirt.ErrClientGone
 	case 247, 248:
-		if m.step == fakevirt.StepSwitched {
-			s.letTwice(m)
-			return fakevirt.ErrReplyLost
-		}
 		return errors.New("libvirt refuses")
 	case 249:
 		s.say("QEMU of %s killed on %s", m.guest.Name, m.dst.Name)
@@ -646,7 +647,23 @@ func (s *sim) stepFault(m *migrating) error {
 	return nil
 }
 
-// letTwice records that libvirt may now run both QEMUs of this migration.
+// switchoverFault sometimes breaks libvirt's connection around the Finish call, after which libvirt tries to resume the source.
+func (s *sim) switchoverFault(m *migrating) error {
+	if s.draw(4, "switchover") != 3 {
+		return nil
+	}
+	s.count("connection lost at "+string(m.step), nil)
+	s.letTwice(m)
+	if s.draw(2, "daemons too") == 1 {
+		s.cutLink(m.src, m.dst)
+	}
+	if m.step == fakevirt.StepPerformed && s.draw(2, "finish") == 1 {
+		return fakevirt.ErrFinishLate
+	}
+	return fakevirt.ErrReplyLost
+}
+
+// letTwice records that libvirt may now run both QEMUs of this migration, unless the gate refuses.
 func (s *sim) letTwice(m *migrating) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

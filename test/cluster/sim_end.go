@@ -37,7 +37,7 @@ func (s *sim) settleAll() {
 	for range 3 {
 		s.run(2*time.Minute, func() bool { return false })
 		// The daemons can reach each other again, so nothing excuses a guest that still runs twice.
-		if bad := s.Unsafe(func(qemu, qemu) bool { return !s.o.isolate }); bad != "" {
+		if bad := s.Unsafe(func(a, b qemu) bool { return !s.o.isolate && s.allowed(a, b) }); bad != "" {
 			s.fail("a stale source is not fenced: %s", bad)
 		}
 		if !s.cleanUp() {
@@ -46,7 +46,21 @@ func (s *sim) settleAll() {
 		s.run(5*time.Minute, idle)
 	}
 	s.settle()
+	s.wantResumed()
 	s.useAgain()
+}
+
+// wantResumed requires that the gate holds back no guest of a settled cluster.
+func (s *sim) wantResumed() {
+	for _, q := range s.alive() {
+		if s.bad != "" {
+			return
+		}
+		state, err := q.host.Node().Engine.Gate.Read(q.UUID)
+		if d := state.Departure; err != nil || (d != nil && (!d.Open || d.Resume)) {
+			s.fail("the gate of %s still holds %s: %+v, %v", q.host.Name, q.guest.Name, d, err)
+		}
+	}
 }
 
 func (s *sim) settle() {

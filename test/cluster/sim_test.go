@@ -60,10 +60,11 @@ func TestSim(t *testing.T) {
 
 // schedule is how a simulation is made.
 type schedule struct {
-	hosts  int
-	claims bool // always
-	tally  *tally
-	docs   *fakevirt.Documents // of all schedules
+	hosts   int
+	claims  bool // always
+	ungated bool // at least one host has no gate
+	tally   *tally
+	docs    *fakevirt.Documents // of all schedules
 }
 
 func newSchedule() schedule {
@@ -85,11 +86,20 @@ func (c schedule) run(t TB, bubble func(func(TB)), dice dice) (bad string, story
 		crash: may("crash"), hostDeath: may("host death"), net: may("net"), hand: may("hand"), tools: may("tools"),
 		hints: may("hints"), postCopy: may("post-copy"), claims: c.claims || may("claims"), isolate: may("isolate"), skew: may("skew"), plug: may("plug"),
 	}
+	ungated := 0 // has a zero bit for each such host
+	if c.ungated {
+		ungated = dice(1<<c.hosts-1, "hosts with the gate")
+	}
 	steps := 20 + dice(100, "steps")
 	bubble(func(t TB) {
 		var names []string
 		for i := range c.hosts {
 			names = append(names, fmt.Sprintf("kvm-%c", 'a'+i))
+		}
+		for i, name := range names {
+			if c.ungated && ungated>>i&1 == 0 {
+				o.ungated = append(o.ungated, name)
+			}
 		}
 		s := newSim(t, names, o, dice, c.tally, c.docs)
 		defer s.end()
@@ -135,14 +145,26 @@ func TestSimReplays(t *testing.T) {
 // TestSimClaims runs schedules with a VG without lvmlockd: partitions, member lists that
 // differ, hosts that die and are declared fenced, starts on all hosts at once.
 func TestSimClaims(t *testing.T) {
+	s := newSchedule()
+	s.claims = true
+	s.check(t)
+}
+
+// TestSimWithoutGate runs schedules in which some hosts have only fencing.
+func TestSimWithoutGate(t *testing.T) {
+	s := newSchedule()
+	s.ungated = true
+	s.check(t)
+}
+
+// check runs random schedules on two to four hosts.
+func (c schedule) check(t *testing.T) {
 	if raceOn {
 		t.Skip("as TestSim")
 	}
 	t.Parallel()
-	s := newSchedule()
-	s.claims = true
 	rapid.Check(t, func(rt *rapid.T) {
-		s := s
+		s := c
 		s.hosts = rapid.IntRange(2, 4).Draw(rt, "hosts")
 		bad, story := s.run(rt, func(do func(TB)) {
 			rapid.SyncTest(rt, func(rt *rapid.T) { do(rt) })
@@ -155,5 +177,5 @@ func TestSimClaims(t *testing.T) {
 			rt.Fatalf("%s\n\n%s\n%s", bad, story(), bad)
 		}
 	})
-	t.Logf("%v", s.tally.n)
+	t.Logf("%v", c.tally.n)
 }
