@@ -81,7 +81,8 @@ test: test-tools
 test-full: test-tools
 	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
-	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd libnbd.so.0:libnbd0 rclone:rclone
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
+	@tools/need.sh libnbd.so.0:libnbd0 rclone:rclone spin:spin
 
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.
@@ -104,7 +105,7 @@ test-sweeps:
 	$(GOTEST) ./test/cluster -sweeps.only -rapid.seed=1
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
-# with claims and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
+# with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
 # make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
 HA_SCHEDULES ?= $(SCHEDULES)
@@ -112,7 +113,7 @@ SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster $(SIMFLAGS)
 .PHONY: sim
 sim: setup
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
-	$(SIM) -run '^Test(SimClaims|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
+	$(SIM) -run '^Test(SimClaims|SimWithoutGate|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
 	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
 
 # SEQUENCES sequences from SEED on, in SHARDS processes. REPLAY=SEQUENCE runs one that a failure has printed.
