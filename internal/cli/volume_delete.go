@@ -22,7 +22,8 @@ func (p *program) volumeEraseCommand() *cli.Command {
 		summary: "Overwrite an unused volume with zeros",
 		text: "Zeroes the volume in the background. Progress is recorded in its tags: to resume a cancelled or failed " +
 			"erase, repeat the command on any host. No guest can start from a partially erased volume. Volumes of a guest " +
-			"with a managed save image are refused.",
+			"with a managed save image are refused.\n\n" +
+			"A resumed erase reads the part that was zeroed, regardless of --bandwidth, and zeroes what has been written there since.",
 		example: "virtlvm volume erase vg_san/vm1 --bandwidth 200M",
 		flags:   eraseFlags(),
 		run: func(c *cli.Context, args []string) error {

@@ -178,6 +178,15 @@ func TestVolumeDeleteFails(t *testing.T) {
 	})
 }
 
+func (d stepDevice) ReadAt(into []byte, offset int64) (int, error) {
+	f, err := os.Open(d.h.dir + d.path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.ReadAt(into, offset)
+}
+
 // Another host goes on where the first one has come to.
 func TestVolumeEraseResumes(t *testing.T) {
 	t.Parallel()
@@ -187,7 +196,7 @@ func TestVolumeEraseResumes(t *testing.T) {
 		fault(t, r.c, brokenStep(6))
 		require.Equal(t, command.NotDone, r.mustAsk(r.a, api.KindVolumeErase, eraseArgs).end().Outcome)
 		require.NoError(t, r.c.SAN.ClearFaults())
-		// What is in front of the offset is not written again.
+		// A program writes to the part that is zeroed.
 		f, err := os.OpenFile(r.data("vg_san/old"), os.O_WRONLY, 0)
 		require.NoError(t, err)
 		_, err = f.WriteAt([]byte("new"), 0)
@@ -195,6 +204,11 @@ func TestVolumeEraseResumes(t *testing.T) {
 		require.NoError(t, f.Close())
 		return r
 	}
+	t.Run("rewritten", func(t *testing.T) {
+		r := broken(t)
+		assert.Equal(t, "erased vg_san/old (8.00 MiB), resuming at 5.00 MiB", r.mustAsk(r.b, api.KindVolumeErase, eraseArgs).end().Reason)
+		r.zeros(rigSize)
+	})
 	t.Run("on another host", func(t *testing.T) {
 		r := broken(t)
 		v := r.mustAsk(r.b, api.KindVolumeDelete, deleteArgs)

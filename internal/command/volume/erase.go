@@ -43,7 +43,7 @@ type erasePlan struct {
 
 // steps returns the steps of the job. A fully zeroed volume also gets one, so that it needs no special case.
 func (p erasePlan) steps() []job.Step {
-	return step.ZeroSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
+	return step.EraseSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
 func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
@@ -164,8 +164,22 @@ func (k volumeErase) Status(ctx context.Context, c command.Command, p erasePlan)
 		if s.Progress.Done == p.Size && p.Discard {
 			s.Progress.Phase = "discarding"
 		}
+		if offset, checking := k.checking(c.Key); checking {
+			s.Progress = model.Progress{Done: offset, Total: p.Size, Phase: phaseChecking}
+		}
 	}
 	return s, nil
+}
+
+// phaseChecking is the phase in which a resumed erasure reads the part that was zeroed.
+const phaseChecking = "checking"
+
+func (k volumeErase) checking(key string) (offset int64, checking bool) {
+	out, _, err := k.Jobs.Output(key)
+	if err != nil {
+		return 0, false
+	}
+	return step.Checking(out)
 }
 
 // reached returns the last offset that the job has reported.
@@ -179,7 +193,7 @@ func (k volumeErase) reached(key string, p erasePlan) int64 {
 
 // Tend implements command.Tender. It periodically records the offset in a tag.
 func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Status) error {
-	if !k.marks.due(c.Key, s.Progress.Done, k.Now()) {
+	if s.Progress.Phase == phaseChecking || !k.marks.due(c.Key, s.Progress.Done, k.Now()) {
 		return nil
 	}
 	var p erasePlan

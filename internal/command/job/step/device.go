@@ -18,6 +18,8 @@ type Devices interface {
 
 // Device is an open block device.
 type Device interface {
+	// ReadAt bypasses the page cache, so it needs a buffer of directio.
+	ReadAt(into []byte, offset int64) (int, error)
 	Zero(offset, length int64) error
 	Discard(offset, length int64) error
 	Sync() error
@@ -43,6 +45,9 @@ func (b blockDevices) Open(path, uuid string) (Device, error) {
 	var st unix.Stat_t
 	if err = unix.Fstat(fd, &st); err == nil {
 		err = b.identify(&st, path, uuid)
+	}
+	if err == nil {
+		_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT)
 	}
 	if err != nil {
 		_ = unix.Close(fd)

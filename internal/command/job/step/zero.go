@@ -27,6 +27,7 @@ type zero struct {
 	Size     int64 `json:"size"`
 	Throttle int64 `json:"throttle"`
 	Discard  bool  `json:"discard"`
+	Recheck  bool  `json:"recheck,omitempty"` // see EraseSteps
 }
 
 // ZeroSteps returns the steps that zero a device from an offset up to size and then optionally discard it. uuid is
@@ -34,7 +35,7 @@ type zero struct {
 //
 // The job prints its offset about once a second and when it ends. Everything below a printed offset has been synced.
 func ZeroSteps(device, uuid string, from, size, throttle int64, discard bool) []job.Step {
-	return job.Steps("zeroing", commandLine("zero", zero{volume{device, uuid}, from, size, throttle, discard}))
+	return job.Steps("zeroing", commandLine("zero", zero{volume{device, uuid}, from, size, throttle, discard, false}))
 }
 
 func (z zero) run(ctx context.Context, h Host) error {
@@ -46,6 +47,9 @@ func (z zero) run(ctx context.Context, h Host) error {
 		return err
 	}
 	defer func() { _ = dev.Close() }()
+	if err := z.recheckIfResumed(ctx, h, dev); err != nil {
+		return err
+	}
 	if err := z.fill(ctx, h, dev); err != nil || !z.Discard {
 		return err
 	}
@@ -109,14 +113,18 @@ func nextChunk(chunk int64, elapsed time.Duration) int64 {
 
 // LastOffset returns the last offset in the output of a zero step, or 0 if it is missing or exceeds size.
 func LastOffset(out string, size int64) int64 {
-	end := strings.LastIndexByte(out, '\n')
-	if end < 0 {
-		return 0
-	}
-	line := out[strings.LastIndexByte(out[:end], '\n')+1 : end]
-	at, err := strconv.ParseInt(line, 10, 64)
+	at, err := strconv.ParseInt(lastLine(out), 10, 64)
 	if err != nil || at < 0 || at > size {
 		return 0
 	}
 	return at
+}
+
+// lastLine returns the last complete line.
+func lastLine(out string) string {
+	end := strings.LastIndexByte(out, '\n')
+	if end < 0 {
+		return ""
+	}
+	return out[strings.LastIndexByte(out[:end], '\n')+1 : end]
 }
