@@ -27,6 +27,8 @@ type BackupCreateArgs struct {
 	Guest string `json:"guest"`
 	Dir   string `json:"dir"`            // absolute path of the backup directory on the guest's host
 	Full  bool   `json:"full,omitempty"` // start a new chain
+	// Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
+	Compare bool `json:"compare,omitempty"`
 	// ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
 	ExcludeDisks []string `json:"exclude_disks,omitempty"`
 	// Scheduled is set by a backup policy.
@@ -110,6 +112,8 @@ type BackupDisk struct {
 	Parent      string `json:"parent,omitempty"` // ID of the backup that an increment depends on
 	Reason      string `json:"reason,omitempty"` // why the image is full
 	Encrypted   bool   `json:"encrypted,omitempty"`
+	Compared    bool   `json:"compared,omitempty"` // the whole disk was compared with the parent
+	Missed      int64  `json:"missed,omitempty"`   // bytes that differed although the dirty bitmap did not mark them
 }
 
 // BackupListArgs lists backups without reading their images.

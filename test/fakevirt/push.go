@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strings"
 
 	"libvirt.org/go/libvirtxml"
 )
@@ -35,7 +36,11 @@ func Push(ctx context.Context, d libvirtxml.DomainBackupPushDisk, passphrase str
 		err = errors.Join(err, m.do("block-dirty-bitmap-add", object{"node": top, "name": "changes", "disabled": true}))
 		for i := range layers {
 			part := object{"node": fmt.Sprint("layer", i), "name": d.Incremental}
-			err = errors.Join(err, m.do("block-dirty-bitmap-merge", object{"node": top, "target": "changes", "bitmaps": []object{part}}))
+			unmerged := m.do("block-dirty-bitmap-merge", object{"node": top, "target": "changes", "bitmaps": []object{part}})
+			if i > 0 && strings.Contains(fmt.Sprint(unmerged), "not found") {
+				break
+			}
+			err = errors.Join(err, unmerged)
 		}
 	}
 	if err = errors.Join(err, m.do("blockdev-add", target)); err == nil {

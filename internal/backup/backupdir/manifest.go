@@ -111,6 +111,9 @@ type Disk struct {
 	Bitmap      string         `json:"bitmap,omitempty"` // tracks the writes to the source since this backup
 	Layers      []string       `json:"layers,omitempty"` // names of the images in the source's chain
 	Keys        string         `json:"keys,omitempty"`   // digest of the source's LUKS header
+	// Identities, which are those of the Layers, and Comparison are absent before release 0.4.0.
+	Identities []Identity `json:"identities,omitempty"`
+	Comparison Comparison `json:"comparison,omitzero"`
 	Checksum
 	// Merged is the image that is about to replace the increment. The image's header shows whether it has.
 	Merged Merged `json:"merged,omitzero"`

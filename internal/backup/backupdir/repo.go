@@ -180,7 +180,7 @@ func (r Repo) View(m Manifest) api.Backup {
 		}
 		b.Disks = append(b.Disks, api.BackupDisk{
 			Target: d.Target, File: r.Image(m.ID, d.Target).Path, Size: d.Size, VirtualSize: d.VirtualSize,
-			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(),
+			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(), Compared: d.Compared(), Missed: d.Comparison.Missed,
 		})
 	}
 	if len(m.Disks) == 0 {

@@ -23,6 +23,8 @@ type Source struct {
 	Images func(name string, size int64) (io.ReaderAt, error)
 	// Unverified ignores the checksums.
 	Unverified bool
+	// Partial verifies only the blocks that are read.
+	Partial bool
 }
 
 // Serve calls use with the socket that exports the images of the chain, each under its index. Afterwards, it verifies the
@@ -39,7 +41,7 @@ func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket 
 		images, files = append(images, image), append(files, withoutBacking{image})
 	}
 	err := nbdserver.Serve(ctx, files, use)
-	for i := 0; i < len(images) && err == nil && s.Images == nil && !s.Unverified; i++ {
+	for i := 0; i < len(images) && err == nil && s.Images == nil && !s.Unverified && !s.Partial; i++ {
 		err = images[i].verifyRest()
 	}
 	return err

@@ -24,6 +24,8 @@ type Request struct {
 	Manifest backupdir.Manifest `json:"manifest"`
 	Chains   map[string][]Layer `json:"chains"` // by target, top first
 	Full     bool               `json:"full,omitempty"`
+	// Compare makes each increment compare the whole disk with its parent.
+	Compare bool `json:"compare,omitempty"`
 	// Ledger is a local directory for the names of the guest's bitmaps.
 	Ledger string `json:"ledger"`
 	// Scratch contains the device of each running disk's scratch volume, by target.
@@ -39,8 +41,9 @@ type Request struct {
 // Layer is an image in the backing chain of a disk.
 type Layer struct {
 	api.Image
-	File *hostfile.File `json:"file,omitempty"` // nil for a managed volume
-	Size int64          `json:"size,omitempty"` // virtual size of a qcow2 image, in bytes
+	Volume string         `json:"volume,omitempty"` // UUID of a managed volume
+	File   *hostfile.File `json:"file,omitempty"`   // nil for a managed volume
+	Size   int64          `json:"size,omitempty"`   // virtual size of a qcow2 image, in bytes
 	// Keys is the location of the LUKS header.
 	Keys storage.Range `json:"keys,omitzero"`
 	// Shared means that other guests may use the image, so it must not be written.
@@ -70,6 +73,7 @@ type Job struct {
 	Files   *hostfile.FS
 	Libvirt Libvirt
 	// Backup runs the libvirt backup that doc describes: until read returns or, if that is nil, until it completes.
+	// Only the first call may freeze the guest.
 	Backup func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error)
 	// Progress receives percentages in the format of qemu-img.
 	Progress io.Writer
@@ -80,13 +84,23 @@ type Job struct {
 // disk is the state of one disk during a Job.
 type disk struct {
 	*backupdir.Disk
-	chain []Layer
-	live  bool              // it is accessed through the guest's QEMU
-	found []map[string]bool // for each layer, the stored bitmaps and whether they are usable
-	keys  []byte            // the LUKS header
-	since string            // the bitmap with the blocks to copy; empty for all blocks
-	depth int               // the number of layers that have that bitmap
-	added []string          // the bitmaps that this job may have added
+	chain  []Layer
+	live   bool              // it is accessed through the guest's QEMU
+	found  []map[string]bool // for each layer, the stored bitmaps and whether they are usable
+	keys   []byte            // the LUKS header
+	since  string            // the bitmap with the blocks to copy; empty for all blocks
+	depth  int               // the number of layers that have that bitmap
+	added  []string          // the bitmaps that this job may have added, or has found to be wrong
+	missed blockSet          // what a comparison has found missing from the bitmap
+}
+
+// dropParent makes the backup of the disk a full one.
+func (d *disk) dropParent(why string) {
+	d.Parent = ""
+	d.Reason = why
+	d.Comparison = backupdir.Comparison{}
+	d.since = ""
+	d.depth = 0
 }
 
 func (d *disk) wrap(err error) error {
@@ -116,6 +130,9 @@ func (j Job) Run(ctx context.Context) error {
 		j.Manifest.Frozen, err = j.copy(ctx, disks)
 	}
 	if err == nil {
+		for _, d := range disks {
+			d.Comparison.Missed = d.missed.size()
+		}
 		err = j.repo().Commit(ctx, j.Manifest)
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -154,7 +171,7 @@ func (j Job) copy(ctx context.Context, disks []*disk) (frozen bool, err error) {
 	var live []*disk
 	for _, d := range disks {
 		if d.live {
-			live, err = append(live, d), j.formatScratch(d)
+			live = append(live, d)
 		} else {
 			err = j.exportLayers(ctx, d, 0, func(from source) error { return j.copyDisk(ctx, d, from) })
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -189,6 +190,9 @@ func (r *running) AddBitmap(_ context.Context, _, _, name string) error {
 }
 
 func (r *running) RemoveBitmap(_ context.Context, _, _, name string, _ ...string) error {
+	if !slices.Contains(r.bitmaps(), name) {
+		return nil
+	}
 	return r.bitmap(name, "--remove")
 }
 

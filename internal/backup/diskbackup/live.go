@@ -21,6 +21,9 @@ func (d *disk) grownAboveSnapshot() bool {
 func (j Job) pull(ctx context.Context, disks []*disk) (frozen bool, err error) {
 	exports := make([]rpc.PullDisk, len(disks))
 	for i, d := range disks {
+		if err := j.formatScratch(d); err != nil {
+			return false, d.wrap(err)
+		}
 		if exports[i], err = j.prepareExport(ctx, d); err != nil {
 			return false, d.wrap(err)
 		}
@@ -54,7 +57,8 @@ func (j Job) prepareExport(ctx context.Context, d *disk) (rpc.PullDisk, error) {
 		_, err = j.Libvirt.DefineCheckpoint(ctx, j.Manifest.UUID, d.Target, e.Since)
 		return e, err
 	}
-	d.Parent, d.depth, e.Since, d.Reason = "", 0, "", fmt.Sprintf("the disk was resized after a snapshot, and its dirty bitmaps cannot be combined: %v", err)
+	d.dropParent(fmt.Sprintf("the disk was resized after a snapshot, and its dirty bitmaps cannot be combined: %v", err))
+	e.Since = ""
 	return e, nil
 }
 

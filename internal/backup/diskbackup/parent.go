@@ -26,7 +26,8 @@ func (j Job) parent(ctx context.Context) (parent *backupdir.Backup, why string, 
 
 // inspect reads the LUKS header and the stored bitmaps of a disk.
 func (j Job) inspect(ctx context.Context, d *disk) error {
-	for _, l := range d.chain {
+	for i, l := range d.chain {
+		d.Identities = append(d.Identities, l.identity(i > 0))
 		found, err := j.storedBitmaps(ctx, l)
 		if err != nil { // they count as missing
 			j.Warn(d.wrap(err))
@@ -62,6 +63,7 @@ func (j Job) selectParent(ctx context.Context, c Checkpoints, d *disk, parent *b
 	}
 	if d.Reason == "" {
 		d.Parent, d.since = parent.ID, name
+		d.Comparison.Reason = j.doubt(d, base.Disk)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -34,13 +35,16 @@ func (g *guest) startWithPush() *running {
 		j.Push, j.Files = true, &hostfile.FS{Exec: scratchInFile}
 		predicted, err := j.Increments(g.t.Context(), r)
 		require.NoError(g.t, err)
+		var sized sync.Once
 		j.Backup = func(ctx context.Context, doc string, read func(context.Context) error) (bool, error) {
 			var backup libvirtxml.DomainBackup
 			require.NoError(g.t, backup.Unmarshal(doc))
 			require.Nil(g.t, backup.Pull)
 			require.Nil(g.t, read)
 			disk := backup.Push.Disks.Disks[0]
-			assert.Equal(g.t, predicted[g.target], disk.Incremental, "the scratch volume was sized for this")
+			sized.Do(func() {
+				assert.Equal(g.t, predicted[g.target], disk.Incremental, "the scratch volume was sized for this")
+			})
 			return false, errors.Join(fakevirt.Push(ctx, disk, passphrase, r.layers(g.target)), r.end())
 		}
 	}

@@ -131,6 +131,7 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	}
 	name := l.Path
 	if managed {
+		layer.Volume = v.ID.LV
 		role := model.RoleBacking
 		if top && !layer.Shared {
 			role = model.RoleWritable

@@ -24,8 +24,10 @@ func (s *GuestBackup) Step() []string { return commandLine("guest-backup", s) }
 func (s *GuestBackup) run(ctx context.Context, h Host) error {
 	h.useShare(s.Bandwidth)
 	h.Files.QEMUDir = s.QEMUDir
+	freeze := s.Freeze
 	run := func(ctx context.Context, doc string, read func(context.Context) error) (frozen bool, err error) {
-		b := backup{UUID: s.Manifest.UUID, XML: doc, Freeze: s.Freeze}
+		b := backup{UUID: s.Manifest.UUID, XML: doc, Freeze: freeze}
+		freeze = false // the daemon does not thaw the guest of a killed job that has printed ThawedWord
 		if read == nil {
 			err = b.run(ctx, h)
 		} else if err = b.start(ctx, h); err == nil {
