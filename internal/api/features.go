@@ -29,6 +29,7 @@ const (
 	FeatureTags          = "tags"                  // also the audit log
 	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
 	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
+	FeatureComparisons   = "backup-comparisons"
 )
 
 // Features returns those of this release, oldest first.
@@ -36,7 +37,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate,
+		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons,
 	}
 }
 

@@ -61,6 +61,7 @@ func (p *program) backupCreateCommand() *cli.Command {
 		flags: backgroundFlags(
 			valueFlag("to-dir", "Backup directory `DIR`", "", "dir"),
 			boolFlag("full", "Create a full backup even if an increment is possible"),
+			boolFlag("compare", "Compare each whole disk with the previous backup; store missed changes and raise an alarm"),
 			&cli.StringSliceFlag{Name: "exclude-disk", Usage: "Leave out the disk `TARGET`, such as vdb; can be repeated"},
 			bandwidthFlag("writing"),
 		),
@@ -68,6 +69,7 @@ func (p *program) backupCreateCommand() *cli.Command {
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{
 				Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"), Bandwidth: c.Int64("bandwidth"),
+				Compare: c.Bool("compare"),
 			})
 		},
 	}.command()

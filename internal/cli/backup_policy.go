@@ -36,7 +36,7 @@ func (p *program) policySetCommand() *cli.Command {
 			boolFlag("all", "Select all guests"),
 			&cli.StringSliceFlag{Name: "except", Usage: "Leave out the guests in `LIST`; an empty one removes the exceptions"},
 			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
-			valueFlag("verify", "Verify all backups at `CALENDAR`", "monthly"),
+			valueFlag("verify", "Verify all backups at `CALENDAR`, and compare the disks in the next backup", "monthly"),
 			valueFlag("test", "Boot the latest backup of each guest at `CALENDAR`", api.Never),
 			bandwidthFlag("each run"),
 			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),

@@ -73,7 +73,17 @@ func (a *administrator) createBackup() { a.backUp(a.anyGuest()) }
 
 // backUp accepts a missing disk only if the result names it, or the host that could not be asked.
 func (a *administrator) backUp(g *guest) {
-	command(a, api.KindBackupCreate, api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}, func(r api.Backup, c api.Command) {
+	args := api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}
+	args.Compare = !args.Full && a.chance(30)
+	command(a, api.KindBackupCreate, args, func(r api.Backup, c api.Command) {
+		for _, d := range r.Disks {
+			if args.Compare && d.Parent != "" && !d.Compared {
+				violated("a backup did not compare a disk: %s of %s", d.Target, g.name)
+			}
+			if d.Missed > 0 {
+				violated("a dirty bitmap missed changes: %s of %s", d.Target, g.name)
+			}
+		}
 		b := &backup{id: r.ID, of: g, contents: g.contents(), partial: len(r.Excluded) > 0}
 		a.backups = append(a.backups, b)
 		if g.home == a.failed && strings.Contains(c.Outcome, a.failed) {

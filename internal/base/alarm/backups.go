@@ -22,6 +22,11 @@ var (
 		Key: "backup/{name}", Cause: "backup-flawed", Severity: critical, Shared: true,
 		Title: "backup policy {name} has left unusable or unpruned backups of {objects}", Remedy: "see 'virtlvm backup status'",
 	})
+	BackupMissed = declare(Type{
+		Key: "increments/{guest}", Cause: "backup-missed-changes", Severity: critical, Shared: true,
+		Title:  "the incremental backups of guest {guest} have missed changes",
+		Remedy: "find out what has changed the disk, then run 'virtlvm backup create {guest} --to-dir DIR --compare'",
+	})
 	BackupOverdue = declare(Type{
 		Key: "backup/{name}", Cause: "backup-overdue", Severity: critical, Shared: true,
 		Title: "backup policy {name} is overdue for {objects}", Remedy: "see 'virtlvm backup status'",

@@ -39,6 +39,8 @@ type Run struct {
 	Due time.Time
 	// At is the time of the next attempt, and Overdue the time by which it should have succeeded.
 	At, Overdue time.Time
+	// Compare means that a backup also compares the disks with their chains.
+	Compare bool
 }
 
 // Ready reports whether the run should be attempted.
@@ -57,6 +59,9 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 					continue
 				}
 				scheduled := r.schedule(ctx, c, now)
+				if scheduled == nil && kind == api.KindBackupCreate {
+					r.Compare, scheduled = runs.comparisonDue(ctx, c, r.Policy, now)
+				}
 				failed = cmp.Or(failed, scheduled)
 				all = append(all, r)
 			}
@@ -117,6 +122,7 @@ type Result struct {
 	Excluded    []string          // from the backup
 	Omitted     []api.OmittedDisk // from the backup, for other reasons
 	Copied      string            // ID of the remote's latest backup
+	Exact       bool              // each disk of the backup was compared or copied in full
 }
 
 // Record stores the result of an attempt, unless the run has succeeded elsewhere or its policy no longer applies.
@@ -143,6 +149,9 @@ func (d Document) Record(run Run, result Result) {
 		}
 		if g := d.Guests[run.UUID]; run.Kind == api.KindBackupCreate {
 			runs.Omitted = result.Omitted
+			if result.Exact {
+				runs.Compared = task.Covered
+			}
 			if runs.setFlaw(result.Flaw); g.ByDisk {
 				g.Excluded = result.Excluded
 				d.Guests[run.UUID] = g
@@ -252,6 +261,7 @@ func (d Document) Status(all []Run, now time.Time) (list []api.BackupStatus) {
 			s.Copy = copyStatus(upload, runs, now)
 		}
 		s.Overdue, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.Verify.Error, runs.Test.Error, runs.Flaw)
+		s.Problem = cmp.Or(s.Problem, d.Guests[r.UUID].missedIn(r.Policy.Dir))
 		switch {
 		case s.Problem != "":
 			s.State = api.BackupFailed

@@ -22,7 +22,7 @@ type Document struct {
 	Guests   map[string]Guest            `json:"guests"`   // by UUID
 }
 
-// Guest is a guest that has a policy, excluded disks or a tested backup.
+// Guest is a guest that has a policy, excluded disks, a tested backup or a Finding.
 type Guest struct {
 	Name string `json:"name"`
 	// Host is one that has the guest. While it is unavailable, the guest does not count as deleted.
@@ -31,6 +31,8 @@ type Guest struct {
 	Runs           map[string]Runs `json:"runs,omitempty"`     // by policy
 	Tags           []string        `json:"-"`                  // see copies
 	GuestAdditions `json:"-"`
+	// Missed has the findings of comparisons, by backup directory; see comparisons.
+	Missed map[string]Finding `json:"-"`
 }
 
 // Runs are the results of one policy for one guest.
@@ -45,6 +47,8 @@ type Runs struct {
 	// FlawCause is CauseDamage or CauseOther. Releases before 0.3.0 drop it.
 	FlawCause Cause      `json:"flaw_cause,omitempty"`
 	CopyRuns  `json:"-"` // see copies
+	// Compared is the time of the last backup that relied on no dirty bitmap; see comparisons.
+	Compared time.Time `json:"-"`
 }
 
 // Cause classifies a failure.
@@ -127,7 +131,7 @@ func (d Document) Tracked(uuid, name string) Guest {
 
 // Put stores a guest, or forgets one about which there is nothing to remember.
 func (d Document) Put(uuid string, g Guest) {
-	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded) == 0 && g.Tested.IsZero() && !g.ByDisk {
+	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded)+len(g.Missed) == 0 && g.Tested.IsZero() && !g.ByDisk {
 		delete(d.Guests, uuid)
 	}
 }

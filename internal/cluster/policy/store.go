@@ -77,7 +77,9 @@ func decode(r record.Record) (Document, error) {
 	more.addTo(*d)
 	offsite, alsoUnread := copiesSection.Read(r)
 	offsite.addTo(*d)
-	return *d, cmp.Or(err, unread, alsoUnread)
+	compared, comparisonsErr := comparisonsSection.Read(r)
+	compared.addTo(*d)
+	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr)
 }
 
 // Update changes the document under the record's lock. A missing record is created in one of
@@ -91,6 +93,9 @@ func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, chan
 			return err
 		}
 		if err := errors.Join(additionsSection.Put(wr, additionsOf(d)), copiesSection.Put(wr, copiesOf(d))); err != nil {
+			return err
+		}
+		if err := comparisonsSection.Put(wr, comparisonsOf(d)); err != nil {
 			return err
 		}
 		return section.Save(ctx, wr, &d)

@@ -45,10 +45,17 @@ func (k backupCreate) repo(p createPlan) backupdir.Repo {
 }
 
 func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil || !a.Compare {
+		return host, err
+	}
+	return host, k.Require(ctx, api.FeatureComparisons, host)
 }
 
 func (k backupCreate) Plan(ctx context.Context, a api.BackupCreateArgs) (command.Plan, error) {
+	if a.Full && a.Compare {
+		return command.Plan{}, deps.BadRequest("a full backup is not compared with an earlier one; specify either --full or --compare")
+	}
 	g, err := k.Lookup().Resolve(ctx, a.Guest)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
@@ -162,7 +169,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 		return err
 	}
 	r := diskbackup.Request{
-		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Push: p.Push,
+		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Compare: p.Compare, Push: p.Push,
 		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
 		Manifest: k.newManifest(ctx, c.Key, p, src),
 	}

@@ -54,6 +54,9 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	switch {
 	case err == nil:
 		k.remember(p)
+		if err := k.reportMissed(ctx, c, p, m); err != nil {
+			return command.Verdict{}, err
+		}
 		return k.done(p, m, frozen+open)
 	case daemon.Err() != nil || r.OK() && deps.OutcomeUnknown(ctx, err):
 		return command.Verdict{}, err
@@ -106,6 +109,9 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	for _, d := range m.Disks {
 		if d.Parent == "" {
 			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
+		}
+		if d.Compared() {
+			parts = append(parts, describeComparison(d))
 		}
 	}
 	switch {

@@ -184,6 +184,8 @@ type Deps struct {
 	URI func(ctx context.Context, host string) (string, error)
 	// TestPorts tests the migration ports between hosts.
 	TestPorts func(ctx context.Context, hosts []string) ports.Result
+	// BackupsChanged makes this host read the policies and their results again.
+	BackupsChanged func()
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.

@@ -13,6 +13,7 @@ import (
 
 const (
 	topicPolicies = "backup policies"
+	topicMissed   = "backup comparisons"
 	topicPolicy   = "backup policy "
 	// standstill is the time without progress after which a command no longer excuses an overdue backup.
 	standstill = 10 * time.Minute
@@ -49,6 +50,7 @@ func (s *Scheduler) report(d policy.Document, status []api.BackupStatus, slow fu
 		s.Health.Set(topicPolicy+name, all...)
 	}
 	s.Health.ClearExcept(topicPolicy, topics)
+	s.Health.Set(topicMissed, missedChanges(d)...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status = status

@@ -90,12 +90,10 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, e
 
 // backUp also prunes before it tries again, because the backup may have failed for lack of space.
 func (s *Scheduler) backUp(ctx context.Context, r policy.Run) (result policy.Result, _ error) {
-	p := r.Policy
 	if r.Failures > 0 && r.Error != "" {
 		_ = s.prune(ctx, r, "earlier "+api.KindBackupPrune) // the prune after the backup reports what remains wrong
 	}
-	scheduled := &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount}
-	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCreateArgs{Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Scheduled: scheduled})
+	c, flaw, err := s.create(ctx, r)
 	if err != nil {
 		return result, err
 	}
@@ -103,6 +101,8 @@ func (s *Scheduler) backUp(ctx context.Context, r policy.Run) (result policy.Res
 	if json.Unmarshal(c.Answer, &b) != nil || b.Created.IsZero() {
 		return result, fmt.Errorf("command %d on %s has not reported its backup", c.ID, s.Host)
 	}
+	result.Flaw = flaw
+	result.Exact = !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool { return d.Parent != "" && !d.Compared })
 	result.Omitted = slices.DeleteFunc(b.Omitted, func(d api.OmittedDisk) bool { return d.Reason == api.OmittedExcluded })
 	if result.At, result.Excluded = b.Created, b.Excluded; b.Problem != "" {
 		result.Flaw = fmt.Sprintf("backup %s is of no use: %s; except the guest from the policy", b.ID, b.Problem)

@@ -92,6 +92,9 @@ func (s *Scheduler) Run(ctx context.Context) {
 	}
 }
 
+// Wake makes Run start the next pass now.
+func (s *Scheduler) Wake() { s.wake.Set() }
+
 // Wait waits for the runs that Pass has started. The next pass stores their results.
 func (s *Scheduler) Wait() { s.workers.Wait() }
 

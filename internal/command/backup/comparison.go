@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+func describeComparison(d backupdir.Disk) string {
+	text := fmt.Sprintf("%s was compared with the previous backup because %s", d.Target, d.Comparison.Reason)
+	if d.Comparison.Missed > 0 {
+		text += fmt.Sprintf(", and %s of missed changes were stored", api.FormatSize(d.Comparison.Missed))
+	}
+	return text
+}
+
+// reportMissed raises the alarm about the changes that a backup has found missing from its chain. A backup that has read all
+// disks on request, and found none, ends that alarm. An error means that the call must be repeated.
+func (k backupCreate) reportMissed(ctx context.Context, c command.Command, p createPlan, m backupdir.Manifest) error {
+	found := policy.Comparison{Finding: policy.Finding{Backup: m.ID}, Guest: m.Guest, UUID: m.UUID, Host: k.Host, Dir: filepath.Dir(p.Path)}
+	for _, d := range m.Disks {
+		if d.Comparison.Missed > 0 {
+			found.Disks = append(found.Disks, d.Target)
+			found.Bytes += d.Comparison.Missed
+		}
+	}
+	confirms := (p.Compare || p.Full) && m.Exact()
+	if found.Bytes == 0 && !confirms {
+		return nil
+	}
+	err := k.storeComparison(ctx, c, found)
+	if deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil) {
+		return err
+	}
+	if found.Bytes > 0 {
+		api.Warn(ctx, api.WarnProtection, "", "%s", found.Describe(found.Dir))
+	}
+	if err != nil {
+		api.Warn(ctx, api.WarnOther, "", "cannot update the alarm about missed changes: %v", err)
+	}
+	return nil
+}
+
+func (k backupCreate) storeComparison(ctx context.Context, c command.Command, found policy.Comparison) error {
+	store := k.Policies()
+	store.Wait = time.Minute
+	known, err := store.Read(ctx)
+	if err != nil || !known.SetComparison(found) {
+		return err
+	}
+	vgs, err := k.OpenVGs(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = store.Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error {
+		d.SetComparison(found)
+		return nil
+	})
+	k.BackupsChanged()
+	return err
+}
