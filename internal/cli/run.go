@@ -92,10 +92,14 @@ func holdAndExec(c *cli.Context, volumes, argv []string) error {
 		}
 		req.Volumes = append(req.Volumes, name)
 	}
-	_, err = ask(c, slow, func(d *client.Client, ctx context.Context) (api.Command, error) { return d.HoldForProcess(ctx, req) })
+	held, err := ask(c, slow, func(d *client.Client, ctx context.Context) (api.Command, error) { return d.HoldForProcess(ctx, req) })
 	signal.Reset() // from here on, a signal must not be lost
 	if err := cmp.Or(err, c.Err()); err != nil {
 		return err
+	}
+	_, warnings := api.SplitWarnings(held.Outcome, nil)
+	for _, w := range warnings {
+		fmt.Fprintln(os.Stderr, "warning:", w.Message)
 	}
 	if err := os.Unsetenv(childVariable); err != nil {
 		return err

@@ -55,7 +55,7 @@ func judgeSaved(im image, m mark) verdict {
 		return unverified
 	}
 	// 'virsh save --xml' can store an earlier stamp of the same run.
-	writtenBySave := !im.modified.IsZero() && im.modified.UnixMilli() <= m.at
+	writtenBySave := im.modified.UnixMilli() > m.since && im.modified.UnixMilli() <= m.at
 	if writtenBySave && runOf(im.stamp) == runOf(m.stamp) {
 		return unverified
 	}

@@ -28,7 +28,9 @@ func (ex *Executor) RecordFor(ctx context.Context, c *Cause, kind string, argv [
 	}
 	defer ex.CloseRow(id)
 	c.Text = fmt.Sprintf("%s, command %d", by, id)
-	outcome, derr := do(WithCause(ctx, c))
+	var warnings []api.Warning
+	outcome, derr := do(api.CollectWarnings(WithCause(ctx, c), &warnings))
+	outcome = api.JoinWarnings(outcome, warnings)
 	r := journal.Result{State: model.StateCompleted, ExitCode: 0, Outcome: outcome}
 	if derr != nil {
 		r = journal.Result{State: model.StateFailed, ExitCode: -1, Error: api.OneLine(derr.Error())}

@@ -1,0 +1,54 @@
+package savedmemory
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"virtlvm/internal/base/model"
+)
+
+func TestJudge(t *testing.T) {
+	saved := mark{state: stateSaved, guest: "g", stamp: "B.2", since: 2000, at: 3000}
+	early := mark{state: stateSaved, guest: "g", since: 2000, at: 3000} // saved before it was stamped
+	written := saved.voided(time.UnixMilli(4000))
+	for name, tt := range map[string]struct {
+		mark     mark
+		stamp    string
+		modified int64
+		managed  bool
+		want     verdict
+	}{
+		"current":                        {saved, "B.2", 2900, false, matching},
+		"current, on a slow clock":       {saved, "B.2", 1, false, matching},
+		"earlier run, copied":            {saved, "A.1", 2900, false, outdated},
+		"memory snapshot":                {saved, "B.1", 1500, false, outdated},
+		"memory snapshot, copied":        {saved, "B.1", 5000, false, outdated},
+		"saved with earlier XML":         {saved, "B.1", 2900, false, unverified},
+		"saved with its definition":      {saved, "", 2900, false, unverified},
+		"unstamped and older":            {saved, "", 1500, false, outdated},
+		"early save":                     {early, "A.1", 2900, false, unverified},
+		"before an early save":           {early, "A.1", 1500, false, outdated},
+		"early save, written and copied": {early.voided(time.UnixMilli(4000)), "", 5000, false, outdated},
+		"written":                        {written, "", 2900, false, outdated},
+		"written and edited":             {written, "B.2", 5000, true, outdated},
+		"later, by an earlier release":   {written, "", 5000, false, unverified},
+		"later, managed and unrecorded":  {written, "C.1", 5000, true, unverified},
+		"later memory snapshot":          {written, "C.1", 5000, false, outdated},
+		"another volume":                 {mark{}, "B.2", 2900, false, unrecorded},
+		"earlier release":                {mark{}, "", 2900, false, unverified},
+		"earlier release, ran since":     {mark{}, "", 500, false, outdated},
+		"unknown format":                 {parseMark(model.TagMemory + "2:x"), "", 2900, false, outdated},
+	} {
+		im := image{guest: "g", stamp: tt.stamp, modified: time.UnixMilli(tt.modified), managed: tt.managed}
+		assert.Equal(t, tt.want, judge(im, tt.mark, 1000), name)
+	}
+}
+
+func TestMarkFormat(t *testing.T) {
+	const tag = "virtlvm.memory=1:saved:g:B.2:2000:3000"
+	m := mark{state: stateSaved, guest: "g", stamp: "B.2", since: 2000, at: 3000}
+	assert.Equal(t, tag, m.tag())
+	assert.Equal(t, m, markOf(model.Volume{Tags: []string{"own", tag, m.voided(time.Now()).tag()}}))
+}
