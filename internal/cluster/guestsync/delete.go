@@ -102,7 +102,7 @@ func (r *Registry) purge(ctx context.Context, q purgeQuery) error {
 		}
 		r.with(uuid, func(g *guest) { g.purged = r.purges.Add(1) })
 		r.forget(uuid)
-		return r.purgeState(uuid, local, q.shared)
+		return errors.Join(r.purgeState(uuid, local, q.shared), r.purgeKeptTPM(uuid))
 	}); err != nil {
 		return err
 	}

@@ -90,6 +90,8 @@ type Registry struct {
 	purges   atomic.Uint64                    // counts the guests that were purged here
 	complete atomic.Bool                      // the latest Rescan could list every VG
 
+	ownMoves sync.Map // times of MovingState, by UUID
+
 	mu     sync.Mutex
 	guests map[string]*guest // by UUID
 }

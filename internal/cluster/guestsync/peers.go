@@ -102,6 +102,7 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		callHost.Handle(r.answerHost),
 		callSaved.Handle(r.answerSaved),
 		callDiscard.Handle(r.answerDiscard),
+		callTPM.Handle(r.answerTPM),
 		callReset.Handle(r.answerReset),
 		callEnding.Handle(r.answerEnding),
 		callPurge.Handle(r.answerPurge),

@@ -124,7 +124,11 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 	if err != nil || resumes || len(disks) == 0 || r.memory(dom.UUID).restart != nil {
 		return err
 	}
-	hosts := append(r.lastUsers(ctx, disks), r.e.Host)
+	hosts := r.lastUsers(ctx, disks)
+	if err := r.recallTPM(ctx, dom, hosts); err != nil {
+		return err
+	}
+	hosts = append(hosts, r.e.Host)
 	return cmp.Or(env.Map(hosts, func(host string) error {
 		a, _ := r.askSaved(ctx, host, dom.Name, q) // a failed host must not keep its guests from starting
 		return a.refusal(host)

@@ -15,6 +15,7 @@ import (
 
 // Registry is the part of guestsync.Registry that commands use.
 type Registry interface {
+	MovingState(uuid string)
 	definition.Registry
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry

@@ -144,6 +144,9 @@ func (k Migration) prepareState(ctx context.Context, c command.Command, p Migrat
 			return deps.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", p.Guest)
 		}
 	}
+	if p.Offline {
+		k.Registry.MovingState(p.UUID)
+	}
 	if p.Offline || len(p.State) == 0 {
 		return nil
 	}

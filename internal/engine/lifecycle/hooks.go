@@ -57,6 +57,10 @@ type Registry interface {
 	// Starting decides a start or an incoming migration once the volumes are held.
 	Starting(ctx context.Context, d *domain.Domain) error
 	Started(ctx context.Context, uuid string)
+	// Migrating can refuse the migrate hook of any guest, after the volumes of a live migration have been reserved.
+	Migrating(ctx context.Context, d *domain.Domain) error
+	// Releasing receives the release hook of any guest, after which libvirt deletes the state of a transient one.
+	Releasing(call api.HookCall)
 	// Ended is called with libvirt's reason before the volumes are released. If late, they may be released already.
 	Ended(ctx context.Context, uuid, reason string, late bool)
 }
@@ -160,6 +164,9 @@ func (hk *Hooks) verdict(ctx context.Context, call api.HookCall, d *domain.Domai
 	xml, err = hk.decide(ctx, call, d)
 	if err == nil {
 		err = hk.decideMemory(ctx, call, d)
+	}
+	if err == nil && call.Op == "migrate" && hk.Registry != nil {
+		err = hk.Registry.Migrating(ctx, d)
 	}
 	if err == nil && call.Op == "prepare" {
 		if err = hk.Publisher.Publish(ctx, d.UUID, d); err == nil && hk.Registry != nil {
@@ -327,6 +334,7 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 			hk.Memory.Ended(ctx, uuid, call)
 		}
 		if reason := hk.closeRun(uuid, call); hk.Registry != nil {
+			hk.Registry.Releasing(call)
 			hk.Registry.Ended(context.WithoutCancel(ctx), uuid, reason, call.Spooled)
 		}
 	}
