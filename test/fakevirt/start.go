@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"libvirt.org/go/libvirtxml"
 )
 
 // Reasons of libvirt's `release` hook (virDomainShutoffReason).
@@ -30,6 +32,11 @@ func (h *Host) Restore(ctx context.Context, name string) error {
 }
 
 func (h *Host) boot(ctx context.Context, name string, saved bool) error {
+	return h.bootFrom(ctx, name, saved, nil)
+}
+
+// bootFrom is boot with the guest of an Image, unless that is nil.
+func (h *Host) bootFrom(ctx context.Context, name string, saved bool, from *libvirtxml.Domain) error {
 	return h.withGuest(ctx, name, func() error {
 		// libvirt would already have noticed the exit of an earlier QEMU.
 		if err := h.notice(ctx, name); err != nil {
@@ -54,7 +61,9 @@ func (h *Host) boot(ctx context.Context, name string, saved bool) error {
 			return err
 		}
 		image := h.savedDomain(name)
-		if image != nil {
+		if from != nil {
+			dom, image = from, nil
+		} else if image != nil {
 			dom = image
 		} else if err := validate(dom); err != nil {
 			return err
