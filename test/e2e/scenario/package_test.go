@@ -24,7 +24,9 @@ func TestPackage(t *testing.T) {
 			return err
 		}))
 	}
+	defer func() { require.NoError(t, suite.cluster.A.EnableGate(suite.ctx)) }() // a removal or downgrade turns it off
 	run(t,
+		scenario{"gate_follows_package", gateFollowsPackage, false},
 		scenario{"install_adopts", installAdopts, false},
 		scenario{"upgrade_running", upgradeRunning, false},
 		scenario{"upgrade_commands", upgradeCommands, false},
@@ -37,7 +39,7 @@ func TestPackage(t *testing.T) {
 	)
 }
 
-// unchanged are what no step of the package may disturb.
+// unchanged are what an installation or upgrade may not disturb.
 type unchanged struct{ qemu, libvirtd string }
 
 func (e *env) processes(guest string) unchanged {
@@ -161,6 +163,35 @@ func upgradeRunning(e *env) {
 	e.released(v)
 }
 
+// gateFollowsPackage: an upgrade restarts the gate, and a release without a gate gets a libvirt that does not ask for one.
+func gateFollowsPackage(e *env) {
+	const guest, gatePID = "gated", "systemctl show -p MainPID --value virtlockd"
+	require.NoError(e, e.a.EnableGate(e.ctx))
+	e.define(disk(guest, e.one), e.a)
+	e.start(e.a, guest)
+	was := e.processes(guest)
+	gate := e.must(e.a, gatePID)
+	e.install(suite.debs.New)
+	require.Equal(e, was, e.processes(guest))
+	require.NotEqual(e, gate, e.must(e.a, gatePID))
+	e.judged(e.a, "libvirt.gate", api.CheckPass, "")
+	e.pausesAndResumes(guest)
+
+	upgrade := e.installOld()
+	defer upgrade()
+	require.Equal(e, was.qemu, e.processes(guest).qemu)
+	e.pausesAndResumes(guest)
+	e.destroy(e.a, guest)
+	e.start(e.a, guest)
+	require.Equal(e, "0", e.must(e.a, gatePID))
+
+	upgrade()
+	e.judged(e.a, "libvirt.gate", api.CheckWarn, "not enabled")
+	require.NoError(e, e.a.EnableGate(e.ctx))
+	e.pausesAndResumes(guest)
+	e.keeps(e.one, guest)
+}
+
 // twoVersions: hosts are upgraded one after the other, and guests migrate between them meanwhile.
 func twoVersions(e *env) {
 	guest, v := "mixed", e.one
@@ -181,14 +212,18 @@ func twoVersions(e *env) {
 // finds that the guest has gone meanwhile.
 func removeRunning(e *env) {
 	v := e.one
+	require.NoError(e, e.a.EnableGate(e.ctx))
 	e.define(disk("left", v), e.a)
 	e.start(e.a, "left")
 	was := e.processes("left")
 	e.Logf("dpkg -r:\n%s", e.must(e.a, "dpkg -r virtlvm 2>&1"))
-	require.Equal(e, was, e.processes("left"))
+	require.Equal(e, was.qemu, e.processes("left").qemu)
+	e.pausesAndResumes("left")
 	require.NoError(e, e.check(e.a, v, cluster.ModeEX))
 	e.counts(e.a, v)
-	require.Empty(e, e.must(e.a, "ls /etc/libvirt/hooks; pgrep -x virtlvmd || true"))
+	require.Empty(e, e.must(e.a, "ls /etc/libvirt/hooks; pgrep -x virtlvmd || pgrep -fx /usr/sbin/virtlvm-gate || true"))
+	e.destroy(e.a, "left")
+	e.start(e.a, "left")
 	e.destroy(e.a, "left")
 	require.NoError(e, e.check(e.a, v, cluster.ModeEX))
 

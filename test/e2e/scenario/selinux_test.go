@@ -29,7 +29,8 @@ func enforced(e *env) {
 			return err
 		}
 		_, err := h.Must(e.ctx, `set -e; cp /root/policy /etc/selinux/default/policy/policy.*; load_policy
-			restorecon -R /etc/libvirt /usr/sbin/virtlvmd /var/lib/virtlvm /root; systemctl restart virtlvmd libvirtd; setenforce 1`)
+			restorecon -R /etc/libvirt /usr/sbin/virtlvmd /var/lib/virtlvm /usr/sbin/virtlvm-gate /root
+			systemctl restart virtlvmd virtlockd libvirtd; setenforce 1`)
 		return err
 	}))
 	defer func() {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/test/e2e/cluster"
 )
 
@@ -110,6 +111,7 @@ func setupAgain(e *env) {
 		before := e.must(h, setupState)
 		assert.Contains(e, e.must(h, "virtlvm setup --vg vg_san --device /dev/disk/by-id/virtio-SANLUN1"), "needs no changes")
 		assert.Equal(e, before, e.must(h, setupState))
+		e.judged(h, "libvirt.gate", api.CheckPass, "")
 		e.must(h, "tar -xOf /root/stock-config.tar etc/lvm/lvm.conf | cmp - /etc/lvm/lvm.conf.virtlvm-backup")
 		// The peer keys work without root's own key and known hosts.
 		e.must(h, "cd /root/.ssh; mkdir off; mv id_ed25519 known_hosts off; trap 'mv off/* .; rmdir off' EXIT; virtlvm peer test")
