@@ -79,7 +79,7 @@ func (h *Host) setUp() *setup {
 		RunDir: "/run/virtlvm", StateDir: "/var/lib/virtlvm", BreakGlass: func() string { return "" },
 		Spool: func() api.SpoolSummary { return api.SpoolSummary{} },
 	}
-	s.ProbeGate = func(context.Context) (bool, error) { return true, nil }
+	s.Sources.ProbeGate = func(context.Context) (bool, error) { return true, nil }
 	return s
 }
 
