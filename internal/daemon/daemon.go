@@ -27,6 +27,7 @@ import (
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/daemon/server"
+	"virtlvm/internal/daemon/watchdog"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/peer"
@@ -131,8 +132,12 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 			return err
 		}
 	}
+	database := filepath.Join(cfg.Paths.StateDir, "virtlvm.db")
+	if err := watchdog.RequireIfNew(cfg.Paths.StateDir, database); err != nil {
+		log.Error("cannot record that this host requires a watchdog", "err", err)
+	}
 	store := journal.New(journal.Options{
-		Path:   filepath.Join(cfg.Paths.StateDir, "virtlvm.db"),
+		Path:   database,
 		Notice: func(text string) { log.Error("database", "notice", text) },
 	})
 	if err := store.Open(ctx); err != nil {

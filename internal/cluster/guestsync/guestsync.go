@@ -54,6 +54,8 @@ type Options struct {
 	Dir     string // for this host's notes and copies of conflicting definitions
 	// Watchdog returns an error unless this host is reset when it loses its leases.
 	Watchdog func(context.Context) error
+	// RequireWatchdog returns an error if this host must not run guests for lack of a watchdog.
+	RequireWatchdog func(context.Context) error
 	// Yield, if set, interrupts the scheduled backup of a stopped guest.
 	Yield func(ctx context.Context, guest string) bool
 	// Finish, if set, is definition.Updater.Finish.

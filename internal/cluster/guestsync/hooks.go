@@ -36,6 +36,9 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 	if err := r.CheckNotDeleted(dom.UUID); err != nil { // Preparing is not called for a migration
 		return err
 	}
+	if err := r.checkWatchdog(ctx, dom.UUID); err != nil {
+		return err
+	}
 	h, held := r.recordHold(dom.UUID)
 	if !held {
 		if r.memory(dom.UUID).restart != nil {

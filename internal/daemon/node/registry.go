@@ -12,11 +12,13 @@ import (
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/daemon/watchdog"
 	"virtlvm/internal/engine/env"
 )
 
 func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 	paths := n.Config().Paths
+	rule := &watchdog.Rule{Root: paths.Root, StateDir: paths.StateDir, Sanlock: n.Leases.Daemon, Uptime: n.Uptime}
 	return guestsync.New(n.Engine, guestsync.Options{
 		Libvirt:     n.RegistryVirt,
 		Guests:      guests,
@@ -37,8 +39,9 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		Yield: func(ctx context.Context, guest string) bool {
 			return backup.Yield(ctx, n.Deps(), backup.Claim{Guest: guest, For: api.KindGuestStart})
 		},
-		GoingDown: n.GoingDown,
-		Restarted: n.Alarms.Restarted,
+		RequireWatchdog: rule.Check,
+		GoingDown:       n.GoingDown,
+		Restarted:       n.Alarms.Restarted,
 	})
 }
 

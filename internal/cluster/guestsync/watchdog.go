@@ -1,0 +1,18 @@
+package guestsync
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/locking"
+)
+
+// checkWatchdog applies RequireWatchdog to a guest, registered or not, that relies on an exclusive sanlock lease.
+func (r *Registry) checkWatchdog(ctx context.Context, uuid string) error {
+	for _, h := range r.e.Holds.HoldsBy(uuid) {
+		if _, leased := r.e.Locks.For(h.VG()).(*locking.Sanlock); leased && h.Mode == model.ModeEX {
+			return r.RequireWatchdog(ctx)
+		}
+	}
+	return nil
+}
