@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -76,11 +77,9 @@ func exportable(ctx context.Context, path string, s domain.Source) bool {
 
 // Started decides the started hook. It refuses a migration that would copy a shared volume onto itself.
 func (dst *Destination) Started(ctx context.Context, t activation.Request) error {
-	holds := dst.Holds.HoldsBy(t.Owner)
-	if !slices.ContainsFunc(holds, func(h model.Hold) bool {
-		return h.Phase == model.PhaseIncoming && strings.HasPrefix(h.Grant.ID, copyGrant)
-	}) {
-		return nil
+	holds, err := dst.exposedHolds(t.Owner)
+	if err != nil || len(holds) == 0 {
+		return err
 	}
 	switch volume, err := dst.copiedVolume(t.Owner, holds); {
 	case err != nil:
@@ -89,6 +88,30 @@ func (dst *Destination) Started(ctx context.Context, t activation.Request) error
 		return dst.refuseStarted(ctx, t, "which would copy "+volume+" onto itself unless --migrate-disks lists only the local disks")
 	}
 	return nil
+}
+
+// exposedHolds returns the holds on the volumes that an incoming storage copy could overwrite.
+func (dst *Destination) exposedHolds(uuid string) ([]model.Hold, error) {
+	holds := dst.Holds.HoldsBy(uuid)
+	var shareable []model.Hold
+	for _, h := range holds {
+		incoming := h.Phase == model.PhaseIncoming
+		if incoming && strings.HasPrefix(h.Grant.ID, copyGrant) {
+			return holds, nil
+		}
+		if !incoming && h.Role == model.RoleShareable {
+			shareable = append(shareable, h)
+		}
+	}
+	if len(shareable) == 0 { // libvirt refuses to copy a read-only disk
+		return nil, nil
+	}
+	// A guest without an exclusive lock arrives without a grant, so only its job shows the copy.
+	snap, err := dst.Guests.Observe()
+	if job := snap.ByUUID[uuid].Job; job.Async != handoff.JobIn || job.Flags&flagsCopyDisks == 0 {
+		return nil, err
+	}
+	return shareable, nil
 }
 
 func (dst *Destination) refuseStarted(ctx context.Context, t activation.Request, why string) error {
