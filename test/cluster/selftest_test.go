@@ -41,14 +41,19 @@ type lastWrite struct {
 	host          string
 }
 
-// observingVirsh adds domblkstat to the virsh of a host.
+// observingVirsh adds suspend, resume and domblkstat to the virsh of a host.
 type observingVirsh struct {
 	virtOf
 	s *adminSim
 }
 
 func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
-	if !slices.Contains(cmd.Args, "domblkstat") {
+	switch {
+	case slices.Contains(cmd.Args, "suspend"):
+		return run.Result{}, v.h.Virt.Suspend(ctx, cmd.Args[4])
+	case slices.Contains(cmd.Args, "resume"):
+		return run.Result{}, v.h.Virt.Resume(ctx, cmd.Args[4])
+	case !slices.Contains(cmd.Args, "domblkstat"):
 		return v.virtOf.Run(ctx, cmd)
 	}
 	h, guest, w := v.h, cmd.Args[4], &v.s.writer
@@ -91,6 +96,7 @@ func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminS
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newAdminSim(t, []string{"kvm-a", "kvm-b", "kvm-c"}, adapt)
+		s.a.configureLockDriver("lockd", true)
 		test(s)
 		state := s.Observe()
 		for name := range state.Volumes {
@@ -144,6 +150,10 @@ func TestSelftestNamesTheCauseOfAFailure(t *testing.T) {
 	withSelftest(t, blocked, func(s *adminSim) {
 		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "a closed port; open it")
 		assert.False(t, s.lastSelftest().Passed)
+	})
+	withSelftest(t, unchanged, func(s *adminSim) {
+		s.c.WithoutGate()
+		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "although the gate was closed")
 	})
 	withSelftest(t, unchanged, func(s *adminSim) {
 		s.writer.lose = 9

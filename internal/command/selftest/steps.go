@@ -30,6 +30,7 @@ func (t *trial) runSteps(ctx context.Context) {
 		do   func(context.Context) (string, error)
 	}
 	steps := []step{{"create a guest", t.create}, {"start it", t.start}, {"grow its thin volume", t.grow}, {"reach the migration ports", t.reach}}
+	steps = append(steps, step{"refuse a resume", t.barResume})
 	from := t.Host
 	for _, to := range tour(t.Hosts) {
 		steps = append(steps, step{fmt.Sprintf("migrate from %s to %s", from, to), func(ctx context.Context) (string, error) { return t.migrate(ctx, to) }})

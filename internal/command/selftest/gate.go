@@ -1,0 +1,50 @@
+package selftest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/command/deps"
+)
+
+const barReason = "the self-test keeps this guest paused"
+
+// barResume proves that libvirt asks the gate before a resume, and obeys both a refusal and a consent.
+func (t *trial) barResume(ctx context.Context) (string, error) {
+	driver, err := deps.LockDriver(t.Deps)
+	if err != nil {
+		return "", err
+	}
+	if !driver.Gate {
+		return "", skipped("the gate is not enabled on " + t.Host + "; run 'virtlvm setup --gate on'")
+	}
+	if len(driver.Overrides) > 0 {
+		return "", fmt.Errorf("%s in qemu-lockd.conf hides images from the gate; run 'virtlvm setup --gate on'", driver.Overrides[0])
+	}
+	if _, err := t.virsh(ctx, t.Host, "suspend"); err != nil {
+		return "", err
+	}
+	if err := t.Engine.BarResume(t.created.UUID, barReason); err != nil {
+		return "", err
+	}
+	if err := errors.Join(t.expectRefusal(ctx), t.Engine.AllowResume(t.created.UUID)); err != nil {
+		return "", err
+	}
+	if _, err := t.virsh(ctx, t.Host, "resume"); err != nil {
+		return "", fmt.Errorf("an ordinary resume has failed: %w", err)
+	}
+	return "by the gate of " + t.Host, t.awaitWrites(ctx)
+}
+
+func (t *trial) expectRefusal(ctx context.Context) error {
+	_, err := t.virsh(ctx, t.Host, "resume")
+	if err == nil {
+		return fmt.Errorf("libvirt on %s has resumed the guest although the gate was closed; run 'virtlvm check'", t.Host)
+	}
+	if !strings.Contains(err.Error(), barReason) {
+		return fmt.Errorf("the resume has failed for another reason: %w", err)
+	}
+	return nil
+}
