@@ -284,6 +284,7 @@ func (h *Host) uptime() time.Duration { return h.c.Now().Sub(time.Unix(0, 0)) }
 func (h *Host) PowerCut() {
 	h.StopDaemon()
 	h.qemus.EndAll()
+	require.NoError(h.c.T, h.Virt.LoseUnflushed(""))
 	require.NoError(h.c.T, h.LVM.Crash())
 	require.NoError(h.c.T, os.RemoveAll(h.Virt.RunDir()))
 	h.c.watch.Lock()

@@ -97,6 +97,7 @@ type Host struct {
 	lastJob     atomic.Int64 // see jobTime
 	identified  sync.Map     // see once
 	rejected    sync.Map     // see Reject
+	unflushed   sync.Map     // by pulledImage
 }
 
 // New creates a host, or opens the one in Options.Dir.

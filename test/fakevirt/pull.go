@@ -24,13 +24,16 @@ func (h *Host) StartPull(ctx context.Context, name, target string) error {
 }
 
 // CompletePull ends a block pull: QEMU closes the backing chain, and libvirt removes it from the guest and from a
-// persistent definition with the same top image. copyData changes the images, if there is such a job.
+// persistent definition with the same top image. copyData changes the images, if there is such a job. Their new tables
+// are not durable before FlushDisks.
 func (h *Host) CompletePull(ctx context.Context, name, target string, copyData func()) error {
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) (err error) {
 		if d.Mirror == nil || d.Mirror.Job != pull {
 			return fmt.Errorf("disk %s has no block pull", target)
 		}
-		copyData()
+		if err := h.pullUnflushed(s, Path(d.Source), copyData); err != nil {
+			return err
+		}
 		for b := d.BackingStore; b != nil && b.Source != nil; b = b.BackingStore {
 			err = errors.Join(err, h.unmarkOpen(Path(b.Source), s.PID))
 		}
@@ -48,8 +51,9 @@ func (h *Host) clearChain(name, target, top string) error {
 		return err
 	}
 	for i, d := range disksOf(def) {
-		if d.Target != nil && d.Target.Dev == target && d.Source != nil && Path(d.Source) == top {
-			def.Devices.Disks[i].BackingStore = nil
+		same := d.Target != nil && d.Target.Dev == target && d.Source != nil && Path(d.Source) == top
+		if same && d.BackingStore != nil { // a declared chain ends explicitly, so that the header no longer counts
+			def.Devices.Disks[i].BackingStore = &libvirtxml.DomainDiskBackingStore{}
 		}
 	}
 	doc, err := def.Marshal()

@@ -61,7 +61,7 @@ func (h *Host) Crash(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		if err := h.kill(s, true); err != nil {
+		if err := errors.Join(h.kill(s, true), h.LoseUnflushed(name)); err != nil {
 			return err
 		}
 		return h.notice(ctx, name)
@@ -75,7 +75,7 @@ func (h *Host) KillQEMU(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		return h.kill(s, true)
+		return errors.Join(h.kill(s, true), h.LoseUnflushed(name))
 	}))
 }
 
