@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/daemon/flush"
 	"virtlvm/internal/daemon/pace"
 	"virtlvm/internal/daemon/thin"
 	"virtlvm/internal/disk/capacity"
@@ -21,9 +20,7 @@ func (d *Daemon) guestMonitors(e *engine.Engine) func(context.Context, running.S
 	pacer := &pace.Pacer{Libvirt: d.virt, Event: e.Health.Event, Log: d.Log, Commanded: func(ctx context.Context, uuid string) bool {
 		return d.Commands().WorksOn(ctx, model.VolumeID{LV: uuid})
 	}}
-	pulls := &flush.Monitor{Status: growth.Status, Flush: d.virt.FlushDisks, Log: d.Log}
 	return func(ctx context.Context, s running.Snapshot) {
-		pulls.Update(ctx, s)
 		growth.Update(ctx, s)
 		pacer.Update(ctx, s)
 	}

@@ -77,6 +77,9 @@ type Deps struct {
 	AwaitOperation func(ctx context.Context, uuid string) error
 	// Checkpointed returns the disks of a guest for which virtlvm has defined a checkpoint in libvirt.
 	Checkpointed func(guest string) ([]string, error)
+	// FlushDisks and Redeclare are described in layers.Links.
+	FlushDisks func(ctx context.Context, uuid string) error
+	Redeclare  layers.Redeclarer
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
 	// Pools is libvirt's storage driver. It is optional.
@@ -111,6 +114,7 @@ type Engine struct {
 	Resolver      *inventory.Resolver
 	History       *handoff.History
 	Layers        *layers.Guard
+	Links         *layers.Links
 	Verifier      *activation.Verifier
 	Protocols     *activation.Protocols
 	LockdProtocol *activation.LockdProtocol
@@ -162,6 +166,7 @@ func New(d Deps) *Engine {
 	e.wirePools(d)
 	e.wireGuests(d)
 	e.wireVolumes(d)
+	e.wireLinks(d)
 	return e
 }
 
@@ -259,6 +264,16 @@ func (e *Engine) wireActivation(d Deps) {
 		History: &activation.LockspaceHistory{Dir: d.Lockspaces}, Joined: make(env.Flag, 1),
 	}
 	e.Recovery = &activation.Recovery{Env: e.Env, Holds: e.Holds, Executor: e.Executor, Observer: e.Observer, Journal: d.Journal}
+}
+
+func (e *Engine) wireLinks(d Deps) {
+	e.Links = &layers.Links{
+		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver, Guests: d.Guests,
+		NewScanner: e.Inspector.PassiveScanner, SetTags: e.Editor.ChangeTags, FlushDisks: d.FlushDisks, Redeclare: d.Redeclare,
+	}
+	e.Adopter.Links = e.Links
+	e.Operator.Links = e.Links
+	e.Processes.Links = e.Links
 }
 
 func (e *Engine) wirePools(d Deps) {

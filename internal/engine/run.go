@@ -170,6 +170,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 			unread = append(unread, alarm.StatusFile.Raise(alarm.About{Name: u.Path, Detail: u.Reason}))
 		}
 		e.Health.Set("status files", unread...)
+		e.Links.Pass(ctx, workers, s.ByUUID)
 		e.Adopter.Adopt(ctx, workers, s, full)
 		endStage()
 		e.Tracker.Sync(ctx, "")

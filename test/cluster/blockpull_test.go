@@ -2,9 +2,16 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -17,9 +24,8 @@ func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string, _ int64)
 	return guardedErr(m.k, "block pull", func() error { return m.slowly(func() error { return m.call(uuid, start) }) })
 }
 
-// FlushDisks has nothing to write, because simulated guests cache nothing.
-func (m mortalVirt) FlushDisks(_ context.Context, uuid string) error {
-	return m.call(uuid, func(string) error { return nil })
+func (m mortalVirt) FlushDisks(ctx context.Context, uuid string) error {
+	return m.call(uuid, func(name string) error { return m.h.Virt.FlushDisks(ctx, name) })
 }
 
 // blockPull is 'virsh blockpull GUEST TARGET --wait'.
@@ -27,7 +33,13 @@ func (r *rig) blockPull(h *Host, guest, target string) error {
 	if err := h.Virt.StartPull(ctx, guest, target); err != nil {
 		return err
 	}
-	return r.completePull(h, guest, target)
+	if err := r.completePull(h, guest, target); err != nil || h.Daemon() == nil {
+		return err
+	}
+	for _, held := range h.Engine().Where(func(held model.Hold) bool { return held.Guest == guest && model.IsGuest(held.Owner) }) {
+		h.Node().Engine.Links.Update(ctx, running.Guest{UUID: held.Owner, Name: guest}) // as a daemon that watches the status files does
+	}
+	return nil
 }
 
 // completePull copies the data of a block pull with the real qemu-img, and ends the job. It fails if there is none.
@@ -39,8 +51,29 @@ func (r *rig) completePull(h *Host, guest, target string) error {
 	return h.Virt.CompletePull(ctx, guest, target, func() {
 		if len(layers) > 1 {
 			r.asQEMU(layers, "qemu-img", "rebase", "-t", "unsafe", "-b", "")
+			r.fillHoles(layers[0])
 		}
 	})
+}
+
+// fillHoles stores the zeros that a block pull copies, but qemu-img rebase leaves out.
+func (r *rig) fillHoles(top storage.Layer) {
+	const longest = 1 << 30 // of one request
+	out, err := exec.Command("qemu-img", "map", "--output=json", "--object", "secret,id=key,data="+diskPassphrase,
+		qemuimg.ChainName(top, nil)).Output()
+	require.NoError(r.t, err)
+	var extents []struct {
+		Start, Length int64
+		Present       bool
+	}
+	require.NoError(r.t, json.Unmarshal(out, &extents))
+	argv := []string{"qemu-io", "-t", "unsafe", "-cflush"}
+	for _, e := range extents {
+		for done := int64(0); !e.Present && done < e.Length; done += longest {
+			argv = append(argv, fmt.Sprint("-cwrite -z ", e.Start+done, " ", min(longest, e.Length-done)))
+		}
+	}
+	r.asQEMU([]storage.Layer{top}, argv...)
 }
 
 // liveLayers returns the chain of a running guest's disk, with the paths of the files behind its images.

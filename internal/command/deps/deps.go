@@ -46,6 +46,8 @@ type Engine interface {
 	HoldsOf(id model.VolumeID) []model.Hold
 	HoldsBy(owner string) []model.Hold
 	Holding() []string
+	FollowLinks(ctx context.Context, uuid string) error
+	EntrustLinks(ctx context.Context, w activation.Work) error
 	StateOf(ctx context.Context, v model.Volume) (model.Actual, error)
 	Free(ctx context.Context, w activation.Work, v model.Volume, role model.Role) error
 	FreeFor(ctx context.Context, owner string, v model.Volume, role model.Role) error

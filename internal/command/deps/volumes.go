@@ -56,7 +56,7 @@ func ContentTags(v model.Volume) []string {
 	var all []string
 	for _, tag := range v.Tags {
 		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) ||
-			strings.HasPrefix(tag, model.TagReplaced) || IsThinTag(tag) || tag == model.TagCompacting {
+			strings.HasPrefix(tag, model.TagReplaced) || IsThinTag(tag) || tag == model.TagCompacting || strings.HasPrefix(tag, storage.TagLink) {
 			all = append(all, tag)
 		}
 	}

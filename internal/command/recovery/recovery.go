@@ -71,6 +71,9 @@ func volumes(ctx context.Context, d deps.Deps, uuid string) (found bool, err err
 			found = true
 			err = inTurn(ctx, d, key, api.KindGuestMove, func() error { return migrate.Recover(ctx, d, uuid, v) })
 		}
+		if err == nil && !followed {
+			err = volume.RecoverPull(ctx, d, v, dom.Disks[i])
+		}
 	}
 	return found, err
 }

@@ -121,7 +121,8 @@ func (k deletion) followPulls(ctx context.Context, s *subject) {
 			continue
 		}
 		content, err := k.describePrivate(ctx, s, l) // checkStep reports an error
-		if h := content.Image.Header; err == nil && content.HeaderErr == nil && h.Size > 0 && h.Backing == "" {
+		sound := err == nil && content.HeaderErr == nil && content.LinkErr == nil
+		if h := content.Image.Header; sound && h.Size > 0 && h.Backing == "" {
 			l.Parent = ""
 			s.Layers[path] = l
 		}

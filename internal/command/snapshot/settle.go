@@ -94,7 +94,7 @@ func (s *subject) retiredTags() []string {
 func (k base) retire(ctx context.Context, s *subject, old []model.Volume) error {
 	for _, v := range old {
 		tags := append(s.retiredTags(), model.TagLayer+s.UUID)
-		if len(deps.ContentTags(v)) == 0 {
+		if described := len(deps.ContentTags(v)) > len(v.TagsWith(storage.TagLink)); !described {
 			tags = append(tags, storage.Layer{Image: s.Layers[deps.Device(v.Name())].Image}.Tags()...)
 		}
 		if err := k.Engine.Retag(ctx, s.work, v, tags, nil); err != nil {

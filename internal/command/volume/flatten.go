@@ -39,6 +39,8 @@ type flattenPlan struct {
 	Link api.Image `json:"link,omitzero"`
 	// Protected is set if a tag keeps the backing image from being deleted.
 	Protected bool `json:"protected,omitempty"`
+	// Recorded is set if the pull begins only with a storage.Link, which then replaces Link and Protected.
+	Recorded bool `json:"recorded,omitempty"`
 }
 
 func (k volumeFlatten) Place(ctx context.Context, a api.FlattenArgs) (string, error) {
@@ -51,7 +53,7 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 		return command.Plan{}, err
 	}
 	a.Volume = v.Name()
-	p := flattenPlan{FlattenArgs: a, ID: v.ID, Old: v.Size, Protected: len(backingTags(v)) > 0}
+	p := flattenPlan{FlattenArgs: a, ID: v.ID, Old: v.Size, Protected: len(backingTags(v)) > 0, Recorded: true}
 	if p.User, err = k.UserOf(v); err != nil {
 		return command.Plan{}, err
 	}
@@ -135,9 +137,18 @@ func (k volumeFlatten) outdatedChain(ctx context.Context, v storage.Volume) bool
 	if h := v.Image.Header; h.Size == 0 || h.Backing != "" || len(v.Backing) == 0 {
 		return false
 	}
+	if v.LinkErr != nil || needsDeclaredChain(v) {
+		return false
+	}
 	_, linked := v.HasTagOf(model.TagBacking)
 	_, err := k.Engine.Lookup(ctx, v.Backing[0].Volume)
 	return linked || v.HasTag(model.TagRestoring) || deps.IsNotFound(err) || slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Part == api.PartDisk && len(u.Backing) == 0 })
+}
+
+// needsDeclaredChain reports whether a guest has last run with a chain that the header did not name. The header then proves nothing.
+func needsDeclaredChain(v storage.Volume) bool {
+	link, found, err := storage.LinkOf(v.Volume)
+	return err == nil && found && !link.InHeader
 }
 
 // declaredBacking returns the images that any definition declares below the volume.
@@ -180,7 +191,7 @@ func (k volumeFlatten) checkReadable(ctx context.Context, v storage.Volume) erro
 
 // checkDeclared refuses a declared chain that the headers contradict, because it may lack a layer or have an old one.
 func (k volumeFlatten) checkDeclared(ctx context.Context, v storage.Volume) error {
-	if v.Image.Header.Backing == "" {
+	if v.Image.Header.Backing == "" || v.LinkErr != nil { // Describe has supplied the chain of an unflushed pull
 		return nil
 	}
 	stored, err := k.Engine.Chain(ctx, domain.Disk{Source: domain.Source{Path: v.Image.Path, Format: v.Image.Format}})

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -33,8 +34,8 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	if err := k.giveBack(ctx, w, p, v); err != nil {
 		return command.Verdict{}, err
 	}
-	if failed == nil && p.User != nil && p.copies() { // until then, a crash would lose what was pulled
-		if failed = k.Virt.FlushDisks(ctx, p.User.UUID); deps.Retryable(ctx, failed) {
+	if failed == nil && p.User != nil { // until then, a crash would lose what was pulled
+		if failed = k.flush(ctx, p); deps.Retryable(ctx, failed) {
 			return command.Verdict{}, failed
 		}
 	}
@@ -42,9 +43,10 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	case failed == nil:
 	case !p.Linked || !k.selfContained(ctx, v):
 		return k.Conclude(ctx, c.Key, p.intact(failed))
-	case p.Protected && len(backingTags(v)) == 0: // it was flushed and unlinked before an interruption
-	case p.User != nil: // a job, in contrast, changes the header only when all is written
-		return k.relink(ctx, c, p, failed)
+	case p.User != nil && !p.flushed(v): // a job, in contrast, changes the header only when all is written
+		if complete, err := k.restoreChain(ctx, c, p); !complete {
+			return k.unflushed(ctx, c, p, failed, err)
+		}
 	}
 	switch err = k.unlink(ctx, w, p, v); {
 	case deps.Retryable(ctx, err):
@@ -61,34 +63,6 @@ func (p flattenPlan) failure(reason string) command.Verdict {
 
 func (p flattenPlan) intact(failed error) command.Verdict {
 	return p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed))
-}
-
-// relink names the backing image in the header again after a pull whose end was not flushed. QEMU removes the name
-// before it has written its tables, so the volume alone may lack data.
-func (k volumeFlatten) relink(ctx context.Context, c command.Command, p flattenPlan, failed error) (command.Verdict, error) {
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
-	switch {
-	case err != nil:
-	case p.Link.Path == "":
-		err = errors.New("an earlier release has started the command")
-	case c.Rebooted && !p.Protected:
-		err = errors.New("its backing image may have changed since the host failed")
-	default:
-		content := k.Engine.Describe(ctx, v, deps.FormatQcow2)
-		var key []byte
-		if key, err = passphrase(ctx, k.Deps, content, "flatten"); err == nil {
-			err = k.Images.Rebase(ctx, content.Image.Image, p.Link.Path, p.Link.Format, key)
-		}
-	}
-	switch {
-	case deps.Retryable(ctx, err):
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header "+
-			"cannot be repaired: %v; keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u'",
-			err, strings.Join(p.Backing, ", "), p.User.Guest)))
-	}
-	return k.Conclude(ctx, c.Key, p.intact(failed))
 }
 
 func (p flattenPlan) summary() string {
@@ -150,6 +124,11 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 			return deps.Undetermined("%v", err)
 		}
 	}
+	if links := v.TagsWith(storage.TagLink); len(links) > 0 {
+		if err := k.Engine.Retag(ctx, w, v, nil, links); err != nil {
+			return err
+		}
+	}
 	if _, err = k.Redeclare(ctx, v, nil); err != nil {
 		return err
 	}
@@ -195,8 +174,10 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 	}
 	content := k.Engine.Describe(ctx, v, p.Format)
 	declared := slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 })
+	flat := cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content)
+	tagged := hasLink(v) || len(backingTags(v)) > 0
 	switch {
-	case cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content) && !declared && len(v.TagsWith(model.TagBacking)) == 0:
+	case flat && !declared && !tagged:
 		return deps.Done("%s", p.summary()), nil
 	case k.LeftByExecutor(ctx, c, v) != nil:
 		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil

@@ -57,6 +57,12 @@ func (k volumeFlatten) startOffline(ctx context.Context, w activation.Work, v st
 	if err := k.AcquireLayers(ctx, w, managed); err != nil {
 		return err
 	}
+	if err := k.declareAgain(ctx, v); err != nil {
+		return err
+	}
+	if err := k.Engine.EntrustLinks(ctx, w); err != nil {
+		return err
+	}
 	copying := job.Step{Argv: step.FlattenStep(v, p.Bytes, cmp.Or(p.Bandwidth, v.RestoringRate())), Phase: "copying", Bytes: p.Bytes}
 	return deps.StartJob(ctx, k.Jobs, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), copying))
 }
@@ -69,6 +75,9 @@ func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth i
 		return deps.InUse("guest %s no longer runs with it on %s; repeat the command", p.User.Guest, k.Host)
 	}
 	if err := k.ActivatePaused(ctx, p.User.UUID); err != nil {
+		return err
+	}
+	if err := k.recordLink(ctx, p); err != nil {
 		return err
 	}
 	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target, bandwidth)

@@ -41,6 +41,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Snapshots: func(guest string) (int, error) {
 			return domain.CountSnapshots(filepath.Join(paths.ManagedSave, "../snapshot"), guest)
 		},
+		FlushDisks: n.Virt.FlushDisks, Redeclare: n.redeclare,
 		Pools: n.Pools, Sources: n.Sources, Unopened: n.unopened,
 		AbortJob: n.Virt.AbortJob, SetPaused: n.Virt.SetPaused, AbortBlockJob: n.Virt.AbortBlockJob,
 	}

@@ -74,6 +74,8 @@ func ParseHeader(b []byte, format string) (h Header, err error) {
 	b = append(slices.Clip(b), make([]byte, max(0, 512-len(b)))...) // QEMU reads zeros beyond the end of a file
 	magic := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
 	switch {
+	case format == anyFormat:
+		err = recognise(b)
 	case format == LUKS && magic("LUKS\xba\xbe\x00\x01"): // QEMU supports LUKS1 only
 		if h.Keys.Length = int64(be.Uint32(b[104:])) * 512; h.Keys.Length == 0 {
 			h.Unrecognised = "a detached LUKS header"

@@ -31,11 +31,16 @@ func SetBacking(start []byte, name string) error {
 
 // RewriteBacking is SetBacking for an image on an active device that nothing has open. It is idempotent.
 func RewriteBacking(ctx context.Context, path, name string) error {
+	return rewriteHeader(ctx, path, func(start []byte) error { return SetBacking(start, name) })
+}
+
+// rewriteHeader lets edit change the start of an image, and stores the result durably.
+func rewriteHeader(ctx context.Context, path string, edit func(start []byte) error) error {
 	const largestCluster = 2 << 20
 	before, err := Read(ctx, path, Range{Length: largestCluster})
 	after := bytes.Clone(before)
 	if err == nil {
-		err = SetBacking(after, name)
+		err = edit(after)
 	}
 	if err != nil || bytes.Equal(before, after) {
 		return err

@@ -126,7 +126,7 @@ func (v Volume) Check(op Operation) error {
 	case v.HeaderErr != nil && op&interpret != 0:
 		return api.Errorf(api.KindBadRequest, "%s: %v; check the image and its declared format", v.Name(), v.HeaderErr)
 	}
-	return nil
+	return v.checkLink(op)
 }
 
 func when(has bool, format string, args ...any) string {

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lvm"
@@ -23,12 +24,23 @@ type Scanner struct {
 	// WhileActive calls read while a volume is active. It is the fallback for thin, RAID and cached volumes.
 	WhileActive func(ctx context.Context, volume string, read func() error) error
 
+	// Lookup finds a managed volume, and Readers opens those of a VG without a lock. Only links need them.
+	Lookup  func(ctx context.Context, volume string) (model.Volume, error)
+	Readers func(ctx context.Context, root, vg string) func(lv string) Reader
+
 	// Incomplete reports whether a command is replacing the content of a volume. It is optional.
 	Incomplete func(ctx context.Context, volume string) bool
 
 	extents map[string]map[string]lvm.Extent
 	headers map[api.Image]Header
 	volumes map[string]domain.Ref // by path
+}
+
+func (s *Scanner) initCaches() {
+	if s.headers == nil {
+		s.headers = map[api.Image]Header{}
+		s.extents = map[string]map[string]lvm.Extent{}
+	}
 }
 
 // resolve returns the logical volume at a path, if it is certain to be one.
@@ -81,6 +93,9 @@ func (s *Scanner) Chain(ctx context.Context, declared []api.Image, ended bool) (
 				return chain, err
 			}
 			next = s.Image(*below)
+			if below.Format == "" && failed == nil {
+				failed = s.CheckRaw(ctx, next.Path)
+			}
 		}
 	}
 	return chain, fmt.Errorf("the backing chain of %s has no end: %w", declared[0].Path, ErrFormat)
@@ -102,9 +117,7 @@ func (s *Scanner) layer(ctx context.Context, image api.Image) (l Layer, err erro
 	if image.Path == "" || image.Sliced || !hasHeader(format) {
 		return l, nil
 	}
-	if s.headers == nil {
-		s.headers, s.extents = map[api.Image]Header{}, map[string]map[string]lvm.Extent{}
-	}
+	s.initCaches()
 	var cached bool
 	if l.Header, cached = s.headers[image]; !cached {
 		if l.Header, err = s.header(ctx, image.Path, ref, format); err != nil && ref.VG != "" && !absent(err) && !errors.Is(err, context.DeadlineExceeded) {

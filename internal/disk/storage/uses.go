@@ -96,7 +96,7 @@ func (s *Scanner) Overlays(ctx context.Context, candidates []model.Volume, v mod
 			pulled := err == nil && chain[0].Header.Backing == "" // 'virsh blockpull' leaves the tag
 			depends = depends && !pulled || slices.ContainsFunc(chain, func(l Layer) bool { return s.is(l.Path, v) || s.is(l.DataFile, v) })
 		}
-		if depends {
+		if depends || s.awaitsFlush(ctx, c, v) {
 			names = append(names, c.Name())
 		}
 	}

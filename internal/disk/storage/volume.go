@@ -39,6 +39,8 @@ type Volume struct {
 	Declared bool
 	// FormatErr says why the format cannot be determined, and HeaderErr why the image or its chain cannot be read.
 	FormatErr, HeaderErr error
+	// LinkErr is the result of Scanner.CheckLink.
+	LinkErr error
 }
 
 // Resolve determines the content of a volume whose Uses are filled in. It is the only place that decides a volume's
@@ -55,6 +57,7 @@ func (s *Scanner) Resolve(ctx context.Context, v *Volume, requested string) {
 	}
 	chain, err := s.Chain(ctx, append([]api.Image{use.Image}, use.Backing...), use.ChainEnd)
 	v.Image, v.Backing, v.HeaderErr = chain[0], chain[1:], err
+	s.resolveLink(ctx, v, use.Running)
 }
 
 // declarations lists what states the format. A running guest overrides definitions and tags.

@@ -28,6 +28,7 @@ type Operator struct {
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
 	Layers     *layers.Guard
+	Links      *layers.Links
 	Journal    env.Journal
 	// CheckLockable refuses a volume that a guest which is saved on another host depends on.
 	CheckLockable func(context.Context, model.Volume) error
@@ -62,6 +63,9 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 			return "", err
 		}
 		op.Layers.Watch(ctx, model.OwnerOperator)
+		if err := op.Links.Entrust(ctx, model.OwnerOperator); err != nil {
+			return "", api.Errorf(api.KindOf(err), "%s is active, but do not use it yet: %v", v.Name(), err)
+		}
 		if mode == model.ModeSH {
 			return v.Name() + " is active in shared mode", nil
 		}

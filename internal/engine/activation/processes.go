@@ -33,6 +33,7 @@ type Processes struct {
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
 	Layers     *layers.Guard
+	Links      *layers.Links
 	Selector   DiskSelector
 	Alive      func(pid int, start uint64) bool
 	// Publish makes libvirt's pools list the held disks; see pool.Publisher.
@@ -103,6 +104,9 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 func (ps *Processes) acquire(ctx context.Context, t Request, disks []domain.Disk, declared []model.Need) ([]Acquired, error) {
 	all, err := ps.Acquirer.acquireMissing(ctx, t, declared, nil)
 	if err != nil {
+		return all, err
+	}
+	if err := ps.Links.Entrust(ctx, t.Owner); err != nil {
 		return all, err
 	}
 	var chains []domain.Disk

@@ -39,6 +39,7 @@ type Adopter struct {
 	Reconciler *activation.Reconciler
 	Tracker    *Tracker
 	Layers     *layers.Guard
+	Links      *layers.Links
 	JobGuard   *JobGuard
 	LVM        env.LVM
 	Memory     Memory // optional
@@ -68,8 +69,9 @@ func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, 
 		}
 		ad.Tracker.update(uuid, func(r *guestRecord) { r.worker, r.recheck = group, due && (r.recheck || all) })
 	}
+	adopted := func(g running.Guest, doc Document) { ad.updateLinks(ctx, workers, g, doc) }
 	for group, uuids := range groups {
-		workers.Go(ctx, group, func(ctx context.Context) { ad.adoptGroup(ctx, uuids) })
+		workers.Go(ctx, group, func(ctx context.Context) { ad.adoptGroup(ctx, uuids, adopted) })
 	}
 	for _, topic := range ad.JobGuard.jobs.prune(s.ByUUID, ad.Now()) {
 		ad.Health.Set(topic, nil)
@@ -120,7 +122,7 @@ func (ad *Adopter) vgsOf(doc Document) []string {
 }
 
 // adoptGroup takes a new snapshot, because it may have waited for its worker.
-func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
+func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string, adopted func(running.Guest, Document)) {
 	s, err := ad.Tracker.Snapshot()
 	if err != nil {
 		return // Snapshot has reported it
@@ -151,6 +153,7 @@ func (ad *Adopter) adoptGroup(ctx context.Context, uuids []string) {
 				r.adopted = &doc.key
 			}
 		})
+		adopted(g, doc)
 		if jobsDue {
 			ad.JobGuard.guardJobs(ctx, g, doc, err)
 		}
@@ -425,6 +428,9 @@ func (ad *Adopter) Settle(ctx context.Context, uuid string) error {
 	}
 	if g, ok := s.ByUUID[uuid]; ok {
 		if err := ad.AdoptNow(ctx, s, g); err != nil {
+			return err
+		}
+		if err := ad.settleLinks(ctx, g); err != nil {
 			return err
 		}
 		// The pass has not seen these disks, and the next change may restore the ones that it has.

@@ -252,6 +252,9 @@ func (hk *Hooks) decide(ctx context.Context, call api.HookCall, d *domain.Domain
 	if api.KindOf(err) == api.KindHeld && t.Check != nil && hk.Registry.Contended(ctx, d.Name) {
 		placed, err = hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
 	}
+	if err == nil && call.Op == "prepare" {
+		placed, err = hk.checkLinks(ctx, t, d, placed)
+	}
 	hk.Tracker.setUnmanaged(d.UUID, placed)
 	if err == nil && call.Op == "prepare" {
 		err = hk.Migrations.Starting(d.UUID)
@@ -353,6 +356,7 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
 			defer done()
 			_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
+			hk.Adopter.Links.Stopped(ctx, uuid)
 			hk.Tracker.Sync(ctx, uuid)
 			if len(hk.Holds.VGs(uuid)) > 1 {
 				hk.Signals.Kick() // if one VG is slow, the workers release the others

@@ -124,11 +124,18 @@ func (ins *Inspector) PassiveSources(ctx context.Context, disk domain.Disk) ([]d
 
 // Chain returns the layers of a disk; see storage.Scanner.Chain.
 func (ins *Inspector) Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error) {
-	return ins.scanner(false).DiskChain(ctx, disk)
+	s := ins.scanner(false)
+	chain, err := s.DiskChain(ctx, disk)
+	if err == nil && disk.Target != "" { // otherwise the caller asks about an image, not about a guest's disk
+		err = ins.checkLink(ctx, s, chain)
+	}
+	return chain, err
 }
 
 func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 	s := &storage.Scanner{Resolver: ins.Disks.Resolver, FirstExtents: ins.Catalog.FirstExtents, WhileActive: ins.whileActive}
+	s.Lookup = ins.Catalog.ResolveName
+	s.Readers = ins.Catalog.Readers
 	s.Incomplete = func(ctx context.Context, name string) bool {
 		v, _ := ins.Catalog.Lookup(ctx, name) // without its tags, the volume counts as complete
 		_, incomplete := v.HasTagOf(model.TagIncomplete)

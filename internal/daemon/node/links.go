@@ -1,0 +1,14 @@
+package node
+
+import (
+	"context"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/disk/storage"
+)
+
+// redeclare is layers.Links.Redeclare.
+func (n *Node) redeclare(ctx context.Context, v model.Volume, unflushed *storage.UnflushedError) error {
+	_, err := n.Deps().Redeclare(ctx, v, unflushed.Images())
+	return err
+}

@@ -1,0 +1,54 @@
+package lifecycle
+
+import (
+	"context"
+
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+)
+
+// checkLinks completes the acquisition of a start with the backing images that a block pull has dropped too early. It
+// returns all images of the guest, or releases them.
+func (hk *Hooks) checkLinks(
+	ctx context.Context, t activation.Request, d *domain.Domain, placed []inventory.Image,
+) ([]inventory.Image, error) {
+	relinked, err := hk.Adopter.Links.CheckStart(ctx, d, placed)
+	if err == nil && relinked {
+		t.Check = nil // it has passed
+		placed, err = hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
+	}
+	if err != nil {
+		hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
+		return nil, err
+	}
+	return placed, nil
+}
+
+// updateLinks follows an adoption. A flush waits for QEMU, so it gets a worker of its own.
+func (ad *Adopter) updateLinks(ctx context.Context, workers *env.Workers, g running.Guest, doc Document) {
+	if ad.Links.Due(doc.Domain) {
+		workers.Go(ctx, "links "+g.UUID, func(ctx context.Context) { ad.Links.Update(ctx, g) })
+	}
+}
+
+// settleLinks is updateLinks for a caller that waits.
+func (ad *Adopter) settleLinks(ctx context.Context, g running.Guest) error {
+	doc, err := ad.Tracker.ReadStatus(g)
+	if err == nil && ad.Links.Due(doc.Domain) {
+		ad.Links.Update(ctx, g)
+	}
+	return err
+}
+
+// FollowLinks is layers.Links.FollowLinks, for commands.
+func (ad *Adopter) FollowLinks(ctx context.Context, uuid string) error {
+	return ad.Links.FollowLinks(ctx, uuid)
+}
+
+// EntrustLinks is layers.Links.Entrust, for a command whose job changes a header only after the data.
+func (ad *Adopter) EntrustLinks(ctx context.Context, w activation.Work) error {
+	return ad.Links.Entrust(w.Context(ctx), w.Owner())
+}
