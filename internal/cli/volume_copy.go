@@ -47,8 +47,7 @@ func (p *program) volumeFlattenCommand() *cli.Command {
 		summary: "Make an overlay independent of its backing images",
 		text: "Copies the data that an overlay or linked clone reads from its backing chain into it, and removes the chain " +
 			"from the guest's definition on all hosts. The guest may be running. A thin volume is extended and stays thin.\n\n" +
-			"The former backing images are kept and named in the result. If interrupted, repeat the command. If a running " +
-			"guest's host has failed, first restore the header's backing image with `qemu-img rebase -u`, or data can be lost. " +
+			"The former backing images are kept and named in the result. If interrupted, repeat the command. " +
 			"To merge snapshots, use `virtlvm snapshot delete`.",
 		example: "virtlvm volume flatten vg_san/web1-vda",
 		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), bandwidthFlag("the copy")),
