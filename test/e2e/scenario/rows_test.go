@@ -85,11 +85,17 @@ func (e *env) throttle(h *cluster.Host) (undo func()) {
 // undo lets it move quickly again.
 func (e *env) whileMoving(from, to *cluster.Host, guest string, do func(undo func()), virsh ...string) cluster.Result {
 	e.Helper()
+	return e.whileMovingWith(from, to, guest, append(virsh, "migrate", "--live"), do)
+}
+
+// whileMovingWith is whileMoving with all the arguments of virsh that precede the guest.
+func (e *env) whileMovingWith(from, to *cluster.Host, guest string, virsh []string, do func(undo func())) cluster.Result {
+	e.Helper()
 	undo := e.throttle(from)
 	defer undo()
 	done := make(chan cluster.Result, 1)
 	go func() {
-		r, err := from.Virsh(e.ctx, append(virsh, "migrate", "--live", guest, "qemu+ssh://"+to.Name+"/system")...)
+		r, err := from.Virsh(e.ctx, append(virsh, guest, "qemu+ssh://"+to.Name+"/system")...)
 		if err != nil { // the host may be gone
 			r = cluster.Result{Exit: -1, Stderr: err.Error(), Duration: r.Duration}
 		}

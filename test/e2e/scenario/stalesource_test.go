@@ -11,9 +11,11 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// staleSource: the source is isolated and stays paused once the destination runs the guest, whether libvirt leaves it
-// paused or resumes it.
+// staleSource: a source without the gate is isolated and stays paused once the destination runs the guest, whether
+// libvirt leaves it paused or resumes it.
 func staleSource(e *env) {
+	e.must(e.a, "virtlvm setup --gate off --yes")
+	defer e.must(e.a, "virtlvm setup --gate on --yes")
 	fenced := func(guest string, v cluster.Volume) {
 		e.Helper()
 		e.succeeds(e.a, "dmsetup table "+cluster.VG+"-"+v.Name+" | grep ' error' && virsh -q domstate "+guest+" | grep paused")
@@ -57,6 +59,12 @@ func (e *env) succeeds(h *cluster.Host, command string) {
 // there, it kills the victims: $virsh, its $ssh, or both.
 func (e *env) loseFinish(guest, victims string) {
 	e.Helper()
+	e.loseFinishAfter(guest, victims, func() {})
+}
+
+// loseFinishAfter is loseFinish with a disturbance just before the Finish call, and with options for virsh migrate.
+func (e *env) loseFinishAfter(guest, victims string, disturb func(), options ...string) {
+	e.Helper()
 	const pids = `virsh=$(pgrep -f '^virsh .* migrate') && ssh=$(pgrep -x -P "$virsh" ssh) && `
 	libvirtd := e.must(e.b, "systemctl show -P MainPID "+e.b.Libvirt())
 	require.NotEqual(e, "0", libvirtd)
@@ -65,16 +73,19 @@ func (e *env) loseFinish(guest, victims string) {
 		_, _ = e.b.Run(ctx, "kill -CONT "+libvirtd)
 		_, _ = e.a.Run(ctx, pids+"kill -KILL $virsh $ssh")
 	}()
-	r := e.whileMoving(e.a, e.b, guest, func(undo func()) {
+	// With keepalives, virsh would give up on the stopped libvirtd.
+	virsh := append([]string{"--keepalive-interval=0", "migrate", "--live"}, options...)
+	r := e.whileMovingWith(e.a, e.b, guest, virsh, func(undo func()) {
 		// QEMU receives the memory without libvirtd, and the Finish call waits in libvirtd's socket.
 		e.must(e.b, "kill -STOP "+libvirtd)
 		undo()
 		e.succeeds(e.a, "grep -q perform3_done /run/libvirt/qemu/"+guest+".xml")
 		e.pause(10 * time.Second) // virsh sends Finish next
+		disturb()
 		e.must(e.a, pids+"kill -STOP $ssh")
 		e.must(e.b, "kill -CONT "+libvirtd)
-		e.succeeds(e.b, "virsh -q domstate "+guest+" | grep running")
+		e.succeeds(e.b, "virsh -q domstate --reason "+guest+" | grep -E 'running|user'")
 		e.must(e.a, pids+"kill -KILL "+victims)
-	}, "--keepalive-interval=0") // or virsh would give up on the stopped libvirtd
+	})
 	require.NotZero(e, r.Exit, "the migration succeeded")
 }

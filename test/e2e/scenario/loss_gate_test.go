@@ -1,0 +1,93 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/e2e/cluster"
+)
+
+// TestLossGate covers the switchover of a migration, and what must work without virtlvmd.
+func TestLossGate(t *testing.T) {
+	run(t,
+		scenario{"lost_reply", lostReply, true},
+		scenario{"lost_reply_suspended", lostReplySuspended, true},
+		scenario{"gate_without_daemon", gateWithoutDaemon, true},
+	)
+}
+
+// cutDaemons keeps the daemons from reaching each other, and leaves libvirt's connections alone.
+func (e *env) cutDaemons() (mend func()) {
+	e.Helper()
+	for _, h := range e.hosts {
+		e.must(h, "mv /run/virtlvm/peer.sock /run/virtlvm/peer.away; pkill -f '[v]irtlvm relay' || true")
+	}
+	return func() {
+		for _, h := range e.hosts {
+			if h.Running() {
+				e.must(h, "cd /run/virtlvm; test ! -e peer.away || mv peer.away peer.sock")
+			}
+		}
+	}
+}
+
+// lostReply: libvirt cannot resume the source while that has neither a daemon nor a connection to the destination.
+func lostReply(e *env) {
+	guest, v := e.running()
+	defer e.comeBack()
+	e.loseFinishAfter(guest, "$ssh", func() { e.must(e.a, "systemctl mask --now -q "+units) })
+	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
+	require.Contains(e, e.must(e.a, "! virsh resume "+guest+" 2>&1"), "this copy is stale")
+	require.Contains(e, e.must(e.a, "dmsetup table "+cluster.VG+"-"+v.Name), " error")
+	require.Contains(e, e.must(e.a, "vgs -o vg_tags "+cluster.VG), "virtlvm.resumed=kvm-a/")
+	e.counts(e.b, v)
+
+	e.comeBack()
+	e.succeeds(e.a, "virtlvm status | grep 'virsh destroy "+guest+"'")
+	e.succeeds(e.a, "vgs -o vg_tags "+cluster.VG+" >/tmp/tags && ! grep virtlvm.resumed /tmp/tags")
+	e.destroy(e.a, guest)
+	e.over(e.b, guest, v)
+}
+
+// lostReplySuspended: the SAN alone shows that the copy of 'virsh migrate --suspend' never ran, and the source continues.
+func lostReplySuspended(e *env) {
+	guest, v := e.running()
+	mend := func() {}
+	defer func() { mend() }()
+	e.loseFinishAfter(guest, "$ssh", func() { mend = e.cutDaemons() }, "--suspend")
+	require.Contains(e, e.must(e.a, "! virsh resume "+guest+" 2>&1"), "may have run on kvm-b")
+	e.succeeds(e.a, "virtlvm status | grep 'cannot be queried'")
+
+	e.destroy(e.b, guest)
+	e.succeeds(e.a, "virsh -q domstate "+guest+" | grep running")
+	mend()
+	e.over(e.a, guest, v)
+}
+
+// gateWithoutDaemon: a guest pauses and resumes while virtlvmd hangs, also after the gate was killed.
+func gateWithoutDaemon(e *env) {
+	guest, v := e.running()
+	require.Zero(e, e.migrate(e.a, e.b, guest).Exit)
+	e.alone(e.b, v)
+	pid := e.must(e.b, "systemctl show -P MainPID virtlvmd")
+	require.NotEqual(e, "0", pid)
+	thaw := func() {
+		_, err := e.b.Run(context.WithoutCancel(e.ctx), "kill -CONT "+pid) // its watchdog may have replaced it
+		assert.NoError(e, err)
+	}
+	defer thaw()
+	e.must(e.b, "kill -STOP "+pid)
+	e.must(e.b, "virsh suspend "+guest+" && virsh resume "+guest)
+	e.must(e.b, "virsh suspend "+guest+" && systemctl kill -s KILL virtlockd")
+	e.pause(5 * time.Second)
+	e.must(e.b, "virsh resume "+guest)
+	e.counts(e.b, v)
+	thaw()
+	e.over(e.b, guest, v)
+}
