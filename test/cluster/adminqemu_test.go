@@ -178,7 +178,11 @@ func (q qemuHost) commit(guest string, layers []storage.Layer, depth int) {
 // commitAndPivot is `virsh blockcommit --active --shallow --pivot`.
 func (q qemuHost) commitAndPivot(guest, target string) error {
 	layers := q.layers(guest, target)
-	if err := q.h.Virt.BlockCommit(ctx, guest, target, 0); err != nil {
+	err := q.h.Virt.BlockCommit(ctx, guest, target, 0)
+	if err != nil && strings.Contains(err.Error(), "is part of a snapshot") { // commands must also cope with a host that allows it
+		err = commitWithoutGate(q.h, guest, target)
+	}
+	if err != nil {
 		return err
 	}
 	time.Sleep(time.Second) // the daemon locks the base, or aborts the job

@@ -29,7 +29,7 @@ func (m *diskModel) pivotToBase() {
 func (m mortalVirt) commitAsAdministrator(guest string) error {
 	m.r.images.pivoted = func() {}
 	m.r.asQEMU(m.r.layerFiles(guest), "qemu-img", "commit", "-d", "-t", "unsafe")
-	if err := m.h.Virt.BlockCommit(ctx, guest, "vda", 0); err != nil {
+	if err := commitWithoutGate(m.h, guest, "vda"); err != nil {
 		return err
 	}
 	if err := m.h.Virt.CatchUp(ctx, guest, "vda"); err != nil {

@@ -139,6 +139,7 @@ func (s *sim) useAgain() {
 		must(s.giveUp(key)) // including what a guest used until now
 	}
 	src, dst := s.Hosts[s.hosts[0]], s.Hosts[s.hosts[len(s.hosts)-1]]
+	must(s.begin("keep the disks", []*Host{src}, src.keepDisks))
 	must(s.start(src, "vm1"))
 	must(s.begin("last migration: virsh migrate vm1", []*Host{src, dst}, func(ctx context.Context) error {
 		return fakevirt.Migrate(ctx, src.Virt, dst.Virt, "vm1", fakevirt.MigrateOptions{Persistent: true, Step: func(fakevirt.Step) error {

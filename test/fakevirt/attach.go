@@ -66,6 +66,11 @@ func (h *Host) Attach(ctx context.Context, name string, d Device, config bool) e
 		if _, err := h.probe(s.Domain); err != nil {
 			return err
 		}
+		if !d.ReadOnly {
+			if err := h.lockImage(ctx, s, d.Path, false); err != nil {
+				return err
+			}
+		}
 		if err := h.markOpen(d.Path, s.PID); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package fakevirt
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ func (h *Host) BackupBegin(ctx context.Context, name, target, to string, offset 
 	return failed("", h.onDisk(ctx, name, target, func(s *status, d *libvirtxml.DomainDisk) error {
 		if kind, _ := s.async(); kind != "" {
 			return fmt.Errorf("Timed out during operation: cannot acquire state change lock (held by %s)", kind) //nolint:staticcheck // libvirt's words
+		}
+		if err := h.lockInJob(ctx, *s, backupJob, cmp.Or(device, to)); err != nil {
+			return err
 		}
 		from, err := h.pathOf(d.Source)
 		if err != nil {

@@ -34,6 +34,9 @@ func (h *Host) BlockCopy(ctx context.Context, name, target, device, format strin
 		if _, err := os.Stat(h.o.Root + device); err != nil {
 			return fmt.Errorf("internal error: unable to execute QEMU command 'blockdev-add': Could not open '%s': %s", device, reason(err))
 		}
+		if err := h.lockImage(ctx, s, device, false); err != nil {
+			return err
+		}
 		if err := h.markOpen(device, s.PID); err != nil {
 			return err
 		}

@@ -19,11 +19,24 @@ func (h *Host) BlockCommit(ctx context.Context, name, target string, depth int) 
 		}
 		link := &d.BackingStore
 		if depth == 0 {
+			if err := h.lockImage(ctx, s, Path((*link).Source), false); err != nil {
+				return err
+			}
 			d.Mirror = &libvirtxml.DomainDiskMirror{Job: activeCommit, Format: (*link).Format, Source: (*link).Source}
 			return h.writeStatus(*s)
 		}
+		var parent *libvirtxml.DomainDiskBackingStore
 		for range depth - 1 {
+			parent = *link
 			link = &(*link).BackingStore
+		}
+		if err := h.lockImage(ctx, s, Path((*link).BackingStore.Source), false); err != nil {
+			return err
+		}
+		if parent != nil { // QEMU rewrites its header
+			if err := h.lockImage(ctx, s, Path(parent.Source), false); err != nil {
+				return err
+			}
 		}
 		top := Path((*link).Source)
 		*link = (*link).BackingStore

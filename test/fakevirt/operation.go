@@ -1,8 +1,45 @@
 package fakevirt
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // AwaitOperation returns once the current operation on a guest has ended, like any query that needs libvirt's job.
 func (h *Host) AwaitOperation(ctx context.Context, name string) error {
 	return failed("", h.withGuest(ctx, name, func() error { return nil }))
+}
+
+// lockInJob is lockImage during an asynchronous job, which the status file shows meanwhile.
+func (h *Host) lockInJob(ctx context.Context, s status, job, path string) error {
+	during := s
+	during.Job = job
+	if err := h.writeStatus(during); err != nil {
+		return err
+	}
+	err := h.lockImage(ctx, &s, path, false)
+	if errors.Is(err, ErrHostGone) {
+		return err
+	}
+	return errors.Join(err, h.writeStatus(s))
+}
+
+// AskForImage is the beginning of an operation that gives QEMU a writable image: it asks the lock driver, calls then
+// and fails. The error is that of the lock driver.
+func (h *Host) AskForImage(ctx context.Context, name, path string, snapshot bool, then func()) error {
+	return failed("", h.withGuest(ctx, name, func() error {
+		s, err := h.running(ctx, name)
+		if err != nil {
+			return err
+		}
+		job := s.Job
+		if snapshot {
+			job = snapshotJob
+		}
+		if err := h.lockInJob(ctx, *s, job, path); err != nil {
+			return err
+		}
+		then()
+		return nil
+	}))
 }

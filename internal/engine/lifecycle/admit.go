@@ -33,12 +33,6 @@ func (ad *Adopter) ExpectImage(uuid, path string) (done func()) {
 	return func() { ad.expected.Delete(key) }
 }
 
-// BarResume makes the gate refuse every resume of a guest, for a command that switches its disks.
-func (ad *Adopter) BarResume(uuid, reason string) error { return ad.Gate.Bar(uuid, reason) }
-
-// AllowResume undoes BarResume.
-func (ad *Adopter) AllowResume(uuid string) error { return ad.Gate.Lift(uuid) }
-
 // admit locks an image for a running guest and records that the guest may switch to it, or returns the reason why the
 // guest must not write it. libvirt is waiting, and must not be called.
 func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role) error {
@@ -73,8 +67,16 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 	im.Need.Role = role
 	defer ad.Signals.Kick()
 	defer ad.beginAdmission(uuid)()
-	if err := ad.holdImage(ctx, im); err != nil || !im.maySwitch() {
+	if err := ad.holdImage(ctx, im); err != nil {
 		return err
+	}
+	if im.Managed && ad.Memory != nil {
+		if err := ad.Memory.Adopted(ctx, uuid); err != nil {
+			return err
+		}
+	}
+	if !im.maySwitch() {
+		return nil
 	}
 	return ad.Layers.Announce(ctx, im.domain, path, im.guest.Job.Async == asyncSnapshot)
 }

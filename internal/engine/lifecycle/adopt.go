@@ -59,6 +59,7 @@ type Adopter struct {
 func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, all bool) {
 	groups := map[string][]string{}
 	for _, uuid := range slices.Sorted(maps.Keys(s.ByUUID)) {
+		ad.liftAbandonedBar(s.ByUUID[uuid])
 		ad.startConclusion(ctx, workers, s.ByUUID[uuid])
 		doc, due := ad.due(s.ByUUID[uuid], all)
 		group := ""

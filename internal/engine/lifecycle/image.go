@@ -4,9 +4,14 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // admitImage decides whether a running guest may write the image call.Extra. It must not call libvirt.
-func (hk *Hooks) admitImage(ctx context.Context, _ api.HookCall) error {
-	return hk.Signals.AwaitReady(ctx)
+func (hk *Hooks) admitImage(ctx context.Context, call api.HookCall) error {
+	role := model.RoleMirror // exclusive, until the status file shows what the image is for
+	if call.SubOp == api.SubOpShared {
+		role = model.RoleShareable
+	}
+	return hk.Adopter.admit(ctx, call.UUID, call.Extra, role)
 }

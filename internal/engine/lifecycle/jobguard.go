@@ -61,7 +61,7 @@ func NewJobGuard(d JobGuardDeps) *JobGuard {
 var errNotAdopted = errors.New("the guest has no hold on the volume")
 
 // guardJobs verifies that a guest has exclusive access to every managed volume that its jobs write, and cancels the
-// jobs for which it does not. libvirt calls no hook for a job, so this follows adoption, whose result is adoptErr.
+// jobs for which it does not. The gate refuses these beforehand, but a host may lack it. adoptErr is the result of adoption.
 func (jg *JobGuard) guardJobs(ctx context.Context, g running.Guest, doc Document, adoptErr error) {
 	if !doc.Domain.HasJobs() {
 		if quiet(g) {
