@@ -85,7 +85,8 @@ func (p *program) guestResolveCommand() *cli.Command {
 		text: "If two hosts edit a registered guest at the same time, the first edit is stored and the other is kept as a conflict, " +
 			"which `virtlvm status` reports with the file to compare. The guest cannot be started manually until you choose. " +
 			"All versions remain in /var/lib/virtlvm/registry/kept. For a guest that is not registered, the disks in the " +
-			"definition on the chosen host replace those on all other hosts, and the result lists the disks that were replaced.",
+			"definition on the chosen host replace those on all other hosts, and the result lists the disks that were replaced. " +
+			"If a host has failed while virsh switched a disk to another image, the chosen definition also decides which image is current.",
 		example: "virtlvm guest resolve web1 --keep kvm-b",
 		flags:   backgroundFlags(valueFlag("keep", "Keep `CHOICE`: the name of the host with the edit, or stored", "")),
 		run: func(c *cli.Context, args []string) (err error) {

@@ -304,7 +304,7 @@ func TestPlainAttachDisk(t *testing.T) {
 	_, err = r.a.Run("lvchange", "-aey", "vg_two/data")
 	require.NoError(t, err)
 	require.NoError(t, plain())
-	r.a.Engine().Kick()
+	require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
 	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
 	require.NoError(t, err)
 	require.Eventually(t, func() bool { return len(r.a.Engine().HoldsOf(v.ID)) == 1 }, time.Minute, 5*time.Millisecond)

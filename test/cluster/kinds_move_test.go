@@ -384,6 +384,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		_, err := r.ask(tt.h, api.KindVolumeMove, tt.args)
 		require.EqualError(t, err, tt.want)
 	}
+	r.c.WithoutGate() // it would refuse this destination
 	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", "/dev/vg_san/cd", "raw"))
 	_, err = r.ask(r.a, api.KindVolumeMove, moveArgs)
 	require.ErrorContains(t, err, "guest vm1 has an active block job")

@@ -693,6 +693,8 @@ func TestSafetyDiskIsExchanged(t *testing.T) {
 	}
 	held(2)
 	require.Eventually(t, func() bool { holds, err := a.Store().Holds(ctx); return err == nil && len(holds) == 2 }, patience, 5*time.Millisecond)
+	require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
+	c.WithoutGate() // it would refuse a disk while the daemon is down
 	a.StopDaemon()
 	require.NoError(t, a.Virt.Detach(ctx, "vm1", "vdb", false))
 	require.NoError(t, c.SAN.Rename("kvm-a", "vg_san", "data", "data-old"))

@@ -15,7 +15,8 @@ func blockJobs() []scenario {
 	return []scenario{{"commit_and_backup", commitAndBackup, true}}
 }
 
-// commitAndBackup checks that job targets are locked exclusively, and that a commit into a shared base is cancelled.
+// commitAndBackup checks that job targets are locked exclusively, and that a commit into a shared base is refused,
+// or cancelled without the gate.
 func commitAndBackup(e *env) {
 	defer e.must(e.a, "systemctl restart virtlvmd") // clears the alarm
 	defer e.unmake("jobtop", "jobbase", "jobscratch")
@@ -45,7 +46,8 @@ func commitAndBackup(e *env) {
 
 	e.must(e.b, "lvchange -asy "+base.Full())
 	defer e.must(e.b, "lvchange -an "+base.Full())
-	e.must(e.a, allowWrites("jobs", base.Path())+"virsh blockcommit jobs vda --active")
+	require.Contains(e, e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1"), "kvm-b")
+	e.must(e.a, bypassingGate(allowWrites("jobs", base.Path())+"virsh blockcommit jobs vda --active"))
 	await("(virtlvm status || true) | grep 'ALARM.*jobbase.*kvm-b.*the job was cancelled'")
 	require.Contains(e, e.must(e.a, "virsh blockjob jobs vda"), "No current block job")
 	e.holds(e.a, base, cluster.ModeSH)

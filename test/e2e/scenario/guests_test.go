@@ -115,7 +115,7 @@ func staleDeleteCommit(s *subject) {
 	s.defineOn(s.disk("vda", ""), s.a, s.b)
 	s.do(s.a, "virtlvm snapshot create case one && virsh -q start case --paused")
 	s.write(0, 2)
-	s.do(s.a, allowWrites("case", "/dev/vg_san/case-vda")+"virsh -q blockcommit case vda --active --pivot --wait")
+	s.do(s.a, bypassingGate(allowWrites("case", "/dev/vg_san/case-vda")+"virsh -q blockcommit case vda --active --pivot --wait"))
 	s.write(0, 3)
 	s.destroy(s.a, subjectName)
 	s.try(s.b, "virtlvm snapshot delete case one")
