@@ -20,7 +20,7 @@ func (ins *Inspector) lastUsedOnDownHost(ctx context.Context, v model.Volume) (w
 	if !known || unusable {
 		return "", nil
 	}
-	_, down, err := ins.Cluster.Membership(ctx, v.VG)
+	down, err := ins.downHosts(ctx, v.VG)
 	if err != nil || len(down) == 0 {
 		return "", err
 	}
@@ -29,6 +29,22 @@ func (ins *Inspector) lastUsedOnDownHost(ctx context.Context, v model.Volume) (w
 		return "", err
 	}
 	return fmt.Sprintf("was last used on %s, which is down and may have an unregistered guest that needs it", host), nil
+}
+
+// downHosts lists the hosts of a VG that are alive in no lockspace, unless they were removed. The VG may be new since the last pass.
+func (ins *Inspector) downHosts(ctx context.Context, vg string) (down []string, _ error) {
+	live, err := ins.Cluster.HostsWith(ctx, vg)
+	if err != nil {
+		return nil, err
+	}
+	members, err := ins.Cluster.Locks.Hosts(ctx, vg)
+	for _, h := range members {
+		absent := h.State == model.HostDead && h.Name != ins.Host && !slices.Contains(live, h.Name)
+		if absent && h.Name != "" && !ins.Cluster.Scope.Retired(vg, h) {
+			down = append(down, h.Name)
+		}
+	}
+	return down, err
 }
 
 // checkDownHosts refuses to delete a volume that a host may need when it returns.
