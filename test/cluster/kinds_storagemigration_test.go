@@ -130,6 +130,7 @@ func TestStorageMigrationFailsInLibvirt(t *testing.T) {
 func TestStorageMigrationKeepsDivergedDisks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
+	r.c.WithoutGate()
 	r.startVM1()
 	r.step = func(s fakevirt.Step) error {
 		return map[fakevirt.Step]error{fakevirt.StepSwitched: fakevirt.ErrReplyLost}[s]

@@ -105,3 +105,23 @@ func TestStorageMigrationOfARegisteredGuest(t *testing.T) {
 	assert.Equal(t, []string{model.TagSuperseded}, r.tags("vg_san/vm1"))
 	assert.Eventually(t, func() bool { return r.b.Mode(model.RecordLV(UUID(1))) == "ex" }, time.Minute, 5*time.Millisecond)
 }
+
+// The source shares no lock with the destination, so only the gate keeps it from continuing on the old disk.
+func TestStorageMigrationLosesTheReply(t *testing.T) {
+	t.Parallel()
+	r, w := unfinishedMove(t, fakevirt.StepSwitched, fakevirt.ErrReplyLost)
+	assert.Contains(t, w.tries(1).Reason, "kvm-a (paused) and kvm-b (running)")
+	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+	r.oneSetOfDisks(w.end(), true)
+}
+
+func TestStorageMigrationLosesTheFinishCall(t *testing.T) {
+	t.Parallel()
+	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrReplyLost)
+	var v command.Verdict
+	require.Eventually(t, func() bool {
+		v = w.tries(1)
+		return v.Outcome == command.NotDone
+	}, 2*time.Minute, 50*time.Millisecond)
+	r.oneSetOfDisks(v, true)
+}
