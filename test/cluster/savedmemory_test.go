@@ -181,3 +181,18 @@ func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {
 	voided := func() bool { return strings.Contains(fmt.Sprint(r.allTags("vg_san/vm1")), ":written:") }
 	require.Eventually(t, voided, patience, 20*time.Millisecond)
 }
+
+// A compaction locks the volume exclusively.
+func TestSavedMemorySurvivesACompaction(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	sparseImage(r)
+	r.startOn(r.a)
+	image := r.imageOfVM1(r.a)
+	m := r.manage()
+	defer m.stop()
+	m.until(t, m.ask(t, api.KindVolumeCompact, compactArgs).ID, model.StateCompleted)
+	ends(t, r.a, "un")
+	require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
+	assert.False(t, memoryWarned(r.a))
+}

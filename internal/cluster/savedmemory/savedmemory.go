@@ -24,7 +24,7 @@ type Options struct {
 	ManagedSave string // libvirt's directory
 	// EndReason is crash.Finder.EndReason.
 	EndReason func(guest string) string
-	// Command is journal.Store.EntryByKey.
+	// Command finds the journalled command whose holds have a key.
 	Command func(ctx context.Context, key string) (journal.Entry, bool, error)
 }
 

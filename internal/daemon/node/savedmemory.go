@@ -1,10 +1,13 @@
 package node
 
 import (
+	"context"
 	"path/filepath"
 
 	"virtlvm/internal/cluster/savedmemory"
+	"virtlvm/internal/command"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/journal"
 )
 
 func (n *Node) newMemory(guests env.Guests) *savedmemory.Guard {
@@ -15,6 +18,15 @@ func (n *Node) newMemory(guests env.Guests) *savedmemory.Guard {
 		Proc:        paths.Proc,
 		ManagedSave: paths.ManagedSave,
 		EndReason:   n.crashes().EndReason,
-		Command:     n.Store.EntryByKey,
+		Command:     n.commandOf,
 	})
+}
+
+// commandOf returns the command whose holds have a key.
+func (n *Node) commandOf(ctx context.Context, key string) (journal.Entry, bool, error) {
+	origin, sequence, valid := command.ParseKey(key)
+	if !valid {
+		return journal.Entry{}, false, nil
+	}
+	return n.Store.EntryOf(ctx, origin, sequence)
 }
