@@ -161,7 +161,8 @@ func (k Migration) negotiate(ctx context.Context, c *prereq.Collector, p *Migrat
 func (p MigrationPlan) liveWarning(l gueststate.Location) string {
 	switch {
 	case l.Name == gueststate.TPM && !p.Persistent && !p.Defined && !l.Persistent:
-		return fmt.Sprintf("; warning: the guest is not defined on %s, so libvirt deletes its current TPM state if it stops there", p.To)
+		return fmt.Sprintf("; warning: the guest is not defined on %s, so libvirt deletes its current TPM state if it stops there, "+
+			"and only a running virtlvmd keeps a copy", p.To)
 	case p.copies(l):
 		return fmt.Sprintf("; warning: the NVRAM file on %s is out of date until the guest is resumed", p.To)
 	}
