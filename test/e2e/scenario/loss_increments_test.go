@@ -10,11 +10,13 @@ import (
 )
 
 func TestLossIncrements(t *testing.T) {
+	defer withoutSecond(t)
 	run(t,
 		scenario{"flattened_by_a_move", withIncrements(incrementAfterFlatten), true},
 		scenario{"shrunk_and_grown", withIncrements(incrementAfterShrink), true},
 		scenario{"compared", withIncrements(incrementCompared), true},
 		scenario{"compared_with_io_thread", incrementWithThread, true},
+		scenario{"compared_encrypted", incrementEncrypted, true},
 		scenario{"resumed_erasure", resumedErasure, true},
 	)
 }
@@ -41,6 +43,7 @@ func withIncrements(steps func(*env)) func(*env) {
 
 // incrementAfterFlatten loses the lower part of the bitmap, in a volume that has the name of the original.
 func incrementAfterFlatten(e *env) {
+	e.second()
 	e.must(e.a, incrementsRun+"qemu-io -f qcow2 -c 'write -P 2 1M 1M' "+incrementsDisk+" && virsh start increments")
 	e.must(e.a, "virsh snapshot-create-as increments --disk-only --no-metadata --diskspec vda,file="+incrementsDir+"/increments-vda.qcow2")
 	e.step(e.a, "virtlvm guest stop increments --force && virtlvm guest move increments --to-vg vg_two --disk vda --with-backing")
@@ -91,6 +94,31 @@ func incrementWithThread(e *env) {
 	require.Contains(e, e.step(e.a, backup), "2.00 MiB of missed changes")
 	e.must(e.a, "qemu-io -r -c 'read -P 2 1M 1M' -c 'read -P 4 4M 2M' -c 'read -P 0 20M 2M' "+latest)
 	require.NotContains(e, e.step(e.a, backup+" --compare"), "missed")
+}
+
+func incrementEncrypted(e *env) {
+	const (
+		secret = "5d0c7a52-6f0e-4f0b-9d57-0c3a1e6b7f41"
+		file   = incrementsDir + "/disk.qcow2"
+		key    = " --object secret,id=key,data=word "
+		image  = key + "--image-opts driver=qcow2,encrypt.key-secret=key,file.filename=" + file
+	)
+	defer e.must(e.a, "virsh secret-undefine "+secret+"; rm -rf "+incrementsDir)
+	defer e.removeGuests("increments")
+	e.must(e.a, fmt.Sprintf(`echo '<secret><uuid>%s</uuid></secret>' | virsh secret-define /dev/stdin &&
+		virsh secret-set-value %[1]s --base64 "$(printf word | base64)" && mkdir -m 755 %s`, secret, incrementsDir))
+	// qemu-img fails if its measurement of the processor's speed is too short.
+	create := "qemu-img create -f qcow2 -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10" + key + file + " 32M"
+	e.must(e.a, "for _ in $(seq 20); do "+create+" && break; done; qemu-io -c 'write -P 1 20M 1M'"+image)
+	e.defineWith(e.a, "increments", "", fmt.Sprintf(`<disk type='file'><driver type='qcow2'/><source file='%s'>
+		<encryption format='luks'><secret type='passphrase' uuid='%s'/></encryption></source><target dev='vda'/></disk>`, file, secret))
+	e.step(e.a, incrementsBackup)
+	e.must(e.a, "qemu-io -c 'write -P 2 1M 1M'"+image)
+	e.must(e.a, "qemu-img bitmap --clear"+image+" $(qemu-img info "+file+" | grep -o 'virtlvm-2.*') && virsh start --paused increments")
+	require.NotContains(e, e.step(e.a, incrementsBackup), "compared")
+	require.Contains(e, e.step(e.a, incrementsBackup+" --compare"), "1.00 MiB of missed changes")
+	e.must(e.a, "virsh destroy --graceful increments")
+	require.Contains(e, e.step(e.a, incrementsBackup+" --compare")+"\n", "because that was requested\n")
 }
 
 // resumedErasure erases a volume that is full of data, although its tags say that half of it is zeroed.
