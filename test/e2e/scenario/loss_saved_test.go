@@ -94,7 +94,7 @@ func savedReadersAndWriters(e *env) {
 	e.inImageDir(e.a, "virtlvm snapshot revert image before --yes")
 	assert.Regexp(e, "outdated|does not exist", e.inImageDir(e.a, "! virsh restore two 2>&1"))
 	e.inImageDir(e.a, "virtlvm snapshot delete image before --yes && virsh -q start image && virsh -q save image three")
-	e.inImageDir(e.a, "virtlvm backup restore image --dir "+imageDir+"/to --yes")
+	e.inImageDir(e.a, "virtlvm backup restore image --dir "+imageDir+"/to")
 	e.refusesMemory(e.a, "three")
 }
 
