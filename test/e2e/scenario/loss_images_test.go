@@ -18,6 +18,7 @@ func TestLossImages(t *testing.T) {
 	run(t,
 		scenario{"images_commit_into_template", imagesCommitIntoTemplate, true},
 		scenario{"images_of_each_operation", imagesOfEachOperation, true},
+		scenario{"images_of_two_disks", imagesOfTwoDisks, true},
 		scenario{"images_snapshot_cut", imagesSnapshotCut, true},
 		scenario{"images_pivot_cut", imagesPivotCut, true},
 	)
@@ -66,12 +67,12 @@ func imagesOfEachOperation(e *env) {
 	defer e.must(e.a, "rm -rf /srv/img-*")
 	e.step(e.a, imagesCreate+" && virsh start img && mkdir /srv/img-backups /srv/img-files && "+imagesNext)
 	imagesWrite(e, e.a, "img", 7)
-	const backup = "virtlvm backup create img --to /srv/img-backups"
+	const backup = "virtlvm backup create img --to-dir /srv/img-backups"
 	for _, command := range []string{
 		"! " + imagesCopy + " --reuse-external", // admitted, but it contains no image
 		imagesCopy + " --finish",
 		"virsh attach-disk img /dev/vg_san/img-next vdb && virsh destroy img && virsh start img && virtlvm volume activate vg_san/img-next",
-		backup + " && virtlvm snapshot create img one && " + backup + " && ! virtlvm hooks | grep 'image.*refused'",
+		backup + " && virtlvm snapshot create img one && " + backup + " && virtlvm hooks | grep -m1 ' image ' | grep 'img-vda *allowed'",
 		"virsh blockcommit img vda --active 2>&1 | grep 'is part of a snapshot'",
 		"top=$(virsh -q domblklist img | awk '{ print $2 }'); " + imagesSnapshot + "; " + allowWrites("img", "$top") +
 			"virsh blockcommit img vda --active --shallow --pivot",
@@ -82,6 +83,27 @@ func imagesOfEachOperation(e *env) {
 		e.until(e.a, imagesSettled)
 		imagesRead(e, e.a, "img", 7)
 	}
+}
+
+// imagesOfTwoDisks stacks file overlays on the volumes of an unregistered guest, and commits them again.
+func imagesOfTwoDisks(e *env) {
+	defer e.removeGuests("img")
+	defer e.must(e.a, "rm -f /srv/img-*")
+	e.step(e.a, imagesCreate+" && virtlvm guest unregister img && virsh start img && "+imagesNext)
+	e.step(e.a, `set -e; virsh attach-disk img /dev/vg_san/img-next vdb --persistent --cache none
+for n in 1 2; do
+	virsh dumpxml --inactive img >/srv/img-former.xml
+	virsh snapshot-create-as img --disk-only --no-metadata --diskspec vda,file=/srv/img-a$n --diskspec vdb,file=/srv/img-b$n
+done`)
+	imagesWrite(e, e.a, "img", 7)
+	e.step(e.a, "virsh destroy img && virsh dumpxml img >/srv/img-current.xml && virsh define /srv/img-former.xml")
+	require.Regexp(e, "/srv/img-[ab]1 is outdated", e.must(e.a, "! virsh start img 2>&1"))
+	e.step(e.a, "virsh define /srv/img-current.xml && virsh start img")
+	e.step(e.a, allowWrites("img", "/dev/vg_san/img-vda")+"virsh blockcommit img vda --top /srv/img-a1 --wait")
+	e.step(e.a, allowWrites("img", "/dev/vg_san/img-vda")+"virsh blockcommit img vda --active --pivot")
+	e.step(e.a, allowWrites("img", "/dev/vg_san/img-next")+"virsh blockcommit img vdb --active --pivot && virsh destroy img")
+	e.step(e.a, imagesSettled+" && virsh start img")
+	imagesRead(e, e.a, "img", 7)
 }
 
 func imagesSnapshotCut(e *env) {
