@@ -41,10 +41,12 @@ type sim struct {
 	cut    map[string]bool // links that are down, "a b" in the order of names
 	dirty  bool            // locks, devices or QEMUs have changed since the last check
 	shared map[string]int  // the event since which a host has shared a volume, by "host vg/lv"
-	twice  map[int]bool    // PIDs of QEMUs that libvirt or an administrator lets run beside another
-	faults []int
-	hand   map[string]bool // "host vg/lv" that an administrator has activated; false once released
-	lockd  map[string]bool // hosts whose lvmlockd is down
+	// repaired is set once no further link may be cut.
+	repaired bool
+	twice    map[int]bool // PIDs of QEMUs that libvirt or an administrator lets run beside another
+	faults   []int
+	hand     map[string]bool // "host vg/lv" that an administrator has activated; false once released
+	lockd    map[string]bool // hosts whose lvmlockd is down
 	// granted are the newest domains with a grant, by "host guest".
 	granted    map[string][]byte
 	over       bool   // the schedule has ended, and nothing blocks any more

@@ -569,6 +569,7 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 	case 25, 26:
 		refused, anyway = true, true
 	}
+	lost := s.drawLostConnection()
 	name := fmt.Sprintf("virsh migrate %s from %s to %s", g.Name, src.Name, dst.Name)
 	for _, option := range []struct {
 		word string
@@ -595,7 +596,10 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 			}
 			w := &waiter{task: taskOf(ctx), what: "step " + string(step), step: &migrating{src, dst, g, step, o}}
 			s.wait(w)
-			return w.fault
+			if w.fault != nil {
+				return w.fault
+			}
+			return s.loseConnection(lost, w.step)
 		}
 		err := fakevirt.Migrate(ctx, src.Virt, dst.Virt, g.Name, o)
 		if errors.Is(err, fakevirt.ErrHostGone) {
@@ -628,11 +632,6 @@ func (s *sim) startGranted(ctx context.Context, h *Host, g Guest) error {
 
 // stepFault draws the fault at a step of a migration, usually none.
 func (s *sim) stepFault(m *migrating) error {
-	if m.step == fakevirt.StepPerformed || m.step == fakevirt.StepSwitched {
-		if fault := s.switchoverFault(m); fault != nil {
-			return fault
-		}
-	}
 	switch s.draw(250, "step") {
 	case 245:
 		return fakevirt.ErrAborted
@@ -647,20 +646,40 @@ func (s *sim) stepFault(m *migrating) error {
 	return nil
 }
 
-// switchoverFault sometimes breaks libvirt's connection around the Finish call, after which libvirt tries to resume the source.
-func (s *sim) switchoverFault(m *migrating) error {
-	if s.draw(4, "switchover") != 3 {
+// lostConnection breaks libvirt's connection around the Finish call, after which libvirt tries to resume the source.
+type lostConnection struct {
+	at        fakevirt.Step // empty if it does not break
+	fault     error
+	partition bool // the daemons lose contact too, just before Finish
+}
+
+// drawLostConnection is drawn in advance, because few migrations are parked at these steps.
+func (s *sim) drawLostConnection() lostConnection {
+	if s.draw(4, "connection lost") != 3 {
+		return lostConnection{}
+	}
+	lost := []lostConnection{
+		{at: fakevirt.StepSwitched, fault: fakevirt.ErrReplyLost},
+		{at: fakevirt.StepPerformed, fault: fakevirt.ErrReplyLost},
+		{at: fakevirt.StepPerformed, fault: fakevirt.ErrFinishLate},
+	}[s.draw(3, "what is lost")]
+	lost.partition = s.draw(2, "partition") == 1
+	return lost
+}
+
+// loseConnection returns the fault for a step, usually none.
+func (s *sim) loseConnection(lost lostConnection, m *migrating) error {
+	if lost.partition && m.step == fakevirt.StepPerformed {
+		s.mu.Lock()
+		s.cut[link(m.src.Name, m.dst.Name)] = !s.repaired
+		s.mu.Unlock()
+	}
+	if m.step != lost.at {
 		return nil
 	}
-	s.count("connection lost at "+string(m.step), nil)
+	s.count("connection lost", nil)
 	s.letTwice(m)
-	if s.draw(2, "daemons too") == 1 {
-		s.cutLink(m.src, m.dst)
-	}
-	if m.step == fakevirt.StepPerformed && s.draw(2, "finish") == 1 {
-		return fakevirt.ErrFinishLate
-	}
-	return fakevirt.ErrReplyLost
+	return lost.fault
 }
 
 // letTwice records that libvirt may now run both QEMUs of this migration, unless the gate refuses.

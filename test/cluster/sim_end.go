@@ -15,6 +15,7 @@ func (s *sim) settleAll() {
 	s.say("from here on nothing breaks")
 	s.mu.Lock()
 	s.cut = map[string]bool{}
+	s.repaired = true
 	s.mu.Unlock()
 	if s.o.claims {
 		s.Members("vg_old")

@@ -53,6 +53,7 @@ func TestSim(t *testing.T) {
 				want /= 5
 			}
 			assert.GreaterOrEqual(t, s.tally.n["schedules"], want, "schedules; give it more -timeout")
+			assert.GreaterOrEqual(t, s.tally.n["connection lost"], want/50, "migrations that lose their connection at the switchover")
 			assert.GreaterOrEqual(t, s.tally.n["virsh migrate"], want/4, "migrations that end well in the midst of it all")
 		})
 	}
