@@ -248,6 +248,7 @@ e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
 .PHONY: e2e-modular
 e2e-modular: setup
 	PROFILE=container MODULAR=all test/e2e/run.sh platform migrate rows shapes
+	PROFILE=container MODULAR=all E2E_RUN=lost_reply test/e2e/run.sh loss
 	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
 
 # Checks that container hosts leave nothing after a kill, and name what a machine lacks.
@@ -261,14 +262,16 @@ e2e: e2e-containers
 	test/e2e/run.sh setup
 	E2E_REST=1 test/e2e/run.sh migrate locks reboot times
 e2e-full: e2e-containers e2e-modular e2e-harness
+	PROFILE=container test/e2e/run.sh phases
 	test/e2e/run.sh setup
 	test/e2e/run.sh readme
 	E2E_REST=1 test/e2e/run.sh migrate rows locks volumes adopt thin regression reboot times conformance
 	E2E_REST=1 test/e2e/run.sh storage stock
+	E2E_RUN=lost_reply test/e2e/run.sh loss
 	E2E_RUN=selftest test/e2e/run.sh platform
 	E2E_REST=1 test/e2e/run.sh ha
 
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows locks commands volumes adopt thin guests messages alarms outages loss package reboot times conformance storage stock ha linux scale livedin soak)
+E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows phases locks commands volumes adopt thin guests messages alarms outages loss package reboot times conformance storage stock ha linux scale livedin soak)
 .PHONY: $(E2E_SUITES)
 $(E2E_SUITES): e2e-%: setup
 	test/e2e/run.sh $*

@@ -2,7 +2,7 @@
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
 # Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, provider, storage, stock, scale, many, livedin, soak, loss; paths, dlm, rhel and selinux, which need their profiles;
+# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases; paths, dlm, rhel and selinux, which need their profiles;
 # and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
@@ -37,6 +37,7 @@ for suite; do
     adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
+    phases) tests+=${tests:+|}Phases minutes=$((minutes + 90)) ;;
     shapes)
         tests+="${tests:+|}Shapes" minutes=$((minutes + 120))
         export PROFILE=${PROFILE:-container}
