@@ -1307,6 +1307,9 @@ components:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
+        compare:
+          description: Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
+          type: boolean
         dir:
           description: absolute path of the backup directory on the guest's host
           type: string
@@ -1407,11 +1410,18 @@ components:
       type: object
       required: [target, file, size, virtual_size]
       properties:
+        compared:
+          description: the whole disk was compared with the parent
+          type: boolean
         encrypted:
           type: boolean
         file:
           description: absolute path of the qcow2 image
           type: string
+        missed:
+          description: bytes that differed although the dirty bitmap did not mark them
+          type: integer
+          format: int64
         parent:
           description: ID of the backup that an increment depends on
           type: string
