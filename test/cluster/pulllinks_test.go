@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/recovery"
 	"virtlvm/internal/disk/storage"
 )
 
@@ -31,10 +32,9 @@ func (m *diskModel) losePull() {
 }
 
 func (m *diskModel) crashUnflushed() {
-	require.NoError(m.t, m.a.Virt.KillQEMU(ctx, "vm1"))
+	require.NoError(m.t, m.a.Virt.Crash(ctx, "vm1"))
 	m.a.StartDaemon()
 	require.False(m.t, bytes.Equal(m.want, m.read("vm1")), "the pulled data is lost")
-	require.NoError(m.t, m.a.Virt.Notice(ctx, "vm1"))
 	m.awaitRelease()
 }
 
@@ -93,7 +93,9 @@ func TestUnflushedPullOfSnapshotLayers(t *testing.T) {
 			out, err := m.a.Run("lvextend", "-L", fmt.Sprint(8*rigSize, "b"), m.layerFiles("vm1")[0].Volume)
 			require.NoError(t, err, out)
 			m.losePull()
-			m.succeedsOn(m.a, api.KindGuestStart, vm1Args)
+			_, err = recovery.Guest(ctx, m.a.Node().Deps(), UUID(1)) // as 'guest start' does
+			require.NoError(t, err)
+			require.NoError(t, m.a.Virt.Start(ctx, "vm1")) // power would restore the old header
 			m.runsWith(m.a, 3)
 			m.delete("two")
 			m.verify()

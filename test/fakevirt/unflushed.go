@@ -46,7 +46,7 @@ func (h *Host) pullUnflushed(s *status, path string, copyData func()) error {
 	return nil
 }
 
-// readTables returns the L1 and L2 tables of a qcow2 image, and none for any other.
+// readTables returns the mapping and refcount tables of a qcow2 image, and none for any other.
 func readTables(file string) (tables map[int64][]byte, failed error) {
 	const offsetMask = 1<<56 - 512
 	f, err := os.Open(file)
@@ -61,12 +61,20 @@ func readTables(file string) (tables map[int64][]byte, failed error) {
 		return b
 	}
 	position := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) & offsetMask) } //nolint:gosec // masked
-	if header := read(0, 48); string(header[:4]) == "QFI\xfb" {
-		l1 := read(position(header[40:]), 8*int(binary.BigEndian.Uint32(header[36:])))
-		tables = map[int64][]byte{position(header[40:]): l1}
-		for entry := range slices.Chunk(l1, 8) {
+	header := read(0, 64)
+	if string(header[:4]) != "QFI\xfb" {
+		return nil, errors.Join(failed, f.Close())
+	}
+	cluster := 1 << header[23]
+	tables = map[int64][]byte{}
+	for start, length := range map[int64]int{
+		position(header[40:]): 8 * int(binary.BigEndian.Uint32(header[36:])),
+		position(header[48:]): cluster * int(binary.BigEndian.Uint32(header[56:])),
+	} {
+		tables[start] = read(start, length)
+		for entry := range slices.Chunk(tables[start], 8) {
 			if offset := position(entry); offset != 0 {
-				tables[offset] = read(offset, 1<<header[23])
+				tables[offset] = read(offset, cluster)
 			}
 		}
 	}

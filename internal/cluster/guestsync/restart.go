@@ -27,7 +27,7 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	}
 	r.logFailure(uuid, errors.Join(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
 	var unrecovered error
-	if r.memory(uuid).unfinished {
+	if r.memory(uuid).unfinished || r.omitsBacking(ctx, e.Guest) {
 		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.e.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {
 			return unrecovered // the executor or another host is at work
 		}

@@ -43,7 +43,10 @@ func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenP
 	case failed == nil:
 	case !p.Linked || !k.selfContained(ctx, v):
 		return k.Conclude(ctx, c.Key, p.intact(failed))
-	case p.User != nil && !p.flushed(v): // a job, in contrast, changes the header only when all is written
+	case p.User == nil, p.flushed(v): // a job changes the header only when all is written
+	case p.Recorded: // the next start restores the chain; a lock here would refuse an automatic restart
+		return k.Conclude(ctx, c.Key, p.intact(failed))
+	default:
 		if complete, err := k.restoreChain(ctx, c, p); !complete {
 			return k.unflushed(ctx, c, p, failed, err)
 		}

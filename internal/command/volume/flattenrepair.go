@@ -81,20 +81,16 @@ func (k volumeFlatten) unflushed(ctx context.Context, c command.Command, p flatt
 		return command.Verdict{}, err
 	case err == nil:
 		return k.Conclude(ctx, c.Key, p.intact(failed))
-	case p.Recorded:
-		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("%v; it keeps its backing chain, which is checked at the next start: %v",
-			failed, err)))
 	}
 	return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header "+
 		"cannot be repaired: %v; keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u' and 'virsh edit'",
 		err, strings.Join(p.Backing, ", "), p.User.Guest)))
 }
 
-// restoreChain undoes a block pull unless all its data is on the storage. The next start would do so too, but not on a host
-// with an earlier release.
+// restoreChain undoes a block pull that an earlier release has started, unless all its data is on the storage.
 func (k volumeFlatten) restoreChain(ctx context.Context, c command.Command, p flattenPlan) (complete bool, _ error) {
 	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
-	if err == nil && !p.Recorded && !hasLink(v) {
+	if err == nil && !hasLink(v) {
 		v, err = k.linkFromPlan(ctx, c, p, v)
 	}
 	if err != nil {
