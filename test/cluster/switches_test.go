@@ -58,8 +58,9 @@ func (r *rig) switching(volume string) bool {
 	return strings.Contains(strings.Join(r.allTags(volume), " "), model.TagSwitching)
 }
 
-func (r *rig) awaitSettled(volume string) {
+func (r *rig) awaitSettled() {
 	r.t.Helper()
+	const volume = "vg_san/vm1"
 	r.until("the switch from "+volume+" is settled", func() bool { return !r.switching(volume) })
 }
 
@@ -84,14 +85,14 @@ func TestSwitchOfACopy(t *testing.T) {
 		"pivoted": func(t *testing.T, r *rig) {
 			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
 			require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
-			r.awaitSettled("vg_san/vm1")
+			r.awaitSettled()
 			assert.Contains(t, r.tags("vg_san/vm1"), model.TagSuperseded)
 		},
 		"aborted while the daemon is down": func(t *testing.T, r *rig) {
 			r.a.StopDaemon()
 			require.NoError(t, r.a.Virt.AbortCopy(ctx, "vm1", "vda"))
 			r.a.StartDaemon()
-			r.awaitSettled("vg_san/vm1")
+			r.awaitSettled()
 			assert.Empty(t, outdated(t, r.b))
 		},
 		"the guest stops": func(t *testing.T, r *rig) {
@@ -105,7 +106,7 @@ func TestSwitchOfACopy(t *testing.T) {
 			require.ErrorContains(t, err, inDoubt, "no command copies or moves it")
 			r.a.Boot()
 			r.startOn(r.a)
-			r.awaitSettled("vg_san/vm1")
+			r.awaitSettled()
 			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), model.TagSuperseded)
 		},
 		"the host fails, and the source is chosen": func(t *testing.T, r *rig) {
@@ -145,7 +146,7 @@ func TestSwitchOfAHotPlug(t *testing.T) {
 	r := switchRig(t)
 	require.NoError(t, r.a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: nextDevice, Target: "vdb", Format: "raw"}, false))
 	assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2)
-	r.awaitSettled("vg_san/vm1")
+	r.awaitSettled()
 	assert.Empty(t, outdated(t, r.b))
 }
 
@@ -156,7 +157,7 @@ func TestSwitchThatNeverHappens(t *testing.T) {
 		assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2, "libvirt may still use the image")
 		assert.True(t, r.switching("vg_san/vm1"))
 	}))
-	r.awaitSettled("vg_san/vm1")
+	r.awaitSettled()
 	r.until("the image is given up", func() bool { return len(r.a.Engine().HoldsBy(UUID(1))) == 1 })
 	assert.Equal(t, "ex", r.a.Mode("next"), "it is left as it was prepared")
 }
@@ -200,7 +201,7 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 				return
 			}
 			assert.Equal(t, [][]string{{nextVolume, "vg_san/vm1"}}, r.declared(r.restarted()))
-			r.awaitSettled("vg_san/vm1")
+			r.awaitSettled()
 			assert.Equal(t, "vm1.frozen", outdated(t, r.b))
 		})
 	}

@@ -60,7 +60,7 @@ func readTables(file string) (tables map[int64][]byte, failed error) {
 		}
 		return b
 	}
-	position := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) & offsetMask) } //nolint:gosec // masked
+	position := func(b []byte) int64 { return int64(binary.BigEndian.Uint64(b) & offsetMask) }
 	header := read(0, 64)
 	if string(header[:4]) != "QFI\xfb" {
 		return nil, errors.Join(failed, f.Close())

@@ -29,14 +29,14 @@ type newImage struct {
 // needs only the command's hold.
 func (ad *Adopter) ExpectImage(uuid, path string) (done func()) {
 	key := [2]string{uuid, path}
-	ad.expected.Store(key, true)
-	return func() { ad.expected.Delete(key) }
+	ad.Tracker.expected.Store(key, true)
+	return func() { ad.Tracker.expected.Delete(key) }
 }
 
 // admit locks an image for a running guest and records that the guest may switch to it, or returns the reason why the
 // guest must not write it. libvirt is waiting, and must not be called.
 func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role) error {
-	if _, expected := ad.expected.Load([2]string{uuid, path}); expected {
+	if _, expected := ad.Tracker.expected.Load([2]string{uuid, path}); expected {
 		return nil
 	}
 	if err := ad.Signals.AwaitReady(ctx); err != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
@@ -49,8 +48,6 @@ type Adopter struct {
 	AwaitOperation     func(ctx context.Context, uuid string) error
 	Checkpointed       func(guest string) ([]string, error)
 	CheckNotInSnapshot func(context.Context, model.Volume) error
-
-	expected sync.Map // see ExpectImage
 }
 
 // Adopt creates the holds that running guests lack, for example after break-glass or a hot plug, and releases those of

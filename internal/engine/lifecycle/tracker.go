@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -22,6 +23,8 @@ import (
 // Tracker follows each guest from start to release and ends the holds of guests that are gone.
 type Tracker struct {
 	TrackerDeps
+
+	expected sync.Map // see Adopter.ExpectImage
 
 	// The state mutex of Holds guards these fields.
 	records  map[string]*guestRecord // by UUID

@@ -40,9 +40,9 @@ func (e *env) refusesMemory(h *cluster.Host, arguments string) {
 	require.Regexp(e, "its saved memory (is|may be) outdated", e.inImageDir(h, "! virsh restore "+arguments+" 2>&1"))
 }
 
-// awaitStamp waits until libvirt has confirmed the guest's stamp, and returns it.
-func (e *env) awaitStamp(h *cluster.Host, other string) string {
-	return e.await(h, `grep -o '"stamp":"[^"]*' /run/virtlvm/stamps/$(virsh -q domuuid image).json | grep -vxF `+cluster.Quote(other))
+// awaitStamp waits until libvirt has confirmed the guest's stamp, which must differ from other.
+func (e *env) awaitStamp(h *cluster.Host, other string) {
+	e.await(h, `grep -o '"stamp":"[^"]*' /run/virtlvm/stamps/$(virsh -q domuuid image).json | grep -vxF `+cluster.Quote(other))
 }
 
 func onlyTheLatestImage(e *env) {

@@ -83,9 +83,9 @@ func (e *env) throttle(h *cluster.Host) (undo func()) {
 
 // whileMoving starts a live migration and does something while the guest's memory moves;
 // undo lets it move quickly again.
-func (e *env) whileMoving(from, to *cluster.Host, guest string, do func(undo func()), virsh ...string) cluster.Result {
+func (e *env) whileMoving(from, to *cluster.Host, guest string, do func(undo func())) cluster.Result {
 	e.Helper()
-	return e.whileMovingWith(from, to, guest, append(virsh, "migrate", "--live"), do)
+	return e.whileMovingWith(from, to, guest, []string{"migrate", "--live"}, do)
 }
 
 // whileMovingWith is whileMoving with all the arguments of virsh that precede the guest.

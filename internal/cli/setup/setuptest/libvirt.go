@@ -46,7 +46,7 @@ func (m *Machine) removeGate(ctx context.Context) error {
 		if _, err := os.Stat(script); err == nil {
 			defer m.RestartLibvirt()
 			m.gateRuns = false
-			return exec.CommandContext(ctx, script, m.Root).Run() //nolint:gosec // a file of the source tree
+			return exec.CommandContext(ctx, script, m.Root).Run()
 		}
 		dir = filepath.Dir(dir)
 	}
