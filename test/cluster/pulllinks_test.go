@@ -163,6 +163,18 @@ func TestAdministratorGetsARepairedImageAndMayReplaceIt(t *testing.T) {
 	m.runsWith(m.a, 1)
 }
 
+func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
+	t.Parallel()
+	m := linkedClone(newRig(t), false)
+	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
+	m.power(true)
+	m.power(false)
+	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
+	m.want = m.read("vm1")
+	m.power(true)
+	m.runsWith(m.a, 1)
+}
+
 func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
 	t.Parallel()
 	m := linkedClone(newRig(t), false)

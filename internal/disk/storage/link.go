@@ -35,7 +35,7 @@ type Link struct {
 	InHeader bool
 	// Manual is set if the chain cannot be rebuilt from the headers and the secret of the top image.
 	Manual bool
-	// Entrusted is set if an administrator may have rewritten the image since, so that its header overrules the link.
+	// Entrusted is set while no guest runs on the image and an administrator may rewrite it. Its header then overrules the link.
 	Entrusted bool
 }
 

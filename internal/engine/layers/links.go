@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/batch"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
@@ -101,7 +102,7 @@ func (li *Links) relink(ctx context.Context, v model.Volume, link storage.Link) 
 	if err := storage.Relink(ctx, li.Resolver.Disks.Resolver.Root+"/dev/"+v.Name(), link); err != nil {
 		return fmt.Errorf("cannot put the backing image %s back into the header of %s: %w", link.Path, v.Name(), err)
 	}
-	li.Env.Log.Warn("put back the backing image of an unflushed block pull", "volume", v.Name(), "backing", link.Path)
+	li.Health.Event(api.EventGuest, v.Name(), "put the backing image "+link.Path+" back under "+v.Name()+" after an unflushed block job")
 	return nil
 }
 

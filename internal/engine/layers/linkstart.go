@@ -22,7 +22,7 @@ type repair struct {
 }
 
 // CheckStart refuses a start whose definition is ahead of the data, repairs a header that is, and stores the links. images
-// are those that the guest holds. If relinked is set, it must acquire its chains again. With current links, no program runs.
+// are those that the guest holds. If relinked is set, it must acquire its chains again. Without overlays, no program runs.
 func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inventory.Image) (relinked bool, failed error) {
 	li.mu.Lock()
 	delete(li.flushed, d.UUID)
@@ -80,7 +80,7 @@ func (li *Links) checkImage(ctx context.Context, disk domain.Disk, im inventory.
 	return false, li.storeAtStart(ctx, s, v, chain)
 }
 
-// storeAtStart lets a guest start without its first link, for example if the metadata area is full. FollowLinks then tries
+// storeAtStart lets a guest start without a link in force, for example if the metadata area is full. FollowLinks then tries
 // again, and raises an alarm.
 func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer) error {
 	var backing []domain.Source
@@ -97,7 +97,8 @@ func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, v model.V
 	if err = li.store(ctx, s, v, chain); err == nil {
 		return nil
 	}
-	if len(v.TagsWith(storage.TagLink)) > 0 {
+	old, found, unread := storage.LinkOf(v)
+	if unread != nil || (found && !old.Entrusted) { // an outdated link could put back the wrong chain
 		return fmt.Errorf("cannot record the backing image of %s: %w", v.Name(), err)
 	}
 	li.Env.Log.Warn("cannot record the backing image of a volume", "volume", v.Name(), "err", err)

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -172,6 +173,9 @@ func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error 
 	v := e.volume
 	add := slices.DeleteFunc(slices.Clone(e.add), v.HasTag)
 	del := slices.DeleteFunc(slices.Clone(e.del), func(tag string) bool { return !v.HasTag(tag) })
+	if slices.Contains(add, model.TagSuperseded) { // the volume may be reused for another image
+		del = append(del, gu.Resolver.Catalog.Latest(v).TagsWith(storage.TagLink)...)
+	}
 	if len(add)+len(del) == 0 || !gu.Settings().Scope(v.VG) {
 		return nil
 	}
