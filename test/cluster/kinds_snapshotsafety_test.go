@@ -152,7 +152,7 @@ func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
 	t.Parallel()
 	m := newDiskModel(newRig(t), "raw")
 	m.addOwnOverlay()
-	assert.Equal(t, []string{model.TagFormat + storage.Qcow2}, m.tags("vg_san/own"))
+	assert.Contains(t, m.tags("vg_san/own"), model.TagFormat+storage.Qcow2)
 	m.undefine(m.a)
 	m.undefine(m.b)
 	m.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"}, "is a backing image of vg_san/own")

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/san"
 )
@@ -31,6 +32,9 @@ func outdated(t *testing.T, h *Host) string {
 	var all []string
 	for _, v := range volumes {
 		assert.False(t, v.Template() || v.Frozen() && !v.HasTag(model.TagShared), v.Tags)
+		if v.HasTag(model.TagSuperseded) {
+			assert.Empty(t, v.TagsWith(storage.TagLink), "%s may be reused", v.LV)
+		}
 		for _, tag := range []string{model.TagFrozen, model.TagSuperseded, model.TagModified} {
 			if v.HasTag(tag) {
 				all = append(all, v.LV+strings.TrimPrefix(tag, "virtlvm"))
