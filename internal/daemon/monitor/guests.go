@@ -100,12 +100,18 @@ func (g Guests) halted(context.Context) ([]*alarm.Problem, error) {
 		case state == "paused ioerror" && !g.reported(guest.Name, alarm.NoSpace, alarm.LowSpace):
 			about.Detail = "one of its disks has failed a request or is full; see 'virsh domblkerror'"
 			all = append(all, alarm.Paused.Raise(about))
+		case g.migratedAway(guest.UUID): // the gate has refused a resume, and the engine says what to do
 		case state == "paused unknown", state == "paused api error":
 			about.Detail = "QEMU or libvirt has met an internal error; see the guest's log in /var/log/libvirt/qemu"
 			all = append(all, alarm.Paused.Raise(about))
 		}
 	}
 	return append(all, g.Mishaps.recent(guests)...), err
+}
+
+// migratedAway reports whether a guest is the source of a migration that is not settled.
+func (g Guests) migratedAway(uuid string) bool {
+	return slices.ContainsFunc(g.Engine.HoldsBy(uuid), func(h model.Hold) bool { return h.Phase == model.PhaseLent })
 }
 
 // takeover reports the protected guests of this host that would stay down after its failure.
