@@ -173,9 +173,6 @@ func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error 
 	v := e.volume
 	add := slices.DeleteFunc(slices.Clone(e.add), v.HasTag)
 	del := slices.DeleteFunc(slices.Clone(e.del), func(tag string) bool { return !v.HasTag(tag) })
-	if slices.Contains(add, model.TagSuperseded) { // the volume may be reused for another image
-		del = append(del, gu.Resolver.Catalog.Latest(v).TagsWith(storage.TagLink)...)
-	}
 	if len(add)+len(del) == 0 || !gu.Settings().Scope(v.VG) {
 		return nil
 	}
@@ -184,6 +181,13 @@ func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error 
 		return nil
 	}
 	ctx = executor.WithCause(ctx, &executor.Cause{Text: "changed disk of guest " + message.Quote(guest.Name)})
+	if slices.Contains(add, model.TagSuperseded) { // the volume may be reused for another image
+		now, err := gu.Resolver.Catalog.ResolveName(ctx, v.Name())
+		if err != nil && !inventory.IsGone(err) {
+			return err
+		}
+		del = append(del, now.TagsWith(storage.TagLink)...)
+	}
 	if err := gu.Retag(ctx, []model.Volume{v}, add, del); err != nil && !inventory.IsGone(err) {
 		return err
 	}
