@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -104,6 +105,10 @@ func (c schedule) run(t TB, bubble func(func(TB)), dice dice) (bad string, story
 		}
 		s := newSim(t, names, o, dice, c.tally, c.docs)
 		defer s.end()
+		if may("migrates first") { // few of the later migrations get as far as their switchover
+			first := s.Hosts[names[0]]
+			s.migrate(s.all[0], first, s.other(first))
+		}
 		for range steps {
 			if s.bad != "" {
 				break
@@ -117,6 +122,9 @@ func (c schedule) run(t TB, bubble func(func(TB)), dice dice) (bad string, story
 	})
 	return bad, story
 }
+
+// randomTag matches the tags that contain the UUID of a volume, a stamp or a grant.
+var randomTag = regexp.MustCompile(`(virtlvm\.(link|memory|resumed)=)\S+`)
 
 // TestSimReplays: the same draws make the same run, so that a failure can be looked at.
 func TestSimReplays(t *testing.T) {
@@ -132,7 +140,7 @@ func TestSimReplays(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) { do(t) })
 				}, func(n int, _ string) int { return throw.IntN(n) })
 				require.Empty(t, bad, story())
-				return story()
+				return randomTag.ReplaceAllString(story(), "$1")
 			}
 			first, second := strings.Split(run(), "\n"), strings.Split(run(), "\n")
 			for i := range min(len(first), len(second)) {
@@ -148,18 +156,18 @@ func TestSimReplays(t *testing.T) {
 func TestSimClaims(t *testing.T) {
 	s := newSchedule()
 	s.claims = true
-	s.check(t)
+	s.drawSchedules(t)
 }
 
 // TestSimWithoutGate runs schedules in which some hosts have only fencing.
 func TestSimWithoutGate(t *testing.T) {
 	s := newSchedule()
 	s.ungated = true
-	s.check(t)
+	s.drawSchedules(t)
 }
 
-// check runs random schedules on two to four hosts.
-func (c schedule) check(t *testing.T) {
+// drawSchedules runs random schedules on two to four hosts.
+func (c schedule) drawSchedules(t *testing.T) {
 	if raceOn {
 		t.Skip("as TestSim")
 	}
