@@ -242,7 +242,7 @@ func TestHandoffIsToldToItsOwnPeer(t *testing.T) {
 	assert.Empty(t, answer.Sides)
 }
 
-// Every call between hosts is in the journal of both.
+// The calls that hand over locks are in the journal of both hosts. The gate's announcements need no journal on the source.
 func TestCallsBetweenHostsAreJournalled(t *testing.T) {
 	t.Parallel()
 	_, a, b := two(t)
@@ -250,7 +250,7 @@ func TestCallsBetweenHostsAreJournalled(t *testing.T) {
 	ends(t, a, "un")
 	ends(t, b, "ex")
 	assert.Contains(t, journalled(t, a, "peer request"), "lend "+UUID(1)+" COMPLETED, grant "+UUID(1)+" COMPLETED")
-	assert.Equal(t, "kvm-a lend COMPLETED, kvm-a grant COMPLETED", journalled(t, b, "peer call"))
+	assert.Equal(t, "kvm-a lend COMPLETED, kvm-a grant COMPLETED, kvm-a handoff-promise COMPLETED", journalled(t, b, "peer call"))
 	require.Eventually(t, func() bool { return strings.Contains(journalled(t, b, "peer request"), "notice "+UUID(1)+" COMPLETED") }, patience, 10*time.Millisecond)
 }
 

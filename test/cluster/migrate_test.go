@@ -461,7 +461,7 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
 // lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
-	c, a, b := two(t)
+	c, a, b := twoWithoutGate(t)
 	a.report.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
 	require.Error(t, err)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -124,11 +125,19 @@ func TestRunWithAGuestStart(t *testing.T) {
 	exitTool(t, a, firstTool)
 
 	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}))
-	before := lvchanges(t, a)
+	lockChanges := func() int {
+		all, err := a.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
+		require.NoError(t, err)
+		return len(slices.DeleteFunc(all, func(c api.Command) bool {
+			return !slices.Contains(c.Argv, "lvchange") || slices.Contains(c.Argv, "--addtag")
+		}))
+	}
+	before := lockChanges()
+	require.Positive(t, before)
 	runAndStop(t, a)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.ErrorContains(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}), "wait for that program to exit")
-	assert.Equal(t, before, lvchanges(t, a), "the program's locks are neither converted nor released")
+	assert.Equal(t, before, lockChanges(), "the program's locks are neither converted nor released")
 
 	isSeen(t, a)
 	assert.Empty(t, exitTool(t, a, firstTool))
