@@ -145,6 +145,8 @@ func (s *adminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
 	s.stop[h]()
 	delete(s.stop, h)
 	time.Sleep(90 * time.Second)
+	// A goroutine of the killed daemon runs until its next point, and may have started a job meanwhile.
+	s.jobs[h.Name].LoseAll(job.Rebooted)
 	for other := range s.stop { // libvirt's keepalive ends the migrations from that host
 		for _, dom := range s.domains(other.Virt.RunDir()) {
 			require.NoError(s.t, other.Virt.ConnectionLost(ctx, dom.Name))
