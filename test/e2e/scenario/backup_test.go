@@ -44,7 +44,10 @@ func backupChain(e *env) {
 	backup("incremental")
 	write(3)
 	alternate(nbdBackup(guest) + " -l inc -o " + third + " && virtnbdrestore -i " + third + " -o " + third + "/restored && qemu-io -r " + third + "/restored/saved*" + reads)
-	alternate(allowWrites(guest, "/dev/vg_san/saved") + "virsh -q checkpoint-delete saved virtnbdbackup.0 --children")
+	// Its first bitmap is in the snapshot's layer, which the gate lets no other program write.
+	const deletion = "virsh -q checkpoint-delete saved virtnbdbackup.0"
+	alternate(deletion + " --children-only")
+	alternate(deletion + " 2>&1 | grep 'is part of a snapshot' && " + deletion + " --metadata")
 	e.destroy(e.a, guest)
 	backup("incremental")
 }
