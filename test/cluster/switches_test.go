@@ -54,14 +54,13 @@ func switchRig(t *testing.T, tags ...string) *rig {
 	return r
 }
 
-func (r *rig) switching(volume string) bool {
-	return strings.Contains(strings.Join(r.allTags(volume), " "), model.TagSwitching)
+func (r *rig) switching() bool {
+	return strings.Contains(strings.Join(r.allTags("vg_san/vm1"), " "), model.TagSwitching)
 }
 
 func (r *rig) awaitSettled() {
 	r.t.Helper()
-	const volume = "vg_san/vm1"
-	r.until("the switch from "+volume+" is settled", func() bool { return !r.switching(volume) })
+	r.until("the switch from vg_san/vm1 is settled", func() bool { return !r.switching() })
 }
 
 // failUnseen lets libvirt do something on kvm-a that its daemon misses, and then lets that host die.
@@ -121,7 +120,7 @@ func TestSwitchOfACopy(t *testing.T) {
 			r := switchRig(t)
 			require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
 			require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
-			require.True(t, r.switching("vg_san/vm1"))
+			require.True(t, r.switching())
 			test(t, r)
 		})
 	}
@@ -155,7 +154,7 @@ func TestSwitchThatNeverHappens(t *testing.T) {
 	require.NoError(t, r.a.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() {
 		require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
 		assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2, "libvirt may still use the image")
-		assert.True(t, r.switching("vg_san/vm1"))
+		assert.True(t, r.switching())
 	}))
 	r.awaitSettled()
 	r.until("the image is given up", func() bool { return len(r.a.Engine().HoldsBy(UUID(1))) == 1 })
@@ -218,7 +217,7 @@ func TestSwitchIsRefused(t *testing.T) {
 		t.Run(tag, func(t *testing.T) {
 			r := switchRig(t, tag)
 			require.ErrorContains(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"), reason)
-			assert.False(t, r.switching("vg_san/vm1"))
+			assert.False(t, r.switching())
 			assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 1)
 		})
 	}
@@ -248,7 +247,7 @@ func TestSwitchBarsAManualResume(t *testing.T) {
 	_, err := d.Engine.Acquire(ctx, activation.Work{Key: "k", Guest: UUID(1)}, nextVolume, model.RoleMirror)
 	require.NoError(t, err)
 	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-	assert.False(t, r.switching("vg_san/vm1"), "a command records its own switch")
+	assert.False(t, r.switching(), "a command records its own switch")
 	require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
 	s := deps.Switch{Virt: d.Virt, Gate: d.Engine, Guests: d.Guests, Log: d.Log, UUID: UUID(1), Paused: new(false)}
 	s.Save = func(context.Context) error { return nil }
