@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/base/view"
 )
 
-// WritingFunc is told of volumes, as read under their locks, before an owner other than a guest can write to them. It
+// WritingFunc is called with volumes, as read under their locks, before an owner other than a guest can write to them. It
 // reports whether it has changed their metadata.
 type WritingFunc func(ctx context.Context, owner string, vols []model.Volume) (changed bool, err error)
 
