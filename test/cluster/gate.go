@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 
 	"virtlvm/internal/api"
@@ -38,18 +37,7 @@ func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
 		BreakGlass: h.glass.Load,
 		Log:        slog.New(slog.NewTextHandler(h.log, nil)).With("program", "gate"),
 	}
-	guest := gate.Guest{Name: call.Guest, UUID: call.UUID, PID: call.PID}
-	switch call.Op {
-	case fakevirt.LockLaunch:
-		g.Launched(guest)
-	case fakevirt.LockRelease:
-		g.Release(guest)
-	case fakevirt.LockAcquire:
-		if err := g.Acquire(ctx, guest, gate.Image{Path: call.Path, Shared: call.Shared}); err != nil {
-			return fmt.Errorf("virtlvm: %w", err)
-		}
-	}
-	return nil
+	return fakevirt.GateDriver(g)(ctx, call)
 }
 
 func (h *Host) askForGate(ctx context.Context, call api.HookCall) (api.HookVerdict, error) {

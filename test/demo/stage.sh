@@ -45,6 +45,7 @@ build_host() {
 	local host=$1 root=$work/san/hosts/$1 tool other virsh
 	mkdir -p "$root"/{bin,run,state,etc/libvirt/hooks}
 	build_kernel "$root"
+	enable_gate "$root"
 	cp "$work/bin/qemu" "$root/etc/libvirt/hooks/qemu"
 	cat >"$root/virtlvm.toml" <<-END
 		[paths]
@@ -119,6 +120,13 @@ build_kernel() {
 	ln -s /dev/watchdog-simulated "$1/proc/1/fd/3" # only the link is read
 }
 
+# enable_gate ROOT writes what 'virtlvm setup' would. fakevirt then asks the gate, and serves its socket.
+enable_gate() {
+	mkdir -p "$1"/{etc/systemd/system/virtlockd.service.d,usr/lib/libvirt/lock-driver,run/libvirt}
+	echo 'lock_manager = "lockd"' >"$1/etc/libvirt/qemu.conf"
+	touch "$1"/{etc/systemd/system/virtlockd.service.d/50-virtlvm-gate.conf,usr/lib/libvirt/lock-driver/lockd.so}
+}
+
 # script FILE ENVIRONMENT PROGRAM writes a script that runs the program with the environment.
 script() {
 	printf '#!/bin/sh\nexport %s\nexec %s "$@"\n' "${2//$'\n'/ }" "$3" >"$1"
@@ -139,7 +147,7 @@ write_power_off() {
 		done
 		sed -n "s/^<domstatus .* pid='\([0-9]*\)'.*/\1/p" "\$root"/run/libvirt/qemu/*.xml 2>/dev/null | xargs -r kill -9
 		SAN_DIR='$SAN_DIR' SAN_HOST=\$host '$work/bin/sanfake' crash
-		rm -rf "\$root/run/libvirt/qemu"
+		rm -rf "\$root/run/libvirt/qemu" "\$root/run/gate"
 	END
 	chmod +x "$work/power-off"
 }

@@ -1,6 +1,11 @@
 package fakevirt
 
-import "context"
+import (
+	"context"
+	"fmt"
+
+	"virtlvm/internal/libvirt/gate"
+)
 
 // Operations of libvirt's lock driver.
 const (
@@ -15,6 +20,24 @@ type LockCall struct {
 	PID             int
 	Path            string
 	Shared          bool
+}
+
+// GateDriver returns a lock driver that calls the real gate.
+func GateDriver(g *gate.Gate) func(context.Context, LockCall) error {
+	return func(ctx context.Context, call LockCall) error {
+		guest := gate.Guest{Name: call.Guest, UUID: call.UUID, PID: call.PID}
+		switch call.Op {
+		case LockLaunch:
+			g.Launched(guest)
+		case LockRelease:
+			g.Release(guest)
+		case LockAcquire:
+			if err := g.Acquire(ctx, guest, gate.Image{Path: call.Path, Shared: call.Shared}); err != nil {
+				return fmt.Errorf("virtlvm: %w", err)
+			}
+		}
+		return nil
+	}
 }
 
 // lock calls the lock driver, if the host has one.

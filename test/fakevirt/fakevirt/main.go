@@ -62,6 +62,7 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	if err := flags.Parse(args); err != nil {
 		return 2
 	}
+	c.options = o
 	var err error
 	if c.host, err = newHost(o, hook, c.hookEnv); err != nil {
 		_, _ = fmt.Fprintln(stderr, "error:", err)
@@ -104,6 +105,13 @@ func newHost(o fakevirt.Options, hook string, hookEnv []string) (*fakevirt.Host,
 	if hook != "" {
 		o.Hook = fakevirt.ExecHook(hook, hookEnv...)
 	}
+	g, enabled, err := gateOf(o)
+	if err != nil {
+		return nil, err
+	}
+	if enabled {
+		o.LockDriver = fakevirt.GateDriver(g)
+	}
 	return fakevirt.New(o)
 }
 
@@ -126,6 +134,7 @@ func (p linkedProcesses) Launch(spec fakevirt.Spec) (fakevirt.QEMU, error) {
 // cli is one command on its host.
 type cli struct {
 	host    *fakevirt.Host
+	options fakevirt.Options
 	hookEnv []string
 	peers   string // directory of the other hosts' environments
 	step    string // program to run after each migration step, or ""
@@ -153,7 +162,7 @@ func (c *cli) command(ctx context.Context, args []string) error {
 	case len(args) == 1 && args[0] == "list":
 		return list(host, stdout)
 	case len(args) == 1 && args[0] == "serve":
-		return host.Serve(ctx)
+		return c.serve(ctx)
 	case len(args) == 1 && args[0] == "reconnect":
 		return host.Reconnect(ctx)
 	case len(args) == 2 && args[0] == "define":
