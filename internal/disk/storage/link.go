@@ -37,6 +37,18 @@ type Link struct {
 	Manual bool
 	// Entrusted is set while no guest runs on the image and an administrator may rewrite it. Its header then overrules the link.
 	Entrusted bool
+	// Provisional is set on a new overlay until its chain is known.
+	Provisional bool
+}
+
+// ProvisionalLink returns the link of an overlay that has at least depth unknown backing images.
+func ProvisionalLink(depth int) Link { return Link{Depth: depth, Manual: true, Provisional: true} }
+
+// HasProvisionalLink reports whether a volume stores a provisional link, even one that is not in force.
+func HasProvisionalLink(v model.Volume) bool {
+	text, _ := v.HasTagOf(TagLink)
+	fields := strings.Split(text, ":")
+	return len(fields) == linkFields && strings.Contains(fields[2], "p")
 }
 
 // binding ties a link to its volume and to the tags that every release changes when it gives a volume another chain.
@@ -48,7 +60,7 @@ func binding(v model.Volume) string {
 
 // Tag returns the tag that stores the link on a volume.
 func (l Link) Tag(v model.Volume) string {
-	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, "e")
+	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, "e") + when(l.Provisional, "p")
 	path := strings.NewReplacer("%2F", "/", "%", "#", "~", "#7E").Replace(url.QueryEscape(l.Path)) // LVM allows few characters
 	return TagLink + strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, path}, ":")
 }
@@ -78,7 +90,7 @@ func LinkOf(v model.Volume) (link Link, found bool, _ error) {
 	flag := func(letter string) bool { return strings.Contains(fields[2], letter) }
 	return Link{
 		Path: path, Format: fields[4], LV: fields[5], Depth: depth,
-		InHeader: flag("h"), Manual: flag("m"), Entrusted: flag("e"),
+		InHeader: flag("h"), Manual: flag("m"), Entrusted: flag("e"), Provisional: flag("p"),
 	}, true, nil
 }
 
@@ -105,7 +117,8 @@ func (s *Scanner) NewLink(ctx context.Context, chain []Layer) (Link, error) {
 
 // Describes reports whether a link needs no update for a chain with a backing image at path, and depth such images.
 func (s *Scanner) Describes(link Link, path string, depth int) bool {
-	return !link.Entrusted && link.Depth == depth && s.SameImage(link.Path, path)
+	final := !link.Entrusted && !link.Provisional
+	return final && link.Depth == depth && s.SameImage(link.Path, path)
 }
 
 // SameImage reports whether two paths name the same image.

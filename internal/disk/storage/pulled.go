@@ -96,6 +96,9 @@ func (s *Scanner) linkInForce(v model.Volume, top Layer) (Link, bool, error) {
 
 // formerChain is linkedChain for a chain that is certain to be the one that the guest had.
 func (s *Scanner) formerChain(ctx context.Context, top Layer, link Link) ([]Layer, error) {
+	if link.Provisional {
+		return nil, errors.New("the pull ended before virtlvmd had seen the chain")
+	}
 	if link.Manual {
 		return nil, errors.New("virtlvm cannot rebuild that kind of chain")
 	}
@@ -117,16 +120,23 @@ func (s *Scanner) formerChain(ctx context.Context, top Layer, link Link) ([]Laye
 }
 
 func cannotRelink(v model.Volume, link Link, reason error) error {
+	image := cmp.Or(link.Path, "on the network")
+	if link.Provisional {
+		image = "of unknown name"
+	}
 	return api.Errorf(api.KindInUse, "%s may lack data of its former backing image %s, because a block pull is not known to have "+
 		"been flushed, and that image cannot be put back: %v; make it available and declare it as the disk's <backingStore> or, "+
 		"if the guest was shut down properly after the pull, run \"lvchange --deltag '%s' %[1]s\"",
-		v.Name(), cmp.Or(link.Path, "on the network"), reason, link.Tag(v))
+		v.Name(), image, reason, link.Tag(v))
 }
 
 // awaitsFlush reports whether v is among the images that a block pull into overlay may have dropped too early.
 func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool {
 	link, found, err := LinkOf(overlay)
-	if err != nil || !found || link.Entrusted {
+	if err != nil || !found {
+		return false
+	}
+	if link.Entrusted || link.Provisional {
 		return false
 	}
 	stored, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + overlay.Name(), Format: Qcow2}}, false)

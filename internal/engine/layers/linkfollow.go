@@ -193,7 +193,7 @@ func (li *Links) followImage(ctx context.Context, g running.Guest, d *domain.Dom
 	}
 	chain := li.chain(ctx, s, top.disk)
 	flat := len(chain) == 1
-	if found && (flat || !s.SameImage(chain[1].Path, link.Path)) {
+	if found && hasLeft(s, chain[1:], link) {
 		if err := li.flush(ctx, g, d); err != nil {
 			return err
 		}
@@ -203,6 +203,14 @@ func (li *Links) followImage(ctx context.Context, g running.Guest, d *domain.Dom
 		return fmt.Errorf("%s lacks data of its former backing image %s on the storage, even after a flush", v.Name(), link.Path)
 	}
 	return li.store(ctx, s, v, chain)
+}
+
+// hasLeft reports whether the image of a link may no longer be the first of the backing images.
+func hasLeft(s *storage.Scanner, backing []storage.Layer, link storage.Link) bool {
+	if link.Provisional {
+		return len(backing) < link.Depth
+	}
+	return len(backing) == 0 || !s.SameImage(backing[0].Path, link.Path)
 }
 
 // lacksData reports whether an error of CheckLink proves that data is missing.

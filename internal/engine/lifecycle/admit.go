@@ -78,7 +78,19 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 	if !im.maySwitch() {
 		return nil
 	}
-	return ad.Layers.Announce(ctx, im.domain, path, im.guest.Job.Async == asyncSnapshot)
+	return ad.announce(ctx, im)
+}
+
+// announce records on the shared storage that an image may become the top of a disk.
+func (ad *Adopter) announce(ctx context.Context, im newImage) error {
+	snapshot := im.guest.Job.Async == asyncSnapshot
+	if err := ad.Layers.Announce(ctx, im.domain, im.Source.Path, snapshot); err != nil {
+		return err
+	}
+	if _, depth := ad.Layers.DiskWith(im.domain, im.name); depth >= 0 || !im.Managed {
+		return nil
+	}
+	return ad.Links.Admit(ctx, im.domain, im.Need.Volume, snapshot)
 }
 
 // describe resolves the path of a new image, without running LVM.

@@ -96,7 +96,11 @@ func (ad *Adopter) conclude(ctx context.Context, g running.Guest) error {
 	if d == nil {
 		return err
 	}
-	if _, err := ad.Layers.Settle(ctx, d, func() bool { return ad.Tracker.guest(g.UUID).admitted == before.admitted }); err != nil {
+	finished := func() bool { return ad.Tracker.guest(g.UUID).admitted == before.admitted }
+	if err := ad.Links.Withdraw(ctx, d, finished); err != nil {
+		return err
+	}
+	if _, err := ad.Layers.Settle(ctx, d, finished); err != nil {
 		return err
 	}
 	shown := ad.shownImages(d)
