@@ -49,9 +49,9 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	if !mo.Holds.Unchanged(h) {
 		return // another migration has begun, or checkResumedSource takes over
 	}
-	about := alarm.About{Guest: h.Guest, UUID: uuid, Peer: peer}
+	ranThere := err == nil && (there.Runs || there.Ran == api.RanThere)
 	switch {
-	case stale, err == nil && (there.Runs || there.Ran == api.RanThere):
+	case stale, ranThere:
 		mo.noteTakeover(h, d)
 		if mo.markStale(ctx, h, peer, attempt) {
 			failure = mo.fence(ctx, uuid)
@@ -59,13 +59,27 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		mo.reportStale(ctx, h, peer, there, failure)
 		mo.makeWayForRestart(ctx, h, d)
 	case err != nil:
-		mo.Health.Set(topic, alarm.DestinationUnknown.If(errors.Join(err, unread), about))
+		mo.Health.Set(topic, alarm.DestinationUnknown.If(errors.Join(err, unread), aboutSource(h)))
+	default:
+		mo.reclaimIfNeverRan(ctx, h, d, there, unread)
+	}
+}
+
+func aboutSource(h model.Hold) alarm.About {
+	return alarm.About{Guest: h.Guest, UUID: h.Owner, Peer: h.Grant.Peer}
+}
+
+// reclaimIfNeverRan acts on the answer of a destination that reports no takeover. unread is why the SAN gave no evidence.
+func (mo *Monitor) reclaimIfNeverRan(ctx context.Context, h model.Hold, d *gate.Departure, there api.GuestAnswer, unread error) {
+	topic := topicStaleSource + h.Owner
+	about := aboutSource(h)
+	switch {
 	case there.Present:
 		mo.Health.Set(topic, alarm.PausedTwice.Raise(about))
 	case d != nil && !d.Mark.IsZero(): // the SAN decides, once the destination's locks are gone
 		mo.Health.Set(topic, alarm.HandoffUnfinished.If(cmp.Or(unread, errStillLocked), about))
 	case there.Ran == api.RanNever:
-		if err := mo.conclude(uuid, d, gate.NeverRan); err != nil {
+		if err := mo.conclude(h.Owner, d, gate.NeverRan); err != nil {
 			mo.Health.Set(topic, alarm.HandoffUnfinished.If(err, about))
 			return
 		}
