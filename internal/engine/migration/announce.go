@@ -60,6 +60,7 @@ func (dst *Destination) Starting(uuid string) error { return dst.Gate.Forget(uui
 
 // Promise follows the launch of any guest. For a migration, it tells the source that the gate will announce a takeover.
 func (dst *Destination) Promise(ctx context.Context, d *domain.Domain) error {
+	handedOver := dst.takeHandedOver(d.UUID)
 	state, err := dst.Gate.Read(d.UUID)
 	if err != nil || state.Arrival == nil || !state.Arrival.Launched {
 		return err
@@ -69,7 +70,7 @@ func (dst *Destination) Promise(ctx context.Context, d *domain.Domain) error {
 	}
 	arrival := state.Arrival
 	var mark gate.Mark
-	if vg := dst.markVG(d.UUID); vg != "" {
+	if vg := dst.markVG(d.UUID, handedOver); vg != "" {
 		mark = gate.NewMark(vg, arrival.Peer, arrival.Grant)
 	}
 	err = dst.Gate.UpdateArrival(d.UUID, func(a *gate.Arrival) {
@@ -96,12 +97,16 @@ func asksLockDriver(disk domain.Disk) bool {
 	return disk.Drive() && disk.Role != model.RoleReadOnly && !disk.Source.Empty()
 }
 
-// markVG returns a VG in which the source can see this host's lock for the guest and read a tag, or "".
-func (dst *Destination) markVG(uuid string) string {
+func (dst *Destination) takeHandedOver(uuid string) map[model.VolumeID]bool {
 	dst.mu.Lock()
-	handedOver := dst.handedOver[uuid]
+	defer dst.mu.Unlock()
+	volumes := dst.handedOver[uuid]
 	delete(dst.handedOver, uuid)
-	dst.mu.Unlock()
+	return volumes
+}
+
+// markVG returns a VG in which the source can see this host's lock for the guest and read a tag, or "".
+func (dst *Destination) markVG(uuid string, handedOver map[model.VolumeID]bool) string {
 	for _, h := range dst.Holds.HoldsBy(uuid) {
 		canTag := dst.Locks.Scope.CheckMutable(h.VG()) == nil
 		if h.Mode == model.ModeEX && handedOver[h.Volume] && canTag {
