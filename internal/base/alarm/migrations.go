@@ -25,7 +25,8 @@ var (
 	DestinationUnknown = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-unknown", Severity: critical,
 		Title:  "guest {guest} is paused on this host after a migration to {peer}, which cannot be queried",
-		Remedy: "restore the connection to {peer} or power that host off; virtlvm then resumes the guest if it never ran there",
+		Remedy: "restore the connection to {peer} or, if it has the gate, power that host off; " +
+			"virtlvm resumes the guest once it has evidence that it never ran there",
 	})
 	PausedTwice = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "paused-twice", Severity: critical,
