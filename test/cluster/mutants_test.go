@@ -40,7 +40,7 @@ var mutants = []mutant{
 	},
 	{
 		"lends without a migration under way", "migration/source.go",
-		"if !listed || g.Job.Async != handoff.JobOut", "if listed && g.Job.Async != handoff.JobOut {\nreturn &g, nil\n}\nif !listed",
+		"if !listed || g.Job.Async != running.JobOut", "if listed && g.Job.Async != handoff.JobOut {\nreturn &g, nil\n}\nif !listed",
 	},
 	{
 		"incoming volumes that no prepare follows are kept", "migration/destination.go",

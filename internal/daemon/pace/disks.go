@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -23,7 +22,7 @@ func disksOf(g running.Guest) map[disk]bool {
 		return nil
 	}
 	all := map[disk]bool{}
-	if !g.BlockJobs && g.Job.Async != handoff.JobOut && g.MonitorUsed() {
+	if !g.BlockJobs && g.Job.Async != running.JobOut && g.MonitorUsed() {
 		all[disk{uuid: g.UUID, guest: g.Name}] = false
 	}
 	if !g.BlockJobs && !bytes.Contains(g.XML, []byte(rpc.WriteLimitGroup)) {

@@ -28,7 +28,7 @@ func Stale(h model.Hold) bool {
 // of a post-copy migration, but the recovery phases identify it.
 func Granted(g model.Grant, job running.Job) bool {
 	recovering := job.Phase == "postcopy_failed" || strings.HasSuffix(job.Phase, "_resume")
-	return job.Async == JobOut && !Cancelled(job) && (recovering || strings.HasSuffix(g.ID, startOf(job)))
+	return job.Async == running.JobOut && !Cancelled(job) && (recovering || strings.HasSuffix(g.ID, startOf(job)))
 }
 
 // Cancelled reports whether libvirt has given up a migration, and only has to resume the source. A post-copy migration
@@ -42,12 +42,6 @@ func Cancelled(job running.Job) bool {
 func startOf(job running.Job) string {
 	return strings.Map(func(digit rune) rune { return digit - '0' + 'A' }, strconv.FormatUint(job.Started, 10))
 }
-
-// The names of libvirt's migration jobs on the source and the destination.
-const (
-	JobOut = running.JobOut
-	JobIn  = running.JobIn
-)
 
 // StateUnknown is reported if it cannot be determined whether a guest has a QEMU process.
 const StateUnknown = "unknown"
@@ -66,7 +60,7 @@ func MigrationOver(h model.Hold, g running.Guest) bool {
 		// libvirt removes the job before it destroys the guest of a failed migration. A guest that has arrived runs, or
 		// is paused for another reason.
 		ends := g.State == "shutdown" || g.State == "paused" && (g.Reason == "migration" || g.Reason == "starting up")
-		return g.Job.Async != JobIn && h.Attempt.Seen && !ends
+		return g.Job.Async != running.JobIn && h.Attempt.Seen && !ends
 	case model.PhaseHeld, model.PhaseEnding:
 	}
 	return false

@@ -14,7 +14,7 @@ import (
 )
 
 func TestGrantCoversOneJob(t *testing.T) {
-	job := running.Job{Async: JobOut, Started: 1234567890}
+	job := running.Job{Async: running.JobOut, Started: 1234567890}
 	grant := NewGrant(job, "kvm-b")
 	assert.True(t, ValidID(grant.ID))
 	assert.True(t, Granted(grant, job))
@@ -33,7 +33,7 @@ func TestMigrationOver(t *testing.T) {
 		{running.Guest{State: StateUnknown}, false, false},
 		{running.Guest{State: "paused", Reason: "migration"}, false, false},
 		{running.Guest{State: "paused", Reason: "user"}, false, true},
-		{running.Guest{State: "running", Job: running.Job{Async: JobIn}}, true, false},
+		{running.Guest{State: "running", Job: running.Job{Async: running.JobIn}}, true, false},
 	} {
 		assert.Equal(t, tt.source, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseLent), tt.guest), "%+v", tt)
 		assert.Equal(t, tt.destination, MigrationOver(enginetest.Hold("vm1", "a", model.PhaseIncoming), tt.guest), "%+v", tt)

@@ -80,7 +80,7 @@ func (hs *History) follow(ctx context.Context, s Record, g running.Guest, now in
 		add(began, at.shared)
 		moves := strings.HasPrefix(g.Job.Phase, "perform")
 		if s.Side == model.SideDestination {
-			moves = at.seen && g.Job.Async == JobIn
+			moves = at.seen && g.Job.Async == running.JobIn
 		}
 		if moves {
 			add(model.StepMoving, 0)

@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -108,7 +107,7 @@ func (dst *Destination) exposedHolds(uuid string) ([]model.Hold, error) {
 	}
 	// A guest without an exclusive lock arrives without a grant, so only its job shows the copy.
 	snap, err := dst.Guests.Observe()
-	if job := snap.ByUUID[uuid].Job; job.Async != handoff.JobIn || job.Flags&flagsCopyDisks == 0 {
+	if job := snap.ByUUID[uuid].Job; job.Async != running.JobIn || job.Flags&flagsCopyDisks == 0 {
 		return nil, err
 	}
 	return shareable, nil

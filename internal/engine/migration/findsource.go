@@ -190,5 +190,5 @@ func (dst *Destination) runsHere(uuid string) bool {
 		return true // unknown counts as running
 	}
 	g, listed := snap.ByUUID[uuid]
-	return snap.Liveness(uuid, "") != running.Gone && (!listed || g.Job.Async != handoff.JobIn)
+	return snap.Liveness(uuid, "") != running.Gone && (!listed || g.Job.Async != running.JobIn)
 }

@@ -10,7 +10,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -77,7 +76,7 @@ func (pf *Preflight) occupied(g running.Guest) string {
 	for _, h := range pf.Holds.HoldsBy(g.UUID) {
 		switch h.Phase {
 		case model.PhaseLent:
-			if g.Job.Async != handoff.JobOut {
+			if g.Job.Async != running.JobOut {
 				return "the guest may be a stale source domain from its migration to " + h.Grant.Peer + "; see 'virtlvm status'"
 			}
 			return "the guest is being migrated to " + h.Grant.Peer

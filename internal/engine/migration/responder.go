@@ -114,7 +114,7 @@ func (re *Responder) guestState(q api.GuestQuery) api.GuestAnswer {
 		return api.GuestAnswer{State: "gone"}
 	case running.Alive:
 		if g, ok := snap.ByUUID[q.UUID]; ok {
-			return api.GuestAnswer{Present: true, State: g.State, Runs: g.State == "running" && g.Job.Async != handoff.JobIn}
+			return api.GuestAnswer{Present: true, State: g.State, Runs: g.State == "running" && g.Job.Async != running.JobIn}
 		}
 	case running.Unknown:
 	}

@@ -162,7 +162,7 @@ func (src *Source) migratingOut(ctx context.Context, req api.LendRequest) (*runn
 			return nil, api.Errorf(api.KindUnknown, "cannot determine whether guest %s is migrating: its status file cannot be parsed", message.Quote(req.Guest))
 		case running.Alive:
 		}
-		if !listed || g.Job.Async != handoff.JobOut || g.Job.Flags&flagOffline != 0 || handoff.Cancelled(g.Job) {
+		if !listed || g.Job.Async != running.JobOut || g.Job.Flags&flagOffline != 0 || handoff.Cancelled(g.Job) {
 			return nil, nil //nolint:nilnil // as above
 		}
 		if g.Job.Phase != "" {
