@@ -56,6 +56,9 @@ func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	for {
 		kicked, pending := e.wait(ctx, workers, lastFull.Add(interval), retryPauses[min(retries, len(retryPauses)-1)])
 		urgent := kicked && e.debounce(ctx)
+		if kicked && !urgent && e.Monitor.SwitchingOver() {
+			urgent = e.debounce(ctx) // the programs of a pass would prolong the guest's pause
+		}
 		if ctx.Err() != nil {
 			return
 		}

@@ -3,6 +3,8 @@ package migration
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -156,4 +158,21 @@ func (mo *Monitor) abortJob(ctx context.Context, h model.Hold) error {
 	}
 	mo.Log.Warn("requested the abort of a migration to a failed host", "guest", h.Guest, "to", h.Grant.Peer, "err", err)
 	return err
+}
+
+// SwitchingOver reports whether an outgoing migration has paused its guest, and the destination has not yet answered.
+func (mo *Monitor) SwitchingOver() bool {
+	lent := mo.Holds.Where(func(h model.Hold) bool { return h.Phase == model.PhaseLent })
+	if len(lent) == 0 {
+		return false
+	}
+	snap, err := mo.Guests.Observe()
+	if err != nil { // the pass reports it
+		return false
+	}
+	return slices.ContainsFunc(lent, func(h model.Hold) bool {
+		g := snap.ByUUID[h.Owner]
+		paused := g.State == "paused" && g.Reason == "migration"
+		return paused && handoff.Granted(h.Grant, g.Job) && strings.HasPrefix(g.Job.Phase, "perform3")
+	})
 }
