@@ -1,7 +1,7 @@
 #!/bin/bash
 # run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 #
-# Suites: smoke, regression, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
+# Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
 # conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases; paths, dlm, rhel and selinux, which need their profiles;
 # and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
@@ -18,6 +18,7 @@
 #   QUIET=1                the soak suite fails no host, and accepts no critical alarm
 #   SEQUENCES=N            number of sequences of the soak suite (default 1)
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE; SAMPLE=N runs every Nth
+#   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, from new-package.sh, to use in place of a build
 #   E2E_OLD=COMMIT         release that the package suite upgrades from (default: the latest)
@@ -38,6 +39,10 @@ for suite; do
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
     phases) tests+=${tests:+|}Phases minutes=$((minutes + 90)) ;;
+    sweep)
+        tests+="${tests:+|}Sweep" minutes=$((minutes + 120))
+        export PROFILE=${PROFILE:-container}
+        ;;
     shapes)
         tests+="${tests:+|}Shapes" minutes=$((minutes + 120))
         export PROFILE=${PROFILE:-container}
