@@ -45,3 +45,37 @@ func TestSecurityPageStatesTheRights(t *testing.T) {
 	}
 	require.Equal(t, stated, documented)
 }
+
+func TestEachTypeDeclaresItsRecovery(t *testing.T) {
+	declared := map[string]deps.Recovery{}
+	for _, each := range Types(deps.Deps{}) {
+		declared[each.Name] = each.Recovery
+	}
+	for name, r := range declared {
+		acts := r.Intent != nil || r.Volume != nil || r.Chain != nil
+		recovers := acts || len(r.As) > 0
+		assert.NotEqual(t, recovers, r.Unneeded != "", "%s must declare either its recovery or why it needs none", name)
+		assert.Equal(t, r.Interrupted == nil, r.Volume == nil, "%s must declare Interrupted and Volume together", name)
+
+		var follow func(path ...string)
+		follow = func(path ...string) {
+			for _, other := range declared[path[len(path)-1]].As {
+				require.Contains(t, declared, other, "%s relies on an unknown type", name)
+				require.NotContains(t, path, other, "the recovery of %s is circular", name)
+				follow(append(path, other)...)
+			}
+		}
+		follow(name)
+	}
+}
+
+// Released versions store these names in the guests' records.
+func TestStoredIntentsHaveARecovery(t *testing.T) {
+	var recovered []string
+	for _, each := range Types(deps.Deps{}) {
+		if each.Recovery.Intent != nil {
+			recovered = append(recovered, each.Name)
+		}
+	}
+	assert.Subset(t, recovered, []string{"volume.move", "backup.restore", "snapshot.create", "snapshot.revert", "snapshot.delete"})
+}

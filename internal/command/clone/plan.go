@@ -24,7 +24,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestClone, Access: deps.Members, Kind: produce.Kind(d, guestClone{d})},
+		{Name: api.KindGuestClone, Access: deps.Members, Kind: produce.Kind(d, guestClone{d}), Recovery: deps.OnlyCreates},
 	}
 }
 

@@ -28,7 +28,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deps.Typed(deleter{d})},
+		{Name: api.KindGuestDelete, Access: deps.Members, Kind: deps.Typed(deleter{d}), Recovery: deps.OnlyDestroys},
 	}
 }
 

@@ -204,6 +204,8 @@ type Deps struct {
 	Registry Registry
 	// Commands returns this host's command manager, for commands that submit others.
 	Commands func() *command.Manager
+	// Types is all.Types, which the command packages cannot import.
+	Types func(Deps) []Type
 }
 
 // GuestTarget is a guest as a target of a command.

@@ -135,11 +135,11 @@ func CheckFinished(rec record.Record) error {
 	return err
 }
 
-// Recovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
-type Recovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
+// IntentRecovery completes or undoes an interrupted command of a guest that runs nowhere. w holds the guest's record.
+type IntentRecovery func(ctx context.Context, d Deps, w activation.Work, intent *record.Intent) error
 
 // With binds a recovery to its dependencies, for TakeOver.
-func (r Recovery) With(ctx context.Context, d Deps) func(activation.Work, *record.Intent) error {
+func (r IntentRecovery) With(ctx context.Context, d Deps) func(activation.Work, *record.Intent) error {
 	return func(w activation.Work, intent *record.Intent) error { return r(ctx, d, w, intent) }
 }
 

@@ -8,6 +8,8 @@ type Type struct {
 	Name   string
 	Kind   command.Kind
 	Access Access
+	// Recovery is required.
+	Recovery Recovery
 	// Preempts lets the type interrupt the scheduled backups of the guest or host in its arguments.
 	Preempts bool
 }

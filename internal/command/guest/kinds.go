@@ -10,9 +10,12 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestMigrate, Access: deps.Members, Preempts: true, Kind: deps.Typed(Migration{d})},
-		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Direct(guestAttach{d})},
-		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Direct(guestDetach{d})},
+		{
+			Name: api.KindGuestMigrate, Access: deps.Members, Preempts: true, Kind: deps.Typed(Migration{d}),
+			Recovery: deps.NoRecovery("both hosts use the same disks, and the handoff decides which of them may write"),
+		},
+		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Direct(guestAttach{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Direct(guestDetach{d}), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -18,17 +18,29 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	c := cluster{d}
 	return []deps.Type{
-		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c})},
-		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c})},
-		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c})},
-		{Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{migrations(c, recordDrain)})},
-		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c})},
-		{Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{migrations(c, recordRestore)})},
-		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c})},
+		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
+		{
+			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{migrations(c, recordDrain)}),
+			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
+		},
+		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c}), Recovery: deps.OnlyRunState},
+		{
+			Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{migrations(c, recordRestore)}),
+			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
+		},
+		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c}), Recovery: deps.OnlyMetadata},
 
-		{Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{migrations(c, nil)})},
-		{Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c))},
-		{Name: api.KindClusterStart, Access: deps.Members, Kind: deps.Typed(newStartup(c))},
+		{
+			Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{migrations(c, nil)}),
+			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
+		},
+		{
+			Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c)),
+			Recovery: deps.OnlyRunState,
+		},
+		{Name: api.KindClusterStart, Access: deps.Members, Kind: deps.Typed(newStartup(c)), Recovery: deps.OnlyRunState},
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindVolumeImport, Access: deps.Members, Kind: produce.Kind(d, volumeImport{d})},
+		{Name: api.KindVolumeImport, Access: deps.Members, Kind: produce.Kind(d, volumeImport{d}), Recovery: deps.OnlyCreates},
 	}
 }
 

@@ -6,14 +6,27 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/migrate"
 )
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindVolumeMove, Access: deps.Members, Kind: deps.Typed(volumeMove{mover{d}})},
-		{Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(relocator{mover{d}})},
-		{Name: api.KindGuestMove, Access: deps.Members, Kind: deps.Typed(guestMove{mover{d}})},
+		{
+			Name: api.KindVolumeMove, Access: deps.Members, Kind: deps.Typed(volumeMove{mover{d}}),
+			Recovery: deps.Recovery{Intent: Recover},
+		},
+		{
+			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(relocator{mover{d}}),
+			Recovery: deps.RecoveredAs(api.KindVolumeMove),
+		},
+		{
+			Name: api.KindGuestMove, Access: deps.Members, Kind: deps.Typed(guestMove{mover{d}}),
+			Recovery: deps.Recovery{
+				Interrupted: migrate.Interrupted, Volume: migrate.Recover,
+				As: []string{api.KindVolumeMove, api.KindGuestMigrate},
+			},
+		},
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Recover is the deps.Recovery of a move. The copies of a switch that it undoes remain until the executor removes them.
+// Recover is the deps.IntentRecovery of a move. The copies of a switch that it undoes remain until the executor removes them.
 func Recover(ctx context.Context, d deps.Deps, w activation.Work, intent *record.Intent) error {
 	k := mover{d}
 	var p movePlan
@@ -145,7 +145,7 @@ func (k mover) recoverOwn(ctx context.Context, key string, p movePlan) error {
 		!p.running() && slices.Contains(k.Engine.Holding(), key) || !k.intended(ctx, key, p) {
 		return err
 	}
-	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.Recovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
+	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
 		if g, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID}); g.Running() { // the intent is obsolete
 			return nil
 		}

@@ -22,13 +22,18 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindBackupPolicySet, Access: deps.Root("set a backup policy, because it runs as root"),
-			Kind: deps.Direct(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
+			Kind:     deps.Direct(setter{editor[api.BackupPolicySetArgs, setPlan]{d}}),
+			Recovery: deps.OnlyMetadata,
 		},
 		{
 			Name: api.KindBackupPolicyDelete, Access: deps.Root("delete a backup policy"),
-			Kind: deps.Direct(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
+			Kind:     deps.Direct(deleter{editor[api.BackupPolicyDeleteArgs, deletePlan]{d}}),
+			Recovery: deps.OnlyMetadata,
 		},
-		{Name: api.KindBackupExclude, Access: deps.Members, Kind: deps.Direct(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}})},
+		{
+			Name: api.KindBackupExclude, Access: deps.Members, Kind: deps.Direct(excluder{editor[api.BackupExcludeArgs, excludePlan]{d}}),
+			Recovery: deps.OnlyMetadata,
+		},
 	}
 }
 

@@ -25,9 +25,9 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}})},
-		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}})},
-		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Direct(guestSet{base{d}})},
+		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}}), Recovery: deps.OnlyCreates},
+		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}}), Recovery: deps.OnlyCreates},
+		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Direct(guestSet{base{d}}), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -6,24 +6,12 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/migrate"
-	"virtlvm/internal/command/move"
-	"virtlvm/internal/command/restore"
-	"virtlvm/internal/command/snapshot"
-	"virtlvm/internal/command/volume"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
-
-// recoveries are by the kind in a record.Intent.
-var recoveries = map[string]deps.Recovery{
-	api.KindVolumeMove:     move.Recover,
-	api.KindBackupRestore:  restore.Recover,
-	api.KindSnapshotCreate: snapshot.Recover,
-	api.KindSnapshotRevert: snapshot.Recover,
-	api.KindSnapshotDelete: snapshot.Recover,
-}
 
 // Guest prepares the start of a guest on this host, and reports whether it had an unfinished command. After an error,
 // the start may still be tried: the tags of the volumes refuse it if necessary.
@@ -32,50 +20,89 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 	if now, err := d.Guests.Observe(); err != nil || now.Liveness(uuid, "") != running.Gone {
 		return false, err
 	}
+	types := d.Types(d)
 	for last := ""; ; found = true { // an obsolete intent can hide a snapshot command
 		rec, _ := d.Records().Read(ctx, uuid, "") // the hook refuses a guest that depends on an unreadable record
 		intent, err := rec.Unfinished()
-		switch {
-		case err != nil:
+		if err != nil {
 			return found, err
+		}
+		finish := intentRecovery(types, intent.Kind)
+		switch {
 		case intent.Command == "", intent.Command == last:
-			more, err := volumes(ctx, d, uuid)
+			more, err := volumes(ctx, d, types, uuid)
 			if err == nil {
 				_ = d.Updater().Repair(ctx, uuid) // the start reports what is wrong
 			}
 			return found || more, err
-		case recoveries[intent.Kind] == nil:
+		case finish == nil:
 			return true, deps.Unsupported("this release cannot finish the interrupted command %s (%s); upgrade %s", intent.Command, intent.Kind, d.Host)
 		}
 		last = intent.Command
-		takeOver := func() error { return d.Intents().TakeOver(ctx, uuid, last, recoveries[intent.Kind].With(ctx, d)) }
+		takeOver := func() error { return d.Intents().TakeOver(ctx, uuid, last, finish.With(ctx, d)) }
 		if err := inTurn(ctx, d, last, intent.Kind, takeOver); err != nil {
 			return true, err
 		}
 	}
 }
 
-// volumes recovers the commands whose state is in the tags of a disk.
-func volumes(ctx context.Context, d deps.Deps, uuid string) (found bool, err error) {
-	dom, err := d.Local().Definition("", uuid)
-	for i := 0; dom != nil && i < len(dom.Disks) && err == nil; i++ {
-		v, _, _ := d.VolumeOf(ctx, dom, dom.Disks[i]) // the hook reports a missing volume
-		followed, failed := followOverlay(ctx, d, dom, dom.Disks[i], v)
-		if failed != nil {
-			return true, failed
-		}
-		found = found || followed
-		if key := volume.Interrupted(v); key != "" {
-			found, err = true, inTurn(ctx, d, key, v.Name(), func() error { return volume.Recover(ctx, d, v) })
-		} else if key := migrate.Interrupted(v); key != "" {
-			found = true
-			err = inTurn(ctx, d, key, api.KindGuestMove, func() error { return migrate.Recover(ctx, d, uuid, v) })
-		}
-		if err == nil && !followed {
-			err = volume.RecoverPull(ctx, d, v, dom.Disks[i])
+// intentRecovery returns what a type declares for its intents, or nil.
+func intentRecovery(types []deps.Type, name string) deps.IntentRecovery {
+	for _, t := range types {
+		if t.Name == name {
+			return t.Recovery.Intent
 		}
 	}
-	return found, err
+	return nil
+}
+
+// volumes recovers the commands whose state is in the tags of a disk.
+func volumes(ctx context.Context, d deps.Deps, types []deps.Type, uuid string) (found bool, _ error) {
+	dom, err := d.Local().Definition("", uuid)
+	if err != nil || dom == nil {
+		return false, err
+	}
+	for _, disk := range dom.Disks {
+		v, _, _ := d.VolumeOf(ctx, dom, disk) // the hook reports a missing volume
+		followed, err := followOverlay(ctx, d, dom, disk, v)
+		if err != nil {
+			return true, err
+		}
+		interrupted, err := finishTagged(ctx, d, types, uuid, v)
+		found = found || followed || interrupted
+		if err == nil && !followed {
+			err = repairChain(ctx, d, types, v, disk)
+		}
+		if err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// finishTagged recovers the command that has left its tags on a volume, if there is one.
+func finishTagged(ctx context.Context, d deps.Deps, types []deps.Type, uuid string, v model.Volume) (found bool, _ error) {
+	for _, t := range types {
+		if t.Recovery.Interrupted == nil {
+			continue
+		}
+		if key := t.Recovery.Interrupted(v); key != "" {
+			return true, inTurn(ctx, d, key, v.Name(), func() error { return t.Recovery.Volume(ctx, d, uuid, v) })
+		}
+	}
+	return false, nil
+}
+
+func repairChain(ctx context.Context, d deps.Deps, types []deps.Type, v model.Volume, disk domain.Disk) error {
+	for _, t := range types {
+		if t.Recovery.Chain == nil {
+			continue
+		}
+		if err := t.Recovery.Chain(ctx, d, v, disk); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // inTurn runs the recovery of a command unless this host is executing that command.

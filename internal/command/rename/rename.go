@@ -26,7 +26,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Direct(renamer{d})},
+		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Direct(renamer{d}), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -15,22 +15,37 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindBackupList, Access: deps.Members, Kind: deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}})},
-		{Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}})},
-		{Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}})},
-		{Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}})},
+		{
+			Name: api.KindBackupList, Access: deps.Members, Kind: deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
 		{
 			Name: api.KindBackupCopy, Access: deps.Root("copy backups to a remote, because that needs its credentials"),
-			Kind: deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
+			Kind:     deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
+			Recovery: deps.OnlyBackups,
 		},
 		{
 			Name: api.KindBackupTest, Access: deps.Root("test a backup, because that runs its guest definition"),
-			Kind: deps.Typed(tester{d}),
+			Kind:     deps.Typed(tester{d}),
+			Recovery: deps.NoRecovery("its guest is transient, and the daemons remove its scratch volumes"),
 		},
 		{
-			Name:   api.KindBackupRestore,
-			Access: deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
-			Kind:   produce.Kind(d, restorer{d}),
+			Name:     api.KindBackupRestore,
+			Access:   deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
+			Kind:     produce.Kind(d, restorer{d}),
+			Recovery: deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
 		},
 	}
 }

@@ -21,7 +21,8 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindClusterSelftest, Access: deps.Root("run the self-test, because it restores a backup"),
-			Kind: deps.Direct(selftest{d}),
+			Kind:     deps.Direct(selftest{d}),
+			Recovery: deps.NoRecovery("it changes only a guest and volumes of its own"),
 		},
 	}
 }

@@ -21,7 +21,8 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
 		Name: api.KindClusterRestore, Access: deps.Root("restore guests, because their definitions can grant access to any file on a host"),
-		Kind: deps.Typed(restorer{d, &sync.Map{}}),
+		Kind:     deps.Typed(restorer{d, &sync.Map{}}),
+		Recovery: deps.RecoveredAs(api.KindBackupRestore),
 	}}
 }
 

@@ -15,9 +15,21 @@ type base struct{ deps.Deps }
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindSnapshotCreate, Access: deps.Members, Kind: deps.Typed(creation{switcher{base{d}}, new(sync.Map)})},
-		{Name: api.KindSnapshotRevert, Access: deps.Members, Kind: deps.Typed(reversion{switcher{base{d}}})},
-		{Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deps.Typed(deletion{base{d}})},
-		{Name: api.KindSnapshotRepair, Access: deps.Members, Kind: deps.Typed(repair{switcher{base{d}}})},
+		{
+			Name: api.KindSnapshotCreate, Access: deps.Members, Kind: deps.Typed(creation{switcher{base{d}}, new(sync.Map)}),
+			Recovery: deps.Recovery{Intent: Recover},
+		},
+		{
+			Name: api.KindSnapshotRevert, Access: deps.Members, Kind: deps.Typed(reversion{switcher{base{d}}}),
+			Recovery: deps.Recovery{Intent: Recover},
+		},
+		{
+			Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deps.Typed(deletion{base{d}}),
+			Recovery: deps.Recovery{Intent: Recover},
+		},
+		{
+			Name: api.KindSnapshotRepair, Access: deps.Members, Kind: deps.Typed(repair{switcher{base{d}}}),
+			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
+		},
 	}
 }

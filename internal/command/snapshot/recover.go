@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Recover is the deps.Recovery of the snapshot commands. It copies no data, because a guest is waiting to start.
+// Recover is the deps.IntentRecovery of the snapshot commands. It copies no data, because a guest is waiting to start.
 func Recover(ctx context.Context, d deps.Deps, w activation.Work, _ *record.Intent) error {
 	k, name := base{d}, w.Guest
 	if dom, _ := k.Local().Definition("", w.Guest); dom != nil { // otherwise the record suffices

@@ -18,14 +18,36 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	s, root := newSAN(d), deps.Root("change a volume group")
+	atomic := deps.NoRecovery("LVM commits each change of a volume group atomically, and no data moves")
 	return []deps.Type{
-		{Name: api.KindVGCreate, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, true})},
-		{Name: api.KindVGExtend, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, false})},
-		{Name: api.KindVGGrow, Access: root, Kind: deps.Typed(grower{change[api.VGArgs]{s}})},
-		{Name: api.KindVGReduce, Access: root, Kind: deps.Typed(reducer{change[api.VGDeviceArgs]{s}})},
-		{Name: api.KindVGEvacuate, Access: root, Kind: deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}})},
-		{Name: api.KindVGRemove, Access: root, Kind: deps.Typed(remover{change[api.VGArgs]{s}})},
-		{Name: api.KindVolumePVMove, Access: root, Kind: deps.Typed(extentMover{d})},
+		{
+			Name: api.KindVGCreate, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, true}),
+			Recovery: atomic,
+		},
+		{
+			Name: api.KindVGExtend, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, false}),
+			Recovery: atomic,
+		},
+		{
+			Name: api.KindVGGrow, Access: root, Kind: deps.Typed(grower{change[api.VGArgs]{s}}),
+			Recovery: atomic,
+		},
+		{
+			Name: api.KindVGReduce, Access: root, Kind: deps.Typed(reducer{change[api.VGDeviceArgs]{s}}),
+			Recovery: deps.RecoveredAs(api.KindVolumeRelocate, api.KindVolumePVMove),
+		},
+		{
+			Name: api.KindVGEvacuate, Access: root, Kind: deps.Typed(evacuator{change[api.VGEvacuateArgs]{s}}),
+			Recovery: deps.RecoveredAs(api.KindVolumeRelocate),
+		},
+		{
+			Name: api.KindVGRemove, Access: root, Kind: deps.Typed(remover{change[api.VGArgs]{s}}),
+			Recovery: atomic,
+		},
+		{
+			Name: api.KindVolumePVMove, Access: root, Kind: deps.Typed(extentMover{d}),
+			Recovery: deps.NoRecovery("LVM records the progress of pvmove in the volume group, and keeps the data in between"),
+		},
 	}
 }
 

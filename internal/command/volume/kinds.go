@@ -11,13 +11,25 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	marks := newMarks()
 	return []deps.Type{
-		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d})},
-		{Name: api.KindVolumeResize, Access: deps.Members, Kind: deps.Typed(volumeResize{d})},
-		{Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}})},
-		{Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d})},
-		{Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d})},
-		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d})},
-		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks})},
-		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks})},
+		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d}), Recovery: deps.OnlyCreates},
+		{
+			Name: api.KindVolumeResize, Access: deps.Members, Kind: deps.Typed(volumeResize{d}),
+			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover},
+		},
+		{
+			Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}}),
+			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover, As: []string{api.KindVolumeRelocate}},
+		},
+		{
+			Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d}),
+			Recovery: deps.Recovery{Chain: RecoverPull},
+		},
+		{
+			Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d}),
+			Recovery: deps.NoRecovery("its destination is new or given up, and is tagged as incomplete until the end"),
+		},
+		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks}), Recovery: deps.OnlyDestroys},
+		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks}), Recovery: deps.OnlyDestroys},
 	}
 }

@@ -20,8 +20,13 @@ func Interrupted(v model.Volume) string {
 	return key
 }
 
-// Recover ends the Interrupted command of a volume. The volume's lock proves that its executor has stopped working on it.
-func Recover(ctx context.Context, d deps.Deps, v model.Volume) error {
+// Recover is the deps.Recovery.Volume of an extension or a compaction, which does not depend on the guest.
+func Recover(ctx context.Context, d deps.Deps, _ string, v model.Volume) error {
+	return finishInterrupted(ctx, d, v)
+}
+
+// finishInterrupted ends the Interrupted command of a volume. The volume's lock proves that its executor has stopped working on it.
+func finishInterrupted(ctx context.Context, d deps.Deps, v model.Volume) error {
 	k, w := volumeCompact{d}, activation.Work{Key: Interrupted(v)}
 	v, err := d.Engine.Acquire(ctx, w, v.Name(), model.RoleWritable)
 	switch {

@@ -181,7 +181,7 @@ func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan
 	if p.Resumes {
 		v, err := k.Engine.Lookup(ctx, p.Volume)
 		if err == nil && Interrupted(v) != "" {
-			err = Recover(ctx, k.Deps, v)
+			err = finishInterrupted(ctx, k.Deps, v)
 		}
 		if err != nil {
 			return err

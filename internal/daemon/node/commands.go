@@ -56,7 +56,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Virt: n.Virt, Virsh: n.Runner, Guests: n.Guests, Definitions: n.Definitions, Resolver: n.Resolver,
 		Jobs: n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
 		Images: qemuimg.Tool{Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner},
-		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.ForgetPeer, TestPorts: n.Ports().Test,
+		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.ForgetPeer, TestPorts: n.Ports().Test, Types: all.Types,
 		Uplinks: n.Uplinks, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		Dirs: deps.Dirs{
 			Definitions: paths.Definitions,
