@@ -115,6 +115,8 @@ type Disk struct {
 	Identities []Identity `json:"identities,omitempty"`
 	Comparison Comparison `json:"comparison,omitzero"`
 	Checksum
+	// Tag is the model.TagDisk of the source. It is absent for a file, and before release 0.4.0.
+	Tag string `json:"tag,omitempty"`
 	// Merged is the image that is about to replace the increment. The image's header shows whether it has.
 	Merged Merged `json:"merged,omitzero"`
 }
