@@ -2,8 +2,6 @@ package setup
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -67,31 +65,4 @@ func (p *planner) planSanlockConfig(context.Context) error {
 		p.addEdit(file, options, watchdogOff.ReplaceAllString(options, "${1}1"), "replace -w 0 with -w 1 to enable the watchdog")
 	}
 	return nil
-}
-
-func (p *planner) planWatchdog(context.Context) error {
-	devices, _ := os.ReadDir(p.path("/sys/class/watchdog")) // absent until a driver is loaded
-	none := len(devices) == 0 && !p.exists("/dev/watchdog") // IPMI's driver has no sysfs entry
-	if none || len(devices) == 1 && p.exists("/sys/module/softdog") {
-		p.warn("No hardware watchdog was found. The software watchdog cannot reset a host whose kernel hangs; load a hardware watchdog driver for production use.")
-	}
-	for _, d := range devices {
-		// A built-in driver and softdog have no such link.
-		if module, err := os.Readlink(p.path("/sys/class/watchdog/" + d.Name() + "/device/driver/module")); err == nil {
-			p.planModule(filepath.Base(module))
-			break // wdmd uses the first
-		}
-	}
-	if none {
-		p.planModule("softdog")
-		p.addCommand("Load the software watchdog", "modprobe", "softdog")
-	}
-	return nil
-}
-
-// planModule lets virtlvm-watchdog.service load a driver at boot, even if the distribution blacklists it.
-func (p *planner) planModule(name string) {
-	if file := "/etc/modules-load.d/virtlvm-" + name + ".conf"; !p.exists(file) {
-		p.addEdit(file, "", name+"\n", name)
-	}
 }

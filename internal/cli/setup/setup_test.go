@@ -3,6 +3,7 @@ package setup_test
 import (
 	"context"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -155,6 +156,38 @@ func TestHardwareWatchdogIsLoadedAtBoot(t *testing.T) {
 	f.complete()
 	assert.Equal(t, "iTCO_wdt\n", f.Files()["/etc/modules-load.d/virtlvm-iTCO_wdt.conf"])
 	assert.NotContains(t, f.Changes, "modprobe softdog")
+}
+
+func TestLateWatchdogIsReplaced(t *testing.T) {
+	t.Parallel()
+	const (
+		identity = "/sys/class/watchdog/watchdog0/identity"
+		rule     = "/etc/modprobe.d/virtlvm-no-iTCO_wdt.conf"
+	)
+	for name, tt := range map[string]struct {
+		wdmd                       string
+		joined, disabled, unloaded bool
+	}{
+		"new host":                {disabled: true, unloaded: true},
+		"host with lockspaces":    {joined: true, disabled: true},
+		"wdmd halves the timeout": {wdmd: "\x00iTCO_wdt\x00"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := joining(t)
+			if tt.joined {
+				f.complete()
+			}
+			f.Write("/usr/sbin/wdmd", tt.wdmd)
+			f.Write(identity, "iTCO_wdt\n")
+			f.complete()
+			assert.Equal(t, tt.disabled, f.Files()[rule] != "")
+			assert.Equal(t, tt.disabled, slices.Contains(f.Changes, "modprobe softdog"))
+			assert.Equal(t, tt.unloaded, slices.Contains(f.Changes, "systemctl stop sanlock wdmd"))
+			assert.Equal(t, tt.unloaded, slices.Contains(f.Changes, "modprobe -r iTCO_wdt"))
+			assert.Equal(t, "active", f.Units["sanlock"])
+		})
+	}
 }
 
 func TestHostID(t *testing.T) {

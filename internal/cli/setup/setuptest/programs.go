@@ -105,9 +105,13 @@ func (m *Machine) change(verb, last string, argv []string) {
 		m.HookSeen = true
 	case "systemctl daemon-reload":
 	case "systemctl stop":
-		m.Units[last] = "inactive"
+		for _, unit := range argv[2:] {
+			m.Units[unit] = "inactive"
+		}
+	case "modprobe -r":
+		require.NoError(m.t, os.RemoveAll(m.Root+"/sys/class/watchdog/watchdog0"))
 	case "modprobe softdog":
-		m.Write("/sys/class/watchdog/watchdog0", "")
+		m.Write("/sys/class/watchdog/watchdog1/identity", "Software Watchdog\n")
 	case "lvm vgcreate":
 		m.cluster.Groups = append(m.cluster.Groups, &Group{Name: argv[len(argv)-2], PV: last, LockType: "sanlock", Autoactivation: !slices.Contains(argv, "n")})
 		m.join(m.group(last))
