@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/san/lease"
 )
 
 // assemble connects the components to this host. store is nil if they only run the checks.
@@ -67,6 +68,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		Files:          func() *hostfile.FS { return d.platform.newFiles(paths) },
 		LiveHosts:      func(ctx context.Context) ([]string, error) { return d.liveHosts(ctx, liveFor) },
 		Watchdog:       func(ctx context.Context) error { return d.checker.Watchdog(ctx) },
+		WatchdogInTime: func(ctx context.Context, sanlock lease.Daemon) error { return d.checker.WatchdogInTime(ctx, sanlock) },
 		CompleteStatus: func(ctx context.Context, s api.Status) api.Status { return d.server.CompleteStatus(ctx, s) },
 	})
 	d.Engine.OnGuests = d.guestMonitors(d.Engine)

@@ -193,6 +193,8 @@ func rows() []row {
 		{"sanlock.daemon", "old", func(f *Facts) { f.Sanlock.Value.Version = "3.7.0" }, w, "3.7.0 is older", "upgrade"},
 
 		{"sanlock.watchdog", "switched off", func(f *Facts) { f.Sanlock.Value.UseWatchdog = false }, f, "split brain is possible", "-w 0"},
+		{"sanlock.watchdog", "second timeout", func(f *Facts) { f.Watchdog.Value.Devices[0].Timeout = 60 }, f, "120 s", "another watchdog"},
+		{"sanlock.watchdog", "shorter leases", func(f *Facts) { f.Sanlock.Value.WatchdogTimeout = 30 }, f, "allows 30 s", "another watchdog"},
 		{"sanlock.watchdog", "no wdmd", func(f *Facts) { f.Watchdog.Value.Daemon = 0 }, f, "wdmd is not running", "enable --now wdmd"},
 		{"sanlock.watchdog", "no device", func(f *Facts) { f.Watchdog.Value.Devices, f.Watchdog.Value.Open = nil, nil }, f, "no watchdog device found", "softdog"},
 		{"sanlock.watchdog", "not armed", func(f *Facts) { f.Watchdog.Value.Open = nil }, f, "no watchdog open", "journalctl -u wdmd"},

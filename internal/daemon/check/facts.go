@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/wdmd"
 )
 
 // Got is a gathered value or the error that prevented gathering it.
@@ -119,13 +120,7 @@ type Process struct {
 type Watchdog struct {
 	Daemon  int      // PID of wdmd, or 0 if it is not running
 	Open    []string // devices it has open, such as "watchdog0": they are armed
-	Devices []WatchdogDevice
-}
-
-// WatchdogDevice is a watchdog that the kernel has.
-type WatchdogDevice struct {
-	Name     string // "watchdog0"
-	Identity string // "Software Watchdog"; "" if not known
+	Devices []wdmd.Device
 }
 
 // Socket is a socket of virtlvmd.

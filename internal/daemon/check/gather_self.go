@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/san/wdmd"
 )
 
 // damageTime limits the database integrity check.
@@ -81,13 +82,8 @@ func (s *Sources) gatherJournal(ctx context.Context, f *Facts) {
 // not open a device, because that would arm it.
 func (s *Sources) gatherWatchdog(_ context.Context, f *Facts) {
 	w := &f.Watchdog.Value
-	entries, err := fs.ReadDir(s.Sys, "class/watchdog")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.Watchdog.Err = err
+	if w.Devices, f.Watchdog.Err = wdmd.Devices(s.Sys); f.Watchdog.Err != nil {
 		return
-	}
-	for _, e := range entries {
-		w.Devices = append(w.Devices, WatchdogDevice{e.Name(), line(s.Sys, "class/watchdog/"+e.Name()+"/identity")})
 	}
 	running, err := processes(s.Proc, "wdmd")
 	if err != nil || len(running) == 0 {

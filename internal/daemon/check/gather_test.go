@@ -24,6 +24,7 @@ import (
 	"virtlvm/internal/peer"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/wdmd"
 )
 
 // host implements Sources with the facts from good().
@@ -331,7 +332,9 @@ func TestGatherWatchdog(t *testing.T) {
 	h.prc["200/comm"] = file("wdmd\n")
 	h.prc["200/stat"] = file("200 (wdmd) S 1 200 200 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 100 1 2\n")
 	h.prc["200/fd/0"] = &fstest.MapFile{Data: []byte("/dev/null"), Mode: fs.ModeSymlink}
-	assert.Equal(t, Watchdog{Daemon: 200, Devices: []WatchdogDevice{{"watchdog0", "Software Watchdog"}}}, h.gathered().Watchdog.Value)
+	h.sys["class/watchdog/watchdog0/timeout"] = file("60\n")
+	devices := []wdmd.Device{{Name: "watchdog0", Identity: "Software Watchdog", Timeout: 60}}
+	assert.Equal(t, Watchdog{Daemon: 200, Devices: devices}, h.gathered().Watchdog.Value)
 	for target, name := range map[string]string{"/dev/watchdog0": "watchdog0", "/dev/watchdog": "watchdog0", "/dev/watchdog1": "watchdog1"} {
 		h.prc["200/fd/6"] = &fstest.MapFile{Data: []byte(target), Mode: fs.ModeSymlink}
 		assert.Equal(t, []string{name}, h.gathered().Watchdog.Value.Open)

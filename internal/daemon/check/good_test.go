@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/san/wdmd"
 )
 
 // Volume group and volumes of the captures in internal/san/lvm/testdata and internal/san/lease/testdata.
@@ -76,7 +77,10 @@ func good() *Facts {
 		HostTables: map[string]Got[map[int]lease.Host]{"vg_san": {Value: map[int]lease.Host{
 			1: {ID: 1, Name: "kvm-a", Self: true, State: model.HostLive}, 2: {ID: 2, Name: "kvm-b", State: model.HostLive},
 		}}},
-		Watchdog: Got[Watchdog]{Value: Watchdog{Daemon: 200, Open: []string{"watchdog0"}, Devices: []WatchdogDevice{{"watchdog0", "iTCO_wdt"}, {"watchdog1", ""}}}},
+		Watchdog: Got[Watchdog]{Value: Watchdog{
+			Daemon: 200, Open: []string{"watchdog0"},
+			Devices: []wdmd.Device{{Name: "watchdog0", Identity: wdmd.ITCO, Timeout: 30}, {Name: "watchdog1", Timeout: 600}},
+		}},
 		Units: Got[map[string]Unit]{Value: map[string]Unit{
 			"virtlvmd.service": {Name: "virtlvmd.service", Loaded: true, Active: "active", Enabled: "enabled"},
 			shutdownUnit:       {Name: shutdownUnit, Loaded: true, Active: "active", Enabled: "enabled"},

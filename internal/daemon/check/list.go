@@ -117,8 +117,8 @@ func All() []Check {
 			"Run `virtlvm setup`. To get a new helper, drain and reboot the host.", withSanlock(checkSanlock),
 		}, {
 			"sanlock.watchdog", groupSanlock, "watchdog",
-			"sanlock must use wdmd, and wdmd must have a watchdog open. Otherwise a host can keep writing after another has " +
-				"acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
+			"sanlock must use wdmd, and wdmd must have a watchdog open that fires in time. Otherwise a host can keep writing " +
+				"after another has acquired its leases (split brain). softdog is accepted but cannot reset a hung kernel.",
 			"Run `virtlvm setup`. Alternatively, load a watchdog driver, enable wdmd, set `use_watchdog = 1` in sanlock.conf and " +
 				"remove `-w 0` (the Debian 12 default) from /etc/default/sanlock.", withSanlock(checkWatchdog),
 		}, {

@@ -2,8 +2,10 @@ package check
 
 import (
 	"context"
+	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/san/lease"
 )
 
 // Registered describes the guests that are registered with the cluster.
@@ -35,6 +37,19 @@ func (c *Checker) Watchdog(ctx context.Context) error {
 	c.sources.gatherWatchdog(ctx, f)
 	if r := checkWatchdog(f); r.State != api.CheckPass {
 		return api.NewError(api.KindUnsupported, "watchdog: "+r.Detail)
+	}
+	return nil
+}
+
+// WatchdogInTime returns an error if the armed watchdog can reset this host after its leases have expired.
+func (c *Checker) WatchdogInTime(ctx context.Context, sanlock lease.Daemon) error {
+	var f Facts
+	c.sources.gatherWatchdog(ctx, &f)
+	if f.Watchdog.Err != nil {
+		return fmt.Errorf("cannot determine the watchdog of this host: %w", f.Watchdog.Err)
+	}
+	if err := f.Watchdog.Value.checkTimeouts(sanlock.FireTimeout()); err != nil {
+		return api.Errorf(api.KindUnsupported, "%v; %s", err, replaceWatchdog)
 	}
 	return nil
 }

@@ -68,6 +68,9 @@ func checkWatchdog(f *Facts) Result {
 	if found.state == "" && len(d.Spaces) > 0 && len(w.Open) == 0 {
 		found.fail("see 'journalctl -u wdmd'", "lockspaces are started, but wdmd has no watchdog open")
 	}
+	if err := w.checkTimeouts(d.FireTimeout()); err != nil {
+		found.fail(replaceWatchdog, "%s", err)
+	}
 	if found.state == api.CheckFail {
 		found.add("", danger)
 	}
@@ -75,6 +78,19 @@ func checkWatchdog(f *Facts) Result {
 		return skip("no lockspace is started, so no watchdog is armed yet")
 	}
 	return found.result("%s", w.describe())
+}
+
+// replaceWatchdog is the remedy for a watchdog that fires too late.
+const replaceWatchdog = "run 'virtlvm setup' to select another watchdog, then drain and reboot this host"
+
+// checkTimeouts examines the devices that wdmd has armed.
+func (w Watchdog) checkTimeouts(seconds int) error {
+	for _, d := range w.Devices {
+		if err := d.CheckTimeout(seconds); err != nil && slices.Contains(w.Open, d.Name) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (w Watchdog) describe() string {

@@ -68,7 +68,9 @@ type System struct {
 	URI         func(ctx context.Context, host string) (string, error)
 	ForgetPeer  func(ctx context.Context, host string) error
 	Watchdog    func(context.Context) error
-	GoingDown   func() bool
+	// WatchdogInTime is watchdog.Rule.InTime.
+	WatchdogInTime func(context.Context, lease.Daemon) error
+	GoingDown      func() bool
 	// CompleteStatus is server.Server.CompleteStatus.
 	CompleteStatus func(context.Context, api.Status) api.Status
 	// PublishAudit is audit.Options.Publish.

@@ -18,7 +18,7 @@ import (
 
 func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 	paths := n.Config().Paths
-	rule := &watchdog.Rule{Root: paths.Root, StateDir: paths.StateDir, Sanlock: n.Leases.Daemon, Uptime: n.Uptime}
+	rule := &watchdog.Rule{Root: paths.Root, StateDir: paths.StateDir, Sanlock: n.Leases.Daemon, Uptime: n.Uptime, InTime: n.WatchdogInTime}
 	return guestsync.New(n.Engine, guestsync.Options{
 		Libvirt:     n.RegistryVirt,
 		Guests:      guests,

@@ -41,6 +41,8 @@ type Rule struct {
 	Root, StateDir string
 	Sanlock        func(context.Context) (lease.Daemon, error)
 	Uptime         func() time.Duration
+	// InTime refuses a watchdog that fires too late. It is nil on simulated hosts, which have no devices.
+	InTime func(context.Context, lease.Daemon) error
 
 	mu          sync.Mutex
 	passedUntil time.Duration // uptime
@@ -61,6 +63,11 @@ func (r *Rule) Check(ctx context.Context) error {
 	if !sanlock.UseWatchdog {
 		return api.NewError(api.KindUnsupported, "sanlock runs without a watchdog, so this host could keep writing after it has lost its "+
 			"locks; run 'vgchange --lockstop' and 'virtlvm setup' or, to accept that, set 'use_watchdog = 0' in /etc/sanlock/sanlock.conf")
+	}
+	if r.InTime != nil {
+		if err := r.InTime(ctx, sanlock); err != nil {
+			return err
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

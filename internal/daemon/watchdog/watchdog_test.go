@@ -2,6 +2,7 @@ package watchdog
 
 import (
 	"context"
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -45,5 +46,19 @@ func TestRule(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLateWatchdogIsRefusedAtEachStart(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, RequireIfNew(dir, dir+"/journal"))
+	late := errors.New("too late")
+	rule := &Rule{Root: dir, StateDir: dir, Uptime: func() time.Duration { return time.Hour }}
+	rule.Sanlock = func(context.Context) (lease.Daemon, error) {
+		return lease.Daemon{Running: true, UseWatchdog: true}, nil
+	}
+	rule.InTime = func(context.Context, lease.Daemon) error { return late }
+	for range 2 {
+		require.ErrorIs(t, rule.Check(t.Context()), late)
 	}
 }

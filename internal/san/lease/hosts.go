@@ -122,13 +122,16 @@ func (r *Reader) readHosts(ctx context.Context, vg string) (map[int]Host, error)
 	return hosts, nil
 }
 
+// FireTimeout returns the seconds within which sanlock expects a watchdog to reset its host.
+func (d *Daemon) FireTimeout() int { return cmp.Or(d.WatchdogTimeout, watchdogSeconds) }
+
 // applyWatchdogTimeout completes FreeIn. It queries sanlock only if a host is failing.
 func (r *Reader) applyWatchdogTimeout(ctx context.Context, hosts map[int]Host) {
 	daemon := lazy.Values(func() (Daemon, error) { return r.Daemon(ctx) })
 	for id, h := range hosts {
 		if h.FreeIn > 0 {
 			d, _ := daemon() // the default applies
-			h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+cmp.Or(d.WatchdogTimeout, watchdogSeconds)-int(r.monotonic()/time.Second))
+			h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+d.FireTimeout()-int(r.monotonic()/time.Second))
 			hosts[id] = h
 		}
 	}
