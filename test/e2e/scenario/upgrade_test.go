@@ -97,3 +97,17 @@ virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutel
 		e.await(e.a, fmt.Sprintf("virtlvm run --guest %s -- qemu-io -r -f qcow2 -c 'read -P 7 8M 1M' %s", guest, topLayer(guest)))
 	}
 }
+
+// upgradeSaved: memory that the old release has saved resumes once, with a warning.
+func upgradeSaved(e *env) {
+	upgrade := e.installOld()
+	defer upgrade()
+	savedScenario("", func(e *env) {
+		e.inImageDir(e.a, "virsh -q start image && virsh -q save image old")
+		upgrade()
+		e.inImageDir(e.a, "virsh -q restore old")
+		require.Contains(e, e.must(e.a, "virtlvm status --json"), "cannot be verified")
+		e.must(e.a, "virsh -q destroy image")
+		e.refusesMemory(e.a, "old")
+	})(e)
+}
