@@ -136,13 +136,28 @@ func TestJobImages(t *testing.T) {
 
 func TestMigrationBlockers(t *testing.T) {
 	const invtsc = "<cpu><feature policy='require' name='invtsc'/></cpu>"
+	vdagentOn := func(machine string) string {
+		return "<os><type machine='" + machine + "'/></os>" + inDevices("<channel type='qemu-vdagent'/>")
+	}
 	for _, c := range [][2]string{
 		{"<os><nvram>/a</nvram></os>" + inDevices("<tpm><backend type='emulator'/></tpm><hostdev type='usb'/><shmem role='master'/>"), "^$"},
 		{inDevices("<interface type='hostdev'><teaming type='transient'/></interface>"), "^$"},
 		{invtsc + "<clock><timer name='tsc' frequency='1'/></clock>", "^$"},
 		{invtsc, "invtsc"},
 		{"<launchSecurity type='sev'/>", "launchSecurity"},
-		{commandLine("-device", "nvme,drive=n"), "NVMe"},
+		{commandLine("-device", "nvme,drive=n"), "nvme"},
+		{commandLine("-device", "usb-audio"), "usb-audio"},
+		{commandLine("-chardev", "qemu-vdagent,id=c"), "qemu-vdagent"},
+		{vdagentOn("pc-i440fx-7.2"), "qemu-vdagent"},
+		{vdagentOn("pc-q35-10.0"), "qemu-vdagent"},
+		{vdagentOn("pc-q35-noble"), "qemu-vdagent"},
+		{vdagentOn("pc-q35-10.1"), "^$"},
+		{vdagentOn("pc-q35-11.0"), "^$"},
+		{"<features><hyperv mode='passthrough'/></features>", "hyperv"},
+		{inDevices("<channel type='spicevmc'/><sound model='ich9'/><serial><target type='pci-serial'/></serial>"), "^$"},
+		{inDevices("<sound model='usb'/>"), "USB model of <sound>"},
+		{inDevices("<serial><target type='usb-serial'/></serial>"), "USB model of <serial>"},
+		{inDevices("<interface><model type='usb-net'/></interface>"), "USB model of <interface>"},
 		{inDevices("<hostdev type='pci'/>"), "host device"},
 		{inDevices("<interface type='network'><actual type='hostdev'/></interface>"), "host device"},
 		{inDevices("<filesystem/>"), "file system"},

@@ -31,12 +31,41 @@ func migrationBlockers(dom *element) (reasons []string) {
 	if dom.first("launchSecurity") != nil {
 		reasons = append(reasons, "QEMU cannot migrate a guest with <launchSecurity>")
 	}
-	if slices.ContainsFunc(qemuOptions(dom), func(o qemuOption) bool {
-		return o.flag == "device" && listed("nvme vfio-pci", o.values["driver"])
-	}) {
-		reasons = append(reasons, "<qemu:commandline> adds an NVMe or VFIO device, which QEMU cannot migrate")
+	if dom.get("features/hyperv@mode") == "passthrough" {
+		reasons = append(reasons, "QEMU cannot migrate a guest with <hyperv mode='passthrough'>; list the features instead")
+	}
+	if hasVDAgent(dom) && !migratesVDAgent(dom.get("os/type@machine")) {
+		reasons = append(reasons, "QEMU migrates a qemu-vdagent channel only with machine version 10.1 or later; remove the channel")
+	}
+	for _, o := range qemuOptions(dom) {
+		if driver := o.values["driver"]; o.flag == "device" && listed(unmigratableDrivers, driver) {
+			reasons = append(reasons, fmt.Sprintf("<qemu:commandline> adds the device %s, which QEMU cannot migrate", driver))
+		}
 	}
 	return reasons
+}
+
+// unmigratableDrivers are devices that QEMU refuses with -only-migratable, and VFIO.
+const unmigratableDrivers = "nvme ufs vfio-pci amd-iommu rocker virtio-sound-pci " +
+	"usb-audio usb-mtp usb-net usb-serial usb-uas usb-wacom-tablet"
+
+// hasVDAgent reports whether QEMU itself shares the clipboard, as it does for VNC.
+func hasVDAgent(dom *element) bool {
+	const backend = "qemu-vdagent"
+	if slices.ContainsFunc(dom.all("devices/*"), func(x *element) bool { return x.get("@type") == backend }) {
+		return true
+	}
+	return slices.ContainsFunc(qemuOptions(dom), func(o qemuOption) bool { return o.flag == "chardev" && o.values[""] == backend })
+}
+
+// migratesVDAgent takes a machine type such as pc-q35-10.1 or pc-q35-rhel10.2.0. It is false for one without a version.
+func migratesVDAgent(machine string) bool {
+	version := strings.TrimPrefix(machine[strings.LastIndex(machine, "-")+1:], "rhel")
+	var major, minor int
+	if _, err := fmt.Sscanf(version, "%d.%d", &major, &minor); err != nil {
+		return false
+	}
+	return slices.Compare([]int{major, minor}, []int{10, 1}) >= 0
 }
 
 func deviceBlocker(x *element) string {
@@ -55,6 +84,10 @@ func deviceBlocker(x *element) string {
 		return "QEMU cannot migrate a video device with 3D acceleration"
 	case name == "crypto", name == "sound" && x.get("@model") == "virtio":
 		return "QEMU cannot migrate a virtio " + name + " device"
+	case name == "sound" && x.get("@model") == "usb",
+		name == "serial" && x.get("target@type") == "usb-serial",
+		name == "interface" && x.get("model@type") == "usb-net":
+		return fmt.Sprintf("QEMU cannot migrate the USB model of <%s>; select another model", name)
 	}
 	return ""
 }
