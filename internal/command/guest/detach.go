@@ -101,7 +101,7 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 	if err := k.planBoth(ctx, &p, s); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.checkUnplug(p, s); err != nil {
+	if err := k.checkHardware(ctx, p, s); err != nil {
 		return command.Plan{}, err
 	}
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
@@ -134,14 +134,21 @@ func (k guestDetach) planBoth(ctx context.Context, p *detachPlan, s subject) err
 	return nil
 }
 
-// checkUnplug refuses a disk that the running guest cannot release.
-func (k guestDetach) checkUnplug(p detachPlan, s subject) error {
-	if !p.Live || p.Eject {
+// checkHardware refuses a disk that the running guest cannot release, and warns if the guest boots from it.
+func (k guestDetach) checkHardware(ctx context.Context, p detachPlan, s subject) error {
+	if p.Eject {
 		return nil
 	}
 	h, err := s.hardware(k.Deps)
 	if err != nil {
 		return err
+	}
+	if h.BootsFrom(p.Target) {
+		api.Warn(ctx, api.WarnOther, "", "%s is the boot disk; after attaching another one, check the boot order with "+
+			"'virtlvm guest show %s', and change it with 'virtlvm guest set --boot'", p.Target, message.Quote(p.Guest))
+	}
+	if !p.Live {
+		return nil
 	}
 	if err := h.CheckUnplug(p.Target); err != nil {
 		return deps.Unsupported("cannot detach disk %s from the running guest %s: %v; detach it with --config, and reboot the guest",

@@ -134,6 +134,9 @@ func (v *Virt) AttachDisk(ctx context.Context, uuid string, disk Disk, where Whe
 		}
 		guest, err := l.DomainGetXMLDesc(dom, where.xmlFlags())
 		if err == nil {
+			doc, err = derive.BootableDisk([]byte(guest), doc)
+		}
+		if err == nil {
 			doc, err = derive.TunedDisk([]byte(guest), disk.Target, doc, disk.Cache, disk.Version2)
 		}
 		if err != nil {
