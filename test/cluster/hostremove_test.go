@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/san"
 )
 
 // addDeadHost adds a host that has joined the lockspaces, and left them again.
@@ -101,6 +102,28 @@ func TestHostRemoveRefusesAHostWithoutStorage(t *testing.T) {
 	r.a.Engine().Survey(ctx)
 	_, err := r.ask(r.a, api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-b"})
 	require.ErrorContains(t, err, "still responds")
+}
+
+func TestHostRemoveChecksANewVolumeGroup(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.addDeadHost("kvm-x")
+	args := api.HostRemoveArgs{Host: "kvm-x"}
+	require.NoError(t, r.c.SAN.AddVG(san.VGSpec{Name: "vg_new"}))
+	_, err := r.c.SAN.AddFault(san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "vgs"})
+	require.NoError(t, err)
+	_, err = r.ask(r.a, api.KindHostRemove, args)
+	require.ErrorContains(t, err, "cannot be determined")
+
+	require.NoError(t, r.c.SAN.ClearFaults())
+	_, err = r.ask(r.a, api.KindHostRemove, args)
+	require.ErrorContains(t, err, "lockspace of vg_new is live")
+
+	x, err := r.c.SAN.Host("kvm-x")
+	require.NoError(t, err)
+	require.NoError(t, x.LockStop("vg_new"))
+	r.succeedsOn(r.a, api.KindHostRemove, args)
+	assert.Equal(t, []string{"kvm-a", "kvm-b"}, listedHosts(t, r.a))
 }
 
 func TestHostRemoveCrashes(t *testing.T) {

@@ -67,7 +67,7 @@ var budgets = map[string]cost{
 	"ha.disable":              {5, 2, 16, 4},
 	"ha.enable":               {5, 2, 18, 9},
 	"host.drain":              {2, 0, 2, 5},
-	"host.remove":             {5, 0, 5, 4},
+	"host.remove":             {5, 0, 7, 4},
 	"host.restore":            {1, 0, 6, 2},
 	"snapshot.create":         {7, 5, 15, 1},
 	"snapshot.create first":   {8, 5, 14, 1},

@@ -60,9 +60,19 @@ func without(hosts []string, host string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == host })
 }
 
+// currentHosts is Engine.Hosts, but includes the VGs that have appeared since the last periodic survey.
+func (k remove) currentHosts(ctx context.Context) (map[string]map[string]lease.Host, error) {
+	ctx = view.Ensure(ctx) // Survey reports no error, so it must use this listing
+	if _, err := k.Engine.Groups(ctx); err != nil {
+		return nil, err
+	}
+	k.Lockspaces.Survey(ctx)
+	return k.Engine.Hosts(ctx)
+}
+
 // lockspacesOf returns the entries of a host by VG. It fails unless the host is dead in all of them.
 func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease.Host, error) {
-	all, err := k.Engine.Hosts(ctx)
+	all, err := k.currentHosts(ctx)
 	switch {
 	case host == k.Host:
 		return nil, deps.InUse("it is this host; drain it, power it off, and run the command on another host")
@@ -184,13 +194,22 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 	}
 }
 
-// answerForget answers callForget. It trusts the shared storage, not the caller.
+// answerForget answers callForget. It trusts the shared storage, not the caller, and reports the VGs that the caller lacks.
 func (k remove) answerForget(ctx context.Context, _ string, q api.HostRemoveArgs) (none struct{}, _ error) {
-	k.Lockspaces.Survey(ctx)
-	if !k.Engine.Removed(q.Host) {
+	missing, unverified := k.untagged(ctx, q.Host)
+	if k.Engine.Removed(q.Host) {
+		if err := k.ForgetPeer(ctx, q.Host); err != nil {
+			return none, err
+		}
+	}
+	if len(missing) > 0 {
+		return none, deps.InUse("%s is still a member of %s; run 'virtlvm host remove %[1]s' on %[3]s",
+			q.Host, strings.Join(slices.Sorted(maps.Keys(missing)), ", "), k.Host)
+	}
+	if deps.IsNotFound(unverified) {
 		return none, nil // this host shares no VG with it
 	}
-	return none, k.ForgetPeer(ctx, q.Host)
+	return none, unverified
 }
 
 // disallow takes a host off the guests' lists. Only the host that runs a guest can change its record.
