@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/selftest"
 	"virtlvm/test/admin"
 )
@@ -200,6 +202,41 @@ func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 		assert.NotZero(t, r.Finished)
 		assert.Contains(t, r.Steps[len(r.Steps)-2].Detail, "interrupted")
 		assert.Equal(t, api.CheckPass, r.Steps[len(r.Steps)-1].State)
+	})
+}
+
+// hungJobs reports all jobs as running while hung is set, even after they were stopped.
+type hungJobs struct {
+	deps.Jobs
+	hung *atomic.Bool
+}
+
+func (j hungJobs) Status(ctx context.Context, id string) (job.Report, error) {
+	report, err := j.Jobs.Status(ctx, id)
+	if j.hung.Load() && report.Why != job.Missing {
+		report.State = job.Running
+	}
+	return report, err
+}
+
+func TestSelftestGivesUpOnAHungCommand(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var hung atomic.Bool
+		hung.Store(true)
+		s := newAdminSim(t, []string{"kvm-a", "kvm-b"}, func(_ *Host, d *deps.Deps) { d.Jobs = hungJobs{d.Jobs, &hung} })
+		_, err := s.a.Node().Commands().Request(ctx, api.CommandRequest{Kind: api.KindClusterSelftest, Args: []byte("{}")}, "operator uid 0")
+		require.NoError(t, err)
+		time.Sleep(31 * time.Minute)
+		r := s.lastSelftest()
+		hung.Store(false)
+		time.Sleep(time.Minute)
+
+		assert.NotZero(t, r.Finished)
+		assert.False(t, r.Passed)
+		require.Len(t, r.Steps, 2)
+		assert.Regexp(t, `not ended within 15m.*guest.create\) is still running`, r.Steps[0].Detail)
+		assert.Contains(t, r.Steps[1].Detail, "may remain")
 	})
 }
 

@@ -21,6 +21,8 @@ const (
 	patience = 3 * time.Minute
 	// cleanUpTimeout allows for the expiry of the locks of a host that has failed with the guest.
 	cleanUpTimeout = 10 * time.Minute
+	// stepTimeout bounds every step, including the clean-up.
+	stepTimeout = 15 * time.Minute
 )
 
 var errCancelled = errors.New("it was cancelled")
@@ -53,7 +55,7 @@ type bounds struct{ least, most int }
 func (t *trial) step(ctx context.Context, name string, do func(context.Context) (string, error)) bool {
 	began := t.Now()
 	quiet := api.WithWarnings(ctx, func(api.Warning) {}) // they concern a guest that will not stay
-	detail, err := do(view.New(quiet))
+	detail, err := bounded(view.New(quiet), do)
 	if ctx.Err() != nil {
 		return false
 	}
@@ -66,6 +68,17 @@ func (t *trial) step(ctx context.Context, name string, do func(context.Context) 
 	t.result.Steps = append(t.result.Steps, s)
 	t.store(ctx)
 	return s.State != api.CheckFail
+}
+
+// bounded fails a step after stepTimeout. The clean-up cancels the sub-command that it leaves running.
+func bounded(ctx context.Context, do func(context.Context) (string, error)) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	detail, err := do(ctx)
+	if ctx.Err() != nil {
+		return "", errors.Join(fmt.Errorf("it has not ended within %s", stepTimeout), err)
+	}
+	return detail, err
 }
 
 func (t *trial) finish(ctx context.Context) {
@@ -123,7 +136,7 @@ func (t *trial) submit(ctx context.Context, kind, executor string, args any) (co
 	if err != nil {
 		return child, err
 	}
-	if child, err = t.follow(ctx, child, func() bool { return t.checkCancelled(ctx) != nil }); err != nil {
+	if child, err = t.follow(ctx, child, func() bool { return t.checkCancelled(ctx) != nil }); err != nil && ctx.Err() == nil {
 		err = cmp.Or(t.checkCancelled(ctx), err)
 	}
 	return child, err
@@ -137,6 +150,9 @@ func (t *trial) follow(ctx context.Context, child command.Child, cancelled func(
 		}
 		child, err = children.Await(ctx, child, time.Second)
 	}
+	if ctx.Err() != nil && child.Status == command.ChildRunning {
+		return child, fmt.Errorf("command %d (%s) is still running; see 'virtlvm command show %[1]d'", child.ID, child.Kind)
+	}
 	if err == nil && child.Status != command.ChildDone {
 		err = errors.New(child.Result())
 	}
@@ -145,7 +161,7 @@ func (t *trial) follow(ctx context.Context, child command.Child, cancelled func(
 
 // cleanUp removes the guest with its volumes, and the files.
 func (t *trial) cleanUp(ctx context.Context) (string, error) {
-	for n := 1; ; n++ { // an earlier daemon may have left a sub-command running
+	for n := 1; ; n++ { // a timeout or an earlier daemon may have left a sub-command running
 		child, err := t.Commands().Children(t.c).Find(ctx, t.childKey(n))
 		if n == 1 && err == nil && child.Status == command.ChildAbsent { // no guest was created
 			return "", os.RemoveAll(t.Dirs.Selftest)
@@ -153,7 +169,9 @@ func (t *trial) cleanUp(ctx context.Context) (string, error) {
 		if err != nil || child.Status == command.ChildAbsent {
 			break
 		}
-		_, _ = t.follow(ctx, child, func() bool { return true }) // only its end matters
+		if child, err = t.follow(ctx, child, func() bool { return true }); child.Status == command.ChildRunning {
+			return "", fmt.Errorf("guest %s may remain: %w; when that has ended, %s", t.Guest, err, removal(t.Guest))
+		}
 	}
 	err := t.removeGuest(ctx)
 	for deadline := t.Now().Add(cleanUpTimeout); err != nil && ctx.Err() == nil && t.Now().Before(deadline); err = t.removeGuest(ctx) {
