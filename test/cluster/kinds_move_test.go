@@ -39,7 +39,7 @@ func (r *rig) catchUp(s command.Status) {
 func (r *rig) moved(tags ...string) {
 	r.t.Helper()
 	require.Equal(r.t, append([]string{"virtlvm.command=kvm-a-7"}, tags...), r.tags("vg_two/vm1"))
-	require.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
+	require.ElementsMatch(r.t, append([]string{"virtlvm.superseded"}, tags...), r.tags("vg_san/vm1"))
 	require.Equal(r.t, "/dev/vg_two/vm1", r.definedAt())
 	require.Equal(r.t, "ex", r.state(r.a, "vg_two/vm1"))
 	require.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))

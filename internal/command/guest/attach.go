@@ -125,9 +125,25 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 	if err != nil {
 		return err
 	}
+	if !content.Declared && !p.CDROM {
+		k.warnUndeclared(ctx, v)
+	}
 	p.Format = content.Image.Format
 	p.Cache, p.Version2 = definition.MetadataCache(content.Layers()...), definition.Version2(content.Layers()...)
 	return k.planSecret(ctx, p, content)
+}
+
+// warnUndeclared points out a qcow2 image that another tool has detached. A guest can forge a header, so that decides nothing.
+func (k guestAttach) warnUndeclared(ctx context.Context, v model.Volume) {
+	start, err := k.Sizer().Reader(ctx, v)(storage.Range{Length: 4096})
+	if err != nil {
+		k.Log.Warn("cannot read the start of a volume without a format", "volume", v.Name(), "err", err)
+		return
+	}
+	if _, err := storage.ParseHeader(start, storage.Qcow2); err == nil {
+		api.Warn(ctx, api.WarnOther, "", "%s has no known format and is attached as raw, but looks like a qcow2 image; "+
+			"if it is one, detach it and specify --format qcow2", v.Name())
+	}
 }
 
 // attachable describes a volume that the guest can use as requested.

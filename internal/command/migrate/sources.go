@@ -29,8 +29,12 @@ func (im image) source() model.Volume {
 func (k Mover) markLeaving(ctx context.Context, c command.Command, p Plan) error {
 	var guarded []model.Volume
 	for _, im := range p.Images {
-		if im.Guarded {
-			guarded = append(guarded, im.source())
+		if !im.Guarded {
+			continue
+		}
+		guarded = append(guarded, im.source())
+		if len(im.Layer.Tags()) > 0 {
+			deps.RecordFormat(ctx, k.Deps, activation.Work{Key: c.Key}, im.Layer.Volume)
 		}
 	}
 	return k.Engine.RetagAll(ctx, activation.Work{Key: c.Key}, guarded, []string{model.TagSuperseded, p.leaving(c).Tag()}, nil)

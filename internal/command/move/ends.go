@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -97,7 +99,18 @@ func (k mover) retagSource(ctx context.Context, w activation.Work, d moveDisk, a
 	if err != nil || !src.exists {
 		return err
 	}
+	if slices.Contains(add, model.TagSuperseded) { // no definition will state its format
+		add = slices.Concat(add, deps.MissingFormatTags(src.Volume, d.sourceTags()))
+	}
 	return k.Engine.Retag(ctx, w, src.Volume, add, del)
+}
+
+// sourceTags include the format and encryption of the source.
+func (d moveDisk) sourceTags() []string {
+	if d.Format == d.ToFormat {
+		return d.Tags
+	}
+	return storage.Layer{Image: api.Image{Format: d.Format}}.Tags()
 }
 
 // leftover describes the source after a move. tagged is the wording for a volume.

@@ -31,6 +31,9 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		return "", nil
 	}
 	if !p.New {
+		for _, t := range slices.Concat(p.Old, p.Dropped) {
+			deps.RecordFormat(ctx, k.Deps, w, t.Name)
+		}
 		if _, err := k.Intents().Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupRestore, p, p.oldNames()); err != nil {
 			return "", err
 		}

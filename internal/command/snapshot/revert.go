@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -96,6 +97,9 @@ func (k reversion) Start(ctx context.Context, c command.Command, plan switchPlan
 		p, err := k.intend(ctx, s, snap)
 		if err != nil {
 			return err
+		}
+		for _, target := range slices.Sorted(maps.Keys(p.Dropped)) {
+			deps.RecordFormat(ctx, k.Deps, s.work, p.Dropped[target].Volume)
 		}
 		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
 			return err
