@@ -40,7 +40,7 @@ var mutants = []mutant{
 	},
 	{
 		"lends without a migration under way", "migration/source.go",
-		"if !listed || g.Job.Async != running.JobOut", "if listed && g.Job.Async != handoff.JobOut {\nreturn &g, nil\n}\nif !listed",
+		"if !listed || g.Job.Async != running.JobOut", "if listed && g.Job.Async != running.JobOut {\nreturn &g, nil\n}\nif !listed",
 	},
 	{
 		"incoming volumes that no prepare follows are kept", "migration/destination.go",
@@ -56,7 +56,7 @@ var mutants = []mutant{
 	},
 	{
 		"promotes while the migration is under way", "handoff/grant.go",
-		"return g.Job.Async != JobIn && h.Attempt.Seen", "return h.Attempt.Seen",
+		"return g.Job.Async != running.JobIn && h.Attempt.Seen", "return h.Attempt.Seen",
 	},
 	{
 		"takes a lent volume back while the migration is under way", "handoff/grant.go",
