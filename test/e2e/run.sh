@@ -1,5 +1,6 @@
 #!/bin/bash
-# run.sh [SUITE...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
+# run.sh [SUITE|NAME...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
+# A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
 # conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases; paths, dlm, rhel and selinux, which need their profiles;
@@ -13,15 +14,16 @@
 #   MODULAR=HOSTS          container hosts that run libvirt's modular daemons: all, or names separated by commas
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
-#   E2E_SAMPLE=N           only every Nth scenario, beginning at E2E_SAMPLE_OFFSET
+#   E2E_LIST=1             print the names of the selected scenarios, and boot nothing
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   QUIET=1                the soak suite fails no host, and accepts no critical alarm
 #   SEQUENCES=N            number of sequences of the soak suite (default 1)
-#   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE; SAMPLE=N runs every Nth
+#   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE
 #   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
 #   E2E_PACKAGES=DIR       with new.deb and new.rpm, from new-package.sh, to use in place of a build
-#   E2E_OLD=COMMIT         release that the package suite upgrades from (default: the latest)
+#   E2E_OLD=COMMIT         release that the package and provider suites upgrade from (default: the latest)
+#   E2E_RCLONE=PROGRAM     replaces Debian's rclone in site_loss and site_drill
 #   E2E_TIMEOUT=DURATION   bound of the whole run, as Go writes it
 #   E2E_HOLD=1             keep the hosts up afterwards until an interrupt
 #   E2E_ATTACH=DIR         run on the hosts that another run holds, with the build installed there
@@ -31,6 +33,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 repo=$(cd "$here/../.." && pwd)
 (($#)) || set -- smoke
 tests=
+export E2E_NAMES=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
@@ -75,12 +78,27 @@ for suite; do
         tests='Linux.*' minutes=120
         export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1
         ;;
+    Test?*)
+        name=${suite%%/*}
+        tests+=${tests:+|}${name#Test} minutes=$((minutes + 60))
+        E2E_NAMES+=" $suite"
+        case $name in
+        TestHA*) export E2E_HA=1 ;;
+        TestLinux*) export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1 ;;
+        TestSetup | TestReadme) export E2E_STOCK=1 ;;
+        esac
+        ;;
     *)
         echo "run.sh: there is no suite $suite" >&2
         exit 2
         ;;
     esac
 done
+if [ -n "${E2E_LIST:-}" ]; then
+    go -C "$repo" test -vet=off -v -tags e2e -exec 'env -C ..' -run "^Test($tests)\$" ./test/e2e/scenario |
+        grep -vE '^(=== |--- PASS|PASS|ok)'
+    exit
+fi
 # Only our own folder is ever emptied.
 [ -n "${E2E_LOGS:-}" ] || rm -rf "$here/logs"
 export E2E_LOGS=${E2E_LOGS:-$here/logs}
@@ -192,11 +210,15 @@ if [[ $tests == *Provider* || $tests == Linux* && $PROFILE == container && as_co
     E2E_PROVIDER_DEB=$(echo "$scratch"/provider/packages/*.deb)
     export E2E_TOFU E2E_PROVIDER_DEB
 fi
+if [[ $tests == *Provider* && -z ${E2E_OLD_PROVIDER:-} && earlier_release =~ ${E2E_RUN:-.} ]]; then
+    E2E_OLD_PROVIDER=$("$here/old-package.sh" provider)
+    export E2E_OLD_PROVIDER
+fi
 export E2E_OLD_DEB E2E_NEW_DEB=${E2E_PACKAGES:-$scratch}/new.deb
 if [[ -z ${E2E_PACKAGES:-} && (-z ${E2E_ATTACH:-} || -n $E2E_OLD_DEB) ]]; then
     "$here/new-package.sh" "$scratch"
 fi
-go -C "$repo" test -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario
+go -C "$repo" test -vet=off -c -tags e2e -o "$scratch/scenarios" ./test/e2e/scenario
 
 # In the background, so that a signal to this script is handled at once.
 cd "$here"

@@ -26,7 +26,7 @@ var suite struct {
 	debs    cluster.Debs
 	logs    string
 
-	selection selection
+	selection *selection
 }
 
 // disks are the volumes of the scenarios' guests. They are made once, since each costs
@@ -50,6 +50,9 @@ func TestMain(m *testing.M) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	code, err := runSuite(ctx, m)
 	stop()
+	if err == nil {
+		err = suite.selection.check()
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "e2e:", err)
 		code = max(code, 1)
@@ -80,8 +83,11 @@ func runSuite(ctx context.Context, m *testing.M) (code int, err error) {
 	if opts.Profile, err = cluster.ParseProfile(os.Getenv("PROFILE")); err != nil {
 		return 1, err
 	}
-	if suite.selection, err = newSelection(opts.Profile.Container); err != nil {
-		return 1, err
+	suite.selection = newSelection(opts.Profile.Container)
+	if suite.selection.list {
+		crashed(errors.New("a listing has no hosts")) // the tests then omit their clean-up
+		suite.cluster = &cluster.Cluster{Profile: opts.Profile}
+		return m.Run(), nil
 	}
 	defer func() {
 		if omitted := suite.selection.omitted; len(omitted) > 0 {

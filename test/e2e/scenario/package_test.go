@@ -24,7 +24,11 @@ func TestPackage(t *testing.T) {
 			return err
 		}))
 	}
-	defer func() { require.NoError(t, suite.cluster.A.EnableGate(suite.ctx)) }() // a removal or downgrade turns it off
+	defer func() {
+		if suite.ctx.Err() == nil {
+			require.NoError(t, suite.cluster.A.EnableGate(suite.ctx)) // a removal or downgrade turns it off
+		}
+	}()
 	run(t,
 		scenario{"gate_follows_package", gateFollowsPackage, false},
 		scenario{"install_adopts", installAdopts, false},

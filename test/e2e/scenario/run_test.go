@@ -31,6 +31,7 @@ func run(t *testing.T, scenarios ...scenario) { nothing.run(t, scenarios...) }
 
 func runOne(t *testing.T, s scenario) {
 	t.Run(s.name, func(t *testing.T) {
+		suite.selection.track(t)
 		turn.Lock()
 		defer turn.Unlock()
 		begin := time.Now()

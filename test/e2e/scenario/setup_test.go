@@ -34,6 +34,7 @@ func inOrder(t *testing.T, scenarios []scenario) {
 	c := suite.cluster
 	for _, s := range scenarios {
 		if !t.Run(s.name, func(t *testing.T) {
+			suite.selection.track(t)
 			s.run(&env{T: t, ctx: suite.ctx, c: c, a: c.A, b: c.B, hosts: []*cluster.Host{c.A, c.B}})
 			require.NoError(t, c.All(func(h *cluster.Host) error { return h.CheckConfinement(suite.ctx) }))
 		}) {

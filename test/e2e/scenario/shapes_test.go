@@ -3,13 +3,11 @@
 package scenario
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -22,10 +20,15 @@ import (
 )
 
 // TestShapes runs every command that takes a guest on every shape, running and stopped. SHAPES selects cells by a
-// regular expression for "SHAPE,STORY,STATE", and SAMPLE=N runs every Nth of them.
+// regular expression for "SHAPE,STORY,STATE".
 func TestShapes(t *testing.T) {
 	defer withoutSecond(t)
-	run(t, scenario{"matrix", shapeMatrix, true})
+	stories := allStories(&env{T: t})
+	for i, shape := range shapes.All() {
+		if cells := matrixCells(shape, stories); len(cells) > 0 {
+			run(t, scenario{shape.Name, func(e *env) { runCells(e, cells, fmt.Sprintf("shape%02d", i)) }, true})
+		}
+	}
 }
 
 // matrixWorkers is the number of guests under test at a time. A command waits for much of its duration.
@@ -45,42 +48,34 @@ func (c cell) String() string {
 	return c.shape.Name + "," + c.story.name + ",stopped"
 }
 
-func matrixCells(e *env) (cells []cell) {
+func matrixCells(shape shapes.Shape, stories []story) (cells []cell) {
 	selected := regexp.MustCompile(os.Getenv("SHAPES"))
-	every, err := strconv.Atoi(cmp.Or(os.Getenv("SAMPLE"), "1"))
-	require.NoError(e, err)
-	n := 0
-	for _, story := range allStories(e) {
+	for _, story := range stories {
 		for _, running := range []bool{true, false} {
-			for _, shape := range shapes.All() {
-				if c := (cell{shape, story, running}); selected.MatchString(c.String()) {
-					if n++; n%every == suite.selection.offset%every {
-						cells = append(cells, c)
-					}
-				}
+			if c := (cell{shape, story, running}); selected.MatchString(c.String()) {
+				cells = append(cells, c)
 			}
 		}
 	}
-	require.NotEmpty(e, cells, "SHAPES and SAMPLE select nothing")
 	return cells
 }
 
-func shapeMatrix(e *env) {
+// runCells names its guests with a prefix.
+func runCells(e *env, cells []cell, prefix string) {
 	require.True(e, e.c.Profile.Container, "this suite needs PROFILE=container")
-	e.ctx = suite.ctx // it may take longer than other scenarios
 	e.second()
 	e.prepareShapes()
 	before := e.volumeNames()
 	var workers sync.WaitGroup
 	slots := make(chan struct{}, matrixWorkers)
-	for i, c := range matrixCells(e) {
+	for i, c := range cells {
 		slots <- struct{}{}
 		workers.Go(func() {
 			defer func() { <-slots }()
 			e.Run(c.String(), func(t *testing.T) {
 				own := *e
 				own.T = t
-				own.runCell(c, fmt.Sprintf("shape%03d", i))
+				own.runCell(c, fmt.Sprintf("%s%02d", prefix, i))
 			})
 		})
 	}
