@@ -1,31 +1,17 @@
 # make build      Build the hook, the gate, the daemon and the CLI in build/
-# make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
-# make test       Run the tests that need neither root nor virtual machines
-# make test-full  Run the crash sweeps in full, the other tests with the race detector, and the tests of the demo and the packages
-# make demo-web   Serve the Cockpit page for two simulated hosts
-# make test-web   Lint and type-check the Cockpit page, and test it in Chromium
-# make sim        Run 3,500 random schedules on simulated hosts
-# make admin      Run 1,000 sequences of the random administrator on simulated hosts
-# make hostile    Run 1,000 sequences with simultaneous commands, cancellations and power cuts
-# make powercuts  Cut the power at every point of every command type on simulated hosts
-# make fuzz       Fuzz each parser for two minutes
-# make mutants    Verify that the simulation detects removed safety rules
-# make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
-# make bench      Measure overhead, concurrent starts and memory on fakes
-# make bench-io   Measure disk settings in QEMU's block layer
-# make e2e-containers  Run all scenarios that container hosts can run (as root); SAMPLE=N runs every Nth
-# make e2e-sample Run a sample of them and of the shapes, on Debian 12 and 13
-# make e2e        Run e2e-containers, and the main scenarios that need QEMU hosts
-# make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke or e2e-setup
-# make e2e-shapes Run every command on every shape of guest, on container hosts
-# make e2e-soak   Run 150 steps of the random administrator on two QEMU hosts, or with PROFILE=container
-# make e2e-linux  Create, migrate, back up, restore and import a Debian guest on two User-Mode Linux hosts
-# make e2e-full   Run all end-to-end suites
-# make packages   Build the .deb and the .rpm in build/packages
-# make packages-web  Build cockpit-virtlvm as a .deb and an .rpm in build/packages
-# make packages-provider  Build the provider for OpenTofu as a .deb and an .rpm in build/packages
-# make docs       Regenerate the references, man pages, OpenAPI schemas, CHANGELOG.md and the list of command types
 # make install    Install as root, or into DESTDIR
+# make packages   Build the .deb and the .rpm in build/packages; also packages-web and packages-provider
+# make demo       Start, migrate and automatically restart a guest on two simulated hosts (no root needed)
+# make demo-web   Serve the Cockpit page for two simulated hosts
+# make docs       Regenerate the references, man pages, OpenAPI schemas, CHANGELOG.md and the list of command types
+# make check      Check formatting, linters, scripts, vulnerabilities, modules and man pages
+# make test       Run the tests that need neither root nor virtual machines
+# make test-web   Lint and type-check the Cockpit page, and test it in Chromium
+# make verify     Run or resume everything that needs no emulated host (as root); also verify-failed and verify-list
+# make sim        Run random schedules on simulated hosts; also admin, hostile, powercuts, fuzz and mutants
+# make e2e-core   Run the scenarios of CI on container hosts with Debian 12 and 13 (as root)
+# make e2e-SUITE  Run one end-to-end suite, such as e2e-smoke; e2e-emulated runs those that need emulated hosts
+# make bench      Measure overhead, concurrent starts and memory on fakes; bench-io measures QEMU's block layer
 
 SHELL := /bin/bash
 .DELETE_ON_ERROR:
@@ -74,12 +60,10 @@ setup:
 	@command -v gcc >/dev/null || { echo "gcc is required to build SQLite for the daemon; run: apt-get install gcc libc6-dev" >&2; exit 1; }
 	@$(GO) mod download || { echo "cannot download the Go modules; check the network and GOPROXY ($$($(GO) env GOPROXY))" >&2; exit 1; }
 
-# The parts of each target run in parallel, because they spend much of their time waiting.
-.PHONY: test test-full test-tools
+# The parts run in parallel, because they spend much of their time waiting.
+.PHONY: test test-tools
 test: test-tools
 	@$(MAKE) --no-print-directory -j2 test-cluster test-units test-provider
-test-full: test-tools
-	@$(MAKE) --no-print-directory -j3 test-race test-sweeps test-programs
 test-tools: setup
 	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
 	@tools/need.sh libnbd.so.0:libnbd0 rclone:rclone spin:spin
@@ -87,7 +71,7 @@ test-tools: setup
 # go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
 # Many tests wait for timers, so more run at once than there are processors.
 GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
-.PHONY: test-cluster test-units test-provider test-programs test-race test-sweeps
+.PHONY: test-cluster test-units test-provider test-programs test-race
 SWEEPS ?= sample
 test-cluster:
 	$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
@@ -97,12 +81,17 @@ test-provider:
 	cd $(PROVIDER) && CGO_ENABLED=0 $(GOTEST) .
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
-# The sweeps repeat the code of other tests many times. RACE_SWEEPS=sample includes them.
-RACE_SWEEPS ?= skip
+# The simulated hosts run the whole daemon, so only the unit tests of the most concurrent packages are repeated.
 test-race:
-	@GORACE="$(GORACE) atexit_sleep_ms=0" $(MAKE) --no-print-directory TESTFLAGS=-race SWEEPS=$(RACE_SWEEPS) test-cluster test-units
-test-sweeps:
-	$(GOTEST) ./test/cluster -sweeps.only -rapid.seed=1
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster -sweeps.skip -rapid.seed=1
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./internal/base/... ./internal/command ./internal/daemon ./internal/peer/...
+
+# ONLY=REGEX selects tests. SINCE=COMMIT also accepts the results of that commit and of later ones.
+.PHONY: verify verify-failed verify-list
+verify verify-failed: test-tools e2e-tools
+verify verify-failed verify-list: setup
+	@$(GO) build -o $(BUILD)/verify ./test/verify
+	@exec $(BUILD)/verify -only '$(value ONLY)' -since '$(SINCE)' $(or $(word 2,$(subst -, ,$@)),run)
 
 # Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
 # with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
@@ -155,10 +144,6 @@ bench: setup
 bench-io: test-tools
 	$(GO) test -vet=off -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/benchio
 
-.PHONY: conformance
-conformance: setup
-	$(GO) test -count=1 ./test/san/...
-
 # The lock lets two demos build at the same time.
 .PHONY: demo
 demo:
@@ -208,87 +193,7 @@ check-web: cockpit/src/api/schema.d.ts
 packages-web: web
 	@tools/packages-web.sh '$(BUILD)' '$(VERSION)' '$(GO)'
 
-# The suites build these images themselves if they are not cached.
-.PHONY: e2e-image
-e2e-image:
-	SUITE=trixie test/e2e/image/build.sh
-	SUITE=bookworm test/e2e/image/build.sh
-
-# Two clusters run at once, because their scenarios mostly wait. Runs for different values of SUITE share no files.
-E2E_RELEASE := $(or $(SUITE),trixie)
-E2E_BUILD   := $(abspath $(BUILD))/e2e-$(E2E_RELEASE)
-E2E_TWO     := smoke regression provider platform migrate rows locks commands volumes adopt thin guests messages alarms outages loss storage stock package reboot
-.PHONY: e2e-containers e2e-containers-two e2e-containers-ha
-e2e-containers: setup
-	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
-	$(if $(E2E_PACKAGES),,test/e2e/new-package.sh $(E2E_BUILD))
-	@$(MAKE) --no-print-directory -j2 --output-sync e2e-containers-two e2e-containers-ha \
-		E2E_PACKAGES=$(abspath $(or $(E2E_PACKAGES),$(E2E_BUILD)))
-e2e-containers-two e2e-containers-ha: e2e-containers-%:
-	@rm -rf test/e2e/logs/$(E2E_RELEASE)-$*
-	PROFILE=container E2E_SAMPLE=$(SAMPLE) E2E_SAMPLE_OFFSET=$(SAMPLE_OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$(E2E_RELEASE)-$* \
-		test/e2e/run.sh $(subst two,$(E2E_TWO),$*)
-
-# What CI has time for, on Debian 12 and 13 at once. The package suite would first have to build the previous release.
-.PHONY: e2e-sample e2e-sample-trixie e2e-sample-bookworm
-e2e-sample: setup
-	@tools/need.sh ssh:openssh-client ip:iproute2 ansible-playbook:ansible-core
-	test/e2e/new-package.sh $(BUILD)/e2e-sample
-	@E2E_PACKAGES=$(abspath $(BUILD))/e2e-sample $(MAKE) --no-print-directory -j2 e2e-sample-trixie e2e-sample-bookworm
-e2e-sample-trixie: OFFSET = 0
-e2e-sample-trixie: MORE = provider
-e2e-sample-bookworm: OFFSET = 6
-e2e-sample-trixie e2e-sample-bookworm: e2e-sample-%:
-	SUITE=$* PROFILE=container SAMPLE=77 E2E_SAMPLE_OFFSET=$(OFFSET) E2E_LOGS=$(CURDIR)/test/e2e/logs/$*-shapes \
-		test/e2e/run.sh regression shapes $(MORE)
-	@$(MAKE) --no-print-directory e2e-containers SUITE=$* SAMPLE=24 SAMPLE_OFFSET=$(OFFSET) \
-		E2E_TWO='$(filter-out regression provider package,$(E2E_TWO))'
-
-# libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
-.PHONY: e2e-modular
-e2e-modular: setup
-	PROFILE=container MODULAR=all test/e2e/run.sh platform migrate rows shapes
-	PROFILE=container MODULAR=all E2E_RUN=lost_reply test/e2e/run.sh loss
-	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
-
-# Checks that container hosts leave nothing after a kill, and name what a machine lacks.
-.PHONY: e2e-harness
-e2e-harness: setup
-	$(GO) test -vet=off -count=1 -timeout 30m -tags e2e ./test/e2e/container
-
-# The setup and readme suites need unconfigured hosts, and the ha suite three, so each boots its own.
-.PHONY: e2e e2e-full
-e2e: e2e-containers
-	test/e2e/run.sh setup
-	E2E_REST=1 test/e2e/run.sh migrate locks reboot times
-e2e-full: e2e-containers e2e-modular e2e-harness
-	PROFILE=container test/e2e/run.sh phases
-	test/e2e/run.sh setup
-	test/e2e/run.sh readme
-	E2E_REST=1 test/e2e/run.sh migrate rows locks volumes adopt thin regression reboot times conformance
-	E2E_REST=1 test/e2e/run.sh storage stock
-	E2E_RUN=lost_reply test/e2e/run.sh loss
-	E2E_RUN=selftest test/e2e/run.sh platform
-	E2E_REST=1 test/e2e/run.sh ha
-
-E2E_SUITES := $(addprefix e2e-,setup readme smoke regression provider platform many shapes migrate rows phases locks commands volumes adopt thin guests messages alarms outages loss package reboot times conformance storage stock ha linux scale livedin soak)
-.PHONY: $(E2E_SUITES)
-$(E2E_SUITES): e2e-%: setup
-	test/e2e/run.sh $*
-
-# Other platforms; see docs/reference/support.md.
-.PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-selinux e2e-testing
-e2e-iscsi: setup
-	PROFILE=iscsi test/e2e/run.sh smoke migrate paths
-	PROFILE=iscsi E2E_RUN=luns test/e2e/run.sh storage
-e2e-dlm: setup
-	PROFILE=dlm test/e2e/run.sh dlm
-e2e-rhel: setup
-	PROFILE=rhel test/e2e/run.sh smoke rhel
-e2e-selinux: setup
-	PROFILE=selinux test/e2e/run.sh selinux
-e2e-testing: setup
-	SUITE=testing test/e2e/run.sh smoke migrate
+include tools/e2e.mk
 
 .PHONY: check
 check: check-format check-lines check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
@@ -340,6 +245,7 @@ docs: setup
 	$(GO) run ./internal/cli/gendocs packaging
 	UPDATE=1 $(GO) test -vet=off -count=1 ./test/openapi
 	UPDATE=1 $(GO) test -vet=off -count=1 -run '^Test(Reference|Docs)$$' ./internal/base/alarm ./internal/daemon/check
+	cd $(PROVIDER) && UPDATE=1 CGO_ENABLED=0 $(GO) test -vet=off -count=1 -run '^TestReference$$' .
 
 .PHONY: check-docs
 check-docs: setup
