@@ -194,6 +194,8 @@ if [[ -n ${MODULAR:-} && -z ${E2E_ATTACH:-} ]]; then
         [[ $MODULAR != all && $MODULAR != *$host* ]] || ln -s "$daemons/root" "$E2E_DIR/modular-$host"
     done
 fi
+# selected TEST SCENARIO tells whether a scenario of one of the tests will run.
+selected() { [[ $2 =~ ${E2E_RUN:-.} && ($E2E_NAMES != *"$1/"* || $E2E_NAMES == *"$1/$2"*) ]]; }
 if [[ $tests == *Selinux* ]]; then
     E2E_SELINUX_POLICY=$("$here/selinux/build.sh" "$E2E_IMAGE")/policy
     export E2E_SELINUX_POLICY
@@ -210,7 +212,7 @@ if [[ $tests == *Provider* || $tests == Linux* && $PROFILE == container && as_co
     E2E_PROVIDER_DEB=$(echo "$scratch"/provider/packages/*.deb)
     export E2E_TOFU E2E_PROVIDER_DEB
 fi
-if [[ $tests == *Provider* && -z ${E2E_OLD_PROVIDER:-} && earlier_release =~ ${E2E_RUN:-.} ]]; then
+if [[ $tests == *Provider* && -z ${E2E_OLD_PROVIDER:-} ]] && selected TestProvider earlier_release; then
     E2E_OLD_PROVIDER=$("$here/old-package.sh" provider)
     export E2E_OLD_PROVIDER
 fi
