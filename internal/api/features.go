@@ -30,6 +30,7 @@ const (
 	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
 	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
 	FeatureComparisons   = "backup-comparisons"
+	FeatureDisks         = "disk-identities" // also changes of a cloud-init seed, and guest import --tag
 )
 
 // Features returns those of this release, oldest first.
@@ -37,7 +38,7 @@ func Features() []string {
 	return []string{
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
-		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons,
+		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"strings"
+	"unicode"
 )
 
 // Command types that change and restart a guest.
@@ -38,6 +39,28 @@ type GuestSetArgs struct {
 	Freeze         *bool    `json:"freeze,omitempty"`          // let backups and snapshots freeze its file systems, as they do by default
 	AddTags        []string `json:"add_tags,omitempty"`
 	RemoveTags     []string `json:"remove_tags,omitempty"`
+	SeedChange
+}
+
+// SeedChange replaces parts of a guest's cloud-init seed. An empty value removes that part.
+type SeedChange struct {
+	SSHKeys       *[]string `json:"ssh_keys,omitempty"`       // all public keys for cloud-init
+	UserData      *string   `json:"user_data,omitempty"`      // content of cloud-init's user-data; confidential
+	NetworkConfig *string   `json:"network_config,omitempty"` // content of cloud-init's network-config; confidential
+}
+
+// SeedEffect says what a changed seed does to a guest.
+const SeedEffect = "at its next boot, cloud-init runs as on a new machine: it replaces the SSH host keys, sets the host name, " +
+	"network and passwords, adds users and keys but removes none, and repeats write_files, packages, runcmd and scripts"
+
+// CheckDescription refuses what a definition cannot store.
+func CheckDescription(text string) error {
+	const longest = 8 << 10
+	invalid := func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' || r == 0xfffe || r == 0xffff }
+	if len(text) > longest || strings.ContainsFunc(text, invalid) {
+		return Errorf(KindBadRequest, "the description must be text of at most %d bytes, without control characters", longest)
+	}
+	return nil
 }
 
 // GuestSetResult is the result of guest.set.
@@ -60,6 +83,9 @@ type GuestSettings struct {
 	Protected   bool             `json:"protected"`
 	PanicDevice bool             `json:"panic_device,omitempty"`
 	NoFreeze    bool             `json:"no_freeze,omitempty"` // backups and snapshots do not freeze its file systems
+	Machine     string           `json:"machine,omitempty"`   // such as "pc-q35-7.2"
+	UEFI        bool             `json:"uefi,omitempty"`
+	TPM         bool             `json:"tpm,omitempty"`
 	// Pending says in words how the definition differs from the running guest, which gets it at its next start.
 	Pending []string `json:"pending,omitempty"`
 }

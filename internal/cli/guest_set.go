@@ -21,7 +21,9 @@ func (p *program) guestSetCommand() *cli.Command {
 		text: "Changes the definition on all hosts, and leaves the rest of it alone. Interfaces, tags and the description also change in " +
 			"the running guest. The rest is pending until `virtlvm guest reboot`; `virtlvm guest show` lists it. A repeated command " +
 			"changes nothing.\n\n" +
-			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.",
+			networkHelp + " With --network, what you omit is kept; remove a tag with `,vlan=none`. INTERFACE is a MAC address or a network.\n\n" +
+			"--ssh-key, --user-data and --network-config replace that part of the cloud-init seed, and an empty value removes it. " +
+			"The guest gets a new instance ID, so " + api.SeedEffect + ".",
 		example: "virtlvm guest set web1 --memory 8G --cpus 4 --network br0,vlan=42",
 		flags: backgroundFlags(
 			&cli.IntFlag{Name: "cpus", Aliases: []string{"vcpus"}, Usage: "Number `N` of virtual CPUs", DefaultText: "unchanged"},
@@ -35,6 +37,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			valueFlag("interface", "The `INTERFACE` that --network changes", "the only one"),
 			&cli.StringSliceFlag{Name: "add-network", Usage: "Add an interface on `NETWORK`, unless there is one; can be repeated"},
 			&cli.StringSliceFlag{Name: "remove-network", Usage: "Remove `INTERFACE`; can be repeated"},
+			&cli.StringSliceFlag{Name: "ssh-key", Usage: "Give cloud-init the public keys in `FILE`; can be repeated"},
+			valueFlag("user-data", "Pass `FILE` to cloud-init as user-data", ""),
+			valueFlag("network-config", "Pass `FILE` to cloud-init as the network configuration", ""),
 			boolFlag("add-cdrom", "Add a CD drive, unless there is an empty one"),
 			boolFlag("tune-disks", "Give the disks the settings of a new guest, as far as they have none"),
 			boolFlag("panic-device", "Let the guest report a crash of its operating system; =false removes the device"),
@@ -66,6 +71,9 @@ func (p *program) guestSetCommand() *cli.Command {
 			if c.IsSet("description") {
 				a.Description = new(c.String("description"))
 			}
+			if a.SeedChange, err = readSeedChange(c); err != nil {
+				return err
+			}
 			var hardware api.GuestCreateArgs
 			if err := readHardware(c, &hardware); err != nil {
 				return err
@@ -74,6 +82,39 @@ func (p *program) guestSetCommand() *cli.Command {
 			return p.submit(c, api.KindGuestSet, a)
 		},
 	}.command()
+}
+
+func readSeedChange(c *cli.Context) (change api.SeedChange, err error) {
+	if c.IsSet("ssh-key") {
+		change.SSHKeys = &[]string{}
+	}
+	for _, file := range c.StringSlice("ssh-key") {
+		if file == "" {
+			continue
+		}
+		keys, err := readPublicKeys(c, file)
+		if err != nil {
+			return change, err
+		}
+		*change.SSHKeys = append(*change.SSHKeys, keys...)
+	}
+	if change.UserData, err = optionalText(c, "user-data"); err != nil {
+		return change, err
+	}
+	change.NetworkConfig, err = optionalText(c, "network-config")
+	return change, err
+}
+
+// optionalText is readText for an option that can be omitted, which gives nil, or empty.
+func optionalText(c *cli.Context, option string) (*string, error) {
+	if !c.IsSet(option) {
+		return nil, nil
+	}
+	if c.String(option) == "" {
+		return new(""), nil
+	}
+	text, err := readText(c, option, c.String(option))
+	return &text, err
 }
 
 // networkOption returns the networks of an option. A comma separates two networks, unless KEY=VALUE follows it.

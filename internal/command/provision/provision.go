@@ -27,7 +27,10 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}}), Recovery: deps.OnlyCreates},
 		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}}), Recovery: deps.OnlyCreates},
-		{Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Direct(guestSet{base{d}}), Recovery: deps.OnlyMetadata},
+		{
+			Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{base{d}}),
+			Recovery: deps.NoRecovery("it replaces definitions atomically, and writes only a cloud-init seed, which a repetition completes"),
+		},
 	}
 }
 

@@ -33,12 +33,16 @@ type setPlan struct {
 	OnlyTags bool         `json:"only_tags,omitempty"` // Edit is harmless for a saved guest
 	VG       string       `json:"vg,omitempty"`        // for a new record
 	Changes  []string     `json:"changes,omitempty"`
+	Seed     *reseedPlan  `json:"seed,omitempty"`
 }
 
-func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, _ command.Status) (command.Verdict, error) {
+func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, s command.Status) (command.Verdict, error) {
 	if c.Rebooted { // the guest may have been changed again on another host
 		v, _ := k.Investigate(ctx, c)
 		return k.Conclude(ctx, c.Key, v)
+	}
+	if err := k.confirmReseed(ctx, p, s.Began); err != nil {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change the cloud-init seed of guest %s: %v", p.Guest, err))
 	}
 	switch err := k.apply(ctx, c, &p); {
 	case deps.OutcomeUnknown(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):

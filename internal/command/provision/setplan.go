@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unicode"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
@@ -22,6 +21,9 @@ func (k guestSet) Place(ctx context.Context, a api.GuestSetArgs) (string, error)
 	host, err := k.HostOf(ctx, a.Guest)
 	if err != nil {
 		return "", err
+	}
+	if a.SeedChange != (api.SeedChange{}) {
+		return host, k.Require(ctx, api.FeatureDisks, host)
 	}
 	if len(a.AddTags)+len(a.RemoveTags) > 0 {
 		return host, k.Require(ctx, api.FeatureTags, host)
@@ -44,8 +46,11 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 		return out, err
 	}
 	p := setPlan{Guest: g.Name, UUID: g.UUID}
-	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze}) {
+	if !reflect.DeepEqual(a, api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze, SeedChange: a.SeedChange}) {
 		err = k.planEdit(ctx, &p, g, a)
+	}
+	if err == nil && a.SeedChange != (api.SeedChange{}) {
+		err = k.planReseed(ctx, &p, g, a.SeedChange)
 	}
 	if err == nil && a.Protect != nil {
 		err = k.planProtection(ctx, &p, g, *a.Protect)
@@ -59,6 +64,9 @@ func (k guestSet) Plan(ctx context.Context, a api.GuestSetArgs) (out command.Pla
 		return out, api.Errorf(api.KindOf(err), "cannot change guest %s: %v", a.Guest, err)
 	}
 	out = command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}}
+	if p.Seed != nil {
+		out.Targets = append(out.Targets, p.Seed.Volume)
+	}
 	for _, change := range p.Changes {
 		out.Guests = append(out.Guests, api.PlannedGuest{Guest: p.Guest, Reason: change})
 	}
@@ -139,12 +147,10 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 }
 
 func checkDescription(text *string) error {
-	const longest = 8 << 10
-	invalid := func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' || r == 0xfffe || r == 0xffff }
-	if text != nil && (len(*text) > longest || strings.ContainsFunc(*text, invalid)) {
-		return deps.BadRequest("the description must be text of at most %d bytes, without control characters", longest)
+	if text == nil {
+		return nil
 	}
-	return nil
+	return api.CheckDescription(*text)
 }
 
 // planCDDrive adds a CD drive, unless the definition has an empty one.

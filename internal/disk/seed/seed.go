@@ -25,6 +25,8 @@ const (
 
 	sector = 512
 	magic  = "# virtlvm seed 1\n"
+
+	noUserData = "#cloud-config\n{}\n"
 )
 
 // Identity is what distinguishes a guest from its clones.
@@ -74,7 +76,9 @@ func (c Content) format(device *os.File) error {
 		keys, _ := json.Marshal(c.SSHKeys) // JSON is YAML
 		meta = fmt.Appendf(meta, "public-keys: %s\n", keys)
 	}
-	for _, f := range [][2]string{{"meta-data", string(meta)}, {"user-data", cmp.Or(c.UserData, "#cloud-config\n{}\n")}, {"network-config", c.NetworkConfig}} {
+	for _, f := range [][2]string{
+		{"meta-data", string(meta)}, {"user-data", cmp.Or(c.UserData, noUserData)}, {"network-config", c.NetworkConfig},
+	} {
 		if f[1] == "" {
 			continue
 		}

@@ -26,7 +26,8 @@ func TestEditChangesOnlyWhatItStates(t *testing.T) {
 	s, err := Settings(doc)
 	require.NoError(t, err)
 	assert.Equal(t, api.GuestSettings{
-		CPUs: 6, Memory: 1 << 30, CPU: "EPYC", Boot: []string{"sda", "vda"}, Description: "</x> & y", Interfaces: []api.GuestInterface{nic}, CDDrives: []string{"sda"},
+		Machine: "pc-q35-10.0",
+		CPUs:    6, Memory: 1 << 30, CPU: "EPYC", Boot: []string{"sda", "vda"}, Description: "</x> & y", Interfaces: []api.GuestInterface{nic}, CDDrives: []string{"sda"},
 	}, s)
 	for _, part := range []string{`sockets="2" cores="3"`, `<!-- note --><future x="&#xA;"/>`, `<filterref`, `discard="ignore" cache="none" io="native" iothread="1"`, "<iothreads>1<"} {
 		assert.Contains(t, string(doc), part)

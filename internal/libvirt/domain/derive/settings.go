@@ -45,6 +45,8 @@ func settingsOf(root *etree.Element) api.GuestSettings {
 		Memory: memoryOf(at(root, "memory")),
 		CPU:    cmp.Or(at(root, "cpu/model").Text(), attrAt(root, "cpu", "mode")), Description: at(root, "description").Text(),
 		PanicDevice: hasPanicDevice(root), Tags: tagsOf(root),
+		Machine: attrAt(root, "os/type", "machine"), TPM: root.FindElement("devices/tpm") != nil,
+		UEFI: attrAt(root, "os", "firmware") == "efi" || attrAt(root, "os/loader", "type") == "pflash",
 	}
 	for _, e := range root.FindElements("os/boot") {
 		s.Boot = append(s.Boot, strings.Replace(e.SelectAttrValue("dev", ""), "hd", "disk", 1))
