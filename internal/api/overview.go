@@ -18,6 +18,7 @@ type GuestResources struct {
 	CPUs      int            `json:"cpus,omitempty"`   // number of virtual CPUs
 	Memory    int64          `json:"memory,omitempty"` // bytes at boot
 	Addresses []GuestAddress `json:"addresses,omitempty"`
+	MACs      []string       `json:"macs,omitempty"` // of the interfaces of a running guest
 	Drives    []GuestDrive   `json:"drives,omitempty"`
 	Problem   string         `json:"problem,omitempty"` // why something is missing
 }
@@ -32,6 +33,9 @@ type GuestDrive struct {
 	Allocated int64  `json:"allocated,omitempty"` // bytes of the volume and the guest's snapshot layers below it
 	Used      int64  `json:"used,omitempty"`      // bytes of those that contain data; only for a thin volume
 	Seed      bool   `json:"seed,omitempty"`      // it contains the configuration for cloud-init
+	Shared    bool   `json:"shared,omitempty"`    // it is read-only or shareable
+
+	Disk DiskIdentity `json:"disk,omitzero"`
 }
 
 // Values of HostCapacity.Takeover, besides Unknown.

@@ -99,6 +99,9 @@ type Volume struct {
 	Template    bool     `json:"template,omitempty"`     // no guest can write to it
 	Encrypted   bool     `json:"encrypted,omitempty"`    // omitted from listings
 	UsedBy      []string `json:"used_by,omitempty"`      // one sentence per dependent guest; omitted from listings
+
+	Disk    DiskIdentity `json:"disk,omitzero"`
+	Writers []string     `json:"writers,omitempty"` // names of the guests that have it as a writable disk; omitted from listings
 }
 
 // Holder is a host that holds a volume's lock.

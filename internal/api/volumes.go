@@ -22,6 +22,8 @@ type CreateArgs struct {
 	Backing       string `json:"backing,omitempty"`        // backing image, "vg/lv"
 	BackingFormat string `json:"backing_format,omitempty"` // one of "raw", "qcow2"; by default the recorded format
 	Thin          bool   `json:"thin,omitempty"`           // create a qcow2 volume that grows on demand
+	Owner         string `json:"owner,omitempty"`          // the UUID of a guest, or "none"; see DiskIdentity
+	Label         string `json:"label,omitempty"`          // what the owner calls the disk
 	Zeroing
 }
 

@@ -20,6 +20,7 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeShowCommand(),
 		p.volumeCreateCommand(),
 		p.volumeTemplateCommand(),
+		p.volumeAssignCommand(),
 		p.volumeResizeCommand(),
 		p.volumeCompactCommand(),
 		p.volumeFlattenCommand(),
@@ -104,6 +105,7 @@ func getVolume(name string) call[api.Volume] {
 func (p *program) showVolume(v api.Volume) error {
 	p.field("volume", v.Name)
 	p.field("uuid", v.UUID)
+	p.diskIdentity(v.Disk)
 	p.field("type", v.Type)
 	p.field("size", exactSize(v.Size))
 	p.field("format", format(v))

@@ -12,6 +12,7 @@ func volumeActions() map[string]action {
 	return map[string]action{
 		api.KindVolumeCreate:   {1, func(a *administrator) { a.createVolume() }},
 		api.KindVolumeTemplate: {1, (*administrator).template},
+		api.KindVolumeAssign:   {1, (*administrator).assign},
 		api.KindVolumeResize:   {3, (*administrator).resize},
 		api.KindVolumeCompact:  {1, (*administrator).compact},
 		api.KindVolumeFlatten:  {2, (*administrator).flatten},
@@ -69,6 +70,16 @@ func (a *administrator) template() {
 		args := api.CreateArgs{Volume: a.newVolume(), Backing: d.top.Volume}
 		command(a, api.KindVolumeCreate, args, func(r api.VolumeResult, _ api.Command) { a.addSpare(Layer{r.Volume, r.Format}, d.content) })
 	}
+}
+
+// assign makes a disk independent, or gives it to any guest.
+func (a *administrator) assign() {
+	args := api.AssignArgs{Independent: a.chance(50), Label: "data"}
+	if !args.Independent {
+		args.Guest = a.reachableGuest().name
+	}
+	args.Volume = a.anyVolume().top.Volume
+	a.neutral(api.KindVolumeAssign, args)
 }
 
 // idleVolume returns a volume that is usually not in use.

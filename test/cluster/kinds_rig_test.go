@@ -151,12 +151,12 @@ func (r *rig) exists(name string) bool {
 	return err == nil
 }
 
-// tags is allTags without the attribution of leftovers, which has its own tests.
+// tags is allTags without the identity and the attribution of leftovers, which have their own tests.
 func (r *rig) tags(name string) []string { return unattributed(r.allTags(name)) }
 
 func unattributed(tags []string) []string {
 	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
-		return strings.HasPrefix(tag, model.TagLeftover) || strings.HasPrefix(tag, model.TagGuest)
+		return strings.HasPrefix(tag, model.TagLeftover) || strings.HasPrefix(tag, model.TagGuest) || model.IsDiskTag(tag)
 	})
 }
 

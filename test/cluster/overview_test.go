@@ -21,6 +21,7 @@ func TestOverviewOfAnotherHost(t *testing.T) {
 		return all[0]
 	}
 	drives := []api.GuestDrive{{Target: "vda", Device: "disk", Source: "vg_san/only", Format: "raw", Size: rigSize, Allocated: rigSize}}
+	drives[0].Disk = api.DiskIdentity{ID: r.lookUp("vg_san/only").ID.LV, Owner: describe().UUID, Label: "vg_san/only"}
 	assert.Equal(t, drives, describe().Drives)
 	assert.EqualValues(t, 48<<20, describe().Memory)
 	assert.EqualValues(t, 48<<20, o.Capacity(ctx)[0].Assigned)

@@ -123,7 +123,7 @@ func TestLeftoversGoWithTheirGuest(t *testing.T) {
 		s.must(api.KindSnapshotCreate, ofVM1("one"))
 		s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"})
 		assert.NotEmpty(t, model.Volume{Tags: s.allTags("vg_san/vm1")}.Leftover(UUID(1)))
-		assert.Equal(t, s.tags("vg_two/vm1"), s.allTags("vg_two/vm1"))
+		assert.NotContains(t, s.allTags("vg_two/vm1"), model.TagLeftover+UUID(1))
 		assert.Contains(t, s.must(api.KindGuestDelete, deleteVM1).Outcome, "vg_san/vm1")
 		assert.Empty(t, s.volumeNames())
 	})

@@ -146,6 +146,7 @@ func (k backupCreate) addLayer(ctx context.Context, s source, d *sourceDisk, l s
 	}
 	if d.chain = append(d.chain, layer); top {
 		d.Source, d.VirtualSize = name, content.VirtualSize()
+		d.Tag = k.diskTag(ctx, v)
 	}
 	// The original disk is the lowest of the layers that the guest's snapshots have frozen.
 	if owner, owned := v.OwningGuest(); top || d.own == len(d.chain)-1 && v.Frozen() && (!owned || owner == s.UUID) {
@@ -162,4 +163,14 @@ func checkLayer(l storage.Layer) error {
 		return deps.Unsupported("the encryption of %s does not match the definition; declare the image with its secret in the guest's XML", l.Path)
 	}
 	return nil
+}
+
+// diskTag returns the identity of a disk for the manifest, or "". An unreadable one must not prevent the backup.
+func (k backupCreate) diskTag(ctx context.Context, v model.Volume) string {
+	disk, err := deps.DiskOf(ctx, k.Deps, v)
+	if err != nil {
+		api.Warn(ctx, api.WarnOther, "", "the backup lacks the identity of %s: %v", v.Name(), err)
+		return ""
+	}
+	return cmp.Or(model.WithDisk(nil, disk)...)
 }

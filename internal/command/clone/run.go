@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/dest"
 	"virtlvm/internal/command/job"
@@ -24,7 +25,8 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 		NoJob:   !p.copies(),
 	}
 	for _, d := range p.Disks {
-		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, d.Copy.Tags...))
+		tags := model.WithDisk(d.Copy.Tags, model.NewDisk(p.UUID, d.To))
+		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...))
 		out.Success += fmt.Sprintf("; %s is %s (%s)", d.Target, d.To, d.method())
 	}
 	if len(p.Shared) > 0 {

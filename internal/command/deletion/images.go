@@ -25,7 +25,9 @@ type inventory struct {
 }
 
 // images lists what a guest consists of, its disks first, and decides what stays.
-func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain, rec record.Record, all []model.Volume, keep bool) ([]image, error) {
+func (k deleter) images(
+	ctx context.Context, g lookup.Guest, dom *domain.Domain, rec record.Record, all []model.Volume, s scope,
+) ([]image, error) {
 	inv := &inventory{uuid: g.UUID, volumes: map[string]model.Volume{}, overlays: map[string][]string{}}
 	for _, v := range all {
 		inv.volumes[v.Name()] = v
@@ -35,13 +37,17 @@ func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain,
 		return nil, err
 	}
 	for i := 0; dom != nil && i < len(dom.Disks); i++ {
-		if err := k.addDisk(ctx, inv, g, dom.Disks[i], tree, keep); err != nil {
+		if err := k.addDisk(ctx, inv, g, dom.Disks[i], tree, s.Keep); err != nil {
 			return nil, err
 		}
 	}
 	inv.addLeftovers(all)
 	inv.addSnapshots(tree, dom != nil)
 	inv.addRemainder(g, all)
+	disks := model.DisksOf(all)
+	inv.addOwned(disks, all)
+	inv.addSelected(disks, s.Disks)
+	inv.spare(disks, s.Disks)
 
 	var candidates []model.Volume
 	for _, im := range inv.images {
@@ -55,7 +61,7 @@ func (k deleter) images(ctx context.Context, g lookup.Guest, dom *domain.Domain,
 		case im.Stays != "":
 		case needed[im.Name] != "":
 			im.Stays = "it " + needed[im.Name]
-		case keep:
+		case s.Keep:
 			im.Own, im.Stays = true, "--keep-volumes was specified"
 		default:
 			im.Own, im.Zero = true, k.ZeroFirst(deps.VGOf(im.Name))
@@ -142,7 +148,7 @@ func topStays(g lookup.Guest, d domain.Disk, v model.Volume) string {
 	case d.Role != model.RoleWritable && !v.HasTag(model.TagMedium):
 		return "it is read-only, and was not made for this guest"
 	case v.HasTag(model.TagDetached + g.UUID):
-		return "it was detached from the running guest"
+		return staysDetachedLive
 	case d.Transient:
 		return "it is the base of a transient disk"
 	case g.Registered, d.Device != "disk", v.HasTag(model.TagLayer + g.UUID):
@@ -182,9 +188,10 @@ func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
 		im := image{Name: l.Volume, What: "snapshot layer", Tags: storage.Layer{Image: l.Image}.Tags()}
 		switch {
 		case !tree.InSnapshots(path):
-			im.Stays = "it is detached, and in no snapshot"
+			im.Stays = staysOutside
 		case tree.Writable(path) && !inv.volumes[l.Volume].Retired() && !inv.doomed(l.Volume) && (defined || tree.Detached(path)):
-			im.Stays = "it was detached"
+			im.Stays = staysDetached
+
 		}
 		inv.add(im)
 	}
@@ -212,7 +219,7 @@ func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
 		case v.HasTag(model.TagGuest+inv.uuid) && v.HasTag(model.TagMedium):
 			inv.add(image{Name: v.Name(), What: "ejected medium"})
 		case v.HasTag(model.TagGuest + inv.uuid):
-			inv.add(image{Name: v.Name(), Stays: "it was detached"})
+			inv.add(image{Name: v.Name(), Stays: staysDetached})
 		}
 	}
 	for _, c := range g.Copies {

@@ -40,10 +40,10 @@ type plan struct {
 	UUID    string    `json:"uuid"`
 	VG      string    `json:"vg"`              // for a new record
 	Hosts   []string  `json:"hosts,omitempty"` // that define the guest
-	Keep    bool      `json:"keep,omitempty"`
 	Images  []image   `json:"images,omitempty"`
 	Notes   []string  `json:"notes,omitempty"`
 	Planned time.Time `json:"planned"`
+	scope
 
 	record model.Volume // zero if there is none
 }
@@ -60,6 +60,8 @@ type image struct {
 	// Own is set if only this guest needs it. The command locks it.
 	Own  bool `json:"own,omitempty"`
 	Zero bool `json:"zero,omitempty"`
+	// Spared is set if it stays only because of its owner, or because the request selects other disks.
+	Spared bool `json:"spared,omitempty"`
 	// Tags describe the format and encryption, which no definition states any more.
 	Tags []string `json:"tags,omitempty"`
 }
@@ -83,11 +85,18 @@ func (p plan) digest() string {
 }
 
 func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil || len(a.Disks) == 0 {
+		return host, err
+	}
+	return host, k.Require(ctx, api.FeatureDisks, host)
 }
 
 func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan, error) {
-	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, a.KeepVolumes)
+	if a.Disks != nil && len(a.Disks) == 0 {
+		return command.Plan{}, deps.BadRequest("the list of disks is empty; to delete none, specify keep_volumes")
+	}
+	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -118,7 +127,7 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 }
 
 // survey checks that a guest can be deleted, and determines what goes and what stays.
-func (k deleter) survey(ctx context.Context, q lookup.Query, keep bool) (p plan, err error) {
+func (k deleter) survey(ctx context.Context, q lookup.Query, s scope) (p plan, err error) {
 	if q == (lookup.Query{}) {
 		return p, deps.BadRequest("no guest is specified")
 	}
@@ -130,7 +139,7 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, keep bool) (p plan,
 	if err != nil {
 		return p, g.Unconfirmed(err)
 	}
-	dom, err := k.check(ctx, g, keep)
+	dom, err := k.check(ctx, g, s.Keep)
 	if err != nil {
 		return p, err
 	}
@@ -138,11 +147,11 @@ func (k deleter) survey(ctx context.Context, q lookup.Query, keep bool) (p plan,
 	if err != nil && !errors.Is(err, record.ErrNone) {
 		return p, err
 	}
-	p = plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, Keep: keep, Notes: notes(g, dom), record: rec.Volume}
+	p = plan{Guest: cmp.Or(g.Name, g.UUID), UUID: g.UUID, scope: s, Notes: notes(g, dom), record: rec.Volume}
 	for _, c := range g.Copies {
 		p.Hosts = append(p.Hosts, c.Host)
 	}
-	if p.Images, err = k.images(ctx, g, dom, rec, all, keep); err != nil {
+	if p.Images, err = k.images(ctx, g, dom, rec, all, s); err != nil {
 		return p, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot delete guest %s: %v", p.Guest, err), err)
 	}
 	var volumes []string

@@ -55,7 +55,7 @@ func (k deleter) Start(ctx context.Context, c command.Command, p plan) error {
 	if err := k.Engine.AcquireAll(ctx, w, locked); err != nil {
 		return err
 	}
-	now, err := k.survey(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID}, p.Keep)
+	now, err := k.survey(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID}, p.scope)
 	if err != nil {
 		return err
 	}
@@ -175,6 +175,9 @@ func (k deleter) rollForward(ctx context.Context, c command.Command, p plan, doo
 	if err := k.release(ctx, w, p); err != nil {
 		return nil, err
 	}
+	if err := k.disown(ctx, w, p); err != nil {
+		return nil, err
+	}
 	return k.Registry.Delete(ctx, w, p.UUID, p.Guest, p.VG)
 }
 
@@ -269,7 +272,7 @@ func (k deleter) release(ctx context.Context, w activation.Work, p plan) error {
 		if err != nil {
 			return err
 		}
-		if len(vols) == 0 || !im.Own && !vols[0].HasTag(layer) {
+		if len(vols) == 0 || !im.Own && !im.Spared && !vols[0].HasTag(layer) {
 			continue
 		}
 		missing := slices.DeleteFunc(slices.Clone(im.Tags), func(tag string) bool {

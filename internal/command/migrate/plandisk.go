@@ -159,7 +159,14 @@ func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, t
 		c.File.Path, c.Space = filepath.Clean(name), cmp.Or(im.File.Allocated, c.Size)
 		return nil
 	}
-	c.Volume, c.Space, c.Tags = name, c.Size, append(c.Tags, storage.AdministratorTags(src.Volume)...)
+	inherited, err := deps.SuccessorTags(ctx, pl.Deps, src.Volume)
+	if err != nil {
+		return err
+	}
+	if c.Template { // the original remains in use
+		inherited = slices.DeleteFunc(inherited, model.IsDiskTag)
+	}
+	c.Volume, c.Space, c.Tags = name, c.Size, append(c.Tags, inherited...)
 	if c.Properties, err = pl.Engine.Properties(ctx, src.Volume); err != nil {
 		return err
 	}

@@ -30,11 +30,14 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	if p.Thin && !content.Volume.Thin() {
 		d.Tags, d.Rewrite = deps.WithThin(d.Tags, content.VirtualSize()), !p.running() && deps.Convertible(content, false) == nil
 	}
-	d.Tags = append(d.Tags, storage.AdministratorTags(content.Volume)...)
+	inherited, err := k.successorTags(ctx, content.Volume)
+	if err != nil {
+		return err
+	}
+	d.Tags = append(d.Tags, inherited...)
 	if p.Relocation != nil && !d.fromFile() {
 		d.Tags = append(d.Tags, model.TagCopyOf+d.SourceID.LV)
 	}
-	var err error
 	if to.dir == "" {
 		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
 	}
@@ -64,6 +67,18 @@ func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content s
 	}
 	p.Disks = append(p.Disks, *d)
 	return k.redefinable(ctx, content, to.vg)
+}
+
+// successorTags reads a volume again, because movable hides that it is a snapshot layer. A file has no tags.
+func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, error) {
+	if src.ID.LV == "" {
+		return nil, nil
+	}
+	v, err := k.Engine.Lookup(ctx, src.Name())
+	if err != nil {
+		return nil, err
+	}
+	return deps.SuccessorTags(ctx, k.Deps, v)
 }
 
 // thinNote explains why --thin saves less than the guest's data would allow.

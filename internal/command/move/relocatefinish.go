@@ -142,8 +142,12 @@ func (k mover) commitImage(ctx context.Context, w activation.Work, guest string,
 	if err == nil {
 		out.Properties, err = k.Engine.Properties(ctx, src)
 	}
+	var disk model.Disk
 	if err == nil {
-		out.Tags = withoutTags(src.Tags, model.TagCommand, model.TagCopyOf, model.TagBacking, model.TagPivot)
+		disk, err = deps.DiskOf(ctx, k.Deps, src)
+	}
+	if err == nil {
+		out.Tags = model.WithDisk(withoutTags(src.Tags, model.TagCommand, model.TagCopyOf, model.TagBacking, model.TagPivot), disk)
 		_, err = out.Commit(ctx)
 	}
 	v, unread := k.Engine.Lookup(ctx, im.Dest)

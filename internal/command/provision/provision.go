@@ -91,7 +91,8 @@ func (k base) Product(c command.Command, p plan) produce.Product {
 		out.Success = fmt.Sprintf("guest %s was created on %s; it is not registered, because %s does not use sanlock", p.Name, c.Executor, p.VG)
 	}
 	for _, d := range p.Disks {
-		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.Volume, d.Tags...)
+		tags := model.WithDisk(d.Tags, model.NewDisk(p.UUID, c.Key+d.Volume))
+		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.Volume, tags...)
 		v.KeepSize = !d.copied()
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s (%s, %s)", d.Target, d.Volume, api.FormatSize(d.Size), d.method())

@@ -163,6 +163,9 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 		return nil, err
 	}
 	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
+	if err == nil {
+		err = k.planIdentities(ctx, p, b)
+	}
 	p.Bases, p.Dropped = k.oldBases(ctx, *p), k.droppedVolumes(ctx, *p, g.dom)
 	if !p.Start && p.Settings == (Settings{}) { // that would exclude the sub-commands; the locks of its volumes and record remain
 		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))

@@ -28,9 +28,13 @@ func (k base) dropped(ctx context.Context, s *subject, next *domain.Domain) map[
 func (k base) attributeDropped(ctx context.Context, s *subject) (note string, _ error) {
 	for _, target := range slices.Sorted(maps.Keys(s.Pending.Dropped)) {
 		v, found, err := k.volumeOf(ctx, s.Pending.Dropped[target])
+		var replaced bool
 		if found {
+			replaced, err = k.replacedByRevert(ctx, s, target, v)
+		}
+		if found && err == nil {
 			what, tags := "is kept as an unattached volume", []string{model.TagGuest + s.UUID}
-			if v.RestoredAs(target) && k.holdPrivate(ctx, s, v) {
+			if replaced && k.holdPrivate(ctx, s, v) {
 				what, tags = "is kept, tagged "+model.TagSuperseded, []string{model.TagSuperseded, model.TagLeftover + s.UUID}
 			}
 			note += fmt.Sprintf("; %s, which was %s, %s", v.Name(), target, what)
@@ -43,6 +47,24 @@ func (k base) attributeDropped(ctx context.Context, s *subject) (note string, _ 
 		}
 	}
 	return note, nil
+}
+
+// replacedByRevert reports whether a dropped volume is a restored copy of a disk that the revert takes back to its snapshot.
+func (k base) replacedByRevert(ctx context.Context, s *subject, target string, v model.Volume) (bool, error) {
+	if !slices.ContainsFunc(v.Tags, model.IsDiskTag) { // a release before 0.4.0 may have restored it
+		return v.RestoredAs(target), nil
+	}
+	dropped := model.Disks{}.Of(v)
+	for _, l := range s.Pending.Overlays {
+		reverted, err := k.diskOf(ctx, l)
+		if err != nil {
+			return false, err
+		}
+		if reverted.ID == dropped.ID {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // holdPrivate acquires a volume, unless anything but the guest may depend on it.

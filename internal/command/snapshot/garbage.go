@@ -68,12 +68,22 @@ func (s *subject) layerTags() []string {
 // releaseDisk makes the lowest layer of a disk an ordinary volume. It is outdated if one of its overlays outlives it, as
 // after 'virsh blockpull'.
 func (k base) releaseDisk(ctx context.Context, s *subject, l chain.Layer, v model.Volume) (note string, err error) {
-	all, err := k.Engine.Inventory(ctx, v.VG)
+	all, err := k.Engine.ManagedVolumes(ctx)
 	if err != nil {
 		return "", err
 	}
 	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string{model.TagGuest + s.UUID}
-	if i := slices.IndexFunc(all, func(o model.Volume) bool { return l.Generates(o.Name()) && !s.isGarbage(o.Name()) }); i >= 0 {
+	disks := model.DisksOf(all)
+	isNewer := func(o model.Volume) bool {
+		if o.ID == v.ID || s.isGarbage(o.Name()) {
+			return false
+		}
+		if !slices.ContainsFunc(o.Tags, model.IsDiskTag) { // an overlay of a release before 0.4.0
+			return l.Generates(o.Name())
+		}
+		return disks.Of(o).ID == disks.Of(v).ID && !o.HasTag(model.TagSuperseded)
+	}
+	if i := slices.IndexFunc(all, isNewer); i >= 0 {
 		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
 	} else if v.HasTag(model.TagModified) && v.Frozen() { // it was the guest's disk again, until virsh added an overlay
 		note, add = fmt.Sprintf("; %s is kept, but is outdated", l.Volume), []string{model.TagSuperseded, model.TagLeftover + s.UUID}

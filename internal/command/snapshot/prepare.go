@@ -67,12 +67,16 @@ func (k base) createOverlay(ctx context.Context, s *subject, target string, l ch
 	if err != nil {
 		return id, err
 	}
+	disk, err := k.diskOf(ctx, parent)
+	if err != nil {
+		return id, err
+	}
 	size, err := k.Sizer().ThinSize(ctx, deps.VGOf(l.Volume), spec.Size, deps.EmptySize(spec))
 	if err != nil {
 		return id, err
 	}
 	tags := slices.Concat(storage.Layer{Image: l.Image}.Tags(), model.ThinTags(spec.Size), []string{model.TagLayer + s.UUID, model.TagBacking + parent.ID.LV})
-	v, err := k.Engine.CreateComplete(ctx, s.work, l.Volume, size, tags...)
+	v, err := k.Engine.CreateComplete(ctx, s.work, l.Volume, size, model.WithDisk(tags, disk)...)
 	if err == nil {
 		err = k.Images.Create(ctx, l.Path, spec)
 	}
@@ -80,6 +84,15 @@ func (k base) createOverlay(ctx context.Context, s *subject, target string, l ch
 		err = storage.CopyKeysAs(ctx, k.Resolver.Root+parent.Path, spec.BackingFormat, k.Resolver.Root+l.Path, storage.Qcow2)
 	}
 	return v.ID, err
+}
+
+// diskOf returns the identity of the disk that a layer is part of.
+func (k base) diskOf(ctx context.Context, l chain.Layer) (model.Disk, error) {
+	v, err := k.Engine.Lookup(ctx, l.Volume)
+	if err != nil {
+		return model.Disk{}, err
+	}
+	return deps.DiskOf(ctx, k.Deps, v)
 }
 
 // overlaySpec describes an overlay with the size, encryption and creation options of its backing image.

@@ -30,6 +30,9 @@ func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan,
 	if err := deps.CheckZeroing(p.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
+	if err := checkOwner(p.Owner, p.Label); err != nil {
+		return command.Plan{}, err
+	}
 	if err := deps.ThinFormat(p.Thin, &p.Format); err != nil {
 		return command.Plan{}, err
 	}
@@ -138,6 +141,11 @@ func (k volumeCreate) create(ctx context.Context, c command.Command, p createPla
 	}
 	if p.Thin {
 		tags = deps.WithThin(tags, deps.RoundUp(p.Size, deps.Sector))
+	}
+	if p.Owner != "" {
+		disk := model.NewDisk(p.Owner, c.Key)
+		disk.Label = p.Label
+		tags = append(tags, disk.Tag())
 	}
 	if p.Room == 0 {
 		vg, _, err := deps.SplitName(p.Volume)

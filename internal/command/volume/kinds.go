@@ -29,6 +29,7 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.NoRecovery("its destination is new or given up, and is tagged as incomplete until the end"),
 		},
 		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindVolumeAssign, Access: deps.Members, Kind: deps.Direct(volumeAssign{d}), Recovery: deps.OnlyMetadata},
 		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks}), Recovery: deps.OnlyDestroys},
 		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks}), Recovery: deps.OnlyDestroys},
 	}

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
 )
 
 // A guest agent that hangs must neither delay the listing nor occupy all of libvirt's workers.
@@ -58,10 +59,19 @@ func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResou
 		}
 		for i := range r.Drives {
 			measure(&r.Drives[i], g.UUID, volumes)
+			identify(&r.Drives[i], g.UUID, volumes)
 		}
 		all = append(all, r)
 	}
 	return all, nil
+}
+
+// identify adds the identity of a drive's disk. One that is not assigned belongs to the guest that writes to it.
+func identify(d *api.GuestDrive, uuid string, volumes map[string]api.Volume) {
+	d.Disk = volumes[d.Source].Disk
+	if d.Disk.ID != "" && !d.Disk.Assigned && !d.Shared {
+		d.Disk.Owner = uuid
+	}
 }
 
 // measure adds the sizes of a drive. A template does not count, because several guests share it.
@@ -82,6 +92,10 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
 	defer cancel()
 	here, described := c.Deps.Local().Frozen(), make([]api.GuestResources, len(q.Names))
+	guests, err := c.Deps.Guests.Observe()
+	if err != nil {
+		return nil, err
+	}
 	var queries errgroup.Group
 	queries.SetLimit(addressQueries)
 	for i, name := range q.Names {
@@ -91,6 +105,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 			continue
 		}
 		if described[i] = c.describe(dom); running {
+			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
 			queries.Go(func() error {
 				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) // the rest is known without libvirt
 				return nil
@@ -104,6 +119,18 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 	return all, err
 }
 
+// macsOf returns the MAC addresses in the status file of a guest.
+func (c *Cluster) macsOf(status []byte) (macs []string) {
+	settings, err := derive.Settings(status)
+	if err != nil {
+		c.Deps.Log.Debug("cannot read the interfaces of a guest", "err", err)
+	}
+	for _, i := range settings.Interfaces {
+		macs = append(macs, i.MAC)
+	}
+	return macs
+}
+
 func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 	r := api.GuestResources{CPUs: dom.CPUs, Memory: dom.Memory}
 	for _, drive := range dom.Drives {
@@ -112,6 +139,7 @@ func (c *Cluster) describe(dom *domain.Domain) api.GuestResources {
 			source := dom.Disks[i].Source
 			d.Source, d.Format = c.Deps.Local().ImageName(source), cmp.Or(source.Format, storage.Raw)
 			d.Seed = dom.Disks[i].Serial == seed.Serial
+			d.Shared = dom.Disks[i].Role != model.RoleWritable
 		}
 		r.Drives = append(r.Drives, d)
 	}

@@ -38,6 +38,7 @@ func (gu *Guard) tag(ctx context.Context, c change) error {
 			if err := gu.apply(ctx, c.guest, e); err != nil {
 				return err
 			}
+			gu.passIdentity(ctx, c, chain, e)
 		}
 	}
 	positions := map[hold.Key]model.Position{}

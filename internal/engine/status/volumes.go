@@ -29,6 +29,9 @@ func (rp *Reporter) Volumes(ctx context.Context, vg string) ([]api.Volume, error
 		}
 		all = append(all, vols...)
 	}
+	if err := rp.addDisks(ctx, all, vg == ""); err != nil { // another VG must not prevent the listing
+		rp.Log.Warn("cannot identify the disks", "vg", vg, "err", err)
+	}
 	return link(all), nil
 }
 
@@ -123,6 +126,9 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 	if i < 0 {
 		return api.Volume{}, api.Errorf(api.KindNotFound, "%s no longer exists", v.Name())
 	}
+	if err := rp.addDisks(ctx, all[i:i+1], false); err != nil {
+		all[i].Note = "cannot identify its disk: " + api.OneLine(err.Error())
+	}
 	view, content := all[i], rp.Inspector.Inspect(ctx, v, "", true)
 	view.Children, view.VirtualSize, view.Encrypted = content.Overlays, content.VirtualSize(), content.Image.Encrypted()
 	if content.Image.Format != storage.Raw {
@@ -134,6 +140,7 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 	if len(content.Backing) > 0 {
 		view.Backing = cmp.Or(content.Backing[0].Volume, content.Backing[0].Path)
 	}
+	addWriters(&view, content.Uses)
 	for _, u := range content.Uses {
 		view.UsedBy = append(view.UsedBy, storage.Describe(u))
 	}

@@ -1,0 +1,99 @@
+package deletion
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
+)
+
+// scope is what the request says about the guest's volumes.
+type scope struct {
+	Keep  bool     `json:"keep,omitempty"`
+	Disks []string `json:"disks,omitempty"` // see api.GuestDeleteArgs
+}
+
+// Reasons to keep a disk that do not apply if the request selects it.
+const (
+	staysDetached     = "it was detached"
+	staysDetachedLive = "it was detached from the running guest"
+	staysOutside      = "it is detached, and in no snapshot"
+)
+
+// addSelected adds all volumes of the disks that the request selects, provided that something connects them with the guest.
+func (inv *inventory) addSelected(disks model.Disks, selected []string) {
+	for _, id := range selected {
+		volumes := disks.Volumes(id)
+		connected := slices.ContainsFunc(volumes, func(v model.Volume) bool { return inv.index(v.Name()) >= 0 || disks.Of(v).Owner == inv.uuid })
+		if !connected {
+			continue
+		}
+		ambiguous := len(disks.Current(id)) > 1
+		for _, v := range volumes {
+			wasOutdated := v.HasTag(model.TagLeftover+inv.uuid) || v.HasTag(model.TagReplaced+inv.uuid)
+			if ambiguous && wasOutdated && v.Current() { // an administrator has made it usable again
+				continue
+			}
+			inv.add(image{Name: v.Name(), What: "volume of a selected disk"})
+			im := &inv.images[inv.index(v.Name())]
+			if slices.Contains([]string{staysDetached, staysDetachedLive, staysOutside}, im.Stays) {
+				im.What = "detached disk"
+				im.Stays = ""
+			}
+		}
+	}
+}
+
+// addOwned lists the guest's disks that nothing else connects with it, as after 'virsh detach-disk'.
+func (inv *inventory) addOwned(disks model.Disks, all []model.Volume) {
+	for _, v := range all {
+		if disks.Of(v).Owner == inv.uuid && inv.index(v.Name()) < 0 {
+			inv.add(image{Name: v.Name(), Stays: staysDetached})
+		}
+	}
+}
+
+// spare keeps the volumes of the disks that are not the guest's, or that the request does not select.
+func (inv *inventory) spare(disks model.Disks, selected []string) {
+	for i := range inv.images {
+		im := &inv.images[i]
+		v := inv.volumes[im.Name]
+		if im.Stays != "" || v.HasTag(model.TagMedium) || inv.doomed(im.Name) {
+			continue
+		}
+		d := disks.Of(v)
+		// Nothing is left of its disk, or the move or restore was that of a release without identities.
+		orphan := v.Leftover(inv.uuid) != "" && len(disks.Current(d.ID)) == 0
+		switch {
+		case d.Owner == model.DiskIndependent:
+			im.Stays = "it is an independent disk"
+		case d.Owner == model.DiskUnknown:
+			im.Stays = "its owner is unknown"
+		case d.Foreign(inv.uuid):
+			im.Stays = "it belongs to guest " + d.Owner
+		case len(selected) > 0 && !slices.Contains(selected, d.ID) && !orphan:
+			im.Stays = "it is not one of the selected disks"
+		}
+		im.Spared = im.Stays != ""
+	}
+}
+
+// disown lets the kept disks of the guest belong to whichever guest uses them next.
+func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
+	kept, err := k.existing(ctx, p, func(im image) bool { return !isDoomed(im) })
+	if err != nil {
+		return err
+	}
+	for _, v := range kept {
+		d := model.Disks{}.Of(v)
+		if d.Owner != p.UUID {
+			continue
+		}
+		if err := deps.SetDisk(ctx, k.Deps, w, []model.Volume{v}, model.Disk{ID: d.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package restore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/deps"
+)
+
+// planIdentities gives each new volume the identity of the disk that it restores, and corrects p.Old, which was chosen by target.
+func (k restorer) planIdentities(ctx context.Context, p *plan, b backupdir.Backup) error {
+	if p.New {
+		for i, d := range p.Disks {
+			p.Disks[i].Tags = model.WithDisk(d.Tags, model.NewDisk(p.UUID, d.To))
+		}
+		return nil
+	}
+	all, err := k.Engine.ManagedVolumes(ctx)
+	if err != nil {
+		return err
+	}
+	disks := model.DisksOf(all)
+	var restored []string
+	for i, d := range p.Disks {
+		c := b.Chain(d.Target)
+		identity, recorded := model.ParseDisk(c.Tag)
+		if !recorded {
+			identity = disks.Of(k.replaced(ctx, *p, c))
+		}
+		if identity, err = k.succeed(ctx, p, disks, identity, d); err != nil {
+			return err
+		}
+		p.Disks[i].Tags = model.WithDisk(d.Tags, identity)
+		restored = append(restored, identity.ID)
+	}
+	// A disk that was assigned, and has merely taken the target of a restored one, keeps its data.
+	p.Old = slices.DeleteFunc(p.Old, func(t command.Target) bool {
+		old := disks.Of(disks[t.Volume.LV])
+		return old.Owner != "" && !slices.Contains(restored, old.ID)
+	})
+	return nil
+}
+
+// succeed returns the identity of a restored disk, and adds its present volume to p.Old. If the guest no longer has
+// that volume, it stays as it is and the restored copy is a new disk.
+func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved model.Disk, d disk) (model.Disk, error) {
+	for _, v := range disks.Current(saved.ID) {
+		saved = disks.Of(v) // it may have been assigned since
+		uses := k.Engine.Describe(ctx, v, "").Uses
+		attached := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID == p.UUID })
+		listed := slices.Contains(p.oldNames(), v.Name())
+		if listed && (attached || !saved.Foreign(p.UUID)) {
+			continue
+		}
+		usedByOthers := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID != p.UUID })
+		if !attached || usedByOthers || !startable(v) || saved.Owner == "" {
+			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
+			return model.NewDisk("", uuid.NewString()), nil
+		}
+		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+			return saved, err
+		}
+		p.Old = append(p.Old, deps.VolumeTarget(v, false))
+		p.Own = append(p.Own, v.Name())
+	}
+	return saved, nil
+}
