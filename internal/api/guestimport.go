@@ -23,5 +23,6 @@ type GuestImportArgs struct {
 	Convert   bool     `json:"convert,omitempty"`   // install virtio drivers with virt-v2v; only root may
 	HA        bool     `json:"ha,omitempty"`        // enable automatic restart
 	Start     bool     `json:"start,omitempty"`     // start the guest on the most suitable host
+	Tags      []string `json:"tags,omitempty"`
 	Bandwidth int64    `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 }

@@ -41,6 +41,7 @@ func (p *program) guestImportCommand() *cli.Command {
 				Usage: "Map the networks as `OLD=NEW`, where NEW is a libvirt network, a bridge or none, with the options of guest set; without OLD=, map all others; can be repeated",
 			},
 			&cli.GenericFlag{Name: "storage", Value: &storages, Usage: "Read a Proxmox storage from a directory, given as `NAME=DIR`; requires root; can be repeated"},
+			tagFlag("Give the guest `TAG`"),
 			boolFlag("keep-uuid", "Keep the BIOS UUID and serial number, to which licences can be bound"),
 			boolFlag("convert", "Install virtio drivers with virt-v2v, and use virtio devices; requires root"),
 		),
@@ -50,7 +51,7 @@ func (p *program) guestImportCommand() *cli.Command {
 				return err
 			}
 			return p.submit(c, api.KindGuestImport, api.GuestImportArgs{
-				Source: source, Name: c.String("name"), VG: c.String("vg"), Networks: networks,
+				Source: source, Name: c.String("name"), VG: c.String("vg"), Networks: networks, Tags: listOption(c, "tag"),
 				Convert: c.Bool("convert"), HA: c.Bool("ha"), Start: c.Bool("start"), Bandwidth: c.Int64("bandwidth"),
 				CPU: c.String("cpu"), Machine: c.String("machine"), OS: strings.ToLower(c.String("os")), KeepUUID: c.Bool("keep-uuid"), Storages: storages,
 			})

@@ -94,10 +94,14 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 	if err != nil {
 		return nil, err
 	}
+	tags, err := guestTags(a.Tags)
+	if err != nil {
+		return nil, err
+	}
 	d, err := k.begin(ctx, spec{
 		name: name, vg: a.VG, cpu: a.CPU, machine: a.Machine, legacy: prefersI440FX(g), memory: g.Memory, cpus: g.CPUs,
 		uefi: g.UEFI, secureBoot: g.SecureBoot, tpm: g.TPM, ha: a.HA, start: a.Start,
-		windows: a.OS == osWindows || a.OS == "" && g.Windows, uuid: p.KeptUUID,
+		windows: a.OS == osWindows || a.OS == "" && g.Windows, uuid: p.KeptUUID, tags: tags,
 	})
 	if err != nil {
 		return nil, err
