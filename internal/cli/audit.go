@@ -16,7 +16,7 @@ func (p *program) auditCommand() *cli.Command {
 		name:    "audit",
 		summary: "List what people have done on all hosts",
 		text: "Lists commands, refusals, consoles, other changes, and the starts, stops and migrations through libvirt, newest first. " +
-			"USER is the login user, also behind sudo and Cockpit.",
+			"USER is the login user, also behind sudo and Cockpit, followed by the origin of a request from another machine.",
 		example: "virtlvm audit --guest web1 --since 7d",
 		flags: []cli.Flag{
 			valueFlag("guest", "Show only entries for the guest `NAME`, which need not exist any more", ""),
@@ -52,7 +52,7 @@ func (p *program) audit(log api.AuditLog) error {
 		return nil
 	}
 	err := p.table("TIME|USER|HOST|COMMAND|OBJECT|RESULT|DETAIL", collect(log.Entries, func(e api.AuditEntry) []string {
-		return []string{stamp(e.Time), e.User, e.Host, e.Command, e.Object, e.Result, e.Detail}
+		return []string{stamp(e.Time), e.Actor(), e.Host, e.Action(), e.Object, e.Result, e.Detail}
 	}))
 	if log.More {
 		p.paragraph("", "There are older entries; raise --limit, or specify --until.")

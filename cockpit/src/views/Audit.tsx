@@ -27,11 +27,17 @@ export function Audit() {
             secondary={["Detail"]}
             columns={{
               Time: (entry) => <time>{formatTime(entry.time)}</time>,
-              User: (entry) => entry.user ?? <span className="subtle">unknown</span>,
+              User: ({ user, origin }) => (
+                <>
+                  {user ?? <span className="subtle">unknown</span>}
+                  {origin && ` (${origin})`}
+                </>
+              ),
               Host: (entry) => <span className="nowrap">{entry.host}</span>,
-              Command: ({ command, command_id, host }) => (
+              Command: ({ command, command_id, host, plan }) => (
                 <span className="nowrap">
                   {command_id ? <a href={href("commands", command_id, host)}>{command}</a> : command}
+                  {plan && " (dry run)"}
                 </span>
               ),
               Object: (entry) => <span className="message">{entry.object}</span>,

@@ -23,7 +23,7 @@ func Journald(log *slog.Logger) func(api.AuditEntry) {
 	}
 	return func(e api.AuditEntry) {
 		go func() { // journald can block
-			message := fmt.Sprintf("%s: %s %q %s", cmp.Or(e.User, "unknown user"), e.Command, e.Object, e.Result)
+			message := fmt.Sprintf("%s: %s %q %s", cmp.Or(e.Actor(), "unknown user"), e.Action(), e.Object, e.Result)
 			if err := sdjournal.Send(api.OneLine(message), sdjournal.PriNotice, fields(e)); err != nil {
 				log.Warn("cannot write to the system journal", "entry", message, "err", err)
 			}
@@ -34,8 +34,11 @@ func Journald(log *slog.Logger) func(api.AuditEntry) {
 func fields(e api.AuditEntry) map[string]string {
 	all := map[string]string{
 		"MESSAGE_ID": MessageID, "SYSLOG_IDENTIFIER": "virtlvm-audit",
-		"VIRTLVM_TIME": e.Time.Format(time.RFC3339Nano), "VIRTLVM_USER": e.User, "VIRTLVM_HOST": e.Host,
+		"VIRTLVM_TIME": e.Time.Format(time.RFC3339Nano), "VIRTLVM_USER": e.User, "VIRTLVM_HOST": e.Host, "VIRTLVM_ORIGIN": e.Origin,
 		"VIRTLVM_COMMAND": e.Command, "VIRTLVM_OBJECT": e.Object, "VIRTLVM_RESULT": e.Result, "VIRTLVM_DETAIL": e.Detail,
+	}
+	if e.Plan {
+		all["VIRTLVM_DRY_RUN"] = "1"
 	}
 	if e.CommandID != 0 {
 		all["VIRTLVM_COMMAND_ID"] = strconv.FormatInt(e.CommandID, 10)

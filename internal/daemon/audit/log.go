@@ -33,8 +33,10 @@ type Options struct {
 	Publish    func(api.AuditEntry)
 	Peers      api.Caller
 	Membership func(ctx context.Context, vgs ...string) (live, down []string, err error)
-	Now        func() time.Time
-	Log        *slog.Logger
+	// Users, if set, returns the names of the guests that have any of the volumes as a disk.
+	Users func(ctx context.Context, volumes []string) ([]string, error)
+	Now   func() time.Time
+	Log   *slog.Logger
 }
 
 // Log is the audit log of this host. It is safe for concurrent use.
@@ -129,6 +131,9 @@ func (l *Log) write(e line) {
 }
 
 func (l *Log) finish(e line) {
+	if e.Result == api.AuditRefused {
+		l.addVolumeUsers(context.Background(), &e, nil)
+	}
 	e.Detail = abridge(api.OneLine(e.Detail), maxDetail)
 	if l.write(e); l.Publish != nil {
 		l.Publish(e.AuditEntry)
@@ -177,6 +182,7 @@ func (l *Log) follow(ctx context.Context, e line) {
 		if err == nil && !c.Finished.IsZero() {
 			e.Result, e.Detail = ResultOf(c)
 			e.Guests = api.SortedSet(append(guestsIn(c.Answer), e.Guests...))
+			l.addVolumeUsers(ctx, &e, c.Targets)
 			break
 		}
 		if !wait.Sleep(ctx, time.Minute) {

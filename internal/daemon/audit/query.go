@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -18,7 +19,8 @@ func (l *Log) PeerRoute() api.PeerRoute { return callEntries.Handle(l.local) }
 
 func (l *Log) local(_ context.Context, _ string, f api.AuditFilter) (entries []api.AuditEntry, _ error) {
 	found, err := l.store.find(f.Since, f.Until, max(f.Limit, 0), func(e line) bool {
-		return (f.User == "" || e.User == f.User) && (f.Guest == "" || slices.Contains(e.Guests, f.Guest))
+		ofUser := f.User == "" || e.User == f.User || strings.HasPrefix(e.Origin, f.User+"@")
+		return ofUser && (f.Guest == "" || slices.Contains(e.Guests, f.Guest))
 	})
 	for _, e := range found {
 		entries = append(entries, e.AuditEntry)

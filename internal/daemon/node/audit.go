@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/server"
 )
@@ -14,7 +16,7 @@ func (n *Node) newAudit() *audit.Libvirt {
 	paths := n.Config().Paths
 	log := audit.New(audit.Options{
 		Host: n.Host, Dir: filepath.Join(paths.StateDir, "audit"), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
-		Membership: n.Engine.Cluster.Membership, Publish: n.PublishAudit,
+		Membership: n.Engine.Cluster.Membership, Publish: n.PublishAudit, Users: n.volumeUsers,
 		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },
 	})
@@ -22,6 +24,17 @@ func (n *Node) newAudit() *audit.Libvirt {
 		peer, _ := n.Engine.History.Outgoing(uuid)
 		return peer != ""
 	}}
+}
+
+// volumeUsers is audit.Options.Users.
+func (n *Node) volumeUsers(ctx context.Context, volumes []string) (guests []string, _ error) {
+	all, err := n.Deps().Lookup().Everywhere(ctx, lookup.Query{Brief: true})
+	for _, c := range all.Copies {
+		if slices.ContainsFunc(c.Disks, func(d lookup.Disk) bool { return slices.Contains(volumes, d.Top()) }) {
+			guests = append(guests, c.Name)
+		}
+	}
+	return guests, err
 }
 
 // auditingEngine records what libvirt does.

@@ -106,6 +106,7 @@ func (s *Server) audit(r *http.Request) func(result any, err error) {
 	}
 	if c.known {
 		e.User = s.Audit.User(c.pid, c.uid)
+		e.Origin = s.Audit.Origin(c.pid, r.Header.Get(api.HeaderOrigin))
 	}
 	if e.Plan {
 		return func(_ any, err error) {
