@@ -26,3 +26,15 @@ func PlainAddresses(all []GuestAddress) (plain []string) {
 	slices.SortStableFunc(plain, func(a, b string) int { return version(a) - version(b) })
 	return plain
 }
+
+// OwnAddresses is PlainAddresses for the interfaces with the MAC addresses of a guest's definition. It omits the bridges and
+// tunnels inside the guest, unless there are no other addresses.
+func OwnAddresses(all []GuestAddress, macs []string) []string {
+	own := slices.DeleteFunc(slices.Clone(all), func(a GuestAddress) bool {
+		return !slices.ContainsFunc(macs, func(mac string) bool { return strings.EqualFold(mac, a.MAC) })
+	})
+	if len(own) == 0 {
+		own = all
+	}
+	return PlainAddresses(own)
+}

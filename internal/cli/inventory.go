@@ -58,7 +58,7 @@ func inventory(cluster api.ClusterGuests, resources []api.GuestResources, warnin
 	}
 	addresses, hosts, groups := map[string][]string{}, map[string]inventoryHost{}, map[string][]string{"virtlvm_guests": {}}
 	for _, r := range resources {
-		addresses[r.UUID] = api.PlainAddresses(r.Addresses)
+		addresses[r.UUID] = api.OwnAddresses(r.Addresses, r.MACs)
 	}
 	for _, g := range cluster.Guests {
 		if strings.HasPrefix(g.Name, api.TestGuestPrefix) {

@@ -19,7 +19,9 @@ func TestInventory(t *testing.T) {
 		{Name: "web", UUID: "2", State: "running", Host: "kvm-a", Tags: []string{"env=prod"}},
 		{Name: "{{ lookup('pipe', 'id') }}", UUID: "3"},
 		{Name: api.TestGuestPrefix + "db", UUID: "4"},
-	}}, []api.GuestResources{{UUID: "2", Addresses: []api.GuestAddress{{Address: "2001:db8::5"}, {Address: "192.0.2.5"}}}}, &warnings))
+	}}, []api.GuestResources{{UUID: "2", MACs: []string{"own"}, Addresses: []api.GuestAddress{
+		{Address: "172.17.0.1", MAC: "docker0"}, {Address: "2001:db8::5", MAC: "own"}, {Address: "192.0.2.5", MAC: "own"},
+	}}}, &warnings))
 	require.NoError(t, err)
 	assert.JSONEq(t, `{
 		"virtlvm_guests": {"hosts": ["db", "web"]}, "virtlvm_running": {"hosts": ["web"]}, "tag_env_prod": {"hosts": ["db", "web"]},

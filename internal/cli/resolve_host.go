@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -62,6 +63,9 @@ func resolveHostOption(c *cli.Context) error {
 	if text == "" {
 		return nil
 	}
+	if hosts := client.SplitHosts(text); len(hosts) > 1 && text == os.Getenv(hostVariable) {
+		return selectHost(c, hosts)
+	}
 	ref, err := parse.Host(text)
 	switch {
 	case err != nil:
@@ -79,6 +83,24 @@ func resolveHostOption(c *cli.Context) error {
 		return err
 	case ref.ID == 0 && !strings.EqualFold(name, ref.Host):
 		name = ref.Host
+	}
+	return c.Set("host", name)
+}
+
+// selectHost sets --host to the first of several that answers.
+func selectHost(c *cli.Context, hosts []string) error {
+	cluster, err := client.NewCluster(hosts, "")
+	if err != nil {
+		return usageError("%s: %v", hostVariable, err)
+	}
+	defer cluster.Close()
+	cluster.Timeout = quick
+	name, err := client.Ask(c.Context, cluster, func(h client.Host, ctx context.Context) (string, error) {
+		_, err := h.Version(ctx)
+		return h.Name, err
+	})
+	if err != nil {
+		return api.WrapError(api.KindOf(err), strings.ReplaceAll(err.Error(), "\n", "; "), err)
 	}
 	return c.Set("host", name)
 }

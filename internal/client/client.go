@@ -35,7 +35,8 @@ type Client struct {
 // New makes a client. It opens no connection.
 func New(o Options) *Client {
 	if o.Dial != nil {
-		return &Client{read: newRemotePool(o.Dial, o.Name), write: newRemotePool(o.Dial, o.Name)}
+		remote := newRemotePool(o.Dial, o.Name)
+		return &Client{read: remote, write: remote}
 	}
 	if o.Socket == "" {
 		o.Socket = api.SocketPath

@@ -114,7 +114,7 @@ func (c *Client) Follow(ctx context.Context, after int64, each func(api.Event) e
 	if after >= 0 {
 		query.Set("after", strconv.FormatInt(after, 10))
 	}
-	req, err := newRequest(ctx, http.MethodGet, api.RouteEvents, query, nil)
+	req, err := c.read.newRequest(ctx, http.MethodGet, api.RouteEvents, query, nil)
 	if err != nil {
 		return api.Errorf(api.KindInternal, "cannot build the request: %v", err)
 	}

@@ -12,7 +12,7 @@ import (
 
 // Console opens the console of a guest on any host. The stream outlives ctx.
 func (c *Client) Console(ctx context.Context, q api.ConsoleRequest) (io.ReadWriteCloser, error) {
-	req, err := newRequest(ctx, http.MethodPost, api.RouteGuestConsole, nil, q)
+	req, err := c.write.newRequest(ctx, http.MethodPost, api.RouteGuestConsole, nil, q)
 	if err != nil {
 		return nil, err
 	}

@@ -20,23 +20,27 @@ import (
 // maxAnswer limits the size of a response. It is far above that for 100,000 volumes.
 const maxAnswer = 256 << 20
 
+// maxLogins limits the SSH connections to a host. By default, sshd begins to drop logins when 10 are in progress.
+const maxLogins = 4
+
 // pool contains the connections to the first of several sockets that can be opened.
 type pool struct {
 	sockets []string
 	where   string // "", or " on HOST" where the daemon is another host's
+	origin  string // see api.HeaderOrigin; empty for a local daemon
 	http    *http.Client
 }
 
 func newPool(sockets []string) *pool {
 	d := &pool{sockets: sockets}
-	d.open(d.dial)
+	d.open(0, d.dial)
 	return d
 }
 
 // newRemotePool connects to the daemon of another host.
 func newRemotePool(dial func(context.Context) (net.Conn, error), name string) *pool {
-	d := &pool{where: " on " + name}
-	d.open(func(ctx context.Context, _, _ string) (net.Conn, error) {
+	d := &pool{where: " on " + name, origin: origin()}
+	d.open(maxLogins, func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := dial(ctx)
 		if err != nil {
 			return nil, &dialError{name, err}
@@ -46,9 +50,10 @@ func newRemotePool(dial func(context.Context) (net.Conn, error), name string) *p
 	return d
 }
 
-func (d *pool) open(dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
+// open prepares for up to limit connections, or any number if that is 0.
+func (d *pool) open(limit int, dial func(ctx context.Context, network, addr string) (net.Conn, error)) {
 	d.http = &http.Client{
-		Transport: &http.Transport{DialContext: dial, DisableCompression: true},
+		Transport: &http.Transport{DialContext: dial, DisableCompression: true, MaxConnsPerHost: limit, MaxIdleConnsPerHost: limit},
 		// The daemon never redirects; following one would leave the socket.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -89,7 +94,7 @@ func post[T any](ctx context.Context, c *Client, route string, body any) (T, err
 
 func roundTrip[T any](ctx context.Context, d *pool, method, route string, query url.Values, header http.Header, body any) (T, error) {
 	var out T
-	req, err := newRequest(ctx, method, route, query, body)
+	req, err := d.newRequest(ctx, method, route, query, body)
 	if err != nil {
 		return out, api.Errorf(api.KindInternal, "cannot build the request: %v", err)
 	}
@@ -119,7 +124,7 @@ func roundTrip[T any](ctx context.Context, d *pool, method, route string, query 
 	return out, nil
 }
 
-func newRequest(ctx context.Context, method, route string, query url.Values, body any) (*http.Request, error) {
+func (d *pool) newRequest(ctx context.Context, method, route string, query url.Values, body any) (*http.Request, error) {
 	var content io.Reader
 	if body != nil {
 		data, err := json.Marshal(body)
@@ -135,6 +140,9 @@ func newRequest(ctx context.Context, method, route string, query url.Values, bod
 		return nil, err
 	}
 	req.Header.Set("User-Agent", "virtlvm/"+version.Version)
+	if d.origin != "" {
+		req.Header.Set(api.HeaderOrigin, d.origin)
+	}
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

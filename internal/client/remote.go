@@ -1,10 +1,15 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"net/url"
+	"os"
+	"strconv"
 	"sync"
 	"time"
 
@@ -33,6 +38,16 @@ func Reach(target api.Target) (conn *Client, done func()) {
 		cancel()
 		r.close()
 	}
+}
+
+// origin returns the value of api.HeaderOrigin, with the user behind sudo.
+func origin() string {
+	host, err := os.Hostname()
+	if err != nil {
+		host = api.Unknown
+	}
+	name := cmp.Or(os.Getenv("SUDO_USER"), os.Getenv("USER"), strconv.Itoa(os.Getuid()))
+	return url.PathEscape(name + "@" + host) // a header cannot have every character
 }
 
 // remote connects to another host's daemon with the user's own SSH keys, configuration and permissions.
@@ -81,7 +96,9 @@ func (r *remote) close() {
 	r.logins.Lock()
 	defer r.logins.Unlock()
 	for _, c := range r.conns {
-		_ = c.Close() // nothing more is read or written
+		if err := c.Close(); err != nil {
+			slog.Debug("cannot close a connection", "host", r.target.Host, "err", err)
+		}
 		select {
 		case <-c.Done():
 		case <-timeout:
