@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
+	"time"
 
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/diag"
 	"github.com/hashicorp/terraform-plugin-framework/path"
 	"github.com/hashicorp/terraform-plugin-framework/resource"
@@ -19,10 +22,14 @@ import (
 // kind is a type of resource whose attributes are the struct M.
 type kind[M any] interface {
 	schema() schema.Schema
-	// plan completes next, and returns the attributes that force a replacement. prior is nil for a new object.
-	plan(ctx context.Context, c *cluster, ch change[M]) (replace []string, _ error)
-	// planDelete refuses a deletion that would fail.
-	planDelete(prior M) error
+	// replacements returns the changed attributes that force a replacement.
+	replacements(ctx context.Context, c *cluster, ch change[M]) ([]string, error)
+	// planCreate and planUpdate complete ch.next, and refuse what would fail. For planCreate, ch.prior is what it replaces, or nil.
+	planCreate(ctx context.Context, c *cluster, ch change[M]) error
+	planUpdate(ctx context.Context, c *cluster, ch change[M]) error
+	planDelete(ctx context.Context, c *cluster, prior M) error
+	// remember updates the history after a configuration was applied.
+	remember(h *history, prior, config M)
 	// create and update take m from the plan to what they have reached. A new object has no ID until it exists.
 	create(ctx context.Context, c *cluster, m *M) error
 	update(ctx context.Context, c *cluster, reached *M, next M) error
@@ -31,17 +38,23 @@ type kind[M any] interface {
 	delete(ctx context.Context, c *cluster, m M) error
 }
 
-// change is what plan gets.
+// change is what the methods that plan get.
 type change[M any] struct {
 	prior, next *M
 	config      M
-	// imported is set for an object whose arguments at creation are unknown.
-	imported bool
+	history     history
 	// complete is set if no value of the configuration depends on something that does not exist yet.
 	complete bool
 }
 
 var errGone = errors.New("it does not exist")
+
+func unlessGone(err error) error {
+	if errors.Is(err, errGone) {
+		return nil
+	}
+	return err
+}
 
 // adapter implements the interfaces of the framework for a kind.
 type adapter[M any] struct {
@@ -50,16 +63,19 @@ type adapter[M any] struct {
 	cluster *cluster
 }
 
-// importedKey is that of change.imported in the private state.
-const importedKey = "imported"
-
 func (a *adapter[M]) Metadata(_ context.Context, req resource.MetadataRequest, resp *resource.MetadataResponse) {
 	resp.TypeName = req.ProviderTypeName + "_" + a.name
 }
 
-func (a *adapter[M]) Schema(_ context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
+func (a *adapter[M]) Schema(ctx context.Context, _ resource.SchemaRequest, resp *resource.SchemaResponse) {
 	resp.Schema = a.kind.schema()
 	resp.Schema.Version = 1
+	resp.Schema.Blocks = map[string]schema.Block{"timeouts": timeouts.Block(ctx, timeouts.Opts{
+		Create: true, CreateDescription: "Such as `30m`. By default there is no limit.",
+		Read: true, ReadDescription: "For a refresh.",
+		Update: true, UpdateDescription: "For a change in place.",
+		Delete: true, DeleteDescription: "It counts once it has been applied.",
+	})}
 }
 
 func (a *adapter[M]) Configure(_ context.Context, req resource.ConfigureRequest, _ *resource.ConfigureResponse) {
@@ -81,40 +97,110 @@ func (a *adapter[M]) do(ctx context.Context, d *diag.Diagnostics, verb string, m
 	}
 }
 
+// doWithin is do with a limit from the block timeouts. By default there is none.
+func (a *adapter[M]) doWithin(
+	ctx context.Context, d *diag.Diagnostics, from attributeSource, verb string, method func(context.Context) error,
+) {
+	var block timeouts.Value
+	d.Append(from.GetAttribute(ctx, path.Root("timeouts"), &block)...)
+	limitOf := map[string]func(context.Context, time.Duration) (time.Duration, diag.Diagnostics){
+		"create": block.Create, "read": block.Read, "update": block.Update, "destroy": block.Delete,
+	}
+	limit, problems := limitOf[verb](ctx, math.MaxInt64)
+	d.Append(problems...)
+	a.do(ctx, d, verb, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		err := method(ctx)
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return fmt.Errorf("the timeout of %s has passed, but a command that has begun continues: %w", limit, err)
+		}
+		return err
+	})
+}
+
+type attributeSource interface {
+	GetAttribute(ctx context.Context, at path.Path, target any) diag.Diagnostics
+}
+
+// predecessor is an object that may be replaced. OpenTofu then plans a second time, without the state but with the private
+// state of the first plan. That is the only sign of -replace and replace_triggered_by.
+type predecessor[M any] struct {
+	state   M
+	changed []string // the attributes that force the replacement
+}
+
 func (a *adapter[M]) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest, resp *resource.ModifyPlanResponse) {
-	imported, _ := req.Private.GetKey(ctx, importedKey)
-	ch, d := change[M]{imported: imported != nil, complete: req.Config.Raw.IsFullyKnown()}, &resp.Diagnostics
+	d := &resp.Diagnostics
+	ch := change[M]{history: readHistory(ctx, req.Private, d), complete: req.Config.Raw.IsFullyKnown()}
 	if !req.State.Raw.IsNull() {
 		d.Append(req.State.Get(ctx, &ch.prior)...)
 	}
 	if req.Plan.Raw.IsNull() {
 		if ch.prior != nil {
-			a.do(ctx, d, "destroy", func(context.Context) error { return a.kind.planDelete(*ch.prior) })
+			a.do(ctx, d, "destroy", func(ctx context.Context) error { return a.kind.planDelete(ctx, a.cluster, *ch.prior) })
 		}
 		return
 	}
 	d.Append(req.Config.Get(ctx, &ch.config)...)
 	d.Append(req.Plan.Get(ctx, &ch.next)...)
 	a.do(ctx, d, "plan", func(ctx context.Context) error {
-		replace, err := a.kind.plan(ctx, a.cluster, ch)
-		for _, name := range replace {
-			resp.RequiresReplace.Append(path.Root(name))
+		if ch.prior == nil {
+			return a.planCreate(ctx, ch, readPrivate[string](ctx, req.Private, priorKey, d))
 		}
-		if err == nil && len(replace) > 0 {
-			if err = a.kind.planDelete(*ch.prior); err != nil {
-				err = fmt.Errorf("a change of %s needs a replacement, but %w", strings.Join(replace, " and "), err)
-			}
-		}
-		d.Append(resp.Plan.Set(ctx, ch.next)...)
-		return err
+		var id string
+		d.Append(req.State.GetAttribute(ctx, path.Root("id"), &id)...)
+		return a.planChange(ctx, ch, a.name+" "+id, resp)
 	})
+	if !d.HasError() {
+		d.Append(resp.Plan.Set(ctx, ch.next)...)
+	}
+}
+
+// planChange plans an update, or asks for a replacement. key identifies the object.
+func (a *adapter[M]) planChange(ctx context.Context, ch change[M], key string, resp *resource.ModifyPlanResponse) error {
+	changed, err := a.kind.replacements(ctx, a.cluster, ch)
+	if err != nil {
+		return err
+	}
+	a.cluster.priors.Store(key, predecessor[M]{*ch.prior, changed})
+	resp.Diagnostics.Append(resp.Private.SetKey(ctx, priorKey, encode(key))...)
+	if len(changed) == 0 {
+		return a.kind.planUpdate(ctx, a.cluster, ch)
+	}
+	for _, name := range changed {
+		resp.RequiresReplace.Append(path.Root(name))
+	}
+	return nil
+}
+
+// planCreate checks a creation, and the deletion of the object with a key, if there is one.
+func (a *adapter[M]) planCreate(ctx context.Context, ch change[M], key string) error {
+	stored, _ := a.cluster.priors.Load(key)
+	old, replaces := stored.(predecessor[M])
+	if !replaces {
+		return a.kind.planCreate(ctx, a.cluster, ch)
+	}
+	ch.prior = &old.state
+	err := a.kind.planDelete(ctx, a.cluster, old.state)
+	if err == nil {
+		err = a.kind.planCreate(ctx, a.cluster, ch)
+	}
+	if err != nil && len(old.changed) > 0 {
+		return fmt.Errorf("a change of %s needs a replacement, but %w", strings.Join(old.changed, " and "), err)
+	}
+	return err
 }
 
 // Create also stores an object that it has not completed, which the next run then replaces.
 func (a *adapter[M]) Create(ctx context.Context, req resource.CreateRequest, resp *resource.CreateResponse) {
-	var m M
+	var m, config M
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &m)...)
-	a.do(ctx, &resp.Diagnostics, "create", func(ctx context.Context) error {
+	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
+	var h history
+	a.kind.remember(&h, config, config)
+	resp.Diagnostics.Append(h.write(ctx, resp.Private)...)
+	a.doWithin(ctx, &resp.Diagnostics, req.Plan, "create", func(ctx context.Context) error {
 		err := a.kind.create(ctx, a.cluster, &m)
 		if _, exists := errors.AsType[incomplete](err); err == nil || exists {
 			resp.Diagnostics.Append(store(ctx, &resp.State, m)...)
@@ -127,12 +213,18 @@ func (a *adapter[M]) Create(ctx context.Context, req resource.CreateRequest, res
 type incomplete struct{ error }
 
 func (a *adapter[M]) Update(ctx context.Context, req resource.UpdateRequest, resp *resource.UpdateResponse) {
-	var reached, next M
+	var reached, next, config M
 	resp.Diagnostics.Append(req.State.Get(ctx, &reached)...)
 	resp.Diagnostics.Append(req.Plan.Get(ctx, &next)...)
-	a.do(ctx, &resp.Diagnostics, "update", func(ctx context.Context) error {
+	resp.Diagnostics.Append(req.Config.Get(ctx, &config)...)
+	h := readHistory(ctx, req.Private, &resp.Diagnostics)
+	a.kind.remember(&h, reached, config)
+	a.doWithin(ctx, &resp.Diagnostics, req.Plan, "update", func(ctx context.Context) error {
 		err := a.kind.update(ctx, a.cluster, &reached, next)
 		resp.Diagnostics.Append(store(ctx, &resp.State, reached)...)
+		if err == nil {
+			resp.Diagnostics.Append(h.write(ctx, resp.Private)...)
+		}
 		return err
 	})
 }
@@ -140,19 +232,24 @@ func (a *adapter[M]) Update(ctx context.Context, req resource.UpdateRequest, res
 // store sets the state. What a failure has left unknown becomes null.
 func store(ctx context.Context, state *tfsdk.State, m any) diag.Diagnostics {
 	d := state.Set(ctx, m)
-	state.Raw, _ = tftypes.Transform(state.Raw, func(_ *tftypes.AttributePath, v tftypes.Value) (tftypes.Value, error) {
+	raw, err := tftypes.Transform(state.Raw, func(_ *tftypes.AttributePath, v tftypes.Value) (tftypes.Value, error) {
 		if !v.IsKnown() {
 			return tftypes.NewValue(v.Type(), nil), nil
 		}
 		return v, nil
 	})
+	if err != nil {
+		d.AddError("Cannot store the state", err.Error())
+		return d
+	}
+	state.Raw = raw
 	return d
 }
 
 func (a *adapter[M]) Read(ctx context.Context, req resource.ReadRequest, resp *resource.ReadResponse) {
 	var m M
 	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
-	a.do(ctx, &resp.Diagnostics, "read", func(ctx context.Context) error {
+	a.doWithin(ctx, &resp.Diagnostics, req.State, "read", func(ctx context.Context) error {
 		switch err := a.kind.read(ctx, a.cluster, &m); {
 		case errors.Is(err, errGone):
 			resp.State.RemoveResource(ctx)
@@ -168,15 +265,13 @@ func (a *adapter[M]) Read(ctx context.Context, req resource.ReadRequest, resp *r
 func (a *adapter[M]) Delete(ctx context.Context, req resource.DeleteRequest, resp *resource.DeleteResponse) {
 	var m M
 	resp.Diagnostics.Append(req.State.Get(ctx, &m)...)
-	a.do(ctx, &resp.Diagnostics, "destroy", func(ctx context.Context) error {
-		if err := a.kind.delete(ctx, a.cluster, m); !errors.Is(err, errGone) {
-			return err
-		}
-		return nil
+	a.doWithin(ctx, &resp.Diagnostics, req.State, "destroy", func(ctx context.Context) error {
+		return unlessGone(a.kind.delete(ctx, a.cluster, m))
 	})
 }
 
 func (*adapter[M]) ImportState(ctx context.Context, req resource.ImportStateRequest, resp *resource.ImportStateResponse) {
 	resource.ImportStatePassthroughID(ctx, path.Root("id"), req, resp)
 	resp.Diagnostics.Append(resp.Private.SetKey(ctx, importedKey, []byte("true"))...)
+	resp.Diagnostics.Append(history{}.write(ctx, resp.Private)...)
 }

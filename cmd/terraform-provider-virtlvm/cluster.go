@@ -2,12 +2,11 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -16,67 +15,24 @@ import (
 	"virtlvm/internal/client"
 )
 
-// cluster sends requests to the first of its hosts that answers. It is safe for concurrent use.
+// cluster is the connection of one run of OpenTofu, and what its resources know of each other. It is safe for concurrent use.
 type cluster struct {
-	hosts []host
-	// notes is the directory of the creations that are in progress.
-	notes string
+	conn  *client.Cluster
+	notes *notes
 
-	mu      sync.Mutex
-	current int             // the host that has answered last
-	claimed map[string]bool // the creations of this run
-	planned map[string]bool // the volumes of this plan, which may not exist yet
+	planned sync.Map // the ID of each virtlvm_volume in the plan, to its plannedVolume
+	priors  sync.Map // the type and ID of each existing resource in the plan, to its predecessor
+	claims  sync.Map // what only one resource can have, to that resource
+
+	attaching sync.Mutex   // held from the check that a volume is unused until it is attached
+	releasing atomic.Int32 // the number of guests that are about to detach a volume
 }
 
-type host struct {
-	name string
-	*client.Client
-}
-
-func newCluster(names []string, notes string) (*cluster, error) {
-	c := &cluster{notes: notes, claimed: map[string]bool{}, planned: map[string]bool{}}
-	for _, name := range names {
-		target, err := api.ParseTarget(name)
-		if err != nil {
-			return nil, err
-		}
-		conn, _ := client.Reach(target) // ssh ends with this process
-		c.hosts = append(c.hosts, host{name, conn})
-	}
-	if len(names) == 0 {
-		c.hosts = []host{{"", client.New(client.Options{Socket: os.Getenv("VIRTLVM_SOCKET")})}}
-	}
-	return c, nil
-}
-
-// requestTimeout allows for a lock operation, as in the CLI.
-const requestTimeout = 3 * time.Minute
-
-// isAnswer reports whether another host would return the same error.
-func isAnswer(err error) bool {
-	kinds := []api.Kind{api.KindBadRequest, api.KindNotFound, api.KindOutOfScope, api.KindHeld, api.KindInUse, api.KindUnsupported}
-	return err == nil || slices.Contains(kinds, api.KindOf(err))
-}
+type host = client.Host
 
 // ask sends a request that changes nothing.
-func ask[T any](ctx context.Context, c *cluster, request func(host, context.Context) (T, error)) (answer T, _ error) {
-	c.mu.Lock()
-	first := c.current
-	c.mu.Unlock()
-	var failures []error
-	for n := range c.hosts {
-		i := (first + n) % len(c.hosts)
-		limited, cancel := context.WithTimeout(ctx, requestTimeout)
-		answer, err := request(c.hosts[i], limited)
-		if cancel(); isAnswer(err) {
-			c.mu.Lock()
-			c.current = i
-			c.mu.Unlock()
-			return answer, err
-		}
-		failures = append(failures, err)
-	}
-	return answer, errors.Join(failures...)
+func ask[T any](ctx context.Context, c *cluster, request func(host, context.Context) (T, error)) (T, error) {
+	return client.Ask(ctx, c.conn, request)
 }
 
 // askAbout is ask for a request that names an object.
@@ -86,66 +42,98 @@ func askAbout[T any](ctx context.Context, c *cluster, name string, request func(
 
 // usableHost returns a host that answers, and whose release knows everything that the provider sends.
 func (c *cluster) usableHost(ctx context.Context) (host, error) {
-	return ask(ctx, c, func(h host, ctx context.Context) (host, error) {
-		v, err := h.Version(ctx)
-		if err == nil && !v.Has(api.FeatureTags) {
-			err = fmt.Errorf("virtlvm %s on %s is too old for this provider; upgrade it", v.Version, v.Host)
+	return ask(ctx, c, func(h host, ctx context.Context) (host, error) { return h, checkRelease(ctx, h) })
+}
+
+func checkRelease(ctx context.Context, h host) error {
+	v, err := h.Version(ctx)
+	if err == nil && !v.Has(api.FeatureDisks) {
+		return fmt.Errorf("virtlvm %s on %s is too old for this provider; upgrade it", v.Version, v.Host)
+	}
+	return err
+}
+
+// askUsable is askAbout for an answer that lacks the identities of disks in an earlier release.
+func askUsable[T any](ctx context.Context, c *cluster, name string, request func(host, context.Context, string) (T, error)) (T, error) {
+	return ask(ctx, c, func(h host, ctx context.Context) (none T, _ error) {
+		if err := checkRelease(ctx, h); err != nil {
+			return none, err
 		}
-		return h, err
+		return request(h, ctx, name)
 	})
 }
 
 func newRequest(kind string, args any) api.CommandRequest {
-	doc, _ := json.Marshal(args) // plain data
-	return api.CommandRequest{Kind: kind, Args: doc}
+	return api.CommandRequest{Kind: kind, Args: encode(args)}
+}
+
+// preview returns what a command would do now.
+func (c *cluster) preview(ctx context.Context, kind string, args any) (api.CommandPlan, error) {
+	return askUsable(ctx, c, kind, func(h host, ctx context.Context, kind string) (api.CommandPlan, error) {
+		return h.Plan(ctx, newRequest(kind, args))
+	})
 }
 
 // probe returns the reason for which a command is refused whatever else the plan changes before it.
 func (c *cluster) probe(ctx context.Context, kind string, args any) error {
-	if _, err := c.usableHost(ctx); err != nil {
-		return err
-	}
-	_, err := ask(ctx, c, func(h host, ctx context.Context) (api.CommandPlan, error) { return h.Plan(ctx, newRequest(kind, args)) })
-	if kind := api.KindOf(err); kind == api.KindInUse || kind == api.KindHeld {
+	_, err := c.preview(ctx, kind, args)
+	if inUse(err) {
 		return nil
 	}
 	return err
 }
 
-// run submits a command for a guest or volume, and waits for its end. It waits for other commands that work on that object.
+func inUse(err error) bool {
+	return api.KindOf(err) == api.KindInUse || api.KindOf(err) == api.KindHeld
+}
+
+// run is submit for a command whose result is not needed.
 func (c *cluster) run(ctx context.Context, kind, object string, args any) error {
+	_, err := c.submit(ctx, kind, object, args)
+	return err
+}
+
+// submit runs a command for a guest or volume, and waits for its end. It waits for other commands that work on that object.
+func (c *cluster) submit(ctx context.Context, kind, object string, args any) (api.Command, error) {
 	const patience = 30 * time.Minute
 	for began := time.Now(); ; {
 		h, err := c.usableHost(ctx)
 		if err != nil {
-			return err
+			return api.Command{}, err
 		}
-		busy := h.worksOn(ctx, object)
+		busy := worksOn(ctx, h, object)
 		command, err := h.Run(ctx, newRequest(kind, args))
 		if err == nil {
-			_, err = h.await(ctx, command)
-			return err
+			return await(ctx, h, command)
 		}
-		if api.KindOf(err) != api.KindInUse || !busy && !h.worksOn(ctx, object) {
-			return err
+		if api.KindOf(err) != api.KindInUse || !busy && !worksOn(ctx, h, object) {
+			return command, err
 		}
-		for h.worksOn(ctx, object) {
+		for worksOn(ctx, h, object) {
 			if time.Since(began) > patience || !wait.Sleep(ctx, 2*time.Second) {
-				return err
+				return command, err
 			}
 		}
 	}
 }
 
-func (h host) worksOn(ctx context.Context, object string) bool {
-	hosts, _ := h.LatestCommands(ctx) // then the refusal stands
+func worksOn(ctx context.Context, h host, object string) bool {
+	hosts, err := h.LatestCommands(ctx)
+	if err != nil {
+		warn(ctx, "cannot wait for other commands that work on %s: %v", object, err)
+		return false
+	}
 	return slices.ContainsFunc(hosts, func(of api.HostCommands) bool {
 		return slices.ContainsFunc(of.Commands, func(c api.Command) bool { return c.Finished.IsZero() && slices.Contains(c.Targets, object) })
 	})
 }
 
+func warn(ctx context.Context, format string, args ...any) {
+	api.Warn(ctx, api.WarnOther, "", format, args...)
+}
+
 // await returns a command that has ended, and its failure. It allows for a restart of the daemon.
-func (h host) await(ctx context.Context, c api.Command) (api.Command, error) {
+func await(ctx context.Context, h host, c api.Command) (api.Command, error) {
 	const reconnectTimeout = 2 * time.Minute
 	unknown := func(why any) error {
 		return api.Errorf(api.KindUnknown, "the result of %s (command %d on %s) is unknown: %v; apply again", c.Kind, c.ID, c.Origin, why)
@@ -157,7 +145,7 @@ func (h host) await(ctx context.Context, c api.Command) (api.Command, error) {
 		now, err := h.AwaitCommand(ctx, c.ID)
 		if err == nil {
 			c, answered = now, time.Now()
-		} else if isAnswer(err) || time.Since(answered) > reconnectTimeout || !wait.Sleep(ctx, time.Second) {
+		} else if client.IsAnswer(err) || time.Since(answered) > reconnectTimeout || !wait.Sleep(ctx, time.Second) {
 			return c, unknown(err)
 		}
 	}

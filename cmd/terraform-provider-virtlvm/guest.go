@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework-validators/listvalidator"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
@@ -29,6 +30,8 @@ type guest struct {
 	TPM       types.Bool   `tfsdk:"tpm"`
 	CloudInit types.Object `tfsdk:"cloud_init"`
 
+	CloudInitUpdate types.String `tfsdk:"cloud_init_update"`
+
 	CPUs        types.Int64  `tfsdk:"cpus"`
 	Memory      types.String `tfsdk:"memory"`
 	CPU         types.String `tfsdk:"cpu"`
@@ -42,12 +45,15 @@ type guest struct {
 	DiskSize   types.String `tfsdk:"disk_size"`
 	DiskTarget types.String `tfsdk:"disk_target"`
 	DiskLV     types.String `tfsdk:"disk_lv"`
+	DiskID     types.String `tfsdk:"disk_id"`
 	Disks      types.Map    `tfsdk:"disks"`
 
 	Running        types.Bool  `tfsdk:"running"`
 	AllowReboot    types.Bool  `tfsdk:"allow_reboot"`
 	AddressTimeout types.Int64 `tfsdk:"address_timeout"`
 	Addresses      types.List  `tfsdk:"addresses"`
+
+	Timeouts timeouts.Value `tfsdk:"timeouts"`
 }
 
 type cloudInit struct {
@@ -66,8 +72,11 @@ type restartPolicy struct {
 
 // fields returns those of an object, which are all null if it is null or unknown.
 func fields[S any](v types.Object) (s S) {
-	v.As(context.Background(), &s, basetypes.ObjectAsOptions{UnhandledNullAsEmpty: true, UnhandledUnknownAsEmpty: true})
-	return s
+	if !known(v) {
+		return s
+	}
+	problems := v.As(context.Background(), &s, basetypes.ObjectAsOptions{})
+	return must(s, problems)
 }
 
 type guests struct{}
@@ -88,7 +97,7 @@ func (guests) schema() schema.Schema {
 		"machine": schema.StringAttribute{Optional: true, Description: "q35, pc, or one of their versions." + replaces},
 		"uefi":    schema.BoolAttribute{Optional: true, Description: "Boot with UEFI." + replaces},
 		"tpm":     schema.BoolAttribute{Optional: true, Description: "Add a TPM." + replaces},
-		"cloud_init": schema.SingleNestedAttribute{Optional: true, Description: "The seed." + replaces, Attributes: map[string]schema.Attribute{
+		"cloud_init": schema.SingleNestedAttribute{Optional: true, Description: "Its seed.", Attributes: map[string]schema.Attribute{
 			"ssh_keys": schema.ListAttribute{
 				ElementType: types.StringType, Optional: true, Description: "Public keys.",
 				Validators: []validator.List{listvalidator.NoNullValues(), listvalidator.ValueStringsAre(check(checkPublicKey))},
@@ -96,13 +105,17 @@ func (guests) schema() schema.Schema {
 			"user_data":      schema.StringAttribute{Optional: true, Sensitive: true, Description: "The content of user-data."},
 			"network_config": schema.StringAttribute{Optional: true, Sensitive: true, Description: "The content of network-config."},
 		}},
+		"cloud_init_update": schema.StringAttribute{
+			Optional: true, Validators: oneOf("replace", inPlace),
+			Description: "What a change of cloud_init does: `replace` the guest with its disks, the default, or rewrite the seed `in_place`.",
+		},
 
 		"cpus": schema.Int64Attribute{
 			Optional: true, Computed: true, Validators: between(1, 4096), Description: "Number of virtual CPUs.",
 		},
 		"memory":      sizeAttribute("Such as 2G."),
 		"cpu":         schema.StringAttribute{Optional: true, Description: "The CPU model, as for guest set --cpu."},
-		"description": schema.StringAttribute{Optional: true, Description: "Any text."},
+		"description": schema.StringAttribute{Optional: true, Validators: checked(api.CheckDescription), Description: "Any text."},
 		"tags":        setAttribute("All its tags.", check(checkTag)),
 		"protect":     flagAttribute(false, "Refuse the deletion of the guest and its disks."),
 		"ha":          haAttribute(),
@@ -114,6 +127,7 @@ func (guests) schema() schema.Schema {
 		"disk_size":   sizeAttribute("The size of the system disk, which can only grow."),
 		"disk_target": schema.StringAttribute{Computed: true, Description: "The target of the system disk."},
 		"disk_lv":     schema.StringAttribute{Computed: true, Description: "The name of the volume with which the system disk began."},
+		"disk_id":     schema.StringAttribute{Computed: true, Description: "The identity of the system disk."},
 		"disks":       disksAttribute(),
 
 		"running":         flagAttribute(true, "Start the guest, or shut it down."),
@@ -133,8 +147,11 @@ func haAttribute() schema.SingleNestedAttribute {
 			"priority":     numberAttribute(0, -most, most, "Higher priorities restart first."),
 			"hosts":        setAttribute("The hosts that may restart it; by default all.", check(api.CheckHostName)),
 			"max_restarts": numberAttribute(5, 1, most, "Restarts without ten minutes of uptime in between."),
-			"apart":        schema.StringAttribute{Optional: true, Description: "Its keep-apart group."},
-			"delay":        numberAttribute(0, 0, 3600, "Seconds from its start to that of lower priorities."),
+			"apart": schema.StringAttribute{
+				Optional: true, Description: "Its keep-apart group.",
+				Validators: matching(`^(\w[\w.-]{0,63})?$`, "a name of up to 64 letters, digits and any of _.-"),
+			},
+			"delay": numberAttribute(0, 0, 3600, "Seconds from its start to that of lower priorities."),
 		},
 	}
 }
@@ -147,25 +164,22 @@ func checkPublicKey(key string) error {
 	return nil
 }
 
-// createArgs returns what guest.create can set. The image and the medium are those of the configuration.
+// createArgs returns what guest.create can set. It leaves out what is unknown.
 func (m guest) createArgs() api.GuestCreateArgs {
-	seed := fields[cloudInit](m.CloudInit)
+	seed := m.seed()
 	a := api.GuestCreateArgs{
 		Name: m.Name.ValueString(), Image: m.Image.ValueString(), Linked: m.Linked.ValueBool(), CDROM: m.CDROM.ValueString(),
 		PXE: m.PXE.ValueBool(), OS: m.OS.ValueString(), Machine: m.Machine.ValueString(), UEFI: m.UEFI.ValueBool(), TPM: m.TPM.ValueBool(),
 		Size: bytesOf(m.DiskSize), Memory: bytesOf(m.Memory), CPUs: intOf(m.CPUs), CPU: strings.TrimPrefix(m.CPU.ValueString(), "best"),
 		VG: m.VG.ValueString(), Tags: elements[string](m.Tags),
-		UserData: seed.UserData.ValueString(), NetworkConfig: seed.NetworkConfig.ValueString(),
-	}
-	if known(m.CloudInit) {
-		for _, key := range elements[string](seed.SSHKeys) {
-			a.SSHKeys = append(a.SSHKeys, strings.TrimSpace(key))
-		}
+		SSHKeys: *seed.SSHKeys, UserData: *seed.UserData, NetworkConfig: *seed.NetworkConfig,
 	}
 	for _, i := range elements[nic](m.Interfaces) {
-		a.Networks = append(a.Networks, i.option(false))
+		if known(i.Network) {
+			a.Networks = append(a.Networks, i.option(false))
+		}
 	}
-	if known(m.Interfaces) && len(a.Networks) == 0 {
+	if !m.Interfaces.IsNull() && len(a.Networks) == 0 {
 		a.Networks = []string{"none"}
 	}
 	return a

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log"
 	"reflect"
 	"slices"
 	"time"
@@ -15,17 +15,18 @@ import (
 )
 
 func (k guests) create(ctx context.Context, c *cluster, m *guest) (err error) {
-	a := m.createArgs()
+	requested := *m
+	if m.Interfaces.IsUnknown() { // the configuration omits them
+		requested.Interfaces = types.ListNull(nicType())
+	}
+	a := requested.createArgs()
 	for _, source := range []*string{&a.Image, &a.CDROM} {
-		if *source, _, err = c.resolve(ctx, *source); err != nil {
+		if *source, err = c.resolve(ctx, *source); err != nil {
 			return err
 		}
 	}
-	uuid, err := c.create(ctx, newRequest(api.KindGuestCreate, a), a.Name, func() (string, error) {
-		g, err := c.findGuest(ctx, a.Name)
-		if _, undecided := errors.AsType[unlisted](err); undecided || errors.Is(err, errGone) {
-			return "", nil // the daemon refuses a name that may be taken
-		}
+	uuid, err := c.create(ctx, newRequest(api.KindGuestCreate, a), "guest "+a.Name, func() (string, error) {
+		g, err := c.namesake(ctx, a.Name)
 		return g.UUID, err
 	})
 	if err != nil {
@@ -46,21 +47,30 @@ type updater struct {
 	observed
 	reached *guest
 	next    guest
+
+	reseeded bool   // the guest has yet to read a new seed
+	released func() // see beginRelease
 }
 
 func (guests) update(ctx context.Context, c *cluster, reached *guest, next guest) error {
 	u := &updater{cluster: c, reached: reached, next: next}
+	u.released = func() {}
+	if len(leavingDisks(*reached, next)) > 0 {
+		u.released = c.beginRelease()
+		defer u.released()
+	}
 	if err := u.refresh(ctx); err != nil {
 		return err
 	}
-	if next.DiskTarget.IsUnknown() {
-		reached.DiskTarget = u.systemTarget()
-		reached.DiskLV = types.StringValue(lvName(u.drive(reached.DiskTarget).Source))
-		u.next.DiskTarget, u.next.DiskLV = reached.DiskTarget, reached.DiskLV
+	if err := u.identifyDisks(reached); err != nil {
+		return err
 	}
+	u.next.DiskID = filled(next.DiskID, reached.DiskID.ValueString())
+	u.next.DiskTarget = filled(next.DiskTarget, reached.DiskTarget.ValueString())
+	u.next.DiskLV = filled(next.DiskLV, reached.DiskLV.ValueString())
 	// The protection comes last, so that a guest whose creation has failed can be replaced.
 	for _, step := range []func(context.Context) error{
-		u.unprotect, u.stop, u.rename, u.set, u.changeDisks, u.setHA, u.start, u.protect, u.finish,
+		u.checkName, u.unprotect, u.stop, u.rename, u.set, u.removeDisks, u.changeDisks, u.reseed, u.setHA, u.start, u.protect, u.finish,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -81,6 +91,19 @@ func (u *updater) do(ctx context.Context, kind string, args any) error {
 		return err
 	}
 	return u.refresh(ctx)
+}
+
+// checkName keeps a guest from being stopped for a rename that would fail.
+func (u *updater) checkName(ctx context.Context) error {
+	name := u.next.Name.ValueString()
+	if name == u.Name {
+		return nil
+	}
+	other, err := u.namesake(ctx, name)
+	if other.UUID != "" {
+		return fmt.Errorf("another guest is named %s; choose another name", name)
+	}
+	return err
 }
 
 func (u *updater) unprotect(ctx context.Context) error {
@@ -185,7 +208,9 @@ func (u *updater) start(ctx context.Context) error {
 		return nil
 	case !u.running():
 		return u.do(ctx, api.KindGuestStart, api.StartArgs{Guest: u.Name})
-	case len(u.settings.Pending) > 0 && u.next.AllowReboot.ValueBool() && u.asksForReboot():
+	case !u.next.AllowReboot.ValueBool():
+		return nil
+	case u.reseeded, len(u.settings.Pending) > 0 && u.asksForReboot():
 		return u.do(ctx, api.KindGuestReboot, api.StopArgs{Guest: u.Name})
 	}
 	return nil
@@ -220,50 +245,11 @@ func (u *updater) finish(ctx context.Context) error {
 			api.Warn(ctx, api.WarnOther, "", "guest %s has no known address yet; a later run finds it", u.Name)
 			break
 		}
-		u.addresses, _ = askAbout(ctx, u.cluster, u.Name, host.GuestAddresses) // the guest is complete without
+		var err error
+		if u.addresses, err = askAbout(ctx, u.cluster, u.Name, host.GuestAddresses); err != nil { // the guest is complete without
+			log.Printf("[WARN] cannot read the addresses of guest %s: %v", u.Name, err)
+		}
 	}
 	m.Addresses = listOf(types.StringType, u.ownAddresses())
 	return nil
-}
-
-// delete keeps the volumes that the guest has not created, including those that the state does not know.
-func (guests) delete(ctx context.Context, c *cluster, m guest) error {
-	u := &updater{cluster: c, reached: &m}
-	if err := u.refresh(ctx); err != nil {
-		return err
-	}
-	if u.settings.Protected {
-		return fmt.Errorf("guest %s is protected against deletion; nothing was changed", u.Name)
-	}
-	foreign, err := u.foreignDrives(ctx)
-	if err != nil {
-		return err
-	}
-	if u.running() { // the file systems on the kept volumes need a shutdown
-		if err := u.do(ctx, api.KindGuestStop, api.StopArgs{Guest: u.Name, Force: len(foreign) == 0}); err != nil {
-			return err
-		}
-	}
-	if len(foreign) > 0 {
-		if err := u.mergeSnapshots(ctx); err != nil {
-			return err
-		}
-	}
-	for _, d := range foreign {
-		if err := u.detach(ctx, d.Target); err != nil {
-			return err
-		}
-	}
-	return c.run(ctx, api.KindGuestDelete, u.Name, api.GuestDeleteArgs{Guest: u.Name})
-}
-
-// mergeSnapshots brings the newest data of each disk back into its own volume.
-func (u *updater) mergeSnapshots(ctx context.Context) error {
-	all, err := askAbout(ctx, u.cluster, u.Name, host.Snapshots)
-	for _, s := range slices.Backward(all) {
-		if err == nil {
-			err = u.do(ctx, api.KindSnapshotDelete, api.GuestSnapshotArgs{Guest: u.Name, Name: s.Name})
-		}
-	}
-	return err
 }

@@ -14,15 +14,17 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
-// disk is an element of disks. Its target identifies it, because snapshots, moves and restores change its volume.
+// disk is an element of disks. Its ID identifies it, because snapshots, moves and restores change its volume.
 type disk struct {
 	Size   types.String `tfsdk:"size"`
 	VG     types.String `tfsdk:"vg"`
 	Volume types.String `tfsdk:"volume"`
 	Target types.String `tfsdk:"target"`
 	LV     types.String `tfsdk:"lv"`
+	ID     types.String `tfsdk:"id"`
 }
 
 func disksAttribute() schema.MapNestedAttribute {
@@ -35,132 +37,169 @@ func disksAttribute() schema.MapNestedAttribute {
 			"size":   size,
 			"vg":     schema.StringAttribute{Optional: true, Validators: lvmName(), Description: "Its volume group. A change moves it."},
 			"volume": schema.StringAttribute{Optional: true, Description: "Instead, an existing volume as VG/NAME, which outlives the guest."},
-			"target": schema.StringAttribute{Computed: true, Description: "Such as vdc."},
+			"target": schema.StringAttribute{Computed: true, Description: "Such as vdc; null while it is detached."},
+			"id":     schema.StringAttribute{Computed: true, Description: "Its identity, which survives snapshots, moves and restores."},
 			"lv":     schema.StringAttribute{Computed: true, Description: "The name of the volume with which it began."},
 		}},
 	}
 }
 
-// disksOf decodes the attribute. ok is false if it or one of its elements is unknown.
-func disksOf(v types.Map) (all map[string]disk, ok bool) {
-	ok = v.IsNull() || !v.ElementsAs(context.Background(), &all, false).HasError()
-	if all == nil || !ok {
-		all = map[string]disk{}
+// disksOf decodes the attribute. An unknown element has an unknown size and volume.
+func disksOf(v types.Map) map[string]disk {
+	all := map[string]disk{}
+	for label, element := range v.Elements() {
+		all[label] = disk{Size: types.StringUnknown(), VG: types.StringUnknown(), Volume: types.StringUnknown()}
+		if object, ok := element.(types.Object); ok && known(object) {
+			all[label] = fields[disk](object)
+		}
 	}
-	return all, ok
+	return all
 }
 
 func mapOfDisks(all map[string]disk) types.Map {
 	if all == nil {
 		all = map[string]disk{}
 	}
-	v, _ := types.MapValueFrom(context.Background(), disksAttribute().NestedObject.Type(), all) // the types match
-	return v
+	return must(types.MapValueFrom(context.Background(), disksAttribute().NestedObject.Type(), all))
 }
 
 func (d disk) owned() bool { return d.Volume.IsNull() }
 
-// sameAs reports whether a wanted disk continues one of the state.
-func (d disk) sameAs(prior disk) bool {
-	if d.owned() {
-		return known(prior.Target) && prior.owned()
+// leavingDisks returns the labels of the disks of the state that a plan does not continue.
+func leavingDisks(prior, next guest) (labels []string) {
+	before, planned := disksOf(prior.Disks), disksOf(next.Disks)
+	for _, label := range slices.Sorted(maps.Keys(before)) {
+		d, listed := planned[label]
+		stays := listed && d.ID.IsNull() // it could not be identified
+		for _, d := range planned {
+			stays = stays || known(d.ID) && d.ID.Equal(before[label].ID)
+		}
+		if !stays {
+			labels = append(labels, label)
+		}
 	}
-	return known(prior.Target) && lvName(d.Volume.ValueString()) == prior.LV.ValueString()
+	return labels
 }
 
-func checkDisks(config types.Map) error {
-	all, _ := disksOf(config)
-	for label, d := range all {
-		if d.Size.IsNull() == d.Volume.IsNull() || !d.VG.IsNull() && !d.owned() {
-			return fmt.Errorf("disk %q needs either a size and optionally a vg, or a volume", label)
+// removeDisks stores each removal in the state at once.
+func (u *updater) removeDisks(ctx context.Context) error {
+	defer u.released()
+	present := disksOf(u.reached.Disks)
+	for _, label := range leavingDisks(*u.reached, u.next) {
+		if err := u.removeDisk(ctx, present[label]); err != nil {
+			return err
+		}
+		delete(present, label)
+		u.reached.Disks = mapOfDisks(present)
+	}
+	return nil
+}
+
+// removeDisk detaches a disk, and deletes it if both the state and the shared storage say that it is the guest's own.
+func (u *updater) removeDisk(ctx context.Context, d disk) error {
+	all, err := u.volumes()
+	if err != nil {
+		return err
+	}
+	volumes := all.disk(d.ID.ValueString())
+	if err := checkDetachable(d, volumes, u.UUID); err != nil {
+		return err
+	}
+	if now := u.driveOf(d.ID); now.Target != "" {
+		if err := u.do(ctx, api.KindGuestDetach, api.DetachArgs{Guest: u.Name, Disk: now.Source, Persistent: true}); err != nil {
+			return err
+		}
+	}
+	if !d.owned() || !u.owns(volumes.newest().Disk) || !volumes.has(isValid) {
+		return nil
+	}
+	v, err := askUsable(ctx, u.cluster, volumes.newest().Name, host.Volume)
+	if err != nil {
+		return err
+	}
+	if len(v.Writers) > 0 {
+		warn(ctx, "%s was not deleted, because guest %s uses it", v.Name, v.Writers[0])
+		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: v.Name, Guest: v.Writers[0]})
+	}
+	if volumes.has(isLayer) || len(volumes.where(isValid)) > 1 || len(v.UsedBy) > 0 {
+		warn(ctx, "%s was detached, but is still needed, as by a snapshot; it is deleted with guest %s", v.Name, u.Name)
+		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: v.Name, Guest: u.Name, Label: removedLabel})
+	}
+	if err := u.deleteVolumes(ctx, volumes); err != nil {
+		return err
+	}
+	return u.refresh(ctx)
+}
+
+// checkDetachable refuses to take a volume from a guest whose snapshots would keep every other guest from using it.
+func checkDetachable(d disk, volumes catalog, guest string) error {
+	if !d.owned() && volumes.has(func(v api.Volume) bool { return hasTag(v, model.TagLayer+guest) }) {
+		return fmt.Errorf("volume %s is part of the guest's snapshots; delete them with 'virtlvm snapshot delete' before you remove it",
+			d.Volume.ValueString())
+	}
+	return nil
+}
+
+// changeDisks creates, attaches, grows and moves disks. It stores each new one in the state before it attaches it.
+func (u *updater) changeDisks(ctx context.Context) error {
+	if err := u.adjust(ctx, u.reached.DiskID, u.next.DiskSize, u.reached.VG, u.next.VG); err != nil {
+		return err
+	}
+	present, planned := disksOf(u.reached.Disks), disksOf(u.next.Disks)
+	for _, label := range slices.Sorted(maps.Keys(planned)) {
+		d, before := planned[label], present[label]
+		if d.ID.IsUnknown() {
+			v, err := u.obtain(ctx, label, d)
+			if err != nil {
+				return err
+			}
+			d.ID = types.StringValue(v.Disk.ID)
+			d.LV = types.StringValue(lvName(v.Name))
+			present[label] = d
+			u.reached.Disks = mapOfDisks(present)
+		}
+		id := cmp.Or(d.ID, before.ID)
+		if d.Target.IsUnknown() {
+			if err := u.attach(ctx, id); err != nil {
+				return err
+			}
+			d.Target = types.StringValue(u.driveOf(id).Target)
+		}
+		if err := u.assign(ctx, u.driveOf(id), label, d); err != nil {
+			return err
+		}
+		if d.owned() {
+			if err := u.adjust(ctx, id, d.Size, cmp.Or(before.VG, u.reached.VG), cmp.Or(d.VG, u.next.VG)); err != nil {
+				return err
+			}
+		}
+		planned[label] = d
+	}
+	u.next.Disks = mapOfDisks(planned)
+	for _, d := range u.drives {
+		if d.Seed {
+			return u.adjust(ctx, text(types.StringNull(), d.Disk.ID), types.StringNull(), u.reached.VG, u.next.VG)
 		}
 	}
 	return nil
 }
 
-func planDisks(ctx context.Context, prior, next guest, config types.Map) (types.Map, error) {
-	if config.IsNull() {
-		return prior.Disks, nil
-	}
-	before, _ := disksOf(prior.Disks)
-	wanted, ok := disksOf(config)
-	if !ok {
-		return next.Disks, nil
-	}
-	name := prior.Name.ValueString()
-	for label, d := range wanted {
-		if d.Target, d.LV = types.StringUnknown(), types.StringUnknown(); d.sameAs(before[label]) {
-			if err := checkGrowth(fmt.Sprintf("disk %q of guest %s", label, name), before[label].Size, d.Size); err != nil {
-				return config, err
-			}
-			d.Target, d.LV = before[label].Target, before[label].LV
-		}
-		wanted[label] = d
-	}
-	for label, d := range before {
-		if w, stays := wanted[label]; !d.owned() || stays && w.sameAs(d) {
-			continue
-		}
-		if prior.Protect.ValueBool() && next.Protect.ValueBool() {
-			return config, fmt.Errorf("disk %q would be deleted, but guest %s is protected; keep the disk, or set protect = false", label, name)
-		}
-		api.Warn(ctx, api.WarnProtection, "", "disk %q (%s) of guest %s will be deleted with its data", label, d.Target.ValueString(), name)
-	}
-	return mapOfDisks(wanted), nil
-}
-
-func readDisks(prior types.Map, o observed) types.Map {
-	all, _ := disksOf(prior)
-	for label, d := range all {
-		if now := o.drive(d.Target); now.Target == "" {
-			delete(all, label)
-		} else if d.owned() {
-			d.Size = sizeText(d.Size, now.Size, extentSize)
-			all[label] = d
-		}
-	}
-	return mapOfDisks(all)
-}
-
-// changeDisks stores each change in the state at once, because a target that is free again would be taken for another disk.
-func (u *updater) changeDisks(ctx context.Context) error {
-	present, _ := disksOf(u.reached.Disks)
-	wanted, _ := disksOf(u.next.Disks)
-	defer func() { u.reached.Disks, u.next.Disks = mapOfDisks(present), mapOfDisks(present) }()
-	if err := u.adjust(ctx, u.next.DiskTarget, u.next.DiskSize, u.reached.VG, u.next.VG); err != nil {
-		return err
-	}
-	for _, label := range slices.Sorted(maps.Keys(present)) {
-		if w, stays := wanted[label]; !stays || !w.sameAs(present[label]) {
-			if err := u.removeDisk(ctx, present[label]); err != nil {
-				return err
-			}
-			delete(present, label)
-		}
-	}
-	for _, label := range slices.Sorted(maps.Keys(wanted)) {
-		d, err := wanted[label], error(nil)
-		if before, exists := present[label]; !exists {
-			d, err = u.addDisk(ctx, label, d)
-		} else if d.Target, d.LV = before.Target, before.LV; d.owned() {
-			err = u.adjust(ctx, d.Target, d.Size, cmp.Or(before.VG, u.reached.VG), cmp.Or(d.VG, u.next.VG))
-		}
-		if err != nil {
-			return err
-		}
-		present[label] = d
-	}
-	for _, d := range u.drives {
-		if d.Seed {
-			return u.adjust(ctx, types.StringValue(d.Target), types.StringNull(), u.reached.VG, u.next.VG)
-		}
+// assign stores on the shared storage what the configuration says about a disk of the guest.
+func (u *updater) assign(ctx context.Context, now api.GuestDrive, label string, d disk) error {
+	switch {
+	case !u.owns(now.Disk):
+		return nil
+	case !d.owned():
+		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: now.Source, Independent: true, Label: d.Volume.ValueString()})
+	case u.labelOf(now.Disk) != label:
+		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: now.Source, Guest: u.Name, Label: label})
 	}
 	return nil
 }
 
 // adjust grows a disk, and moves it if the configuration has changed its volume group.
-func (u *updater) adjust(ctx context.Context, target, size, wasVG, vg types.String) error {
-	d := u.drive(target)
+func (u *updater) adjust(ctx context.Context, id, size, wasVG, vg types.String) error {
+	d := u.driveOf(id)
 	if bytesOf(size) > d.Size && d.Size > 0 {
 		if err := u.do(ctx, api.KindVolumeResize, api.ResizeArgs{Volume: d.Source, Size: bytesOf(size)}); err != nil {
 			return err
@@ -169,61 +208,47 @@ func (u *updater) adjust(ctx context.Context, target, size, wasVG, vg types.Stri
 	if d.Source == "" || !known(vg) || vg.Equal(wasVG) || vgName(d.Source) == vg.ValueString() {
 		return nil
 	}
+	all, err := u.volumes()
+	if err != nil {
+		return err
+	}
+	if err := u.clearDestination(ctx, all.disk(d.Disk.ID), vg.ValueString()); err != nil {
+		return err
+	}
 	return u.do(ctx, api.KindGuestMove, api.GuestMoveArgs{Guest: u.Name, ToVG: vg.ValueString(), Disks: []string{d.Target}})
 }
 
 var notInLVName = regexp.MustCompile(`[^\w.+-]`)
 
-func (u *updater) addDisk(ctx context.Context, label string, d disk) (_ disk, err error) {
-	name := d.Volume.ValueString()
-	if d.owned() {
-		vg := cmp.Or(d.VG.ValueString(), u.next.VG.ValueString(), vgName(u.drive(u.next.DiskTarget).Source))
-		name = vg + "/" + notInLVName.ReplaceAllString(u.Name, "-") + "-disk-" + label
-		_, err = u.createVolume(ctx, name, newRequest(api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: bytesOf(d.Size), Thin: true}))
-	} else {
-		name, _, err = u.resolve(ctx, name)
-	}
-	attached := func() int { return slices.IndexFunc(u.drives, func(d api.GuestDrive) bool { return d.Source == name }) }
-	if err == nil && attached() < 0 {
-		err = u.do(ctx, api.KindGuestAttach, api.AttachArgs{Guest: u.Name, Volume: name, Persistent: true})
-	}
-	if err == nil && attached() < 0 {
-		err = fmt.Errorf("guest %s does not have %s after its attachment; see 'virtlvm guest show'", u.Name, name)
-	}
-	if err != nil {
-		return d, err
-	}
-	d.Target, d.LV = types.StringValue(u.drives[attached()].Target), types.StringValue(lvName(name))
-	return d, nil
+// creation returns the request that creates a disk of a guest.
+func (d disk) creation(all catalog, vg, guest, label string) api.CreateArgs {
+	name := fmt.Sprintf("%s/%.40s-disk-%s", cmp.Or(d.VG.ValueString(), vg), notInLVName.ReplaceAllString(guest, "-"), label)
+	return api.CreateArgs{Volume: all.freeName(name), Size: bytesOf(d.Size), Thin: true}
 }
 
-// removeDisk deletes a volume only if it is the one that the disk began with, or its restored copy.
-func (u *updater) removeDisk(ctx context.Context, d disk) error {
-	now := u.drive(d.Target)
-	if now.Target == "" {
-		return nil
-	}
-	lv, err := u.origin(ctx, u.observed, now)
-	if err != nil {
-		return err
-	}
-	if err := u.detach(ctx, now.Target); err != nil || !d.owned() {
-		return err
-	}
-	if lv != d.LV.ValueString() && !u.restored(lv, now.Target) {
-		api.Warn(ctx, api.WarnLeftover, "", "%s was detached but not deleted, because the disk began as %s", now.Source, d.LV.ValueString())
-		return nil
-	}
-	if lv != lvName(now.Source) {
-		api.Warn(ctx, api.WarnLeftover, "", "%s was detached but not deleted, because it is in a snapshot; delete that, then the volume", lv)
-		return nil
-	}
-	if err := u.run(ctx, api.KindVolumeDelete, now.Source, api.DeleteArgs{Volume: now.Source}); err != nil {
-		return fmt.Errorf("%s was detached, but must be deleted by hand: %w", now.Source, err)
-	}
-	return nil
+// labelled returns the disk that was created for a guest under a label, such as by an interrupted run.
+func (all catalog) labelled(guest, label string) catalog {
+	return all.disk(cmp.Or(all.ids(func(v api.Volume) bool { return v.Disk.Owner == guest && v.Disk.Label == label })...))
 }
 
-func (u *updater) detach(ctx context.Context, target string) error {
-	return u.do(ctx, api.KindGuestDetach, api.DetachArgs{Guest: u.Name, Disk: target, Persistent: true})
+// obtain finds or creates the volume for a disk that the state lacks.
+func (u *updater) obtain(ctx context.Context, label string, d disk) (api.Volume, error) {
+	all, err := u.volumes()
+	if err != nil {
+		return api.Volume{}, err
+	}
+	if !d.owned() {
+		volumes, err := all.referenced(d.Volume.ValueString())
+		return volumes.newest(), err
+	}
+	if volumes := all.labelled(u.UUID, label); len(volumes) > 0 {
+		return volumes.current()
+	}
+	a := d.creation(all, cmp.Or(u.next.VG.ValueString(), vgName(u.drive(u.next.DiskTarget).Source)), u.Name, label)
+	a.Owner = u.UUID
+	a.Label = label
+	if err := u.run(ctx, api.KindVolumeCreate, a.Volume, a); err != nil {
+		return api.Volume{}, err
+	}
+	return askUsable(ctx, u.cluster, a.Volume, host.Volume)
 }

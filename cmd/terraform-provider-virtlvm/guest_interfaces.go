@@ -78,13 +78,71 @@ func (i nic) option(change bool) string {
 
 func segment(i api.GuestInterface) string { return i.Network + i.Segment() }
 
-// pair returns the index of the present interface that each wanted one stands for, or -1. The MAC address decides, or else
-// the network, and finally the order, if byOrder is set.
-func pair(wanted []nic, present []api.GuestInterface, byOrder bool) []int {
+// lacksNetwork reports whether the network of an element of interfaces is unknown.
+func lacksNetwork(element attr.Value) bool {
+	object, ok := element.(types.Object)
+	return !ok || !known(fields[nic](object).Network)
+}
+
+// likeness rates how likely a wanted interface is an untouched present one; 0 rules that out. pinned are the addresses that the
+// configuration has or had for particular interfaces.
+func likeness(w nic, p api.GuestInterface, pinned []string) int {
+	if w.MAC.ValueString() == p.MAC {
+		return 8
+	}
+	if known(w.MAC) || segment(w.api()) != segment(p) || slices.Contains(pinned, p.MAC) {
+		return 0
+	}
+	if cmp.Or(w.Model.ValueString(), "virtio") == p.Model {
+		return 6
+	}
+	return 2
+}
+
+// align returns the most alike pairs that keep their order, as diff does. Of equal ones, it prefers those at the same index.
+func align(wanted []nic, present []api.GuestInterface, pinned []string) []int {
+	best := map[[2]int]int{} // the total likeness of the interfaces from these indexes on
+	paired := func(n, i int) int {
+		score := likeness(wanted[n], present[i], pinned)
+		if score == 0 {
+			return -1
+		}
+		if n == i {
+			score++
+		}
+		return score + best[[2]int{n + 1, i + 1}]
+	}
+	for n := range slices.Backward(wanted) {
+		for i := range slices.Backward(present) {
+			best[[2]int{n, i}] = max(paired(n, i), best[[2]int{n + 1, i}], best[[2]int{n, i + 1}])
+		}
+	}
 	pairs := slices.Repeat([]int{-1}, len(wanted))
+	for n, i := 0, 0; n < len(wanted) && i < len(present); {
+		switch best[[2]int{n, i}] {
+		case paired(n, i):
+			pairs[n] = i
+			n++
+			i++
+		case best[[2]int{n + 1, i}]:
+			n++
+		default:
+			i++
+		}
+	}
+	return pairs
+}
+
+// pair returns the index of the present interface that each wanted one stands for, or -1. For those that align leaves, the MAC
+// address decides, or else the network, and finally the order, if byOrder is set.
+func pair(wanted []nic, present []api.GuestInterface, pinned []string, byOrder bool) []int {
+	for _, w := range wanted {
+		pinned = append(slices.Clip(pinned), w.MAC.ValueString())
+	}
+	pairs := align(wanted, present, pinned)
 	for _, matches := range []func(nic, api.GuestInterface) bool{
-		func(w nic, p api.GuestInterface) bool { return w.MAC.ValueString() == p.MAC },
-		func(w nic, p api.GuestInterface) bool { return !known(w.MAC) && segment(w.api()) == segment(p) },
+		func(w nic, p api.GuestInterface) bool { return likeness(w, p, pinned) > 0 },
+		func(w nic, p api.GuestInterface) bool { return likeness(w, p, nil) > 0 },
 		func(w nic, _ api.GuestInterface) bool { return !known(w.MAC) && byOrder },
 	} {
 		for n, w := range wanted {
@@ -99,18 +157,18 @@ func pair(wanted []nic, present []api.GuestInterface, byOrder bool) []int {
 }
 
 // planInterfaces lets each interface keep its address and model, also if another one is inserted before it.
-func planInterfaces(config, prior types.List) types.List {
+func planInterfaces(config, prior types.List, pinned []string) types.List {
 	wanted := elements[nic](config)
 	if config.IsNull() {
 		return prior
-	} else if len(wanted) == 0 { // there are none, or they are unknown
+	} else if len(wanted) == 0 {
 		return config
 	}
 	var present []api.GuestInterface
 	for _, i := range elements[nic](prior) {
 		present = append(present, i.api())
 	}
-	for n, i := range pair(wanted, present, true) {
+	for n, i := range pair(wanted, present, pinned, true) {
 		mac, model := types.StringUnknown(), types.StringUnknown()
 		if i >= 0 {
 			mac, model = types.StringValue(present[i].MAC), text(types.StringNull(), present[i].Model)
@@ -123,13 +181,13 @@ func planInterfaces(config, prior types.List) types.List {
 // changeInterfaces adds the additions and removals to a, and returns the wanted interfaces with their addresses, and a command
 // for each one that changes.
 func changeInterfaces(wanted []nic, present []api.GuestInterface, a *api.GuestSetArgs) (_ []nic, changes []api.GuestSetArgs) {
-	pairs := pair(wanted, present, false)
+	pairs := pair(wanted, present, nil, false)
 	for n, i := range pairs {
 		w := &wanted[n]
 		if i < 0 {
 			if !known(w.MAC) { // without one, an interface on the same network would count as this one
 				mac := net.HardwareAddr{0x52, 0x54, 0, 0, 0, 0}
-				_, _ = rand.Read(mac[3:]) // it never fails
+				rand.Read(mac[3:])
 				w.MAC = types.StringValue(mac.String())
 			}
 			a.AddNetworks = append(a.AddNetworks, w.option(false))

@@ -2,88 +2,160 @@ package main
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 )
 
-// managedDrives returns the data disks that are volumes.
-func (o observed) managedDrives() []api.GuestDrive {
-	return slices.DeleteFunc(o.dataDrives(), func(d api.GuestDrive) bool { return lvName(d.Source) == d.Source })
+// removedLabel is that of a disk which has left the configuration, but cannot be deleted yet. No configuration can have it.
+const removedLabel = "-removed"
+
+// owns reports whether a disk of the state still belongs to the guest.
+func (o observed) owns(d api.DiskIdentity) bool {
+	return d.ID != "" && (!d.Assigned || d.Owner == o.UUID)
 }
 
-// origin returns the name of the LV below a disk's snapshots.
-func (c *cluster) origin(ctx context.Context, o observed, d api.GuestDrive) (string, error) {
-	isLayer := func(v api.Volume) bool { return slices.Contains(v.Tags, model.TagLayer+o.UUID) }
-	name := d.Source
-	v, err := askAbout(ctx, c, name, host.Volume)
-	for err == nil && isLayer(v) && lvName(v.Backing) != v.Backing {
-		if v, err = askAbout(ctx, c, v.Backing, host.Volume); isLayer(v) && !v.Template {
-			name = v.Name
+// labelOf returns the key in disks that is stored with one of the guest's own disks, or "".
+func (o observed) labelOf(d api.DiskIdentity) string {
+	if !d.Assigned || d.Owner != o.UUID || strings.HasPrefix(d.Label, "-") || strings.Contains(d.Label, "/") {
+		return ""
+	}
+	return d.Label
+}
+
+// importDisks takes the disks that belong to a guest into the state. One without a label is named after its target.
+func (o observed) importDisks(m *guest) error {
+	volumes, err := o.volumes()
+	if err != nil {
+		return err
+	}
+	system := o.drive(o.systemTarget())
+	all := map[string]disk{}
+	add := func(label string, v api.Volume) {
+		for known(all[label].ID) {
+			label += "+"
+		}
+		all[label] = disk{ID: types.StringValue(v.Disk.ID), LV: types.StringValue(lvName(v.Name)), Size: sizeText(types.String{}, sizeOf(v), 0)}
+	}
+	for _, id := range volumes.ids(func(v api.Volume) bool { return v.Disk.Owner == o.UUID && v.Disk.ID != system.Disk.ID }) {
+		if v := volumes.disk(id).newest(); o.labelOf(v.Disk) != "" {
+			add(v.Disk.Label, v)
 		}
 	}
-	if isAnswer(err) { // a missing volume has no snapshots
-		err = nil
-	}
-	return lvName(name), err
-}
-
-// importDisks makes the volumes of a guest its own, and labels them with their targets.
-func (c *cluster) importDisks(ctx context.Context, o observed, m *guest) error {
-	all := map[string]disk{}
-	m.DiskTarget, m.DiskLV = o.systemTarget(), types.StringValue("")
-	for _, d := range o.managedDrives() {
-		lv, err := c.origin(ctx, o, d)
-		switch {
-		case err != nil:
-			return err
-		case d.Target == m.DiskTarget.ValueString():
-			m.DiskLV = types.StringValue(lv)
-		case d.Size > 0:
-			all[d.Target] = disk{Size: types.StringValue("1M"), Target: types.StringValue(d.Target), LV: types.StringValue(lv)}
+	for _, d := range o.dataDrives() {
+		unlabelled := o.labelOf(d.Disk) == "" && d.Disk.Label != removedLabel
+		if d.Disk.Owner == o.UUID && unlabelled && !d.Shared && d.Target != system.Target {
+			add(d.Target, api.Volume{Name: d.Source, Size: max(d.Size, mebibyte), Disk: d.Disk})
 		}
 	}
 	m.Disks = mapOfDisks(all)
 	return nil
 }
 
-// restoredSuffix ends the name of a volume that backup.restore has created.
-var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
-
-// restored reports whether a restore of the guest has created an LV for the disk with a target.
-func (o observed) restored(lv, target string) bool {
-	suffix := restoredSuffix.FindString(lv)
-	return suffix != "" && lv == o.Name+"-"+target+suffix
+// identifyDisks adds the IDs that the state lacks: after a creation or import, and in that of release 0.3.0.
+func (o observed) identifyDisks(m *guest) (err error) {
+	if !known(m.DiskLV) {
+		system := o.drive(o.systemTarget())
+		m.DiskTarget = o.systemTarget()
+		m.DiskLV = types.StringValue(lvName(system.Source))
+		m.DiskID = text(types.StringNull(), system.Disk.ID)
+	}
+	if m.DiskID, err = o.identify(disk{ID: m.DiskID, Target: m.DiskTarget, LV: m.DiskLV}); err != nil {
+		return err
+	}
+	all := disksOf(m.Disks)
+	for label, d := range all {
+		if d.ID, err = o.identify(d); err != nil {
+			return err
+		}
+		all[label] = d
+	}
+	m.Disks = mapOfDisks(all)
+	return nil
 }
 
-// foreignDrives returns the volumes that do not belong to the guest, including one that has taken the target of its own disk.
-func (u *updater) foreignDrives(ctx context.Context) (foreign []api.GuestDrive, _ error) {
-	began := map[string]string{u.reached.DiskTarget.ValueString(): u.reached.DiskLV.ValueString()}
-	if u.reached.DiskLV.IsNull() { // its creation was interrupted
-		began[u.systemTarget().ValueString()] = lvName(u.drive(u.systemTarget()).Source)
+// identify returns the ID of a disk, or null. Release 0.3.0 has stored only its target and the name of its first volume.
+func (o observed) identify(d disk) (types.String, error) {
+	if known(d.ID) {
+		return d.ID, nil
 	}
-	disks, _ := disksOf(u.reached.Disks)
-	for _, d := range disks {
-		if d.owned() {
-			began[d.Target.ValueString()] = d.LV.ValueString()
+	all, err := o.volumes()
+	if err != nil {
+		return d.ID, err
+	}
+	restored := regexp.MustCompile("^" + regexp.QuoteMeta(o.Name+"-"+d.Target.ValueString()) + "-r[0-9a-f]{6}$")
+	continues := func(v api.Volume) bool {
+		return lvName(v.Name) == d.LV.ValueString() || lvName(v.Disk.Label) == d.LV.ValueString() || restored.MatchString(lvName(v.Name))
+	}
+	for _, drive := range slices.Insert(o.dataDrives(), 0, o.drive(d.Target)) {
+		if d.LV.ValueString() != "" && all.disk(drive.Disk.ID).has(continues) {
+			return types.StringValue(drive.Disk.ID), nil
 		}
 	}
-	for _, d := range u.managedDrives() {
-		if own, declared := began[d.Target]; declared {
-			lv, err := u.origin(ctx, u.observed, d)
+	return types.StringNull(), nil
+}
+
+// readDisks follows the disks of the state by their IDs. A detached one stays in it without a target.
+func (c *cluster) readDisks(ctx context.Context, o observed, m *guest) error {
+	if system := o.driveOf(m.DiskID); system.Target != "" {
+		m.DiskTarget = types.StringValue(system.Target)
+	}
+	m.DiskSize = sizeText(m.DiskSize, o.drive(m.DiskTarget).Size, extentSize)
+	all := disksOf(m.Disks)
+	for _, label := range slices.Sorted(maps.Keys(all)) {
+		d := all[label]
+		delete(all, label)
+		now := o.driveOf(d.ID)
+		if now.Target == "" {
+			exists, err := c.readDetached(ctx, o, label, &d)
 			if err != nil {
-				return nil, err
+				return err
 			}
-			if lv == own || u.restored(lv, d.Target) {
-				continue
+			if exists {
+				all[label] = d
 			}
-			api.Warn(ctx, api.WarnLeftover, "", "volume %s is kept, because disk %s of guest %s began as %q", lv, d.Target, u.Name, own)
+			continue
 		}
-		foreign = append(foreign, d)
+		d.Target = types.StringValue(now.Target)
+		if d.owned() {
+			d.Size = sizeText(d.Size, now.Size, extentSize)
+		}
+		stored := o.labelOf(now.Disk)
+		if _, taken := all[stored]; d.owned() && stored != "" && !taken { // 'volume assign' can change it
+			label = stored
+		}
+		all[label] = d
 	}
-	return foreign, nil
+	m.Disks = mapOfDisks(all)
+	return nil
+}
+
+// readDetached refreshes a disk that the guest does not have. It keeps its target if another tool has put a copy or an overlay
+// there, which the provider neither changes nor deletes.
+func (c *cluster) readDetached(ctx context.Context, o observed, label string, d *disk) (exists bool, _ error) {
+	all, err := o.volumes()
+	if err != nil {
+		return false, err
+	}
+	volumes := all.disk(d.ID.ValueString())
+	other := o.drive(d.Target)
+	succeeded := other.Target != "" && !other.Disk.Assigned
+	if succeeded && volumes.has(isCurrent) {
+		v, err := askUsable(ctx, c, volumes.newest().Name, host.Volume)
+		if err != nil {
+			return false, err
+		}
+		succeeded = len(v.UsedBy) > 0 && len(v.Writers) == 0 // it is a backing image
+	}
+	if succeeded {
+		warn(ctx, "%s has taken the place of disk %q of guest %s; to manage it, import the guest again", other.Source, label, o.Name)
+		return true, nil
+	}
+	d.Target = types.StringNull()
+	return volumes.has(isValid), nil
 }

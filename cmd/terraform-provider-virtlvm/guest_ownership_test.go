@@ -1,12 +1,7 @@
 package main
 
 import (
-	"encoding/json"
-	"net/http"
-	"net/url"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/stretchr/testify/assert"
@@ -16,65 +11,60 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// webUpdater returns an updater for a guest whose system disk began as web-vda. onCommand receives the type of each command.
-func webUpdater(t *testing.T, onCommand func(kind string)) *updater {
-	layer := []string{model.TagLayer + "uuid"}
-	answers := map[string]any{
-		api.RouteClusterGuests:  api.ClusterGuests{Guests: []api.ClusterGuest{{Name: "web", UUID: "uuid"}}},
-		api.RouteGuestSettings:  api.GuestSettings{},
-		api.RouteGuestResources: []api.GuestResources{{UUID: "uuid"}},
-		api.RouteCommands: func(r *http.Request) any {
-			var request api.CommandRequest
-			if r.Method == http.MethodPost && assert.NoError(t, json.NewDecoder(r.Body).Decode(&request)) {
-				onCommand(request.Kind)
-			}
-			return api.Command{Finished: time.Now()}
-		},
+// webWith returns the guest web with one volume of a fixed catalog as vda.
+func webWith(source string) observed {
+	owned := func(id, owner, label string) api.DiskIdentity {
+		return api.DiskIdentity{ID: id, Owner: owner, Assigned: owner != "", Label: label}
 	}
-	for _, v := range []api.Volume{
-		{Name: "vg/template", Template: true},
-		{Name: "vg/web-vda", Backing: "vg/template", Tags: layer},
-		{Name: "vg/top", Backing: "vg/web-vda", Tags: layer},
-		{Name: "vg/precious", Tags: layer},
-		{Name: "vg/above-precious", Backing: "vg/precious", Tags: layer},
-		{Name: "vg/clone", Backing: "vg/web-vda"},
-	} {
-		answers[api.RouteVolume+"?volume="+url.QueryEscape(v.Name)] = v
+	all := catalog{
+		{Name: "vg/web-vda", Disk: owned("system", "", ""), Tags: model.FrozenTags()},
+		{Name: "vg/top", Disk: owned("system", "", "")},
+		{Name: "vg/web-vda-r12abcd", Disk: owned("restored", "", "")},
+		{Name: "vg/db-vda-r12abcd", Disk: owned("foreign", "", "")},
+		{Name: "vg/keepsake", Disk: owned("keepsake", "uuid", "")},
+		{Name: "vg/logs", Disk: owned("logs", "uuid", "logs")},
+		{Name: "vg/rescued", Disk: owned("rescued", model.DiskIndependent, "")},
 	}
-	u := &updater{cluster: clusterOf(t, "", daemon(t, answers)), reached: &guest{
-		ID: types.StringValue("uuid"), DiskTarget: types.StringValue("vda"), DiskLV: types.StringValue("web-vda"), Disks: mapOfDisks(nil),
-	}}
-	u.Name, u.UUID = "web", "uuid"
-	return u
+	v := all.where(func(v api.Volume) bool { return v.Name == source }).newest()
+	return observed{
+		ClusterGuest: api.ClusterGuest{Name: "web", UUID: "uuid"},
+		drives:       []api.GuestDrive{{Target: "vda", Device: "disk", Source: source, Disk: v.Disk}},
+		volumes:      func() (catalog, error) { return all, nil },
+	}
 }
 
-func TestDestroyKeepsAVolumeThatHasTakenATarget(t *testing.T) {
-	u := webUpdater(t, func(kind string) { t.Errorf("unexpected command %s", kind) })
-	for source, kept := range map[string]int{
-		"vg/web-vda": 0, "moved/web-vda": 0, "vg/top": 0, "vg/web-vda-r12abcd": 0,
-		"vg/precious": 1, "vg/above-precious": 1, "vg/clone": 1, "vg/db-vda-r12abcd": 1,
+func ownDisk(id string) disk {
+	return disk{ID: text(types.StringNull(), id), Size: types.StringValue("8M"), Target: types.StringValue("vdb")}
+}
+
+func TestDestroySelectsOnlyOwnDisks(t *testing.T) {
+	state := guest{ // the system disk is as release 0.3.0 has stored it
+		DiskTarget: types.StringValue("vda"), DiskLV: types.StringValue("web-vda"), Disks: mapOfDisks(map[string]disk{"old": ownDisk("rescued")}),
+	}
+	for source, want := range map[string][]string{
+		"vg/top":             {"logs", "system"},
+		"vg/web-vda-r12abcd": {"logs", "restored"},
+		"vg/db-vda-r12abcd":  {"logs"},
+		"vg/keepsake":        {"logs"},
 	} {
-		u.drives = []api.GuestDrive{{Target: "vda", Device: "disk", Source: source}}
-		foreign, err := u.foreignDrives(t.Context())
+		a, _, err := webWith(source).deletion(state)
 		require.NoError(t, err)
-		assert.Len(t, foreign, kept, source)
+		assert.Equal(t, want, a.Disks, source)
 	}
 }
 
-func TestRemovedDiskDeletesOnlyItsOwnVolume(t *testing.T) {
-	removed := disk{Size: types.StringValue("8M"), Target: types.StringValue("vda"), LV: types.StringValue("web-vda")}
-	for source, want := range map[string]bool{
-		"vg/web-vda": true, "moved/web-vda": true, "vg/web-vda-r12abcd": true,
-		"vg/top": false, "vg/precious": false, "vg/above-precious": false, "vg/clone": false, "vg/db-vda-r12abcd": false,
-	} {
-		var detached, deleted atomic.Bool
-		u := webUpdater(t, func(kind string) {
-			detached.CompareAndSwap(false, kind == api.KindGuestDetach)
-			deleted.CompareAndSwap(false, kind == api.KindVolumeDelete)
-		})
-		u.drives = []api.GuestDrive{{Target: "vda", Device: "disk", Source: source}}
-		require.NoError(t, u.removeDisk(t.Context(), removed), source)
-		assert.True(t, detached.Load(), source)
-		assert.Equal(t, want, deleted.Load(), source)
+func TestDiskIsDeletedOnlyAfterItHasLeftTheConfiguration(t *testing.T) {
+	plan := func(h history, config map[string]disk) error {
+		prior := guest{ID: types.StringValue("uuid"), Disks: mapOfDisks(map[string]disk{"logs": ownDisk("logs")})}
+		p := diskPlanner{cluster: &cluster{}, volumes: webWith("vg/top").volumes, prior: prior, history: h}
+		_, err := p.plan(t.Context(), mapOfDisks(config))
+		return err
 	}
+	imported := history{Version: historyVersion, Imported: true}
+	require.NoError(t, plan(history{}, nil))
+	require.NoError(t, plan(imported, map[string]disk{"logs": ownDisk("")}))
+	require.ErrorContains(t, plan(imported, nil), `add "logs" = { size = "8M" }`)
+	require.ErrorContains(t, plan(history{}, map[string]disk{"log": ownDisk("")}), `write "logs" = { size = "8M" }`)
+	imported.DisksListed = true
+	require.NoError(t, plan(imported, nil))
 }

@@ -1,164 +1,162 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
+	"strings"
 
-	"github.com/hashicorp/terraform-plugin-framework/attr"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
 )
 
-func (guests) planDelete(prior guest) error {
-	if prior.Protect.ValueBool() {
-		return fmt.Errorf("guest %s is protected against deletion; apply protect = false first", prior.Name.ValueString())
+// creationArgs treats a template as the same in another VG.
+func (m guest) creationArgs() creationArgs {
+	return creationArgs{
+		"image": canonical(m.Image, lvName(m.Image.ValueString())), "cdrom": canonical(m.CDROM, lvName(m.CDROM.ValueString())),
+		"linked": flagText(m.Linked), "pxe": flagText(m.PXE), "uefi": flagText(m.UEFI), "tpm": flagText(m.TPM),
+		"os": m.OS, "machine": m.Machine, "cloud_init": m.seedText(),
+	}
+}
+
+func (guests) remember(h *history, prior, config guest) {
+	h.noteRemoved(prior.creationArgs(), config.creationArgs())
+	h.DisksListed = h.DisksListed || !config.Disks.IsNull()
+	h.Pinned = nil
+	for _, i := range elements[nic](config.Interfaces) {
+		if known(i.MAC) {
+			h.Pinned = append(h.Pinned, i.MAC.ValueString())
+		}
+	}
+}
+
+func (guests) replacements(ctx context.Context, c *cluster, ch change[guest]) ([]string, error) {
+	m := ch.next
+	names := ch.history.changed(ch.prior.creationArgs(), m.creationArgs(), map[string]string{
+		"linked": "false", "pxe": "false", "uefi": "false", "tpm": "false", "os": "linux", "cloud_init": string(encode(guest{}.seed())),
+	})
+	if m.CloudInitUpdate.ValueString() == inPlace {
+		names = without(names, []string{"cloud_init"})
+	}
+	if len(names) == 0 {
+		return nil, nil
+	}
+	o, err := c.observe(ctx, ch.prior.ID.ValueString())
+	if err != nil {
+		return names, unlessGone(err)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return m.agrees(name, o.settings) })
+	if slices.Equal(names, []string{"cloud_init"}) {
+		warn(ctx, "the change of cloud_init replaces guest %s; to keep it and its disks, set cloud_init_update = %q", o.Name, inPlace)
+	}
+	return names, nil
+}
+
+// agrees reports whether a guest already has the value of an attribute.
+func (m guest) agrees(attribute string, now api.GuestSettings) bool {
+	if now.Machine == "" { // its host has an earlier release
+		return false
+	}
+	windows := m.OS.ValueString() == "windows"
+	switch attribute {
+	case "uefi":
+		return known(m.UEFI) && now.UEFI == (m.UEFI.ValueBool() || windows)
+	case "tpm":
+		return known(m.TPM) && now.TPM == (m.TPM.ValueBool() || windows)
+	case "machine":
+		family, isAlias := map[string]string{"q35": "pc-q35-", "pc": "pc-i440fx-"}[m.Machine.ValueString()]
+		return now.Machine == m.Machine.ValueString() || isAlias && strings.HasPrefix(now.Machine, family)
+	}
+	return false
+}
+
+// checkVG verifies the name of a volume group that is new in the configuration.
+func (c *cluster) checkVG(ctx context.Context, before, vg types.String) error {
+	if !known(vg) || vg.Equal(before) {
+		return nil
+	}
+	_, err := askAbout(ctx, c, vg.ValueString(), host.Volumes)
+	return err
+}
+
+// checkReferences verifies the names of the hosts and the volume group that are new in the configuration.
+func (c *cluster) checkReferences(ctx context.Context, prior, next guest) error {
+	if err := c.checkVG(ctx, prior.VG, next.VG); err != nil || !known(next.HA) || next.HA.Equal(prior.HA) {
+		return err
+	}
+	hosts, err := ask(ctx, c, host.Hosts)
+	if err != nil {
+		return err
+	}
+	for _, name := range *next.haArgs("").Hosts {
+		if !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
+			return fmt.Errorf("the cluster has no host %s; see 'virtlvm host list'", name)
+		}
 	}
 	return nil
 }
 
-func (k guests) plan(ctx context.Context, c *cluster, ch change[guest]) (replace []string, _ error) {
-	if ch.prior != nil {
-		replace = replacements(ch)
-	}
-	if err := checkDisks(ch.config.Disks); err != nil {
-		return nil, err
-	}
-	var err error
-	if ch.prior == nil || len(replace) > 0 {
-		err = k.planNew(ctx, c, ch)
-	} else {
-		err = k.planUpdate(ctx, c, ch)
-	}
-	if err == nil && ch.complete {
-		err = c.checkReferences(ctx, ch)
-	}
-	return replace, err
-}
-
-// replacements returns the changed arguments that virtlvm applies only to a new guest. A template stays the same in another VG.
-func replacements(ch change[guest]) (names []string) {
-	prior, next := ch.prior, ch.next
-	volume := func(v types.String) types.String {
-		if !known(v) {
-			return v
-		}
-		return types.StringValue(lvName(v.ValueString()))
-	}
-	for name, v := range map[string][2]attr.Value{
-		"image": {volume(prior.Image), volume(next.Image)}, "cdrom": {volume(prior.CDROM), volume(next.CDROM)},
-		"linked": {prior.Linked, next.Linked}, "pxe": {prior.PXE, next.PXE}, "os": {prior.OS, next.OS}, "machine": {prior.Machine, next.Machine},
-		"uefi": {prior.UEFI, next.UEFI}, "tpm": {prior.TPM, next.TPM}, "cloud_init": {prior.CloudInit, next.CloudInit},
-	} {
-		if creationChange(v[0], v[1], ch.imported) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// planNew has the daemon check the creation, so that a replacement does not fail after it has destroyed the guest.
-func (guests) planNew(ctx context.Context, c *cluster, ch change[guest]) error {
-	if !ch.complete {
-		return nil
-	}
-	a := ch.config.createArgs()
-	if _, err := c.findGuest(ctx, a.Name); err == nil { // it is being replaced, or an interrupted run has created it
-		a.Name = "plan-" + rand.Text()
-	}
-	for _, source := range []*string{&a.Image, &a.CDROM} {
-		name, exists, err := c.resolve(ctx, *source)
-		if err != nil {
-			return err
-		}
-		if *source = name; !exists || c.plans(name) && source == &a.Image { // it may not be a template yet
-			*source, a.Linked, a.VG = "", false, cmp.Or(a.VG, vgName(name))
-			if a.PXE = true; slices.Contains(a.Networks, "none") {
-				return nil
-			}
-		}
-	}
-	return c.probe(ctx, api.KindGuestCreate, a)
-}
-
-// resolve returns the present name of a volume, or a path as it is. A volume that does not exist must be in the plan.
-func (c *cluster) resolve(ctx context.Context, source string) (name string, exists bool, _ error) {
-	if source == "" || filepath.IsAbs(source) {
-		return source, true, nil
-	}
-	switch v, err := c.locate(ctx, source, ""); {
-	case errors.Is(err, errGone) && c.plans(source):
-		return source, false, nil
-	case errors.Is(err, errGone):
-		return "", false, fmt.Errorf("volume %s does not exist; correct the name, or refer to the id of its virtlvm_volume", source)
-	default:
-		return v.Name, true, err
-	}
-}
-
-func (c *cluster) plans(volume string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.planned[volume]
-}
-
-// checkReferences verifies the names of hosts, volume groups and volumes that are new in the configuration.
-func (c *cluster) checkReferences(ctx context.Context, ch change[guest]) (err error) {
-	prior := cmp.Or(ch.prior, &guest{})
-	checkVG := func(before, vg types.String) {
-		if err == nil && known(vg) && !vg.Equal(before) {
-			_, err = askAbout(ctx, c, vg.ValueString(), host.Volumes)
-		}
-	}
-	checkVG(prior.VG, ch.config.VG)
-	before, _ := disksOf(prior.Disks)
-	disks, _ := disksOf(ch.config.Disks)
-	for label, d := range disks {
-		if checkVG(before[label].VG, d.VG); err == nil && known(d.Volume) && !d.sameAs(before[label]) {
-			_, _, err = c.resolve(ctx, d.Volume.ValueString())
-		}
-	}
-	if err != nil || !known(ch.next.HA) || ch.next.HA.Equal(prior.HA) {
-		return err
-	}
-	hosts, err := ask(ctx, c, host.Hosts)
-	for _, name := range *ch.next.haArgs("").Hosts {
-		if err == nil && !slices.ContainsFunc(hosts, func(h api.Host) bool { return h.Name == name }) {
-			return fmt.Errorf("the cluster has no host %s; see 'virtlvm host list'", name)
-		}
-	}
-	return err
-}
-
 func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err error) {
-	m, prior, config := ch.next, ch.prior, ch.config
-	m.ID, m.DiskTarget, m.DiskLV = prior.ID, prior.DiskTarget, prior.DiskLV
-	m.CPUs, m.Memory = kept(config.CPUs, prior.CPUs, m.CPUs), kept(config.Memory, prior.Memory, m.Memory)
-	m.DiskSize, m.Interfaces = kept(config.DiskSize, prior.DiskSize, m.DiskSize), planInterfaces(config.Interfaces, prior.Interfaces)
-	if m.Disks, err = planDisks(ctx, *prior, *m, config.Disks); err != nil {
-		return err
+	m, prior, config := ch.next, *ch.prior, ch.config
+	m.ID = prior.ID
+	m.DiskID = prior.DiskID
+	m.DiskTarget = prior.DiskTarget
+	m.DiskLV = prior.DiskLV
+	m.CPUs = kept(config.CPUs, prior.CPUs, m.CPUs)
+	m.Memory = plannedSize(config.Memory, prior.Memory, 0)
+	m.DiskSize = plannedSize(config.DiskSize, prior.DiskSize, 0)
+	if fullyKnown(config.Interfaces) { // otherwise their addresses stay unknown
+		m.Interfaces = planInterfaces(config.Interfaces, prior.Interfaces, ch.history.Pinned)
 	}
-	if m.Addresses = prior.Addresses; !m.Interfaces.Equal(prior.Interfaces) || m.Running.ValueBool() && !prior.Running.ValueBool() {
+	m.Addresses = prior.Addresses
+	if mayStart := mayBe(m.Running) && !prior.Running.ValueBool(); mayStart || !m.Interfaces.Equal(prior.Interfaces) {
 		m.Addresses = types.ListUnknown(types.StringType)
 	}
-	name := prior.Name.ValueString()
-	if err := checkGrowth("the system disk of guest "+name, prior.DiskSize, m.DiskSize); err != nil || !ch.complete {
+	m.Disks = prior.Disks
+	if !config.Disks.IsNull() {
+		p := diskPlanner{cluster: c, volumes: c.lazyCatalog(ctx), prior: prior, next: *m, history: ch.history}
+		if m.Disks, err = p.plan(ctx, config.Disks); err != nil {
+			return err
+		}
+	}
+	for _, check := range []func(context.Context, guest, guest) error{
+		c.checkSystemDisk, c.checkRename, c.checkReferences, c.planSeed, c.probeSettings,
+	} {
+		if err := check(ctx, prior, *m); err != nil {
+			return err
+		}
+	}
+	reboots := !m.CPUs.Equal(prior.CPUs) || !m.Memory.Equal(prior.Memory) || !m.Name.Equal(prior.Name) || reseeds(prior, *m)
+	if reboots && prior.Running.ValueBool() && mayBe(m.Running) && mayBe(m.AllowReboot) {
+		warn(ctx, "guest %s will be rebooted", prior.Name.ValueString())
+	}
+	return nil
+}
+
+func mayBe(v types.Bool) bool { return v.IsUnknown() || v.ValueBool() }
+
+func (c *cluster) checkSystemDisk(ctx context.Context, prior, next guest) error {
+	system := disk{ID: prior.DiskID, Target: prior.DiskTarget, LV: prior.DiskLV, Size: prior.DiskSize}
+	return c.checkResize(ctx, prior, "the system disk of guest "+prior.Name.ValueString(), system, next.DiskSize)
+}
+
+func (c *cluster) checkRename(ctx context.Context, prior, next guest) error {
+	if !known(next.Name) || next.Name.Equal(prior.Name) {
+		return nil
+	}
+	a := api.GuestRenameArgs{Guest: prior.Name.ValueString(), Name: next.Name.ValueString()}
+	if prior.Running.ValueBool() && next.Running.ValueBool() && !mayBe(next.AllowReboot) {
+		return fmt.Errorf("guest %s must be stopped to be renamed; set allow_reboot = true, or running = false", a.Guest)
+	}
+	other, err := c.namesake(ctx, a.Name)
+	if err != nil {
 		return err
 	}
-	if !m.Name.Equal(prior.Name) && prior.Running.ValueBool() && m.Running.ValueBool() && !m.AllowReboot.ValueBool() {
-		return fmt.Errorf("guest %s must be stopped to be renamed; set allow_reboot = true, or running = false", name)
+	if other.UUID != "" {
+		warn(ctx, "another guest is named %s; the rename of guest %s fails unless this plan frees that name first", a.Name, a.Guest)
 	}
-	reboots := !m.CPUs.Equal(prior.CPUs) || bytesOf(m.Memory) != bytesOf(prior.Memory)
-	if reboots && prior.Running.ValueBool() && m.Running.ValueBool() && m.AllowReboot.ValueBool() {
-		api.Warn(ctx, api.WarnPending, "", "guest %s will be rebooted", name)
-	}
-	return c.probeSettings(ctx, *prior, *m)
+	return c.probe(ctx, api.KindGuestRename, a)
 }
 
 // probeSettings has the daemon check the changes of an update.
@@ -169,6 +167,9 @@ func (c *cluster) probeSettings(ctx context.Context, prior, next guest) error {
 	}
 	for _, i := range elements[nic](prior.Interfaces) {
 		now.Interfaces = append(now.Interfaces, i.api())
+	}
+	if slices.ContainsFunc(next.Interfaces.Elements(), lacksNetwork) {
+		next.Interfaces = prior.Interfaces
 	}
 	changes, _ := settingChanges(prior, next, now, prior.Name.ValueString())
 	for _, a := range changes {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,8 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/client"
 )
 
 // observed is what the cluster reports about a guest.
@@ -18,6 +21,8 @@ type observed struct {
 	settings  api.GuestSettings
 	drives    []api.GuestDrive
 	addresses []api.GuestAddress
+	// volumes lists those of the cluster when it is first called.
+	volumes func() (catalog, error)
 }
 
 // findGuest returns the guest with a UUID or, failing that, a name. It returns errGone only if all hosts have answered.
@@ -37,6 +42,20 @@ func (c *cluster) findGuest(ctx context.Context, id string) (api.ClusterGuest, e
 		err = unlisted{id, all.Unreachable}
 	}
 	return api.ClusterGuest{}, cmp.Or(err, errGone)
+}
+
+// namesake returns the guest with a name, or the zero value. The daemon refuses a name that an unreachable host may have.
+func (c *cluster) namesake(ctx context.Context, name string) (api.ClusterGuest, error) {
+	g, err := c.findGuest(ctx, name)
+	if _, undecided := errors.AsType[unlisted](err); undecided {
+		return g, nil
+	}
+	return g, unlessGone(err)
+}
+
+// lazyCatalog returns a function that lists the volumes once.
+func (c *cluster) lazyCatalog(ctx context.Context) func() (catalog, error) {
+	return lazy.Values(func() (catalog, error) { return c.catalog(ctx) })
 }
 
 // unlisted is the error for a guest that only an unreachable host can have.
@@ -60,7 +79,7 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 	if o.settings, err = askAbout(ctx, c, o.Name, host.GuestSettings); err != nil {
 		return o, err
 	}
-	all, err := askAbout(ctx, c, o.Name, host.GuestResources)
+	all, err := askUsable(ctx, c, o.Name, host.GuestResources)
 	i := slices.IndexFunc(all, func(r api.GuestResources) bool { return r.UUID == o.UUID })
 	switch {
 	case err != nil:
@@ -70,11 +89,12 @@ func (c *cluster) observe(ctx context.Context, id string) (o observed, err error
 	case all[i].Problem != "":
 		return o, fmt.Errorf("cannot read the disks of guest %s: %s", o.Name, all[i].Problem)
 	}
+	o.volumes = c.lazyCatalog(ctx)
 	o.drives, o.addresses = all[i].Drives, all[i].Addresses
 	for i, d := range o.drives {
 		if d.Size == 0 && d.Device == "disk" && lvName(d.Source) != d.Source { // only its header has the size
 			v, err := askAbout(ctx, c, d.Source, host.Volume)
-			if o.drives[i].Size = v.VirtualSize; !isAnswer(err) {
+			if o.drives[i].Size = v.VirtualSize; !client.IsAnswer(err) {
 				return o, err
 			}
 		}
@@ -97,6 +117,21 @@ func (o observed) drive(target types.String) (d api.GuestDrive) {
 	return d
 }
 
+// driveOf returns the drive of the disk with an ID, or the zero value.
+func (o observed) driveOf(id types.String) api.GuestDrive {
+	var readOnly api.GuestDrive
+	for _, d := range o.drives {
+		if !known(id) || d.Disk.ID != id.ValueString() {
+			continue
+		}
+		if !d.Shared {
+			return d
+		}
+		readOnly = d // an outdated copy can be attached beside the disk
+	}
+	return readOnly
+}
+
 // dataDrives returns the disks other than the seed. That of the system is the first.
 func (o observed) dataDrives() []api.GuestDrive {
 	return slices.DeleteFunc(slices.Clone(o.drives), func(d api.GuestDrive) bool { return d.Device != "disk" && d.Device != "lun" || d.Seed })
@@ -113,15 +148,12 @@ func (o observed) systemTarget() types.String {
 	return types.StringValue(all[0].Target)
 }
 
-// ownAddresses omits those of the bridges and tunnels inside the guest, unless it has no others.
 func (o observed) ownAddresses() []string {
-	own := slices.DeleteFunc(slices.Clone(o.addresses), func(a api.GuestAddress) bool {
-		return !slices.ContainsFunc(o.settings.Interfaces, func(i api.GuestInterface) bool { return strings.EqualFold(i.MAC, a.MAC) })
-	})
-	if len(own) == 0 {
-		own = o.addresses
+	var macs []string
+	for _, i := range o.settings.Interfaces {
+		macs = append(macs, i.MAC)
 	}
-	return api.PlainAddresses(own)
+	return api.OwnAddresses(o.addresses, macs)
 }
 
 func (guests) read(ctx context.Context, c *cluster, m *guest) error {
@@ -129,18 +161,24 @@ func (guests) read(ctx context.Context, c *cluster, m *guest) error {
 	if err != nil {
 		return err
 	}
-	if c.forget("guest", o.Name); m.Name.IsNull() { // it is being imported
+	c.notes.forget("guest " + o.Name)
+	if m.Name.IsNull() { // it is being imported
 		m.AllowReboot, m.AddressTimeout = types.BoolValue(false), types.Int64Value(defaultAddressTimeout)
-		if err := c.importDisks(ctx, o, m); err != nil {
+		if err := o.importDisks(m); err != nil {
 			return err
 		}
+	}
+	if err := o.identifyDisks(m); err != nil {
+		return err
+	}
+	if err := c.readDisks(ctx, o, m); err != nil {
+		return err
 	}
 	m.ID, m.Name, m.Running = types.StringValue(o.UUID), types.StringValue(o.Name), types.BoolValue(o.running())
 	m.CPUs, m.Memory = types.Int64Value(int64(o.settings.CPUs)), sizeText(m.Memory, o.settings.Memory, 0)
 	m.Description, m.Protect = text(m.Description, o.settings.Description), types.BoolValue(o.settings.Protected)
 	m.Tags, m.HA = setOf(m.Tags, types.StringType, o.settings.Tags), readHA(m.HA, o.HA)
 	m.Interfaces = readInterfaces(elements[nic](m.Interfaces), o.settings.Interfaces)
-	m.DiskSize, m.Disks = sizeText(m.DiskSize, o.drive(m.DiskTarget).Size, extentSize), readDisks(m.Disks, o)
 	if now := o.ownAddresses(); len(now) > 0 || m.Addresses.IsNull() { // a guest that is booting has none
 		m.Addresses = listOf(types.StringType, now)
 	}
@@ -153,9 +191,8 @@ func readHA(prior types.Object, now *api.GuestHA) types.Object {
 		return types.ObjectNull(attributeTypes)
 	}
 	p := fields[restartPolicy](prior)
-	v, _ := types.ObjectValueFrom(context.Background(), attributeTypes, restartPolicy{ // the types match
+	return must(types.ObjectValueFrom(context.Background(), attributeTypes, restartPolicy{
 		Priority: types.Int64Value(int64(now.Priority)), Hosts: setOf(p.Hosts, types.StringType, now.Hosts),
 		MaxRestarts: types.Int64Value(int64(now.MaxRestarts)), Apart: text(p.Apart, now.Apart), Delay: types.Int64Value(now.Delay),
-	})
-	return v
+	}))
 }

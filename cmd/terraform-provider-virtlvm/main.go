@@ -3,12 +3,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"log"
 	"os"
-	"path/filepath"
-	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/terraform-plugin-framework-validators/listvalidator"
 	"github.com/hashicorp/terraform-plugin-framework/datasource"
@@ -21,26 +19,31 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/base/version"
+	"virtlvm/internal/client"
 )
 
 // address is the source of the provider. No registry serves it: the package installs it in a local mirror.
 const address = "virtlvm.local/virtlvm/virtlvm"
 
 func main() {
-	serve := func() provider.Provider { return &virtlvm{} }
+	p := &virtlvm{}
+	serve := func() provider.Provider { return p }
 	if err := providerserver.Serve(context.Background(), serve, providerserver.ServeOpts{Address: address}); err != nil {
 		log.Fatal(err)
 	}
+	if notes := p.notes.Load(); notes != nil { // OpenTofu has asked the provider to exit
+		notes.close()
+	}
 }
 
-type virtlvm struct{}
+type virtlvm struct{ notes atomic.Pointer[notes] }
 
 func (*virtlvm) Metadata(_ context.Context, _ provider.MetadataRequest, resp *provider.MetadataResponse) {
 	resp.TypeName, resp.Version = "virtlvm", version.Version
 }
 
 func (*virtlvm) Schema(_ context.Context, _ provider.SchemaRequest, resp *provider.SchemaResponse) {
-	resp.Schema = pschema.Schema{Attributes: map[string]pschema.Attribute{
+	resp.Schema = pschema.Schema{Description: "Manages guests, volumes and backup policies.", Attributes: map[string]pschema.Attribute{
 		"hosts": pschema.ListAttribute{
 			ElementType: types.StringType, Optional: true,
 			Description: "Hosts of one cluster, as for virtlvm --host; any one suffices. By default those in VIRTLVM_HOST, or else this host.",
@@ -49,7 +52,7 @@ func (*virtlvm) Schema(_ context.Context, _ provider.SchemaRequest, resp *provid
 	}}
 }
 
-func (*virtlvm) Configure(ctx context.Context, req provider.ConfigureRequest, resp *provider.ConfigureResponse) {
+func (p *virtlvm) Configure(ctx context.Context, req provider.ConfigureRequest, resp *provider.ConfigureResponse) {
 	var config struct {
 		Hosts []string `tfsdk:"hosts"`
 	}
@@ -58,13 +61,21 @@ func (*virtlvm) Configure(ctx context.Context, req provider.ConfigureRequest, re
 		return
 	}
 	if resp.Diagnostics.Append(req.Config.Get(ctx, &config)...); config.Hosts == nil {
-		config.Hosts = strings.FieldsFunc(os.Getenv("VIRTLVM_HOST"), func(r rune) bool { return r == ',' || r == ' ' })
+		config.Hosts = client.SplitHosts(os.Getenv("VIRTLVM_HOST"))
 	}
-	c, err := newCluster(config.Hosts, filepath.Join(cmp.Or(os.Getenv("TF_DATA_DIR"), ".terraform"), "virtlvm"))
+	conn, err := client.NewCluster(config.Hosts, os.Getenv("VIRTLVM_SOCKET")) // ssh ends with this process
 	if err != nil {
 		resp.Diagnostics.AddAttributeError(path.Root("hosts"), "Invalid host", err.Error())
+		return
 	}
-	resp.ResourceData = c
+	notes, err := openNotes(config.Hosts)
+	if err != nil {
+		resp.Diagnostics.AddError("Unknown workspace", err.Error())
+		return
+	}
+	p.notes.Store(notes)
+	resp.ResourceData = &cluster{conn: conn, notes: notes}
+	resp.DataSourceData = resp.ResourceData
 }
 
 func (*virtlvm) Resources(context.Context) []func() resource.Resource {
@@ -75,4 +86,13 @@ func (*virtlvm) Resources(context.Context) []func() resource.Resource {
 	}
 }
 
-func (*virtlvm) DataSources(context.Context) []func() datasource.DataSource { return nil }
+func (*virtlvm) DataSources(context.Context) []func() datasource.DataSource {
+	return []func() datasource.DataSource{
+		func() datasource.DataSource {
+			return &dataSource[guestData]{name: "guest", schema: guestDataSchema(), read: readGuestData}
+		},
+		func() datasource.DataSource {
+			return &dataSource[volumeData]{name: "volume", schema: volumeDataSchema(), read: readVolumeData}
+		},
+	}
+}

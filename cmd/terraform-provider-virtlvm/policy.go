@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema/stringdefault"
 	"github.com/hashicorp/terraform-plugin-framework/types"
@@ -40,6 +41,8 @@ type policy struct {
 	CopyTo        types.String `tfsdk:"copy_to"`
 	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
 	ChainDays     types.Int64  `tfsdk:"chain_days"`
+
+	Timeouts timeouts.Value `tfsdk:"timeouts"`
 }
 
 type policies struct{}
@@ -47,6 +50,7 @@ type policies struct{}
 func (policies) schema() schema.Schema {
 	const most = 1 << 20
 	event := func(fallback, description string) schema.StringAttribute {
+		description += " Defaults to `" + fallback + "`."
 		return schema.StringAttribute{
 			Optional: true, Computed: true, Default: stringdefault.StaticString(fallback), Description: description, Validators: checked(checkEvent),
 		}
@@ -107,48 +111,91 @@ func (m policy) args() api.BackupPolicySetArgs {
 	return a
 }
 
-func (policies) plan(ctx context.Context, c *cluster, ch change[policy]) (replace []string, _ error) {
-	m, config := ch.next, ch.config
-	if m.ID = m.Name; ch.prior != nil && m.Name.Equal(ch.prior.Name) {
-		if m.TimeZone = kept(config.TimeZone, ch.prior.TimeZone, m.TimeZone); m.Dir.Equal(ch.prior.Dir) {
-			m.ResolvedDir = ch.prior.ResolvedDir
-		}
-	} else if ch.prior != nil {
-		replace = []string{"name"}
+func (policies) replacements(_ context.Context, _ *cluster, ch change[policy]) ([]string, error) {
+	if ch.next.Name.Equal(ch.prior.Name) {
+		return nil, nil
 	}
+	return []string{"name"}, nil
+}
+
+func (m policy) object() string { return "policy " + m.Name.ValueString() }
+
+func (k policies) planCreate(ctx context.Context, c *cluster, ch change[policy]) error {
+	m := ch.next
+	m.ID = m.Name
+	if err := k.check(ctx, c, ch); err != nil {
+		return err
+	}
+	if ch.prior != nil && m.Name.Equal(ch.prior.Name) {
+		return nil
+	}
+	_, err := k.find(ctx, c, m.ID)
+	if err != nil {
+		return unlessGone(err)
+	}
+	return c.planTaken(ctx, m.object(), ch.prior != nil)
+}
+
+func (k policies) planUpdate(ctx context.Context, c *cluster, ch change[policy]) error {
+	m := ch.next
+	m.ID = m.Name
+	m.TimeZone = kept(ch.config.TimeZone, ch.prior.TimeZone, m.TimeZone)
+	if m.Dir.Equal(ch.prior.Dir) {
+		m.ResolvedDir = ch.prior.ResolvedDir
+	}
+	return k.check(ctx, c, ch)
+}
+
+func (policies) check(ctx context.Context, c *cluster, ch change[policy]) error {
+	m := ch.next
 	switch a := m.args(); {
-	case m.CopyTo.IsNull() && (!m.CopyBandwidth.IsNull() || !m.ChainDays.IsNull()):
-		return nil, errors.New("copy_bandwidth and chain_days require copy_to")
+	case m.CopyTo.IsNull() && (known(m.CopyBandwidth) || known(m.ChainDays)):
+		return errors.New("copy_bandwidth and chain_days require copy_to")
 	case !ch.complete || ch.prior != nil && reflect.DeepEqual(a, ch.prior.args()):
-		return replace, nil
+		return nil
 	case len(a.Guests)+len(a.Tags) == 0:
-		return nil, errors.New("it selects no guest; to select all, omit guests and tags")
+		return errors.New("it selects no guest; to select all, omit guests and tags")
 	default:
-		return replace, c.probe(ctx, api.KindBackupPolicySet, a)
+		return c.probe(ctx, api.KindBackupPolicySet, a)
 	}
 }
 
-func (policies) planDelete(policy) error { return nil }
+func (policies) planDelete(context.Context, *cluster, policy) error { return nil }
 
-// create takes over a policy with the same settings, which an interrupted run may have left.
+func (policies) remember(*history, policy, policy) {}
+
+// create takes over only a policy with the same settings whose creation this workspace has begun.
 func (k policies) create(ctx context.Context, c *cluster, m *policy) error {
-	present := *m
-	switch err := k.read(ctx, c, &present); {
-	case errors.Is(err, errGone):
-	case err != nil:
+	if err := c.claimCreation(m.object()); err != nil {
 		return err
-	default:
-		if m.TimeZone.IsUnknown() {
-			present.TimeZone = m.TimeZone
-		}
-		if filepath.Clean(m.Dir.ValueString()) == present.Dir.ValueString() {
-			present.Dir = m.Dir
-		}
-		if !reflect.DeepEqual(present.args(), m.args()) {
-			return fmt.Errorf("policy %s already exists with other settings; import it, or choose another name", m.Name.ValueString())
-		}
 	}
-	return k.update(ctx, c, m, *m)
+	_, interrupted := c.notes.read(ctx, m.object())
+	present := *m
+	err := k.read(ctx, c, &present)
+	if unlessGone(err) != nil {
+		return err
+	}
+	own := interrupted && m.matches(present)
+	if err == nil && !own {
+		return errTaken(m.object())
+	}
+	c.notes.write(ctx, m.object(), note{Version: noteVersion})
+	err = k.update(ctx, c, m, *m)
+	if api.KindOf(err) != api.KindUnknown {
+		c.notes.reported.Store(m.object(), true)
+	}
+	return err
+}
+
+// matches reports whether an existing policy has the planned settings.
+func (m policy) matches(present policy) bool {
+	if m.TimeZone.IsUnknown() {
+		present.TimeZone = m.TimeZone
+	}
+	if filepath.Clean(m.Dir.ValueString()) == present.Dir.ValueString() {
+		present.Dir = m.Dir
+	}
+	return reflect.DeepEqual(present.args(), m.args())
 }
 
 func (k policies) update(ctx context.Context, c *cluster, reached *policy, next policy) error {
@@ -181,6 +228,7 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	if err != nil {
 		return err
 	}
+	c.notes.forget("policy " + p.Name)
 	if p.Dir != m.ResolvedDir.ValueString() {
 		m.Dir, m.ResolvedDir = types.StringValue(p.Dir), types.StringValue(p.Dir)
 	}

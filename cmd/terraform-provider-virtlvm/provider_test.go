@@ -19,6 +19,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/client"
 )
 
 // daemon serves fixed answers by path, and returns its address.
@@ -48,10 +49,10 @@ func daemon(t *testing.T, answers map[string]any) string {
 	return "unix://" + socket
 }
 
-func clusterOf(t *testing.T, notes string, hosts ...string) *cluster {
-	c, err := newCluster(hosts, notes)
+func clusterOf(t *testing.T, dir string, hosts ...string) *cluster {
+	conn, err := client.NewCluster(hosts, "")
 	require.NoError(t, err)
-	return c
+	return &cluster{conn: conn, notes: &notes{dir: dir, hosts: hosts}}
 }
 
 func TestSchemasAreValid(t *testing.T) {
@@ -76,13 +77,12 @@ func TestOnlyCertaintyMeansDeleted(t *testing.T) {
 
 func TestMovedVolumeNeedsProof(t *testing.T) {
 	locate := func(all []api.Volume, oldVG any) (string, error) {
-		v, err := clusterOf(t, "", daemon(t, map[string]any{
-			api.RouteVolumes: all, api.RouteVolumes + "?vg=old": oldVG, api.RouteVolume + "?volume=new%2Fdata": api.Volume{Name: "new/data"},
-		})).locate(t.Context(), "old/data", "1")
-		return v.Name, err
+		c := clusterOf(t, "", daemon(t, map[string]any{api.RouteVolumes: all, api.RouteVolumes + "?vg=old": oldVG}))
+		found, err := volume{ID: types.StringValue("old/data"), UUID: types.StringValue("1")}.find(t.Context(), c)
+		return found.newest().Name, err
 	}
 	none := []api.Volume{}
-	name, err := locate([]api.Volume{{Name: "new/data", Tags: []string{model.TagCopyOf + "1"}}}, none)
+	name, err := locate([]api.Volume{{Name: "new/data", Tags: []string{model.TagCopyOf + "1"}, Disk: api.DiskIdentity{ID: "2"}}}, none)
 	require.NoError(t, err)
 	assert.Equal(t, "new/data", name)
 	_, err = locate([]api.Volume{{Name: "new/data"}}, none)
@@ -120,10 +120,15 @@ func TestCreationResumesOnlyItsOwn(t *testing.T) {
 	_, err = create(interrupted)
 	require.ErrorContains(t, err, "two resources")
 
+	staging := clusterOf(t, notes, address)
+	staging.notes.workspace = "staging"
+	_, err = create(staging)
+	require.ErrorContains(t, err, "already exists; import it")
+
 	again, err := create(clusterOf(t, notes, address))
 	require.NoError(t, err)
 	assert.Equal(t, first, again)
-	interrupted.forget("guest", "web")
+	interrupted.notes.close()
 	_, err = create(clusterOf(t, notes, address))
 	require.ErrorContains(t, err, "already exists; import it")
 	assert.Len(t, byKey, 1)
@@ -135,7 +140,7 @@ func TestInterfacesKeepTheirAddresses(t *testing.T) {
 		return nic{Network: types.StringValue(network), VLAN: number(types.Int64Null(), vlan), Trunk: types.SetNull(types.Int64Type)}
 	}
 	apply := func(wanted ...nic) (a api.GuestSetArgs, changes []api.GuestSetArgs) {
-		planned := planInterfaces(listOf(nicType(), wanted), readInterfaces(nil, present))
+		planned := planInterfaces(listOf(nicType(), wanted), readInterfaces(nil, present), nil)
 		_, changes = changeInterfaces(elements[nic](planned), present, &a)
 		return a, changes
 	}
@@ -152,6 +157,20 @@ func TestInterfacesKeepTheirAddresses(t *testing.T) {
 	assert.Equal(t, []api.GuestSetArgs{{Interface: "b", Network: "dmz,model=e1000,vlan=none,trunk=none,portgroup=none"}}, changes)
 }
 
+func TestUntouchedInterfaceKeepsItsAddress(t *testing.T) {
+	present := []api.GuestInterface{{MAC: "a", Network: "lan"}, {MAC: "b", Network: "dmz"}, {MAC: "c", Network: "lan"}}
+	on := func(network, mac string) nic {
+		return nic{Network: types.StringValue(network), MAC: text(types.StringNull(), mac)}
+	}
+	lan, dmz := on("lan", ""), on("dmz", "")
+	assert.Equal(t, []int{-1, 1, 2}, pair([]nic{on("lan", "x"), dmz, lan}, present, nil, true))
+	assert.Equal(t, []int{0, 1, 2}, pair([]nic{dmz, dmz, lan}, present, nil, true))
+	assert.Equal(t, []int{1, 2}, pair([]nic{dmz, lan}, present, nil, true))
+	assert.Equal(t, []int{2}, pair([]nic{lan}, present, []string{"a"}, true))
+	assert.Equal(t, []int{0, 1, 2}, pair([]nic{lan, dmz, lan}, present, []string{"a"}, true))
+	assert.Equal(t, []int{2, 0}, pair([]nic{lan, on("lan", "a")}, present, nil, true))
+}
+
 func TestSizesKeepTheirSpelling(t *testing.T) {
 	for prior, want := range map[string]string{"2048M": "2048M", "2 GiB": "2 GiB", "2046M": "2046M", "1G": "2G", "3G": "2G"} {
 		assert.Equal(t, want, sizeText(types.StringValue(prior), 2<<30, extentSize).ValueString())
@@ -164,7 +183,7 @@ func TestSizesKeepTheirSpelling(t *testing.T) {
 
 func TestReplacements(t *testing.T) {
 	replaced := func(prior, next guest, imported bool) []string {
-		return replacements(change[guest]{prior: &prior, next: &next, imported: imported})
+		return history{Imported: imported}.changed(prior.creationArgs(), next.creationArgs(), map[string]string{"tpm": "false"})
 	}
 	image := func(name string) guest { return guest{Image: types.StringValue(name)} }
 	assert.Equal(t, []string{"image"}, replaced(image("vg/a"), image("vg/b"), true))
@@ -172,4 +191,9 @@ func TestReplacements(t *testing.T) {
 	assert.Empty(t, replaced(image("vg/a"), guest{}, false))
 	assert.Empty(t, replaced(guest{}, image("vg/a"), true))
 	assert.Equal(t, []string{"uefi"}, replaced(guest{}, guest{UEFI: types.BoolValue(true), TPM: types.BoolValue(false)}, false))
+
+	var h history
+	guests{}.remember(&h, image("vg/a"), guest{})
+	assert.Empty(t, h.changed(guest{}.creationArgs(), image("vg/a").creationArgs(), nil))
+	assert.NotEmpty(t, h.changed(guest{}.creationArgs(), image("vg/b").creationArgs(), nil))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"regexp"
 
@@ -51,10 +52,11 @@ func intOf(v types.Int64) int { return int(v.ValueInt64()) }
 
 // elements returns those of a list or set, or none while one is unknown.
 func elements[E any](v interface {
+	attr.Value
 	ElementsAs(context.Context, any, bool) diag.Diagnostics
 },
 ) (all []E) {
-	if v.ElementsAs(context.Background(), &all, false).HasError() {
+	if !known(v) || v.ElementsAs(context.Background(), &all, false).HasError() {
 		return nil
 	}
 	return all
@@ -64,13 +66,11 @@ func setOf[E any](prior types.Set, elementType attr.Type, now []E) types.Set {
 	if len(now) == 0 && (!known(prior) || len(prior.Elements()) > 0) {
 		return types.SetNull(elementType)
 	}
-	set, _ := types.SetValueFrom(context.Background(), elementType, append([]E{}, now...)) // the types match
-	return set
+	return must(types.SetValueFrom(context.Background(), elementType, append([]E{}, now...)))
 }
 
 func listOf[E any](elementType attr.Type, now []E) types.List {
-	list, _ := types.ListValueFrom(context.Background(), elementType, append([]E{}, now...)) // the types match
-	return list
+	return must(types.ListValueFrom(context.Background(), elementType, append([]E{}, now...)))
 }
 
 const mebibyte = 1 << 20
@@ -85,7 +85,10 @@ func parseSize(text string) (int64, error) {
 
 // bytesOf returns 0 for a size that is null or unknown.
 func bytesOf(v types.String) int64 {
-	size, _ := parseSize(v.ValueString())
+	size, err := parseSize(v.ValueString())
+	if err != nil { // the validator has refused any other such value
+		return 0
+	}
 	return size
 }
 
@@ -112,11 +115,55 @@ func checkGrowth(what string, prior, next types.String) error {
 	return nil
 }
 
-// creationChange reports whether an argument that counts only at the creation asks for another object. Its removal does not,
-// and neither does its first value after an import.
-func creationChange(prior, next attr.Value, imported bool) bool {
-	unset := prior.IsNull() && (imported || next.Equal(types.BoolValue(false)))
-	return !next.IsNull() && !unset && !prior.Equal(next)
+// plannedSize keeps the size of the state if the configuration omits it, or only spells it differently. See sizeText for slack.
+func plannedSize(config, prior types.String, slack int64) types.String {
+	if config.IsNull() || known(config) && known(prior) && sizeText(config, bytesOf(prior), slack).Equal(config) {
+		return prior
+	}
+	return config
+}
+
+// canonical returns a text in place of a value, unless that is null or has an unknown part.
+func canonical(v attr.Value, text string) types.String {
+	switch {
+	case v.IsNull():
+		return types.StringNull()
+	case !fullyKnown(v):
+		return types.StringUnknown()
+	}
+	return types.StringValue(text)
+}
+
+func flagText(v types.Bool) types.String { return canonical(v, v.String()) }
+
+func fullyKnown(v attr.Value) bool {
+	raw, err := v.ToTerraformValue(context.Background())
+	return err == nil && raw.IsFullyKnown()
+}
+
+// filled returns a planned value, or the actual one if the plan has left it unknown.
+func filled(planned types.String, actual string) types.String {
+	if planned.IsUnknown() {
+		return text(planned, actual)
+	}
+	return planned
+}
+
+// must is for a conversion that fails only if a struct does not match its schema.
+func must[V any](v V, d diag.Diagnostics) V {
+	if d.HasError() {
+		panic(d)
+	}
+	return v
+}
+
+// encode returns the JSON of plain data.
+func encode(v any) []byte {
+	doc, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return doc
 }
 
 // check is a validator of strings.
@@ -157,10 +204,12 @@ func sizeAttribute(description string) schema.StringAttribute {
 }
 
 func flagAttribute(fallback bool, description string) schema.BoolAttribute {
+	description += fmt.Sprintf(" Defaults to `%t`.", fallback)
 	return schema.BoolAttribute{Optional: true, Computed: true, Default: booldefault.StaticBool(fallback), Description: description}
 }
 
 func numberAttribute(fallback, low, high int64, description string) schema.Int64Attribute {
+	description += fmt.Sprintf(" Defaults to `%d`.", fallback)
 	return schema.Int64Attribute{
 		Optional: true, Computed: true, Default: int64default.StaticInt64(fallback), Validators: between(low, high), Description: description,
 	}

@@ -3,13 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/hashicorp/terraform-plugin-framework/attr"
+	"github.com/hashicorp/terraform-plugin-framework-timeouts/resource/timeouts"
 	"github.com/hashicorp/terraform-plugin-framework/resource/schema"
 	"github.com/hashicorp/terraform-plugin-framework/schema/validator"
 	"github.com/hashicorp/terraform-plugin-framework/types"
@@ -29,6 +26,9 @@ type volume struct {
 	Format   types.String `tfsdk:"format"`
 	Thin     types.Bool   `tfsdk:"thin"`
 	Template types.Bool   `tfsdk:"template"`
+	DiskID   types.String `tfsdk:"disk_id"`
+
+	Timeouts timeouts.Value `tfsdk:"timeouts"`
 }
 
 type volumes struct{}
@@ -38,7 +38,7 @@ func lvmName() []validator.String {
 }
 
 func (volumes) schema() schema.Schema {
-	return schema.Schema{Description: "A volume or template.", Attributes: map[string]schema.Attribute{
+	return schema.Schema{Description: "A template, or a disk that outlives its guests.", Attributes: map[string]schema.Attribute{
 		"id":   schema.StringAttribute{Computed: true, Description: "VG/NAME, for the image or a disk of a guest."},
 		"uuid": schema.StringAttribute{Computed: true, Description: "That of the logical volume."},
 		"name": schema.StringAttribute{Required: true, Validators: lvmName(), Description: "A change replaces the volume."},
@@ -53,67 +53,47 @@ func (volumes) schema() schema.Schema {
 		},
 		"thin":     schema.BoolAttribute{Optional: true, Description: "Grow on demand. A change replaces the volume."},
 		"template": flagAttribute(false, "No guest can write to it."),
+		"disk_id":  schema.StringAttribute{Computed: true, Description: "Its identity, which survives snapshots, moves and restores."},
 	}}
 }
 
-// lvName returns the second part of "VG/LV", which stays the same in a move, or else the argument.
-func lvName(name string) string {
-	if _, lv, found := strings.Cut(name, "/"); found && name[0] != '/' {
-		return lv
-	}
-	return name
-}
-
-func vgName(name string) string { return strings.Split(name, "/")[0] }
-
-// locate returns the current volume that has or had a name. With a UUID, that must be the same volume or its copy.
-func (c *cluster) locate(ctx context.Context, name, uuid string) (api.Volume, error) {
-	current := func(v api.Volume) bool {
-		return !slices.Contains(v.Tags, model.TagSuperseded) &&
-			!slices.ContainsFunc(v.Tags, func(tag string) bool { return strings.HasPrefix(tag, model.TagIncomplete) })
-	}
-	v, err := askAbout(ctx, c, name, host.Volume)
-	if err == nil && current(v) && cmp.Or(uuid, v.UUID) == v.UUID || err != nil && api.KindOf(err) != api.KindNotFound {
-		return v, err
-	}
-	all, err := askAbout(ctx, c, "", host.Volumes)
+// find returns the volumes of the resource's disk. It returns errGone only if that is certain.
+func (m volume) find(ctx context.Context, c *cluster) (catalog, error) {
+	all, err := c.catalog(ctx)
 	if err != nil {
-		return v, err
+		return nil, err
 	}
-	var namesakes []string
-	for _, other := range all {
-		if current(other) && uuid != "" && (other.UUID == uuid || slices.Contains(other.Tags, model.TagCopyOf+uuid)) {
-			return askAbout(ctx, c, other.Name, host.Volume)
-		}
-		if current(other) && lvName(other.Name) == lvName(name) {
-			namesakes = append(namesakes, other.Name)
-		}
+	name, uuid := m.ID.ValueString(), m.UUID.ValueString()
+	if uuid == "" { // it is being imported
+		return all.named(name)
 	}
-	switch {
-	case len(namesakes) == 1 && uuid == "":
-		return askAbout(ctx, c, namesakes[0], host.Volume)
-	case len(namesakes) > 0:
-		return v, fmt.Errorf("cannot tell whether %s is the volume that was %s; if so, import it again", strings.Join(namesakes, " or "), name)
-	case v.Name != "" && cmp.Or(uuid, v.UUID) == v.UUID:
-		return v, fmt.Errorf("%s is incomplete, or a move or restore has replaced it; import its successor, or delete it", name)
+	// The state of release 0.3.0 has only the UUID, and the moves of that release record only the original of a copy.
+	original := all.where(func(v api.Volume) bool { return v.UUID == uuid }).newest()
+	volumes := all.disk(cmp.Or(m.DiskID.ValueString(), original.Disk.ID, uuid))
+	if volumes.has(isValid) {
+		return volumes, nil
+	}
+	if copies := all.ids(func(v api.Volume) bool { return hasTag(v, model.TagCopyOf+uuid) }); len(copies) == 1 {
+		return all.disk(copies[0]), nil
+	}
+	for _, v := range all {
+		if isValid(v) && lvName(v.Name) == lvName(name) && !v.Disk.Assigned {
+			return nil, fmt.Errorf("cannot tell whether %s is the volume that was %s; if so, import it again", v.Name, name)
+		}
 	}
 	if _, err := askAbout(ctx, c, vgName(name), host.Volumes); err != nil { // it may only be invisible
-		return v, err
+		return nil, err
 	}
-	return v, errGone
+	_, err = volumes.current()
+	return nil, err
 }
 
-// uuidOf returns "" for a volume that does not exist.
-func (c *cluster) uuidOf(ctx context.Context, name string) (string, error) {
-	v, err := askAbout(ctx, c, name, host.Volume)
-	if api.KindOf(err) == api.KindNotFound {
-		return "", nil
-	}
-	return v.UUID, err
-}
-
-func (c *cluster) createVolume(ctx context.Context, name string, req api.CommandRequest) (uuid string, _ error) {
-	return c.create(ctx, req, name, func() (string, error) { return c.uuidOf(ctx, name) })
+// holder returns the volume that has the name of a new one, or whose disk is known by it, or else the zero value.
+func (c *cluster) holder(ctx context.Context, name string) (api.Volume, error) {
+	all, err := c.catalog(ctx)
+	return all.where(func(v api.Volume) bool {
+		return v.Name == name || isValid(v) && v.Disk.Assigned && v.Disk.Label == name
+	}).newest(), err
 }
 
 // creation returns the command type and the arguments that create a volume under a name.
@@ -126,48 +106,12 @@ func (m volume) creation(name string) (string, any) {
 	}
 }
 
-func (volumes) plan(ctx context.Context, c *cluster, ch change[volume]) (replace []string, _ error) {
-	m, prior := ch.next, ch.prior
-	if m.ID = types.StringUnknown(); known(m.VG) && known(m.Name) {
-		m.ID = types.StringValue(m.VG.ValueString() + "/" + m.Name.ValueString())
-		c.mu.Lock()
-		c.planned[m.ID.ValueString()] = true
-		c.mu.Unlock()
-	}
-	if prior != nil {
-		for name, v := range map[string][2]attr.Value{
-			"name": {prior.Name, m.Name}, "source": {prior.Source, m.Source}, "format": {prior.Format, m.Format}, "thin": {prior.Thin, m.Thin},
-		} {
-			if creationChange(v[0], v[1], ch.imported) {
-				replace = append(replace, name)
-			}
-		}
-	}
-	if prior != nil && len(replace) == 0 {
-		if m.Size = kept(ch.config.Size, prior.Size, m.Size); m.VG.Equal(prior.VG) {
-			m.UUID = prior.UUID
-		} else if known(m.VG) {
-			if _, err := askAbout(ctx, c, m.VG.ValueString(), host.Volumes); err != nil {
-				return nil, err
-			}
-		}
-		return nil, checkGrowth("volume "+prior.ID.ValueString(), prior.Size, m.Size)
-	}
-	switch {
-	case m.Source.IsNull() && ch.config.Size.IsNull():
-		return nil, errors.New("specify its size or its source")
-	case !ch.complete:
-		return replace, nil
-	}
-	kind, args := m.creation(m.VG.ValueString() + "/plan-" + rand.Text()) // a replacement frees the real name
-	return replace, c.probe(ctx, kind, args)
-}
-
-func (volumes) planDelete(volume) error { return nil }
-
 func (k volumes) create(ctx context.Context, c *cluster, m *volume) error {
 	name := m.ID.ValueString()
-	uuid, err := c.createVolume(ctx, name, newRequest(m.creation(name)))
+	uuid, err := c.create(ctx, newRequest(m.creation(name)), "volume "+name, func() (string, error) {
+		v, err := c.holder(ctx, name)
+		return v.UUID, err
+	})
 	if err != nil {
 		return err
 	}
@@ -180,61 +124,152 @@ func (k volumes) create(ctx context.Context, c *cluster, m *volume) error {
 
 func sizeOf(v api.Volume) int64 { return cmp.Or(v.VirtualSize, v.Size) }
 
-func (volumes) update(ctx context.Context, c *cluster, reached *volume, next volume) error {
-	v, err := c.locate(ctx, reached.ID.ValueString(), reached.UUID.ValueString())
+// observe returns the volumes of the disk, and the details of the current one.
+func (m volume) observe(ctx context.Context, c *cluster) (catalog, api.Volume, error) {
+	all, err := m.find(ctx, c)
+	if err != nil {
+		return nil, api.Volume{}, err
+	}
+	v, err := c.describe(ctx, all)
+	return all, v, err
+}
+
+func (k volumes) update(ctx context.Context, c *cluster, reached *volume, next volume) error {
+	all, v, err := reached.observe(ctx, c)
 	if err != nil {
 		return err
 	}
-	size, template := bytesOf(next.Size), next.Template.ValueBool()
-	if size != 0 && sizeText(next.Size, sizeOf(v), extentSize) != next.Size && size < sizeOf(v) {
-		return fmt.Errorf("%s already has %s; specify at least that size", v.Name, api.FormatSize(sizeOf(v)))
+	if err := k.reshape(ctx, c, v, next); err != nil {
+		return err
 	}
-	if v.Template && (!template || size > sizeOf(v)) {
-		err, v.Template = c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name, Undo: true}), false
-	}
-	if err == nil && size > sizeOf(v) {
-		err = c.run(ctx, api.KindVolumeResize, v.Name, api.ResizeArgs{Volume: v.Name, Size: size})
-	}
-	if err == nil && template && !v.Template {
-		err = c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name})
-	}
-	if vg := next.VG.ValueString(); err == nil && !next.VG.Equal(reached.VG) && vgName(v.Name) != vg {
-		move := api.RelocateArgs{Volume: v.Name, Volumes: []string{v.Name}, ToVG: vg}
-		if err = c.run(ctx, api.KindVolumeRelocate, v.Name, move); err == nil {
-			v, err = c.locate(ctx, next.ID.ValueString(), v.UUID)
+	if vg := next.VG.ValueString(); !next.VG.Equal(reached.VG) && vgName(v.Name) != vg {
+		if err := c.clearDestination(ctx, all, vg); err != nil {
+			return err
+		}
+		kind, args := movement(v, vg)
+		if err := c.run(ctx, kind, v.Name, args); err != nil {
+			return err
+		}
+		if _, v, err = reached.observe(ctx, c); err != nil {
+			return err
 		}
 	}
-	if err != nil {
-		return err
+	// The label lets guests find the disk by the ID of the resource.
+	if label := next.ID.ValueString(); v.Disk.Owner != model.DiskIndependent || v.Disk.Label != label {
+		if err := c.run(ctx, api.KindVolumeAssign, v.Name, api.AssignArgs{Volume: v.Name, Independent: true, Label: label}); err != nil {
+			return err
+		}
 	}
-	if *reached = next; next.UUID.IsUnknown() {
-		reached.UUID = types.StringValue(v.UUID)
-	}
+	*reached = next
+	reached.UUID = filled(next.UUID, v.UUID)
+	reached.DiskID = filled(next.DiskID, v.Disk.ID)
 	if next.Size.IsUnknown() {
 		reached.Size = sizeText(next.Size, sizeOf(v), 0)
 	}
 	return nil
 }
 
+// reshape changes the size of a volume, and whether it is a template.
+func (volumes) reshape(ctx context.Context, c *cluster, v api.Volume, next volume) error {
+	if err := checkHolds(v.Name, sizeOf(v), next.Size); err != nil {
+		return err
+	}
+	grows := bytesOf(next.Size) > sizeOf(v)
+	if v.Template && (grows || !next.Template.ValueBool()) {
+		if err := c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name, Undo: true}); err != nil {
+			return err
+		}
+		v.Template = false
+	}
+	if grows {
+		if err := c.run(ctx, api.KindVolumeResize, v.Name, api.ResizeArgs{Volume: v.Name, Size: bytesOf(next.Size)}); err != nil {
+			return err
+		}
+	}
+	if v.Template || !next.Template.ValueBool() {
+		return nil
+	}
+	return c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name})
+}
+
+// checkHolds refuses a size that is too small for an image.
+func checkHolds(image string, content int64, size types.String) error {
+	if known(size) && content-bytesOf(size) >= extentSize {
+		return fmt.Errorf("%s already has %s; specify at least that size", image, api.FormatSize(content))
+	}
+	return nil
+}
+
+// movement returns the command type and the arguments that move a volume. The disk of a guest moves with its snapshots.
+func movement(v api.Volume, vg string) (string, any) {
+	if len(v.Writers) == 1 && !v.Template {
+		return api.KindGuestMove, api.GuestMoveArgs{Guest: v.Writers[0], ToVG: vg, Disks: []string{v.Name}}
+	}
+	return api.KindVolumeRelocate, api.RelocateArgs{Volume: v.Name, Volumes: []string{v.Name}, ToVG: vg}
+}
+
 func (volumes) read(ctx context.Context, c *cluster, m *volume) error {
-	v, err := c.locate(ctx, m.ID.ValueString(), m.UUID.ValueString())
+	all, err := m.find(ctx, c)
 	if err != nil {
 		return err
 	}
-	if c.forget("volume", m.ID.ValueString()); m.Name.IsNull() {
-		m.ID, m.VG, m.Name = types.StringValue(v.Name), types.StringValue(vgName(v.Name)), types.StringValue(lvName(v.Name))
+	v := all.newest()
+	if !v.Thin { // only its header or a definition has the size
+		if v, err = askUsable(ctx, c, v.Name, host.Volume); err != nil {
+			return err
+		}
 	}
-	m.UUID, m.Size, m.Template = types.StringValue(v.UUID), sizeText(m.Size, sizeOf(v), extentSize), types.BoolValue(v.Template)
+	c.notes.forget("volume " + m.ID.ValueString())
+	if m.Name.IsNull() {
+		if err := m.adopt(v); err != nil {
+			return err
+		}
+	}
+	if !all.has(func(v api.Volume) bool { return v.UUID == m.UUID.ValueString() && isValid(v) }) {
+		m.UUID = types.StringValue(v.UUID)
+	}
+	if isCurrent(v) || m.Size.IsNull() {
+		m.Size = sizeText(m.Size, sizeOf(v), extentSize)
+	}
+	m.DiskID = types.StringValue(v.Disk.ID)
+	m.Template = types.BoolValue(v.Template)
+	return nil
+}
+
+// adopt names an imported volume as its earlier configuration did, or else as the import does.
+func (m *volume) adopt(v api.Volume) error {
+	if v.Disk.Assigned && v.Disk.Owner != model.DiskIndependent && !v.Template {
+		return fmt.Errorf("%s belongs to guest %s, and would be deleted with it; run 'virtlvm volume assign %[1]s --independent' first",
+			v.Name, v.Disk.Owner)
+	}
+	if v.Disk.Assigned && strings.Contains(v.Disk.Label, "/") {
+		m.ID = types.StringValue(v.Disk.Label)
+	}
+	m.VG = types.StringValue(vgName(m.ID.ValueString()))
+	m.Name = types.StringValue(lvName(m.ID.ValueString()))
 	return nil
 }
 
 func (volumes) delete(ctx context.Context, c *cluster, m volume) error {
-	v, err := c.locate(ctx, m.ID.ValueString(), m.UUID.ValueString())
-	if err == nil && v.Template { // this refuses one that has linked clones
-		err = c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name, Undo: true})
-	}
+	all, v, err := m.observe(ctx, c)
 	if err != nil {
 		return err
 	}
-	return c.run(ctx, api.KindVolumeDelete, v.Name, api.DeleteArgs{Volume: v.Name})
+	if len(v.Writers) > 0 {
+		return fmt.Errorf("%s is a disk of guest %s; remove it from that guest, and apply that first", v.Name, v.Writers[0])
+	}
+	if v.Template { // this refuses one that has linked clones
+		if err := c.run(ctx, api.KindVolumeTemplate, v.Name, api.TemplateArgs{Volume: v.Name, Undo: true}); err != nil {
+			return err
+		}
+	}
+	others, err := c.catalog(ctx)
+	if err != nil {
+		return err
+	}
+	// A move by release 0.3.0 has left an original without the identity.
+	originals := others.where(func(old api.Volume) bool {
+		return old.Disk.ID != v.Disk.ID && hasTag(v, model.TagCopyOf+old.UUID) && !others.disk(old.Disk.ID).has(isValid)
+	})
+	return c.deleteVolumes(ctx, append(all, originals...))
 }

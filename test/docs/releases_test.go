@@ -32,7 +32,7 @@ func TestCommitHashesAreFound(t *testing.T) {
 
 func TestPagesNameNoCommits(t *testing.T) {
 	tree := os.DirFS("../..")
-	for _, pattern := range []string{"*.md", "docs/*.*", "docs/*/*", "changelog/*/*", "packaging/man/*", "packaging/doc/*"} {
+	for _, pattern := range []string{"*.md", "docs/*.*", "docs/*/*.*", "changelog/*/*", "packaging/man/*", "packaging/doc/*"} {
 		pages, err := fs.Glob(tree, pattern)
 		require.NoError(t, err)
 		require.NotEmpty(t, pages, pattern)

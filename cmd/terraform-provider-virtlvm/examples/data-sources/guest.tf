@@ -1,0 +1,3 @@
+data "virtlvm_guest" "db" {
+  name = "db1"
+}

@@ -1,0 +1,4 @@
+data "virtlvm_volume" "debian" {
+  name = "debian"
+  vg   = "vg_san"
+}

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/terraform-plugin-framework/types"
+
+	"virtlvm/internal/api"
+)
+
+// plannedVolume is what a virtlvm_volume is going to be, for the plans of the guests that refer to it.
+type plannedVolume struct {
+	disk     string // its ID; empty if it is still to be created
+	size     int64  // 0 if unknown
+	template types.Bool
+	source   string
+}
+
+func (c *cluster) plannedVolume(name string) (plannedVolume, bool) {
+	stored, _ := c.planned.Load(name)
+	v, found := stored.(plannedVolume)
+	return v, found
+}
+
+// announce completes the ID, and tells the guests about the volume.
+func (m *volume) announce(c *cluster, size int64) {
+	m.ID = types.StringUnknown()
+	if known(m.VG) && known(m.Name) {
+		m.ID = types.StringValue(m.VG.ValueString() + "/" + m.Name.ValueString())
+		c.planned.Store(m.ID.ValueString(), plannedVolume{
+			disk: cmp.Or(m.DiskID.ValueString(), m.UUID.ValueString()), size: size, template: m.Template, source: m.Source.ValueString(),
+		})
+	}
+}
+
+func (m volume) creationArgs() creationArgs {
+	return creationArgs{"name": m.Name, "source": m.Source, "format": m.Format, "thin": flagText(m.Thin)}
+}
+
+func (volumes) remember(h *history, prior, config volume) {
+	h.noteRemoved(prior.creationArgs(), config.creationArgs())
+}
+
+func (volumes) replacements(ctx context.Context, c *cluster, ch change[volume]) ([]string, error) {
+	wanted := ch.next.creationArgs()
+	names := ch.history.changed(ch.prior.creationArgs(), wanted, map[string]string{"thin": "false"})
+	if len(names) == 0 {
+		return nil, nil
+	}
+	all, err := ch.prior.find(ctx, c)
+	if err != nil {
+		return names, unlessGone(err)
+	}
+	// The overlays of snapshots are always thin.
+	base := all.where(func(v api.Volume) bool {
+		return !all.has(func(below api.Volume) bool { return below.Name == v.Backing })
+	}).newest()
+	actual := map[string]string{"name": lvName(base.Name), "format": cmp.Or(base.Format, "raw"), "thin": fmt.Sprint(base.Thin)}
+	return slices.DeleteFunc(names, func(name string) bool { return wanted[name].Equal(types.StringValue(actual[name])) }), nil
+}
+
+func (k volumes) planCreate(ctx context.Context, c *cluster, ch change[volume]) error {
+	m := ch.next
+	m.announce(c, bytesOf(m.Size))
+	if m.Source.IsNull() && ch.config.Size.IsNull() {
+		return errors.New("specify its size or its source")
+	}
+	if !known(m.ID) {
+		return nil
+	}
+	name, err := k.trialName(ctx, c, ch)
+	if err != nil || !known(m.Source) && !known(m.Size) || m.Source.IsUnknown() {
+		return err
+	}
+	kind, args := m.creation(name)
+	plan, err := c.preview(ctx, kind, args)
+	if inUse(err) && ch.prior == nil { // another part of the plan may resolve that
+		return nil
+	}
+	if err != nil || len(plan.Volumes) == 0 {
+		return err
+	}
+	content := plan.Volumes[0].Bytes
+	m.announce(c, max(content, bytesOf(m.Size)))
+	return checkHolds(m.Source.ValueString(), content, m.Size)
+}
+
+// trialName returns the name with which the daemon can check a creation. A replacement frees the real one only later.
+func (volumes) trialName(ctx context.Context, c *cluster, ch change[volume]) (string, error) {
+	if ch.prior != nil {
+		_, old, err := ch.prior.observe(ctx, c)
+		if unlessGone(err) != nil {
+			return "", err
+		}
+		if len(old.UsedBy) > 0 {
+			warn(ctx, "%s %s, so its replacement fails unless this plan destroys that guest", old.Name, old.UsedBy[0])
+		}
+	}
+	name := ch.next.ID.ValueString()
+	holder, err := c.holder(ctx, name)
+	if err != nil || holder.Name == "" {
+		return name, err
+	}
+	own := ch.prior != nil && holder.Disk.ID == cmp.Or(ch.prior.DiskID, ch.prior.UUID).ValueString()
+	if !own {
+		err = c.planTaken(ctx, "volume "+name, ch.prior != nil)
+	}
+	return vgName(name) + "/plan-" + rand.Text(), err
+}
+
+func (volumes) planUpdate(ctx context.Context, c *cluster, ch change[volume]) error {
+	m, prior := ch.next, ch.prior
+	m.DiskID = prior.DiskID
+	m.Size = plannedSize(ch.config.Size, prior.Size, extentSize)
+	moves := !m.VG.Equal(prior.VG)
+	if !moves {
+		m.UUID = prior.UUID
+	}
+	m.announce(c, bytesOf(m.Size))
+	if err := checkGrowth("volume "+prior.ID.ValueString(), prior.Size, m.Size); err != nil {
+		return err
+	}
+	grows := bytesOf(m.Size) > bytesOf(prior.Size)
+	if !moves && !grows && m.Template.Equal(prior.Template) {
+		return nil
+	}
+	_, v, err := prior.observe(ctx, c)
+	if err != nil {
+		return err
+	}
+	if moves && known(m.ID) {
+		if err := checkDestination(ctx, c, v, m.ID.ValueString()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case v.Template && grows && len(v.Children) > 0:
+		return fmt.Errorf("%s cannot grow, because it is the backing image of %s; create another template", v.Name, v.Children[0])
+	case !v.Template && grows:
+		return c.probe(ctx, api.KindVolumeResize, api.ResizeArgs{Volume: v.Name, Size: bytesOf(m.Size)})
+	}
+	return nil
+}
+
+// checkDestination refuses a move to a missing VG, or to the name of another disk.
+func checkDestination(ctx context.Context, c *cluster, v api.Volume, name string) error {
+	if _, err := askAbout(ctx, c, vgName(name), host.Volumes); err != nil {
+		return err
+	}
+	holder, err := c.holder(ctx, name)
+	if err == nil && holder.Name != "" && holder.Disk.ID != v.Disk.ID {
+		return fmt.Errorf("cannot move %s, because %s is another disk; delete that, or choose another volume group", v.Name, name)
+	}
+	return err
+}
+
+func (volumes) planDelete(context.Context, *cluster, volume) error { return nil }
