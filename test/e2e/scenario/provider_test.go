@@ -13,7 +13,13 @@ import (
 
 func TestProvider(t *testing.T) {
 	defer withoutSecond(t)
-	run(t, scenario{"resources", providerResources, true})
+	run(t,
+		scenario{"plans", providerPlans, true},
+		scenario{"disks", providerDisks, true},
+		scenario{"earlier_release", providerEarlierRelease, true},
+		scenario{"random", providerRandom, true},
+		scenario{"resources", providerResources, true},
+	)
 }
 
 const providerConfig = `
@@ -97,8 +103,8 @@ virtlvm volume create vg_san/tf-manual --size 8M; virtlvm guest attach tf-web vg
 
 	e.step(e.a, `set -e; virtlvm volume create vg_san/tf-swapped --size 8M; virtlvm guest detach tf-old vda --persistent
 virtlvm guest attach tf-old vg_san/tf-swapped --target vda --persistent`)
-	assert.Contains(e, t.must("destroy -auto-approve"), "volume tf-swapped is kept")
-	e.step(e.a, "set -e; for lv in tf-manual tf-swapped tf-old-vda; do virtlvm volume delete vg_san/$lv --yes; done")
+	assert.Contains(e, t.must("destroy -auto-approve"), "volume vg_san/tf-swapped is kept")
+	e.step(e.a, "set -e; for lv in tf-manual tf-swapped; do virtlvm volume delete vg_san/$lv --yes; done")
 	assert.Empty(e, e.must(e.a, "lvs --noheadings -o lv_name | grep tf- || true"))
 	assert.Subset(e, append(before, clusterRecord), e.volumeNames())
 

@@ -3,6 +3,7 @@
 package scenario
 
 import (
+	"fmt"
 	"os"
 	"strings"
 
@@ -18,13 +19,27 @@ type tofu struct {
 	config string
 }
 
-const tofuPreamble = `terraform {
+const tofuRequirements = `terraform {
   required_providers {
     virtlvm = { source = "virtlvm.local/virtlvm/virtlvm" }
   }
 }
-provider "virtlvm" { hosts = ["root@kvm-a", "unix:///run/virtlvm/virtlvm.sock"] }
 `
+
+const tofuPreamble = tofuRequirements + `provider "virtlvm" { hosts = ["root@kvm-a", "unix:///run/virtlvm/virtlvm.sock"] }
+`
+
+const blankImage = cluster.SharedDir + "/tf-blank.raw"
+
+func hclBlock(kind, label string, lines ...string) string {
+	return fmt.Sprintf("resource %q %q {\n%s\n}\n", kind, label, strings.Join(lines, "\n"))
+}
+
+// hclGuest returns a small guest without an operating system or a network.
+func hclGuest(label, name string, lines ...string) string {
+	common := fmt.Sprintf("name = %q\nimage = %q\nmemory = \"64M\"\ninterfaces = []", name, blankImage)
+	return hclBlock("virtlvm_guest", label, append([]string{common}, lines...)...)
+}
 
 func (e *env) upload(h *cluster.Host, file, command string) {
 	f, err := os.Open(file)
@@ -38,7 +53,7 @@ func (e *env) upload(h *cluster.Host, file, command string) {
 func (e *env) newTofu(config string) *tofu {
 	e.upload(e.b, os.Getenv("E2E_TOFU"), "cat >/usr/local/bin/tofu && chmod +x /usr/local/bin/tofu")
 	e.upload(e.b, os.Getenv("E2E_PROVIDER_DEB"), "cat >/tmp/provider.deb && dpkg -i /tmp/provider.deb && rm /tmp/provider.deb")
-	e.must(e.b, "rm -rf /root/tofu && mkdir /root/tofu")
+	e.must(e.b, "rm -rf /root/tofu && mkdir /root/tofu && truncate -s 4M "+blankImage)
 	t := &tofu{e: e}
 	t.write(config)
 	t.must("init")
