@@ -1055,6 +1055,37 @@ components:
           format: date-time
         title:
           type: string
+    AssignArgs:
+      description: AssignArgs stores the owner of a disk in all its volumes. One of guest and independent is required.
+      type: object
+      required: [volume]
+      additionalProperties: false
+      properties:
+        guest:
+          description: name of the owner
+          type: string
+        independent:
+          description: the disk outlives every guest
+          type: boolean
+        label:
+          description: by default unchanged, or none for a new owner
+          type: string
+        new_id:
+          description: make this volume alone a new disk
+          type: boolean
+        volume:
+          description: '"vg/lv"'
+          type: string
+    AssignResult:
+      description: AssignResult is the result of volume.assign.
+      type: object
+      required: [volume, disk]
+      properties:
+        disk:
+          $ref: '#/components/schemas/DiskIdentity'
+        volume:
+          description: '"vg/lv"'
+          type: string
     AttachArgs:
       description: AttachArgs attaches a volume to a guest.
       type: object
@@ -1119,8 +1150,11 @@ components:
           type: string
         object:
           type: string
+        origin:
+          description: 'Where a request of another machine came from: USER@HOST as its client states them, and the address of its SSH connection.'
+          type: string
         plan:
-          description: the command was refused in the dry run that precedes a confirmation
+          description: a dry run was refused, such as that before a confirmation
           type: boolean
         result:
           description: one of "running", "succeeded", "failed", "refused", "unknown"
@@ -2553,6 +2587,7 @@ components:
             - $ref: '#/components/schemas/HASetResult'
             - $ref: '#/components/schemas/GuestSnapshotResult'
             - $ref: '#/components/schemas/VGResult'
+            - $ref: '#/components/schemas/AssignResult'
             - $ref: '#/components/schemas/VolumeResult'
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
@@ -2762,6 +2797,7 @@ components:
         - $ref: '#/components/schemas/VGGrowRequest'
         - $ref: '#/components/schemas/VGReduceRequest'
         - $ref: '#/components/schemas/VGRemoveRequest'
+        - $ref: '#/components/schemas/VolumeAssignRequest'
         - $ref: '#/components/schemas/VolumeCompactRequest'
         - $ref: '#/components/schemas/VolumeCopyRequest'
         - $ref: '#/components/schemas/VolumeCreateRequest'
@@ -2828,6 +2864,7 @@ components:
           vg.grow: '#/components/schemas/VGGrowRequest'
           vg.reduce: '#/components/schemas/VGReduceRequest'
           vg.remove: '#/components/schemas/VGRemoveRequest'
+          volume.assign: '#/components/schemas/VolumeAssignRequest'
           volume.compact: '#/components/schemas/VolumeCompactRequest'
           volume.copy: '#/components/schemas/VolumeCopyRequest'
           volume.create: '#/components/schemas/VolumeCreateRequest'
@@ -2942,9 +2979,15 @@ components:
           description: one of "raw", "qcow2"; by default raw, or qcow2 with a backing image
           type: string
           enum: [raw, qcow2]
+        label:
+          description: what the owner calls the disk
+          type: string
         no_zero:
           description: never zero the new space
           type: boolean
+        owner:
+          description: the UUID of a guest, or "none"; see DiskIdentity
+          type: string
         size:
           description: Virtual size in bytes, rounded up to whole extents for a raw volume. Required unless there is a backing image.
           type: integer
@@ -2998,6 +3041,22 @@ components:
         persistent:
           description: Persistent changes the definition, and also the guest if it is running.
           type: boolean
+    DiskIdentity:
+      description: DiskIdentity is what a volume shares with its snapshot layers, and with the volumes that replace it in a move or restore.
+      type: object
+      required: [id]
+      properties:
+        assigned:
+          description: The owner is stored. Otherwise the disk belongs to the guest that writes to it, which listings of volumes omit.
+          type: boolean
+        id:
+          type: string
+        label:
+          description: What the owner calls the disk. If it is not assigned, the name of its first volume.
+          type: string
+        owner:
+          description: The UUID of the guest with which the disk is deleted, "none" for an independent disk, or "unknown".
+          type: string
     DiskResult:
       description: DiskResult is the result of guest.attach and guest.detach.
       type: object
@@ -3431,6 +3490,10 @@ components:
         confirmed:
           description: The digest of a plan. The command is refused if it would now delete another guest or other volumes.
           type: string
+        disks:
+          description: The IDs of the disks to delete, also if they are detached. The other disks are kept. By default the guest's attached disks.
+          type: array
+          items: {type: string}
         guest:
           description: name
           type: string
@@ -3549,11 +3612,16 @@ components:
         device:
           description: '"disk", "cdrom", "floppy" or "lun"'
           type: string
+        disk:
+          $ref: '#/components/schemas/DiskIdentity'
         format:
           description: such as "raw"
           type: string
         seed:
           description: it contains the configuration for cloud-init
+          type: boolean
+        shared:
+          description: it is read-only or shareable
           type: boolean
         size:
           description: bytes that the guest sees
@@ -3689,6 +3757,9 @@ components:
           type: boolean
         storages:
           description: each is "NAME=DIR" for a storage of Proxmox; only root may
+          type: array
+          items: {type: string}
+        tags:
           type: array
           items: {type: string}
         vg:
@@ -3989,6 +4060,10 @@ components:
         drives:
           type: array
           items: {$ref: '#/components/schemas/GuestDrive'}
+        macs:
+          description: of the interfaces of a running guest
+          type: array
+          items: {type: string}
         memory:
           description: bytes at boot
           type: integer
@@ -4044,6 +4119,9 @@ components:
         network:
           description: 'The new connection of an interface: "NETWORK", then any of ",vlan=", ",trunk=", ",portgroup=", ",model=", ",mac=" and ",link=".'
           type: string
+        network_config:
+          description: content of cloud-init's network-config; confidential
+          type: string
         panic_device:
           description: let the guest report a crash of its operating system
           type: boolean
@@ -4057,9 +4135,16 @@ components:
         remove_tags:
           type: array
           items: {type: string}
+        ssh_keys:
+          description: all public keys for cloud-init
+          type: array
+          items: {type: string}
         tune_disks:
           description: add the disk settings of a new guest
           type: boolean
+        user_data:
+          description: content of cloud-init's user-data; confidential
+          type: string
     GuestSetRequest:
       description: Submits guest.set. The type of the result is GuestSetResult.
       x-result: GuestSetResult
@@ -4123,6 +4208,9 @@ components:
         interfaces:
           type: array
           items: {$ref: '#/components/schemas/GuestInterface'}
+        machine:
+          description: such as "pc-q35-7.2"
+          type: string
         memory:
           description: bytes
           type: integer
@@ -4142,6 +4230,10 @@ components:
           description: sorted
           type: array
           items: {type: string}
+        tpm:
+          type: boolean
+        uefi:
+          type: boolean
     GuestSnapshot:
       description: GuestSnapshot describes a snapshot of a guest.
       type: object
@@ -6565,6 +6657,8 @@ components:
           description: overlays that use this volume as their backing image
           type: array
           items: {type: string}
+        disk:
+          $ref: '#/components/schemas/DiskIdentity'
         encrypted:
           description: omitted from listings
           type: boolean
@@ -6628,6 +6722,33 @@ components:
         wanted:
           description: 'mode that this host needs: "off", "sh" or "ex"'
           type: string
+        writers:
+          description: names of the guests that have it as a writable disk; omitted from listings
+          type: array
+          items: {type: string}
+    VolumeAssignRequest:
+      description: Submits volume.assign. The type of the result is AssignResult.
+      x-result: AssignResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/AssignArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.assign]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     VolumeCompactRequest:
       description: Submits volume.compact. The type of the result is VolumeResult.
       x-result: VolumeResult
