@@ -21,6 +21,7 @@ import (
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/config"
@@ -121,6 +122,7 @@ func Run(configPath string, platform Platform) error {
 // ones: holds, spool, then the sockets.
 func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (err error) {
 	cfg, log := d.config.Load(), newLogger(&d.level)
+	ctx = tolerate.WithLog(ctx, log)
 	for _, dir := range []string{cfg.Paths.StateDir, cfg.Paths.RunDir, d.outDir()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // sockets in it are for everybody; files in it have their own modes
 			// A full or read-only disk must not keep guests from being released.

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"virtlvm/internal/base/tolerate"
 )
 
 // HTTP returns the HTTP server of the read-write or the read-only socket.
@@ -30,6 +32,7 @@ func (s *Server) newHTTP(read, idle time.Duration) *http.Server {
 		WriteTimeout:      writeTimeout, // renewed before each write, so it does not bound the handler
 		IdleTimeout:       idle,
 		ErrorLog:          slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return tolerate.WithLog(context.Background(), s.Log) },
 	}
 	srv.RegisterOnShutdown(s.stop)
 	return srv
@@ -102,6 +105,6 @@ type drainingConn struct{ *net.UnixConn }
 // CloseWrite discards the remaining input. net/http calls it half a second before it closes a
 // connection whose request it has not read completely.
 func (c drainingConn) CloseWrite() error {
-	go func() { _, _ = io.Copy(io.Discard, c.UnixConn) }()
+	go func() { _, _ = io.Copy(io.Discard, c.UnixConn) }() //nolint:errcheck // the client may have left
 	return c.UnixConn.CloseWrite()
 }
