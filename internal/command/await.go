@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/journal"
 )
 
@@ -34,7 +35,8 @@ func (m *Manager) announceEnd() {
 
 // executing returns the unfinished commands of this host, or none without the journal.
 func (m *Manager) executing(ctx context.Context) (all []journal.Entry) {
-	tasks, _ := m.Journal.Tasks(ctx)
+	tasks, unread := m.Journal.Tasks(ctx)
+	tolerate.Log(ctx, "list the unfinished commands", unread)
 	for _, t := range tasks {
 		if t.Side == model.SideOrigin || t.State.Final() {
 			continue
@@ -58,7 +60,8 @@ func (m *Manager) Interrupt(ctx context.Context, why string, selected func(Comma
 	var ids []int64
 	for _, e := range m.executing(ctx) {
 		if selected(m.command(e)) {
-			_, _ = m.cancel(ctx, e, why) // it has ended, or the cancellation is repeated
+			_, err := m.cancel(ctx, e, why)
+			tolerate.Log(ctx, "cancel a command", err) // it has ended, or the cancellation is repeated
 			ids = append(ids, e.ID)
 		}
 	}

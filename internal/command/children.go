@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 )
 
 // Submitter is the part of a Manager that Children use.
@@ -57,7 +58,7 @@ func (c Child) Key() string { return keyFrom(c.Origin, c.Sequence) }
 // Subject returns the guest or the volume in its arguments.
 func (c Child) Subject() string {
 	var args struct{ Guest, Volume string }
-	_ = json.Unmarshal(c.Args, &args) // it is only shown
+	_ = json.Unmarshal(c.Args, &args) //nolint:errcheck // it is only shown
 	return cmp.Or(args.Guest, args.Volume, c.Kind)
 }
 
@@ -111,7 +112,9 @@ func (r Children) Ensure(ctx context.Context, key string, req api.CommandRequest
 	if refusal == nil {
 		return childOf(ctx, c), nil
 	}
-	if child, _ := r.Find(ctx, key); child.Status != ChildAbsent { // it is journalled, and its delivery is repeated
+	child, unread := r.Find(ctx, key)
+	tolerate.Log(ctx, "find a sub-command", unread)
+	if child.Status != ChildAbsent { // it is journalled, and its delivery is repeated
 		return child, nil
 	}
 	return Child{}, refusal

@@ -29,7 +29,7 @@ func confidentialOf(ctx context.Context) map[string]string {
 // redact moves the confidential arguments of a request to the context, before anything stores or logs the request.
 func redact(ctx context.Context, req *api.CommandRequest) context.Context {
 	var args map[string]json.RawMessage
-	_ = json.Unmarshal(req.Args, &args) // newEntry refuses anything but an object
+	_ = json.Unmarshal(req.Args, &args) //nolint:errcheck // newEntry refuses anything but an object
 	values, found := map[string]string{}, false
 	for name, raw := range args {
 		canonical, confidential := api.ConfidentialArg(name)

@@ -29,7 +29,10 @@ func (m *Manager) execute(ctx context.Context, e journal.Entry) (pause time.Dura
 		// Somebody else may have found out by now, and have told, that it has failed.
 		return m.end(ctx, e, Verdict{Outcome: NotDone, Reason: "the host shut down before the command started; nothing was changed"})
 	case e.State == model.StateDangled && wasDown && !e.Backend: // see mustWait
-		_, _ = m.move(ctx, e, model.StateInterrupted, "this host was restarted", func(e *journal.Entry) { e.Attempts, e.Next = 0, time.Time{} })
+		m.tryMove(ctx, e, model.StateInterrupted, "this host was restarted", func(e *journal.Entry) {
+			e.Attempts = 0
+			e.Next = time.Time{}
+		})
 		return 0, true
 	}
 	switch e.State {
@@ -179,11 +182,11 @@ func (m *Manager) planAgain(ctx context.Context, kind Kind, e journal.Entry) (jo
 func (m *Manager) goesOn(ctx context.Context, e journal.Entry, s Status) (time.Duration, bool) {
 	switch {
 	case m.overdue(e) && e.State == model.StateBackend:
-		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded; the job is still running and remains monitored", nil)
+		m.tryMove(ctx, e, model.StateDangled, "deadline exceeded; the job is still running and remains monitored", nil)
 	case m.overdue(e) && e.State == model.StateProcessing:
-		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded; the command is still running", nil)
+		m.tryMove(ctx, e, model.StateTimedOut, "deadline exceeded; the command is still running", nil)
 	case e.State == model.StateDangled && !m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *journal.Entry) { e.Attempts = 0 })
+		m.tryMove(ctx, e, model.StateBackend, "found running"+colon(s.Reason), func(e *journal.Entry) { e.Attempts = 0 })
 	}
 	m.setTries(e.ID, 0)
 	if s.Busy {
@@ -202,11 +205,12 @@ func (m *Manager) cannotTell(ctx context.Context, e journal.Entry, reason string
 	m.noteBlocked(e, reason)
 	switch {
 	case e.State == model.StateBackend && m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateDangled, "deadline exceeded"+colon(reason), nil)
+		m.tryMove(ctx, e, model.StateDangled, "deadline exceeded"+colon(reason), nil)
 	case e.State == model.StateProcessing && m.overdue(e):
-		_, _ = m.move(ctx, e, model.StateTimedOut, "deadline exceeded"+colon(reason), nil)
+		m.tryMove(ctx, e, model.StateTimedOut, "deadline exceeded"+colon(reason), nil)
 	case e.State == model.StateDangled && (!e.Planned || e.Attempts+1 >= adoptAttempts):
-		_, _ = m.move(ctx, e, model.StateInterrupted, "the outcome cannot be determined on this host"+colon(reason), func(e *journal.Entry) { e.Attempts = 0 })
+		m.tryMove(ctx, e, model.StateInterrupted, "the outcome cannot be determined on this host"+colon(reason),
+			func(e *journal.Entry) { e.Attempts = 0 })
 	case e.State == model.StateDangled:
 		return m.attempted(ctx, e, reason)
 	default:
@@ -303,6 +307,11 @@ func (m *Manager) move(ctx context.Context, e journal.Entry, to model.CommandSta
 	m.Log.Info("command", "command_id", e.ID, "kind", e.Kind, "from", e.State, "to", to, "why", why)
 	m.changed(ctx, moved)
 	return moved, nil
+}
+
+// tryMove is move for a transition that the next step repeats if it fails.
+func (m *Manager) tryMove(ctx context.Context, e journal.Entry, to model.CommandState, why string, with func(*journal.Entry)) {
+	_, _ = m.move(ctx, e, to, why, with) //nolint:errcheck // move has logged it
 }
 
 func (m *Manager) notWritten(e journal.Entry, err error) {

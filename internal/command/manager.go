@@ -272,7 +272,7 @@ func (m *Manager) step(ctx context.Context, id int64) (pause time.Duration, keep
 	case e.State.Final():
 		return m.tell(ctx, e)
 	case e.State == model.StateReconciling: // the journal could not take what came of it
-		_, _ = m.move(ctx, e, model.StateReconcileRetry, "the result of the attempt was not recorded", nil)
+		m.tryMove(ctx, e, model.StateReconcileRetry, "the result of the attempt was not recorded", nil)
 		return lookPause, true
 	case e.Side == model.SideOrigin:
 		return m.follow(ctx, e)

@@ -47,17 +47,17 @@ func (m *Manager) follow(ctx context.Context, e journal.Entry) (time.Duration, b
 func (m *Manager) waitFor(ctx context.Context, e journal.Entry, why string, asked error) (time.Duration, bool) {
 	switch {
 	case asked != nil && m.dead(ctx, e.Executor, e.PeerGeneration):
-		_, _ = m.move(ctx, e, model.StateInterrupted, e.Executor+" is dead", nil)
+		m.tryMove(ctx, e, model.StateInterrupted, e.Executor+" is dead", nil)
 		return 0, true
 	case lost(e.PeerState):
-		_, _ = m.move(ctx, e, model.StateInterrupted, fmt.Sprintf("%s reports %s%s", e.Executor, e.PeerState, colon(why)), nil)
+		m.tryMove(ctx, e, model.StateInterrupted, fmt.Sprintf("%s reports %s%s", e.Executor, e.PeerState, colon(why)), nil)
 		return 0, true
 	case m.overdue(e):
 		why := "no result from " + e.Executor + " before the deadline"
 		if asked != nil {
 			why += colon(api.OneLine(asked.Error()))
 		}
-		_, _ = m.move(ctx, e, model.StateTimedOut, why, nil)
+		m.tryMove(ctx, e, model.StateTimedOut, why, nil)
 		return 0, true
 	}
 	if asked != nil {

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
@@ -271,7 +272,8 @@ func (m *Manager) sendNotices(ctx context.Context, host string) {
 		m.notices[host] = []int64{}
 		m.mu.Unlock()
 		// What the answer names is handled when the end is told.
-		_ = api.CallCommandNotice.Send(ctx, m.peers(), host, api.PeerCommandNotice{Sequences: all})
+		err := api.CallCommandNotice.Send(ctx, m.peers(), host, api.PeerCommandNotice{Sequences: all})
+		tolerate.Log(ctx, "tell a host about its commands", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
@@ -110,10 +111,9 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 		return source{}, err
 	}
 	settings, err := k.Policies().ReadIfListed(ctx)
-	if err != nil { // too many disks are better than no backup
-		k.Log.Warn("cannot determine which disks to leave out of a backup", "guest", a.Guest, "err", err)
-	}
-	excluded := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
+	tolerate.Warn(ctx, "determine which disks to leave out", err) // too many disks are better than no backup
+	excluded, err := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
+	tolerate.Warn(ctx, "determine which disks to leave out", err)
 	if len(excluded) > 0 && !settings.Guests[uuid].ByDisk {
 		api.Warn(ctx, api.WarnProtection, "", "any disk at %s is left out; to tie that to the present disks, run 'virtlvm backup exclude %s %[1]s'", strings.Join(excluded, " "), a.Guest)
 	}

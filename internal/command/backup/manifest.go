@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/libvirt/domain"
@@ -17,7 +18,8 @@ import (
 // censusTimeout is how long a backup waits for the lists of guests of the other hosts.
 const censusTimeout = 5 * time.Second
 
-// newManifest describes the guest with its settings and its cluster. What cannot be read must not prevent a backup.
+// newManifest describes the guest with its settings and its cluster. What cannot be read is a warning, because it must
+// not prevent a backup.
 func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan, src source) backupdir.Manifest {
 	m := backupdir.Manifest{
 		ID: p.ID, Guest: src.Name, UUID: p.UUID, Host: k.Host, Command: key, Created: k.Now().UTC(),
@@ -36,24 +38,31 @@ func (k backupCreate) newManifest(ctx context.Context, key string, p createPlan,
 			Guest: src.Name, Priority: &ha.Priority, Hosts: &ha.Hosts, MaxRestarts: &ha.MaxRestarts, Apart: &ha.Apart, Delay: &ha.Delay,
 		}
 	}
-	stored, _ := k.Policies().ReadIfListed(ctx)
-	own, _ := k.Records().Read(ctx, p.UUID, "")
+	stored, err := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "record the policies and the excluded disks in the backup", err)
+	m.Cluster = k.describeCluster(ctx, stored)
+	own, err := k.Records().Read(ctx, p.UUID, "")
+	tolerate.Warn(ctx, "record the delete protection and the freeze setting in the backup", err)
 	m.Settings = backupdir.Settings{
 		Protected: own.Protected(), NoFreeze: own.NoFreeze(), Excluded: k.excludedVolumes(ctx, src, stored.Guests[p.UUID]),
 	}
-	m.Cluster = k.describeCluster(ctx, stored)
 	return m
 }
 
 // excludedVolumes describes the plain disks on managed volumes that backup.exclude leaves out.
 func (k backupCreate) excludedVolumes(ctx context.Context, src source, g policy.Guest) (all []backupdir.ExcludedDisk) {
-	excluded := k.ExcludedDisks(ctx, src.Domain, g)
+	excluded, err := k.ExcludedDisks(ctx, src.Domain, g)
+	tolerate.Warn(ctx, "record the excluded disks in the backup", err)
 	for _, drive := range src.Drives {
 		i := slices.IndexFunc(src.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && d.Role == model.RoleWritable })
 		if i < 0 || drive.Device != "disk" || !slices.Contains(excluded, drive.Target) {
 			continue
 		}
-		if d, err := k.readDisk(ctx, src, src.Disks[i]); err == nil && len(d.volumes) > 0 && d.chain[0].Keys.Length == 0 {
+		d, err := k.readDisk(ctx, src, src.Disks[i])
+		if api.KindOf(err) != api.KindUnsupported { // that may be why it is excluded
+			tolerate.Warn(ctx, "record the excluded disk "+drive.Target+" in the backup", err)
+		}
+		if err == nil && len(d.volumes) > 0 && d.chain[0].Keys.Length == 0 {
 			all = append(all, backupdir.ExcludedDisk{
 				Target: d.Target, Bus: drive.Bus, VG: d.volumes[0].VG, VirtualSize: d.VirtualSize, Thin: d.Thin,
 			})
@@ -69,7 +78,11 @@ func (k backupCreate) describeCluster(ctx context.Context, stored policy.Documen
 	ctx, cancel := context.WithTimeout(ctx, censusTimeout)
 	defer cancel()
 	all, err := k.Lookup().Everywhere(ctx, lookup.Query{Brief: true})
-	if err != nil || len(all.Silent) > 0 {
+	if err == nil {
+		err = all.Err()
+	}
+	if err != nil {
+		tolerate.Warn(ctx, "record the list of the cluster's guests in the backup", err)
 		return c
 	}
 	guests := map[string]bool{}

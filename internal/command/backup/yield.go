@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -44,12 +45,14 @@ func Yield(ctx context.Context, d deps.Deps, c Claim) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	if _, running, _ := d.Local().Find(c.Guest); running && c.Guest != "" {
+	if _, running, _ := d.Local().Find(c.Guest); running && c.Guest != "" { //nolint:errcheck // all hosts are then asked
 		c.Host = d.Host
 	}
 	hosts := []string{c.Host}
 	if c.Host == "" {
-		hosts, _, _ = d.Engine.Membership(ctx)
+		var unread error
+		hosts, _, unread = d.Engine.Membership(ctx)
+		tolerate.Log(ctx, "list the hosts", unread)
 	}
 	interrupted := slices.Contains(env.Map(hosts, func(host string) bool {
 		if host == d.Host {

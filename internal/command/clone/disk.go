@@ -72,7 +72,12 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	if err != nil {
 		return d, false, err
 	}
-	vg := cmp.Or(a.ToVG, content.VG, k.firstVG(ctx, src))
+	vg := cmp.Or(a.ToVG, content.VG)
+	if vg == "" {
+		if vg, err = deps.FirstVG(ctx, k.Deps, src, src.Disks); err != nil {
+			return d, false, err
+		}
+	}
 	if vg == "" {
 		return d, false, deps.BadRequest("%s is not a managed volume; specify the volume group for its copy with --to-vg", d.From)
 	}
@@ -137,16 +142,6 @@ func (k guestClone) describeFile(ctx context.Context, d *disk, from domain.Disk)
 	d.From, d.File, content.Size = source.Path, &f, deps.RoundUp(f.Size, deps.Sector)
 	content.HeaderErr = k.ReadFileImage(ctx, &content, f, from)
 	return content, nil
-}
-
-// firstVG returns the volume group of a guest's first managed volume, if any.
-func (k guestClone) firstVG(ctx context.Context, src *domain.Domain) string {
-	for _, from := range src.Disks {
-		if v, managed, _ := k.VolumeOf(ctx, src, from); managed {
-			return v.VG
-		}
-	}
-	return ""
 }
 
 func (k guestClone) planOverlay(ctx context.Context, d *disk, content storage.Volume, thin bool) (err error) {

@@ -102,7 +102,7 @@ func (k guestClone) warn(ctx context.Context, src source, name string) {
 		api.Warn(ctx, api.WarnProtection, "", "unlike %s, the clone is defined only on %s; run 'virtlvm guest register %s'",
 			src.Name, k.Host, message.Quote(name))
 	}
-	if o, _ := domain.ReadOutline(src.xml); len(o.Ports) > 0 { // it has just been parsed
+	if o, _ := domain.ReadOutline(src.xml); len(o.Ports) > 0 { //nolint:errcheck // it has just been parsed
 		api.Warn(ctx, api.WarnOther, "", "the clone also listens on port %s, so it cannot run on the same host as %s; "+
 			"change that with 'virsh edit'", strings.Join(o.Ports, ", "), src.Name)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/disk/storage"
@@ -19,7 +20,7 @@ import (
 func (u Updater) Define(ctx context.Context, doc []byte) error {
 	doc, err := u.Finish(ctx, doc)
 	if err == nil {
-		doc, err = u.withPresentTags(doc)
+		doc, err = u.withPresentTags(ctx, doc)
 	}
 	if err != nil {
 		return err
@@ -27,12 +28,14 @@ func (u Updater) Define(ctx context.Context, doc []byte) error {
 	return u.Libvirt.Define(ctx, string(doc))
 }
 
-func (u Updater) withPresentTags(doc []byte) ([]byte, error) {
+func (u Updater) withPresentTags(ctx context.Context, doc []byte) ([]byte, error) {
 	dom, err := domain.Parse(doc)
 	if err != nil {
 		return nil, err
 	}
-	if present, _ := u.Lookup.Definition(dom.Name, dom.UUID); present != nil { // an unreadable definition is replaced whole
+	present, err := u.Lookup.Definition(dom.Name, dom.UUID)
+	tolerate.Warn(ctx, "keep the tags of the guest", err) // an unreadable definition must be replaceable
+	if present != nil {
 		return derive.WithTags(doc, present.Tags)
 	}
 	return doc, nil
@@ -55,6 +58,7 @@ func (u Updater) finish(ctx context.Context, doc []byte, im *images) (_ []byte, 
 // images that the caller has created, which only a volume shows by itself.
 func (u Updater) Refinish(ctx context.Context, dom *domain.Domain, files ...string) error {
 	_, err := u.rewrite(ctx, dom, func(doc []byte) ([]byte, error) { return u.finish(ctx, doc, &images{tune: true, files: files}) })
+	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
 	if g, _ := u.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
 		api.Warn(ctx, api.WarnPending, "", "guest %s is running with a qcow2 setting on a raw disk; "+
 			"run 'virtlvm guest migrate' or 'virtlvm guest reboot' before you save it, or migrate it with virsh", dom.Name)

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
@@ -20,7 +21,11 @@ func (u Updater) replace(ctx context.Context, c Change, name string) error {
 	if err != nil {
 		return err
 	}
-	if _, running, _ := u.Lookup.Find(name); running || dom.UUID != c.UUID {
+	_, running, err := u.Lookup.Find(name)
+	if tolerate.Failed(err) {
+		return err
+	}
+	if running || dom.UUID != c.UUID {
 		return inUse("guest %s is running on %s, or has another UUID", name, u.Lookup.Name)
 	}
 	previous, err := u.Lookup.State(dom)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -17,7 +18,8 @@ func DroppedVolumes(ctx context.Context, d Deps, from, to *domain.Domain) map[st
 	dropped := map[string]model.Volume{}
 	for i := 0; from != nil && i < len(from.Disks); i++ {
 		disk := from.Disks[i]
-		v, managed, _ := d.VolumeOf(ctx, from, disk) // a missing volume needs no account
+		v, managed, err := d.VolumeOf(ctx, from, disk)
+		tolerate.Warn(ctx, "determine whether the guest loses disk "+disk.Target, err)
 		if _, layer := v.OwningGuest(); !managed || layer || !disk.Drive() || disk.Role != model.RoleWritable && !v.HasTag(model.TagMedium) {
 			continue
 		}

@@ -2,46 +2,59 @@ package deps
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // DiskIdentity returns what stays with a disk when its target changes: its own volumes, top first, or else its source.
-func (d Deps) DiskIdentity(ctx context.Context, dom *domain.Domain, target string) (volumes []model.Volume, source string) {
+func (d Deps) DiskIdentity(ctx context.Context, dom *domain.Domain, target string) (volumes []model.Volume, source string, _ error) {
 	i := slices.IndexFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Target == target && !disk.Source.Empty() })
 	if i < 0 {
-		return nil, "network disk " + target
+		return nil, "network disk " + target, nil
 	}
-	top, managed, _ := d.VolumeOf(ctx, dom, dom.Disks[i]) // an unidentified disk is backed up
+	top, managed, err := d.VolumeOf(ctx, dom, dom.Disks[i])
+	if tolerate.Failed(err) {
+		return nil, "", err
+	}
 	if !managed {
-		return nil, dom.Disks[i].Source.String()
+		return nil, dom.Disks[i].Source.String(), nil
 	}
 	volumes = append(volumes, top)
-	chain, _ := d.Engine.Chain(ctx, dom.Disks[i])
+	chain, err := d.Engine.Chain(ctx, dom.Disks[i])
+	tolerate.Warn(ctx, "read the layers of disk "+target, err) // a damaged disk must be excludable
 	for _, l := range chain[min(1, len(chain)):] {
-		v, _ := d.Engine.Lookup(ctx, l.Volume)
+		if l.Volume == "" {
+			break
+		}
+		v, err := d.Engine.Lookup(ctx, l.Volume)
+		if tolerate.Failed(err) {
+			return volumes, "", err
+		}
 		if owner, owned := v.OwningGuest(); !v.Frozen() || owned && owner != dom.UUID {
 			break
 		}
 		volumes = append(volumes, v)
 	}
-	return volumes, ""
+	return volumes, "", nil
 }
 
-// ExcludedDisks returns the targets of the disks that backup.exclude leaves out.
-func (d Deps) ExcludedDisks(ctx context.Context, dom *domain.Domain, g policy.Guest) (targets []string) {
+// ExcludedDisks returns the targets of the disks that backup.exclude leaves out. With an error, it may lack some.
+func (d Deps) ExcludedDisks(ctx context.Context, dom *domain.Domain, g policy.Guest) (targets []string, failed error) {
 	for _, drive := range dom.Drives {
 		excluded := slices.Contains(g.Excluded, drive.Target)
 		if g.ByDisk {
-			volumes, source := d.DiskIdentity(ctx, dom, drive.Target)
+			volumes, source, err := d.DiskIdentity(ctx, dom, drive.Target)
+			failed = errors.Join(failed, err)
 			excluded = slices.Contains(g.Sources, source) || slices.ContainsFunc(volumes, func(v model.Volume) bool { return v.HasTag(model.TagExcluded + dom.UUID) })
 		}
 		if excluded {
 			targets = append(targets, drive.Target)
 		}
 	}
-	return targets
+	return targets, failed
 }

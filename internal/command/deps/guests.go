@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -99,6 +100,20 @@ func FormatOf(s domain.Source) string {
 	return s.Format
 }
 
+// FirstVG returns the VG of the first of some disks that is on a managed volume, or "".
+func FirstVG(ctx context.Context, d Deps, dom *domain.Domain, disks []domain.Disk) (string, error) {
+	for _, disk := range disks {
+		v, managed, err := d.VolumeOf(ctx, dom, disk)
+		if tolerate.Failed(err) {
+			return "", err
+		}
+		if managed {
+			return v.VG, nil
+		}
+	}
+	return "", nil
+}
+
 // IsAt reports whether a source is a volume.
 func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error) {
 	vg, lv, _ := strings.Cut(name, "/")
@@ -111,7 +126,7 @@ func (d Deps) IsAt(s domain.Source, name string, id model.VolumeID) (bool, error
 
 // RunsBackupTest reports whether the guest of a backup test is known to run on this host.
 func RunsBackupTest(guests lookup.Guests) bool {
-	now, _ := guests.Observe()
+	now, _ := guests.Observe() //nolint:errcheck // the engine reports what is unreadable
 	for _, g := range now.ByUUID {
 		if g.Alive != running.Gone && strings.HasPrefix(g.Name, api.TestGuestPrefix) {
 			return true

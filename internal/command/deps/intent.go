@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
@@ -85,7 +86,7 @@ func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind st
 
 // blocked reports whether the tags of a disk may keep a guest from starting.
 func (in Intents) blocked(ctx context.Context, g User) bool {
-	dom, _ := in.Local.Definition(g.Guest, g.UUID)
+	dom, _ := in.Local.Definition(g.Guest, g.UUID) //nolint:errcheck // an unreadable definition counts as blocked
 	return dom == nil || slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool {
 		v, _, err := in.VolumeOf(ctx, dom, disk)
 		return err != nil || CheckCurrent(v) != nil
@@ -106,8 +107,11 @@ func (in Intents) EndIntent(ctx context.Context, w activation.Work, uuid string)
 		return nil
 	}
 	if !in.HoldsRecord(w, uuid) {
-		rec, _ := in.Records.Read(ctx, uuid, "") // an obsolete intent is harmless
-		if intent, _ := record.Intents.Read(rec); intent.Command != w.Key && (rec.Volume.VG == "" || len(rec.Sections) > 0) {
+		rec, failure := in.Records.Read(ctx, uuid, "")
+		tolerate.Log(ctx, "read a guest record", failure) // an obsolete intent is harmless
+		intent, unread := record.Intents.Read(rec)
+		tolerate.Log(ctx, "read the intent of a command", unread)
+		if intent.Command != w.Key && (rec.Volume.VG == "" || len(rec.Sections) > 0) {
 			return nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -41,7 +42,8 @@ func DiskVolumeName(vg, guest, target string) string {
 // NewDiskName is DiskVolumeName with a number appended if a volume has that name, such as the disk of a renamed guest. All
 // VGs count, so that both volumes can move.
 func (d Deps) NewDiskName(ctx context.Context, vg, guest, target string) string {
-	all, _ := d.Engine.ManagedVolumes(ctx) // the creation refuses a name that is taken
+	all, err := d.Engine.ManagedVolumes(ctx)
+	tolerate.Warn(ctx, "check the name of a new volume against the other volume groups", err)
 	name := DiskVolumeName(vg, guest, target)
 	for n := 2; slices.ContainsFunc(all, func(v model.Volume) bool { return vg+"/"+v.LV == name }); n++ {
 		name = fmt.Sprint(DiskVolumeName(vg, guest, target), "-", n)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
@@ -43,7 +44,8 @@ func (d Deps) OpenVGs(ctx context.Context) ([]string, error) {
 // WithNames calls publish, which checks a guest's name and then defines the guest, while no other command in the cluster
 // does so. An error of kind unknown means that the caller must try again.
 func (d Deps) WithNames(ctx context.Context, w activation.Work, publish func() error) error {
-	vgs, _ := d.OpenVGs(ctx) // the record may exist regardless
+	vgs, unread := d.OpenVGs(ctx)
+	tolerate.Log(ctx, "list the volume groups", unread) // the record may exist regardless
 	called := false
 	err := d.Records().WithCluster(ctx, w, vgs, time.Minute, func(*record.Writer) error {
 		called = true
@@ -68,6 +70,7 @@ func (d Deps) Protected(ctx context.Context, uuid string) (bool, error) {
 
 // NoFreeze reports whether freezing is turned off for a guest. An unreadable record must not prevent a backup.
 func NoFreeze(ctx context.Context, d Deps, uuid string) bool {
-	r, _ := d.Records().Read(ctx, uuid, "")
+	r, err := d.Records().Read(ctx, uuid, "")
+	tolerate.Warn(ctx, "determine whether freezing is turned off for the guest", err)
 	return r.NoFreeze()
 }

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
@@ -24,7 +25,8 @@ func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name stri
 		return err
 	}
 	if record.Locked(d.Engine.Free(ctx, w, v, model.RoleReadOnly)) && !d.Holds(w, v) {
-		lock, _ := d.Locks.Show(ctx, name) // a deletion needs an answer from this host too
+		lock, unread := d.Locks.Show(ctx, name)
+		tolerate.Log(ctx, "determine who has locked a volume", unread) // a deletion needs an answer from this host too
 		if slices.ContainsFunc(lock.Hosts, func(h api.LockHost) bool { return h.Use == api.UseCommand }) {
 			return InUse("another command has locked %s exclusively; wait for it, and repeat this one", name)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 )
@@ -78,7 +79,8 @@ func (s Scratch) CreateScratch(ctx context.Context, w activation.Work, preferred
 // daemons remove what remains.
 func (s Scratch) RemoveScratch(ctx context.Context, w activation.Work) error {
 	if len(s.Engine.HoldsBy(w.Owner())) == 0 { // after a crash, the latest listings may lack them
-		_, _ = s.Engine.ManagedVolumes(ctx)
+		_, failure := s.Engine.ManagedVolumes(ctx)
+		tolerate.Log(ctx, "list the volumes", failure)
 	}
 	for _, v := range s.Engine.CachedTagged(model.TagScratch) {
 		if !v.HasTag(model.TagCommand + w.Key) {

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
@@ -109,6 +110,7 @@ func (z Sizer) ThinSize(ctx context.Context, vg string, virtual, used int64) (in
 
 // NoRoom is NoSpace for a shortage according to Engine.ExtentSize, which may be due to the reserve.
 func (z Sizer) NoRoom(ctx context.Context, vg string, need, free int64) error {
-	g, _ := z.Engine.Space(ctx, vg) // only the wording depends on it
+	g, err := z.Engine.Space(ctx, vg)
+	tolerate.Log(ctx, "read the space of a volume group", err) // only the wording depends on it
 	return cmp.Or(g.CheckReserve(need), NoSpace(vg, need, free))
 }

@@ -111,7 +111,7 @@ func (z Zeroer) ZeroTail(ctx context.Context, c command.Command, v model.Volume,
 func (z Zeroer) ZeroingStatus(ctx context.Context, key string, from, to int64) command.Status {
 	if to-from > step.ZeroUnit {
 		if s, _ := JobStatus(ctx, z.Jobs, key); s.Where == command.Running {
-			out, _, _ := z.Jobs.Output(key) // without it only the progress is missing
+			out, _, _ := z.Jobs.Output(key) //nolint:errcheck // without it only the progress is missing
 			s.Progress = model.Progress{Phase: "zeroing", Done: max(step.LastOffset(out, to)-from, 0), Total: to - from}
 			return s
 		}

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/deps"
@@ -198,6 +199,7 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	if err != nil {
 		return command.Verdict{}, err
 	}
+	//nolint:errcheck // in doubt, it warns
 	if _, defined, _ := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID); !p.Config && !defined {
 		repeat := fmt.Sprintf("attach %s %s --target %s", message.Quote(p.Guest), p.Volume, p.Target)
 		if p.ReadOnly && !p.CDROM {
@@ -205,8 +207,11 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 		}
 		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, repeat)
 	}
-	if v, _ := k.Engine.Lookup(ctx, p.Volume); v.HasTag(model.TagDetached + p.UUID) {
-		_ = k.Engine.Retag(ctx, p.work(c.Key), v, nil, []string{model.TagDetached + p.UUID}) // the tag only protects the volume
+	v, unread := k.Engine.Lookup(ctx, p.Volume)
+	tolerate.Warn(ctx, "remove the tag that marks the volume as detached", unread)
+	if v.HasTag(model.TagDetached + p.UUID) {
+		err := k.Engine.Retag(ctx, p.work(c.Key), v, nil, []string{model.TagDetached + p.UUID})
+		tolerate.Warn(ctx, "remove the tag that marks the volume as detached", err)
 	}
 	if p.CDROM {
 		return deps.Done("inserted %s into CD drive %s of guest %s%s%s", p.Volume, p.Target, p.Guest, places(p.Live, p.Config), note), nil

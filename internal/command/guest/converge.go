@@ -79,8 +79,8 @@ const convergenceFile = "convergence.json"
 
 func (k Migration) convergence(c command.Command) convergence {
 	s := convergence{Version: 1}
-	text, _ := os.ReadFile(k.JobFile(c.Key, convergenceFile))
-	_ = json.Unmarshal(text, &s) // without it, the steps begin again
+	text, _ := os.ReadFile(k.JobFile(c.Key, convergenceFile)) //nolint:errcheck // it is absent at first
+	_ = json.Unmarshal(text, &s)                              //nolint:errcheck // without it, the steps begin again
 	return s
 }
 
@@ -98,7 +98,7 @@ func (k Migration) Converge(ctx context.Context, c command.Command, p MigrationP
 	if p.Offline {
 		return nil
 	}
-	j, _ := k.Virt.JobStats(ctx, p.UUID) // libvirt does not respond during a hook
+	j, _ := k.Virt.JobStats(ctx, p.UUID) //nolint:errcheck // libvirt does not respond during a hook
 	if !j.Active || j.Backup || j.Elapsed == 0 {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -105,7 +106,9 @@ func (k guestDetach) Plan(ctx context.Context, a api.DetachArgs) (command.Plan, 
 		return command.Plan{}, err
 	}
 	p.Spare = !p.Config && !p.Eject && s.defined != nil && k.has(ctx, p, s.defined)
-	if d, _ := k.Policies().ReadIfListed(ctx); !p.Eject && d.Protects(p.UUID, p.Guest, doc.Tags) {
+	d, unread := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
+	if !p.Eject && d.Protects(p.UUID, p.Guest, doc.Tags) {
 		api.Warn(ctx, api.WarnProtection, "", "the backups of guest %s no longer include %s, and the earlier ones expire", p.Guest, p.Volume)
 	}
 	return command.Plan{Targets: targets, Record: p}, nil
@@ -123,7 +126,10 @@ func (k guestDetach) planBoth(ctx context.Context, p *detachPlan, s subject) err
 		}
 		return nil
 	}
-	_ = k.planDisk(ctx, &other, s.defined) // it fails only for a drive without a managed volume
+	// A drive without a managed volume is unsupported, and is compared below.
+	if err := k.planDisk(ctx, &other, s.defined); tolerate.Failed(err) && api.KindOf(err) != api.KindUnsupported {
+		return err
+	}
 	switch medium := driveOf(s.defined, other.Target).Device == deviceCDROM; {
 	case medium != p.Eject, !medium && other.ID != p.ID:
 		return deps.BadRequest("%s is not the same disk in the running guest %s and in its definition; specify either --live or --config",
@@ -403,7 +409,9 @@ func (k guestDetach) warnUnprotected(ctx context.Context, p detachPlan) {
 	if !p.Config {
 		return
 	}
-	if protected, _ := k.Protected(ctx, p.UUID); protected {
+	protected, err := k.Protected(ctx, p.UUID)
+	tolerate.Warn(ctx, "check the delete protection of the guest", err)
+	if protected {
 		api.Warn(ctx, api.WarnProtection, "", "the delete protection of guest %s no longer covers %s", p.Guest, p.Volume)
 	}
 }

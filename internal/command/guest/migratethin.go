@@ -19,7 +19,7 @@ func (k Migration) checkThin(ctx context.Context, to string, guest *domain.Domai
 		if err := k.Require(ctx, api.FeatureThin, to); !api.Outdated(err) {
 			return err
 		}
-		ref, isLV, _ := k.Resolver.Resolve(disk.Source) // the prerequisites have reported any error
+		ref, isLV, _ := k.Resolver.Resolve(disk.Source) //nolint:errcheck // the prerequisites have reported any error
 		if !isLV || ref.VG == "" {
 			continue
 		}

@@ -53,7 +53,7 @@ func (k Migration) authorizeURI(ctx context.Context, a api.MigrateArgs) error {
 // leadsTo reports whether a valid URI names a host, whose default URI is standard. Another user or port could belong
 // to any account there.
 func leadsTo(uri, host, standard string) bool {
-	u, _ := url.Parse(uri)
+	u, _ := url.Parse(uri) //nolint:errcheck // the caller has checked it
 	known, err := url.Parse(standard)
 	if err != nil || !strings.EqualFold(u.Hostname(), host) && !strings.EqualFold(u.Hostname(), known.Hostname()) {
 		return false

@@ -11,7 +11,8 @@ import (
 
 // finishedXML returns the options of 'virsh migrate' for a guest whose own XML the destination would refuse; see derive.Unfit.
 func (k Migration) finishedXML(ctx context.Context, p MigrationPlan) (options []string, _ error) {
-	if g, _ := k.Local().Running(p.Guest); !derive.Unfit(g.XML) { // virsh reports a guest that has stopped
+	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
+	if g, _ := k.Local().Running(p.Guest); !derive.Unfit(g.XML) {
 		return nil, nil
 	}
 	add := func(option string, where rpc.Where) error {

@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -156,7 +157,9 @@ func placeDisk(ctx context.Context, d deps.Deps, guest string, persistent bool) 
 
 // warnLiveOnly warns about a change that the guest's definition lacks. repeat is the command that adds it.
 func warnLiveOnly(ctx context.Context, d deps.Deps, guest, uuid, repeat string) {
-	if dom, _ := d.Local().Definition(guest, uuid); dom != nil {
+	dom, err := d.Local().Definition(guest, uuid)
+	tolerate.Warn(ctx, "check the definition of the guest", err)
+	if dom != nil {
 		api.Warn(ctx, api.WarnLiveOnly, "", "the definition of guest %s is unchanged, so its next start, even an automatic one, undoes this; "+
 			"to keep the change, run 'virtlvm guest %s --config', and use --persistent in future", guest, repeat)
 	}

@@ -163,7 +163,7 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 		case child.Status != command.ChildDone:
 			t.failed[m.Guest] = child.Result()
 		default:
-			_ = json.Unmarshal(child.Answer, &m.result) // only its times are used
+			_ = json.Unmarshal(child.Answer, &m.result) //nolint:errcheck // only its times are used
 			if t.moved = append(t.moved, m); m.Delay > 0 {
 				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
 			}

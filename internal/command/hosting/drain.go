@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -201,7 +202,8 @@ func leftAtShutdown(p batchPlan, t tally) command.Verdict {
 
 // warnSaved names the guests that stay behind with their managed-save images.
 func (k drain) warnSaved(ctx context.Context) {
-	all, _ := k.Definitions() // only for a warning
+	all, err := k.Definitions()
+	tolerate.Warn(ctx, "check for saved guests", err)
 	var names []string
 	for _, d := range all {
 		if d.Saved {

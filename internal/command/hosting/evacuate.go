@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -125,7 +126,7 @@ func (k evacuate) negotiate(c command.Command, p evacuatePlan, b *departure.Boar
 // current reads the record of a guest again. It returns nil if the guest is no longer registered.
 func (k evacuate) current(ctx context.Context, g evacuee) *registration.Guest {
 	e, _ := k.Registry.Lookup(g.UUID)
-	_ = k.Registry.Reread(ctx, e.Volume.VG, g.UUID) // otherwise the last known record applies
+	tolerate.Log(ctx, "read a guest record again", k.Registry.Reread(ctx, e.Volume.VG, g.UUID)) // otherwise the last known record applies
 	e, _ = k.Registry.Lookup(g.UUID)
 	return e.Guest
 }
@@ -150,7 +151,8 @@ func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) 
 		return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: g.Guest, On: host})
 	}
 	if first, err := children.Ensure(ctx, startKey(c, g, false), startOn(g.To)); err != nil || first.Status == command.ChildFailed {
-		_, _ = children.Ensure(ctx, startKey(c, g, true), startOn("")) // Finish reports a guest that remains stopped
+		_, failure := children.Ensure(ctx, startKey(c, g, true), startOn(""))
+		tolerate.Log(ctx, "start an evacuated guest", failure) // Finish reports a guest that remains stopped
 	}
 }
 
@@ -158,8 +160,10 @@ func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) 
 func (k evacuate) starting(ctx context.Context, c command.Command, p evacuatePlan) bool {
 	children := k.Commands().Children(c)
 	return slices.ContainsFunc(p.Guests, func(g evacuee) bool {
-		first, _ := children.Find(ctx, startKey(c, g, false)) // unknown counts as absent
-		last, _ := children.Find(ctx, startKey(c, g, true))
+		first, err := children.Find(ctx, startKey(c, g, false))
+		tolerate.Log(ctx, "find a sub-command", err) // unknown counts as absent
+		last, err := children.Find(ctx, startKey(c, g, true))
+		tolerate.Log(ctx, "find a sub-command", err)
 		return first.Status == command.ChildRunning || last.Status == command.ChildRunning ||
 			last.Status == command.ChildAbsent && k.unattended(ctx, g)
 	})
@@ -241,7 +245,9 @@ func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *
 	case now.HA != nil:
 		return "it is stopped, and its automatic restart has not succeeded yet; see 'virtlvm ha status'"
 	}
-	if child, _ := k.Commands().Children(c).Find(ctx, startKey(c, g, true)); child.Status == command.ChildFailed {
+	child, err := k.Commands().Children(c).Find(ctx, startKey(c, g, true))
+	tolerate.Log(ctx, "find a sub-command", err)
+	if child.Status == command.ChildFailed {
 		return "it is stopped: " + child.Result()
 	}
 	return "it is stopped; start it with 'virtlvm guest start'"

@@ -146,9 +146,9 @@ func (k cluster) checkStopped(ctx context.Context, name string, w whereabouts) e
 	if w.unknown == nil {
 		return nil
 	}
-	if dom, _ := k.Local().Defined(name); dom != nil {
+	if dom, _ := k.Local().Defined(name); dom != nil { //nolint:errcheck // the guest then does not count as stopped
 		for _, disk := range dom.Disks {
-			v, ours, _ := k.VolumeOf(ctx, dom, disk)
+			v, ours, _ := k.VolumeOf(ctx, dom, disk) //nolint:errcheck // the guest then does not count as stopped
 			if !ours || disk.Role.Mode() != model.ModeEX || v.HasTag(model.TagShared) {
 				continue
 			}

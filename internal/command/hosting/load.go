@@ -62,8 +62,8 @@ func (k cluster) load() (placement.Load, error) {
 	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained() || k.GoingDown()}
 	for _, g := range snap.ByUUID {
 		if g.Alive != running.Gone {
-			definition, _ := g.Definition() // examine reports the error
-			size, huge, _ := placement.RequiredMemory(definition)
+			definition, _ := g.Definition()                       //nolint:errcheck // examine reports the error
+			size, huge, _ := placement.RequiredMemory(definition) //nolint:errcheck // examine reports an invalid definition
 			l.Guests = append(l.Guests, placement.Resident{Name: g.Name, UUID: g.UUID, Memory: size, Huge: huge})
 		}
 	}
@@ -93,7 +93,11 @@ func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest
 	if len(dom.MigrationBlockers) > 0 {
 		return live, errors.New(strings.Join(dom.MigrationBlockers, "; "))
 	}
-	if n, _ := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), name); n > 0 {
+	n, unread := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), name)
+	if unread != nil {
+		return live, unread
+	}
+	if n > 0 {
 		return live, errors.New("libvirt does not migrate a guest with its own snapshots; see 'virsh snapshot-delete'")
 	}
 	defined, err := k.Local().Defined(name)

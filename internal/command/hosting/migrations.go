@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -66,9 +67,9 @@ func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.
 func maxWorkers(root fs.FS) int {
 	for _, daemon := range []string{"virtqemud", "libvirtd"} {
-		conf, _ := fs.ReadFile(root, "etc/libvirt/"+daemon+".conf") // it is optional
+		conf, _ := fs.ReadFile(root, "etc/libvirt/"+daemon+".conf") //nolint:errcheck // it is optional
 		if m := regexp.MustCompile(`(?m)^\s*max_workers\s*=\s*(\d{1,6})`).FindSubmatch(conf); m != nil {
-			n, _ := strconv.Atoi(string(m[1])) // it consists of digits
+			n, _ := strconv.Atoi(string(m[1])) //nolint:errcheck // it consists of digits
 			return n
 		}
 	}
@@ -101,7 +102,8 @@ func (k batch) updateMark(change func(*placement.Mark)) error {
 func (k batch) Result(ctx context.Context, c command.Command, p batchPlan) any {
 	times := map[string]api.MoveResult{}
 	if c.Executor == k.Host {
-		t, _ := k.tally(ctx, c, p) // the times are optional
+		t, err := k.tally(ctx, c, p)
+		tolerate.Log(ctx, "read the times of the migrations", err) // the times are optional
 		for _, m := range t.moved {
 			times[m.UUID] = m.result
 		}

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -180,14 +181,18 @@ func (k reboot) advance(ctx context.Context, c command.Command, p rebootPlan) co
 	if stoppedInstead(c) {
 		return deps.NotDone("guest %s was not rebooted, because it is being stopped", p.Guest)
 	}
-	if begun, _ := children.Find(ctx, rebootKey(c, "start")); child.Status == command.ChildDone || begun.Status != command.ChildAbsent {
+	begun, ignored := children.Find(ctx, rebootKey(c, "start"))
+	tolerate.Log(ctx, "find a sub-command", ignored)
+	if child.Status == command.ChildDone || begun.Status != command.ChildAbsent {
 		return k.startAgain(ctx, c, guest)
 	}
 	v := deps.NotDone("guest %s was not rebooted: %v", p.Guest, failure(child, err))
 	if child.Status == command.ChildAbsent {
 		return v
 	}
-	if request, _ := k.Jobs.Status(ctx, child.Key()); request.OK() && !p.Force {
+	request, unread := k.Jobs.Status(ctx, child.Key())
+	tolerate.Log(ctx, "read the result of a shutdown request", unread)
+	if request.OK() && !p.Force {
 		v.Reason += k.coverLateShutdown(ctx, guest)
 	}
 	switch now, err := k.Local().Running(p.Guest); {
@@ -208,7 +213,7 @@ func failure(child command.Child, err error) error { return cmp.Or(err, errors.N
 // coverLateShutdown turns the request to shut down, which cannot be withdrawn, into one to reboot. libvirt then resets the guest
 // when it powers off, however late, unless it is asked to stop the guest meanwhile. The result is a note for the user.
 func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
-	now, _ := k.Local().Running(guest.Guest)
+	now, _ := k.Local().Running(guest.Guest) //nolint:errcheck // a guest that is not running has no XML
 	dom, err := domain.ParseStatus(now.XML)
 	if err != nil || dom.Power.NoButton {
 		return ""
@@ -234,7 +239,9 @@ func (k reboot) startAgain(ctx context.Context, c command.Command, guest instanc
 	if child.Status == command.ChildRunning || child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID)) {
 		return rebooting()
 	}
-	if here, _ := k.ask(ctx, k.Host, guest.query()); child.Status != command.ChildDone && !here.Running() {
+	here, unread := k.ask(ctx, k.Host, guest.query())
+	tolerate.Log(ctx, "observe a rebooted guest", unread)
+	if child.Status != command.ChildDone && !here.Running() {
 		return deps.NotDone("guest %s was shut down, but did not start again: %v", guest.Guest, failure(child, err))
 	}
 	return deps.Done("guest %s was rebooted on %s", guest.Guest, k.Host)

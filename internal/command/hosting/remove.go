@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -188,7 +189,8 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 			api.Warn(ctx, api.WarnNotUpdated, live[i], "on %s: %s; then repeat the command", live[i], api.OneLine(err.Error()))
 		}
 	}
-	_, down, _ := k.Engine.Membership(ctx) // tag has just read the lockspaces
+	_, down, unread := k.Engine.Membership(ctx)
+	tolerate.Warn(ctx, "determine which hosts are down and keep the keys", unread)
 	for _, host := range without(down, p.Host) {
 		api.Warn(ctx, api.WarnNotUpdated, host, "%s is down and keeps the keys of %s; repeat the command when it is back", host, p.Host)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
@@ -56,7 +57,9 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 			return command.Plan{}, deps.Unsupported("cannot start guest %s on %s: %s", a.Guest, k.Host, reason)
 		}
 	}
-	if dom, _ := k.Local().Defined(a.Guest); dom != nil && p.URI == "" {
+	dom, unread := k.Local().Defined(a.Guest)
+	tolerate.Warn(ctx, "check the uplinks of the guest", unread)
+	if dom != nil && p.URI == "" {
 		for _, link := range k.Uplinks.Down(ctx, dom.Links) {
 			api.Warn(ctx, api.WarnPlacement, k.Host, "%s has no uplink on %s, so guest %s is cut off there", link, k.Host, a.Guest)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
@@ -42,7 +43,7 @@ func ForRestart(ctx context.Context) context.Context {
 
 // observePower notes what keeps a guest that runs on this host from shutting down.
 func (k stop) observePower(p *stopPlan) {
-	g, _ := k.Local().Running(p.Guest) // no state prevents the attempt
+	g, _ := k.Local().Running(p.Guest) //nolint:errcheck // no state prevents the attempt
 	dom, err := domain.ParseStatus(g.XML)
 	if err != nil {
 		return
@@ -61,7 +62,7 @@ func (k stop) observePower(p *stopPlan) {
 // Place implements deps.Command. A stopped guest is handled by a host that defines it.
 func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	q := query(a.Guest, "")
-	if here, _ := k.ask(ctx, k.Host, q); here.Running() || a.Guest == "" {
+	if here, _ := k.ask(ctx, k.Host, q); here.Running() || a.Guest == "" { //nolint:errcheck // locate asks again
 		return "", nil
 	}
 	w := k.locate(ctx, q)
@@ -129,7 +130,7 @@ func checkShutdownTimeout(seconds int64) error {
 // find depends on other hosts only if the guest does not run on this one.
 func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	i.Guest = name
-	snap, _ := k.Guests.Observe() // locate reports the error
+	snap, _ := k.Guests.Observe() //nolint:errcheck // locate reports the error
 	for _, g := range snap.ByUUID {
 		if g.Name == name && g.Alive != running.Gone {
 			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil
@@ -149,7 +150,9 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	case len(w.defined()) == 0 && w.unknown == nil:
 		return i, unknownGuest(name)
 	}
-	if dom, _ := k.Local().Defined(name); dom != nil {
+	dom, unread := k.Local().Defined(name)
+	tolerate.Log(ctx, "read the definition of a stopped guest", unread)
+	if dom != nil {
 		i.UUID = dom.UUID
 	}
 	return i, k.checkStopped(ctx, name, w)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -50,7 +51,8 @@ func (k volumeImport) Prepare(ctx context.Context, w activation.Work, p ingest.P
 }
 
 func (k volumeImport) Result(ctx context.Context, _ command.Command, p ingest.Plan) any {
-	v, _ := k.Engine.Lookup(ctx, p.Volume) // the result then lacks the UUID
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
 	if p.ToFormat == deps.FormatRaw {
 		p.Size = deps.RoundUp(p.Size, p.Extent)
 	}

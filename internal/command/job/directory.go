@@ -152,7 +152,7 @@ func (d directory) step() int {
 	if err != nil {
 		return 0
 	}
-	n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
+	n, _ := strconv.Atoi(strings.TrimSpace(string(text))) //nolint:errcheck // only the progress depends on it
 	return n
 }
 

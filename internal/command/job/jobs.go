@@ -40,7 +40,7 @@ type Jobs struct {
 
 // New returns a Jobs without creating any files.
 func New(o Options) *Jobs {
-	self, _ := os.Executable() // on failure, lookPath uses the search path
+	self, _ := os.Executable() //nolint:errcheck // on failure, lookPath uses the search path
 	return &Jobs{o, self}
 }
 
@@ -148,7 +148,7 @@ func (j *Jobs) Status(ctx context.Context, id string) (Report, error) {
 	}
 	r.Began, r.Step = job.Created, d.step()
 	if r.State == Running {
-		out, _ := d.tail("out") // without it, the step shows no progress
+		out, _ := d.tail("out") //nolint:errcheck // without it, the step shows no progress
 		r.Progress = Progress(job.Phases, r.Step, out)
 	}
 	return r, nil

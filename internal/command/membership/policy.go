@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -107,7 +108,8 @@ func (k enable) checkDisks(ctx context.Context, e registration.Entry) error {
 
 // checkState refuses a guest whose NVRAM or TPM state an allowed host could not install.
 func (k enable) checkState(ctx context.Context, e registration.Entry, p *registration.Policy) error {
-	live, _ := k.Engine.LiveHosts(ctx, e.Volume.VG) // checkHosts warns about the hosts that are not checked
+	live, err := k.Engine.LiveHosts(ctx, e.Volume.VG)
+	tolerate.Warn(ctx, "check that all hosts can install the guest's state", err)
 	hosts := slices.DeleteFunc(live, func(host string) bool { return !p.Allows(host) })
 	for _, c := range k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)}) {
 		if problems := c.Fits[0].StateProblems; len(problems) > 0 {

@@ -154,6 +154,7 @@ type unregister struct{ base }
 
 // Place implements deps.Command. A saved guest stays with its image.
 func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	//nolint:errcheck // Plan reports the error
 	if e, _ := k.find(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
 		host := e.Guest.Run.SavedOn()
 		if host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: e.UUID}) == nil {

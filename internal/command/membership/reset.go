@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -51,8 +52,11 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 
 // selected returns the names of the state to reset. It refuses state that the guest does not keep in files.
 func (k reset) selected(dom *domain.Domain, a api.ResetStateArgs) (names []string, err error) {
-	text, _ := k.Local().Document(dom.Name) // it has just been parsed
-	if o, _ := domain.ReadOutline(text); a.NVRAM && !o.UEFI {
+	text, unread := k.Local().Document(dom.Name)
+	if unread != nil {
+		return nil, unread
+	}
+	if o, _ := domain.ReadOutline(text); a.NVRAM && !o.UEFI { //nolint:errcheck // it has been parsed before
 		return nil, deps.BadRequest("it does not use UEFI; omit --nvram")
 	}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
@@ -96,7 +100,8 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	if err != nil {
 		return nil, nil, err
 	}
-	disks, _ := k.exclusiveDisks(ctx, dom) // without any, that is unknown
+	disks, unread := k.exclusiveDisks(ctx, dom)
+	tolerate.Log(ctx, "find the disks of a guest", unread) // without any, that is unknown
 	if len(disks) == 0 {
 		return nil, nil, deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(all.Err().Error()))
 	}

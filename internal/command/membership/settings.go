@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -28,7 +29,8 @@ func (k settings) Plan(ctx context.Context, a api.HASetArgs) (command.Plan, erro
 	if b.Network && !*a.NetworkFailover {
 		api.Warn(ctx, api.WarnProtection, "", "protected guests now stay on a host that has lost their network")
 	}
-	live, _ := k.Engine.LiveHosts(ctx) // only for a warning
+	live, unread := k.Engine.LiveHosts(ctx)
+	tolerate.Warn(ctx, "check the releases of the other hosts", unread)
 	for _, host := range live {
 		if *a.NetworkFailover && api.Outdated(k.Require(ctx, api.FeatureFailover, host)) {
 			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s neither gives up nor takes guests that have lost their network; upgrade it", host)

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -20,7 +21,8 @@ func (k Mover) growCopies(ctx context.Context, c command.Command, p Plan) error 
 		}
 		grown := deviceSize(device(k.Deps, im.ID)) - im.Copy.Size
 		if step := im.Copy.Space - im.Copy.Length; deps.IsThin(im.Copy.Tags) { // the source may be a file or a thick volume
-			written, _ := k.Virt.Written(ctx, p.UUID, im.Disk) // 0 once the guest has left
+			written, unread := k.Virt.Written(ctx, p.UUID, im.Disk)
+			tolerate.Log(ctx, "determine how much a guest has written", unread) // 0 once the guest has left
 			grown = max(grown, deps.RoundUp(written-im.Copy.Length, step))
 		}
 		if grown <= 0 {
@@ -41,6 +43,6 @@ func deviceSize(path string) int64 {
 		return 0
 	}
 	defer func() { _ = f.Close() }()
-	size, _ := f.Seek(0, io.SeekEnd)
+	size, _ := f.Seek(0, io.SeekEnd) //nolint:errcheck // the copy then grows by what the guest has written
 	return size
 }

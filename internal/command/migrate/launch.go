@@ -110,6 +110,6 @@ func (k Mover) withSafeThreads(ctx context.Context, p Plan, doc []byte) ([]byte,
 
 // pathOf returns the path of an image, or "" if it has none on this host.
 func (k Mover) pathOf(s domain.Source) string {
-	s, _ = k.Resolver.Locate(s)
+	s, _ = k.Resolver.Locate(s) //nolint:errcheck // the path is then empty
 	return s.Path
 }

@@ -16,6 +16,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
@@ -173,7 +174,8 @@ func (k Mover) Advance(ctx context.Context, c command.Command, p Plan) (err erro
 			k.Log.Warn("cannot adjust a migration", "guest", p.Guest, "err", err)
 		}
 		if err = k.probe(ctx, c, p); err == nil {
-			_ = k.growCopies(ctx, c, p) // the next step retries, and QEMU fails the migration if a copy fills up
+			// The next step retries, and QEMU fails the migration if a copy fills up.
+			tolerate.Log(ctx, "extend the copies of a migration", k.growCopies(ctx, c, p))
 		}
 	case at.Image < len(p.Images):
 		err = k.send(ctx, c, p, &at)
@@ -214,7 +216,7 @@ func (Mover) Result(_ context.Context, _ command.Command, p Plan) any { return p
 // result adds the disks to the answer of the migration, which is optional.
 func (p Plan) result(migration json.RawMessage) api.MoveResult {
 	r := api.MoveResult{Guest: p.Guest, Host: p.To}
-	_ = json.Unmarshal(migration, &r)
+	_ = json.Unmarshal(migration, &r) //nolint:errcheck // only the statistics depend on it
 	for _, im := range p.disks() {
 		r.Disks = append(r.Disks, api.MovedDisk{From: im.name(), To: im.Copy.name(), Target: im.Disk, Format: im.Layer.Format})
 	}

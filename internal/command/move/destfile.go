@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -64,7 +65,8 @@ func (k mover) secureFiles(ctx context.Context, key string, d moveDisk) error {
 	if !d.fromFile() {
 		return nil
 	}
-	uses, _ := k.fileUses(ctx, d.File, false) // withdraw detects a guest on an unreachable host
+	uses, unread := k.fileUses(ctx, d.File, false)
+	tolerate.Log(ctx, "check all hosts for users of a file", unread) // withdraw detects a guest on an unreachable host
 	for _, u := range uses {
 		if u.Running || u.Saved || u.Part != api.PartDisk {
 			return deps.InUse("%s came into use during the copy: it %s; repeat the command", d.Volume, storage.Describe(u))

@@ -51,7 +51,7 @@ func (k mover) isAt(s domain.Source, end string, id model.VolumeID) (bool, error
 
 // locate returns the path of a source, or "" if it has none, as in an undefined pool.
 func (k mover) locate(s domain.Source) string {
-	if s, _ = k.Resolver.Locate(s); s.Path == "" {
+	if s, _ = k.Resolver.Locate(s); s.Path == "" { //nolint:errcheck // the path is then empty
 		return ""
 	}
 	return filepath.Clean(s.Path)

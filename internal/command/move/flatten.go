@@ -55,7 +55,10 @@ func (k guestMove) sortChains(ctx context.Context, a api.GuestMoveArgs) (onVolum
 		if k.whyStays(ctx, d, destination{vg: a.ToVG}, len(a.Disks) > 0) != "" {
 			continue
 		}
-		layers, _ := k.Engine.Chain(ctx, d.Disk) // the plan of the move reports an error
+		layers, unread := k.Engine.Chain(ctx, d.Disk)
+		if unread != nil {
+			return nil, nil, unread
+		}
 		files := slices.DeleteFunc(slices.Clone(layers), func(l storage.Layer) bool { return l.Volume != "" })
 		switch _, inSnapshots := d.volume.HasTagOf(model.TagLayer); {
 		case len(layers) < 2:

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
@@ -174,7 +175,10 @@ func (k guestMove) companions(ctx context.Context, p *movePlan, a api.GuestMoveA
 		if roots[s.tree.Root(deps.Device(d.name))] = moves; moves {
 			disks = append(disks, d)
 		}
-		layers, _ := k.Engine.Chain(ctx, d.Disk) // addGuest reports an error
+		layers, err := k.Engine.Chain(ctx, d.Disk)
+		if a.Backing { // otherwise no backing image moves
+			tolerate.Warn(ctx, "find the backing images of disk "+d.Target, err)
+		}
 		for _, l := range layers {
 			others, seen := below[l.Volume]
 			below[l.Volume] = moves && a.Backing && (others || !seen)

@@ -251,7 +251,11 @@ func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d
 		}
 		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
 	}
-	if k.intended(ctx, c.Key, p) {
+	intended, err := k.intended(ctx, c.Key, p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if intended {
 		return awaitingStart(c, p), nil
 	}
 	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil

@@ -217,7 +217,11 @@ func (k mover) investigateOffline(ctx context.Context, c command.Command, p move
 		return command.Verdict{}, err
 	}
 	if (offlineDisk{d, src, dst}).decided() {
-		if dst.incomplete && k.intended(ctx, c.Key, p) {
+		intended, err := k.intended(ctx, c.Key, p)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if dst.incomplete && intended {
 			return awaitingStart(c, p), nil
 		}
 		if dst.incomplete {

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
@@ -115,7 +116,7 @@ func (s destState) undone() bool { return s.incomplete && s.HasTag(model.TagSupe
 func (k mover) undoDefinition(ctx context.Context, d moveDisk, dst destState) error {
 	u := d.Users[0]
 	if k.Registered(u.UUID) {
-		_ = k.Registry.Refresh(ctx, u.UUID) // a destination that is still defined is kept
+		tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, u.UUID)) // a destination that is still defined is kept
 		return nil
 	}
 	at, from, err := k.definedAt(d, u, dst.ID)
@@ -127,26 +128,38 @@ func (k mover) undoDefinition(ctx context.Context, d moveDisk, dst destState) er
 
 // sourceCurrent reports whether a source volume lacks the tag that precedes its pivot.
 func (k mover) sourceCurrent(ctx context.Context, key string, d moveDisk) bool {
-	src, _ := k.source(ctx, key, d) // an error proves nothing
+	src, err := k.source(ctx, key, d)
+	tolerate.Log(ctx, "observe the source of a move", err) // an error proves nothing
 	return !d.fromFile() && src.exists && !src.superseded
 }
 
-// intended reports whether the guest's record is known to contain the intent of a command.
-func (k mover) intended(ctx context.Context, key string, p movePlan) bool {
-	rec, _ := k.Records().Read(ctx, p.Owner.UUID, "")
-	intent, _ := record.Intents.Read(rec)
-	return intent.Command == key
+// intended reports whether the guest's record contains the intent of a command.
+func (k mover) intended(ctx context.Context, key string, p movePlan) (bool, error) {
+	if p.Owner.UUID == "" {
+		return false, nil
+	}
+	rec, err := k.Records().Read(ctx, p.Owner.UUID, "")
+	if tolerate.Failed(err) && !record.IsDamaged(err) {
+		return false, err
+	}
+	intent, err := record.Intents.Read(rec)
+	return intent.Command == key, err
 }
 
 // recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.
 func (k mover) recoverOwn(ctx context.Context, key string, p movePlan) error {
 	now, err := k.Guests.Observe()
 	if err != nil || p.Owner.UUID == "" || now.Liveness(p.Owner.UUID, p.Owner.Guest) != running.Gone ||
-		!p.running() && slices.Contains(k.Engine.Holding(), key) || !k.intended(ctx, key, p) {
+		!p.running() && slices.Contains(k.Engine.Holding(), key) {
+		return err
+	}
+	if intended, err := k.intended(ctx, key, p); !intended {
 		return err
 	}
 	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
-		if g, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID}); g.Running() { // the intent is obsolete
+		g, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID})
+		tolerate.Log(ctx, "find a guest", unread)
+		if g.Running() { // the intent is obsolete
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -170,7 +171,8 @@ func (r *redefinition) verdict(moved string) command.Verdict {
 
 // redefinable refuses a move that a definition on another host could not follow.
 func (k mover) redefinable(ctx context.Context, src storage.Volume, toVG string) error {
-	hosts, _ := k.Engine.Hosts(ctx) // a lockspace that cannot be read is not judged
+	hosts, err := k.Engine.Hosts(ctx)
+	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
 	for _, u := range src.Uses {
 		_, known := hosts[k.Host][toVG]
 		_, member := hosts[u.Host][toVG]

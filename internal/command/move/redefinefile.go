@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
@@ -19,7 +20,8 @@ func (k mover) redefineRequest(ctx context.Context, key string, d moveDisk) api.
 		req.Guest = d.Users[0].UUID
 	}
 	if d.toFile() {
-		f, _ := k.Files.StatResolved(ctx, d.Dest) // without the inode, peers accept no existing file
+		f, err := k.Files.StatResolved(ctx, d.Dest)
+		tolerate.Warn(ctx, "identify the new file for the other hosts", err)
 		req.ToInode = f.Inode
 	}
 	return req
@@ -35,7 +37,8 @@ func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, guest 
 	if guest != req.Guest || path == req.From.Name {
 		return guest == req.Guest, nil
 	}
-	path, _ = k.Files.Resolve(ctx, path) // an inaccessible disk is left as it is
+	path, _ = k.Files.Resolve(ctx, path) //nolint:errcheck // an inaccessible disk is left as it is
+	//nolint:errcheck // an inaccessible disk is left as it is
 	_, renamed, _ := k.Files.Suffix(ctx, hostfile.File{Path: path, Inode: req.Inode}, suffixSuperseded+req.Key)
 	return renamed, nil
 }

@@ -64,7 +64,7 @@ func (k guestMove) finishStages(ctx context.Context, c command.Command, p guestM
 		results = append(results, child.Result())
 		moved := result.Disks
 		result.Disks = nil
-		_ = json.Unmarshal(child.Answer, &result) // each stage fills in its own fields
+		_ = json.Unmarshal(child.Answer, &result) //nolint:errcheck // each stage fills in its own fields
 		result.Disks = append(moved, result.Disks...)
 	}
 	return deps.WithResult(deps.Done("%s", strings.Join(results, "; ")), result)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
@@ -73,7 +74,8 @@ func (k mover) commitSwitch(ctx context.Context, w activation.Work, p movePlan, 
 		}
 		for _, d := range disks { // only now, because QEMU may reopen a source file by name during the pivot
 			if d.disk == onDest && d.fromFile() && d.dst.incomplete {
-				_ = k.supersede(ctx, w, d.moveDisk) // complete repeats it, when the guest no longer waits
+				// Complete repeats it, when the guest no longer waits.
+				tolerate.Log(ctx, "mark a moved file as superseded", k.supersede(ctx, w, d.moveDisk))
 			}
 		}
 		return nil

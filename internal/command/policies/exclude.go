@@ -69,12 +69,20 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 		return command.Plan{}, err
 	}
 	stored, doms := d.Guests[g.UUID], []*domain.Domain{dom}
-	if defined, _ := k.Local().Definition(a.Guest, g.UUID); defined != nil {
+	defined, failure := k.Local().Definition(a.Guest, g.UUID)
+	if failure != nil {
+		return command.Plan{}, failure
+	}
+	if defined != nil {
 		doms = append(doms, defined)
 	}
 	wanted := map[string]bool{}
 	for _, dom := range doms {
-		for _, target := range k.ExcludedDisks(ctx, dom, stored) {
+		excluded, err := k.ExcludedDisks(ctx, dom, stored)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		for _, target := range excluded {
 			wanted[target] = true
 		}
 	}
@@ -86,7 +94,10 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 		if i := slices.IndexFunc(doms, func(dom *domain.Domain) bool {
 			return slices.ContainsFunc(dom.Drives, func(d domain.Drive) bool { return d.Target == target })
 		}); i >= 0 {
-			volumes, source := k.DiskIdentity(ctx, doms[i], target)
+			volumes, source, err := k.DiskIdentity(ctx, doms[i], target)
+			if err != nil {
+				return command.Plan{}, err
+			}
 			p.set(target, wanted[target], volumes, source)
 		} else if !a.Undo || !slices.Contains(stored.Excluded, target) {
 			return command.Plan{}, deps.NoDisk(a.Guest, target)

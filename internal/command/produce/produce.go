@@ -92,7 +92,7 @@ func (k sequence[A, P]) Tend(ctx context.Context, c command.Command, _ command.S
 func (k sequence[A, P]) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p P
 	if len(c.Plan) == 0 {
-		_ = json.Unmarshal(c.Args, &p) // fields that only the arguments have are of no use here
+		_ = json.Unmarshal(c.Args, &p) //nolint:errcheck // fields that only the arguments have are of no use here
 	} else if err := deps.DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
 	}

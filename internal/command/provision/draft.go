@@ -63,14 +63,14 @@ func (k base) begin(ctx context.Context, s spec) (*draft, error) {
 	}
 	d := &draft{plan: plan{Name: s.name, UUID: cmp.Or(s.uuid, uuid.NewString()), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
 	d.tags = s.tags
-	live, down, _ := k.Engine.Membership(ctx) // checkName refuses a list that is incomplete
+	live, down, unlisted := k.Engine.Membership(ctx)
 	checked := make(chan error, 1)
 	go func(p plan) {
 		defer close(checked)
 		checked <- k.checkName(ctx, p)
 	}(d.plan)
 	d.cluster, err = k.survey(ctx, live, down)
-	if err = cmp.Or(<-checked, err); err != nil {
+	if err = cmp.Or(<-checked, unlisted, err); err != nil {
 		return nil, err
 	}
 	err = d.check(s)

@@ -90,7 +90,7 @@ func (k base) macOwners(q hostQuery) (map[string]string, error) {
 		return nil, err
 	}
 	for _, g := range defined {
-		doc, _ := k.Lookup().Document(g.Name) // it may have been undefined meanwhile
+		doc, _ := k.Lookup().Document(g.Name) //nolint:errcheck // it may have been undefined meanwhile
 		search(g.Name, g.UUID, doc)
 	}
 	running, err := k.Guests.Observe()

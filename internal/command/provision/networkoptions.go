@@ -60,7 +60,7 @@ func setOption(i *api.GuestInterface, key, value string) (err error) {
 			return fmt.Errorf("the model must be one of %s", strings.Join(commonNICs, ", "))
 		}
 	case "mac":
-		mac, _ := net.ParseMAC(value)
+		mac, _ := net.ParseMAC(value) //nolint:errcheck // refused below
 		if i.MAC = mac.String(); len(mac) != 6 || mac[0]&1 != 0 || slices.Max(mac) == 0 {
 			return errors.New("the MAC address must be a unicast address such as 52:54:00:12:34:56")
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -32,7 +33,8 @@ func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, a api.GuestS
 	}
 	removed := func(tag string) bool { return slices.Contains(a.RemoveTags, tag) }
 	tags, err := guestTags(slices.DeleteFunc(slices.Concat(dom.Tags, a.AddTags), removed))
-	d, _ := k.Policies().ReadIfListed(ctx) // it is only a warning
+	d, unread := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
 	if err == nil && d.Protects(dom.UUID, dom.Name, dom.Tags) && !d.Protects(dom.UUID, dom.Name, tags) {
 		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects guest %s any more; see 'virtlvm backup policy list'", dom.Name)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -42,16 +43,18 @@ func tuning(ctx context.Context, d deps.Deps, dom *domain.Domain, host platform.
 // Untuned describes the disks on this host that would gain from tuning. Of a guest that is not registered, only the metadata
 // cache counts. Other checks report what cannot be read.
 func Untuned(ctx context.Context, d deps.Deps) (all []string) {
-	defined, _ := d.Definitions()
+	defined, _ := d.Definitions() //nolint:errcheck // other checks report what is unreadable
 	var host platform.Host
 	if slices.ContainsFunc(defined, func(dom *domain.Domain) bool { return d.Registered(dom.UUID) }) {
-		host, _ = d.Virt.Platform(ctx)
+		var err error
+		host, err = d.Virt.Platform(ctx)
+		tolerate.Log(ctx, "query the hardware of this host", err)
 	}
 	for _, dom := range defined {
-		t, _ := tuning(ctx, d, dom, host)
+		t, _ := tuning(ctx, d, dom, host) //nolint:errcheck // other checks report what is unreadable
 		t.CacheOnly = !d.Registered(dom.UUID)
-		doc, _ := d.Lookup().Document(dom.Name)
-		_, added, _ := derive.Tuned(doc, t)
+		doc, _ := d.Lookup().Document(dom.Name) //nolint:errcheck // other checks report what is unreadable
+		_, added, _ := derive.Tuned(doc, t)     //nolint:errcheck // other checks report what is unreadable
 		for _, target := range slices.Sorted(maps.Keys(added)) {
 			all = append(all, fmt.Sprintf("guest %s: disk %s lacks: %s", message.Quote(dom.Name), target, strings.Join(added[target], ", ")))
 		}

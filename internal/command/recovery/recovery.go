@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -22,7 +23,8 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 	}
 	types := d.Types(d)
 	for last := ""; ; found = true { // an obsolete intent can hide a snapshot command
-		rec, _ := d.Records().Read(ctx, uuid, "") // the hook refuses a guest that depends on an unreadable record
+		rec, unread := d.Records().Read(ctx, uuid, "")
+		tolerate.Log(ctx, "read a guest record", unread) // the hook refuses a guest that depends on an unreadable record
 		intent, err := rec.Unfinished()
 		if err != nil {
 			return found, err
@@ -32,7 +34,7 @@ func Guest(ctx context.Context, d deps.Deps, uuid string) (found bool, err error
 		case intent.Command == "", intent.Command == last:
 			more, err := volumes(ctx, d, types, uuid)
 			if err == nil {
-				_ = d.Updater().Repair(ctx, uuid) // the start reports what is wrong
+				tolerate.Log(ctx, "repair the definition of a guest", d.Updater().Repair(ctx, uuid)) // the start reports what is wrong
 			}
 			return found || more, err
 		case finish == nil:
@@ -63,7 +65,8 @@ func volumes(ctx context.Context, d deps.Deps, types []deps.Type, uuid string) (
 		return false, err
 	}
 	for _, disk := range dom.Disks {
-		v, _, _ := d.VolumeOf(ctx, dom, disk) // the hook reports a missing volume
+		v, _, err := d.VolumeOf(ctx, dom, disk)
+		tolerate.Log(ctx, "find the volume of a disk", err) // the hook refuses a volume that needs a recovery
 		followed, err := followOverlay(ctx, d, dom, disk, v)
 		if err != nil {
 			return true, err

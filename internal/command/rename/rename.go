@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
@@ -68,7 +69,9 @@ func (k renamer) Plan(ctx context.Context, a api.GuestRenameArgs) (command.Plan,
 	if p.VG, err = k.RecordVG(ctx, writable(g)); err != nil {
 		return command.Plan{}, err
 	}
-	if d, _ := k.Policies().ReadIfListed(ctx); d.Protects(p.UUID, p.From, g.Tags) && !d.Protects(p.UUID, p.To, g.Tags) {
+	d, unread := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
+	if d.Protects(p.UUID, p.From, g.Tags) && !d.Protects(p.UUID, p.To, g.Tags) {
 		api.Warn(ctx, api.WarnProtection, "", "no backup policy selects the name %s, so the guest is no longer backed up; see 'virtlvm backup policy set'", p.To)
 	}
 	out := command.Plan{

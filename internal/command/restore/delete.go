@@ -32,7 +32,7 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	out, err := k.planRemoval(ctx, r, a.Guest, backupdir.Retention{Delete: ids}, 0)
 	remains := map[string]bool{}
 	for _, b := range out.Backups {
-		m, _ := r.Load(ctx, b.ID) // an unreadable backup has no disks
+		m, _ := r.Load(ctx, b.ID) //nolint:errcheck // an unreadable backup has no disks
 		for _, d := range m.Disks {
 			remains[d.Target] = remains[d.Target] || b.Keep
 		}

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -46,7 +47,8 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	if !p.New || p.Only != "" {
 		suffix = "-r" + uuid.NewString()[:6]
 	}
-	now, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID}) // a recovery must not depend on the cluster
+	now, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID})
+	tolerate.Log(ctx, "find the guest of a backup", unread) // a recovery must not depend on the cluster
 	need := map[string]int64{}
 	for _, c := range b.Chains {
 		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, now.Disks, b.Manifest, c.Target))
@@ -96,7 +98,8 @@ func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.
 	for _, d := range b.Disks {
 		then = append(then, deps.VGOf(d.Source))
 	}
-	open, _ := k.Engine.ManagedVGs(ctx, "") // without any, the caller asks for one
+	open, err := k.Engine.ManagedVGs(ctx, "")
+	tolerate.Log(ctx, "list the volume groups", err) // without any, the caller asks for one
 	open = slices.DeleteFunc(slices.Clone(open), func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
 	if len(open) == 1 && cmp.Or(then...) != "" {
 		return open[0]
@@ -128,17 +131,20 @@ func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
 // neither exists.
 func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model.Volume {
-	if dom, _ := k.defined(p); dom != nil { // oldVolumes reports an unreadable definition
+	if dom, _ := k.defined(p); dom != nil { //nolint:errcheck // oldVolumes reports an unreadable definition
 		for _, d := range dom.Disks {
 			if d.Target != c.Target {
 				continue
 			}
-			if v, managed, _ := k.VolumeOf(ctx, dom, d); managed {
+			v, managed, err := k.VolumeOf(ctx, dom, d)
+			tolerate.Warn(ctx, "read the properties of the replaced volume", err)
+			if managed {
 				return v
 			}
 		}
 	}
-	v, _ := k.Engine.Lookup(ctx, c.Source)
+	v, err := k.Engine.Lookup(ctx, c.Source)
+	tolerate.Warn(ctx, "read the properties of the replaced volume", err)
 	return v
 }
 

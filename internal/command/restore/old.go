@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
@@ -55,7 +56,7 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 
 // oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.
 func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
-	dom, _ := k.defined(p) // oldVolumes reports an unreadable definition
+	dom, _ := k.defined(p) //nolint:errcheck // oldVolumes reports an unreadable definition
 	if dom == nil {
 		return nil
 	}
@@ -63,7 +64,8 @@ func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
 		if !p.restores(d.Target) {
 			continue
 		}
-		layers, _ := k.Engine.Chain(ctx, d)
+		layers, unread := k.Engine.Chain(ctx, d)
+		tolerate.Warn(ctx, "find the backing images of a replaced disk", unread)
 		for i, l := range layers {
 			if i == 0 || l.Volume == "" || slices.Contains(names, l.Volume) {
 				continue
@@ -78,7 +80,7 @@ func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
 
 // droppedVolumes returns the volumes that the guest loses without a replacement, because its restored definition lacks them.
 func (k restorer) droppedVolumes(ctx context.Context, p plan, restored *domain.Domain) (dropped []command.Target) {
-	now, _ := k.defined(p) // oldVolumes reports an unreadable definition
+	now, _ := k.defined(p) //nolint:errcheck // oldVolumes reports an unreadable definition
 	volumes := deps.DroppedVolumes(ctx, k.Deps, now, restored)
 	for _, target := range slices.Sorted(maps.Keys(volumes)) {
 		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) {
@@ -145,7 +147,8 @@ func (k restorer) candidates(ctx context.Context, p plan, dom *domain.Domain) ([
 }
 
 func (k restorer) latestSources(ctx context.Context, p plan) (names []string) {
-	ids, _ := k.repo(p).IDs(ctx) // the job fails if the directory is unreadable
+	ids, unread := k.repo(p).IDs(ctx)
+	tolerate.Warn(ctx, "find the volumes of the latest backup", unread)
 	for _, id := range slices.Backward(ids) {
 		if m, err := k.repo(p).Load(ctx, id); err == nil && m.UUID == p.UUID {
 			for _, d := range m.Disks {

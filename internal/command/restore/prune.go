@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/retention"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -67,18 +68,21 @@ func (k directoryCommand[A]) planRemoval(ctx context.Context, r backupdir.Owned,
 // releasedPins returns the pins whose volumes are known to be deleted or completely restored. A volume is tagged before
 // it gets its pin, so the volumes are listed last.
 func (k directoryCommand[A]) releasedPins(ctx context.Context, r backupdir.Repo) []backupdir.Pin {
-	pins, _ := r.Pins(ctx) // after an error, all remain
+	pins, err := r.Pins(ctx)
+	tolerate.Warn(ctx, "read the pins of the backups", err)
 	if len(pins) == 0 {
 		return nil
 	}
 	view.Refresh(ctx)
-	groups, _ := k.Engine.Groups(ctx)
+	groups, err := k.Engine.Groups(ctx)
+	tolerate.Log(ctx, "list the volume groups", err)
 	return slices.DeleteFunc(pins, func(p backupdir.Pin) bool {
 		i := slices.IndexFunc(groups, func(g lvm.VG) bool { return g.UUID == p.Volume.VG })
 		if i < 0 {
 			return true
 		}
-		all, _ := k.Engine.Inventory(ctx, groups[i].Name)
+		all, err := k.Engine.Inventory(ctx, groups[i].Name)
+		tolerate.Log(ctx, "list the volumes", err)
 		return all == nil || slices.ContainsFunc(all, func(v model.Volume) bool { return v.ID == p.Volume && v.HasTag(model.TagRestoring) })
 	})
 }

@@ -38,7 +38,7 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 			return "", err
 		}
 	}
-	if dom, _ := k.defined(p); dom != nil && dom.Name == p.Name {
+	if dom, _ := k.defined(p); dom != nil && dom.Name == p.Name { //nolint:errcheck // in doubt, the names are locked
 		return "", k.define(ctx, p)
 	}
 	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, p) })

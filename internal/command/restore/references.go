@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/libvirt/domain"
@@ -83,7 +84,10 @@ func (k restorer) planDrives(ctx context.Context, p *plan, source []byte) error 
 	if err := cmp.Or(err, invalid); err != nil {
 		return err
 	}
-	now, _ := k.Local().Definition("", then.UUID) // it is optional
+	now, unread := k.Local().Definition("", then.UUID)
+	if unread != nil {
+		return unread
+	}
 	p.Drives = map[string]string{}
 	for _, d := range then.Disks {
 		if !d.Drive() || p.restores(d.Target) || slices.Contains(p.Excluded, d.Target) {
@@ -115,8 +119,10 @@ func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then dom
 	}) {
 		return ""
 	}
-	doc, _ := k.Local().Document(now.Name)
-	drives, _ := derive.PortableDrives(doc)
+	doc, err := k.Local().Document(now.Name)
+	tolerate.Warn(ctx, "keep the present drive of the guest", err)
+	drives, err := derive.PortableDrives(doc)
+	tolerate.Warn(ctx, "keep the present drive of the guest", err)
 	return drives[then.Target]
 }
 

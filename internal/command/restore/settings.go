@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -29,7 +30,8 @@ func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings
 	if m.HA == nil || m.HA.Hosts == nil {
 		return s
 	}
-	cluster, _ := d.Engine.Hosts(ctx) // the warning names all that are not found
+	cluster, err := d.Engine.Hosts(ctx)
+	tolerate.Log(ctx, "list the hosts", err) // the warning names all that are not found
 	var known, unknown []string
 	for _, host := range *m.HA.Hosts {
 		if cluster[host] != nil {

@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -45,7 +46,8 @@ func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	if err == nil {
 		definition, _, err = r.Repo.Guest(ctx, b.Manifest)
 	}
-	need, _, _ := placement.RequiredMemory(definition)
+	need, _, _ := placement.RequiredMemory(definition) //nolint:errcheck // Plan reports the error
+	//nolint:errcheck // Plan reports the error
 	if here, _ := k.Placement().Memory(); err != nil || !command.ByRoot(ctx) || here.Free >= need && !k.Placement().Mark.Drained() {
 		return "", ctx.Err()
 	}
@@ -96,7 +98,9 @@ func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupd
 		latest := ""
 		for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
 			if _, r, err := locate(ctx, k.Deps, dir, a.Guest, a.Backup); err == nil {
-				if ids, _ := r.IDs(ctx); len(ids) > 0 && ids[len(ids)-1] > latest {
+				ids, failure := r.IDs(ctx)
+				tolerate.Warn(ctx, "list the backups", failure)
+				if len(ids) > 0 && ids[len(ids)-1] > latest {
 					a.Dir, latest = dir, ids[len(ids)-1]
 				}
 			}
@@ -111,10 +115,12 @@ func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupd
 // hasAgent reports whether the agent has connected in an earlier test, or during this or an earlier backup. A guest that no
 // longer boots has none in its latest backups.
 func (k tester) hasAgent(ctx context.Context, r backupdir.Repo, m backupdir.Manifest) bool {
-	stored, _ := k.Policies().ReadIfListed(ctx) // each source is only evidence
-	ids, _ := r.IDs(ctx)
+	stored, err := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "determine whether the guest has had an agent", err)
+	ids, err := r.IDs(ctx)
+	tolerate.Warn(ctx, "list the backups", err)
 	return m.Agent || !stored.Guests[m.UUID].Booted.IsZero() || slices.ContainsFunc(ids, func(id string) bool {
-		earlier, _ := r.Load(ctx, id)
+		earlier, _ := r.Load(ctx, id) //nolint:errcheck // an unreadable backup is no evidence
 		return id <= m.ID && earlier.UUID == m.UUID && (earlier.Agent || earlier.Frozen)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -113,7 +114,8 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, v com
 	if err := r.SetTest(ctx, p.Backup, result); err != nil {
 		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup list' does not show the result: %v", err)
 	}
-	ids, _ := r.IDs(ctx) // the test has just read the directory
+	ids, unread := r.IDs(ctx)
+	tolerate.Warn(ctx, "list the backups", unread)
 	later := slices.DeleteFunc(ids, func(id string) bool { return id <= p.Backup })
 	if !slices.ContainsFunc(later, func(id string) bool { return r.Test(ctx, id) != nil }) {
 		t := policy.Test{
@@ -126,7 +128,8 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, v com
 // cleanUp removes all that the transient guest has used, once libvirt has destroyed it.
 func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) error {
 	if now, err := k.Guests.Observe(); err != nil || now.Liveness(p.UUID, p.Name) != running.Gone || len(k.Engine.HoldsBy(p.UUID)) > 0 {
-		_, _ = k.Virsh.Run(ctx, run.Cmd{Name: "virsh", Args: []string{"-c", "qemu:///system", "destroy", "--domain", p.UUID}}) // it survives a crash of libvirt
+		_, failure := k.Virsh.Run(ctx, run.Cmd{Name: "virsh", Args: []string{"-c", "qemu:///system", "destroy", "--domain", p.UUID}})
+		tolerate.Log(ctx, "destroy a test guest", failure) // it survives a crash of libvirt
 		return deps.Undetermined("the test guest %s has not stopped yet", p.Name)
 	}
 	err := errors.Join(os.RemoveAll(k.definitionFile(p)), k.Local().Runs.Forget(p.UUID))

@@ -42,7 +42,7 @@ func (t *trial) awaitWrites(ctx context.Context) error {
 			return false, fmt.Errorf("cannot observe the guest on %s: %w", t.host, err)
 		}
 		if m := regexp.MustCompile(`wr_req (\d+)`).FindStringSubmatch(out); m != nil {
-			t.current, _ = strconv.Atoi(m[1]) // it consists of digits
+			t.current, _ = strconv.Atoi(m[1]) //nolint:errcheck // it consists of digits
 		}
 		if before < 0 {
 			before = t.current

@@ -93,7 +93,7 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 // lost. Only its clean-up runs.
 func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	t := &trial{Deps: k.Deps, plan: p, c: c, host: k.Host}
-	t.result, _ = load(k.Deps) // an unreadable result is replaced
+	t.result, _ = load(k.Deps) //nolint:errcheck // an unreadable result is replaced
 	switch {
 	case t.result.Key != c.Key:
 		t.result = stored{api.SelftestResult{
@@ -126,6 +126,6 @@ func (selftest) Investigate(_ context.Context, c command.Command) (command.Verdi
 }
 
 func (k selftest) Result(context.Context, command.Command, plan) any {
-	result, _ := Last(k.Deps) // Finish has its own copy
+	result, _ := Last(k.Deps) //nolint:errcheck // Finish has its own copy
 	return result
 }

@@ -88,7 +88,7 @@ func (t *trial) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	how := "emulated, because KVM is not available"
-	if now, _ := t.Local().Running(t.Guest); now.KVM {
+	if now, _ := t.Local().Running(t.Guest); now.KVM { //nolint:errcheck // only the wording depends on it
 		how = "with KVM"
 	}
 	return fmt.Sprintf("on %s, %s", t.Host, how), t.awaitWrites(ctx)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
@@ -146,7 +147,7 @@ func (t *trial) submit(ctx context.Context, kind, executor string, args any) (co
 func (t *trial) follow(ctx context.Context, child command.Child, cancelled func() bool) (_ command.Child, err error) {
 	for children := t.Commands().Children(t.c); err == nil && child.Status == command.ChildRunning; {
 		if cancelled() {
-			_ = children.Cancel(ctx, child) // it is repeated
+			tolerate.Log(ctx, "cancel a command", children.Cancel(ctx, child)) // it is repeated
 		}
 		child, err = children.Await(ctx, child, time.Second)
 	}

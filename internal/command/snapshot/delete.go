@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -65,7 +66,8 @@ func (k deletion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Pl
 		if step.Commits() {
 			notes = append(notes, step.Top.Volume+" is merged into "+step.Base.Volume)
 		}
-		v, _, _ := k.volumeOf(ctx, step.Top) // without it only the progress is missing
+		v, _, unread := k.volumeOf(ctx, step.Top)
+		tolerate.Log(ctx, "read the size of a layer", unread) // without it only the progress is missing
 		p.Size = max(p.Size, v.Size)
 	}
 	return command.Plan{Targets: s.targets(), Record: p, Backend: true, Notes: notes}, nil
@@ -89,10 +91,10 @@ func (k deletion) Start(ctx context.Context, c command.Command, p deletePlan) er
 }
 
 func (k deletion) Status(ctx context.Context, c command.Command, p deletePlan) (command.Status, error) {
-	if dom, running, _ := k.Local().Find(p.Guest); running && c.Cancelled == "" { // Finish reports errors
+	if dom, running, _ := k.Local().Find(p.Guest); running && c.Cancelled == "" { //nolint:errcheck // Finish reports errors
 		for _, d := range dom.Disks {
 			if committing(d) && !d.MirrorReady {
-				job, _ := k.Virt.BlockJob(ctx, dom.UUID, d.Target) // without it only the progress is missing
+				job, _ := k.Virt.BlockJob(ctx, dom.UUID, d.Target) //nolint:errcheck // without it only the progress is missing
 				return command.Status{Where: command.Running, Progress: model.Progress{Phase: phaseMerge + " " + d.Source.Path, Done: job.Done, Total: job.End}}, nil
 			}
 		}

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"os"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -11,6 +10,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // checkGuest refuses a deletion that the state of the guest does not allow.
@@ -31,13 +31,17 @@ func (k deletion) checkGuest(s *subject, name string) error {
 		// The record goes with the last snapshot, and nothing would be left from which to update that definition.
 		return deps.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with 'virtlvm snapshot repair %[1]s'", s.Guest, down[0])
 	}
-	if files, _ := os.ReadDir(filepath.Join(k.Dirs.Metadata, "snapshot", s.Guest)); len(files) > 0 {
+	foreign, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), s.Guest)
+	if err != nil {
+		return err
+	}
+	if foreign > 0 {
 		return deps.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; remove them first with 'virsh snapshot-delete'", s.Guest)
 	}
 	if !s.running {
 		return nil
 	}
-	_, err := k.Local().Running(s.Guest)
+	_, err = k.Local().Running(s.Guest)
 	return err
 }
 

@@ -14,7 +14,7 @@ import (
 
 // excluded returns the targets of the writable disks that the guest or its definition marks snapshot='no'.
 func (k base) excluded(s *subject) (targets []string) {
-	defined, _ := k.Local().Definition(s.Guest, s.UUID) // an unreadable definition is reported when it is captured
+	defined, _ := k.Local().Definition(s.Guest, s.UUID) //nolint:errcheck // an unreadable definition is reported when it is captured
 	for _, dom := range slices.DeleteFunc([]*domain.Domain{s.dom, defined}, func(d *domain.Domain) bool { return d == nil }) {
 		for _, d := range writable(dom) {
 			if d.NoSnapshot {

@@ -29,7 +29,7 @@ func (m *merger) liveDisk() (domain.Disk, int) {
 // depthOf returns the position of a layer in the chain of a disk, where 0 is the top, or else -1.
 func (k deletion) depthOf(d domain.Disk, l chain.Layer) int {
 	return slices.IndexFunc(append([]domain.Source{d.Source}, d.Backing...), func(s domain.Source) bool {
-		at, _ := k.IsAt(s, l.Volume, l.ID) // an active layer can always be resolved
+		at, _ := k.IsAt(s, l.Volume, l.ID) //nolint:errcheck // an active layer can always be resolved
 		return at
 	})
 }
@@ -40,7 +40,7 @@ func (m *merger) reobserve(ctx context.Context) (domain.Disk, int, error) {
 	if _, err := m.Virt.BlockJob(ctx, m.s.UUID, d.Target); deps.Retryable(ctx, err) {
 		return d, 0, err
 	}
-	m.s.dom, m.s.running, _ = m.Local().Find(m.s.Guest)
+	m.s.dom, m.s.running, _ = m.Local().Find(m.s.Guest) //nolint:errcheck // without the guest, the disk is not found
 	d, depth := m.liveDisk()
 	if depth < 0 { // the next call of Finish finds the reason
 		return d, 0, errMerging

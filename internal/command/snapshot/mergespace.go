@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
 	"virtlvm/internal/disk/chain"
@@ -79,8 +80,10 @@ func (m *merger) measure(ctx context.Context, top, below storage.Volume) (int64,
 
 // unflushed estimates the data in the top layer that the tables on the disk do not map yet.
 func (m *merger) unflushed(ctx context.Context, target string) int64 {
-	usage, _ := storage.ReadUsage(ctx, m.Resolver.Root+m.Top.Path) // without it all data counts
-	written, _ := m.Virt.Written(ctx, m.s.UUID, target)            // the commit fails safely if it runs out of space
+	usage, err := storage.ReadUsage(ctx, m.Resolver.Root+m.Top.Path)
+	tolerate.Log(ctx, "read the allocation of a layer", err) // without it all data counts
+	written, err := m.Virt.Written(ctx, m.s.UUID, target)
+	tolerate.Log(ctx, "determine how much a guest has written", err) // the commit fails safely if it runs out of space
 	return max(0, written-usage.End)
 }
 

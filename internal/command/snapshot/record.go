@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/engine/activation"
 )
@@ -27,7 +28,9 @@ func (k base) load(ctx context.Context, guest string) (*subject, error) {
 			err = api.Errorf(api.KindNotFound, "guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", guest, k.Host)
 		}
 	} else {
-		s.vg = k.homeVG(ctx, dom)
+		if s.vg, err = deps.FirstVG(ctx, k.Deps, dom, writable(dom)); err != nil {
+			return nil, err
+		}
 		if r, err = k.Records().Read(ctx, dom.UUID, s.vg); errors.Is(err, record.ErrNone) {
 			err = nil
 		}
@@ -42,7 +45,11 @@ func (k base) load(ctx context.Context, guest string) (*subject, error) {
 // identify is load for a caller that locks the record next. It saves the read if the definition suffices.
 func (k base) identify(ctx context.Context, guest string) (*subject, error) {
 	if dom, running, err := k.Local().Find(guest); err == nil && (running || !k.Registered(dom.UUID)) {
-		if vg := k.homeVG(ctx, dom); vg != "" {
+		vg, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
+		if err != nil {
+			return nil, err
+		}
+		if vg != "" {
 			return &subject{Tree: chain.New(dom.Name, dom.UUID), dom: dom, running: running, vg: vg}, nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -16,7 +17,7 @@ import (
 // Recover is the deps.IntentRecovery of the snapshot commands. It copies no data, because a guest is waiting to start.
 func Recover(ctx context.Context, d deps.Deps, w activation.Work, _ *record.Intent) error {
 	k, name := base{d}, w.Guest
-	if dom, _ := k.Local().Definition("", w.Guest); dom != nil { // otherwise the record suffices
+	if dom, _ := k.Local().Definition("", w.Guest); dom != nil { //nolint:errcheck // otherwise the record suffices
 		name = dom.Name
 	}
 	s, err := k.load(ctx, name)
@@ -79,8 +80,13 @@ func (m *merger) settleStep(ctx context.Context) error {
 	if err != nil || !m.Binding || !top.HasTag(model.TagSuperseded) || slices.Contains(m.Inherited, model.TagSuperseded) {
 		return err
 	}
-	pivoted, _ := m.pivoted(ctx) // without evidence, the guest has remained paused
+	pivoted, unasked := m.pivoted(ctx)
 	if !pivoted && (!m.s.dom.HasImage(m.Base.Path) || m.s.dom.HasImage(m.Top.Path) || !m.Registered(m.s.UUID)) {
+		if deps.Retryable(ctx, unasked) && !m.Engine.Off(ctx, m.PivotHost) {
+			return unasked
+		}
+		// Without evidence, the guest has remained paused.
+		tolerate.Warn(ctx, "verify that the guest was not resumed during the interrupted merge", unasked)
 		return m.retag(ctx, m.Top, nil, []string{model.TagSuperseded})
 	}
 	if err := m.apply(ctx); err != nil {

@@ -126,13 +126,3 @@ func writable(dom *domain.Domain) (disks []domain.Disk) {
 	}
 	return disks
 }
-
-// homeVG returns the VG of the guest's first managed disk, if any.
-func (k base) homeVG(ctx context.Context, dom *domain.Domain) string {
-	for _, d := range writable(dom) {
-		if v, managed, _ := k.VolumeOf(ctx, dom, d); managed {
-			return v.VG
-		}
-	}
-	return ""
-}

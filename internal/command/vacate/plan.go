@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -94,7 +95,7 @@ func (s Survey) pinned(ctx context.Context) map[string]error {
 		if readers[v.VG] == nil {
 			readers[v.VG] = s.Engine.Readers(ctx, s.Resolver.Root, v.VG)
 		}
-		start, _ := readers[v.VG](v.LV)(storage.Range{Length: 64 << 10}) // other types of LV cannot be read here
+		start, _ := readers[v.VG](v.LV)(storage.Range{Length: 64 << 10}) //nolint:errcheck // other types of LV cannot be read here
 		h, err := storage.ParseHeader(start, storage.Qcow2)
 		if err != nil || h.Backing == "" {
 			continue
@@ -102,7 +103,9 @@ func (s Survey) pinned(ctx context.Context) map[string]error {
 		if !filepath.IsAbs(h.Backing) {
 			h.Backing = filepath.Join(deps.Device(v.VG), h.Backing)
 		}
-		if parent, _, _ := s.VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: h.Backing}}); parent.VG == s.VG {
+		parent, _, unread := s.VolumeOf(ctx, &domain.Domain{}, domain.Disk{Source: domain.Source{Path: h.Backing}})
+		tolerate.Warn(ctx, "check for overlays of unknown format", unread)
+		if parent.VG == s.VG {
 			suspects, below = append(suspects, v), append(below, parent.Name())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -74,8 +75,10 @@ func (s san) setClosed(ctx context.Context, vg string, want bool) error {
 		option = "--addtag"
 	}
 	err := s.ChangeStorage(ctx, "vgchange", option, model.TagEvacuating, vg)
-	hosts, _ := s.hostsOf(ctx, vg)
-	_ = hosts.tell(ctx, request{Op: opSurvey}) // otherwise at a host's next pass; what it creates until then moves too
+	hosts, unread := s.hostsOf(ctx, vg)
+	tolerate.Log(ctx, "list the hosts", unread)
+	// Otherwise at a host's next pass; what it creates until then moves too.
+	tolerate.Log(ctx, "tell the hosts about a volume group", hosts.tell(ctx, request{Op: opSurvey}))
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/san/lun"
@@ -17,9 +18,11 @@ func Lister(d deps.Deps) func(context.Context) ([]api.VolumeGroup, error) { retu
 
 func (s san) list(ctx context.Context) ([]api.VolumeGroup, error) {
 	ctx = view.Ensure(ctx)
-	hosts, _ := s.hostsOf(ctx, "")                       // a partial list is still useful
-	answers, _ := hosts.askAll(ctx, request{Op: opList}) // each has its problem
-	global, _ := s.LUNs.GlobalLock(ctx)                  // there may be no lvmlockd
+	hosts, ignored := s.hostsOf(ctx, "")
+	tolerate.Log(ctx, "list the hosts", ignored)         // a partial list is still useful
+	answers, _ := hosts.askAll(ctx, request{Op: opList}) //nolint:errcheck // each answer has its problem
+	global, failure := s.LUNs.GlobalLock(ctx)
+	tolerate.Log(ctx, "find the global lock", failure) // there may be no lvmlockd
 	names, err := s.Engine.ManagedVGs(ctx, "")
 	if problem := answers[0].Problem; problem != "" {
 		return nil, api.NewError(api.KindUnknown, problem)
@@ -42,7 +45,8 @@ func (s san) list(ctx context.Context) ([]api.VolumeGroup, error) {
 }
 
 func (c cluster) describe(ctx context.Context, pv lun.PV, answers []answer) api.LUN {
-	names, _ := c.LUNs.Residents(ctx, pv) // it fails for a missing one
+	names, err := c.LUNs.Residents(ctx, pv)
+	tolerate.Log(ctx, "list the volumes on a LUN", err) // it fails for a missing one
 	l := api.LUN{UUID: pv.UUID, Size: pv.Size, Used: pv.Used, Closed: !pv.Allocatable(), Leases: slices.Contains(names, lun.LeaseVolume)}
 	for i, a := range answers {
 		there := a.pv(pv.UUID)

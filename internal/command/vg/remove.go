@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -54,7 +55,8 @@ func (k remover) checkEmpty(ctx context.Context, vg string) error {
 	if g.Volumes == 0 {
 		return err
 	}
-	all, _ := k.Engine.Inventory(ctx, vg) // only examples
+	all, unread := k.Engine.Inventory(ctx, vg)
+	tolerate.Log(ctx, "list the volumes", unread) // only examples
 	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with 'virtlvm vg evacuate'",
 		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "))
 }
@@ -62,9 +64,16 @@ func (k remover) checkEmpty(ctx context.Context, vg string) error {
 // successor returns a VG that all hosts of another have joined. They find each other in its lockspace.
 func (k remover) successor(ctx context.Context, vg string) (string, error) {
 	others, err := k.Engine.ManagedVGs(ctx, "")
-	old, _ := k.group(ctx, vg) // the view has it
+	old, failure := k.group(ctx, vg)
+	if failure != nil {
+		return "", failure
+	}
 	for _, name := range others {
-		if g, _ := k.group(ctx, name); name != vg && g.LockType == old.LockType && !slices.Contains(g.Tags, model.TagEvacuating) {
+		g, unread := k.group(ctx, name)
+		if unread != nil {
+			return "", unread
+		}
+		if name != vg && g.LockType == old.LockType && !slices.Contains(g.Tags, model.TagEvacuating) {
 			if err = k.CheckAllFollow(ctx, vg, name); err == nil {
 				return name, nil
 			}
@@ -163,7 +172,10 @@ func (k remover) moveGlobalLock(ctx context.Context, p plan) error {
 		if err == nil {
 			err = k.ChangeStorage(ctx, "lvmlockctl", "--gl-enable", p.Heir)
 		}
-		if global, _ = k.LUNs.GlobalLock(ctx); global != p.Heir {
+		var unread error
+		global, unread = k.LUNs.GlobalLock(ctx)
+		tolerate.Log(ctx, "find the global lock", unread)
+		if global != p.Heir {
 			cluster{}.warn(ctx, err)
 			return fmt.Errorf("the global lock has not moved to %s; see 'virtlvm check'", p.Heir)
 		}

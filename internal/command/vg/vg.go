@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/vacate"
@@ -94,7 +95,8 @@ func (k change[A]) Result(ctx context.Context, _ command.Command, p plan) any {
 }
 
 func (s san) result(ctx context.Context, vg string) api.VGResult {
-	g, _ := s.group(ctx, vg) // the command has succeeded regardless
+	g, err := s.group(ctx, vg)
+	tolerate.Warn(ctx, "describe the volume group in the result", err)
 	return api.VGResult{VG: vg, Size: g.Size, Free: g.Free}
 }
 

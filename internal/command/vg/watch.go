@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 )
@@ -17,8 +18,9 @@ import (
 // and whether any host has answered. inScope selects the VGs.
 func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (compared bool, problems []*alarm.Problem) {
 	s, seen := newSAN(d), map[string]bool{}
-	hosts, _ := s.hostsOf(ctx, "")                       // any host will do
-	answers, _ := hosts.askAll(ctx, request{Op: opList}) // likewise
+	hosts, unread := s.hostsOf(ctx, "")
+	tolerate.Log(ctx, "list the hosts", unread)          // any host will do
+	answers, _ := hosts.askAll(ctx, request{Op: opList}) //nolint:errcheck // each answer has its problem
 	managed, err := s.Engine.ManagedVGs(ctx, "")
 	if err != nil || answers[0].Problem != "" {
 		return false, nil //nolint:nilerr // the engine reports that LVM fails
@@ -46,7 +48,8 @@ func CatchUp(ctx context.Context, d deps.Deps, inScope func(vg string) bool) (co
 
 // ManualMoves describes what pvmove does to the guests of this host, unless a command has started it.
 func ManualMoves(ctx context.Context, d deps.Deps) (problems []*alarm.Problem) {
-	all, _ := d.Engine.ManagedVolumes(view.New(ctx)) // the engine reports that LVM fails
+	all, err := d.Engine.ManagedVolumes(view.New(ctx))
+	tolerate.Log(ctx, "list the volumes", err) // the engine reports that LVM fails
 	for _, v := range all {
 		holds := d.Engine.HoldsOf(v.ID)
 		if !v.Moving || !v.Thin() && slices.ContainsFunc(holds, func(h model.Hold) bool { _, _, ours := model.CommandOf(h.Owner); return ours }) {

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -140,6 +141,7 @@ func (k volumeCompact) Investigate(ctx context.Context, c command.Command) (comm
 }
 
 func (k volumeCompact) Result(ctx context.Context, _ command.Command, p compactPlan) any {
-	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
 	return deps.VolumeResult(p.Volume, v, deps.FormatQcow2, v.TaggedSize())
 }

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/vacate"
@@ -24,9 +25,14 @@ func (k compactor) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	v, err := k.Engine.Lookup(ctx, a.Volume)
-	if interim, _ := k.Engine.Lookup(ctx, a.Volume+model.InterimSuffix); interim.Interim() && (err != nil || deps.CheckCurrent(v) != nil || v.CopyOf(interim)) {
+	interim, unread := k.Engine.Lookup(ctx, a.Volume+model.InterimSuffix)
+	if err == nil && tolerate.Failed(unread) && api.KindOf(unread) != api.KindBadRequest { // that name may be too long
+		return command.Plan{}, unread
+	}
+	if interim.Interim() && (err != nil || deps.CheckCurrent(v) != nil || v.CopyOf(interim)) {
 		v, err = interim, nil
 	}
+	//nolint:errcheck // the plan for an unused volume refuses one that is in use
 	if user, _ := k.UserOf(v); err != nil || user == nil && !v.Interim() {
 		return k.volumeCompact.Plan(ctx, a)
 	}

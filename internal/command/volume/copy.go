@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -165,7 +166,8 @@ func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p
 }
 
 func (k volumeCopy) Result(ctx context.Context, _ command.Command, p deps.CopyPlan) any {
-	dst, _ := k.Engine.Lookup(ctx, p.Destination) // the command has succeeded regardless
+	dst, err := k.Engine.Lookup(ctx, p.Destination)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
 	return deps.VolumeResult(p.Destination, dst, model.Volume{Tags: p.Tags}.Format(), 0)
 }
 

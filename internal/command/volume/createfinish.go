@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -97,7 +98,8 @@ func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (comma
 }
 
 func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
-	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
 	return p.result(v)
 }
 

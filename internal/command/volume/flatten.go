@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -80,7 +81,10 @@ func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Pla
 	out := command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Volumes: []api.PlannedVolume{p.describe()}, Backend: p.copies(), Once: true}
 	if p.User != nil {
 		out.Targets = append(out.Targets, deps.GuestTarget(p.User.UUID, p.User.Guest))
-		now, _ := k.Local().Running(p.User.Guest) // Start refuses a guest that has stopped
+		now, unread := k.Local().Running(p.User.Guest)
+		if unread != nil {
+			return command.Plan{}, unread
+		}
 		p.PID = now.PID
 	}
 	out.Record = p
@@ -156,6 +160,7 @@ func (k volumeFlatten) declaredBacking(v storage.Volume) (names []string) {
 	for _, u := range v.Uses {
 		for _, image := range u.Backing {
 			name := image.Path
+			//nolint:errcheck // an unresolved image keeps its path
 			if ref, isLV, _ := k.Resolver.Resolve(domain.Source{Path: name}); isLV && ref.VG != "" {
 				name = ref.VG + "/" + ref.LV
 			}
@@ -218,7 +223,8 @@ func (k volumeFlatten) backingData(ctx context.Context, v storage.Volume) (data 
 			size = min(size, l.Header.Size)
 		}
 		if backupdir.IDOf(l.Path) != "" { // it is not compressed
-			f, _ := k.Files.Stat(ctx, l.Path) // the copy reports an error
+			f, err := k.Files.Stat(ctx, l.Path)
+			tolerate.Log(ctx, "read the size of a backup", err) // the copy reports an error
 			size = min(size, f.Size)
 		}
 		data += size
@@ -237,7 +243,8 @@ func (k volumeFlatten) room(ctx context.Context, p flattenPlan, v storage.Volume
 	added, err := k.Sizer().ImageSize(ctx, virtual, p.Bytes, options)
 	need := k.Sizer().ImageEnd(ctx, v.Volume) + added
 	if err == nil && p.User != nil { // the guest keeps writing
-		written, _ := k.Virt.Written(ctx, p.User.UUID, p.User.Target) // the pull fails safely if it runs out of space
+		written, unread := k.Virt.Written(ctx, p.User.UUID, p.User.Target)
+		tolerate.Log(ctx, "determine how much a guest has written", unread) // the pull fails safely if it runs out of space
 		need, err = k.Sizer().ThinSize(ctx, v.VG, virtual, max(need, written+added))
 	}
 	return min(need, full), err

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/storage"
@@ -144,7 +145,8 @@ func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenP
 		return err
 	}
 	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
-		_ = backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID})
+		repo := backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}
+		tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID}))
 	}
 	return nil
 }
@@ -155,7 +157,11 @@ func backingTags(v model.Volume) []string {
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.
 func (k volumeFlatten) dropLayerTag(ctx context.Context, w activation.Work, name string) error {
-	v, _ := k.Engine.Lookup(ctx, name) // a file has no tags, and the tag alone prevents nothing
+	if filepath.IsAbs(name) { // a file has no tags
+		return nil
+	}
+	v, err := k.Engine.Lookup(ctx, name)
+	tolerate.Warn(ctx, "check "+name+" for an obsolete layer tag", err)
 	if tags := v.TagsWith(model.TagLayer); len(tags) > 0 && !k.Engine.Describe(ctx, v, "").InSnapshots() {
 		return k.Engine.Retag(ctx, w, v, nil, tags)
 	}
@@ -189,6 +195,7 @@ func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (comm
 }
 
 func (k volumeFlatten) Result(ctx context.Context, _ command.Command, p flattenPlan) any {
-	v, _ := k.Engine.Lookup(ctx, p.Volume) // the command has succeeded regardless
+	v, err := k.Engine.Lookup(ctx, p.Volume)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
 	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.former()}
 }

@@ -104,7 +104,14 @@ func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Dis
 		return nil, job, deps.Undetermined("cannot read the disks of guest %s: %v", g.Name, err)
 	}
 	for _, d := range dom.Disks {
-		if at, _ := k.IsAt(d.Source, p.Volume, p.ID); at && d.Target == p.User.Target { // an active volume can be resolved
+		if d.Target != p.User.Target {
+			continue
+		}
+		at, err := k.IsAt(d.Source, p.Volume, p.ID)
+		if err != nil {
+			return nil, job, err
+		}
+		if at {
 			return &d, job, nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
@@ -56,7 +57,9 @@ func (k volumeResize) zeroAdded(ctx context.Context, c command.Command, p resize
 		return failed
 	}
 	if failed != nil {
-		if alone, _ := k.HeldExclusively(ctx, w, v); !alone || v.Size != p.Room || k.Engine.Resize(ctx, w, v, p.Old) != nil {
+		alone, unread := k.HeldExclusively(ctx, w, v)
+		tolerate.Log(ctx, "read the lock of a volume", unread)
+		if !alone || v.Size != p.Room || k.Engine.Resize(ctx, w, v, p.Old) != nil {
 			failed = fmt.Errorf("%w; the space after byte %d may contain data of deleted volumes", failed, p.Old)
 		}
 	}

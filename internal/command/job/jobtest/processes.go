@@ -66,7 +66,7 @@ func (p Processes) Start(ctx context.Context, u job.Unit) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	go func() { _ = cmd.Wait() }() // reap the child
+	go func() { _ = cmd.Wait() }() //nolint:errcheck // it only reaps the child
 	for {
 		if _, err := p.pid(u.Name); err == nil {
 			return nil
@@ -101,8 +101,8 @@ func (p Processes) State(_ context.Context, name string) (job.UnitState, error) 
 	if err != nil || len(words) != 2 {
 		return job.UnitState{Loaded: true, Code: -1, Signal: syscall.SIGKILL, Result: "signal"}, nil
 	}
-	code, _ := strconv.Atoi(words[0])
-	at, _ := strconv.ParseInt(words[1], 10, 64)
+	code, _ := strconv.Atoi(words[0])           //nolint:errcheck // the wrapper writes numbers
+	at, _ := strconv.ParseInt(words[1], 10, 64) //nolint:errcheck // the wrapper writes numbers
 	return job.UnitState{Loaded: true, Code: code, Ended: time.Unix(at, 0), Result: "exit-code"}, nil
 }
 

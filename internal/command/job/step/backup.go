@@ -146,7 +146,7 @@ func (b *backup) wait(ctx context.Context, h Host) error {
 				return err
 			}
 		}
-		_ = b.thaw(ctx, h)                                // run has logged the failure
+		_ = b.thaw(ctx, h)                                //nolint:errcheck // run has logged the failure
 		pause := min(shortestPoll+waited/4, pollInterval) // an increment often takes a fraction of a second
 		h.Sleep(context.WithoutCancel(ctx), pause)
 		waited += pause

@@ -52,7 +52,7 @@ func (b *backup) pull(ctx context.Context, h Host, read func(context.Context) er
 	watcher.Go(func() { // the copy may be waiting for the share
 		defer stop()
 		for wait.Sleep(reading, 5*pollInterval) {
-			_ = b.thaw(ctx, h) // start has logged the failure
+			_ = b.thaw(ctx, h) //nolint:errcheck // start has logged the failure
 			if job, err := h.Libvirt.JobStats(reading, b.UUID); err == nil && !job.Backup || rpc.NotRunning(err) {
 				return
 			}
