@@ -39,7 +39,7 @@ func (p *program) alarmListCommand() *cli.Command {
 			alarms, err := ask(c, time.Minute, func(d *client.Client, ctx context.Context) ([]api.Alarm, error) {
 				alarms, err := d.Alarms(ctx)
 				if err == nil && !c.Bool("json") {
-					silences, _ = d.Silences(ctx) // an older daemon has none, and any other failure is an alarm
+					silences, _ = d.Silences(ctx) //nolint:errcheck // an older daemon has none, and any other failure is an alarm
 				}
 				return alarms, err
 			})

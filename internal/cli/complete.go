@@ -73,19 +73,19 @@ func candidates(ctx context.Context, daemon *client.Client, placeholder, current
 		if strings.HasPrefix(current, "/") {
 			prefix = "/dev/"
 		}
-		volumes, _ := daemon.Volumes(ctx, "")
+		volumes, _ := daemon.Volumes(ctx, "") //nolint:errcheck // completion is optional
 		return collect(volumes, func(v api.Volume) string { return prefix + v.Name })
 	case "VG":
-		status, _ := daemon.Status(ctx)
+		status, _ := daemon.Status(ctx) //nolint:errcheck // completion is optional
 		return collect(slices.DeleteFunc(status.VGs, func(vg api.VG) bool { return !vg.InScope }), func(vg api.VG) string { return vg.Name })
 	case "GUEST":
-		directory, _ := guestDirectory(ctx, daemon)
+		directory, _ := guestDirectory(ctx, daemon) //nolint:errcheck // completion is optional
 		return collect(directory.Guests, func(g api.GuestEntry) string { return g.Name })
 	case "HOST":
-		peers, _ := daemon.Peers(ctx)
+		peers, _ := daemon.Peers(ctx) //nolint:errcheck // completion is optional
 		return collect(peerMembers(peers), func(m parse.Member) string { return m.Name })
 	case "ID":
-		commands, _ := daemon.Commands(ctx, api.CommandFilter{States: []string{api.StateOpen}})
+		commands, _ := daemon.Commands(ctx, api.CommandFilter{States: []string{api.StateOpen}}) //nolint:errcheck // completion is optional
 		return collect(commands, func(c api.Command) string { return number(c.ID) })
 	case "STATE":
 		return stateNames()

@@ -27,7 +27,7 @@ func runInForeground(child *exec.Cmd) (syscall.WaitStatus, error) {
 	go func() {
 		for s := range signals {
 			if !fromKeyboard(s) {
-				_ = child.Process.Signal(s) // fails only if the child has exited
+				_ = child.Process.Signal(s) //nolint:errcheck // fails only if the child has exited
 			}
 		}
 	}()
@@ -60,7 +60,7 @@ func exitLike(status syscall.WaitStatus) error {
 	if status.Signal() == unix.SIGINT {
 		signal.Reset(unix.SIGINT)
 		runtime.LockOSThread()
-		_ = unix.Tgkill(unix.Getpid(), unix.Gettid(), unix.SIGINT) // if it is ignored, the exit code remains
+		_ = unix.Tgkill(unix.Getpid(), unix.Gettid(), unix.SIGINT) //nolint:errcheck // if it is ignored, the exit code remains
 	}
 	return exitStatus{code: exitSignalBase + int(status.Signal())}
 }

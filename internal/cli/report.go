@@ -76,7 +76,7 @@ func writeReport(c *cli.Context, out *os.File, name string) (report.Summary, err
 // reportHosts lists all hosts, including those that have lost the SAN and may still answer.
 func reportHosts(c *cli.Context, conn *client.Client) (names, missing []string) {
 	version, unnamed := limited(c, quick, conn.Version)
-	peers, _ := limited(c, quick, conn.Peers) // the list of hosts fails for the same reasons
+	peers, _ := limited(c, quick, conn.Peers) //nolint:errcheck // the list of hosts fails for the same reasons
 	hosts, err := limited(c, quick, conn.Hosts)
 	if err = cmp.Or(unnamed, err); err != nil {
 		missing = []string{"the list of hosts may be incomplete: " + err.Error()}
@@ -100,7 +100,7 @@ func writeLocalReport(c *cli.Context, out *os.File, name string, why error) (rep
 		Runner: run.NewExec(run.ExecOptions{OutDir: dir}), Config: config.DefaultPath,
 		RunDir: cfg.Paths.RunDir, Definitions: cfg.Paths.Definitions, Running: cfg.Paths.LibvirtRun,
 	}
-	self, _ := os.Hostname()
+	self, _ := os.Hostname() //nolint:errcheck // Linux always has one
 	fetch := func(ctx context.Context, q api.ReportRequest) (api.ReportPart, error) { return host.Part(ctx, q.File) }
 	return report.Write(c.Context, out, name, []string{cmp.Or(self, "localhost")}, fetch, "the other hosts: "+why.Error())
 }

@@ -120,6 +120,7 @@ func awaitRelease(c *cli.Context, pid int) {
 	var stop func()
 	c.Context, stop = signal.NotifyContext(context.WithoutCancel(c.Context), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	//nolint:errcheck // the daemon also notices the exit by itself
 	result, _ := ask(c, slow, func(d *client.Client, ctx context.Context) (api.ProcessRelease, error) {
 		return d.ReleaseProcess(ctx, pid)
 	})

@@ -71,7 +71,7 @@ type setupReport struct {
 // hostIDOption returns --host-id, or 0 if it is not a number. sanlock prints IDs with leading zeros, which an
 // IntFlag would read as octal.
 func hostIDOption(c *cli.Context) int {
-	id, _ := strconv.Atoi(c.String("host-id"))
+	id, _ := strconv.Atoi(c.String("host-id")) //nolint:errcheck // the option has been validated
 	return id
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/daemon/server"
 )
@@ -30,7 +31,9 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 			return d.peers.Console(ctx, g.Host, q)
 		}
 	}
-	switch dom, runs, _ := k.Local().Find(q.Guest); {
+	switch dom, runs, err := k.Local().Find(q.Guest); {
+	case tolerate.Failed(err):
+		return nil, err
 	case !runs:
 		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start'")
 	case q.VNC:

@@ -38,8 +38,7 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 		holds.WithLabelValues(mode).Set(float64(n))
 	}
 	s.pending(now.Pending, time.Now())
-	// The engine already counts an unreadable journal as a problem.
-	_, unresolved, _ := d.Commands().Summary(ctx)
+	_, unresolved, _ := d.Commands().Summary(ctx) //nolint:errcheck // the engine already counts an unreadable journal as a problem
 	problems := now.Problems + len(unresolved) + len(d.Engine.Reporter.SpaceAlarms())
 	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(problems))
 	monitored, _ := d.Monitor.Alarms()

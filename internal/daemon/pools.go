@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/libvirt/rpc"
@@ -49,7 +50,9 @@ func (d *Daemon) collect(ctx context.Context, a rpc.Activation) {
 					time.Sleep(poll)
 				}
 			},
-			AwaitIdle: func() { _ = d.pools.AwaitIdle(ctx) }, // a hung libvirt must not lock out other hosts
+			AwaitIdle: func() {
+				tolerate.Log(ctx, "wait for libvirt's storage driver", d.pools.AwaitIdle(ctx)) // a hung libvirt must not lock out other hosts
+			},
 		})
 	}
 	if err != nil && ctx.Err() == nil {

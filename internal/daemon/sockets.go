@@ -63,9 +63,10 @@ func turnAway(passed map[net.Listener]string, why error) {
 		}
 		srv := &http.Server{ReadHeaderTimeout: moment, MaxHeaderBytes: server.MaxHeaderBytes, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
+			//nolint:errcheck // the client may have left
 			_ = json.NewEncoder(w).Encode(api.NewError(api.KindUnreachable, "virtlvmd cannot start: "+why.Error()))
 		})}
-		all.Go(func() { _ = srv.Serve(l) })
+		all.Go(func() { _ = srv.Serve(l) }) //nolint:errcheck // it ends when it is closed
 		all.Go(func() {
 			<-ctx.Done()
 			_ = srv.Close()

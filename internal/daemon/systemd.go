@@ -54,7 +54,7 @@ func (d *Daemon) watchdog(ctx context.Context) {
 // false if unknown. It has its own timeout, so that slow storage earlier in the stop cannot prevent a
 // clean shutdown.
 func (d *Daemon) hostGoesDown() bool {
-	// systemctl exits with a nonzero code during shutdown.
+	//nolint:errcheck // systemctl exits with a nonzero code during shutdown
 	res, _ := d.exec.Run(context.Background(), run.Cmd{Name: "systemctl", Args: []string{"is-system-running"}, Timeout: 5 * time.Second})
 	return strings.TrimSpace(string(res.Stdout)) == "stopping"
 }

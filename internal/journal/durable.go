@@ -110,7 +110,7 @@ func (p *pools) syncSoon() {
 		}
 		defer func() { _ = conn.Close() }()
 		// Whoever writes next finds out by himself what is wrong with the disk.
-		_ = p.commit(ctx, conn, atOnce, touch(ctx))
+		_ = p.commit(ctx, conn, atOnce, touch(ctx)) //nolint:errcheck // the next write reports a broken disk
 	})
 }
 

@@ -184,7 +184,7 @@ func (s *Store) discard(p *pools, why error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pools == p {
-		_ = errors.Join(p.reader.Close(), p.writer.Close())
+		_ = errors.Join(p.reader.Close(), p.writer.Close()) //nolint:errcheck // the database is corrupt
 		s.pools, s.corrupt = nil, why
 	}
 }

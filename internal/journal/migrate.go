@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	schema "virtlvm/sql"
+
+	"virtlvm/internal/base/tolerate"
 )
 
 // NewerSchemaError is a database written by a newer virtlvm. The daemon must not touch
@@ -92,7 +94,8 @@ func migrate(ctx context.Context, db *sql.DB, path string) error {
 	if have > 0 && have < know {
 		// A file made by an old version learns to shrink only so; nobody is served yet. Where
 		// the disk has no room for it the file just stays as large as it is.
-		_, _ = db.ExecContext(ctx, `VACUUM`)
+		_, failure := db.ExecContext(ctx, `VACUUM`)
+		tolerate.Log(ctx, "compact the journal", failure)
 	}
 	return nil
 }

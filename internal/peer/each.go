@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 )
 
 // Each calls fn for every host, limited by peers.parallel and with call_timeout for each, and waits for
@@ -38,14 +39,15 @@ func (p *Peers) EachWithin(ctx context.Context, limit time.Duration, names []str
 			return nil
 		})
 	}
-	_ = all.Wait() // errors are kept per host
+	_ = all.Wait() //nolint:errcheck // errors are kept per host
 	return results
 }
 
 // Connect opens a connection to each known host that has none, so that the next call need not wait for a login. It reports
 // no failure; a call that needs the host does.
 func (p *Peers) Connect(ctx context.Context) {
-	peers, _ := p.List(ctx) // it may be incomplete
+	peers, unread := p.List(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // it may be incomplete
 	names := make([]string, len(peers))
 	for i, peer := range peers {
 		names[i] = peer.Name

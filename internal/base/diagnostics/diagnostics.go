@@ -96,7 +96,7 @@ func (h Host) Part(ctx context.Context, name string) (api.ReportPart, error) {
 	}
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	_, _ = w.Write([]byte(text)) // to memory
+	_, _ = w.Write([]byte(text)) //nolint:errcheck // it writes to memory
 	err := w.Close()
 	return api.ReportPart{Content: packed.Bytes()}, err
 }

@@ -45,7 +45,7 @@ func redactXML(text string) string {
 	}
 	redactElement(doc.Root())
 	out := etree.NewDocumentWithRoot(doc.Root())
-	text, _ = out.WriteToString() // to memory
+	text, _ = out.WriteToString() //nolint:errcheck // it writes to memory
 	return text
 }
 

@@ -38,7 +38,7 @@ type Stream struct {
 func Join(done <-chan struct{}, a, b io.ReadWriteCloser) {
 	ended := make(chan struct{}, 2)
 	pass := func(to io.Writer, from io.Reader) {
-		_, _ = io.Copy(to, from) // either end learns of a failure by the close
+		_, _ = io.Copy(to, from) //nolint:errcheck // either end learns of a failure by the close
 		ended <- struct{}{}
 	}
 	go pass(a, b)

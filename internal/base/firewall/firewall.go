@@ -24,6 +24,7 @@ func Detect(root fs.FS) Kind {
 	if _, err := fs.Lstat(root, "run/systemd/units/invocation:firewalld.service"); err == nil {
 		return Firewalld
 	}
+	//nolint:errcheck // the file is optional
 	if conf, _ := fs.ReadFile(root, "etc/ufw/ufw.conf"); regexp.MustCompile(`(?m)^ENABLED=["']?yes`).Match(conf) {
 		return UFW
 	}
@@ -41,7 +42,7 @@ type Migration struct {
 
 // ReadMigration reads qemu.conf, which is optional.
 func ReadMigration(root fs.FS) Migration {
-	conf, _ := fs.ReadFile(root, "etc/libvirt/qemu.conf")
+	conf, _ := fs.ReadFile(root, "etc/libvirt/qemu.conf") //nolint:errcheck // the file is optional
 	m := Migration{First: 49152, Last: 49215}
 	for _, match := range regexp.MustCompile(`(?m)^\s*migration_(\w+)\s*=\s*["']?([^"'#\s]+)`).FindAllStringSubmatch(string(conf), -1) {
 		switch port, err := strconv.Atoi(match[2]); {

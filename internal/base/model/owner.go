@@ -108,6 +108,6 @@ const ScratchPrefix = "virtlvm-scratch-"
 // RestoringRate returns the value of TagRestoringRate, or 0.
 func (v Volume) RestoringRate() int64 {
 	text, _ := v.HasTagOf(TagRestoringRate)
-	rate, _ := strconv.ParseInt(text, 10, 31)
+	rate, _ := strconv.ParseInt(text, 10, 31) //nolint:errcheck // without the tag, there is no limit
 	return rate
 }

@@ -36,8 +36,7 @@ func (c *Child) reap() {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// ProcessState contains the same information as the error.
-	_ = c.cmd.Wait()
+	_ = c.cmd.Wait() //nolint:errcheck // ProcessState contains the same information as the error
 	c.reaped = true
 }
 

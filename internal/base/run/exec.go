@@ -129,7 +129,7 @@ func (e *Exec) run(ctx context.Context, cmd Cmd) (Result, error) {
 	}
 	// An unreaped process keeps its stat file, so the start time is missed only where /proc
 	// cannot be read; it is 0 then.
-	start, _ := ProcessStart(child.Process.Pid)
+	start, _ := ProcessStart(child.Process.Pid) //nolint:errcheck // the start time is then 0
 	p := Watch(child)
 	if cmd.OnStart != nil {
 		cmd.OnStart(p.PID, start)
@@ -198,7 +198,7 @@ func also(err, second error) error {
 }
 
 // discard deletes the output files. If that fails, Sweep removes them later.
-func discard(out *output) { _ = out.remove() }
+func discard(out *output) { _ = out.remove() } //nolint:errcheck // Sweep removes what remains
 
 // lookup finds a program by its plain name: a path is refused, so that what runs is
 // always one of the host's own tools.
@@ -220,5 +220,5 @@ func (e *Exec) lookup(name string) (string, error) {
 // cannot keep a socket open after the daemon exits. This needs Linux 5.11; descriptors opened by Go are
 // safe regardless.
 func closeInherited() {
-	_ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC)
+	_ = unix.CloseRange(3, ^uint(0), unix.CLOSE_RANGE_CLOEXEC) //nolint:errcheck // older kernels lack the call
 }

@@ -87,7 +87,7 @@ func ParseStat(data []byte) (state byte, start uint64, err error) {
 		return 0, 0, fmt.Errorf("its stat file has no start time: %w", err)
 	}
 	state = fields[statState][0]
-	if threads, _ := strconv.Atoi(string(fields[statThreads])); threads > 1 && state == 'Z' {
+	if threads, _ := strconv.Atoi(string(fields[statThreads])); threads > 1 && state == 'Z' { //nolint:errcheck // the kernel writes a number
 		state = 'R' // only the main thread has exited
 	}
 	return state, start, nil

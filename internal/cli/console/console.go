@@ -41,16 +41,16 @@ func (s Session) note(format string, args ...any) {
 func (s Session) Pass(ctx context.Context, stream io.ReadWriteCloser) {
 	defer context.AfterFunc(ctx, func() { _ = stream.Close() })()
 	go func() {
-		_, _ = io.Copy(stream, s.In)
+		_, _ = io.Copy(stream, s.In) //nolint:errcheck // any failure ends the session
 		_ = stream.Close()
 	}()
-	_, _ = io.Copy(s.Out, stream)
+	_, _ = io.Copy(s.Out, stream) //nolint:errcheck // any failure ends the session
 }
 
 // Serial runs until the user leaves, or until the guest has been unavailable for a while. The end of the input does not end it.
 func (s Session) Serial(ctx context.Context, stream io.ReadWriteCloser) (err error) {
 	if before, notTerminal := term.MakeRaw(int(s.In.Fd())); notTerminal == nil {
-		defer func() { _ = term.Restore(int(s.In.Fd()), before) }()
+		defer func() { _ = term.Restore(int(s.In.Fd()), before) }() //nolint:errcheck // the terminal is gone
 		s.note("Connected; press Ctrl-] to leave.")
 	}
 	ctx, leave := context.WithCancel(ctx)
@@ -89,12 +89,12 @@ func (s Session) relay(ctx context.Context, stream io.ReadWriteCloser, keys <-ch
 		for ctx.Err() == nil {
 			select {
 			case typed := <-keys:
-				_, _ = stream.Write(typed) // the copy notices a failure
+				_, _ = stream.Write(typed) //nolint:errcheck // the copy notices a failure
 			case <-ctx.Done():
 			}
 		}
 	}()
-	_, _ = io.Copy(s.Out, stream)
+	_, _ = io.Copy(s.Out, stream) //nolint:errcheck // any failure ends the session
 }
 
 // reopen returns neither a stream nor an error if ctx ends.
@@ -129,7 +129,7 @@ func (s Session) Listen(ctx context.Context, port int) error {
 
 func (s Session) serve(ctx context.Context, viewer net.Conn) {
 	defer func() { _ = viewer.Close() }()
-	table, _ := os.ReadFile("/proc/net/tcp") // without it, everybody is refused
+	table, _ := os.ReadFile("/proc/net/tcp") //nolint:errcheck // without it, everybody is refused
 	uid := owner(string(table), viewer.RemoteAddr().(*net.TCPAddr), viewer.LocalAddr().(*net.TCPAddr))
 	if uid == "" || uid != strconv.Itoa(os.Getuid()) && uid != os.Getenv("SUDO_UID") {
 		s.note("Refused a connection of another user.")

@@ -138,8 +138,7 @@ func (s *Stopper) cutOff(ctx context.Context, devices []lvm.Device, tried map[st
 			if err == nil {
 				return
 			}
-			// Ignore the exit code: the next pass verifies the result.
-			_, _ = s.Runner.Run(ctx, s.wipe(ctx, d))
+			_, _ = s.Runner.Run(ctx, s.wipe(ctx, d)) //nolint:errcheck // ignore the exit code: the next pass verifies the result
 			mu.Lock()
 			defer mu.Unlock()
 			failed = errors.Join(failed, fmt.Errorf("%s is not isolated: %w", d.Name, err))

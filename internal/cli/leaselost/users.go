@@ -60,7 +60,7 @@ func (s *Stopper) users(devices []lvm.Device) (qemus []qemu, others []string, er
 		if q, ok := s.qemu(pid); ok {
 			qemus = append(qemus, q)
 		} else {
-			comm, _ := os.ReadFile(filepath.Join(s.Proc, e.Name(), "comm")) // only for the message
+			comm, _ := os.ReadFile(filepath.Join(s.Proc, e.Name(), "comm")) //nolint:errcheck // only for the message
 			others = append(others, fmt.Sprintf("%s (pid %d)", strings.TrimSpace(string(comm)), pid))
 		}
 	}
@@ -104,10 +104,10 @@ func (s *Stopper) qemu(pid int) (qemu, bool) {
 	dir := filepath.Join(s.Proc, strconv.Itoa(pid))
 	q := qemu{pid: pid}
 	q.start, _ = stat(dir)
-	program, _ := os.Readlink(filepath.Join(dir, "exe")) // unavailable while the process exits
+	program, _ := os.Readlink(filepath.Join(dir, "exe")) //nolint:errcheck // unavailable while the process exits
 	program = filepath.Base(strings.TrimSuffix(program, " (deleted)"))
 	is := strings.HasPrefix(program, "qemu-system-") || program == "qemu-kvm" || program == "kvm"
-	cmdline, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
+	cmdline, _ := os.ReadFile(filepath.Join(dir, "cmdline")) //nolint:errcheck // unavailable while the process exits
 	args := strings.Split(string(cmdline), "\x00")
 	if i := slices.Index(args, "-name"); i >= 0 && i+1 < len(args) {
 		if name, ok := strings.CutPrefix(args[i+1], "guest="); ok {

@@ -62,9 +62,10 @@ func (h *Host) runAll(ctx context.Context, commands [][]string) error {
 func (p *planner) addressesOf(ctx context.Context, name string) (all []netip.Addr) {
 	var out string // a failure leaves it empty, which the caller reports
 	if network := p.Config.Migration.Network; network.IsValid() {
+		//nolint:errcheck // the caller reports a host without addresses
 		out, _ = p.ssh(ctx, name, "ip", "-brief", "address", "show", "to", network.String())
 	} else if target, err := p.target(name); err == nil && target.Host != "" {
-		out, _ = p.output(ctx, "getent", "ahosts", target.Host)
+		out, _ = p.output(ctx, "getent", "ahosts", target.Host) //nolint:errcheck // the caller reports a host without addresses
 	}
 	for word := range strings.FieldsSeq(out) {
 		text, _, _ := strings.Cut(word, "/")
@@ -78,7 +79,7 @@ func (p *planner) addressesOf(ctx context.Context, name string) (all []netip.Add
 // zoneOf returns the zone of firewalld that handles a source, or "" for the default zone.
 func (p *planner) zoneOf(ctx context.Context, source netip.Addr) string {
 	queries := []string{"--get-zone-of-source=" + source.String()}
-	route, _ := p.output(ctx, "ip", "route", "get", source.String()) // without a route, the default zone is as good as any
+	route, _ := p.output(ctx, "ip", "route", "get", source.String()) //nolint:errcheck // without a route, the default zone is as good as any
 	if _, rest, found := strings.Cut(route, " dev "); found {
 		device, _, _ := strings.Cut(rest, " ")
 		queries = append(queries, "--get-zone-of-interface="+device)
@@ -94,7 +95,7 @@ func (p *planner) zoneOf(ctx context.Context, source netip.Addr) string {
 // hasRule reports whether a command of firewall.Rule would change nothing.
 func (p *planner) hasRule(ctx context.Context, kind firewall.Kind, argv []string) bool {
 	if kind == firewall.UFW {
-		added, _ := p.output(ctx, "ufw", "show", "added") // adding a rule twice is harmless
+		added, _ := p.output(ctx, "ufw", "show", "added") //nolint:errcheck // adding a rule twice is harmless
 		return slices.Contains(strings.Split(added, "\n"), firewall.Line(argv))
 	}
 	query := slices.Clone(argv)

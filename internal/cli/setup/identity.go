@@ -44,7 +44,7 @@ func (p *planner) chooseName(context.Context) error {
 
 func (p *planner) chooseHostID(ctx context.Context) error {
 	unreadable := p.readHostTables(ctx)
-	configured, _ := strconv.Atoi(p.settings["host_id"]) // LVM also treats a non-number as unset
+	configured, _ := strconv.Atoi(p.settings["host_id"]) //nolint:errcheck // LVM also treats a non-number as unset
 	id := cmp.Or(p.opts.HostID, configured)
 	for vg, space := range p.sanlock.Spaces {
 		if id = cmp.Or(id, space.HostID); id != space.HostID {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 )
 
@@ -59,7 +60,8 @@ func (r *Registry) handOver(ctx context.Context, d *draft, from string, e *end) 
 	if e == nil || e.Reason != registration.EndMigrated || e.To == "" || !d.Run.Open || d.Run.Serial != e.Serial || d.Run.Host.Name != from {
 		return
 	}
-	table, _ := r.hosts.table(ctx, d.volume.VG, recent) // without it, the name identifies the host
+	table, err := r.hosts.table(ctx, d.volume.VG, recent)
+	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without it, the name identifies the host
 	there, _ := registration.Host{Name: e.To}.In(table)
 	d.Run.Host = registration.Host{Name: e.To, ID: there.ID, Generation: there.Gen, Watchdog: d.Run.Host.Watchdog}
 }

@@ -141,11 +141,11 @@ func (r *Registry) purgeState(uuid string, local copyOf, shared bool) error {
 // purgeFiles removes the files that virtlvm keeps for a guest.
 func (r *Registry) purgeFiles(uuid string) error {
 	paths := []string{filepath.Join(r.Dir, "kept", "earlier", uuid), filepath.Join(r.State, "bitmaps", uuid), filepath.Join(r.State, "receipts", uuid+".json")}
-	kept, _ := os.ReadDir(filepath.Join(r.Dir, "kept")) // it need not exist
+	kept, _ := os.ReadDir(filepath.Join(r.Dir, "kept")) //nolint:errcheck // it need not exist
 	for _, entry := range kept {
 		path := filepath.Join(r.Dir, "kept", entry.Name())
-		doc, _ := os.ReadFile(path) // a directory has no UUID
-		if owner, _ := domain.UUID(doc); owner == uuid {
+		doc, _ := os.ReadFile(path)                      //nolint:errcheck // a directory has no UUID
+		if owner, _ := domain.UUID(doc); owner == uuid { //nolint:errcheck // an invalid file belongs to no guest
 			paths = append(paths, path)
 		}
 	}

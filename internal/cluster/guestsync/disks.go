@@ -19,8 +19,9 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 			continue
 		}
 		for _, im := range disk.Images() {
-			source, _ := r.Resolver.Locate(im.Source) // without a path, placement finds the missing pool
-			ref, isLV, _ := r.Resolver.Resolve(source)
+			source, _ := r.Resolver.Locate(im.Source)  //nolint:errcheck // placement finds a missing pool
+			ref, isLV, _ := r.Resolver.Resolve(source) //nolint:errcheck // placement reports an unresolved source
+
 			lun := gueststate.Within(source.Path, "/dev/disk") || gueststate.Within(source.Path, "/dev/mapper") // it may be shared
 			switch {
 			case isLV && (ref.VG == "" || r.e.Scope.IsManaged(ref.VG)), source.Path == "", lun && !isLV:

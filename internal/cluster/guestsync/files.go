@@ -51,7 +51,7 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 		c.state, paths[0] = gueststate.Locations(c.domain, f.resolver), f.path(c.domain.Name)
 		paths = append(paths, f.imagePath(c.domain.Name))
 	}
-	if o, _ := domain.ReadOutline([]byte(c.definition.XML)); !o.UEFI { // a file with the default name belongs to another guest
+	if o, _ := domain.ReadOutline([]byte(c.definition.XML)); !o.UEFI { //nolint:errcheck // it has been parsed before
 		c.state = slices.DeleteFunc(c.state, func(l gueststate.Location) bool { return l.Implicit })
 	}
 	for _, l := range c.state {
@@ -146,7 +146,8 @@ func fingerprint(paths ...string) string {
 		if b.WriteString(stamp(info, err)); err != nil || !info.IsDir() {
 			continue
 		}
-		_ = filepath.Walk(path+"/", func(_ string, info fs.FileInfo, err error) error { // the slash follows a link
+		//nolint:errcheck // the errors are part of the fingerprint
+		_ = filepath.Walk(path+"/", func(_ string, info fs.FileInfo, err error) error {
 			b.WriteString(stamp(info, err))
 			return nil
 		})

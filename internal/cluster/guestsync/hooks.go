@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
@@ -195,7 +196,8 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 		return
 	}
 	// libvirt removes the image from which it has resumed, but not one that 'virsh create' has bypassed.
-	spent, _ := r.files.image(&domain.Domain{Name: h.Guest}) // the start has checked that it is readable
+	spent, err := r.files.image(&domain.Domain{Name: h.Guest})
+	tolerate.Log(ctx, "read a managed-save image", err) // the start has checked that it is readable
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Spent = spent }))
 	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
 		return r.update(ctx, uuid, r.volumeOf(h), func(d *draft) error {

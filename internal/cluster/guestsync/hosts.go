@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
@@ -92,7 +93,8 @@ func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) 
 
 // others returns the other hosts that renew their leases, or may do so.
 func (h *hosts) others(ctx context.Context, vg string, age time.Duration) (names []string) {
-	table, _ := h.table(ctx, vg, age) // without the storage, nothing can be stored or started
+	table, err := h.table(ctx, vg, age)
+	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without the storage, nothing can be stored or started
 	for _, host := range table {
 		if !host.Self && host.Name != "" && host.State != model.HostDead && host.State != model.HostFail {
 			names = append(names, host.Name)

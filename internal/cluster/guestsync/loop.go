@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -52,7 +53,10 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		case <-r.e.Lockspaces.Joined:
 			scanned = 0
 		case uuid := <-r.refused:
-			workers.Go(ctx, "recovers "+uuid, func(ctx context.Context) { _, _ = r.recoverCommands(ctx, uuid) })
+			workers.Go(ctx, "recovers "+uuid, func(ctx context.Context) {
+				_, err := r.recoverCommands(ctx, uuid)
+				tolerate.Log(ctx, "recover the commands of a guest", err)
+			})
 		case <-r.kicked:
 		case <-r.e.After(pause):
 		case <-ctx.Done():
@@ -146,7 +150,7 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 	case <-ctx.Done():
 		return
 	}
-	snap, _ := r.observe(uuid) // reconcile reports an error
+	snap, _ := r.observe(uuid) //nolint:errcheck // reconcile reports an error
 	if !r.due(uuid, snap) {
 		return
 	}
@@ -155,7 +159,7 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 	}
 	now := r.situation(r.memory(uuid), snap)
 	r.with(uuid, func(g *guest) { g.checked, g.retryAt = now, time.Time{} })
-	_ = r.report(uuid, r.reconcile(ctx, uuid, false))
+	_ = r.report(uuid, r.reconcile(ctx, uuid, false)) //nolint:errcheck // it has just been reported
 	r.announce(ctx, uuid)
 }
 

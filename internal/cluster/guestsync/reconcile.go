@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/gueststate"
@@ -296,7 +297,8 @@ func (r *Registry) runsElsewhere(ctx context.Context, e registration.Entry) bool
 	if !e.Guest.Run.Open {
 		return false
 	}
-	table, _ := r.hosts.table(ctx, e.Volume.VG, recent) // unknown is not lost
+	table, err := r.hosts.table(ctx, e.Volume.VG, recent)
+	tolerate.Log(ctx, "read the hosts of a lockspace", err) // unknown is not lost
 	lost, _ := e.Guest.Run.Host.Lost(table)
 	return !lost || e.Guest.Run.Host.Name == r.e.Host
 }

@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -58,6 +59,7 @@ func (f *files) image(dom *domain.Domain) (stamp int64, err error) {
 	if err != nil {
 		return 0, undetermined("cannot determine whether guest %s has a managed-save image on %s: %v", dom.Name, f.host, err)
 	}
+	//nolint:errcheck // an unreadable image counts as present
 	if magic, _ := io.ReadAll(io.LimitReader(file, int64(len(incomplete)))); string(magic) == incomplete {
 		return 0, nil
 	}
@@ -130,7 +132,8 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 	}
 	hosts = append(hosts, r.e.Host)
 	return cmp.Or(env.Map(hosts, func(host string) error {
-		a, _ := r.askSaved(ctx, host, dom.Name, q) // a failed host must not keep its guests from starting
+		a, unread := r.askSaved(ctx, host, dom.Name, q)
+		tolerate.Log(ctx, "ask a host about managed-save images", unread) // a failed host must not keep its guests from starting
 		return a.refusal(host)
 	})...)
 }
@@ -229,6 +232,7 @@ func (r *Registry) answerSaved(ctx context.Context, _ string, q savedQuery) (sav
 func (r *Registry) firstUsed(dom *domain.Domain, volumes []string) string {
 	for _, disk := range dom.Disks {
 		for _, im := range disk.Images() {
+			//nolint:errcheck // the start reports an unresolved source
 			if ref, isLV, _ := r.Resolver.Resolve(im.Source); isLV && slices.Contains(volumes, ref.String()) {
 				return ref.String()
 			}
@@ -247,7 +251,8 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) 
 	if _, outdated, err := r.imageOf(local.domain, e.Guest); !outdated {
 		return err
 	}
-	images, _ := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain)) // without them, the image stays
+	images, unread := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
+	tolerate.Log(ctx, "read the disks of a saved guest", unread) // without them, the image stays
 	if !e.Guest.Run.Open && !slices.ContainsFunc(images, func(im inventory.Image) bool {
 		return im.Managed && im.Need.Role == model.RoleWritable && r.LastHolder(ctx, im.Need.Volume) != ""
 	}) {

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 )
 
@@ -85,9 +86,10 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	if err != nil {
 		return err
 	}
-	_, _ = r.hosts.table(ctx, vg, retryPause) // keeps starts from having to ask
+	_, failure := r.hosts.table(ctx, vg, retryPause)
+	tolerate.Log(ctx, "read the hosts of a lockspace", failure) // keeps starts from having to ask
 	r.hosts.hasWatchdog(ctx, retryPause)
-	self, _ := r.hosts.self(ctx, vg) // reconcile reports an error
+	self, _ := r.hosts.self(ctx, vg) //nolint:errcheck // reconcile reports an error
 	for uuid, v := range found {
 		r.with(uuid, func(g *guest) {
 			if g.purged > purges { // the listing predates its deletion

@@ -172,7 +172,7 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 	if err != nil {
 		return err
 	}
-	intent, _ := rec.Unfinished() // a recovery reports the error
+	intent, _ := rec.Unfinished() //nolint:errcheck // a recovery reports the error
 	r.with(uuid, func(g *guest) {
 		if !g.entry.Volume.CopyOf(rec.Volume) && (g.entry.Volume.ID != rec.Volume.ID || rec.Generation >= g.entry.Generation) {
 			g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: d.Guest}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/gueststate"
@@ -73,14 +74,16 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) string {
-		ending, _ := callEnding.Do(r.e.Branch(ctx, "asks "+host), r.e.Remote, host, endingQuery{uuid, id}) // the next scan asks again
+		ending, err := callEnding.Do(r.e.Branch(ctx, "asks "+host), r.e.Remote, host, endingQuery{uuid, id})
+		tolerate.Log(ctx, "ask a host how a registration has ended", err) // the next scan asks again
 		return ending
 	}), endingUnknown))
 }
 
 // otherHosts returns the other live hosts of some VGs or of all, as far as they are known.
 func (r *Registry) otherHosts(ctx context.Context, vgs ...string) []string {
-	live, _ := r.e.Cluster.LiveHosts(ctx, vgs...)
+	live, err := r.e.Cluster.LiveHosts(ctx, vgs...)
+	tolerate.Log(ctx, "list the hosts", err)
 	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host })
 }
 
@@ -112,7 +115,7 @@ func (r *Registry) followEndings(ctx context.Context) {
 }
 
 func (r *Registry) nameOf(uuid string) string {
-	if local, _ := r.files.read(uuid, r.memory(uuid).entry.Name); local.domain != nil {
+	if local, _ := r.files.read(uuid, r.memory(uuid).entry.Name); local.domain != nil { //nolint:errcheck // the UUID then names the guest
 		return local.domain.Name
 	}
 	return uuid

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 )
@@ -46,7 +47,7 @@ func Takeover(ctx context.Context, r Registry, survey Surveyor) (warnings []stri
 		if vg := e.Volume.VG; !asked[vg] {
 			asked[vg] = true
 			maps.Copy(hosts, r.Watchdogs(ctx, vg))
-			_ = r.Reread(ctx, vg) // otherwise the last known hosts apply
+			tolerate.Log(ctx, "read a guest record again", r.Reread(ctx, vg)) // otherwise the last known hosts apply
 		}
 	}
 	var protected []guest

@@ -277,7 +277,7 @@ func (s *Supervisor) start(ctx context.Context, batch []guest) {
 			return nil
 		})
 	}
-	_ = group.Wait() // the errors are in errs
+	_ = group.Wait() //nolint:errcheck // the errors are in errs
 	for i, e := range batch {
 		if errs[i] == nil {
 			s.Restarted.Add(1)

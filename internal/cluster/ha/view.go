@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lease"
@@ -44,7 +45,10 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 	for _, e := range r.Entries() {
 		vg := e.Volume.VG
 		if _, read := tables[vg]; !read {
-			if tables[vg], _ = r.Hosts(ctx, vg); tables[vg] != nil && r.Reread(ctx, vg) != nil {
+			var err error
+			tables[vg], err = r.Hosts(ctx, vg)
+			tolerate.Log(ctx, "read the hosts of a lockspace", err)
+			if tables[vg] != nil && r.Reread(ctx, vg) != nil {
 				tables[vg] = nil // shown as unknown
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 )
 
 // stepTimeout limits one step of a transfer on one host. A step is one LVM command, which may wait for a sanlock
@@ -38,7 +39,8 @@ func (l *Locks) Transfer(ctx context.Context, req api.TransferRequest, by string
 		return result, err
 	}
 	if req.To != l.Host {
-		hosts, _ := l.Leases.Hosts(ctx, vols[0].VG) // checkTarget reports a failure for each volume
+		hosts, unread := l.Leases.Hosts(ctx, vols[0].VG)
+		tolerate.Log(ctx, "read the hosts of a lockspace", unread) // checkTarget reports a failure for each volume
 		req.To = canonicalName(hosts, req.To)
 		result.To = req.To
 	}
@@ -139,7 +141,7 @@ func (l *Locks) moveAll(ctx context.Context, vols []model.Volume, req api.Transf
 			return nil
 		})
 	}
-	_ = all.Wait() // errors are part of the results
+	_ = all.Wait() //nolint:errcheck // errors are part of the results
 	return results
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/san/lease"
 )
 
@@ -74,7 +75,8 @@ func (l *Locks) Holder(ctx context.Context, name string) string {
 	if err != nil || !v.HasLock() {
 		return ""
 	}
-	all, _ := l.Leases.HoldersAll(ctx, v.VG, []model.Volume{v})
+	all, unread := l.Leases.HoldersAll(ctx, v.VG, []model.Volume{v})
+	tolerate.Log(ctx, "read the holders of a lock", unread)
 	holders := all[v.LockLV]
 	if len(holders) != 1 || holders[0].Self || holders[0].State != model.HostLive {
 		return ""
@@ -84,7 +86,8 @@ func (l *Locks) Holder(ctx context.Context, name string) string {
 
 // HeldByOthers reports whether a volume is locked, and the given host is certainly not among its holders.
 func (l *Locks) HeldByOthers(ctx context.Context, v model.Volume, host string) bool {
-	hosts, _ := l.Leases.Hosts(ctx, v.VG) // a host that is not known may be any holder
+	hosts, unread := l.Leases.Hosts(ctx, v.VG)
+	tolerate.Log(ctx, "read the hosts of a lockspace", unread) // a host that is not known may be any holder
 	host = canonicalName(hosts, host)
 	if !slices.ContainsFunc(slices.Collect(maps.Values(hosts)), func(h lease.Host) bool { return h.Name == host }) {
 		return false

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 )
 
@@ -167,7 +168,8 @@ func (l Lookup) answer(ctx context.Context, caller string, q Query) (answer, err
 	if e, registered := l.registration(cmp.Or(q.UUID, q.Name)); registered && q.Refresh {
 		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 		defer cancel()
-		_ = l.Registry.Refresh(ctx, e.UUID) // the host's status shows a failure, and the copy then differs from the record
+		// The host's status shows a failure, and the copy then differs from the record.
+		tolerate.Log(ctx, "update a guest from its record", l.Registry.Refresh(ctx, e.UUID))
 	}
 	copies, err := l.Copies(q)
 	copies = slices.DeleteFunc(copies, l.deleted)

@@ -76,7 +76,7 @@ func (h Host) Disks(guest *domain.Domain) (all []Disk) {
 
 // ImageName returns "vg/lv" for a volume, by whichever path or pool the source names it, and otherwise the path.
 func (h Host) ImageName(s domain.Source) string {
-	if ref, isLV, _ := h.Resolver.Resolve(s); isLV && ref.VG != "" { // an unresolved source keeps its path
+	if ref, isLV, _ := h.Resolver.Resolve(s); isLV && ref.VG != "" { //nolint:errcheck // an unresolved source keeps its path
 		return ref.VG + "/" + ref.LV
 	}
 	if located, err := h.Resolver.Locate(s); err == nil || s.Pool == "" {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -45,7 +46,7 @@ func (l Local) has(d platform.Device) bool {
 	}
 	files, _ := filepath.Glob(root + "/sys/bus/usb/devices/*/uevent") // the pattern is valid
 	return slices.ContainsFunc(files, func(file string) bool {
-		text, _ := os.ReadFile(file) // the device may have been unplugged
+		text, _ := os.ReadFile(file) //nolint:errcheck // the device may have been unplugged
 		return strings.Contains(string(text), d.Product)
 	})
 }
@@ -55,7 +56,8 @@ func (l Local) has(d platform.Device) bool {
 func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
 	n := platform.NeedsOf(definition)
 	if n.Passthrough {
-		host, _ := l.Hypervisor.Platform(ctx) // then libvirt decides during the migration
+		host, unread := l.Hypervisor.Platform(ctx)
+		tolerate.Warn(ctx, "determine the CPU of this host", unread)
 		n.CPU = host.CPU
 	}
 	if n.CPU != "" && l.Hypervisor.Provides(ctx, n.Virtual) != nil {

@@ -76,7 +76,7 @@ func (f Fit) Trying() Fit {
 // Replacing returns the verdict for a guest that already runs on the host with the given <domain> document. Only the memory that
 // it does not have yet must be available.
 func (f Fit) Replacing(present []byte) Fit {
-	if size, huge, _ := RequiredMemory(present); huge == f.Huge {
+	if size, huge, _ := RequiredMemory(present); huge == f.Huge { //nolint:errcheck // the guest then needs all of its memory
 		f.Memory = max(f.Memory-size, 0)
 	}
 	return f

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
 )
@@ -36,9 +37,13 @@ func (l Local) Hardware(ctx context.Context, _ string, needs []platform.Needs) (
 func (l Local) AskHardware(ctx context.Context, peers api.Caller, hosts []string, needs []platform.Needs) []Hardware {
 	return env.Map(hosts, func(host string) (h Hardware) {
 		if host == l.Name {
-			h, _ = l.Hardware(ctx, host, needs)
+			var unread error
+			h, unread = l.Hardware(ctx, host, needs)
+			tolerate.Log(ctx, "query the hardware of a host", unread)
 		} else {
-			h, _ = callHardware.Do(ctx, peers, host, needs)
+			var err error
+			h, err = callHardware.Do(ctx, peers, host, needs)
+			tolerate.Log(ctx, "query the hardware of a host", err)
 		}
 		return h
 	})
@@ -54,10 +59,10 @@ type Ties struct {
 
 // Ties finds the guests that are defined here and that some of their allowed hosts cannot run.
 func (l Local) Ties(ctx context.Context, peers api.Caller, hosts []string, rules func(uuid string) Rules) (t Ties) {
-	defined, _ := l.Host.Definitions() // another check reports unreadable definitions
+	defined, _ := l.Host.Definitions() //nolint:errcheck // another check reports unreadable definitions
 	needs := make([]platform.Needs, len(defined))
 	for i, d := range defined {
-		text, _, _ := l.definition(Guest{Name: d.Name})
+		text, _, _ := l.definition(Guest{Name: d.Name}) //nolint:errcheck // another check reports unreadable definitions
 		needs[i] = platform.NeedsOf(text)
 	}
 	answers := map[string]Hardware{}

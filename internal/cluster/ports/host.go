@@ -93,7 +93,7 @@ func (h Host) greet(l *net.TCPListener, sources int) {
 		if err != nil {
 			return
 		}
-		_, _ = io.WriteString(conn, h.Name) // the source reports a failure
+		_, _ = io.WriteString(conn, h.Name) //nolint:errcheck // the source reports a failure
 		_ = conn.Close()
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/engine/activation"
@@ -26,7 +27,8 @@ func (s Store) WithCluster(ctx context.Context, w activation.Work, vgs []string,
 	if err == nil {
 		view.Refresh(ctx)
 		err = use(wr)
-		_ = wr.RemoveIfEmpty(ctx) // an empty record is harmless, and its next user removes it
+		// An empty record is harmless, and its next user removes it.
+		tolerate.Log(ctx, "remove the empty record of the cluster", wr.RemoveIfEmpty(ctx))
 	}
 	s.Engine.ReleaseVolume(context.WithoutCancel(ctx), w, model.RecordLV(model.ClusterRecord))
 	return err

@@ -66,7 +66,7 @@ func (h header) next(guest string, payload []byte) header {
 
 func (h header) encode() []byte {
 	b := make([]byte, block-crc32.Size)
-	_, _ = binary.Encode(b, binary.BigEndian, h) // the size is fixed
+	_, _ = binary.Encode(b, binary.BigEndian, h) //nolint:errcheck // the size is fixed
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 

@@ -15,6 +15,6 @@ var Freezings = Section[Freezing]{
 
 // NoFreeze is false if the section cannot be read.
 func (r Record) NoFreeze() bool {
-	f, _ := Freezings.Read(r)
+	f, _ := Freezings.Read(r) //nolint:errcheck // freezing is the safe default
 	return f.Off
 }

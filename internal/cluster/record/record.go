@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/san/lvm"
@@ -159,7 +160,8 @@ func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error)
 			break
 		}
 		view.Refresh(ctx)
-		all, _ := s.Engine.ManagedVolumes(ctx) // readError reports a failure
+		all, unread := s.Engine.ManagedVolumes(ctx)
+		tolerate.Log(ctx, "list the volumes", unread) // readError reports a failure
 		if i := slices.IndexFunc(all, func(now model.Volume) bool {
 			_, tagged := now.HasTagOf(model.TagRecord)
 			return tagged && now.CopyOf(v)

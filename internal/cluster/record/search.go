@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
@@ -45,7 +46,9 @@ func Search(ctx context.Context, catalog *inventory.Catalog, s *storage.Scanner,
 			continue
 		}
 		if segments[lv.VG] == nil {
-			segments[lv.VG], _ = catalog.Segments(ctx, lv.VG) // ReadChanged tries again
+			var failure error
+			segments[lv.VG], failure = catalog.Segments(ctx, lv.VG)
+			tolerate.Log(ctx, "locate the volumes of a volume group", failure) // ReadChanged tries again
 		}
 		r, unread := store.ReadChanged(ctx, lv, segments[lv.VG][lv.LV], 0)
 		definitions := parser{}

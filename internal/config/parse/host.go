@@ -34,11 +34,11 @@ func Host(text string) (HostRef, error) {
 	var ref HostRef
 	s := hostRemark.ReplaceAllString(strings.TrimSpace(text), "")
 	if m := hostIDPattern.FindStringSubmatch(s); m != nil {
-		ref.ID, _ = strconv.Atoi(m[1]) // at most four digits
+		ref.ID, _ = strconv.Atoi(m[1]) //nolint:errcheck // at most four digits
 		ref.Host = s
 		return ref, nil
 	}
-	address, _ := netip.ParseAddr(s) // the zero value is not IPv6
+	address, _ := netip.ParseAddr(s) //nolint:errcheck // the zero value is not IPv6
 	switch {
 	case libvirtURI.MatchString(s):
 		u, err := url.Parse(s)

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/tolerate"
 )
 
 var (
@@ -125,7 +126,8 @@ func (s *Service) ask(ctx context.Context, host string, q request) (response, er
 	if a.Document != nil {
 		s.store.apply(func(st *state) { st.merge(*a.Document) })
 		if st, err := s.store.read(); err == nil && st.digest() != a.Digest {
-			_, _ = s.call(ctx, host, request{Document: &st.document}) // the next survey tries again
+			_, failure := s.call(ctx, host, request{Document: &st.document})
+			tolerate.Log(ctx, "send the notification settings to a host", failure) // the next survey tries again
 		}
 	}
 	return a, err
@@ -140,7 +142,7 @@ func (s *Service) push(ctx context.Context, hosts []string) {
 func (s *Service) tell(ctx context.Context, hosts []string, target string, test bool, timeout time.Duration) []error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	st, _ := s.store.read() // an empty document changes nothing
+	st, _ := s.store.read() //nolint:errcheck // an empty document changes nothing
 	q, stored := request{Document: &st.document}, st.Targets[target].Value
 	if test {
 		q.Test = target

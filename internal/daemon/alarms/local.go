@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/san/lease"
@@ -53,7 +54,8 @@ func (l *Local) Observe(ctx context.Context) Observation {
 	ctx = view.New(ctx)
 	status := l.Status(ctx)
 	o := Observation{Ready: status.Ready, Drained: status.Drained, Hosts: map[string]Membership{}}
-	peers, _ := l.Peers(ctx) // it fails only if the lockspaces cannot be read
+	peers, unread := l.Peers(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // it fails only if the lockspaces cannot be read
 	for _, name := range peers {
 		o.Hosts[name] = Membership{}
 	}
@@ -100,7 +102,9 @@ func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []
 	}
 	var sanlock lease.Daemon
 	if slices.ContainsFunc(managed, func(vg api.VG) bool { return vg.LockType == "sanlock" }) {
-		sanlock, _ = l.Sanlock(ctx) // the lockspaces cannot be read either
+		var err error
+		sanlock, err = l.Sanlock(ctx)
+		tolerate.Log(ctx, "query sanlock", err) // the lockspaces cannot be read either
 	}
 	inScope := l.Engine.Settings().Scope
 	for vg, s := range sanlock.Spaces {

@@ -83,7 +83,7 @@ func (s *Service) Wait() { s.workers.Wait() }
 
 // Round surveys the cluster, queues the events and starts the deliveries that are this host's turn.
 func (s *Service) Round(ctx context.Context) {
-	if st, _ := s.store.read(); len(st.Targets.keys()) == 0 { // an unreadable file is an alarm
+	if st, _ := s.store.read(); len(st.Targets.keys()) == 0 { //nolint:errcheck // an unreadable file is an alarm
 		s.announcer = announcer{}
 		if s.courier.retain(document{}); len(st.Secrets) > 0 { // a new host, or one that was down, needs them
 			s.survey(ctx, false)

@@ -30,7 +30,7 @@ func (f findings) answered() []string { return slices.Sorted(maps.Keys(f.standin
 // Alarms answers api.RouteAlarms.
 func (s *Service) Alarms(ctx context.Context) []api.Alarm {
 	all := s.survey(ctx, true).alarms
-	st, _ := s.store.read() // an unreadable file is an alarm
+	st, _ := s.store.read() //nolint:errcheck // an unreadable file is an alarm
 	for i, a := range all {
 		all[i].SilencedUntil = st.silencedUntil(a, s.Now())
 	}
@@ -39,7 +39,7 @@ func (s *Service) Alarms(ctx context.Context) []api.Alarm {
 
 // Knows reports whether a host belonged to the cluster when the lockspaces were last read.
 func (s *Service) Knows(host string) bool {
-	st, _ := s.store.read() // it then knows none
+	st, _ := s.store.read() //nolint:errcheck // it then knows none
 	_, known := st.Hosts[host]
 	return known && !s.Removed(host)
 }

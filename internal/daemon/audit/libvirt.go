@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -128,7 +129,7 @@ func (v *Libvirt) attemptOf(ctx context.Context, call api.HookCall, uuid string)
 }
 
 func hasGrant(call api.HookCall) bool {
-	_, found, _ := domain.GrantOf(call.XML)
+	_, found, _ := domain.GrantOf(call.XML) //nolint:errcheck // the hook refuses an invalid grant
 	return found
 }
 
@@ -160,10 +161,13 @@ func (v *Libvirt) findActor(ctx context.Context, a action) actor {
 	if a.Command != libvirtMigrate || here != (actor{}) {
 		return here
 	}
-	live, _, _ := v.Log.Membership(ctx) // the user may remain unknown
+	live, _, unread := v.Log.Membership(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // the user may remain unknown
 	return cmp.Or(env.Map(live, func(host string) (there actor) {
 		if host != v.Log.Host {
-			there, _ = callActor.Do(ctx, v.Log.Peers, host, a)
+			var err error
+			there, err = callActor.Do(ctx, v.Log.Peers, host, a)
+			tolerate.Log(ctx, "ask a host who has migrated a guest", err)
 		}
 		return there
 	})...)
@@ -196,8 +200,10 @@ func (v *Libvirt) localActor(ctx context.Context, a action) (found actor) {
 // hasCommand reports whether a command explains an action. A guest.stop can end just before libvirt calls the hook.
 func (v *Libvirt) hasCommand(ctx context.Context, a action) bool {
 	const limit, lag = 500, 3 * time.Second
-	open, _ := v.Log.Commands().List(ctx, api.CommandFilter{Limit: limit, Submitted: true, States: []string{api.StateOpen}})
-	newest, _ := v.Log.Commands().List(ctx, api.CommandFilter{Limit: 20, Submitted: true})
+	open, err := v.Log.Commands().List(ctx, api.CommandFilter{Limit: limit, Submitted: true, States: []string{api.StateOpen}})
+	tolerate.Log(ctx, "list the commands for the audit log", err)
+	newest, err := v.Log.Commands().List(ctx, api.CommandFilter{Limit: 20, Submitted: true})
+	tolerate.Log(ctx, "list the commands for the audit log", err)
 	return slices.ContainsFunc(append(open, newest...), func(c api.Command) bool {
 		current := c.Finished.IsZero() || a.Command == libvirtStop && v.Log.Now().Sub(c.Finished) < lag
 		return current && slices.Contains(causes[a.Command].kinds, c.Kind) && slices.Contains(c.Targets, a.Guest)

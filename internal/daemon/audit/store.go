@@ -65,8 +65,8 @@ func (s *store) append(l line) error {
 // isTorn reports whether a crash or a full disk has left the last line incomplete.
 func isTorn(f *os.File) bool {
 	last := []byte{'\n'}
-	if end, _ := f.Seek(0, io.SeekEnd); end > 0 {
-		_, _ = f.ReadAt(last, end-1) // the write reports a broken file
+	if end, _ := f.Seek(0, io.SeekEnd); end > 0 { //nolint:errcheck // the write reports a broken file
+		_, _ = f.ReadAt(last, end-1) //nolint:errcheck // the write reports a broken file
 	}
 	return last[0] != '\n'
 }

@@ -14,10 +14,10 @@ import (
 // User names the person behind a process that runs as uid: the first of its login user, the user behind sudo and uid that is not root.
 func (l *Log) User(pid int, uid uint32) string {
 	dir := filepath.Join(l.Proc, strconv.Itoa(pid))
-	login, _ := os.ReadFile(filepath.Join(dir, "loginuid")) // a kernel without auditing has none
+	login, _ := os.ReadFile(filepath.Join(dir, "loginuid")) //nolint:errcheck // a kernel without auditing has none
 	candidates := []string{strings.TrimSpace(string(login))}
 	if uid == 0 { // any other user could claim to be somebody else
-		environment, _ := os.ReadFile(filepath.Join(dir, "environ"))
+		environment, _ := os.ReadFile(filepath.Join(dir, "environ")) //nolint:errcheck // the process may have exited
 		for variable := range strings.SplitSeq(string(environment), "\x00") {
 			if value, found := strings.CutPrefix(variable, "SUDO_UID="); found {
 				candidates = append(candidates, value)

@@ -20,10 +20,10 @@ type virsh struct {
 
 // virshProcesses lists them. libvirt does not tell its hook who the client is, but virsh waits for the hook.
 func (l *Log) virshProcesses() (all []virsh) {
-	entries, _ := os.ReadDir(l.Proc) // then the user is unknown
+	entries, _ := os.ReadDir(l.Proc) //nolint:errcheck // then the user is unknown
 	for _, e := range entries {
 		read := func(file string) string {
-			text, _ := os.ReadFile(filepath.Join(l.Proc, e.Name(), file)) // it may have exited
+			text, _ := os.ReadFile(filepath.Join(l.Proc, e.Name(), file)) //nolint:errcheck // it may have exited
 			return string(text)
 		}
 		pid, err := strconv.Atoi(e.Name())

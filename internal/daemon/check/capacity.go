@@ -32,7 +32,8 @@ func checkCapacity(f *Facts) Result {
 func checkMetadata(f *Facts) Result {
 	var found findings
 	var fine []string
-	bufferKiB, _ := strconv.ParseInt(f.LVMConfig.Value["io_memory_size"], 10, 64) // other checks report a failure of lvmconfig
+	//nolint:errcheck // other checks report a failure of lvmconfig
+	bufferKiB, _ := strconv.ParseInt(f.LVMConfig.Value["io_memory_size"], 10, 64)
 	for _, c := range f.managed() {
 		switch m := capacity.MetadataOf(c.VG.MetadataArea, c.VG.MetadataFree); {
 		case m.Limit == 0, f.VGs.Err != nil:

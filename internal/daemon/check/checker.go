@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/version"
 )
 
@@ -66,7 +67,8 @@ func (c *Checker) facts(ctx context.Context, ask peersAsked) (*Facts, error) {
 // report.
 func (c *Checker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 	// The local report covers an incomplete peer list.
-	peers, _ := c.sources.Peers.List(ctx)
+	peers, unread := c.sources.Peers.List(ctx)
+	tolerate.Log(ctx, "list the hosts", unread)
 	names := make([]string, len(peers))
 	at := map[string]int{}
 	for i, p := range peers {

@@ -71,7 +71,7 @@ func processes(proc fs.FS, names ...string) ([]Process, error) {
 			if err != nil {
 				continue // the process has exited
 			}
-			_, start, _ := run.ParseStat(data) // 0 is unknown
+			_, start, _ := run.ParseStat(data) //nolint:errcheck // 0 is unknown
 			all = append(all, Process{Name: name, PID: pid, Start: start})
 		}
 	}

@@ -113,6 +113,6 @@ func (s *Sources) gatherSELinux(f *Facts) {
 		return
 	}
 	if len(f.Hook.Ours) > 0 {
-		f.SELinux.Label, _ = s.Label(f.Hook.Ours[0].Path[1:]) // "": not known
+		f.SELinux.Label, _ = s.Label(f.Hook.Ours[0].Path[1:]) //nolint:errcheck // the label is then unknown
 	}
 }

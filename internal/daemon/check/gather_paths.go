@@ -34,7 +34,7 @@ func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 			err = fmt.Errorf("multipathd does not manage %s", pvs[0].Name)
 		}
 		for _, d := range f.Devices.Value {
-			if paths, _ := fs.ReadDir(s.Sys, "block/"+d.Kernel+"/slaves"); d.UUID == "mpath-"+wwid {
+			if paths, _ := fs.ReadDir(s.Sys, "block/"+d.Kernel+"/slaves"); d.UUID == "mpath-"+wwid { //nolint:errcheck // not every device has it
 				m.Total = len(paths)
 			}
 		}
@@ -54,7 +54,7 @@ func (s *Sources) gatherDisk(pv string, p *Paths) {
 	}
 	disk := strings.TrimRight(path.Base(pv), "0123456789")
 	wwid := func(disk string) string {
-		text, _ := fs.ReadFile(s.Sys, "block/"+disk+"/device/wwid")
+		text, _ := fs.ReadFile(s.Sys, "block/"+disk+"/device/wwid") //nolint:errcheck // not every device has it
 		return string(text)
 	}
 	ours := wwid(disk)
@@ -67,7 +67,7 @@ func (s *Sources) gatherDisk(pv string, p *Paths) {
 			p.Twins[pv] = append(p.Twins[pv], other)
 		}
 	}
-	device, _ := fs.ReadLink(s.Sys, "block/"+disk)
+	device, _ := fs.ReadLink(s.Sys, "block/"+disk) //nolint:errcheck // not every device has it
 	p.Fabric[pv] = strings.Contains(device, "/session") || strings.Contains(device, "/rport-")
 }
 
@@ -104,7 +104,7 @@ func parseMultipaths(config, devices string) (map[string]Multipath, error) {
 			return nil, fmt.Errorf("cannot parse the output of multipathd: %q", line)
 		}
 		count, unit, _ := strings.Cut(f[2], " ")
-		switch m.Queue, _ = strconv.Atoi(count); {
+		switch m.Queue, _ = strconv.Atoi(count); { //nolint:errcheck // "off" counts as 0
 		case unit == "chk":
 			m.Queue *= interval
 		case count == "on", count == "-" && strings.Contains(f[3], "queue_if_no_path"):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/running"
 )
@@ -92,7 +93,9 @@ func destination(c command.Command) string {
 func (f Finder) remote(ctx context.Context, host string, q query) (line string) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	line, _ = callCrash.Do(ctx, f.Peers, host, q) // the host may be down, or have an older release
+	var err error
+	line, err = callCrash.Do(ctx, f.Peers, host, q)
+	tolerate.Log(ctx, "ask a host about a crash", err) // the host may be down, or have an older release
 	return line
 }
 
@@ -112,7 +115,7 @@ func (f Finder) Since(guest string, since time.Time) string {
 
 // unnoticed reports whether a guest has a status file but no process. libvirt writes to the log before it removes that file.
 func (f Finder) unnoticed(guest string) bool {
-	snap, _ := f.Observe() // the engine reports a failure
+	snap, _ := f.Observe() //nolint:errcheck // the engine reports a failure
 	for _, g := range snap.ByUUID {
 		if g.Name == guest && g.PID != 0 && g.State != "" && g.Alive != running.Alive {
 			return true

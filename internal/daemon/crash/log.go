@@ -31,7 +31,7 @@ func readTail(path string, since time.Time) []string {
 	if err != nil || info.ModTime().Before(since.Add(-time.Second)) { // the clock of a file system is coarse
 		return nil
 	}
-	text, _ := io.ReadAll(io.NewSectionReader(f, max(0, info.Size()-tailSize), tailSize)) // a part is better than nothing
+	text, _ := io.ReadAll(io.NewSectionReader(f, max(0, info.Size()-tailSize), tailSize)) //nolint:errcheck // a part is better than nothing
 	return strings.Split(string(text), "\n")
 }
 

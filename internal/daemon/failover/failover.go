@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -142,7 +143,7 @@ func (a *Agent) follow(ctx context.Context, b *departure.Board) {
 	for _, d := range b.Departures {
 		for uuid := range d.Guests {
 			if e, ok := registry.Lookup(uuid); ok && d.Phase == departure.Begun {
-				_ = registry.Reread(ctx, e.Volume.VG, uuid) // the next pass tries again
+				tolerate.Log(ctx, "read a guest record again", registry.Reread(ctx, e.Volume.VG, uuid)) // the next pass tries again
 			}
 		}
 	}

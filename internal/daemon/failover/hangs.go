@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -66,7 +67,7 @@ func (h *Hangs) Run(ctx context.Context) {
 // Pass acts on a halted guest only at its second sight, because libvirt may be about to dump or reset it.
 func (h *Hangs) Pass(ctx context.Context) {
 	k := h.Deps()
-	now, _ := k.Guests.Observe() // the engine reports that
+	now, _ := k.Guests.Observe() //nolint:errcheck // the engine reports that
 	halted, dumps := map[string]bool{}, map[string]dump{}
 	for uuid, g := range now.ByUUID {
 		if g.Alive != running.Alive || g.Job.Async == "dump" || migrating(g) || strings.HasPrefix(g.Name, api.TestGuestPrefix) {
@@ -111,7 +112,8 @@ func (h *Hangs) afterPanic(ctx context.Context, g running.Guest, protected bool)
 
 // progress takes unknown counters for progress. It ignores received packets, which need no running kernel.
 func (h *Hangs) progress(ctx context.Context, uuid string) dump {
-	all, _ := h.Load(ctx)
+	all, err := h.Load(ctx)
+	tolerate.Log(ctx, "read the counters of the guests", err)
 	now, counters := dump{since: h.Uptime()}, all[uuid]
 	if counters.Disk == nil {
 		return now

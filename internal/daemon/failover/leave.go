@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
@@ -140,7 +141,8 @@ func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcom
 // end reports the result.
 func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 	k, remaining := r.Deps(), map[string]string{}
-	now, _ := k.Guests.Observe() // the command also judges by the records
+	now, unread := k.Guests.Observe()
+	tolerate.Log(ctx, "observe the guests that remain", unread) // the command also judges by the records
 	for uuid, g := range now.ByUUID {
 		if g.Alive == running.Gone {
 			continue

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/domain"
@@ -38,7 +39,7 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 		}
 	}
 	s.NoUplink = slices.Sorted(slices.Values(k.Uplinks.Down(ctx, slices.Collect(maps.Keys(links)))))
-	if mark, _ := k.Placement().Mark.Read(); mark.Return != "" { // placement reports an error
+	if mark, _ := k.Placement().Mark.Read(); mark.Return != "" { //nolint:errcheck // placement reports an error
 		for _, g := range mark.Guests {
 			s.Returning = append(s.Returning, g.Name)
 		}
@@ -53,7 +54,8 @@ func (h Local) Status(ctx context.Context) (api.HAStatus, error) {
 	if err != nil {
 		return api.HAStatus{}, err
 	}
-	live, _ := k.Engine.LiveHosts(ctx) // 'virtlvm host list' reports that
+	live, unread := k.Engine.LiveHosts(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // 'virtlvm host list' reports that
 	live = slices.Compact(slices.Sorted(slices.Values(append(live, h.Host))))
 	hosts := env.Map(live, func(host string) api.HAHost {
 		s := h.askHost(ctx, host)

@@ -66,7 +66,7 @@ func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error)
 	if _, err := d.Engine.ManagedVolumes(ctx); err != nil {
 		return nil, err
 	}
-	guests, _ := d.running() // then libvirt is left alone
+	guests, _ := d.running() //nolint:errcheck // then libvirt is left alone
 	here := d.Placement()
 	if _, err := here.Memory(); err != nil {
 		return nil, err

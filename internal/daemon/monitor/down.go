@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/running"
@@ -28,7 +29,9 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		}
 		run, vg := e.Guest.Run, e.Volume.VG
 		if _, read := tables[vg]; !read && run.Open && run.Host.Name != g.Host {
-			tables[vg], _ = g.Registry.Hosts(ctx, vg) // an unreadable lockspace shows no host as lost
+			var err error
+			tables[vg], err = g.Registry.Hosts(ctx, vg)
+			tolerate.Log(ctx, "read the hosts of a lockspace", err) // an unreadable lockspace shows no host as lost
 		}
 		switch lost, _ := run.Host.Lost(tables[vg]); {
 		case run.Open && lost, run.End == registration.EndHostFailed:
@@ -42,7 +45,7 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		if failure(e) == "" {
 			continue
 		}
-		_ = g.Registry.Reread(ctx, e.Volume.VG, e.UUID) // otherwise the last known record applies
+		tolerate.Log(ctx, "read a guest record again", g.Registry.Reread(ctx, e.Volume.VG, e.UUID)) // otherwise the last known record applies
 		if now, _ := g.Deps.Registry.Lookup(e.UUID); failure(now) != "" {
 			all = append(all, alarm.Down.Raise(alarm.About{Guest: e.Name, Detail: failure(now)}))
 		}
@@ -75,7 +78,7 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 			continue
 		}
 		if slices.ContainsFunc(copies.Copies, func(c lookup.Copy) bool { return c.Host != g.Host && supersedes(c, run) }) {
-			_ = runs.Settle(dom.UUID) // the next pass tries again
+			tolerate.Log(ctx, "record the end of a run", runs.Settle(dom.UUID)) // the next pass tries again
 			continue
 		}
 		if run.Failure == "" && run.Boot != g.BootID {
@@ -93,8 +96,9 @@ func supersedes(c lookup.Copy, run running.Run) bool {
 
 // OpenRuns notes the running guests whose start the daemon has not seen, as after an upgrade. Call it before any hook.
 func (g Guests) OpenRuns() {
-	guests, _ := g.running() // the engine reports that
+	guests, _ := g.running() //nolint:errcheck // the engine reports that
 	for _, guest := range guests {
-		_ = g.Local().Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" }) // its crash then raises no alarm
+		//nolint:errcheck // its crash then raises no alarm
+		_ = g.Local().Runs.Update(guest.UUID, func(run *running.Run) { run.Boot, run.Failure = g.BootID, "" })
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/deps"
@@ -78,7 +79,8 @@ type lockspaces struct{ cluster *locking.Cluster }
 // Generation implements command.Hosts: "VG=GENERATION" of each lockspace that the host is in.
 func (l lockspaces) Generation(ctx context.Context, host string) string {
 	// A lockspace that cannot be read says nothing, now and later.
-	hosts, _ := l.cluster.Hosts(ctx)
+	hosts, err := l.cluster.Hosts(ctx)
+	tolerate.Log(ctx, "read the lockspaces", err)
 	var all []string
 	for _, vg := range slices.Sorted(maps.Keys(hosts[host])) {
 		if h := hosts[host][vg]; h.State != model.HostDead {

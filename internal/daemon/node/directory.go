@@ -78,7 +78,7 @@ func guestEntries(host string, defined []*domain.Domain, snapshot running.Snapsh
 	for _, g := range snapshot.ByUUID {
 		entry, isDefined := byName[g.Name]
 		if !isDefined {
-			live, _ := derive.Settings(g.XML) // the guest is listed even without its tags
+			live, _ := derive.Settings(g.XML) //nolint:errcheck // the guest is listed even without its tags
 			entry.Tags = live.Tags
 		}
 		switch g.Alive {

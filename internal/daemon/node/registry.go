@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
@@ -89,7 +90,8 @@ func (n *Node) AuditRegistered(ctx context.Context) (guests int, warnings []stri
 // HardwareTies is check.Sources.Ties.
 func (n *Node) HardwareTies(ctx context.Context) placement.Ties {
 	k := n.Deps()
-	hosts, _ := k.Engine.LiveHosts(ctx) // other checks report that
+	hosts, err := k.Engine.LiveHosts(ctx)
+	tolerate.Log(ctx, "list the hosts", err) // other checks report that
 	groups := k.Members(ctx)
 	return k.Placement().Ties(ctx, k.Peers, hosts, func(uuid string) placement.Rules { return k.Rules(uuid, groups) })
 }

@@ -82,7 +82,7 @@ func backslashes(s, further string) string {
 }
 
 func checkFormat(w api.WebhookSettings) error {
-	u, _ := url.Parse(w.URL) // the caller has checked it
+	u, _ := url.Parse(w.URL) //nolint:errcheck // the caller has checked it
 	switch {
 	case w.Format != "" && formats[w.Format] == nil:
 		return fmt.Errorf("unknown format %.20q; use one of %s", w.Format, strings.Join(slices.Sorted(maps.Keys(formats)), ", "))

@@ -53,7 +53,7 @@ func serverOf(m api.MailSettings) (host string, port int, err error) {
 	host = strings.TrimSuffix(strings.TrimPrefix(m.Server, "["), "]")
 	if name, number, err := net.SplitHostPort(m.Server); err == nil {
 		host = name
-		port, _ = strconv.Atoi(number) // refused below
+		port, _ = strconv.Atoi(number) //nolint:errcheck // refused below
 	}
 	invalid := func(label string) bool { return api.CheckHostName(label) != nil }
 	if port < 1 || port > 65535 || net.ParseIP(host) == nil && slices.ContainsFunc(strings.Split(strings.TrimSuffix(host, "."), "."), invalid) {
@@ -131,7 +131,7 @@ func submit(ctx context.Context, settings api.MailSettings, config *tls.Config, 
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = client.CloseWithSMTPClient(session) }() // the outcome is known by then
+	defer func() { _ = client.CloseWithSMTPClient(session) }() //nolint:errcheck // the outcome is known by then
 	return transact(session, msg, settings.To)
 }
 

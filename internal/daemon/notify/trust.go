@@ -34,7 +34,7 @@ func trusting(ca string) *tls.Config {
 		pool = x509.NewCertPool()
 	}
 	for _, path := range systemBundles {
-		bundle, _ := os.ReadFile(path) // a host has one of them
+		bundle, _ := os.ReadFile(path) //nolint:errcheck // a host has one of them
 		pool.AppendCertsFromPEM(bundle)
 	}
 	pool.AppendCertsFromPEM([]byte(ca))

@@ -73,7 +73,7 @@ func hostCounters(root fs.FS) (c *api.LoadCounters, cpus int, failed error) {
 func sum(row []string, columns ...int) (total int64) {
 	for _, i := range columns {
 		if i < len(row) {
-			n, _ := strconv.ParseInt(row[i], 10, 64)
+			n, _ := strconv.ParseInt(row[i], 10, 64) //nolint:errcheck // the kernel writes numbers
 			total += n
 		}
 	}

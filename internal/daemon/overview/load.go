@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 )
 
 // Clients poll the load every few seconds, so a slow host leaves a gap instead of delaying the others.
@@ -28,7 +29,8 @@ type Meters struct {
 
 // Load answers api.RouteLoad.
 func (c *Cluster) Load(ctx context.Context) (all []api.HostLoad) {
-	live, _ := c.Meters.Hosts(ctx) // an unreadable lockspace is an alarm
+	live, unread := c.Meters.Hosts(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // an unreadable lockspace is an alarm
 	hosts := slices.Compact(slices.Sorted(slices.Values(append([]string{c.Deps.Host}, live...))))
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command/deps"
@@ -52,7 +53,8 @@ func (c *Cluster) Networks(ctx context.Context) ([]string, error) {
 
 // liveHosts returns this host, followed by the others.
 func (c *Cluster) liveHosts(ctx context.Context) []string {
-	live, _, _ := c.Deps.Engine.Membership(ctx) // an unreadable lockspace is an alarm
+	live, _, err := c.Deps.Engine.Membership(ctx)
+	tolerate.Log(ctx, "list the hosts", err) // an unreadable lockspace is an alarm
 	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == c.Deps.Host })
 	return append([]string{c.Deps.Host}, others...)
 }

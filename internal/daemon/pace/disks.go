@@ -28,7 +28,7 @@ func disksOf(g running.Guest) map[disk]bool {
 	if !g.BlockJobs && !bytes.Contains(g.XML, []byte(rpc.WriteLimitGroup)) {
 		return all
 	}
-	s, _ := g.Details() // the engine reports an unreadable status file
+	s, _ := g.Details() //nolint:errcheck // the engine reports an unreadable status file
 	for _, found := range s.Disks {
 		d := disk{uuid: g.UUID, guest: g.Name, target: found.Target.Dev, mirrored: found.Mirror != nil}
 		if slices.Contains(s.Migrating, running.MigratingDisk{Target: d.target, Migrating: "yes"}) {

@@ -110,7 +110,7 @@ func (p *Pacer) limit(ctx context.Context, d disk, bytes int64) error {
 }
 
 func (p *Pacer) adjust(ctx context.Context, w *worker, t *trend) error {
-	job, _ := p.Libvirt.BlockJob(ctx, w.uuid, w.target) // the command reports a libvirt that does not respond
+	job, _ := p.Libvirt.BlockJob(ctx, w.uuid, w.target) //nolint:errcheck // the command reports a libvirt that does not respond
 	limit := t.observe(time.Now(), job, w.ready.Load())
 	if limit == t.limit || limit > 0 && !p.Commanded(ctx, w.uuid) {
 		return nil

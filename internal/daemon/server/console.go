@@ -29,7 +29,8 @@ func (s *Server) console(r *http.Request) (any, error) {
 			_ = guest.Close()
 			return
 		}
-		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ConsoleProtocol+"\r\n\r\n") // the copy notices a failure
+		//nolint:errcheck // the copy notices a failure
+		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+api.ConsoleProtocol+"\r\n\r\n")
 		duplex.Join(s.stopping, duplex.Stream{Reader: buffered, WriteCloser: conn}, guest)
 	}), nil
 }

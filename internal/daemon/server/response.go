@@ -92,7 +92,7 @@ func refuse(conn net.Conn, why error) {
 		ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
 	}
 	_ = conn.SetWriteDeadline(time.Now().Add(closeDelay))
-	_ = resp.Write(conn)
+	_ = resp.Write(conn) //nolint:errcheck // the client may have left
 }
 
 func badRequest(format string, args ...any) error {

@@ -32,7 +32,7 @@ func (g *guest) track() (unheld bool) {
 	held, before := g.Volumes.Writable(), g.images
 	g.images = nil
 	for _, l := range g.layers {
-		ref, isLV, _ := g.Resolve(l.source) // the engine reports unresolvable disks
+		ref, isLV, _ := g.Resolve(l.source) //nolint:errcheck // the engine reports unresolvable disks
 		i := slices.IndexFunc(held, func(v model.Volume) bool { return refersTo(ref, v) })
 		if i < 0 {
 			unheld = unheld || isLV
@@ -42,6 +42,7 @@ func (g *guest) track() (unheld bool) {
 		im.volume, im.disk, im.jobTarget = held[i], l.disk, l.jobTarget
 		im.expected = 0
 		// An interim copy is created with room for the data, which can be far less than the source image.
+		//nolint:errcheck // the engine reports unresolvable disks
 		if top, _, _ := g.Resolve(domain.Source{Path: l.mirrorOf}); find(before, top) != nil && !im.volume.Interim() {
 			im.expected = find(before, top).end
 		}
@@ -61,7 +62,7 @@ func find(images []*image, ref domain.Ref) *image {
 
 // imageAt returns the image at a path that libvirt reported, or nil.
 func (g *guest) imageAt(path string) *image {
-	ref, _, _ := g.Resolve(domain.Source{Path: path})
+	ref, _, _ := g.Resolve(domain.Source{Path: path}) //nolint:errcheck // the engine reports unresolvable disks
 	return find(g.images, ref)
 }
 
@@ -126,6 +127,6 @@ func (g *guest) freeSpace(ctx context.Context, im *image) (int64, error) {
 
 // readEnd reads the end of an image from its reference counts. They lag behind QEMU, and lazy ones are unreadable.
 func (g *guest) readEnd(ctx context.Context, im *image) {
-	u, _ := g.Usage(ctx, im.volume)
+	u, _ := g.Usage(ctx, im.volume) //nolint:errcheck // lazy reference counts are unreadable
 	im.record(time.Now(), u.End)
 }

@@ -73,6 +73,6 @@ func (v view) arriving() bool { return v.Job.Async == "start" || v.Job.Async == 
 
 // memory returns the size of the guest's memory in bytes, or 0 if it is unknown.
 func (v view) memory() int64 {
-	d, _ := v.Details() // the engine reports an unreadable status file
+	d, _ := v.Details() //nolint:errcheck // the engine reports an unreadable status file
 	return d.Memory << 10
 }

@@ -21,8 +21,7 @@ func Open() (Socket, error) {
 		return nil, fmt.Errorf("cannot subscribe to kernel uevents: %w", err)
 	}
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, bufferSize) != nil {
-		// An overflow is reported as ENOBUFS.
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferSize)
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, bufferSize) //nolint:errcheck // an overflow is reported as ENOBUFS
 	}
 	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: kernelGroup}); err != nil {
 		_ = unix.Close(fd)

@@ -289,7 +289,7 @@ func checkArchitecture(os string) error {
 
 // number returns 0 for anything but a number.
 func number(text string) int {
-	n, _ := strconv.ParseInt(text, 10, 32)
+	n, _ := strconv.ParseInt(text, 10, 32) //nolint:errcheck // an absent value counts as 0
 	return int(n)
 }
 

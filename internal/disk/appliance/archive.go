@@ -42,7 +42,7 @@ func openArchive(f hostfile.File, r io.ReaderAt) (sourceDirectory, error) {
 		case h.Typeflag == tar.TypeDir || h.Typeflag == tar.TypeXGlobalHeader:
 			continue
 		}
-		offset, _ := content.Seek(0, io.SeekCurrent)
+		offset, _ := content.Seek(0, io.SeekCurrent) //nolint:errcheck // it only returns the position
 		if err := checkMember(f, h, offset); err != nil {
 			return dir, err
 		}

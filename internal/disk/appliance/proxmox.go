@@ -68,7 +68,7 @@ func (g *Guest) readProxmoxLines(text string) (proxmoxConfig, error) {
 }
 
 func unescape(text string) string {
-	plain, _ := url.PathUnescape(text)
+	plain, _ := url.PathUnescape(text) //nolint:errcheck // invalid text stays as it is
 	return cmp.Or(plain, text)
 }
 

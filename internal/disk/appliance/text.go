@@ -34,6 +34,6 @@ func decodeText(data []byte) string {
 			}
 		}
 	}
-	text, _ := from.NewDecoder().Bytes(data) // decoders replace what is invalid
+	text, _ := from.NewDecoder().Bytes(data) //nolint:errcheck // decoders replace what is invalid
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimRight(string(text), "\x00\x1a"))
 }

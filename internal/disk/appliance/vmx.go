@@ -36,7 +36,7 @@ func (g *Guest) parseSettings(text string) (settings, error) {
 		}
 		value, _, _ := strings.Cut(m[2]+m[3], `"`) // a comment may contain quotes; a value escapes them
 		value = escapedByte.ReplaceAllStringFunc(value, func(escape string) string {
-			b, _ := strconv.ParseUint(escape[1:], 16, 8)
+			b, _ := strconv.ParseUint(escape[1:], 16, 8) //nolint:errcheck // the pattern admits only digits
 			return string([]byte{byte(b)})
 		})
 		if !s.add(m[1], value) {
@@ -208,7 +208,7 @@ func isPrivate(network string) bool {
 // identity returns the UUID and serial number as the guest sees them. From hardware version 13 on, it reads the first three
 // fields of the UUID as little-endian.
 func (s vmxConfig) identity() (id, serial string) {
-	raw, _ := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(s.get("uuid.bios")))
+	raw, _ := hex.DecodeString(strings.NewReplacer(" ", "", "-", "").Replace(s.get("uuid.bios"))) //nolint:errcheck // the length is checked
 	if len(raw) != 16 {
 		return s.get("uuid.bios"), s.get("serialnumber")
 	}

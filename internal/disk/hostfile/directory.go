@@ -43,7 +43,7 @@ func (h *FS) Mkdir(ctx context.Context, path string) error {
 				return err
 			}
 			defer n.close()
-			owner, _ = n.Uid, unix.Chmod(n.name(), 0o711) // not every file system has modes
+			owner, _ = n.Uid, unix.Chmod(n.name(), 0o711) //nolint:errcheck // not every file system has modes
 			return nil
 		}
 		creator, err := try(h.users(dir), create)

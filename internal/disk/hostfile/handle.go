@@ -107,7 +107,7 @@ func Buffer(size int) []byte {
 	size = (size + hugePage - 1) / hugePage * hugePage
 	memory := make([]byte, size+hugePage)
 	memory = memory[hugePage-uintptr(unsafe.Pointer(&memory[0]))%hugePage:][:size:size] //nolint:gosec // only the address is used
-	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE)                                        // it is a hint
+	_ = unix.Madvise(memory, unix.MADV_HUGEPAGE)                                        //nolint:errcheck // it is a hint
 	return memory
 }
 
@@ -122,7 +122,7 @@ func (f *Handle) ReadAt(data []byte, offset int64) (int, error) {
 	return f.transfer("read", data, func(part []byte, done int64) (int, error) {
 		n, err := f.file.ReadAt(part, offset+done)
 		if errors.Is(err, unix.EINVAL) && f.direct { // it was not aligned
-			_, _ = unix.FcntlInt(f.file.Fd(), unix.F_SETFL, 0) // the repetition reports a failure
+			_, _ = unix.FcntlInt(f.file.Fd(), unix.F_SETFL, 0) //nolint:errcheck // the repetition reports a failure
 			n, err = f.file.ReadAt(part, offset+done)
 		}
 		if errors.Is(err, io.EOF) {
@@ -145,11 +145,11 @@ func (f *Handle) Write(data []byte) (int, error) {
 		fd, at, length := int(f.file.Fd()), f.end, int64(len(part))
 		n, err := f.file.WriteAt(part, at)
 		if f.end += length; err == nil {
-			_ = unix.SyncFileRange(fd, at, length, unix.SYNC_FILE_RANGE_WRITE) // a later wait reports the error
+			_ = unix.SyncFileRange(fd, at, length, unix.SYNC_FILE_RANGE_WRITE) //nolint:errcheck // a later wait reports the error
 		}
 		if err == nil && at >= ahead {
 			err = unix.SyncFileRange(fd, at-ahead, length, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
-			_ = unix.Fadvise(fd, 0, at-ahead+length, unix.FADV_DONTNEED) // on NFS, a page is clean only after its commit
+			_ = unix.Fadvise(fd, 0, at-ahead+length, unix.FADV_DONTNEED) //nolint:errcheck // on NFS, a page is clean only after its commit
 		}
 		if err == nil && at/(4*ahead) != f.end/(4*ahead) {
 			err = f.file.Sync()
@@ -170,7 +170,7 @@ func (f *Handle) Sync() error {
 
 // Advise gives the page cache a hint.
 func (f *Handle) Advise(advice int) {
-	_ = f.fs.do(f.ctx, "read", f.path, func() error { return unix.Fadvise(int(f.file.Fd()), 0, 0, advice) })
+	_ = f.fs.do(f.ctx, "read", f.path, func() error { return unix.Fadvise(int(f.file.Fd()), 0, 0, advice) }) //nolint:errcheck // it is a hint
 }
 
 // Unshare replaces a file that has other hard links with a copy, so that it can be modified. temporary is an unused

@@ -36,7 +36,10 @@ func (h *FS) CheckMounted(ctx context.Context, path, expected string) (string, e
 	if err != nil {
 		return "", err
 	}
-	fstab, _ := os.ReadFile(filepath.Join(cmp.Or(h.Root, "/"), "etc/fstab")) // it is optional
+	fstab, err := os.ReadFile(filepath.Join(cmp.Or(h.Root, "/"), "etc/fstab"))
+	if err != nil && !os.IsNotExist(err) {
+		return "", err
+	}
 	for line := range strings.Lines(string(fstab)) {
 		if fields := strings.Fields(line); len(fields) > 1 && fields[0][0] != '#' {
 			point := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))

@@ -79,7 +79,7 @@ func (h *FS) RunWithSecret(ctx context.Context, files []File, secret []byte, arg
 	} else {
 		err = cmd.Run()
 	}
-	_, _ = strings.NewReplacer(toPath...).WriteString(stderr, messages.String())
+	_, _ = strings.NewReplacer(toPath...).WriteString(stderr, messages.String()) //nolint:errcheck // the exit code reports a failure
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
 		return exit.ExitCode(), nil
 	}

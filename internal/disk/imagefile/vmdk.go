@@ -87,8 +87,8 @@ func (d *Description) addExtent(line string, open Opener) error {
 	if m[2] != "FLAT" && m[2] != "VMFS" {
 		return nil
 	}
-	length, _ := strconv.ParseInt(m[1], 10, 64)
-	offset, _ := strconv.ParseInt(m[4], 10, 64)
+	length, _ := strconv.ParseInt(m[1], 10, 64) //nolint:errcheck // the pattern admits only digits
+	offset, _ := strconv.ParseInt(m[4], 10, 64) //nolint:errcheck // the pattern admits only digits
 	return reaches(f, (offset+length)*sector)
 }
 

@@ -24,7 +24,7 @@ func Stall(w io.Writer, path string) { _, _ = fmt.Fprintf(w, "\nstalled %q\n", p
 // Stalled returns the path for which a program waits according to its output, or "".
 func Stalled(out string) (path string) {
 	if all := stall.FindAllStringSubmatch(out, -1); all != nil {
-		path, _ = strconv.Unquote(all[len(all)-1][1])
+		path, _ = strconv.Unquote(all[len(all)-1][1]) //nolint:errcheck // it is only shown
 	}
 	return path
 }
@@ -42,7 +42,7 @@ func Announced(out string) (phase string, bytes int64) {
 	if len(all) == 0 {
 		return "", 0
 	}
-	bytes, _ = strconv.ParseInt(all[len(all)-1][1], 10, 64)
+	bytes, _ = strconv.ParseInt(all[len(all)-1][1], 10, 64) //nolint:errcheck // the pattern admits only digits
 	return all[len(all)-1][2], bytes
 }
 

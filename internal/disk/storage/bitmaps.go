@@ -23,7 +23,7 @@ func ReadBitmaps(read Reader, h Header) (all []Bitmap) {
 	if h.Bitmaps == 0 || h.BitmapDirectory.Length > maxDirectory {
 		return nil
 	}
-	b, _ := read(h.BitmapDirectory)
+	b, _ := read(h.BitmapDirectory) //nolint:errcheck // the list is then incomplete
 	for len(b) >= fixed {
 		start := fixed + int(binary.BigEndian.Uint32(b[20:]))
 		end := start + int(binary.BigEndian.Uint16(b[18:]))

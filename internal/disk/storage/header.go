@@ -50,7 +50,7 @@ const OptionSubclusters = "extended_l2=on"
 func ClusterSize(options []string) int64 {
 	cluster := int64(64 << 10)
 	for _, option := range options {
-		_, _ = fmt.Sscanf(option, "cluster_size=%d", &cluster) // other options do not match
+		_, _ = fmt.Sscanf(option, "cluster_size=%d", &cluster) //nolint:errcheck // other options do not match
 	}
 	return cluster
 }

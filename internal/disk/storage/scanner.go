@@ -48,7 +48,7 @@ func (s *Scanner) resolve(path string) (domain.Ref, bool) {
 	if ref, cached := s.volumes[path]; cached {
 		return ref, true
 	}
-	ref, isLV, _ := s.Resolver.Resolve(domain.Source{Path: path})
+	ref, isLV, _ := s.Resolver.Resolve(domain.Source{Path: path}) //nolint:errcheck // an unresolved path is not certain
 	if s.volumes == nil {
 		s.volumes = map[string]domain.Ref{}
 	}
@@ -172,7 +172,7 @@ func (s *Scanner) header(ctx context.Context, path string, ref domain.Ref, forma
 
 // Image converts a source. A volume of an undefined pool gets no path; Resolver.Names decides what it could be.
 func (s *Scanner) Image(source domain.Source) api.Image {
-	source, _ = s.Resolver.Locate(source)
+	source, _ = s.Resolver.Locate(source) //nolint:errcheck // the path is then empty
 	image := api.Image{Path: source.Path, Format: cmp.Or(source.Format, Raw), Sliced: source.Sliced}
 	if source.Data != nil {
 		image.DataFile = s.Image(*source.Data).Path

@@ -114,7 +114,7 @@ func (ls *Lockspaces) Survey(ctx context.Context) {
 	}
 	var lockd error
 	for _, vg := range vgs {
-		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours {
+		if ours, _ := ls.Scope.Manages(vg.Name, vg.LockType); !ours { //nolint:errcheck // a VG with an unsupported lock type is not managed
 			continue
 		}
 		if now.Started(vg.Name) {
@@ -164,6 +164,7 @@ func (ls *Lockspaces) stop(ctx context.Context, vg, cause string) error {
 		return err
 	}
 	there := now.Locks.VGs[vg]
+	//nolint:errcheck // a VG with an unsupported lock type is not managed
 	if ours, _ := ls.Scope.Manages(vg, there.LockType); !ours || !there.Started {
 		return nil
 	}

@@ -28,7 +28,7 @@ const watched = "watched"
 
 func (h *LockspaceHistory) add(uuid string) {
 	if _, known := h.seen.LoadOrStore(uuid, true); !known && os.MkdirAll(h.Dir, 0o700) == nil {
-		_ = os.WriteFile(filepath.Join(h.Dir, uuid), nil, 0o600) // at worst, the next daemon starts the lockspace
+		_ = os.WriteFile(filepath.Join(h.Dir, uuid), nil, 0o600) //nolint:errcheck // at worst, the next daemon starts the lockspace
 	}
 }
 
@@ -71,7 +71,7 @@ func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
 func (ls *Lockspaces) startNew(ctx context.Context, vgs []lvm.VG) (complete bool) {
 	var found, started, failed bool
 	for _, vg := range vgs {
-		ours, _ := ls.Scope.Manages(vg.Name, vg.LockType)
+		ours, _ := ls.Scope.Manages(vg.Name, vg.LockType) //nolint:errcheck // a VG with an unsupported lock type is not managed
 		if found = found || ours; !ours || ls.History.has(vg.UUID) {
 			continue
 		}

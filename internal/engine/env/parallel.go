@@ -16,6 +16,6 @@ func Map[T, R any](items []T, fn func(T) R) []R {
 			return nil
 		})
 	}
-	_ = group.Wait() // errors are part of the results
+	_ = group.Wait() //nolint:errcheck // errors are part of the results
 	return results
 }

@@ -110,7 +110,8 @@ func (ct *Catalog) List(ctx context.Context, vg string) (*Listing, error) {
 func (ct *Catalog) AwaitReaders(ctx context.Context, vg string) {
 	const maxRounds = 3 // a steady stream of readers must not hold up the caller
 	for round := 0; round < maxRounds && ct.readers.Len(vg) > 1; round++ {
-		_ = ct.readers.Do(ctx, ct.Resumed, vg, new(*Listing), func(batch.Take[**Listing]) error { return nil }) // each reader gets its own error
+		//nolint:errcheck // each reader gets its own error
+		_ = ct.readers.Do(ctx, ct.Resumed, vg, new(*Listing), func(batch.Take[**Listing]) error { return nil })
 	}
 }
 
@@ -173,7 +174,7 @@ func (ct *Catalog) Forget(ctx context.Context, gone model.Volume) {
 		rest[i].VGFree += gone.Size
 	}
 	inv = ct.register(inv.VG, inv.lockType, rest, inv.Unlocked)
-	_, _ = shared(ctx, ct, "volumes", inv.VG, func() (*Listing, error) { return inv, nil })
+	_, _ = shared(ctx, ct, "volumes", inv.VG, func() (*Listing, error) { return inv, nil }) //nolint:errcheck // the function returns no error
 }
 
 func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {

@@ -91,7 +91,7 @@ func (ct *Catalog) ScopedVGs(ctx context.Context, only string) ([]string, error)
 	}
 	var all []string
 	for _, vg := range vgs {
-		ours, _ := ct.Scope.Manages(vg.Name, vg.LockType)
+		ours, _ := ct.Scope.Manages(vg.Name, vg.LockType) //nolint:errcheck // a VG with an unsupported lock type is not managed
 		if only != "" && vg.Name == only && !ours {
 			return nil, api.Errorf(api.KindOutOfScope, "volume group %s is not managed by virtlvm (lock type %s)", only, vg.LockType)
 		}
@@ -110,6 +110,7 @@ func (ct *Catalog) UUIDOf(ctx context.Context, vg string) (string, error) {
 	known := ct.Scope.VGs()
 	for range 2 {
 		for _, g := range known {
+			//nolint:errcheck // a VG with an unsupported lock type is not managed
 			if ours, _ := ct.Scope.Manages(g.Name, g.LockType); ours && g.Name == vg {
 				return g.UUID, nil
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/san/lvm"
 )
@@ -12,11 +13,14 @@ import (
 // its physical volumes, so it need not be active, and its deactivation is not delayed. root is the prefix of all paths.
 func (ct *Catalog) Readers(ctx context.Context, root, vg string) func(lv string) storage.Reader {
 	segments := lazy.Value(func() (all map[string][]lvm.Extent) {
-		all, _ = ct.Segments(ctx, vg) // on an error, only active volumes can be read
+		var err error
+		all, err = ct.Segments(ctx, vg)
+		tolerate.Log(ctx, "locate the volumes of a volume group", err) // on an error, only active volumes can be read
 		return all
 	})
 	return func(lv string) storage.Reader {
 		return func(r storage.Range) ([]byte, error) {
+			//nolint:errcheck // the device is tried next
 			if data, _ := storage.ReadSegments(ctx, root, segments()[lv], r); int64(len(data)) == r.Length {
 				return data, nil
 			}

@@ -42,6 +42,7 @@ func (ct *Catalog) listAll(ctx context.Context) map[string]*Listing {
 			return nil
 		}
 	}
+	//nolint:errcheck // the VGs are then read one by one
 	all, _ := view.Read(ctx, report{ct, "volumes", ""}, now, func() (map[string]*Listing, error) {
 		if ct.hungListing() != nil {
 			return nil, nil
@@ -59,10 +60,11 @@ func (ct *Catalog) listAll(ctx context.Context) map[string]*Listing {
 			byVG[v.VG] = append(byVG[v.VG], v)
 		}
 		for vg, vols := range byVG {
-			if ours, _ := ct.Scope.Manages(vg, vols[0].LockType); !ours {
+			if ours, _ := ct.Scope.Manages(vg, vols[0].LockType); !ours { //nolint:errcheck // a VG with an unsupported lock type is not managed
 				continue
 			}
 			all[vg] = ct.register(vg, vols[0].LockType, vols, slices.Contains(unlocked, vg))
+			//nolint:errcheck // the function returns no error
 			_, _ = view.Read(ctx, report{ct, "volumes", vg}, view.Stamp{Version: changes[vg], At: now.At}, func() (*Listing, error) { return all[vg], nil })
 		}
 		return all, nil

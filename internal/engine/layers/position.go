@@ -91,7 +91,7 @@ func (gu *Guard) Watch(ctx context.Context, owner string) {
 	holds, found := gu.Holds.HoldsBy(owner), map[hold.Key]model.Position{}
 	for _, d := range gu.definitions() {
 		for _, disk := range d.Disks {
-			ref, isLV, _ := gu.Resolver.Disks.Resolver.Resolve(disk.Source) // an unresolved source is not a held volume
+			ref, isLV, _ := gu.Resolver.Disks.Resolver.Resolve(disk.Source) //nolint:errcheck // an unresolved source is not a held volume
 			for _, h := range holds {
 				if v := h.Target(); isLV && guarded(disk) && ref.Matches(v.VG, v.LV, v.ID.DMUUID()) {
 					found[hold.KeyOf(h)] = model.Position{Guest: d.UUID, Disk: disk.Target, Source: disk.Source.String(), Top: true}

@@ -56,7 +56,7 @@ func (jg *JobGuard) cancelJob(ctx context.Context, g running.Guest, job domain.J
 		} else {
 			report("the job was cancelled")
 		}
-		_ = jg.Sleep(ctx, cancelRetry) // fails only at shutdown
+		_ = jg.Sleep(ctx, cancelRetry) //nolint:errcheck // fails only at shutdown
 		done()
 		jg.Signals.Kick()
 	})

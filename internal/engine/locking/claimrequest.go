@@ -159,7 +159,7 @@ func evaluate(intents []Intent, replies map[string][]api.Claim) (refused map[mod
 // winsTie reports whether every rival is going to withdraw: because its name sorts later, or because this host has already
 // claimed or activated a volume that both want, so that the rival sees no tie.
 func (cb *ClaimBackend) winsTie(vg string, lvs []string, rivals map[string][]api.Claim) bool {
-	own, _ := cb.localClaims(vg, lvs) // without them, the names decide
+	own, _ := cb.localClaims(vg, lvs) //nolint:errcheck // without them, the names decide
 	taken := func(wanted api.Claim) bool {
 		return slices.ContainsFunc(own, func(c api.Claim) bool { return c.LV == wanted.LV && !onlyIntent(c) })
 	}

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/health"
@@ -39,7 +40,8 @@ func (cl *Cluster) LastHolder(ctx context.Context, v model.Volume) string {
 	if !ok || !v.HasLock() {
 		return ""
 	}
-	host, self, _ := history.LastOwner(ctx, v) // after an error, the host is empty
+	host, self, err := history.LastOwner(ctx, v)
+	tolerate.Log(ctx, "read the last holder of a lock", err) // after an error, the host is empty
 	if self && host != "" {
 		return cl.Host
 	}
@@ -150,7 +152,8 @@ func generatedName(name string) bool {
 
 // CheckHostNames reports hosts that cannot be distinguished. Read errors are reported elsewhere.
 func (cl *Cluster) CheckHostNames(ctx context.Context) {
-	byVG, _ := cl.lockspaces(ctx)
+	byVG, err := cl.lockspaces(ctx)
+	tolerate.Log(ctx, "read the lockspaces", err)
 	cl.Health.Set("host names", alarm.HostNames.If(ambiguousHosts(byVG, cl.Host), alarm.About{Name: "hosts"}))
 }
 
@@ -193,7 +196,8 @@ func ambiguousHosts(byVG map[string]map[int]lease.Host, self string) error {
 
 // HostsWith returns the other live hosts. It fails if a host of the VG cannot be identified.
 func (cl *Cluster) HostsWith(ctx context.Context, vg string) ([]string, error) {
-	byVG, _ := cl.lockspaces(ctx)
+	byVG, unread := cl.lockspaces(ctx)
+	tolerate.Log(ctx, "read the lockspaces", unread)
 	if byVG[vg] == nil { // new since the last full pass, or unreadable
 		there, err := cl.Locks.Hosts(ctx, vg)
 		if err != nil {

@@ -115,6 +115,7 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 
 // failedPostCopy reports a post-copy migration that has broken off. libvirt keeps its job until somebody decides.
 func (mo *Monitor) failedPostCopy(h model.Hold) *alarm.Problem {
+	//nolint:errcheck // the engine reports what is unreadable
 	if snap, _ := mo.Guests.Observe(); snap.ByUUID[h.Owner].Reason != "post-copy failed" {
 		return nil
 	}

@@ -18,7 +18,7 @@ func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
 			if im.Source.Format != storage.Qcow2 || im.Source.Sliced || disk.File {
 				continue
 			}
-			ref, _, _ := rp.Disks.Resolver.Resolve(im.Source) // the start reports an error
+			ref, _, _ := rp.Disks.Resolver.Resolve(im.Source) //nolint:errcheck // the start reports an error
 			if v, found := inv.ByName[ref.LV]; found && ref.VG == inv.VG {
 				implied[v.ID] = []string{model.TagFormat + storage.Qcow2}
 				written[v.LV] = written[v.LV] || im.Role == model.RoleWritable
@@ -32,8 +32,8 @@ func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
 		if v.Thin() || v.Retired() || v.Template() || incomplete || !written[v.LV] && !unattached {
 			continue
 		}
-		start, _ := open(v.LV)(storage.Range{Length: 4096}) // an unreadable image counts as thick
-		if h, _ := storage.ParseHeader(start, storage.Qcow2); h.Exceeds(v) {
+		start, _ := open(v.LV)(storage.Range{Length: 4096})                  //nolint:errcheck // an unreadable image counts as thick
+		if h, _ := storage.ParseHeader(start, storage.Qcow2); h.Exceeds(v) { //nolint:errcheck // an invalid image counts as thick
 			implied[v.ID] = append(implied[v.ID], model.ThinTags(h.Size)...)
 		}
 	}
@@ -42,11 +42,11 @@ func (rp *Reporter) identify(ctx context.Context, inv *inventory.Listing) {
 
 // localDisks returns the disks of the guests that are defined or running on this host, as far as they can be read.
 func (rp *Reporter) localDisks() (all []domain.Disk) {
-	defined, _ := rp.Inspector.Definitions()
+	defined, _ := rp.Inspector.Definitions() //nolint:errcheck // the engine reports what is unreadable
 	for _, dom := range defined {
 		all = append(all, dom.Disks...)
 	}
-	now, _ := rp.Guests.Observe()
+	now, _ := rp.Guests.Observe() //nolint:errcheck // the engine reports what is unreadable
 	for _, g := range now.ByUUID {
 		if dom, err := domain.ParseStatus(g.XML); err == nil {
 			all = append(all, dom.Disks...)

@@ -63,7 +63,7 @@ func (rp *Reporter) measure(ctx context.Context, inv *inventory.Listing) {
 
 // usedSize returns 0 for an unreadable image.
 func usedSize(read storage.Reader) int64 {
-	u, _ := storage.ParseUsage(read)
+	u, _ := storage.ParseUsage(read) //nolint:errcheck // it is only shown
 	return u.Used
 }
 

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -107,7 +108,8 @@ func (ins *Inspector) records(
 		if silent != nil {
 			return []string{ins.Host}
 		}
-		peers, _ := ins.Cluster.HostsWith(ctx, vols[0].VG) // usesOf reports the error
+		peers, err := ins.Cluster.HostsWith(ctx, vols[0].VG)
+		tolerate.Log(ctx, "list the hosts", err) // usesOf reports the error
 		return append(peers, ins.Host)
 	}))
 }
@@ -137,7 +139,8 @@ func (ins *Inspector) scanner(passive bool) *storage.Scanner {
 	s.Lookup = ins.Catalog.ResolveName
 	s.Readers = ins.Catalog.Readers
 	s.Incomplete = func(ctx context.Context, name string) bool {
-		v, _ := ins.Catalog.Lookup(ctx, name) // without its tags, the volume counts as complete
+		v, err := ins.Catalog.Lookup(ctx, name)
+		tolerate.Log(ctx, "read the tags of a volume", err) // without its tags, the volume counts as complete
 		_, incomplete := v.HasTagOf(model.TagIncomplete)
 		return incomplete && !v.HasTag(model.TagCompacting)
 	}
@@ -154,7 +157,10 @@ func (ins *Inspector) whileActive(ctx context.Context, volume string, read func(
 	if _, err := ins.Commands.Acquire(ctx, w, volume, model.RoleWritable); err != nil { // these types cannot be shared
 		return err
 	}
-	defer func() { _ = ins.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key) }() // reconciliation retries a failed release
+	defer func() {
+		// Reconciliation retries a failed release.
+		tolerate.Log(ctx, "release a volume", ins.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key))
+	}()
 	return read()
 }
 
@@ -327,7 +333,7 @@ func (ins *Inspector) Expendable(ctx context.Context, v model.Volume, removed bo
 		err = ins.checkDownHosts(ctx, v)
 	}
 	if removed {
-		_ = ins.onceExpendable(ctx, v, func() error { return err })
+		_ = ins.onceExpendable(ctx, v, func() error { return err }) //nolint:errcheck // it returns err
 	}
 	return err
 }
@@ -381,6 +387,7 @@ func (ins *Inspector) CheckLockable(ctx context.Context, v model.Volume) error {
 	if host := ins.Cluster.LastHolder(ctx, v); host == "" || host == ins.Host {
 		return nil
 	}
-	out, _ := ins.withRecords(ctx, v) // an unreadable VG must not block the volumes of the others
+	out, err := ins.withRecords(ctx, v)
+	tolerate.Log(ctx, "search the records for a saved guest", err) // an unreadable VG must not block the volumes of the others
 	return out.CheckLockable(ins.Host)
 }

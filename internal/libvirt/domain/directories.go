@@ -17,7 +17,7 @@ func (r *Resolver) PoolDirectories() []string {
 	var paths []string
 	for i, dir := range dirs {
 		running := i == 0
-		entries, _ := os.ReadDir(r.Root + dir)
+		entries, _ := os.ReadDir(r.Root + dir) //nolint:errcheck // the directory is optional
 		for _, e := range entries {
 			pool, err := r.pool(strings.TrimSuffix(e.Name(), ".xml"))
 			if err != nil || pool.Target == nil || !filepath.IsAbs(pool.Target.Path) {

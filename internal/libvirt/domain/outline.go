@@ -35,7 +35,7 @@ func ReadOutline(doc []byte) (Outline, error) {
 	if err != nil {
 		return Outline{}, fmt.Errorf("cannot read <domain> document: %w", err)
 	}
-	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64) // as in Domain
+	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64) //nolint:errcheck // an absent value counts as 0
 	o := Outline{
 		Memory:    MemoryBytes(memory, dom.get("memory@unit")),
 		HugePages: dom.first("memoryBacking/hugepages") != nil, SizedPages: dom.first("memoryBacking/hugepages/page") != nil,

@@ -150,8 +150,8 @@ func (p *parser) domain() (*element, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.out.CPUs, _ = strconv.Atoi(cmp.Or(dom.get("vcpu@current"), dom.get("vcpu")))
-	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64)
+	p.out.CPUs, _ = strconv.Atoi(cmp.Or(dom.get("vcpu@current"), dom.get("vcpu"))) //nolint:errcheck // an absent value counts as 0
+	memory, _ := strconv.ParseInt(dom.get("memory"), 10, 64)                       //nolint:errcheck // an absent value counts as 0
 	p.out.Memory = MemoryBytes(memory, dom.get("memory@unit"))
 	p.out.Links, p.out.Panic = linksOf(dom), panicOf(dom)
 	return dom, nil

@@ -37,7 +37,8 @@ func SavedXML(f io.Reader) []byte {
 	if _, err := io.ReadFull(f, header); err != nil || !bytes.HasPrefix(header, []byte(saveMagic)) {
 		return nil
 	}
-	data, _ := io.ReadAll(io.LimitReader(f, min(maxSaveData, int64(binary.NativeEndian.Uint32(header[saveDataLength:]))))) // Parse detects a short read
+	//nolint:errcheck // Parse detects a short read
+	data, _ := io.ReadAll(io.LimitReader(f, min(maxSaveData, int64(binary.NativeEndian.Uint32(header[saveDataLength:])))))
 	doc, _, _ := bytes.Cut(data, []byte{0})
 	return doc
 }

@@ -11,7 +11,7 @@ import (
 // files that cannot be read, as libvirt does.
 func SnapshotTimes(dir string) map[string]time.Time {
 	created := map[string]time.Time{}
-	files, _ := os.ReadDir(dir) // most guests have none
+	files, _ := os.ReadDir(dir) //nolint:errcheck // most guests have none
 	for _, file := range files {
 		var snapshot struct {
 			Name string `xml:"name"`

@@ -148,7 +148,7 @@ func (k *Walk) readable(s Source) bool {
 
 // required reports whether an image's header must be readable: it is on a managed volume that libvirt will open.
 func (k *Walk) required(s Source) bool {
-	ref, lv, _ := k.w.Resolver.Resolve(s) // resolve has reported any error
+	ref, lv, _ := k.w.Resolver.Resolve(s) //nolint:errcheck // resolve has reported any error
 	return lv && (k.Managed == nil || k.Managed(ref)) && (!k.disk.droppable() || k.w.Resolver.exists(s.Path))
 }
 

@@ -171,7 +171,7 @@ func (st Store) lock() (*os.File, error) {
 			return dir, nil
 		}
 		pause := unix.NsecToTimespec(time.Millisecond.Nanoseconds())
-		_ = unix.Nanosleep(&pause, nil) // a signal only shortens it; unlike time.Sleep, it ignores a simulated clock
+		_ = unix.Nanosleep(&pause, nil) //nolint:errcheck // a signal only shortens it; unlike time.Sleep, it ignores a simulated clock
 	}
 	return nil, errors.Join(err, dir.Close())
 }

@@ -34,7 +34,7 @@ func Locations(guest *domain.Domain, resolver *domain.Resolver) []Location {
 	var all []Location
 	for _, disk := range guest.Disks {
 		if slices.Contains([]string{NVRAM, "varstore", "pstore"}, disk.Device) {
-			source, _ := resolver.Locate(disk.Source) // an undefined pool yields no path
+			source, _ := resolver.Locate(disk.Source) //nolint:errcheck // an undefined pool yields no path
 			all = append(all, Location{Name: disk.Target, Path: source.Path})
 		}
 	}
@@ -53,7 +53,7 @@ func Locations(guest *domain.Domain, resolver *domain.Resolver) []Location {
 		all = append(all, l)
 	}
 	return slices.DeleteFunc(all, func(l Location) bool {
-		_, isLV, _ := resolver.Resolve(domain.Source{Path: l.Path}) // Capture reports a path that cannot be followed
+		_, isLV, _ := resolver.Resolve(domain.Source{Path: l.Path}) //nolint:errcheck // Capture reports a path that cannot be followed
 		return l.Path == "" || isLV || Within(l.Path, "/dev") && !Within(l.Path, "/dev/shm")
 	})
 }

@@ -62,7 +62,7 @@ func usable(hosts []Host, model string) bool {
 }
 
 func parseCPU(element string) (cpu libvirtxml.DomainCPU) {
-	_ = cpu.Unmarshal(element) // a host need not have a model
+	_ = cpu.Unmarshal(element) //nolint:errcheck // a host need not have a model
 	return cpu
 }
 

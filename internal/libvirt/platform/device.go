@@ -42,7 +42,7 @@ type identifier struct {
 // device is zero if the element needs no device of the host.
 func (h hostdev) device() Device {
 	n := func(text string) uint64 {
-		value, _ := strconv.ParseUint(text, 0, 64) // libvirt's default is 0
+		value, _ := strconv.ParseUint(text, 0, 64) //nolint:errcheck // libvirt's default is 0
 		return value
 	}
 	in := func(kind, dir, address string) Device {

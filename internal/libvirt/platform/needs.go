@@ -43,7 +43,7 @@ func NeedsOf(definition []byte) Needs {
 		Hostdevs   []hostdev            `xml:"devices>hostdev"`
 		Interfaces []hostdev            `xml:"devices>interface"`
 	}
-	_ = xml.Unmarshal(definition, &doc)
+	_ = xml.Unmarshal(definition, &doc) //nolint:errcheck // an invalid definition needs nothing
 	system, cpu := cmp.Or(doc.OS.Type, &libvirtxml.DomainOSType{}), doc.CPU
 	n := Needs{
 		Virtual:     Virtual{Type: doc.Type, Emulator: doc.Emulator, Arch: system.Arch, Machine: system.Machine, CPUs: doc.CPUs, UEFI: doc.OS.Firmware == "efi"},
@@ -52,6 +52,7 @@ func NeedsOf(definition []byte) Needs {
 	// With check='none', QEMU drops the features that the host lacks. A KVM guest is still better off where it has them.
 	if !n.Passthrough && !n.HostModel && cpu.Model != nil && (cpu.Check != "none" || n.Type == "kvm") {
 		n.Lenient = n.Type == "kvm" && cpu.Check != "full"
+		//nolint:errcheck // these fields always encode
 		n.CPU, _ = (&libvirtxml.DomainCPU{Mode: "custom", Match: cpu.Match, Model: cpu.Model, Vendor: cpu.Vendor, Features: cpu.Features}).Marshal()
 	}
 	for _, h := range append(doc.Hostdevs, doc.Interfaces...) {

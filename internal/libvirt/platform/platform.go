@@ -115,7 +115,7 @@ func totalMemory(capabilities string) (total int64) {
 	var doc struct {
 		KiB []int64 `xml:"host>topology>cells>cell>memory"`
 	}
-	_ = xml.Unmarshal([]byte(capabilities), &doc) // it has been parsed before
+	_ = xml.Unmarshal([]byte(capabilities), &doc) //nolint:errcheck // it has been parsed before
 	for _, cell := range doc.KiB {
 		total += cell << 10
 	}

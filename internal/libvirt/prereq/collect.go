@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -87,7 +88,7 @@ func (c *Collector) disk(ctx context.Context, disk domain.Disk, isState bool) er
 		return nil
 	}
 	for _, image := range disk.Images() {
-		if at, _ := c.Resolver.Locate(image.Source); !slices.Contains(c.Copied, at.Path) {
+		if at, _ := c.Resolver.Locate(image.Source); !slices.Contains(c.Copied, at.Path) { //nolint:errcheck // an undefined pool is still needed
 			c.add(Need{Type: Pool, Name: image.Source.Pool, For: describe(disk), Target: c.poolTarget(image.Source.Pool)})
 		}
 		if e := image.Source.Encryption; e != nil {
@@ -116,7 +117,7 @@ func (c *Collector) absent(ctx context.Context, source domain.Source) bool {
 	if err != nil {
 		return true
 	}
-	if ref, isLV, _ := c.Resolver.Resolve(source); isLV && ref.VG != "" {
+	if ref, isLV, _ := c.Resolver.Resolve(source); isLV && ref.VG != "" { //nolint:errcheck // the path is checked instead
 		_, err = c.Lookup(ctx, ref.String())
 		return api.KindOf(err) == api.KindNotFound
 	}
@@ -207,7 +208,9 @@ func (c *Collector) secret(ctx context.Context, id, device string) {
 	}
 	n := Need{Type: Secret, Name: id, For: device, Salt: rand.Text()}
 	// Without a local value, the destination's secret only has to exist.
-	if value, _ := c.Libvirt.FindSecret(ctx, id); value != nil {
+	value, err := c.Libvirt.FindSecret(ctx, id)
+	tolerate.Log(ctx, "read a local secret for comparison", err)
+	if value != nil {
 		n.Proof = proof(n.Salt, value)
 	}
 	c.add(n)

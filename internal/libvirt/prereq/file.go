@@ -66,7 +66,7 @@ func (h Host) stat(path string) (File, error) {
 
 // readText returns the content of a small file, or "" if it cannot be read.
 func readText(path string) string {
-	data, _ := os.ReadFile(path)
+	data, _ := os.ReadFile(path) //nolint:errcheck // the file is optional
 	return strings.TrimSpace(string(data))
 }
 

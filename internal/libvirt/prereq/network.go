@@ -21,7 +21,7 @@ import (
 // Interfaces adds the networks of a definition or status file.
 func (c *Collector) Interfaces(document []byte) {
 	doc := etree.NewDocument()
-	_ = doc.ReadFromBytes(document) // the caller has parsed it
+	_ = doc.ReadFromBytes(document) //nolint:errcheck // the caller has parsed it
 	for _, e := range append(doc.FindElements("domain/devices/interface"), doc.FindElements("domstatus/domain/devices/interface")...) {
 		n := InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e))
 		if n.Type != "" && !slices.ContainsFunc(c.Needs, func(o Need) bool { return reflect.DeepEqual(o, n) }) {
@@ -85,17 +85,21 @@ func forwards(network *etree.Element, mode string) bool {
 // checkVLANs verifies that a Linux bridge would apply the tags and pass them on. Open vSwitch always does.
 func (h Host) checkVLANs(ctx context.Context, bridge string, vlans []int) error {
 	dir := filepath.Join(h.Resolver.Root, "/sys/class/net", bridge)
-	if info, _ := os.Stat(dir + "/bridge"); len(vlans) == 0 || info == nil {
+	if info, _ := os.Stat(dir + "/bridge"); len(vlans) == 0 || info == nil { //nolint:errcheck // only a Linux bridge has it
 		return nil
 	}
 	const firstWithTags = 11_000_000
 	if version, err := h.Libvirt.LibraryVersion(ctx); version < firstWithTags {
 		return cmp.Or(err, fmt.Errorf("VLAN %d on a Linux bridge requires libvirt 11; use Open vSwitch, or a bridge for each VLAN", vlans[0]))
 	}
+	//nolint:errcheck // refused without it
 	if filtering, _ := os.ReadFile(dir + "/bridge/vlan_filtering"); strings.TrimSpace(string(filtering)) != "1" {
 		return fmt.Errorf("it would ignore the tag of VLAN %d; run 'ip link set %s type bridge vlan_filtering 1', and make that permanent", vlans[0], bridge)
 	}
-	ports, _ := os.ReadDir(dir + "/brif")
+	ports, unread := os.ReadDir(dir + "/brif")
+	if unread != nil && !os.IsNotExist(unread) {
+		return unread
+	}
 	var uplinks []string
 	for _, port := range ports {
 		if _, notTap := os.Stat(filepath.Join(dir, "..", port.Name(), "tun_flags")); notTap != nil {

@@ -87,7 +87,7 @@ type Host struct {
 
 // poolTarget returns the directory of a storage pool's volumes, or "" if it has none on this host.
 func (h Host) poolTarget(pool string) string {
-	source, _ := h.Resolver.Locate(domain.Source{Pool: pool, Volume: "any"})
+	source, _ := h.Resolver.Locate(domain.Source{Pool: pool, Volume: "any"}) //nolint:errcheck // the path is then empty
 	if source.Path == "" {
 		return ""
 	}

@@ -56,7 +56,7 @@ func (c *Collector) source(source domain.Source, device string) {
 			c.add(Need{Type: Secret, Name: cmp.Or(s.UUID, s.Usage), For: device})
 		}
 	}
-	switch ref, isLV, _ := c.Resolver.Resolve(source); { // the check of the path reports an error
+	switch ref, isLV, _ := c.Resolver.Resolve(source); { //nolint:errcheck // the check of the path reports an error
 	case isLV && ref.VG != "":
 		c.add(Need{Type: Volume, Name: ref.String(), For: device})
 	case !isLV && !c.hidden(source.Path):

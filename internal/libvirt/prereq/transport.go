@@ -33,7 +33,7 @@ func (t Transport) Check(root fs.FS, host string, at time.Time) (address netip.A
 	}
 	all, err := net.InterfaceAddrs()
 	for _, a := range all {
-		if p, _ := netip.ParsePrefix(a.String()); t.Network.Contains(p.Addr()) {
+		if p, _ := netip.ParsePrefix(a.String()); t.Network.Contains(p.Addr()) { //nolint:errcheck // an invalid address is in no network
 			return p.Addr(), nil
 		}
 	}
@@ -51,7 +51,7 @@ func tlsSetting(conf []byte, name string) string {
 }
 
 func checkCertificates(root fs.FS, host string, at time.Time) error {
-	conf, _ := fs.ReadFile(root, "etc/libvirt/qemu.conf") // it is optional
+	conf, _ := fs.ReadFile(root, "etc/libvirt/qemu.conf") //nolint:errcheck // it is optional
 	dir := "/etc/pki/libvirt-migrate"
 	if _, err := fs.Stat(root, dir[1:]); err != nil || regexp.MustCompile(`(?m)^\s*migrate_tls_x509_cert_dir`).Match(conf) {
 		dir = path.Join("/", cmp.Or(tlsSetting(conf, "cert_dir"), "/etc/pki/qemu"))
@@ -69,7 +69,7 @@ func checkCertificates(root fs.FS, host string, at time.Time) error {
 }
 
 func checkCertificate(root fs.FS, stem string, options x509.VerifyOptions) error {
-	text, _ := fs.ReadFile(root, stem[1:]+"-cert.pem")
+	text, _ := fs.ReadFile(root, stem[1:]+"-cert.pem") //nolint:errcheck // refused below
 	block, rest := pem.Decode(text)
 	if _, err := fs.Stat(root, stem[1:]+"-key.pem"); err != nil || block == nil {
 		return fmt.Errorf("%s-cert.pem or its key is missing or invalid", stem)

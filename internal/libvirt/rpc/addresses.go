@@ -17,7 +17,7 @@ func (v *Virt) Addresses(ctx context.Context, uuid string) ([]api.GuestAddress, 
 			name string
 			id   libvirt.DomainInterfaceAddressesSource
 		}{{"agent", libvirt.DomainInterfaceAddressesSrcAgent}, {"lease", libvirt.DomainInterfaceAddressesSrcLease}, {"arp", libvirt.DomainInterfaceAddressesSrcArp}} {
-			interfaces, _ := l.DomainInterfaceAddresses(dom, uint32(source.id), 0) //nolint:gosec // a source that fails knows nothing
+			interfaces, _ := l.DomainInterfaceAddresses(dom, uint32(source.id), 0) //nolint:errcheck,gosec // a source that fails knows nothing
 			if all = addresses(source.name, interfaces); len(all) > 0 {
 				break
 			}

@@ -56,7 +56,7 @@ func (v *Virt) ping(ctx context.Context) error {
 // resume starts the postponed guests, except those that have been started or stopped since.
 func (a *Autostarts) resume(ctx context.Context) {
 	patient := New(Options{Dir: a.Virt.o.Dir, Timeout: autostartWindow})
-	_ = patient.ping(ctx) // each start reports its own error
+	_ = patient.ping(ctx) //nolint:errcheck // each start reports its own error
 	a.mu.Lock()
 	guests := a.waiting
 	a.waiting = nil

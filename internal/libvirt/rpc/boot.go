@@ -37,7 +37,7 @@ func (v *Virt) TryBoot(ctx context.Context, xml string, timeout time.Duration) (
 		}
 		state, _, err := l.DomainGetState(dom, 0)
 		b.Stopped = state != int32(libvirt.DomainRunning)
-		b.Screen, _ = capture(l, dom) // it is optional
+		b.Screen, _ = capture(l, dom) //nolint:errcheck // the screenshot is optional
 		destroyed := l.DomainDestroy(dom)
 		return b, cmp.Or(err, destroyed)
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/digitalocean/go-libvirt"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/platform"
 )
 
@@ -35,7 +36,9 @@ func (v *Virt) Platform(ctx context.Context) (platform.Host, error) {
 		}
 		const expand = uint32(libvirt.ConnectBaselineCPUExpandFeatures)
 		// If this fails, only the features beyond the host's model are known.
-		expanded, _ := l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{h.Type}, []string{h.CPU}, expand)
+		expanded, unread := l.ConnectBaselineHypervisorCPU(nil, libvirt.OptString{platform.Arch}, nil, libvirt.OptString{h.Type},
+			[]string{h.CPU}, expand)
+		tolerate.Log(ctx, "expand the CPU model of this host", unread)
 		h.Features = platform.Features(expanded)
 		h.QEMU, err = l.ConnectGetVersion()
 		return h, err

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/apparmor"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -80,7 +81,8 @@ func (v *Virt) tellDisk(ctx context.Context, what, uuid, target string, writable
 		return err
 	}
 	if err = tell(ctx, v.patient(), what, uuid, do); api.KindOf(err) != api.KindUnknown { // otherwise it may still run
-		_, _ = v.confine(ctx, uuid, target, before, nil) // the operation has happened regardless, and the next one repeats this
+		_, failure := v.confine(ctx, uuid, target, before, nil)
+		tolerate.Log(ctx, "narrow the AppArmor profile of a guest", failure) // the next operation repeats this
 	}
 	return err
 }

@@ -76,7 +76,7 @@ func (s *serialStream) Read(b []byte) (int, error) {
 
 // Write never fails, because go-libvirt would then block on the next packet. Read ends the session.
 func (s *serialStream) Write(b []byte) (int, error) {
-	_, _ = s.guest.Write(b)
+	_, _ = s.guest.Write(b) //nolint:errcheck // the reader notices the end of the console
 	return len(b), nil
 }
 

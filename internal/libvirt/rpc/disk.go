@@ -104,7 +104,7 @@ func ReplaceSources(doc []byte, target string, from, to DiskSource) []byte {
 	}
 	for _, disk := range diskElements(tree, target) {
 		if replace(disk, from, to) == nil {
-			doc, _ = tree.WriteToBytes() // a buffer never fails
+			doc, _ = tree.WriteToBytes() //nolint:errcheck // a buffer never fails
 		}
 	}
 	return doc

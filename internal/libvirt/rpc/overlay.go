@@ -7,6 +7,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -27,7 +28,8 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 		snapshot.Disks.Disks = append(snapshot.Disks.Disks, disk)
 	}
 	return tell(ctx, v.patient(), "switch the disks to their overlays", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
-		live, _ := l.DomainGetXMLDesc(dom, 0) // only the cache depends on it
+		live, unread := l.DomainGetXMLDesc(dom, 0)
+		tolerate.Log(ctx, "read the metadata cache of the disks", unread) // only the cache depends on it
 		for _, disk := range snapshot.Disks.Disks {
 			if disk.Driver != nil {
 				disk.Driver.MetadataCache = cacheFor(l, dom, []byte(live), disk.Name)
@@ -43,8 +45,9 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 
 // cacheFor returns the metadata cache for a qcow2 image that becomes the top of a disk, or nil. libvirt passes none on.
 func cacheFor(l *libvirt.Libvirt, dom libvirt.Domain, live []byte, target string) *libvirtxml.DomainDiskMetadataCache {
-	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0)              // without it, the present cache is kept
+	_, capacity, _, _ := l.DomainGetBlockInfo(dom, target, 0)              //nolint:errcheck // without it, the present cache is kept
 	size := int(derive.MetadataCache(int64(capacity / derive.TableRatio))) //nolint:gosec // far below 2^63
+	//nolint:errcheck // without the disk, there is no present cache
 	if d, _ := diskOf(live, target); d.Driver != nil && d.Driver.MetadataCache != nil && d.Driver.MetadataCache.MaxSize != nil {
 		size = max(size, d.Driver.MetadataCache.MaxSize.Value)
 	}

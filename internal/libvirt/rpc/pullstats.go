@@ -44,7 +44,7 @@ type statusImage struct {
 
 // pulling returns the status of a guest that has a block pull, and otherwise nil.
 func (v *Virt) pulling(dom libvirt.Domain) *pullStatus {
-	doc, _ := os.ReadFile(filepath.Join(v.o.StatusDir, filepath.Base(dom.Name+".xml"))) // a stopped guest has none
+	doc, _ := os.ReadFile(filepath.Join(v.o.StatusDir, filepath.Base(dom.Name+".xml"))) //nolint:errcheck // a stopped guest has none
 	var s pullStatus
 	if !bytes.Contains(doc, []byte("<blockjob ")) || xml.Unmarshal(doc, &s) != nil || !slices.Contains(s.Jobs, statusJob{"pull"}) {
 		return nil

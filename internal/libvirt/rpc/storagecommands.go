@@ -25,18 +25,18 @@ func (s *Storage) Activations(proc fs.FS) (all []Activation) {
 	}
 	// Threads and processes can exit at any time, and then read as empty.
 	read := func(name string) string {
-		data, _ := fs.ReadFile(proc, name)
+		data, _ := fs.ReadFile(proc, name) //nolint:errcheck // the process may have exited
 		return strings.TrimRight(string(data), "\x00\n")
 	}
 	dir := strings.TrimSpace(string(driver))
 	if name := read(dir + "/comm"); name != "libvirtd" && name != "virtstoraged" {
 		return nil
 	}
-	threads, _ := fs.ReadDir(proc, dir+"/task")
+	threads, _ := fs.ReadDir(proc, dir+"/task") //nolint:errcheck // the process may have exited
 	for _, thread := range threads {
 		for child := range strings.FieldsSeq(read(path.Join(dir, "task", thread.Name(), "children"))) {
 			if a := parseActivation(strings.Split(read(child+"/cmdline"), "\x00")); a.VG != "" {
-				a.PID, _ = strconv.Atoi(child)
+				a.PID, _ = strconv.Atoi(child) //nolint:errcheck // the kernel writes numbers
 				all = append(all, a)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 )
 
@@ -48,7 +49,7 @@ func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth fun
 	for {
 		if v.serving() && worth() {
 			// Retry after any error.
-			_ = v.listen(ctx, ids, worth, pause, handle)
+			tolerate.Log(ctx, "follow libvirt's events", v.listen(ctx, ids, worth, pause, handle))
 		}
 		if !wait.Sleep(ctx, pause) {
 			return

@@ -67,7 +67,7 @@ func (w *workers) grow(ctx context.Context, returned <-chan struct{}) bool {
 	now := map[string]int{}
 	for line := range strings.Lines(w.admin(ctx, "server-threadpool-info")) {
 		key, value, _ := strings.Cut(line, ":")
-		now[strings.TrimSpace(key)], _ = strconv.Atoi(strings.TrimSpace(value))
+		now[strings.TrimSpace(key)], _ = strconv.Atoi(strings.TrimSpace(value)) //nolint:errcheck // other lines are of no use
 	}
 	needed := now["nWorkers"] + now["jobQueueDepth"]
 	if now["jobQueueDepth"] == 0 || needed <= now["maxWorkers"] {

@@ -89,7 +89,7 @@ func (v *Virt) LimitedDisks(ctx context.Context, uuid string) ([]string, error) 
 		err := monitorQuery(l, dom, "query-block", map[string]any{}, &devices)
 		for _, d := range devices {
 			if saved, limited := strings.CutPrefix(d.Inserted.Group, WriteLimitGroup); limited {
-				own, _ := url.ParseQuery(saved)
+				own, _ := url.ParseQuery(saved) //nolint:errcheck // withWriteLimit has encoded it
 				targets = append(targets, own.Get("disk"))
 			}
 		}
@@ -112,7 +112,7 @@ func ioLimits(l *libvirt.Libvirt, dom libvirt.Domain, target string) (now []libv
 func ownLimits(now []libvirt.TypedParam) url.Values {
 	numbers, text := parameters(now)
 	if saved, limited := strings.CutPrefix(text[groupName], WriteLimitGroup); limited {
-		own, _ := url.ParseQuery(saved)
+		own, _ := url.ParseQuery(saved) //nolint:errcheck // withWriteLimit has encoded it
 		return own
 	}
 	own := url.Values{}
@@ -128,7 +128,7 @@ func ownLimits(now []libvirt.TypedParam) url.Values {
 func withWriteLimit(now []libvirt.TypedParam, target string, bytes, requests int64) (params []libvirt.TypedParam) {
 	own := ownLimits(now)
 	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(own.Get(name), 10, 64)
+		n, _ := strconv.ParseInt(own.Get(name), 10, 64) //nolint:errcheck // an absent value counts as 0
 		return n
 	}
 	group, value := own.Get(groupName), number

@@ -42,7 +42,7 @@ func parseStatus(doc []byte) (Guest, error) {
 		switch child.Name.Local {
 		case "domain":
 			domains++
-			id, _ := strconv.Atoi(attr(child, "id"))
+			id, _ := strconv.Atoi(attr(child, "id")) //nolint:errcheck // an absent value counts as 0
 			g.ID, g.KVM = max(id, 0), attr(child, "type") == "kvm"
 			err = g.parseDomain(dec)
 		case "job":
@@ -82,7 +82,7 @@ func parseStatus(doc []byte) (Guest, error) {
 
 func (g *Guest) parseJob(e *xml.StartElement) error {
 	g.Job = Job{Type: attr(e, "type"), Async: attr(e, "async"), Phase: attr(e, "phase")}
-	g.Job.Started, _ = strconv.ParseUint(attr(e, "asyncStarted"), 10, 64)
+	g.Job.Started, _ = strconv.ParseUint(attr(e, "asyncStarted"), 10, 64) //nolint:errcheck // an absent value counts as 0
 	flags := attr(e, "flags")
 	if flags == "" {
 		return nil

@@ -101,7 +101,7 @@ func (w *watcher) event(e fsnotify.Event) bool {
 	if filepath.Clean(e.Name) == filepath.Clean(w.observer.dir) {
 		if e.Has(fsnotify.Remove) || e.Has(fsnotify.Rename) {
 			// The watch disappeared with the directory. The next tick adds a new one.
-			_ = w.notify.Remove(w.observer.dir)
+			_ = w.notify.Remove(w.observer.dir) //nolint:errcheck // it may be gone already
 			w.watching = false
 		}
 		return true

@@ -87,7 +87,7 @@ func (r *Reader) device(ctx context.Context, name string, depth int) (s State) {
 		s = r.any(ctx, lower, depth+1)
 	case !isSwitch && r.has(name, ""):
 		s.Up = true
-		s.Changes, _ = strconv.Atoi(r.read(name, "carrier_changes")) // a device that has vanished has none
+		s.Changes, _ = strconv.Atoi(r.read(name, "carrier_changes")) //nolint:errcheck // a device that has vanished has none
 	}
 	if _, was := r.connected.Load(name); s.Up && !r.works(name, isSwitch) || !s.Up && !s.Down && was {
 		s = State{Down: true, Failed: append(s.Failed, name), Changes: s.Changes}
@@ -101,15 +101,15 @@ func (r *Reader) device(ctx context.Context, name string, depth int) (s State) {
 // works ignores the carrier of a bridge, which its guests provide.
 func (r *Reader) works(name string, isSwitch bool) bool {
 	if isSwitch {
-		flags, _ := strconv.ParseUint(r.read(name, "flags"), 0, 32)
-		return flags&1 != 0 || !r.has(name, "bridge") // Open vSwitch forwards although its own interface is down
+		flags, _ := strconv.ParseUint(r.read(name, "flags"), 0, 32) //nolint:errcheck // a device that has vanished is down
+		return flags&1 != 0 || !r.has(name, "bridge")               // Open vSwitch forwards although its own interface is down
 	}
 	return r.read(name, "carrier") == "1" && r.read(name, "bonding_slave/mii_status") != "down"
 }
 
 // below returns the members of a bond, the parent of a VLAN, or the ports of a bridge that lead out of the host.
 func (r *Reader) below(ctx context.Context, name string) (lower []string, isSwitch bool) {
-	entries, _ := os.ReadDir(r.path(name, "")) // a missing device has none
+	entries, _ := os.ReadDir(r.path(name, "")) //nolint:errcheck // a missing device has none
 	for _, e := range entries {
 		if member, ok := strings.CutPrefix(e.Name(), "lower_"); ok {
 			lower = append(lower, member)
@@ -145,6 +145,6 @@ func (r *Reader) has(device, file string) bool {
 }
 
 func (r *Reader) read(device, file string) string {
-	text, _ := os.ReadFile(r.path(device, file)) // an interface that is down has no carrier to read
+	text, _ := os.ReadFile(r.path(device, file)) //nolint:errcheck // an interface that is down has no carrier to read
 	return strings.TrimSpace(string(text))
 }

@@ -93,8 +93,7 @@ func (c *Conn) Close() error {
 // abort closes the connection and terminates the command immediately.
 func (c *Conn) abort() {
 	c.closeOnce.Do(func() {
-		// The connection is being discarded, so errors do not matter.
-		_ = errors.Join(c.CloseWrite(), c.out.Close())
+		_ = errors.Join(c.CloseWrite(), c.out.Close()) //nolint:errcheck // the connection is being discarded, so errors do not matter
 		c.terminate()
 	})
 }

@@ -93,7 +93,7 @@ func (c *Conn) judge(major, minor string) *DialError {
 	case errX != nil || errY != nil || !api.Compatible(x, y):
 		return &DialError{Failure: WrongVersion, Detail: major + "." + minor}
 	case c.buf.Buffered() > 0:
-		extra, _ := c.buf.Peek(c.buf.Buffered())
+		extra, _ := c.buf.Peek(c.buf.Buffered()) //nolint:errcheck // the data is buffered
 		return c.failed(Noise, quoted(string(extra)))
 	}
 	return nil

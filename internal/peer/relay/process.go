@@ -42,10 +42,10 @@ func (p *process) end(grace time.Duration) {
 // terminate sends SIGTERM synchronously, because this program may exit next, and SIGKILL later if
 // necessary. The command may already have exited.
 func (p *process) terminate() {
-	_ = p.Signal(unix.SIGTERM)
+	_ = p.Signal(unix.SIGTERM) //nolint:errcheck // it may have exited
 	go func() {
 		if !p.EndsWithin(termGrace) {
-			_ = p.Signal(unix.SIGKILL)
+			_ = p.Signal(unix.SIGKILL) //nolint:errcheck // it may have exited
 		}
 	}()
 }

@@ -65,8 +65,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o Options) error {
 		return fmt.Errorf("cannot write to standard output: %w", err)
 	}
 	go func() {
-		// After a read or write error, no more data follows either.
-		_, _ = io.Copy(conn, in)
+		_, _ = io.Copy(conn, in) //nolint:errcheck // after a read or write error, no more data follows either
 		_ = conn.CloseWrite()
 	}()
 	_, err := io.Copy(out, conn)

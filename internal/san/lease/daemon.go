@@ -107,17 +107,17 @@ func (d *Daemon) set(key, value string) {
 	case "helper_kill_fd":
 		d.NoHelper = value == "-1"
 	case "watchdog_fire_timeout":
-		seconds, _ := number(value)
+		seconds, _ := number(value) //nolint:errcheck // 0 selects the default
 		d.WatchdogTimeout = int(seconds)
 	case "version_str":
 		d.Version = value
 	case "monotime":
-		d.Monotonic, _ = number(value) // 0 if unknown
+		d.Monotonic, _ = number(value) //nolint:errcheck // 0 if unknown
 	}
 }
 
 func (s *Space) set(key, value string) {
-	n, _ := number(value) // 0 for errors, which are negative
+	n, _ := number(value) //nolint:errcheck // 0 for errors, which are negative
 	switch key {
 	case "renew_fail", "space_dead", "killing_pids":
 		s.Lost = s.Lost || value != "0"

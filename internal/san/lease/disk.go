@@ -73,7 +73,7 @@ func (r *Reader) settled(ctx context.Context, vg string, rows []leaseRow) ([]lea
 			}
 			read := disk.lease(ctx, row.offset)
 			if l, err := readLeader(read); err == nil && int(l.Owner) == row.owner { //nolint:gosec // checked
-				if free, _ := l.released(read); free {
+				if free, _ := l.released(read); free { //nolint:errcheck // an unreadable lease keeps its owner
 					rows[i].timestamp = 0
 				}
 			}

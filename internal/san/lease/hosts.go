@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 )
 
@@ -54,6 +55,7 @@ func (r *Reader) Hosts(ctx context.Context, vg string) (map[int]Host, error) {
 // sharedHosts takes sanlock's reports from the context's view, if it has them.
 func (r *Reader) sharedHosts(ctx context.Context, vg string) (map[int]Host, error) {
 	// The time of the view's first report.
+	//nolint:errcheck // the function returns no error
 	at, _ := view.Read(ctx, r, view.Stamp{At: r.monotonic()}, func() (time.Duration, error) { return r.monotonic(), nil })
 	hosts, err := r.readHosts(ctx, vg)
 	r.mu.Lock()
@@ -130,7 +132,8 @@ func (r *Reader) applyWatchdogTimeout(ctx context.Context, hosts map[int]Host) {
 	daemon := lazy.Values(func() (Daemon, error) { return r.Daemon(ctx) })
 	for id, h := range hosts {
 		if h.FreeIn > 0 {
-			d, _ := daemon() // the default applies
+			d, err := daemon()
+			tolerate.Log(ctx, "query sanlock", err) // the default applies
 			h.FreeIn = max(1, h.LastLive+deadFactor*h.IOTimeout+d.FireTimeout()-int(r.monotonic()/time.Second))
 			hosts[id] = h
 		}

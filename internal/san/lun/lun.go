@@ -70,7 +70,7 @@ func (h Host) output(ctx context.Context, argv ...string) (string, error) {
 // Resolve follows the symbolic links in a device path.
 func (h Host) Resolve(device string) string {
 	path := filepath.Join(h.Root, device)
-	resolved, _ := filepath.EvalSymlinks(path) // it need not exist
+	resolved, _ := filepath.EvalSymlinks(path) //nolint:errcheck // it need not exist
 	return cmp.Or(resolved, path)
 }
 
@@ -99,7 +99,7 @@ func (h Host) sysfs(device, name string) string {
 
 // attribute returns "" for one that the device does not have.
 func (h Host) attribute(device, name string) string {
-	value, _ := os.ReadFile(h.sysfs(device, name))
+	value, _ := os.ReadFile(h.sysfs(device, name)) //nolint:errcheck // not every device has it
 	return strings.Join(strings.Fields(string(value)), "_")
 }
 

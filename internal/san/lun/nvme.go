@@ -21,7 +21,7 @@ func NVMePaths(sysfs fs.FS, device string, size int64) (paths []api.LUNPath) {
 		return nil
 	}
 	read := func(name string) string {
-		text, _ := fs.ReadFile(sysfs, name) // ana_state is optional
+		text, _ := fs.ReadFile(sysfs, name) //nolint:errcheck // ana_state is optional
 		return strings.TrimSpace(string(text))
 	}
 	dirs, _ := fs.Glob(sysfs, fmt.Sprintf("block/nvme%dn%d/device/nvme*/nvme%[1]dc*n%[2]d", subsystem, namespace)) // the pattern is valid

@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/directio"
+	"virtlvm/internal/base/tolerate"
 )
 
 // Find returns the device with a path or a WWID. If there is none, it scans the SCSI hosts, and gives udev and multipathd
@@ -36,10 +37,10 @@ func (h Host) Find(ctx context.Context, device string) (Device, error) {
 			return d, api.Errorf(api.KindBadRequest, "there is no block device %s, even after a SCSI scan; check the name, and the LUN's mapping on the array", device)
 		}
 		if attempt == 1 {
-			_ = trigger(ctx, "- - -", scanners...) // an adapter that cannot scan does not have the LUN
+			tolerate.Log(ctx, "scan the SCSI adapters", trigger(ctx, "- - -", scanners...)) // an adapter that cannot scan does not have the LUN
 		}
 		time.Sleep(time.Second)
-		_ = h.Run(ctx, "udevadm", "settle", "--timeout=30") // only the result counts
+		tolerate.Log(ctx, "wait for udev", h.Run(ctx, "udevadm", "settle", "--timeout=30")) // only the result counts
 	}
 }
 

@@ -29,7 +29,7 @@ func PruneArchive(dir, vg string) error {
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
 		match := pattern.FindStringSubmatch(e.Name())
 		if match != nil {
-			serial[e.Name()], _ = strconv.Atoi(match[1])
+			serial[e.Name()], _ = strconv.Atoi(match[1]) //nolint:errcheck // the pattern admits only digits
 		}
 		return match == nil
 	})

@@ -96,9 +96,10 @@ func (l *LVM) WhyReadOnly(ctx context.Context, name string, d Device) string {
 	if readText(filepath.Join(l.sysRoot, "block", d.Kernel, "ro")) != "1" {
 		return ""
 	}
-	if attr, _ := l.Attr(ctx, name); len(attr) > 1 && attr[1] == 'r' {
+	if attr, _ := l.Attr(ctx, name); len(attr) > 1 && attr[1] == 'r' { //nolint:errcheck // only the wording of an error depends on it
 		return fmt.Sprintf("its LVM permission is read-only; run 'lvchange --permission rw %s'", name)
 	}
+	//nolint:errcheck // only the wording of an error depends on it
 	if conf, _ := l.Config(ctx, "activation/read_only_volume_list"); conf["read_only_volume_list"] != "" {
 		return fmt.Sprintf("activation/read_only_volume_list = %s in lvm.conf activates it read-only; remove it from that list", conf["read_only_volume_list"])
 	}

@@ -112,11 +112,11 @@ func parseVolumes(res run.Result) ([]model.Volume, error) {
 			if err != nil {
 				return nil, badRow("lvs", err)
 			}
-			vol.VGExtentSize, _ = r.bytes("vg_extent_size") // a start does not depend on these
-			vol.VGSize, _ = r.bytes("vg_size")
-			vol.VGFree, _ = r.bytes("vg_free")
-			vol.VGSequence, _ = strconv.ParseInt(r.text("vg_seqno"), 10, 64)
-			if _, seen := index[vol.ID]; !seen { // LVM prints a row for each segment
+			vol.VGExtentSize, _ = r.bytes("vg_extent_size")                  //nolint:errcheck // a start must not depend on it
+			vol.VGSize, _ = r.bytes("vg_size")                               //nolint:errcheck // a start must not depend on it
+			vol.VGFree, _ = r.bytes("vg_free")                               //nolint:errcheck // a start must not depend on it
+			vol.VGSequence, _ = strconv.ParseInt(r.text("vg_seqno"), 10, 64) //nolint:errcheck // a start must not depend on it
+			if _, seen := index[vol.ID]; !seen {                             // LVM prints a row for each segment
 				index[vol.ID], vols = len(vols), append(vols, vol)
 			}
 			if s, err := parseSegment(r); err == nil { // otherwise the volume can be read only while it is active
@@ -192,10 +192,10 @@ func parseVG(r row) (VG, error) {
 	vg.UUID, errs[1] = r.need("vg_uuid")
 	vg.ExtentSize, errs[2] = r.bytes("vg_extent_size")
 	vg.Free, errs[3] = r.bytes("vg_free")
-	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) // for display only
-	vg.Size, _ = r.bytes("vg_size")
-	vg.MetadataArea, _ = r.bytes("vg_mda_size")
-	vg.MetadataFree, _ = r.bytes("vg_mda_free")
+	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) //nolint:errcheck // a start must not depend on it
+	vg.Size, _ = r.bytes("vg_size")                  //nolint:errcheck // a start must not depend on it
+	vg.MetadataArea, _ = r.bytes("vg_mda_size")      //nolint:errcheck // a start must not depend on it
+	vg.MetadataFree, _ = r.bytes("vg_mda_free")      //nolint:errcheck // a start must not depend on it
 	return vg, errors.Join(errs[:]...)
 }
 

@@ -16,7 +16,7 @@ import (
 // swap, mounts and processes. It is for messages only, and omits what it cannot read.
 // It reads sysfs and the procfs beside it, never the storage.
 func (l *LVM) Users(uuid string) []string {
-	devices, _ := l.Devices()
+	devices, _ := l.Devices() //nolint:errcheck // only the wording of an error depends on it
 	d, active := devices[uuid]
 	if !active {
 		return nil
@@ -45,8 +45,8 @@ func (s userScan) isPath(path string) bool {
 func (s userScan) stacked() (users []string) {
 	for _, holder := range glob(s.block, s.device.Kernel, "holders/*") {
 		kernel := filepath.Base(holder)
-		name, _ := attribute(s.block, kernel, "name")
-		uuid, _ := attribute(s.block, kernel, "uuid")
+		name, _ := attribute(s.block, kernel, "name") //nolint:errcheck // only the wording of an error depends on it
+		uuid, _ := attribute(s.block, kernel, "uuid") //nolint:errcheck // only the wording of an error depends on it
 		switch vg, lv, ok := SplitMapperName(name); {
 		case ok && strings.HasPrefix(uuid, "LVM-"):
 			users = append(users, fmt.Sprintf("logical volume %s/%s of a nested volume group (deactivate it and set devices/scan_lvs = 0 in lvm.conf)", vg, lv))
@@ -101,7 +101,7 @@ func (s userScan) mounts() (users []string) {
 func (s userScan) processes() (users []string) {
 	opens := func(fd string) bool {
 		// A stat outside /dev could block on unresponsive storage.
-		path, _ := os.Readlink(fd)
+		path, _ := os.Readlink(fd) //nolint:errcheck // the process may have exited
 		return s.isPath(path) || s.number != "" && strings.HasPrefix(path, "/dev/") && DeviceOf(fd) == s.number
 	}
 	for _, process := range glob(s.proc, "[0-9]*") {
@@ -123,7 +123,7 @@ func glob(pattern ...string) []string {
 
 // readText returns a file's trimmed content, or "" if it cannot be read.
 func readText(path string) string {
-	data, _ := os.ReadFile(path)
+	data, _ := os.ReadFile(path) //nolint:errcheck // the file is optional
 	return strings.TrimSpace(string(data))
 }
 

@@ -170,7 +170,7 @@ func (r *run) guarded(do func() (outcome, error)) (o outcome, err error) {
 
 // failed is the outcome of a call that has no answer.
 func (r *run) failed(why error) outcome {
-	o, _ := r.guarded(func() (outcome, error) { return r.fail(why), nil })
+	o, _ := r.guarded(func() (outcome, error) { return r.fail(why), nil }) //nolint:errcheck // the function returns no error
 	return o
 }
 

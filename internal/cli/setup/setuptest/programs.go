@@ -163,7 +163,7 @@ func (m *Machine) join(g *Group) {
 func (m *Machine) setting(key string) (value string) {
 	pattern := regexp.MustCompile(`(?m)^[^#\n]*\b` + key + ` = (".*"|\S+)`)
 	for _, file := range []string{"sanlock/sanlock", "lvm/lvm", "lvm/lvmlocal", "lvm/lvm_tag"} {
-		text, _ := os.ReadFile(m.Root + "/etc/" + file + ".conf") // each file is optional
+		text, _ := os.ReadFile(m.Root + "/etc/" + file + ".conf") //nolint:errcheck // each file is optional
 		for _, match := range pattern.FindAllStringSubmatch(string(text), -1) {
 			value = match[1]
 		}

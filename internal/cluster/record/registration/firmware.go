@@ -31,7 +31,7 @@ func (f Firmware) matches(other Firmware) bool {
 
 // AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition. That of an unreadable one
 // matches any.
-func (g *Guest) AdoptFirmware(d Definition) { g.Firmware, _ = d.Firmware() }
+func (g *Guest) AdoptFirmware(d Definition) { g.Firmware, _ = d.Firmware() } //nolint:errcheck // an unknown firmware matches any
 
 // FollowFirmware withdraws NVRAM that belongs to another firmware than the definition's. It remains in the record, and
 // returns if the change is undone. The caller must know that the guest is neither running nor saved.

@@ -37,7 +37,7 @@ func (e *Edit) Apply(definition []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, _ := doc.WriteToBytes() // a buffer never fails
+	before, _ := doc.WriteToBytes() //nolint:errcheck // a buffer never fails
 	root := doc.Root()
 	now := settingsOf(root)
 	if e.Description != nil && *e.Description != now.Description {

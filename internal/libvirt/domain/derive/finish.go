@@ -26,7 +26,7 @@ func Finished(definition []byte, images Images) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, _ := doc.WriteToBytes() // a buffer never fails
+	before, _ := doc.WriteToBytes() //nolint:errcheck // a buffer never fails
 	root := doc.Root()
 	for _, disk := range root.FindElements("devices/disk") {
 		finishDisk(root, disk, images)

@@ -35,7 +35,7 @@ const pci = "pci"
 
 func addressOf(device *etree.Element) Address {
 	value := func(key string) int {
-		n, _ := strconv.ParseInt(attrAt(device, "address", key), 0, 0)
+		n, _ := strconv.ParseInt(attrAt(device, "address", key), 0, 0) //nolint:errcheck // an absent value counts as 0
 		return int(n)
 	}
 	switch attrAt(device, "address", "type") {

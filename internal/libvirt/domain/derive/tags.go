@@ -42,7 +42,7 @@ func tagsElement(prefix string, tags []string) *etree.Element {
 
 // TagsXML returns the argument of virDomainSetMetadata, which adds the namespace.
 func TagsXML(tags []string) string {
-	text, _ := etree.NewDocumentWithRoot(tagsElement("", tags)).WriteToString() // a buffer never fails
+	text, _ := etree.NewDocumentWithRoot(tagsElement("", tags)).WriteToString() //nolint:errcheck // a buffer never fails
 	return text
 }
 

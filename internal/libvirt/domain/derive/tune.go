@@ -117,7 +117,7 @@ func keepsClusters(root *etree.Element) bool {
 	}
 	version, rhel := strings.CutPrefix(machine[strings.LastIndexByte(machine, '-')+1:], "rhel")
 	var major, minor int
-	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // an unknown type counts as old
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) //nolint:errcheck // an unknown type counts as old
 	return major*100+minor >= map[bool]int{false: 801, true: 904}[rhel]
 }
 
@@ -160,7 +160,7 @@ func cacheOf(e *etree.Element) (size int64) {
 
 // bytesOf reads an element with a binary unit.
 func bytesOf(e *etree.Element, unit string) int64 {
-	n, _ := strconv.ParseInt(strings.TrimSpace(e.Text()), 10, 64)
+	n, _ := strconv.ParseInt(strings.TrimSpace(e.Text()), 10, 64) //nolint:errcheck // an absent value counts as 0
 	return n << (10 * max(0, strings.IndexByte("bkmgt", strings.ToLower(e.SelectAttrValue("unit", unit) + "b")[0])))
 }
 
