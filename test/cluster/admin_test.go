@@ -144,13 +144,3 @@ func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
 	require.NoError(t, err, story)
 	assert.Contains(t, story, "cannot register adm-g3: its definition on kvm-b")
 }
-
-func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
-	t.Parallel()
-	for _, sequence := range []string{"789,guest.register:719,guest.move:471,vg.reduce:726", "582,guest.move:498,volume.pvmove:424"} {
-		s, err := admin.ParseSequence(sequence)
-		require.NoError(t, err)
-		story, err := administer(t, s, admin.Tally{})
-		require.NoError(t, err, story)
-	}
-}

@@ -115,6 +115,28 @@ func TestReduceKeepsNames(t *testing.T) {
 	})
 }
 
+func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		s.addGuest(1)
+		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"})
+		require.Contains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
+		original, err := s.c.SAN.Volume("vg_san", "vm1")
+		require.NoError(t, err)
+		content := s.content("vg_san/vm1")
+		s.must(api.KindVGExtend, extendSAN)
+		s.array.edit(spareLUN, func(l *arrayLUN) { l.residents = []string{original.LVUUID} })
+
+		s.must(api.KindVGReduce, extendSAN)
+
+		assert.Empty(t, s.lun(spareLUN).pv.VG)
+		assert.Contains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
+		assert.Equal(t, content, s.content("vg_san/vm1"))
+		assert.True(t, s.exists("vg_two/vm1"))
+	})
+}
+
 func TestGuestMoveTakesItsImagesAlong(t *testing.T) {
 	t.Parallel()
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
