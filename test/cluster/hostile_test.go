@@ -27,6 +27,9 @@ func TestHostileDay(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
 			}
+			if *showStory {
+				t.Log(story)
+			}
 		})
 	}
 	t.Logf("\n%s", tally)
