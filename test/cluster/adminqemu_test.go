@@ -54,6 +54,13 @@ func (q qemuHost) files() *hostfile.FS {
 
 // step runs one step of a job.
 func (q qemuHost) step(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
+	ctx = q.s.c.traced(ctx)
+	if argv[0] == "virsh" || argv[0] == "pvmove" {
+		if err := q.s.c.fault(ctx, argv[0]+" job"); err != nil {
+			fmt.Fprintln(stderr, "error:", err)
+			return 1
+		}
+	}
 	q.s.point(q.h, strings.Join(argv, " "), func() { code = q.exec(ctx, argv, stdout, stderr) })
 	return code
 }
@@ -62,7 +69,8 @@ func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Wri
 	switch argv[0] {
 	case "virtlvmd":
 		return step.Host{
-			Libvirt: qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
+			Libvirt: failingSteps{qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, q.s.c},
+			Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
 			Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
 		}.Run(ctx, argv[2:])
 	case "qemu-img", "qemu-io":

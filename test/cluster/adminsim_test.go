@@ -35,6 +35,7 @@ type adminSim struct {
 	daemons    []*Daemon        // including the dead ones
 	scheduling chan struct{}    // closed to let the hosts run backup policies
 	parsed     map[string]admin.Domain
+	plainLines map[string]string // cache of withoutIncidentals
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
 	writer   numberWriter
@@ -48,6 +49,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 
 	s := &adminSim{dir: dir, scheduling: make(chan struct{}), stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
 	s.writer.last = map[string]lastWrite{}
+	s.plainLines = map[string]string{}
 	var locks sync.Map
 	c := NewWith(t, Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},
@@ -68,6 +70,7 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 		for _, change := range adapt {
 			change(h, d)
 		}
+		c.addFaults(d)
 	}
 	s.images = &realImages{r: s.rig}
 	for _, host := range hosts {

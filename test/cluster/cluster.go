@@ -53,6 +53,8 @@ type Cluster struct {
 	Tamper Setting[func(path string, answer any) (any, error)]
 	// At is called at each Point, and may block or kill the daemon there. It may be nil.
 	At Setting[func(ctx context.Context, d *Daemon, p Point)]
+	// Fault can fail a call that a command makes to LVM, libvirt, a record or a peer. It may be nil.
+	Fault Setting[func(what string) error]
 	// Spy observes each hook call. It may be nil.
 	Spy Setting[func(host string, call fakevirt.HookCall)]
 	// Granted receives the domain XML that a `migrate` hook returns. It may be nil.

@@ -49,7 +49,7 @@ func (r *rig) manageOn(h *Host, others api.Caller, after func(time.Duration) <-c
 	})
 	m := d.Node.Commands()
 	require.NoError(r.t, m.Resume(ctx))
-	within, cancel := context.WithCancel(context.WithValue(ctx, tracedKey{}, true))
+	within, cancel := context.WithCancel(r.c.traced(ctx))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -28,6 +28,9 @@ func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
+	if p.d.c.fault(ctx, "peer "+path) != nil {
+		return unreachable(host)
+	}
 	var answer []byte
 	err = around(ctx, p.d, "call", host+" "+path, func() error {
 		answer, err = p.d.c.net().Call(ctx, p.d.Host.Name, host, path, body)

@@ -144,6 +144,13 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 		lines, err := r.d.Host.Virt.Journal()
 		return run.Result{Stdout: []byte(lines)}, err
 	}
+	call := cmd.Name
+	if r.kind == "look" {
+		call = lvmQuery
+	}
+	if err := r.d.c.fault(ctx, call); err != nil {
+		return run.Result{ExitCode: 5, Stderr: []byte(err.Error())}, &run.ExitError{Argv: cmd.Argv(), ExitCode: 5, Stderr: err.Error()}
+	}
 	what := strings.Join(cmd.Argv(), " ")
 	err = around(ctx, r.d, r.kind, what, func() error {
 		work, back := r.d.c.child(ctx, what)

@@ -14,6 +14,9 @@ import (
 type registryVirt struct{ d *Daemon }
 
 func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name string) error) error {
+	if err := v.d.c.fault(ctx, "libvirt "+what); err != nil {
+		return err
+	}
 	return around(ctx, v.d, "change", "libvirt "+what, func() error {
 		all, err := v.d.Host.Virt.List()
 		if err != nil {

@@ -24,6 +24,10 @@ type device struct{ file *os.File }
 // withDevice calls use with a deadline. A call that has timed out keeps the device open and flocked until its I/O
 // ends, so that neither another host nor a later call can overtake its write.
 func withDevice[T any](ctx context.Context, path string, use func(device) (T, error)) (T, error) {
+	if err := injectedFault(ctx, "record device"); err != nil {
+		var none T
+		return none, err
+	}
 	value, err := directio.Await(context.WithoutCancel(ctx), ioTimeout, func(ctx context.Context) (value T, _ error) {
 		f, err := directio.Open(path, os.O_RDWR|unix.O_DSYNC)
 		if err != nil {
@@ -75,6 +79,9 @@ func (f readerFunc) ReadAt(p []byte, offset int64) (int, error) { return f(p, of
 // segmentReader reads a volume from its physical volumes.
 func segmentReader(ctx context.Context, root string, segments []lvm.Extent) readerFunc {
 	return func(p []byte, offset int64) (n int, err error) {
+		if err := injectedFault(ctx, "record read"); err != nil {
+			return 0, err
+		}
 		b, err := storage.ReadSegments(ctx, root, segments, storage.Range{Offset: offset, Length: int64(len(p))})
 		if n = copy(p, b); n < len(p) {
 			return n, cmp.Or(err, io.ErrUnexpectedEOF)

@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+)
+
+// incidental matches what differs between two runs of a command.
+var incidental = regexp.MustCompile(strings.Join([]string{
+	`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`, // UUIDs
+	`\w{6}(-\w{4}){5}-\w{6}`,                    // those of LVM
+	`([0-9a-f]{2}:){5}[0-9a-f]{2}`,              // MAC addresses
+	`\d{4}-?\d\d-?\d\d[T-][\d:.]+Z?`,            // times
+	`[0-9a-f]{8,}|-r?[0-9a-f]{6}\b`,             // checksums and random names
+	`[A-Z2-7]{26}`,                              // IDs of registrations
+	`kvm-[a-c]-\d+`,                             // command keys
+}, "|"))
+
+// storedState describes the guests, volumes, records and files as sorted lines, which two clusters can have in common.
+func (s *adminSim) storedState() (lines []string) {
+	add := func(object, content string) {
+		for line := range strings.Lines(content) {
+			lines = append(lines, s.withoutIncidentals(object+": "+strings.Trim(line, " ,\n")))
+		}
+	}
+	hosts := s.Observe().Hosts
+	for name, h := range hosts {
+		for _, dom := range h.Defined {
+			add(name+" defines "+dom.Name, dom.XML)
+		}
+		for _, dom := range h.Running {
+			add(name+" runs "+dom.Name, s.asJSON([]any{dom.Paused, dom.Disks}))
+		}
+		add(name+" has saved", strings.Join(h.Saved, "\n"))
+	}
+	s.describeSAN(s.c.Hosts[sortedKeys(hosts)[0]], add)
+	s.describeFiles(add)
+	slices.Sort(lines)
+	return lines
+}
+
+func (s *adminSim) withoutIncidentals(line string) string {
+	plain, known := s.plainLines[line]
+	if !known {
+		plain = incidental.ReplaceAllString(strings.ReplaceAll(line, s.dir, "DIR"), "*")
+		s.plainLines[line] = plain
+	}
+	return plain
+}
+
+func (s *adminSim) asJSON(value any) string {
+	doc, err := json.Marshal(value)
+	require.NoError(s.t, err)
+	return string(doc)
+}
+
+func (s *adminSim) describeSAN(h *Host, add func(object, content string)) {
+	ctx := view.Ensure(ctx)
+	d := h.Node().UnwrappedDeps()
+	groups, err := d.Engine.Groups(ctx)
+	require.NoError(s.t, err)
+	for _, vg := range groups {
+		add(vg.Name, "exists\n"+strings.Join(vg.Tags, "\n"))
+	}
+	volumes, err := d.Engine.ManagedVolumes(ctx)
+	require.NoError(s.t, err)
+	for _, v := range volumes {
+		add(v.Name(), s.asJSON(v.Size>>20)+" MiB\n"+strings.Join(v.Tags, "\n"))
+		uuid, isRecord := v.HasTagOf(model.TagRecord)
+		if !isRecord {
+			continue
+		}
+		r, err := d.Records().Read(ctx, uuid, v.VG)
+		if err != nil {
+			add(v.Name(), err.Error())
+		}
+		for name, section := range r.Sections {
+			var text bytes.Buffer
+			if json.Indent(&text, section, "", "") != nil {
+				text.WriteString("binary")
+			}
+			add(v.Name()+" "+name, strings.ReplaceAll(text.String(), `\n`, "\n"))
+		}
+	}
+}
+
+func (s *adminSim) describeFiles(add func(object, content string)) {
+	require.NoError(s.t, filepath.WalkDir(s.dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		content := []byte("exists")
+		if ext := filepath.Ext(path); ext == ".json" || ext == ".xml" {
+			content, err = os.ReadFile(path)
+		}
+		add(path, string(content))
+		return err
+	}))
+}
