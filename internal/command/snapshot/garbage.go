@@ -5,21 +5,23 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
 )
 
 // collect disposes of the garbage and saves the tree. A volume that cannot be removed stays listed for the next command.
-func (k base) collect(ctx context.Context, s *subject) (released, remaining string, err error) {
+func (k base) collect(ctx context.Context, s *subject) (released string, remaining []string, err error) {
 	var kept []chain.Layer
 	for _, l := range s.Garbage {
 		note, err := k.dispose(ctx, s, l)
 		if released += note; deps.Retryable(ctx, err) {
-			return "", "", err
+			return "", nil, err
 		} else if err != nil {
 			kept = append(kept, l)
-			remaining += fmt.Sprintf("; the unused layer %s remains: %v; once that is resolved, remove it with 'virtlvm snapshot repair %s'", l.Volume, err, s.Guest)
+			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; "+
+				"once that is resolved, remove it with 'virtlvm snapshot repair %s'", l.Volume, err, s.Guest))
 		}
 	}
 	s.Garbage = kept
@@ -29,7 +31,8 @@ func (k base) collect(ctx context.Context, s *subject) (released, remaining stri
 // tidyUp is collect for the end of a command.
 func (k base) tidyUp(ctx context.Context, s *subject) (note string, err error) {
 	released, remaining, err := k.collect(ctx, s)
-	return released + remaining, err
+	api.WarnAll(ctx, api.WarnLeftover, remaining)
+	return released, err
 }
 
 // dispose removes an overlay that a snapshot command has created, and returns any other volume to the administrator.
