@@ -29,9 +29,10 @@ func resolveHost(c *cli.Context, text string) (string, error) {
 
 // memberName ignores failed requests: the name may be correct as it is, and the next request reports the failure.
 func memberName(ctx context.Context, d *client.Client, ref parse.HostRef) (string, error) {
-	peers, _ := d.Peers(ctx)
+	peers, _ := d.Peers(ctx) //nolint:errcheck // the next request reports it
 	members := peerMembers(peers)
 	if !slices.Contains(ref.Match(members), ref.Host) {
+		//nolint:errcheck // the next request reports it
 		hosts, _ := d.Hosts(ctx) // slower, but includes IDs and hosts that are down
 		members = append(members, collect(hosts, func(h api.Host) parse.Member { return parse.Member{Name: h.Name, ID: h.HostID} })...)
 	}
@@ -44,7 +45,7 @@ func memberName(ctx context.Context, d *client.Client, ref parse.HostRef) (strin
 
 func peerMembers(peers api.Peers) []parse.Member {
 	return append(collect(peers.Peers, func(p api.Peer) parse.Member {
-		target, _ := api.ParseTarget(p.URL) // without an address, the name still matches
+		target, _ := api.ParseTarget(p.URL) //nolint:errcheck // without an address, the name still matches
 		return parse.Member{Name: p.Name, Address: target.Host}
 	}), parse.Member{Name: peers.Host, Address: parse.Localhost})
 }

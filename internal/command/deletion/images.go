@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/deps"
@@ -113,7 +114,10 @@ func (k deleter) addDisk(ctx context.Context, inv *inventory, g lookup.Guest, d 
 	if len(d.Unknown) > 0 && managed && !keep {
 		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with 'virsh edit', or specify --keep-volumes", d.Target, strings.Join(d.Unknown, ", "))
 	}
-	layers, _ := k.Engine.Chain(ctx, d) // whatever is below an unreadable image stays
+	layers, unread := k.Engine.Chain(ctx, d)
+	if managed && !keep {
+		tolerate.Warn(ctx, "find all layers of disk "+d.Target+", so some may remain", unread)
+	}
 	if len(layers) == 0 {
 		layers = []storage.Layer{{}}
 	}

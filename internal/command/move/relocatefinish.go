@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/definition"
@@ -26,7 +27,7 @@ func (k mover) finishRelocation(ctx context.Context, c command.Command, p movePl
 	if c.Rebooted && r.UUID == "" { // hand over the definitions that were changed here, before the next move changes them elsewhere
 		k.Registry.Rescan(ctx)
 		for _, e := range k.Registry.Entries() {
-			_ = k.Registry.Refresh(ctx, e.UUID) // the registry reports and repeats a failure
+			tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, e.UUID)) // the registry reports and repeats a failure
 		}
 	}
 	failure, err := k.linkCopies(ctx, c, p, s)

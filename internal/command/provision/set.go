@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
@@ -38,7 +39,10 @@ type setPlan struct {
 
 func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, s command.Status) (command.Verdict, error) {
 	if c.Rebooted { // the guest may have been changed again on another host
-		v, _ := k.Investigate(ctx, c)
+		v, err := k.Investigate(ctx, c)
+		if err != nil {
+			return v, err
+		}
 		return k.Conclude(ctx, c.Key, v)
 	}
 	if err := k.confirmReseed(ctx, p, s.Began); err != nil {
@@ -64,7 +68,8 @@ func (k guestSet) Finish(ctx context.Context, c command.Command, p setPlan, s co
 }
 
 func (k guestSet) pending(ctx context.Context, p setPlan) []string {
-	s, _ := k.localSettings(ctx, "", api.GuestQuery{Name: p.Guest, UUID: p.UUID}) // 'guest show' reports the error
+	s, err := k.localSettings(ctx, "", api.GuestQuery{Name: p.Guest, UUID: p.UUID})
+	tolerate.Warn(ctx, "determine which changes need a restart", err)
 	return s.Pending
 }
 

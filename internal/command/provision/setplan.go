@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -117,13 +118,14 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 		name = strings.ToLower(strings.TrimSpace(name))
 		p.Edit.Boot = append(p.Edit.Boot, cmp.Or(map[string]string{"hd": "disk", "cd": "cdrom", "net": "network", "pxe": "network"}[name], name))
 	}
-	now, _ := k.Local().Running(g.Name) // editable has checked it
+	now, _ := k.Local().Running(g.Name) //nolint:errcheck // editable has checked it
 	h, err := derive.ReadHardware(now.XML, before)
 	if err == nil && a.AddCDROM {
 		err = planCDDrive(p.Edit, g, dom, h)
 	}
 	if err == nil && a.TuneDisks {
-		host, _ := k.Virt.Platform(ctx) // an unknown QEMU gets no I/O thread
+		host, unread := k.Virt.Platform(ctx)
+		tolerate.Warn(ctx, "determine whether QEMU supports I/O threads", unread)
 		p.Edit.Tuning, err = tuning(ctx, k.Deps, dom, host)
 	}
 	if err == nil && (a.CPUs != 0 || a.Memory != 0 || a.CPU+a.Network+a.Interface != "" || len(a.AddNetworks)+len(a.RemoveNetworks) > 0) {
@@ -169,7 +171,8 @@ func planCDDrive(e *derive.Edit, g lookup.Guest, dom *domain.Domain, h *derive.H
 
 // planHardware plans what depends on the hosts that may run the guest.
 func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h *derive.Hardware, a api.GuestSetArgs) (err error) {
-	live, down, _ := k.Engine.Membership(ctx) // the resolver has warned
+	live, down, unread := k.Engine.Membership(ctx)
+	tolerate.Warn(ctx, "check the change against all hosts", unread)
 	if e, _ := k.Registry.Lookup(p.UUID); e.Guest != nil {
 		live = slices.DeleteFunc(live, func(host string) bool { return !e.Guest.HA.Allows(host) })
 	}
@@ -248,7 +251,8 @@ func (k guestSet) planRecorded(ctx context.Context, p *setPlan, g lookup.Guest, 
 
 // warnIgnored names the hosts that lack a feature which a setting needs.
 func (k guestSet) warnIgnored(ctx context.Context, needed bool, feature, setting string) {
-	live, _, _ := k.Engine.Membership(ctx)
+	live, _, err := k.Engine.Membership(ctx)
+	tolerate.Warn(ctx, "check the releases of the other hosts", err)
 	for _, host := range live {
 		if needed && api.Outdated(k.Require(ctx, feature, host)) {
 			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s ignores %s; upgrade it", host, setting)

@@ -155,7 +155,11 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	if err := k.planReferences(ctx, a, p, b); err != nil {
 		return nil, err
 	}
-	if dom, _ := k.defined(*p); !p.New && dom == nil && len(p.Elsewhere) == 0 && !k.Registered(p.UUID) {
+	dom, unread := k.defined(*p)
+	if unread != nil {
+		return nil, unread
+	}
+	if !p.New && dom == nil && len(p.Elsewhere) == 0 && !k.Registered(p.UUID) {
 		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
 	}
 	g, err := k.readGuest(ctx, *p)

@@ -18,7 +18,7 @@ const MessageID = "5f3c1a9e7b0d4c6a8e21d94b7a60c3f8"
 
 // Journald returns a value for Options.Publish, which is nil unless the daemon runs as a service.
 func Journald(log *slog.Logger) func(api.AuditEntry) {
-	if service, _ := sdjournal.StderrIsJournalStream(); !service {
+	if service, _ := sdjournal.StderrIsJournalStream(); !service { //nolint:errcheck // it is then no service
 		return nil
 	}
 	return func(e api.AuditEntry) {

@@ -99,6 +99,7 @@ func (r Request) Follow(c api.Command) {
 
 func (l *Log) hasEntry(c api.Command) bool {
 	const longestSubmission = time.Hour
+	//nolint:errcheck // a duplicate entry is better than none
 	found, _ := l.store.find(c.Created.Add(-longestSubmission), c.Created.Add(time.Second), 1, func(e line) bool {
 		return e.CommandID == c.ID
 	})
@@ -207,7 +208,7 @@ func guestsIn(answer json.RawMessage) (names []string) {
 		Guests            []struct{ Guest string }
 		Restored, Started []string
 	}
-	_ = json.Unmarshal(answer, &r) // it decodes the fields that have these types
+	_ = json.Unmarshal(answer, &r) //nolint:errcheck // it decodes the fields that have these types
 	for _, g := range r.Guests {
 		names = append(names, g.Guest)
 	}

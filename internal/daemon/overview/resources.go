@@ -107,7 +107,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 		if described[i] = c.describe(dom); running {
 			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
 			queries.Go(func() error {
-				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) // the rest is known without libvirt
+				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt
 				return nil
 			})
 		}

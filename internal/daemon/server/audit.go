@@ -59,12 +59,12 @@ type subject struct {
 
 // subjectOf reads the body of a request, and leaves it readable.
 func subjectOf(r *http.Request) (s subject) {
-	body, _ := io.ReadAll(io.LimitReader(r.Body, api.MaxCommandRequest)) // the handler reports what is wrong
+	body, _ := io.ReadAll(io.LimitReader(r.Body, api.MaxCommandRequest)) //nolint:errcheck // the handler reports what is wrong
 	r.Body = io.NopCloser(io.MultiReader(bytes.NewReader(body), r.Body))
-	_ = json.Unmarshal(body, &s)
+	_ = json.Unmarshal(body, &s) //nolint:errcheck // the handler reports what is wrong
 	if kind, args := s.Kind, s.Args; args != nil {
 		s = subject{}
-		_ = json.Unmarshal(args, &s)
+		_ = json.Unmarshal(args, &s) //nolint:errcheck // the handler reports what is wrong
 		s.Kind = kind
 	}
 	return s

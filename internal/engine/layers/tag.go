@@ -87,7 +87,7 @@ func (gu *Guard) chain(ctx context.Context, disk domain.Disk) (chain []layer, er
 }
 
 func (gu *Guard) locate(ctx context.Context, source domain.Source) (v model.Volume, managed bool, err error) {
-	ref, isLV, _ := gu.Resolver.Disks.Resolver.Resolve(source) // adoption reports an unresolved source
+	ref, isLV, _ := gu.Resolver.Disks.Resolver.Resolve(source) //nolint:errcheck // adoption reports an unresolved source
 	images := []inventory.Image{{Found: domain.Found{Source: source, Role: model.RoleBacking, Ref: ref, LV: isLV}}}
 	if err = gu.Resolver.Locate(ctx, images); inventory.IsGone(err) {
 		err = nil

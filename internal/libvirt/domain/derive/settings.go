@@ -22,7 +22,7 @@ func attrAt(e *etree.Element, path, key string) string { return at(e, path).Sele
 
 // number returns 0 for anything but a number.
 func number(text string) int {
-	n, _ := strconv.Atoi(strings.TrimSpace(text))
+	n, _ := strconv.Atoi(strings.TrimSpace(text)) //nolint:errcheck // an absent value counts as 0
 	return n
 }
 
