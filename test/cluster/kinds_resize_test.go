@@ -158,11 +158,11 @@ func TestVolumeResizeQcow2Crashes(t *testing.T) {
 				w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
 			}
 			v := w.end()
+			r.released(r.a)
 			_, err := r.a.Engine().Acquire(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
 			require.NoError(t, err)
 			want := map[command.Outcome]int64{command.Done: 4 * mib, command.NotDone: 8 * mib}[v.Outcome]
 			require.Equal(t, want, r.sees(), "killed at %s: %s", r.kill.hit, v.Reason)
-			r.released(r.a)
 		})
 	}
 }

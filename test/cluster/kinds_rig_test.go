@@ -834,8 +834,7 @@ func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
 // released: no command holds anything on a host.
 func (r *rig) released(h *Host) {
 	r.t.Helper()
-	require.Empty(r.t, h.Engine().HoldsBy(model.CommandOwner(h.Name+"-7", "")))
-	require.Empty(r.t, h.Engine().HoldsBy(model.CommandOwner(h.Name+"-7", UUID(1))))
+	require.Empty(r.t, h.Engine().Holding(), "commands with holds on %s", h.Name)
 }
 
 // locks and device of a volume on a host, as LVM has them.
