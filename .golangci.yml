@@ -19,7 +19,15 @@ linters:
     - revive
     - unparam
   settings:
-    forbidigo:
+    errcheck:
+      # Return an error, pass it to package tolerate, or give the reason in a nolint comment.
+      check-blank: true
+      # The preset std-error-handling adds Close, Flush, printing and the removal of files.
+      exclude-functions:
+        - encoding/json.Marshal # fails only for a type that cannot be encoded
+        - io/fs.Glob # fails only for an invalid pattern
+        - path/filepath.Glob
+        - (*database/sql.Tx).Rollback # follows a commit or another error
       forbid: [{pattern: ^sync\.OnceValue, msg: "use package lazy, which survives a simulated kill"}]
     depguard:
       # A group imports only itself and the groups above it in ARCHITECTURE.md.
@@ -519,6 +527,16 @@ linters:
     rules:
       - path: _test\.go
         linters: [gosec, forbidigo]
+      # These fail only on a closed connection, which the next read or write reports.
+      - text: (Set(Read|Write)?Deadline|CloseWrite)` is not checked
+        linters: [errcheck]
+      - path: _test\.go|^test/
+        source: \b_(, [^ ]+)* :?=
+        linters: [errcheck]
+      # Not yet converted.
+      - path: ^internal/(backup|cluster/policy|daemon/(autobackup|alarms)|cli/backup_|command/(deps|job/step|policies|restore|site))
+        source: \b_(, [^ ]+)* :?=|nolint:errcheck
+        linters: [errcheck, nolintlint]
       - path: ^test/
         linters: [gosec, forbidigo]
 
