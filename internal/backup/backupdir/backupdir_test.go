@@ -179,7 +179,8 @@ func TestPruneSparesForeignFilesAndABackupInProgress(t *testing.T) {
 	foreign := filepath.Join(s.Path, first+".copy.qcow2")
 	require.NoError(t, os.WriteFile(foreign, nil, 0o600))
 
-	release := s.Share(t.Context())
+	release, unlocked := s.Share(t.Context())
+	require.NoError(t, unlocked)
 	brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, err := prune(brief, s, 1)
@@ -220,4 +221,15 @@ func TestPruneKeepsEncryption(t *testing.T) {
 	_, err = prune(t.Context(), s, 1)
 	require.NoError(t, err)
 	s.Matches(t, id, "driver=qcow2,encrypt.key-secret=key,file.filename="+s.Image(id, "vda").Path)
+}
+
+func TestShareContinuesOnlyWhereNoLockCanExist(t *testing.T) {
+	r := backupdir.Repo{FS: &hostfile.FS{Timeout: time.Hour}, Path: t.TempDir() + "/absent"}
+	release, err := r.Share(t.Context())
+	require.NoError(t, err)
+	release()
+
+	require.NoError(t, os.MkdirAll(r.Path+"/.lock", 0o700))
+	_, err = r.Share(t.Context())
+	require.ErrorContains(t, err, ".lock")
 }

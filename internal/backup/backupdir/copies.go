@@ -62,7 +62,11 @@ func (r Repo) LockCopy(ctx context.Context, c Copy) (unlock func(), err error) {
 
 // Steady asks prunes to leave a backup and its chains as they are, without making them wait. The caller has the LockCopy.
 func (r Repo) Steady(ctx context.Context, c Copy, id string) (b Backup, release func(), err error) {
-	defer r.Share(ctx)()
+	unlock, err := r.Share(ctx)
+	if err != nil {
+		return b, func() {}, err
+	}
+	defer unlock()
 	name := id + c.tag() + copyingSuffix
 	release = func() { _ = r.remove(context.WithoutCancel(ctx), name) } // the next upload tries again
 	if _, err = r.create(ctx, name, nil, false); err == nil {

@@ -32,7 +32,11 @@ func (r Repo) Next(ctx context.Context, now time.Time) (string, error) {
 
 // Parent returns the latest backup if increments can be based on it, and otherwise the reason. It is meant for jobs.
 func (r Repo) Parent(ctx context.Context, uuid string) (parent *Backup, why string, _ error) {
-	defer r.Share(ctx)()
+	unlock, err := r.Share(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	defer unlock()
 	ids, err := r.IDs(ctx)
 	if len(ids) == 0 {
 		return nil, "there is no earlier backup", err
@@ -100,7 +104,11 @@ func (r Repo) Commit(ctx context.Context, m Manifest) error {
 	if err := m.validate(); err != nil {
 		return fmt.Errorf("cannot complete backup %s: %w", m.ID, err)
 	}
-	defer r.Share(ctx)()
+	unlock, err := r.Share(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if _, err := r.Load(ctx, m.ID); !notFound(err) {
 		return err
 	}

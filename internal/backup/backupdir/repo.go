@@ -4,10 +4,12 @@ package backupdir
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"virtlvm/internal/api"
@@ -195,18 +197,27 @@ func (r Repo) lock(ctx context.Context, exclusive bool) (unlock func(), err erro
 }
 
 func (r Repo) lockFile(ctx context.Context, name string, exclusive bool) (unlock func(), err error) {
-	_, _ = r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(name)}, nil) // it usually exists
+	_, uncreated := r.FS.CreateFile(ctx, hostfile.Target{Path: r.path(name)}, nil) // it usually exists
 	f, err := r.stat(ctx, name)
+	if notFound(err) && uncreated != nil {
+		return nil, uncreated
+	}
 	if err != nil {
 		return nil, err
 	}
 	return r.FS.Lock(ctx, f, exclusive)
 }
 
-// Share waits for Prune and excludes it. Where that is impossible, as on read-only media, Prune cannot run either.
-func (r Repo) Share(ctx context.Context) (release func()) {
-	if unlock, err := r.lock(ctx, false); err == nil {
-		return unlock
+// Share waits for Prune and excludes it. It continues without the lock only where Prune cannot get that either: on a file
+// system without locks, and if the lock's file cannot be created, as on read-only media.
+func (r Repo) Share(ctx context.Context) (release func(), _ error) {
+	unlock, err := r.lock(ctx, false)
+	if err == nil || api.KindOf(err) == api.KindUnknown {
+		return unlock, err
 	}
-	return func() {}
+	unsupported := errors.Is(err, syscall.ENOLCK) || errors.Is(err, errors.ErrUnsupported)
+	if _, absent := r.stat(ctx, lockName); unsupported || notFound(absent) {
+		return func() {}, nil
+	}
+	return nil, err
 }

@@ -38,7 +38,11 @@ func (j Job) exportChain(ctx context.Context, from backupdir.Source, use func(co
 
 // withParent calls use with the chain that the increment of a disk is based on. No prune changes it meanwhile.
 func (j Job) withParent(ctx context.Context, d *disk, use func(backupdir.Source) error) error {
-	defer j.repo().Share(ctx)()
+	unlock, err := j.repo().Share(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	parent, err := j.repo().Checker(backupdir.Headers).OpenDisk(ctx, d.Parent, d.Target)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ func (h *FS) Lock(ctx context.Context, f File, exclusive bool) (unlock func(), e
 	}()
 	for {
 		err := h.do(ctx, "lock", f.Path, func() error { return unix.FcntlFlock(open.file.Fd(), unix.F_OFD_SETLK, &lock) })
-		if !errors.Is(err, unix.EAGAIN) {
+		if !conflicts(err) {
 			return open.Close, err
 		}
 		if !wait.Sleep(ctx, lockRetry) {
@@ -39,3 +39,6 @@ func (h *FS) Lock(ctx context.Context, f File, exclusive bool) (unlock func(), e
 		}
 	}
 }
+
+// conflicts reports whether fcntl has found another holder. POSIX allows both errors, and Linux returns EACCES on SMB.
+func conflicts(err error) bool { return errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) }

@@ -31,7 +31,7 @@ func (h Host) backupReader() backupdir.Reader {
 }
 
 // share locks a directory whose backups the step is about to verify.
-func (h Host) share(ctx context.Context, r backupdir.Repo) (release func()) {
+func (h Host) share(ctx context.Context, r backupdir.Repo) (release func(), _ error) {
 	qemuimg.Announce(h.Stdout, "waiting for a prune of "+strconv.Quote(r.Path), 0)
 	defer qemuimg.Announce(h.Stdout, "verifying checksums", 0)
 	return r.Share(ctx)
@@ -72,7 +72,11 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 }
 
 func (s *verifyBackups) verify(ctx context.Context, h Host, r backupdir.Repo) (n int, err error) {
-	defer h.share(ctx, r)()
+	unlock, err := h.share(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	defer unlock()
 	ids := []string{s.ID}
 	if s.ID == "" {
 		if ids, err = r.IDs(ctx); err != nil {
@@ -142,7 +146,11 @@ func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s
 func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 	h.useShare(s.Bandwidth)
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
-	defer h.share(ctx, r)()
+	unlock, err := h.share(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	for _, v := range s.Pins {
 		if err := r.Pin(ctx, backupdir.Pin{ID: s.ID, Volume: v}); err != nil && !errors.Is(err, syscall.EROFS) {
 			return err

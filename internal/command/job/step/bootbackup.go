@@ -51,7 +51,11 @@ func (s *BootBackup) run(ctx context.Context, h Host) error {
 		defer end()
 	}
 	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
-	defer h.share(ctx, r)()
+	unlock, err := h.share(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	doc, err := os.ReadFile(s.Definition)
 	if err == nil { // a prune may have come first
 		_, err = r.Checker(backupdir.Headers).Open(ctx, s.ID)
