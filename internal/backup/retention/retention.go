@@ -41,7 +41,51 @@ func Check(k api.Retention) error {
 
 // Apply returns the reasons to keep each backup, given their times, oldest first. Periods begin at midnight in the
 // location of each time. satisfied means that no rule would keep a still older backup.
+//
+// A time that contradicts the order comes from a wrong clock. Its backup takes the place of no other in a calendar rule.
 func Apply(k api.Retention, times []time.Time) (reasons [][]string, satisfied bool) {
+	reasons, satisfied = apply(k, times)
+	if slices.IsSortedFunc(times, time.Time.Compare) {
+		return reasons, satisfied
+	}
+	indexes := longestAscending(times)
+	var plausible []time.Time
+	for _, i := range indexes {
+		plausible = append(plausible, times[i])
+	}
+	k.Last = 0
+	more, alsoSatisfied := apply(k, plausible)
+	for n, i := range indexes {
+		if reasons[i] == nil {
+			reasons[i] = more[n]
+		}
+	}
+	return reasons, satisfied && alsoSatisfied
+}
+
+// longestAscending returns the indexes of the longest subsequence in which no time precedes an earlier one.
+func longestAscending(times []time.Time) (indexes []int) {
+	following := make([]int, len(times)) // the length of the longest one after each element
+	for i := range slices.Backward(times) {
+		for j := i + 1; j < len(times); j++ {
+			if !times[j].Before(times[i]) {
+				following[i] = max(following[i], following[j]+1)
+			}
+		}
+	}
+	wanted := slices.Max(following)
+	var previous time.Time
+	for i, t := range times {
+		if following[i] == wanted && !t.Before(previous) {
+			indexes = append(indexes, i)
+			previous = t
+			wanted--
+		}
+	}
+	return indexes
+}
+
+func apply(k api.Retention, times []time.Time) (reasons [][]string, satisfied bool) {
 	reasons, satisfied = make([][]string, len(times)), true
 	for _, r := range rules(k) {
 		var previous string
