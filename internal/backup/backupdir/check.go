@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -84,9 +85,21 @@ func (r Repo) Checker(level Level) Checker {
 // ErrDamaged is the cause of an error about a file whose content differs from its checksum.
 var ErrDamaged = errors.New("is damaged")
 
-func mismatch(path string) error {
-	return api.WrapError(api.KindBadRequest, path+" is damaged: its checksum does not match", ErrDamaged)
+// DamageError is ErrDamaged for one file.
+type DamageError struct{ Name string }
+
+func (e DamageError) Error() string { return e.Name + " is damaged" }
+func (DamageError) Unwrap() error   { return ErrDamaged }
+
+// Damaged returns the error for a damaged file. where describes it to the user.
+func Damaged(name, where, why string) error {
+	return api.WrapError(api.KindBadRequest, where+" is damaged: "+why, DamageError{name})
 }
+
+// WrongChecksum is the usual reason for Damaged.
+const WrongChecksum = "its checksum does not match"
+
+func mismatch(path string) error { return Damaged(filepath.Base(path), path, WrongChecksum) }
 
 // Open checks a backup and the images that it depends on. A readable manifest is returned despite an error.
 func (c Checker) Open(ctx context.Context, id string) (Backup, error) {
@@ -165,7 +178,8 @@ func (c Checker) chains(ctx context.Context, m Manifest) (chains []Chain, proble
 }
 
 func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, problems []error) {
-	for range MaxDepth {
+	load := func(id string) (Manifest, error) { return c.load(ctx, id) }
+	broken := Walk(m, d, load, func(m Manifest, d Disk) {
 		name := ImageName(m.ID, d.Target)
 		image, err := c.images.get(name, func() (Link, error) { return c.image(ctx, m, d) })
 		if err == nil {
@@ -174,17 +188,11 @@ func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, 
 		if images = append(images, image); err != nil {
 			problems = append(problems, err)
 		}
-		if d.Parent == "" {
-			return images, problems
-		}
-		parent, err := c.load(ctx, d.Parent)
-		below, found := parent.Disk(d.Target)
-		if !found || below.Encrypted() != d.Encrypted() {
-			return nil, append(problems, cmp.Or(err, refuse("backup %s has no matching base for %s", d.Parent, c.repo.path(name))))
-		}
-		m, d = parent, below
+	})
+	if broken != nil {
+		return nil, append(problems, broken)
 	}
-	return nil, append(problems, refuse("the chain of disk %s has more than %d images", d.Target, MaxDepth))
+	return images, problems
 }
 
 // content verifies a file if the level requires that.

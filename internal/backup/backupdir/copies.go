@@ -3,6 +3,7 @@ package backupdir
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,16 +47,36 @@ func (r Repo) SetCopied(ctx context.Context, c Copy, id string) error {
 	return err
 }
 
+// Copied returns the latest backup that a remote is known to have received, or "".
+func (r Repo) Copied(ctx context.Context, c Copy) (string, error) {
+	names, err := r.files(ctx)
+	return c.last(names, copiedSuffix), err
+}
+
+// last returns the latest backup that has one of the copy's files, or "".
+func (c Copy) last(names []string, suffix string) string {
+	for _, name := range slices.Backward(names) {
+		if id, ok := strings.CutSuffix(name, c.tag()+suffix); ok {
+			return id
+		}
+	}
+	return ""
+}
+
 // LockCopy waits for other uploads to a remote, from any host.
 func (r Repo) LockCopy(ctx context.Context, c Copy) (unlock func(), err error) {
 	if unlock, err = r.lockFile(ctx, c.tag()+lockName, true); err != nil {
 		return nil, err
 	}
-	names, _ := r.files(ctx) // the upload reports an unreadable directory
+	names, err := r.files(ctx)
 	for _, name := range names {
 		if strings.HasSuffix(name, c.tag()+copyingSuffix) { // its upload was killed
-			_ = r.remove(ctx, name)
+			err = errors.Join(err, r.remove(ctx, name))
 		}
+	}
+	if err != nil {
+		unlock()
+		return nil, err
 	}
 	return unlock, nil
 }
@@ -76,17 +97,13 @@ func (r Repo) Steady(ctx context.Context, c Copy, id string) (b Backup, release 
 }
 
 // holdForCopy keeps the backups that wait for their upload unmerged, as long as the directory has room for them.
-func (s *selection) holdForCopy(ctx context.Context, c Copy) {
-	names, _ := s.checker.listing.get("", func() ([]string, error) { return s.checker.repo.files(ctx) }) // every Open has needed it
-	var ids []string
-	var copied, copying string
-	for _, name := range names {
-		if id, ok := strings.CutSuffix(name, c.tag()+copiedSuffix); ok {
-			copied = id
-		} else if id, ok := strings.CutSuffix(name, c.tag()+copyingSuffix); ok {
-			copying = id
-		}
+func (s *selection) holdForCopy(ctx context.Context, c Copy) error {
+	names, err := s.checker.listing.get("", func() ([]string, error) { return s.checker.repo.files(ctx) })
+	if err != nil {
+		return err
 	}
+	copied, copying := c.last(names, copiedSuffix), c.last(names, copyingSuffix)
+	var ids []string
 	for _, b := range s.all {
 		ids = append(ids, b.ID)
 	}
@@ -110,11 +127,12 @@ func (s *selection) holdForCopy(ctx context.Context, c Copy) {
 	_, noRoom := s.checker.repo.FS.Plan(ctx, s.checker.repo.path(c.tag()+tempSuffix), need, false)
 	if noRoom != nil && len(held) > 0 || len(held) > mostHeld && copying == "" {
 		s.notes = append(s.notes, "backups were removed before their upload to "+c.Remote+", because it is too far behind")
-		return
+		return nil
 	}
 	why := "it is needed for an upload to " + c.Remote
 	s.spare(ctx, why, func(b Backup) bool { return held[b.ID] })
 	if noRoom == nil && slices.Contains(ids, copying) {
 		s.freeze(ctx, copying, why)
 	}
+	return nil
 }

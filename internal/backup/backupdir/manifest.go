@@ -77,6 +77,10 @@ type Cluster struct {
 	Hosts    []string           `json:"hosts,omitempty"`
 	Guests   []string           `json:"guests,omitempty"`
 	Policies []api.BackupPolicy `json:"policies,omitempty"`
+	// PoliciesUnknown means that the Policies could not be read.
+	PoliciesUnknown bool `json:"policies_unknown,omitempty"`
+	// Names has those of the Guests, by UUID. It is absent before release 0.4.0.
+	Names map[string]string `json:"names,omitempty"`
 }
 
 // Lacks lists the disks that a backup does not contain.
@@ -213,6 +217,11 @@ func (m Manifest) Encode() ([]byte, error) {
 	return append(data, '\n'), errors.Join(err, m.validate())
 }
 
+// Matches reports whether the content of a manifest's file has its checksum.
+func (m Manifest) Matches(data []byte) bool {
+	return checksumOf(bytes.Replace(data, []byte(m.SHA256), nil, 1)).SHA256 == m.SHA256
+}
+
 var errNewer = errors.New("requires a newer virtlvm")
 
 // Decode verifies the content of a manifest's file.
@@ -222,7 +231,7 @@ func Decode(id string, data []byte) (m Manifest, err error) {
 		return m, fmt.Errorf("it has version %d, which %w", m.Version, errNewer)
 	case err != nil:
 		return m, fmt.Errorf("it is damaged: %w", err)
-	case checksumOf(bytes.Replace(data, []byte(m.SHA256), nil, 1)).SHA256 != m.SHA256:
+	case !m.Matches(data):
 		return m, errors.New("it is damaged: its checksum does not match")
 	case m.ID != id:
 		return m, fmt.Errorf("it belongs to backup %q", m.ID)

@@ -71,3 +71,6 @@ func GuestDir(guest string) string {
 	}
 	return guest
 }
+
+// MarkName returns the name of the file that records the damage of another.
+func MarkName(name string) string { return name + damagedSuffix }

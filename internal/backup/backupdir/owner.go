@@ -36,3 +36,17 @@ func (r Repo) Owner(ctx context.Context) (Owned, error) {
 
 // NamesakeDir returns the subdirectory of a guest whose GuestDir has the backups of an earlier guest with that name.
 func NamesakeDir(guest, uuid string) string { return GuestDir(guest + "." + uuid) }
+
+// Answers reports whether a request for a name or UUID can mean the backups of a guest, wherever they are stored. name is
+// that in its latest readable manifest, and directory the one under which they were first stored.
+func Answers(request, directory, name, uuid string) bool {
+	return directory == GuestDir(request) || name == request || uuid == request
+}
+
+// Answers applies the function of that name. A copy of a directory answers only to its own name.
+func (o Owned) Answers(request string) bool {
+	if !o.Original {
+		return Answers(request, filepath.Base(o.Path), "", "")
+	}
+	return Answers(request, filepath.Base(o.Path), o.Guest, o.UUID)
+}

@@ -173,7 +173,10 @@ func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state g
 }
 
 // View describes a backup for the API.
-func (r Repo) View(m Manifest) api.Backup {
+func (r Repo) View(m Manifest) api.Backup { return m.View(r.Path) }
+
+// View describes a backup in a directory, which may be remote.
+func (m Manifest) View(dir string) api.Backup {
 	b := api.Backup{ID: m.ID, Guest: m.Guest, UUID: m.UUID, Created: m.Created, Host: m.Host, Type: api.BackupFull, Policy: m.Policy, Excluded: m.Excluded}
 	b.Omitted, b.Running = m.Lacks(), m.Running
 	for _, d := range m.Disks {
@@ -181,7 +184,7 @@ func (r Repo) View(m Manifest) api.Backup {
 			b.Type = api.BackupIncremental
 		}
 		b.Disks = append(b.Disks, api.BackupDisk{
-			Target: d.Target, File: r.Image(m.ID, d.Target).Path, Size: d.Size, VirtualSize: d.VirtualSize,
+			Target: d.Target, File: filepath.Join(dir, ImageName(m.ID, d.Target)), Size: d.Size, VirtualSize: d.VirtualSize,
 			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(), Compared: d.Compared(), Missed: d.Comparison.Missed,
 		})
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backup/retention"
 )
 
 // Retention selects the backups that Prune keeps.
@@ -100,19 +99,11 @@ func (s *selection) spare(ctx context.Context, why string, test func(Backup) boo
 	}
 }
 
-// spareLastCopies keeps the latest backups of each of the guest's disks, down to the first intact one.
-func (s *selection) spareLastCopies(ctx context.Context, disks []string) {
-	covered := map[string]bool{}
-	s.spare(ctx, "it is the last backup of one of the guest's disks", func(b Backup) (needed bool) {
-		for _, d := range b.Disks {
-			for _, name := range []string{d.Target, d.Source} {
-				if !covered[name] && (slices.Contains(disks, name) || disks == nil && name == d.Target) {
-					needed, covered[name] = true, s.damage[b.ID] == nil
-				}
-			}
-		}
-		return needed
-	})
+func (s selection) catalog() (all Catalog) {
+	for _, b := range s.all {
+		all = append(all, Entry{Manifest: b.Manifest, Problem: s.damage[b.ID]})
+	}
+	return all
 }
 
 // freezeDependencies keeps what must not be merged.
@@ -130,27 +121,22 @@ func (s selection) freezeDependencies(ctx context.Context, policy Retention) {
 }
 
 func (s *selection) applyRules(ctx context.Context, policy Retention) error {
-	zone, err := time.LoadLocation(cmp.Or(policy.TimeZone, "Local"))
-	if policy.Last = cmp.Or(policy.Last, policy.Keep); err != nil || policy.Retention == (api.Retention{}) {
-		return refuse("cannot select backups: no rule is specified, or the time zone %q is unknown", policy.TimeZone)
+	rules := Rules{Retention: policy.Retention, TimeZone: policy.TimeZone, Policy: policy.Policy, Since: policy.Since}
+	rules.Last = cmp.Or(rules.Last, policy.Keep)
+	catalog := s.catalog()
+	retained, err := catalog.Retain(rules)
+	if err != nil {
+		return err
 	}
-	foreign := func(b Backup) bool {
-		return policy.Policy != "" && (b.Policy != policy.Policy || b.Due.Before(policy.Since))
-	}
-	intact := slices.DeleteFunc(slices.Clone(s.all), func(b Backup) bool { return s.damage[b.ID] != nil || foreign(b) })
-	var times []time.Time
-	for _, b := range intact {
-		times = append(times, b.Created.In(zone))
-	}
-	reasons, satisfied := retention.Apply(policy.Retention, times)
-	for i, b := range intact {
-		if reasons[i] != nil {
-			s.wanted, s.stays[b.ID] = append(s.wanted, b), strings.Join(reasons[i], ", ")
+	for _, b := range s.all {
+		if why := retained.Reasons[b.ID]; why != "" {
+			s.wanted = append(s.wanted, b)
+			s.stays[b.ID] = why
 		}
 	}
 	var unreadable string
 	for _, b := range slices.Backward(s.all) {
-		switch recent := !satisfied || b.ID > s.wanted[0].ID; {
+		switch recent := retained.Recent[b.ID]; {
 		case s.damage[b.ID] != nil && (recent || b.Version == 0):
 			if s.freeze(ctx, b.ID, "not counted: "+s.damage[b.ID].Error()); recent && b.Version == 0 {
 				unreadable = b.ID
@@ -159,10 +145,13 @@ func (s *selection) applyRules(ctx context.Context, policy Retention) error {
 			s.freeze(ctx, b.ID, fmt.Sprintf("backup %s, whose manifest is unreadable, may depend on it", unreadable))
 		}
 	}
-	s.spare(ctx, "policy "+policy.Policy+" has not created it", foreign)
-	s.spareLastCopies(ctx, policy.Disks)
+	s.spare(ctx, "policy "+policy.Policy+" has not created it", func(b Backup) bool { return !rules.Covers(b.Manifest) })
+	last := catalog.LastCopies(policy.Disks)
+	s.spare(ctx, "it is the last backup of one of the guest's disks", func(b Backup) bool { return last.Has(b.ID) })
 	for _, c := range policy.Copies {
-		s.holdForCopy(ctx, c)
+		if err := s.holdForCopy(ctx, c); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -102,7 +102,7 @@ func (s Source) open(ctx context.Context, l Link) (_ *verifiedImage, err error) 
 	}
 	if err == nil && s.Images != nil {
 		image.data, err = s.Images(l.name(), l.File.Size)
-		image.damaged = func() error { return mismatch("the off-site copy of " + l.name()) }
+		image.damaged = func() error { return Damaged(l.name(), "the off-site copy of "+l.name(), WrongChecksum) }
 	} else if err == nil {
 		var data *hostfile.Handle
 		if data, err = open(l.File); err == nil {
@@ -214,4 +214,9 @@ func (v *verifiedImage) verifyRest() error {
 		}
 	}
 	return nil
+}
+
+// VerifyContent compares an image that is stored elsewhere with its sums, and returns damage if they differ.
+func VerifyContent(image, sums io.ReaderAt, size int64, damage error) error {
+	return newVerifiedImage(image, sums, size, func() error { return damage }).verifyRest()
 }

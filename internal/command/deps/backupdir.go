@@ -143,7 +143,7 @@ func (br BackupRoots) BackupDirs(ctx context.Context, dir, guest string) (b Back
 	}
 	all, err := br.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
 	b.Earlier = slices.DeleteFunc(all, func(o backupdir.Owned) bool {
-		return guest != "" && filepath.Base(o.Path) != backupdir.GuestDir(guest) && (!o.Original || o.Guest != guest && o.UUID != guest)
+		return guest != "" && !o.Answers(guest)
 	})
 	return b, err
 }
