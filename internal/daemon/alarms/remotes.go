@@ -3,6 +3,8 @@ package alarms
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -23,23 +25,31 @@ func (s *store) exportRemotes() error {
 	if stored.Changed == 0 {
 		return nil
 	}
-	info, err := os.Stat(path)
-	switch {
-	case stored.Value == nil:
+	if stored.Value == nil {
 		return os.RemoveAll(path)
-	case err == nil && info.Size() > 0 && s.exported == *stored.Value:
+	}
+	file, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if s.checked && len(file) > 0 && s.exported == *stored.Value {
 		return nil
 	}
-	if err = atomicfile.Write(path, []byte(*stored.Value), 0o600); err == nil {
-		s.exported = *stored.Value
+	if err := atomicfile.Write(path, []byte(rclone.KeepTokens(*stored.Value, s.exported, string(file))), 0o600); err != nil {
+		return err
 	}
-	return err
+	s.exported = *stored.Value
+	s.checked = true
+	return nil
 }
+
+// remotes returns the rclone configuration, or "".
+func (s state) remotes() string { return *cmp.Or(s.Secrets[rclone.ConfigName].Value, new("")) }
 
 // Remotes answers api.RouteBackupRemotes.
 func (s *Service) Remotes() ([]api.BackupRemote, error) {
 	st, err := s.store.read()
-	config, invalid := rclone.ParseConfig(*cmp.Or(st.Secrets[rclone.ConfigName].Value, new("")))
+	config, invalid := rclone.ParseConfig(st.remotes())
 	return config.Remotes(), cmp.Or(err, invalid)
 }
 

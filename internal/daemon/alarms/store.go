@@ -42,6 +42,8 @@ type store struct {
 	// exported is the rclone configuration that exportRemotes has written, and exportErr its last failure.
 	exported  string
 	exportErr error
+	// checked is set once this daemon has written that file.
+	checked bool
 }
 
 // load reads the file, unless that has succeeded before.
@@ -64,6 +66,7 @@ func (s *store) load() error {
 	}
 	loaded.document = loaded.clone()
 	s.state = &loaded
+	s.exported = loaded.remotes()
 	s.saved, err = json.Marshal(loaded)
 	return err
 }
