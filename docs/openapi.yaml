@@ -1292,6 +1292,9 @@ components:
           description: IDs of the backups that were uploaded
           type: array
           items: {type: string}
+        damage:
+          description: a file that the remote has lost or damaged
+          type: string
         expired:
           description: number of chains that were removed
           type: integer
@@ -1899,6 +1902,55 @@ components:
         type:
           description: rclone's backend, such as "s3" or "crypt"
           type: string
+    BackupRemoteAcceptArgs:
+      description: BackupRemoteAcceptArgs lets the cluster write to the remote that this host sees at a path. It requires root.
+      type: object
+      required: [remote]
+      additionalProperties: false
+      properties:
+        remote:
+          description: as for backup.copy
+          type: string
+        take_over:
+          description: also continue and expire the chains that other clusters have of its guests
+          type: boolean
+        undo:
+          description: forget the remotes at a path that no policy uses
+          type: boolean
+    BackupRemoteAcceptRequest:
+      description: Submits backup.remote-accept. The type of the result is BackupRemoteAcceptResult.
+      x-result: BackupRemoteAcceptResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupRemoteAcceptArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.remote-accept]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupRemoteAcceptResult:
+      description: BackupRemoteAcceptResult is the result of backup.remote-accept.
+      type: object
+      required: [remote]
+      properties:
+        remote:
+          type: string
+        taken_over:
+          description: number of chains
+          type: integer
+          format: int64
     BackupRemotesRequest:
       description: BackupRemotesRequest replaces the rclone configuration on all hosts. It requires root.
       type: object
@@ -2467,6 +2519,10 @@ components:
           description: guests that the cluster already had
           type: array
           items: {type: string}
+        guests:
+          description: Guests accounts for every guest that the backups know of, also if the command fails.
+          type: array
+          items: {$ref: '#/components/schemas/GuestAccount'}
         policies:
           description: that were added, suspended
           type: array
@@ -2567,6 +2623,7 @@ components:
             - $ref: '#/components/schemas/BackupExcludeResult'
             - $ref: '#/components/schemas/BackupList'
             - $ref: '#/components/schemas/BackupPolicy'
+            - $ref: '#/components/schemas/BackupRemoteAcceptResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
             - $ref: '#/components/schemas/BackupTestResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
@@ -2755,6 +2812,7 @@ components:
         - $ref: '#/components/schemas/BackupPolicyDeleteRequest'
         - $ref: '#/components/schemas/BackupPolicySetRequest'
         - $ref: '#/components/schemas/BackupPruneRequest'
+        - $ref: '#/components/schemas/BackupRemoteAcceptRequest'
         - $ref: '#/components/schemas/BackupRestoreRequest'
         - $ref: '#/components/schemas/BackupTestRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
@@ -2822,6 +2880,7 @@ components:
           backup.policy-delete: '#/components/schemas/BackupPolicyDeleteRequest'
           backup.policy-set: '#/components/schemas/BackupPolicySetRequest'
           backup.prune: '#/components/schemas/BackupPruneRequest'
+          backup.remote-accept: '#/components/schemas/BackupRemoteAcceptRequest'
           backup.restore: '#/components/schemas/BackupRestoreRequest'
           backup.test: '#/components/schemas/BackupTestRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
@@ -3314,6 +3373,30 @@ components:
         volumes:
           type: array
           items: {$ref: '#/components/schemas/GuestDisk'}
+    GuestAccount:
+      description: GuestAccount tells what cluster.restore has done about a guest.
+      type: object
+      required: [guest, state]
+      properties:
+        backup:
+          description: ID of the backup from which it was restored, now or earlier
+          type: string
+        guest:
+          description: its UUID if no backup has its name
+          type: string
+        reason:
+          description: why it was not restored
+          type: string
+        state:
+          description: one of "restored", "present", "missing", "deleted", "skipped"
+          type: string
+          enum: [restored, present, missing, deleted, skipped]
+        time:
+          description: of the data in that backup
+          type: string
+          format: date-time
+        uuid:
+          type: string
     GuestAddress:
       description: GuestAddress is an IP address of a running guest.
       type: object
@@ -5692,6 +5775,10 @@ components:
           description: the others, which receive it when they can be reached
           type: array
           items: {$ref: '#/components/schemas/MissedHost'}
+        warnings:
+          description: Warnings describe what the change puts at risk.
+          type: array
+          items: {type: string}
     ReportPart:
       description: ReportPart is a file of a bug report, or the list of a host's files.
       type: object

@@ -56,6 +56,8 @@ type UnsilenceRequest struct {
 type Replication struct {
 	Hosts  []string     `json:"hosts"`            // the hosts that have stored the change
 	Missed []MissedHost `json:"missed,omitempty"` // the others, which receive it when they can be reached
+	// Warnings describe what the change puts at risk.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // MissedHost is a host that has not received a change.

@@ -10,8 +10,9 @@ const (
 
 // Command types for off-site copies.
 const (
-	KindBackupCopy     = "backup.copy"     // BackupCopyArgs -> BackupCopyResult
-	KindClusterRestore = "cluster.restore" // ClusterRestoreArgs -> ClusterRestoreResult
+	KindBackupCopy         = "backup.copy"          // BackupCopyArgs -> BackupCopyResult
+	KindBackupRemoteAccept = "backup.remote-accept" // BackupRemoteAcceptArgs -> BackupRemoteAcceptResult
+	KindClusterRestore     = "cluster.restore"      // ClusterRestoreArgs -> ClusterRestoreResult
 )
 
 // DefaultChainDays is the age at which a remote chain ends, unless its policy has another.
@@ -27,6 +28,19 @@ type BackupRemote struct {
 // BackupRemotesRequest replaces the rclone configuration on all hosts. It requires root.
 type BackupRemotesRequest struct {
 	Config string `json:"config"` // the content of an unencrypted rclone.conf; empty to delete it
+}
+
+// BackupRemoteAcceptArgs lets the cluster write to the remote that this host sees at a path. It requires root.
+type BackupRemoteAcceptArgs struct {
+	Remote   string `json:"remote"`              // as for backup.copy
+	TakeOver bool   `json:"take_over,omitempty"` // also continue and expire the chains that other clusters have of its guests
+	Undo     bool   `json:"undo,omitempty"`      // forget the remotes at a path that no policy uses
+}
+
+// BackupRemoteAcceptResult is the result of backup.remote-accept.
+type BackupRemoteAcceptResult struct {
+	Remote    string `json:"remote"`
+	TakenOver int    `json:"taken_over,omitempty"` // number of chains
 }
 
 // FromRemote selects an off-site copy in place of a backup directory. It requires root.
@@ -50,6 +64,7 @@ type BackupCopyResult struct {
 	Bytes   int64    `json:"bytes"`             // uploaded
 	Expired int      `json:"expired,omitempty"` // number of chains that were removed
 	Notes   []string `json:"notes,omitempty"`   // why a chain has begun or remains
+	Damage  string   `json:"damage,omitempty"`  // a file that the remote has lost or damaged
 }
 
 // States of a BackupCopyStatus.
@@ -101,4 +116,25 @@ type ClusterRestoreResult struct {
 	Existing []string `json:"existing,omitempty"` // guests that the cluster already had
 	Started  []string `json:"started,omitempty"`  // guests
 	Policies []string `json:"policies,omitempty"` // that were added, suspended
+	// Guests accounts for every guest that the backups know of, also if the command fails.
+	Guests []GuestAccount `json:"guests,omitempty"`
+}
+
+// States of a GuestAccount.
+const (
+	AccountRestored = "restored"
+	AccountPresent  = "present"
+	AccountMissing  = "missing"
+	AccountDeleted  = "deleted"
+	AccountSkipped  = "skipped"
+)
+
+// GuestAccount tells what cluster.restore has done about a guest.
+type GuestAccount struct {
+	Guest  string    `json:"guest"` // its UUID if no backup has its name
+	UUID   string    `json:"uuid,omitempty"`
+	State  string    `json:"state"`            // one of "restored", "present", "missing", "deleted", "skipped"
+	Backup string    `json:"backup,omitempty"` // ID of the backup from which it was restored, now or earlier
+	Time   time.Time `json:"time,omitzero"`    // of the data in that backup
+	Reason string    `json:"reason,omitempty"` // why it was not restored
 }

@@ -31,7 +31,8 @@ func prepareDirOrRemote(c *cli.Context) error {
 func fromRemote(c *cli.Context) api.FromRemote { return api.FromRemote{Remote: c.String("remote")} }
 
 func (p *program) backupRemoteCommand() *cli.Command {
-	return noun("backup remote", "Configure rclone for off-site copies", p.remoteSetCommand(), p.remoteListCommand(), p.remoteDeleteCommand())
+	return noun("backup remote", "Configure rclone for off-site copies",
+		p.remoteSetCommand(), p.remoteListCommand(), p.remoteAcceptCommand(), p.remoteDeleteCommand())
 }
 
 func (p *program) remoteSetCommand() *cli.Command {
@@ -50,6 +51,26 @@ func (p *program) remoteSetCommand() *cli.Command {
 				return err
 			}
 			return p.setRemotes(c, strings.Join(lines, "\n")+"\n", "set the rclone configuration")
+		},
+	}.command()
+}
+
+func (p *program) remoteAcceptCommand() *cli.Command {
+	return spec{
+		name:    "backup remote accept",
+		args:    "REMOTE",
+		summary: "Accept a replaced remote, or take over its chains",
+		text: "A cluster remembers the remote that it first finds at a path, and no host writes to another. Run this on a host that " +
+			"sees the right one after you have replaced or emptied it, or changed its password. Those accepted before remain valid. " +
+			"Use --take-over once the other cluster is gone for good, and never in a drill. Requires root.",
+		example: "virtlvm backup remote accept offsite: --take-over",
+		flags: backgroundFlags(
+			boolFlag("take-over", "Let this cluster expire the chains that other clusters have uploaded of its guests"),
+			boolFlag("undo", "Forget the remotes at a path that no policy uses"),
+		),
+		run: func(c *cli.Context, args []string) error {
+			a := api.BackupRemoteAcceptArgs{Remote: args[0], TakeOver: c.Bool("take-over"), Undo: c.Bool("undo")}
+			return p.submit(c, api.KindBackupRemoteAccept, a)
 		},
 	}.command()
 }
@@ -86,6 +107,9 @@ func (p *program) setRemotes(c *cli.Context, config, done string) error {
 		return r, err
 	}, func(r api.Replication) error {
 		err := p.replicated(done)(r)
+		for _, warning := range r.Warnings {
+			p.paragraph("warning: ", cell(warning))
+		}
 		for _, b := range stranded {
 			p.paragraph("warning: ", cell("backup policy "+b.Name+" can no longer copy to "+b.CopyTo))
 		}

@@ -14,6 +14,7 @@ func backupActions() map[string]action {
 		api.KindBackupList:         {1, withBackup((*administrator).listBackups)},
 		api.KindBackupVerify:       {1, withBackup((*administrator).verifyBackups)},
 		api.KindBackupCopy:         {1, withBackup((*administrator).copyBackups)},
+		api.KindBackupRemoteAccept: {1, (*administrator).acceptRemote},
 		api.KindClusterRestore:     {1, (*administrator).restoreCluster},
 		api.KindBackupPrune:        {1, withBackup((*administrator).prune)},
 		api.KindBackupDelete:       {1, withBackup((*administrator).deleteBackup)},
@@ -136,6 +137,10 @@ func (a *administrator) verifyBackups(b *backup) {
 
 // remote is on rclone's local backend. A listing of the backup directory finds no backup in it.
 func (a *administrator) remote() string { return a.Dir + "/.offsite" }
+
+func (a *administrator) acceptRemote() {
+	a.neutral(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: a.remote(), TakeOver: a.chance(50)})
+}
 
 // copyBackups uploads the backups of a guest, and restores the latest from there.
 func (a *administrator) copyBackups(b *backup) {

@@ -210,6 +210,7 @@ func (a *administrator) finish() {
 		a.remove(a.guests[0])
 	}
 	a.neutral(api.KindClusterStart, api.ClusterStartArgs{}) // removes the record of a cluster shutdown
+	a.neutral(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: a.remote(), Undo: true})
 	a.neutral(api.KindHASet, api.HASetArgs{NetworkFailover: new(false)})
 	a.awaitScheduler()
 	for len(a.ownVolumes()) > 0 {

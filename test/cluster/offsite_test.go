@@ -24,6 +24,7 @@ func (s *backupSim) restoreCluster(a api.ClusterRestoreArgs) (r api.ClusterResto
 	s.t.Helper()
 	c = s.must(api.KindClusterRestore, a)
 	require.NoError(s.t, json.Unmarshal(c.Answer, &r))
+	r.Guests = nil // see accounts
 	return r, c
 }
 

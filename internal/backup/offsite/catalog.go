@@ -1,199 +1,202 @@
-// Package offsite copies backups to a remote and reads them there, as docs/reference/backups.md specifies. No remote file is
-// changed, so its oldest version is the genuine one. The remote is untrusted: only names of the expected form are used.
 package offsite
 
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"maps"
-	"path"
-	"regexp"
 	"slices"
-	"strings"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/rclone"
 )
 
-// Root is the directory of this format in a remote.
-const Root = "virtlvm-1"
-
-var (
-	// partSize is the size of the files into which a larger image is divided. An interrupted upload loses at most one.
-	partSize int64 = 4 << 30
-
-	guestDirName = regexp.MustCompile(`^(.*)\.([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
-	unsafeInName = regexp.MustCompile(`[^\w.-]|^\.`)
-)
-
-// damagedName is a file that ends a chain.
-const damagedName = "damaged"
-
-func refuse(format string, args ...any) error { return api.Errorf(api.KindBadRequest, format, args...) }
-
-// label returns a guest's name as its directory has it.
-func label(guest string) string {
-	return fmt.Sprintf("%.60s", unsafeInName.ReplaceAllString(guest, "_"))
-}
-
-// Guest is the directory of a guest.
-type Guest struct {
-	Dir  string
-	Name string // at its first upload, as far as a file name can have it
-	UUID string
-	// Chains are in the order of their first backups.
-	Chains []Chain
-}
-
-// Chain is a directory with a full backup and its increments.
-type Chain struct {
-	Dir string
-	IDs []string // of the backups that have a manifest, oldest first
-	// files has the versions of each file, oldest first.
-	files map[string][]rclone.File
-}
-
-// Selection selects guests by UUID or, if that is empty or not found, by name. The zero value selects all.
+// Selection selects guests by UUID or, if that is empty or has no backups, by name. The zero value selects all.
 type Selection struct {
 	Name string `json:"name,omitempty"`
 	UUID string `json:"uuid,omitempty"`
 }
 
-// Find lists the selected guests of a remote.
-func Find(ctx context.Context, r rclone.Remote, s Selection) ([]Guest, error) {
-	if s == (Selection{}) {
-		return read(ctx, r, Root)
+// Find lists the selected guests that have a backup, or any if id is empty.
+func (r Remote) Find(ctx context.Context, s Selection, id string) (found []Guest, _ error) {
+	has := func(g Guest) bool {
+		_, listed := g.Listed().Find(id)
+		return listed
 	}
-	dirs, err := r.Dirs(ctx, Root)
-	var own, named []string
-	for _, dir := range dirs {
-		switch match := guestDirName.FindStringSubmatch(path.Base(dir.Path)); {
-		case match == nil:
-		case match[2] == s.UUID || match[2] == s.Name:
-			own = append(own, dir.Path)
-		case s.Name != "" && match[1] == label(s.Name):
-			named = append(named, dir.Path)
+	if s != (Selection{}) {
+		own, err := r.guest(ctx, cmp.Or(s.UUID, s.Name))
+		if err != nil {
+			return nil, err
+		}
+		if has(own) {
+			return []Guest{own}, nil
 		}
 	}
-	if own == nil {
-		own = named
+	all, err := r.Guests(ctx)
+	all = slices.DeleteFunc(all, func(g Guest) bool { return !has(g) })
+	if err != nil || s == (Selection{}) {
+		return all, err
 	}
-	var all []Guest
-	for i := 0; i < len(own) && err == nil; i++ {
-		var found []Guest
-		found, err = read(ctx, r, own[i])
-		all = append(all, found...)
+	var unknown error
+	for _, g := range all {
+		name, err := r.Name(ctx, g)
+		unknown = cmp.Or(unknown, err)
+		if backupdir.Answers(s.Name, g.Label, cmp.Or(name, g.Label), g.UUID) {
+			found = append(found, g)
+		} else if err != nil {
+			api.Warn(ctx, api.WarnNotChecked, "", "guest %s may also have been named %s: %v", g.UUID, s.Name, err)
+		}
 	}
-	return merged(all), err
+	if len(found) == 0 {
+		return nil, unknown
+	}
+	return found, nil
 }
 
-func read(ctx context.Context, r rclone.Remote, dir string) (all []Guest, _ error) {
-	files, err := r.Files(ctx, dir)
+// Name returns that of a guest in its latest intact manifest, or "".
+func (r Remote) Name(ctx context.Context, g Guest) (string, error) {
+	for _, e := range slices.Backward(g.Listed()) {
+		if m, err := r.Reader(g.Chain(e)).manifest(ctx, e.ID); !errors.Is(err, backupdir.ErrDamaged) {
+			return m.Guest, err
+		}
+	}
+	return "", nil
+}
+
+// Listed returns the backups of a guest without reading their manifests.
+func (g Guest) Listed() (all backupdir.Catalog) {
 	chains := map[string]Chain{}
-	for _, f := range files {
-		name, _ := f.Name()
-		c := chains[path.Dir(f.Path)]
-		if c.files == nil {
-			c = Chain{Dir: path.Dir(f.Path), files: map[string][]rclone.File{}}
-		}
-		c.files[name] = append(c.files[name], f)
-		chains[c.Dir] = c
-	}
-	for _, dir := range slices.Sorted(maps.Keys(chains)) {
-		c, guest := chains[dir], path.Dir(dir)
-		match := guestDirName.FindStringSubmatch(path.Base(guest))
-		if match == nil || path.Dir(guest) != Root {
-			continue
-		}
-		for _, name := range slices.Sorted(maps.Keys(c.files)) {
-			slices.SortFunc(c.files[name], func(a, b rclone.File) int {
-				_, first := a.Name()
-				_, second := b.Name()
-				return cmp.Compare(first, second)
-			})
-			if id := backupdir.IDOf(name); id != "" && name == backupdir.ManifestName(id) {
-				c.IDs = append(c.IDs, id)
-			}
-		}
-		all = append(all, Guest{guest, match[1], match[2], []Chain{c}})
-	}
-	return merged(all), err
-}
-
-// merged combines the entries of each guest.
-func merged(parts []Guest) (all []Guest) {
-	at := map[string]int{}
-	for _, g := range parts {
-		if i, known := at[g.UUID]; known {
-			all[i].Chains = append(all[i].Chains, g.Chains...)
-		} else {
-			at[g.UUID], all = len(all), append(all, g)
-		}
-	}
-	return all
-}
-
-// Entry is a backup in a remote.
-type Entry struct {
-	ID    string
-	Chain Chain
-}
-
-// Entries lists the backups of a guest, oldest first. Of two copies of a backup, one that is known to be damaged comes first.
-func (g Guest) Entries() (all []Entry) {
 	for _, c := range g.Chains {
+		chains[c.Dir] = c
 		for _, id := range c.IDs {
-			all = append(all, Entry{id, c})
+			all = append(all, backupdir.Entry{Manifest: backupdir.Manifest{ID: id}, Dir: c.Dir, Writer: c.writer})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Entry) int {
-		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(len(b.Chain.files[damagedName]), len(a.Chain.files[damagedName])))
-	})
-	return all
-}
+	byNumber := func(a, b backupdir.Entry) int { return cmp.Compare(chains[a.Dir].number, chains[b.Dir].number) }
+	slices.SortStableFunc(all, func(a, b backupdir.Entry) int { return cmp.Or(cmp.Compare(a.ID, b.ID), byNumber(a, b)) })
 
-// Damaged reports whether a verification has failed.
-func (c Chain) Damaged() bool { return len(c.files[damagedName]) > 0 }
-
-// View describes a backup from the listing alone.
-func (g Guest) View(e Entry) api.Backup {
-	b := api.Backup{ID: e.ID, Guest: g.Name, UUID: g.UUID, Created: backupdir.TimeOf(e.ID), Type: api.BackupIncremental}
-	if e.ID == e.Chain.IDs[0] {
-		b.Type = api.BackupFull
-	}
-	if e.Chain.Damaged() {
-		b.Problem = "its chain has failed a verification"
-	}
-	for name, versions := range e.Chain.files {
-		if strings.HasPrefix(name, e.ID) && strings.Contains(name, ".qcow2") {
-			b.Size += versions[0].Size
+	// IDs ascend only within one backup directory. Among the chains of one cluster, the numbers decide.
+	places := map[string][]int{}
+	for i, e := range all {
+		if c := chains[e.Dir]; c.number > 0 {
+			places[c.Owner] = append(places[c.Owner], i)
 		}
 	}
-	return b
-}
-
-// part is a remote file with a range of a local one.
-type part struct {
-	name         string
-	offset, size int64
-}
-
-func partsOf(name string, size int64) (all []part) {
-	if size <= partSize {
-		return []part{{name, 0, size}}
-	}
-	for offset := int64(0); offset < size; offset += partSize {
-		all = append(all, part{fmt.Sprintf("%s.part%06d", name, offset/partSize), offset, min(partSize, size-offset)})
+	for _, indexes := range places {
+		var own backupdir.Catalog
+		for _, i := range indexes {
+			own = append(own, all[i])
+		}
+		slices.SortStableFunc(own, byNumber)
+		for n, i := range indexes {
+			all[i] = own[n]
+		}
 	}
 	return all
 }
 
-// find returns the path of the oldest complete version of a part, or "".
-func (c Chain) find(p part) string {
-	if i := slices.IndexFunc(c.files[p.name], func(f rclone.File) bool { return f.Size == p.size }); i >= 0 {
-		return c.files[p.name][i].Path
+// Catalog checks the backups of a guest against their manifests.
+func (r Remote) Catalog(ctx context.Context, g Guest) backupdir.Catalog {
+	return r.Recent(ctx, g, func(backupdir.Catalog) bool { return false })
+}
+
+// Recent returns the end of the Catalog. It reads one chain after the other, until it has enough.
+func (r Remote) Recent(ctx context.Context, g Guest, enough func(backupdir.Catalog) bool) backupdir.Catalog {
+	all := g.Listed()
+	checked := map[string]backupdir.Catalog{}
+	for i, e := range slices.Backward(all) {
+		c := g.Chain(e)
+		if checked[c.Dir] == nil {
+			if enough(all[i+1:]) {
+				return all[i+1:]
+			}
+			checked[c.Dir] = r.Reader(c).entries(ctx, g.UUID)
+		}
+		all[i] = checked[c.Dir][slices.Index(c.IDs, e.ID)]
 	}
-	return ""
+	return all
+}
+
+// Backup returns the best copy of a backup, or of the latest if id is empty. The guest must have it.
+func (r Remote) Backup(ctx context.Context, g Guest, id string) backupdir.Entry {
+	e, _ := g.Listed().Find(id)
+	g.Chains = slices.DeleteFunc(slices.Clone(g.Chains), func(c Chain) bool { return !slices.Contains(c.IDs, e.ID) })
+	e, _ = r.Catalog(ctx, g).Find(e.ID)
+	return e
+}
+
+// entries checks the backups of the chain.
+func (r *Reader) entries(ctx context.Context, uuid string) backupdir.Catalog {
+	all := make(backupdir.Catalog, len(r.Chain.IDs))
+	load := r.loader(ctx)
+	var workers sync.WaitGroup
+	for first := range parallel {
+		workers.Go(func() {
+			for i := first; i < len(all); i += parallel {
+				all[i] = r.entry(r.Chain.IDs[i], uuid, load)
+			}
+		})
+	}
+	workers.Wait()
+	return all
+}
+
+func (r *Reader) entry(id, uuid string, load backupdir.Loader) backupdir.Entry {
+	e := backupdir.Entry{Manifest: backupdir.Manifest{ID: id}, Dir: r.Chain.Dir, Writer: r.Chain.writer}
+	m, err := load(id)
+	if err == nil && m.UUID != uuid {
+		err = r.damaged(backupdir.ManifestName(id), "it belongs to another guest")
+	}
+	if err != nil {
+		e.Problem = err
+		return e
+	}
+	e.Manifest = m
+	needed, err := needs(m, load)
+	if err != nil {
+		e.Problem = err
+		return e
+	}
+	suspicion := r.suspicion()
+	for _, f := range needed {
+		parts, err := r.locate(f.name, f.Size)
+		if err != nil {
+			e.Problem = err
+			return e
+		}
+		// A mark is about the current version, whereas a restore reads the oldest.
+		if r.Chain.marked(f.name) && !slices.ContainsFunc(parts, func(p rclone.File) bool { return !p.Current() }) {
+			suspicion = r.damaged(f.name, "it has failed a verification")
+		}
+	}
+	e.Problem = suspicion
+	e.Suspect = suspicion != nil
+	return e
+}
+
+// need is a file without which a backup cannot be restored.
+type need struct {
+	name string
+	backupdir.Checksum
+	sums *need // of an image
+}
+
+// needs lists them, each image after its sums.
+func needs(m backupdir.Manifest, load backupdir.Loader) (all []need, _ error) {
+	attachments := m.Attachments()
+	for _, name := range slices.Sorted(maps.Keys(attachments)) {
+		all = append(all, need{name: name, Checksum: attachments[name]})
+	}
+	for _, d := range m.Disks {
+		err := backupdir.Walk(m, d, load, func(m backupdir.Manifest, d backupdir.Disk) {
+			sums := need{name: backupdir.SumsName(m.ID, d), Checksum: backupdir.Checksum{Size: backupdir.SumsSize(d), SHA256: d.Blocks}}
+			all = append(all, sums, need{backupdir.ImageName(m.ID, d.Target), d.Checksum, &sums})
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }

@@ -20,18 +20,22 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/backup/offsite"
-	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/test/backupfixture"
 )
 
-const guestUUID = "00000000-0000-4000-8000-000000000001"
+const (
+	guestUUID    = "00000000-0000-4000-8000-000000000001"
+	ours, theirs = "000000000000000a", "000000000000000b"
+)
 
 // site is the backups of one guest, and a remote on rclone's local backend.
 type site struct {
 	*backupfixture.Series
 	t        *testing.T
 	settings offsite.Settings
+	far      *farSide
+	remote   offsite.Remote
 }
 
 // secrets is the part of libvirt that an upload uses.
@@ -46,8 +50,13 @@ func (s secrets) Passphrase(context.Context, api.Encryption) ([]byte, error) {
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
+	return siteOn(t, newServer(t, false).newRemote(t))
+}
+
+func siteOn(t *testing.T, far *farSide) *site {
 	return &site{
-		t: t, settings: offsite.Settings{Remote: rclone.Remote{Path: t.TempDir(), Config: os.DevNull}, UUID: guestUUID, ChainDays: 30},
+		t: t, far: far, remote: far.open(),
+		settings: offsite.Settings{Remote: far.address(), UUID: guestUUID, ChainDays: 30, Identity: offsite.Identity{Cluster: ours}},
 		Series: &backupfixture.Series{
 			Repo: backupdir.Repo{FS: &hostfile.FS{Timeout: time.Hour}, Path: t.TempDir() + "/vm 1"}, Name: "vm 1", UUID: guestUUID,
 			XML: []byte("<domain/>"), Content: map[string][]byte{}, Disk: backupdir.Disk{Target: "vda", Format: "raw", VirtualSize: 4 << 20},
@@ -64,7 +73,8 @@ func (s *site) addLarge() string {
 
 func (s *site) tryUpload() (api.BackupCopyResult, error) {
 	job := diskbackup.Job{Files: s.FS, Libvirt: secrets{key: s.Key}, Progress: io.Discard}
-	return (&offsite.Upload{Settings: s.settings, Repo: s.Repo, Flatten: job.Flatten, Progress: io.Discard}).Run(s.t.Context())
+	u := offsite.Upload{Settings: s.settings, Repo: s.Repo, To: s.remote, Flatten: job.Flatten, Progress: io.Discard}
+	return u.Run(s.t.Context())
 }
 
 // upload also checks that no remote file is written twice.
@@ -90,7 +100,7 @@ func (s *site) files() map[string]fs.FileInfo {
 }
 
 func (s *site) glob(name string) []string {
-	paths, _ := filepath.Glob(filepath.Join(s.settings.Remote.Path, offsite.Root, "*", "*", name))
+	paths, _ := filepath.Glob(filepath.Join(s.far.dir, offsite.Root, "*", "*", name+s.far.suffix))
 	return paths
 }
 
@@ -104,39 +114,61 @@ func (s *site) prune() []string {
 	return ids
 }
 
-func (s *site) latest() (*offsite.Reader, string) {
+// forgetUploads leaves the directory as if no upload had ended.
+func (s *site) forgetUploads() {
+	paths, err := filepath.Glob(s.Path + "/*.copied")
+	require.NoError(s.t, err)
+	for _, path := range paths {
+		require.NoError(s.t, os.Remove(path))
+	}
+}
+
+func (s *site) guest() offsite.Guest {
 	s.t.Helper()
-	guests, err := offsite.Find(s.t.Context(), s.settings.Remote, offsite.Selection{Name: s.Name})
+	guests, err := s.remote.Find(s.t.Context(), offsite.Selection{UUID: s.UUID}, "")
 	require.NoError(s.t, err)
-	session, err := s.settings.Remote.Open(s.t.Context())
+	require.Len(s.t, guests, 1)
+	return guests[0]
+}
+
+func (s *site) verify() offsite.Findings {
+	s.t.Helper()
+	found, err := s.remote.Verify(s.t.Context(), s.guest(), "", io.Discard)
 	require.NoError(s.t, err)
-	s.t.Cleanup(session.Close)
-	return offsite.Latest(s.t.Context(), session, guests[0].Entries())
+	return found
 }
 
 // restores checks that the remote's latest backup is the given one, and has its content.
 func (s *site) restores(id string) {
 	s.t.Helper()
-	r, latest := s.latest()
-	require.Equal(s.t, id, latest)
+	g := s.guest()
+	e := s.remote.Backup(s.t.Context(), g, "")
+	require.Equal(s.t, id, e.ID)
+	require.NoError(s.t, e.Problem)
+	s.compare(g, e, false)
+}
+
+// compare reads a backup as a restore does.
+func (s *site) compare(g offsite.Guest, e backupdir.Entry, unverified bool) {
+	s.t.Helper()
+	r := s.remote.Reader(g.Chain(e))
 	outline := backupdir.Repo{FS: s.FS, Path: s.t.TempDir()}
-	require.NoError(s.t, r.Outline(s.t.Context(), outline.Path, id))
-	b, err := outline.Checker(backupdir.Headers).Open(s.t.Context(), id)
+	require.NoError(s.t, r.Outline(s.t.Context(), outline.Path, e.ID, ""))
+	b, err := outline.Checker(backupdir.Headers).Open(s.t.Context(), e.ID)
 	require.NoError(s.t, err)
-	origin := offsite.Origin{Remote: s.settings.Remote, Chain: r.Chain.Dir}
-	require.NoError(s.t, origin.Read(s.t.Context(), backupdir.Source{Repo: outline, Chain: b.Chains[0]}, func(from backupdir.Source) error {
-		return from.Serve(s.t.Context(), func(_ context.Context, socket string) error {
-			var options []string
-			for i := range from.Chain.Images {
-				at := strings.Repeat("backing.", i)
-				options = append(options, at+"driver=qcow2", at+"file.driver=nbd", fmt.Sprint(at, "file.export=", i), at+"file.path="+socket)
-				if s.Key != "" {
-					options = append(options, at+"encrypt.key-secret=key")
-				}
+	from := backupdir.Source{Repo: outline, Chain: b.Chains[0], Unverified: unverified}
+	require.NoError(s.t, r.Complete(s.t.Context(), &from))
+	require.NoError(s.t, from.Serve(s.t.Context(), func(_ context.Context, socket string) error {
+		var options []string
+		for i := range from.Chain.Images {
+			at := strings.Repeat("backing.", i)
+			options = append(options, at+"driver=qcow2", at+"file.driver=nbd", fmt.Sprint(at, "file.export=", i), at+"file.path="+socket)
+			if s.Key != "" {
+				options = append(options, at+"encrypt.key-secret=key")
 			}
-			s.Matches(s.t, id, strings.Join(options, ","))
-			return nil
-		})
+		}
+		s.Matches(s.t, e.ID, strings.Join(options, ","))
+		return nil
 	}))
 }
 
@@ -182,14 +214,13 @@ func TestAbsentRemoteCannotFillTheDirectory(t *testing.T) {
 func TestNewChainIsFullAndOldOnesExpireWhole(t *testing.T) {
 	s := newSite(t)
 	s.Key, s.Disk.Encryption = "passphrase", api.Encryption{Format: "luks", UUID: guestUUID}
-	s.settings.Keep = []offsite.Rules{{Retention: api.Retention{Last: 2}, TimeZone: "UTC"}}
+	s.settings.Keep = []backupdir.Rules{{Retention: api.Retention{Last: 2}, TimeZone: "UTC"}}
 	old := s.Add(t, 2)
 	s.upload()
-	s.Later = time.Until(time.Now().AddDate(0, 0, 31)) + time.Since(time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC))
+	s.Later = 31 * 24 * time.Hour
 	begins := s.Add(t, 1)[0]
 	assert.Contains(t, s.upload().Notes[0], "30 days old")
 	assert.NotEmpty(t, s.glob(old[0]+"*"), "a rule keeps a later backup of its chain")
-	s.Later = 0
 	last := s.Add(t, 1)[0]
 	assert.Equal(t, 1, s.upload().Expired)
 	assert.Len(t, s.glob(begins+"*"), len(s.glob("*"))-len(s.glob(last+"*")))
@@ -215,6 +246,7 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	s.upload()
 	require.NoError(t, os.Truncate(s.glob("*.part000001")[0], 100))
 	require.NoError(t, os.Remove(s.glob("*.json")[0]))
+	s.forgetUploads()
 	assert.Less(t, s.upload().Bytes, whole/2)
 	s.restores(id)
 }
@@ -223,15 +255,11 @@ func TestDamageIsNeitherUploadedNorBuiltUpon(t *testing.T) {
 	s := newSite(t)
 	ids := s.Add(t, 2)
 	s.upload()
-	verify := func() error {
-		r, id := s.latest()
-		return r.Verify(t.Context(), backupdir.Repo{FS: s.FS, Path: t.TempDir()}, []string{id})
-	}
-	require.NoError(t, verify())
+	require.Empty(t, s.verify().Damage)
 	backupfixture.Flip(t, s.glob(ids[0] + "*.qcow2")[0])
-	require.ErrorIs(t, verify(), backupdir.ErrDamaged)
+	require.Contains(t, s.verify().Urgent, "is damaged")
 	assert.Contains(t, s.upload().Notes[0], "damaged")
-	require.NoError(t, verify())
+	require.Empty(t, s.verify().Urgent)
 
 	bad := s.Add(t, 1)[0]
 	backupfixture.Flip(t, s.Image(bad, "vda").Path)

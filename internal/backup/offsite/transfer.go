@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"virtlvm/internal/backup/backupdir"
@@ -35,7 +36,7 @@ type outgoing struct {
 
 func (t *transfer) close() {
 	for _, g := range t.generated {
-		_ = g.Sums.Close() // it is unlinked
+		g.Sums.Close() // it is unlinked
 	}
 }
 
@@ -88,26 +89,30 @@ func (t *transfer) prepare(ctx context.Context, b backupdir.Backup, begins bool)
 // newChain returns the directory for a chain, with what an interrupted upload has left in it.
 func (t *transfer) newChain(name string) Chain {
 	guest := cmp.Or(t.guest.Dir, path.Join(Root, label(t.manifest.Guest)+"."+t.UUID))
-	for dir := path.Join(guest, name); ; dir += "x" {
-		i := slices.IndexFunc(t.guest.Chains, func(c Chain) bool { return c.Dir == dir })
-		if i < 0 {
-			return Chain{Dir: dir}
-		} else if c := t.guest.Chains[i]; !c.Damaged() && (len(c.IDs) == 0 || !t.NewChain) {
+	number := 0
+	for _, c := range t.guest.Chains {
+		number = max(number, c.number)
+	}
+	for _, c := range t.guest.Chains {
+		unfinished := len(c.IDs) == 0 && !c.ended() && c.number == number
+		if unfinished && c.Owner == t.Cluster && strings.HasPrefix(path.Base(c.Dir), name) {
 			return c
 		}
 	}
+	return Chain{Dir: path.Join(guest, chainName(name, number+1, t.Cluster))}
+}
+
+// lacks reports whether a part must be sent. A manifest that is there is the remnant of an interrupted upload.
+func (t *transfer) lacks(p part) bool {
+	_, found := t.chain.find(p)
+	return !found || p.name == backupdir.ManifestName(t.manifest.ID)
 }
 
 // send uploads the parts that the remote lacks.
 func (t *transfer) send(ctx context.Context) error {
-	s, err := t.Remote.Open(ctx)
-	if err != nil {
-		return err
-	}
-	defer s.Close()
 	for _, f := range t.files {
 		parts := partsOf(f.name, f.size)
-		first := slices.IndexFunc(parts, func(p part) bool { return t.chain.find(p) == "" })
+		first := slices.IndexFunc(parts, t.lacks)
 		if first < 0 {
 			continue
 		}
@@ -115,9 +120,9 @@ func (t *transfer) send(ctx context.Context) error {
 		err := f.stream(parts[first].offset, func(content io.Reader) (err error) {
 			content = io.TeeReader(content, &meter{t.Progress, parts[first].offset, f.size, time.Time{}})
 			for _, p := range parts[first:] {
-				if t.chain.find(p) != "" {
+				if !t.lacks(p) {
 					_, err = io.CopyN(io.Discard, content, p.size)
-				} else if err = s.Write(ctx, path.Join(t.chain.Dir, p.name), p.size, content); err == nil {
+				} else if err = t.To.Write(ctx, path.Join(t.chain.Dir, p.name), p.size, content); err == nil {
 					t.result.Bytes += p.size
 				}
 				if err != nil {
@@ -126,7 +131,8 @@ func (t *transfer) send(ctx context.Context) error {
 			}
 			return nil
 		})
-		if _, _ = fmt.Fprintln(t.Progress); err != nil {
+		fmt.Fprintln(t.Progress)
+		if err != nil {
 			return err
 		}
 	}

@@ -7,13 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 )
@@ -31,9 +34,8 @@ type Remote struct {
 
 // File is a file, or a version of one.
 type File struct {
-	Path    string // in the Remote; see Name
-	Size    int64
-	ModTime time.Time // of the upload, where the remote records that
+	Path string // in the Remote; see Name
+	Size int64
 }
 
 // versionSuffix is what rclone adds to the name of a version that is not the current one.
@@ -44,6 +46,9 @@ func (f File) Name() (name, version string) {
 	name = path.Base(f.Path)
 	return versionSuffix.ReplaceAllString(name, ""), cmp.Or(versionSuffix.FindString(name), "current")
 }
+
+// Current reports whether the file was neither replaced nor deleted.
+func (f File) Current() bool { return !versionSuffix.MatchString(path.Base(f.Path)) }
 
 func (r Remote) join(dir string) string {
 	if strings.HasSuffix(r.Path, ":") {
@@ -67,52 +72,18 @@ func (r Remote) command(ctx context.Context, dir string, args ...string) (*exec.
 	}
 	cmd, log := exec.CommandContext(ctx, "rclone", append(args, "--", r.join(dir))...), &messages{}
 	cmd.Dir, cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = "/", log, time.Second, &syscall.SysProcAttr{Chroot: r.Root}
+	cmd.Env = slices.DeleteFunc(os.Environ(), selectsJournal)
 	return cmd, log
 }
 
-// messages keeps the end of rclone's log.
-type messages struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-func (m *messages) Write(data []byte) (int, error) {
-	const kept = 4 << 10
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.text = append(m.text, data...)
-	m.text = m.text[max(0, len(m.text)-kept):]
-	return len(data), nil
-}
-
-var (
-	logEntry = regexp.MustCompile(`(?m)^(?:[\d/]{10} [\d:]{8} )?(?:(?:ERROR|NOTICE|CRITICAL) ?: (?:: )?|Failed to )`)
-	preamble = regexp.MustCompile(`^lsjson(?: with \d+ errors: last error was)?: (?:error in ListJSON: )?`)
-	address  = regexp.MustCompile(`"?(https?://)(?:[^/@\s"]*@)?([^/\s"?]*)[^\s"]*"?`)
-)
-
-func (m *messages) clear() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.text = nil
-}
-
-// last returns the last entry. Every user can read alarms, so it has no more of a URL than the server.
-func (m *messages) last() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	entries := logEntry.Split(string(m.text), -1)
-	return api.OneLine(address.ReplaceAllString(preamble.ReplaceAllString(entries[len(entries)-1], ""), "$1$2"))
-}
-
-func (r Remote) failure(ctx context.Context, verb, name string, log *messages, err error) error {
+func (r Remote) failure(ctx context.Context, verb, name, logged string, err error) error {
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
 		return api.Errorf(api.KindUnsupported, "cannot %s %s: rclone is not installed; install the package rclone on all hosts", verb, r.Path)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return refuse("cannot %s %s: the remote does not respond; check its server and the network", verb, r.Path)
 	}
-	return cmp.Or(ctx.Err(), refuse("cannot %s %s: %s", verb, r.join(name), cmp.Or(log.last(), err.Error())))
+	return cmp.Or(ctx.Err(), refuse("cannot %s %s: %s", verb, r.join(name), cmp.Or(logged, err.Error())))
 }
 
 // Dirs lists the subdirectories of a directory, which need not exist.
@@ -127,7 +98,7 @@ func (r Remote) Files(ctx context.Context, dir string) ([]File, error) {
 
 func (r Remote) list(ctx context.Context, dir string, options ...string) (all []File, _ error) {
 	const exitNoDirectory = 3
-	cmd, log := r.command(ctx, dir, append([]string{"lsjson", "--no-mimetype"}, options...)...)
+	cmd, log := r.command(ctx, dir, append([]string{"lsjson", "--no-mimetype", "--no-modtime"}, options...)...)
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == exitNoDirectory {
 		return nil, nil
@@ -136,10 +107,31 @@ func (r Remote) list(ctx context.Context, dir string, options ...string) (all []
 		err = json.Unmarshal(out, &all)
 	}
 	if err != nil {
-		return nil, r.failure(ctx, "list", dir, log, err)
+		return nil, r.failure(ctx, "list", dir, log.last(), err)
 	}
 	for i := range all {
 		all[i].Path = path.Join(dir, all[i].Path)
 	}
 	return all, nil
+}
+
+// Flush makes what was written to a file system of this host durable, which rclone does not.
+func (r Remote) Flush() error {
+	config, err := ReadConfig(r.Config)
+	if err != nil {
+		return err
+	}
+	local := config.localPath(r.Path)
+	if local == "" {
+		return nil
+	}
+	dir, err := os.Open(r.Root + local)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := unix.Syncfs(int(dir.Fd())); err != nil {
+		return fmt.Errorf("cannot flush %s: %w", local, err)
+	}
+	return nil
 }

@@ -57,6 +57,35 @@ func TestFailures(t *testing.T) {
 
 	_, err = Remote{Path: "unknown:", Config: os.DevNull}.Dirs(t.Context(), "")
 	require.ErrorContains(t, err, "didn't find section")
-	log := &messages{text: []byte("ERROR : first\nFailed to lsjson: Get \"https://user:secret@example.com/bucket?key=secret\": refused\n")}
-	assert.Equal(t, "Get https://example.com: refused", log.last())
+}
+
+func TestErrorsQuoteOneEntry(t *testing.T) {
+	for text, want := range map[string]string{
+		"ERROR : first\nFailed to lsjson: Get \"https://user:secret@example.com/b?key=secret\": refused\n": "Get https://example.com: refused",
+		"<3>ERROR : first\n<3>ERROR : : second\n<7>DEBUG : secret\nmore of it\n":                           "second",
+		"2027/01/02 03:04:05 NOTICE: Failed to lsjson with 2 errors: last error was: denied\n":             "denied",
+		"ERROR : request failed\ncaused by: timeout\n":                                                     "request failed caused by: timeout",
+	} {
+		log := &messages{}
+		_, err := io.Copy(log, iotest.OneByteReader(strings.NewReader(text)))
+		require.NoError(t, err)
+		assert.Equal(t, want, log.last())
+	}
+}
+
+func TestRefreshedTokensAreKept(t *testing.T) {
+	const stored, refreshed = "[a]\ntype = box\ntoken = first\n", "[a]\ntype = box\ntoken = second\n"
+	const added, replaced = "[b]\ntype = box\ntoken = first\n", "[a]\ntype = box\ntoken = third\n"
+	assert.Equal(t, refreshed, KeepTokens(stored, stored, refreshed))
+	assert.Equal(t, refreshed+added, KeepTokens(stored+added, stored, refreshed))
+	assert.Equal(t, replaced, KeepTokens(replaced, stored, refreshed))
+	assert.Equal(t, stored, KeepTokens(stored, stored, "damaged"))
+}
+
+func TestLocalPath(t *testing.T) {
+	c, err := ParseConfig(sample + "[disk]\ntype = local\n[usb]\ntype = crypt\nremote = disk:/mnt/usb\n")
+	require.NoError(t, err)
+	for remote, want := range map[string]string{"/srv": "/srv", "usb:site": "/mnt/usb", "short:x": "", "loop:": ""} {
+		assert.Equal(t, want, c.localPath(remote), remote)
+	}
 }

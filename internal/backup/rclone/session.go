@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -15,7 +14,6 @@ import (
 	"path"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -26,11 +24,12 @@ import (
 // output. That needs no port, reads ranges in parallel, and stores nothing of an upload that breaks off.
 type Session struct {
 	Remote
-	cmd    *exec.Cmd
-	log    *messages
-	conn   net.Conn
-	client *http.Transport
-	listed sync.Map // directories, each with the function that lists it once
+	encrypted bool
+	cmd       *exec.Cmd
+	log       *messages
+	conn      net.Conn
+	client    *http.Transport
+	listed    sync.Map // directories, each with the function that lists it once
 }
 
 // Open starts a session, which lasts until Close or the end of ctx.
@@ -42,15 +41,18 @@ func (r Remote) Open(ctx context.Context) (*Session, error) {
 	ours, theirs := os.NewFile(uintptr(fds[0]), "rclone"), os.NewFile(uintptr(fds[1]), "rclone")
 	defer ours.Close()
 	defer theirs.Close()
-	s := &Session{Remote: r}
+	config, err := ReadConfig(r.Config)
+	if err != nil {
+		return nil, err
+	}
+	s := &Session{Remote: r, encrypted: config.Encrypted(r.Path)}
 	if s.conn, err = net.FileConn(ours); err != nil {
 		return nil, err
 	}
-	s.cmd, s.log = r.command(ctx, "", "serve", "restic", "--stdio")
+	s.cmd, s.log = r.command(ctx, "", "serve", "restic", "--stdio", "--log-level=DEBUG") // only that tells why a read fails
 	s.cmd.Stdin, s.cmd.Stdout = theirs, theirs
 	if err := s.cmd.Start(); err != nil {
-		_ = s.conn.Close() // it was never used
-		return nil, r.failure(ctx, "open", "", s.log, err)
+		return nil, errors.Join(r.failure(ctx, "open", "", "", err), s.conn.Close())
 	}
 	var dialled atomic.Bool
 	s.client = &http.Transport{
@@ -72,56 +74,55 @@ func (s *Session) Close() {
 	_ = s.cmd.Wait() // every request has reported its result
 }
 
-// do sends a request, and passes the body of the response to a writer.
-func (s *Session) do(ctx context.Context, verb string, q *http.Request, name string, into io.Writer) error {
+// Files is Remote.Files. The session then reads the files as they are now.
+func (s *Session) Files(ctx context.Context, dir string) ([]File, error) {
+	s.Forget()
+	return s.Remote.Files(ctx, dir)
+}
+
+// Forget discards the sizes and versions that rclone has cached. No read may be in progress.
+func (s *Session) Forget() { s.listed.Clear() }
+
+// send passes the body of the response to a writer. begun means that rclone has accepted the request.
+func (s *Session) send(ctx context.Context, q *http.Request, name string, into io.Writer) (begun bool, _ error) {
 	q.URL = &url.URL{Scheme: "http", Host: "rclone", Path: "/" + name}
 	response, err := s.client.RoundTrip(q.WithContext(ctx))
-	if err == nil {
-		defer response.Body.Close()
-		if response.StatusCode >= http.StatusMultipleChoices {
-			err = errors.New(response.Status)
-		} else if _, err = io.Copy(into, response.Body); err == nil {
-			s.log.clear() // it explains no later failure
-			return nil
-		}
+	if err != nil {
+		return false, err
 	}
-	for i := 0; i < 50 && s.log.last() == "" && ctx.Err() == nil; i++ { // the log arrives separately
-		_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(10 * time.Millisecond)}, nil)
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusMultipleChoices {
+		return false, errors.New(response.Status)
 	}
-	return s.failure(ctx, verb, name, s.log, err)
+	_, err = io.Copy(into, response.Body)
+	return true, err
+}
+
+// do sends a request whose response has no content of interest.
+func (s *Session) do(ctx context.Context, verb string, q *http.Request, name string) error {
+	if _, err := s.send(ctx, q, name, io.Discard); err != nil {
+		return s.failure(ctx, verb, name, await(ctx, s.log.last), err)
+	}
+	s.log.clear() // it explains no later failure
+	return nil
+}
+
+func (s *Session) visit(ctx context.Context, dir string) error {
+	q := &http.Request{Method: http.MethodGet, Header: http.Header{"Accept": {"application/vnd.x.restic.rest.v2"}}}
+	return s.do(ctx, "list", q, dir+"/")
 }
 
 // know lists the directory of a file once. rclone keeps the sizes and versions that it finds, and needs them to read.
 func (s *Session) know(ctx context.Context, name string) error {
-	list, _ := s.listed.LoadOrStore(path.Dir(name), lazy.Value(func() error {
-		q := &http.Request{Method: http.MethodGet, Header: http.Header{"Accept": {"application/vnd.x.restic.rest.v2"}}}
-		return s.do(ctx, "list", q, path.Dir(name)+"/", io.Discard)
-	}))
+	list, _ := s.listed.LoadOrStore(path.Dir(name), lazy.Value(func() error { return s.visit(ctx, path.Dir(name)) }))
 	return list.(func() error)()
-}
-
-// Read returns a range that lies within a file.
-func (s *Session) Read(ctx context.Context, name string, offset, length int64) ([]byte, error) {
-	const attempts = 3
-	err := s.know(ctx, name)
-	if err != nil || length == 0 {
-		return nil, err
-	}
-	for range attempts {
-		data := bytes.NewBuffer(make([]byte, 0, length+bytes.MinRead))
-		q := &http.Request{Method: http.MethodGet, Header: http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)}}}
-		if err = s.do(ctx, "read", q, name, data); err == nil && int64(data.Len()) == length {
-			return data.Bytes(), nil
-		}
-	}
-	return nil, cmp.Or(err, s.failure(ctx, "read", name, s.log, io.ErrUnexpectedEOF))
 }
 
 // Write uploads a file with size bytes. If the content fails, its error is the result.
 func (s *Session) Write(ctx context.Context, name string, size int64, content io.Reader) error {
 	body := &watchedReader{from: io.LimitReader(content, size)}
 	q := &http.Request{Method: http.MethodPost, Header: http.Header{}, ContentLength: size, Body: io.NopCloser(body)}
-	err := s.do(ctx, "write", q, name, io.Discard)
+	err := s.do(ctx, "write", q, name)
 	body.mu.Lock()
 	defer body.mu.Unlock()
 	body.from = bytes.NewReader(nil) // the transport may still call Read
@@ -149,5 +150,5 @@ func (s *Session) Delete(ctx context.Context, name string) error {
 	if err := s.know(ctx, name); err != nil {
 		return err
 	}
-	return s.do(ctx, "delete", &http.Request{Method: http.MethodDelete, Header: http.Header{}}, name, io.Discard)
+	return s.do(ctx, "delete", &http.Request{Method: http.MethodDelete, Header: http.Header{}}, name)
 }

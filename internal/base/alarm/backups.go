@@ -44,6 +44,11 @@ var (
 		Key: "backup-copy/{name}", Cause: "copy-damaged", Severity: critical, Shared: true,
 		Title: "backup policy {name} cannot verify the off-site copy of {objects}", Remedy: "see 'virtlvm backup status'",
 	})
+	CopyReplaced = declare(Type{
+		Key: "backup-copy/{name}", Cause: "copy-replaced", Severity: warning, Shared: true,
+		Title:  "the remote of backup policy {name} has damaged or lost backups of {objects}, but has the latest one",
+		Remedy: "check the remote; 'virtlvm backup list --remote' shows which backups are affected",
+	})
 	CopyFailed = declare(Type{
 		Key: "backup-copy/{name}", Cause: "copy-failed", Severity: warning, Shared: true,
 		Title: "backup policy {name} has failed to upload the backups of {objects}", Remedy: "see 'virtlvm backup status'",

@@ -16,9 +16,10 @@ const KindVerifyCopy = api.KindBackupVerify + "-copy"
 // CopyRuns are the parts of Runs that release 0.2.0 would drop.
 type CopyRuns struct {
 	// Copy has the Backup.Succeeded of the last uploaded backup as its Covered, and Copied is the ID of the remote's latest.
-	Copy       Task   `json:"copy,omitzero"`
-	Copied     string `json:"copied,omitempty"`
-	VerifyCopy Task   `json:"verify,omitzero"`
+	Copy       Task       `json:"copy,omitzero"`
+	Copied     string     `json:"copied,omitempty"`
+	VerifyCopy Task       `json:"verify,omitzero"`
+	CopyDamage CopyDamage `json:"-"` // see remotes
 	// Omitted is that of api.BackupStatus.
 	Omitted []api.OmittedDisk `json:"omitted,omitempty"`
 }
@@ -86,6 +87,12 @@ func (r Run) Remote() bool { return r.Kind == api.KindBackupCopy || r.Kind == Ki
 func (r *Run) scheduleCopy(ctx context.Context, c Calendar, now time.Time) error {
 	const longestPause, longestLag = time.Hour, 24 * time.Hour
 	if r.Covered.Equal(r.Latest) {
+		if r.Damage.Open() != "" {
+			r.Due = r.Damage.Found
+			r.At = now
+			r.Overdue = r.Due.Add(longestLag)
+			r.pause(now, longestPause, longestLag)
+		}
 		return nil
 	}
 	first, err := c.Next(ctx, r.Policy.Schedule, r.Policy.TimeZone, cmp.Or(r.Covered, r.Policy.CopySince))
@@ -105,7 +112,7 @@ func copyStatus(r Run, runs Runs, now time.Time) *api.BackupCopyStatus {
 	s := &api.BackupCopyStatus{
 		Remote: r.Policy.CopyTo, State: api.CopyOK, Latest: r.Covered, Waiting: r.Due, LastVerified: runs.VerifyCopy.Succeeded,
 	}
-	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.VerifyCopy.Error)
+	s.Behind, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.CopyDamage.Open(), runs.VerifyCopy.Error)
 	switch {
 	case s.Behind:
 		s.State = api.CopyBehind

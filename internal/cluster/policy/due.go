@@ -35,6 +35,7 @@ type Run struct {
 	// Latest is the time of the policy's latest backup, and Copied the ID of the remote's.
 	Latest time.Time
 	Copied string
+	Damage CopyDamage
 	// Due is its scheduled time, which identifies it on all hosts. It is zero if the schedule has no further run.
 	Due time.Time
 	// At is the time of the next attempt, and Overdue the time by which it should have succeeded.
@@ -53,6 +54,7 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 			for kind, task := range runs.tasks() {
 				r := Run{
 					Policy: d.Policies[name], UUID: uuid, Guest: g.Name, Kind: kind, Task: *task, Latest: runs.Backup.Succeeded, Copied: runs.Copied,
+					Damage: runs.CopyDamage,
 				}
 				if kind != api.KindBackupCreate && r.Latest.IsZero() || r.Remote() && r.Policy.CopyTo == "" ||
 					kind == KindVerifyCopy && r.Copied == "" {
@@ -139,6 +141,7 @@ func (d Document) Record(run Run, result Result) {
 		task.Failures, task.Failed, task.Error, task.Cause = max(task.Failures, run.Failures+1), result.At, result.Error, result.Cause
 	case run.Kind == api.KindBackupCopy:
 		*task, runs.Copied = Task{Covered: run.Latest, Succeeded: result.At}, result.Copied
+		runs.CopyDamage = runs.CopyDamage.after(run)
 		runs.VerifyCopy.Covered = cmp.Or(runs.VerifyCopy.Covered, result.At)
 		if runs.VerifyCopy.Error != "" { // the upload may have replaced a damaged chain
 			runs.VerifyCopy.Failed = time.Time{}

@@ -20,6 +20,8 @@ type Document struct {
 	Version  int                         `json:"version"`
 	Policies map[string]api.BackupPolicy `json:"policies"` // by name
 	Guests   map[string]Guest            `json:"guests"`   // by UUID
+	// Remotes has what the cluster expects at each path; see remotes.
+	Remotes map[string]Remote `json:"-"`
 }
 
 // Guest is a guest that has a policy, excluded disks, a tested backup or a Finding.

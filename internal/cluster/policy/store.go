@@ -79,7 +79,9 @@ func decode(r record.Record) (Document, error) {
 	offsite.addTo(*d)
 	compared, comparisonsErr := comparisonsSection.Read(r)
 	compared.addTo(*d)
-	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr)
+	known, remotesErr := remotesSection.Read(r)
+	known.addTo(d)
+	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr)
 }
 
 // Update changes the document under the record's lock. A missing record is created in one of
@@ -95,7 +97,7 @@ func (s Store) Update(ctx context.Context, w activation.Work, vgs []string, chan
 		if err := errors.Join(additionsSection.Put(wr, additionsOf(d)), copiesSection.Put(wr, copiesOf(d))); err != nil {
 			return err
 		}
-		if err := comparisonsSection.Put(wr, comparisonsOf(d)); err != nil {
+		if err := errors.Join(comparisonsSection.Put(wr, comparisonsOf(d)), remotesSection.Put(wr, remotesOf(d))); err != nil {
 			return err
 		}
 		return section.Save(ctx, wr, &d)

@@ -36,6 +36,7 @@ func Types(d deps.Deps) []deps.Type {
 		importer.Types(d),
 		membership.Types(d),
 		move.Types(d),
+		policies.RemoteTypes(d),
 		policies.Types(d),
 		provision.Types(d),
 		rename.Types(d),

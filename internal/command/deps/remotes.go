@@ -43,20 +43,34 @@ func (r Remotes) At(path string) rclone.Remote {
 	return rclone.Remote{Path: path, Config: r.configPath(), Root: r.Files.Root}
 }
 
-// Try returns why this host cannot read a remote.
-func (r Remotes) Try(ctx context.Context, name string) error {
+// Try calls use with a remote, within the time that another host waits for an answer.
+func (r Remotes) Try(ctx context.Context, name string, use func(context.Context, rclone.Remote) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 12*time.Second)
 	defer cancel()
 	remote, err := r.Open(ctx, name)
-	if err == nil {
-		_, err = remote.Dirs(ctx, "")
+	if err != nil {
+		return err
 	}
-	return err
+	return use(ctx, remote)
+}
+
+// CheckMounted keeps the copies for a local path off the root file system while its own is missing.
+func (r Remotes) CheckMounted(ctx context.Context, path string) error {
+	for ; filepath.IsAbs(path) && path != "/"; path = filepath.Dir(path) {
+		resolved, err := r.Files.Resolve(ctx, path)
+		if err == nil {
+			_, err = r.Files.CheckMounted(ctx, resolved, "")
+		}
+		if !IsNotFound(err) {
+			return Refusal(err)
+		}
+	}
+	return nil
 }
 
 // WarnUnencrypted warns unless rclone encrypts what it stores at a path.
 func (r Remotes) WarnUnencrypted(ctx context.Context, path string) {
-	if config, _ := r.Config(); !config.Encrypted(path) {
+	if config, err := r.Config(); err == nil && !config.Encrypted(path) {
 		api.Warn(ctx, api.WarnOther, "", "%s is not encrypted, so whoever can read it has the guests' data; use a remote of type crypt", path)
 	}
 }
@@ -68,11 +82,21 @@ func (r Remotes) Outlines(ctx context.Context) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	entries, _ := os.ReadDir(dir) // what remains is small
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return "", err
+	}
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > longestCommand {
-			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
+			RemoveOutline(ctx, filepath.Join(dir, e.Name()))
 		}
 	}
 	return r.Files.Resolve(ctx, dir)
+}
+
+// RemoveOutline removes an outline. One that remains expires later.
+func RemoveOutline(ctx context.Context, dir string) {
+	if err := os.RemoveAll(dir); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "cannot remove the temporary directory %s: %v", dir, err)
+	}
 }

@@ -25,7 +25,7 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 			api.Warn(ctx, api.WarnProtection, "", "its backups are no longer copied to %s, and the copies there no longer expire", p.Old.CopyTo)
 		}
 	case a.CopyTo != nil:
-		if err := k.planRemote(ctx, p, *a.CopyTo); err != nil {
+		if err := k.planRemote(ctx, p, *a.CopyTo, d); err != nil {
 			return err
 		}
 	case c.CopyTo == "" && (a.CopyBandwidth != nil || a.ChainDays != nil):
@@ -40,7 +40,7 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 }
 
 // planRemote accepts a remote that is down, because uploads wait for it.
-func (k setter) planRemote(ctx context.Context, p *setPlan, name string) error {
+func (k setter) planRemote(ctx context.Context, p *setPlan, name string, d policy.Document) error {
 	remote, err := k.Remotes().Open(ctx, name)
 	if err != nil {
 		return err
@@ -52,12 +52,36 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, name string) error {
 		p.New.CopySince = k.Now().UTC()
 	}
 	k.Remotes().WarnUnencrypted(ctx, remote.Path)
-	problems := k.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, k.Peers, host, remote.Path) })
-	if err := k.Remotes().Try(ctx, remote.Path); api.KindOf(err) == api.KindUnsupported {
+	if p.Old.Resume != nil {
+		api.Warn(ctx, api.WarnOther, "", "the chains of the previous cluster in %s do not expire; if that cluster is gone for good, run "+
+			"'virtlvm backup remote accept %[1]s --take-over'", remote.Path)
+	}
+	if err := k.CheckRemote(ctx, remote.Path); api.KindOf(err) == api.KindUnsupported {
 		return err
 	} else if err != nil {
 		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
+	} else {
+		p.Identify = len(d.Remotes[remote.Path].IDs) == 0
 	}
+	tryElsewhere(ctx, k.Deps, remote.Path)
+	return nil
+}
+
+// Finish identifies a new remote as this host sees it, before any other uploads to it.
+func (k setter) Finish(ctx context.Context, c command.Command, p setPlan, s command.Status) (command.Verdict, error) {
+	if p.Identify {
+		if _, err := k.IdentifyRemote(ctx, c.Key, p.New.CopyTo); err != nil {
+			api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
+		} else {
+			tryElsewhere(ctx, k.Deps, p.New.CopyTo)
+		}
+	}
+	return k.editor.Finish(ctx, c, p, s)
+}
+
+// tryElsewhere warns about the other hosts that do not see the cluster's remote.
+func tryElsewhere(ctx context.Context, d deps.Deps, remote string) {
+	problems := d.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, d.Peers, host, remote) })
 	for _, host := range slices.Sorted(maps.Keys(problems)) {
 		if api.Outdated(problems[host]) {
 			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, whose prunes do not wait for uploads; upgrade it", host)
@@ -65,7 +89,6 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, name string) error {
 			api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, problems[host])
 		}
 	}
-	return nil
 }
 
 // callTry has a host read a remote.
@@ -73,6 +96,6 @@ var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Fea
 
 func tryRoute(d deps.Deps) api.PeerRoute {
 	return callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
-		return api.None{}, d.Remotes().Try(command.WithRoot(ctx, true), remote) // only root sets a policy
+		return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote) // only root sets a policy
 	})
 }

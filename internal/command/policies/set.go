@@ -28,6 +28,8 @@ type setPlan struct {
 	Old  api.BackupPolicy `json:"old,omitzero"`
 	New  api.BackupPolicy `json:"new"`
 	Next string           `json:"next"` // time of the next run
+	// Identify is set if the remote answers, and the cluster does not know it yet.
+	Identify bool `json:"identify,omitempty"`
 }
 
 func (p setPlan) apply(d policy.Document) error {

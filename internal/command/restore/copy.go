@@ -28,10 +28,10 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.checkMounted(ctx, remote.Path); err != nil {
+	if err := k.Remotes().CheckMounted(ctx, remote.Path); err != nil {
 		return command.Plan{}, err
 	}
-	_, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, "")
+	all, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
 	} else if r.UUID == "" {
@@ -43,35 +43,67 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	}
 	remote.Bandwidth = a.Bandwidth
 	s := step.CopyBackups{Dir: r.Path, Settings: offsite.Settings{Remote: remote, UUID: r.UUID, Since: k.Now(), NewChain: a.NewChain}}
-	for _, name := range slices.Sorted(maps.Keys(stored.Tracked(r.UUID, r.Guest).Runs)) {
-		if p := stored.Policies[name]; p.CopyTo == remote.Path {
-			s.Keep, s.ChainDays = append(s.Keep, offsite.Rules{Retention: p.Retention, TimeZone: p.TimeZone}), max(s.ChainDays, p.ChainDays)
-			s.Since = slices.MinFunc([]time.Time{s.Since, p.CopySince}, time.Time.Compare)
-		}
+	if all.UUID == r.UUID {
+		s.Disks = all.Disks
 	}
-	if s.ChainDays = cmp.Or(s.ChainDays, api.DefaultChainDays); s.Keep == nil { // 'backup policy set' has warned
+	origin, err := OriginOf(ctx, k.Deps, s.Disks)
+	if err != nil {
+		api.Warn(ctx, api.WarnNotChecked, "", "it is unknown whether a restore has brought guest %s here: %v", a.Guest, err)
+	}
+	s.Recovered = origin.Recovered || err != nil
+	if !applyPolicies(&s.Settings, stored, r) { // otherwise 'backup policy set' has warned
 		k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	}
-	return directoryPlan{Dirs: []string{r.Path}, Remote: remote.Path, Step: s.Step()}.encode(a.Dir, a.Guest)
+	s.ChainDays = cmp.Or(s.ChainDays, api.DefaultChainDays)
+	return directoryPlan{Dirs: []string{r.Path}, UUID: r.UUID, Remote: remote.Path, Copy: &s}.encode(a.Dir, a.Guest)
 }
 
-// checkMounted keeps the copies for a local path off the root file system while its own is missing.
-func (k copier) checkMounted(ctx context.Context, path string) error {
-	for ; filepath.IsAbs(path) && path != "/"; path = filepath.Dir(path) {
-		resolved, err := k.Files.Resolve(ctx, path)
-		if err == nil {
-			_, err = k.Files.CheckMounted(ctx, resolved, "")
+// applyPolicies reports whether any policy of a guest uses the remote. The backups of the directory's other policies are
+// uploaded too, and then follow their own rules.
+func applyPolicies(s *offsite.Settings, stored policy.Document, r backupdir.Owned) (used bool) {
+	var keep []backupdir.Rules
+	runs := stored.Tracked(r.UUID, r.Guest).Runs
+	for _, name := range slices.Sorted(maps.Keys(runs)) {
+		p := stored.Policies[name]
+		copies := p.CopyTo == s.Remote.Path
+		if copies || p.Dir == filepath.Dir(r.Path) && p.Retention != (api.Retention{}) {
+			keep = append(keep, backupdir.Rules{Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created})
 		}
-		if !deps.IsNotFound(err) {
-			return deps.Refusal(err)
+		if !copies {
+			continue
+		}
+		used = true
+		s.ChainDays = max(s.ChainDays, p.ChainDays)
+		s.Since = slices.MinFunc([]time.Time{s.Since, p.CopySince}, time.Time.Compare)
+		if id := runs[name].Copied; id != "" {
+			s.Copied = append(s.Copied, id)
 		}
 	}
-	return nil
+	if used {
+		s.Keep = keep
+	}
+	return used
+}
+
+func (k copier) Start(ctx context.Context, c command.Command, p directoryPlan) (err error) {
+	if p.Copy != nil {
+		if p.Copy.Identity, err = k.IdentifyRemote(ctx, c.Key, p.Remote); err != nil {
+			return err
+		}
+		p.Step = p.Copy.Step()
+	}
+	return k.directoryCommand.Start(ctx, c, p)
 }
 
 func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result api.BackupCopyResult
-	if failure, err := jobResult(ctx, k.Deps, c, s, &result); failure != "" || err != nil {
+	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	if result.Damage != "" {
+		api.Warn(ctx, api.WarnProtection, "", "%s", result.Damage)
+		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
+		updateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
+	}
+	if failure != "" || err != nil {
 		k.reportDamage(ctx, c, p, true)
 		return deps.NotDone("the copy is incomplete: %s", failure), err
 	}

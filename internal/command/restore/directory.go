@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -15,7 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
-	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/command/job/step"
 )
 
 // directoryCommand is the common part of the commands that access only the backup directory.
@@ -30,13 +29,17 @@ type directoryPlan struct {
 	// Remote and Selected take the place of Dirs for an off-site copy.
 	Remote   string            `json:"remote,omitempty"`
 	Selected offsite.Selection `json:"selected,omitzero"`
+	// Copy takes the place of Step for an upload, which learns the identity of its remote when it starts.
+	Copy *step.CopyBackups `json:"copy,omitempty"`
 }
+
+func (p directoryPlan) hasJob() bool { return p.Step != nil || p.Copy != nil }
 
 // encode uses a shared target, because the directory has its own lock.
 func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
 	target := deps.GuestTarget("backups "+guest, cmp.Or(guest, dir))
 	target.Shared = true
-	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Step != nil}, nil
+	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.hasJob()}, nil
 }
 
 func (directoryCommand[A]) Place(context.Context, A) (string, error) { return "", nil }
@@ -49,7 +52,7 @@ func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p dir
 }
 
 func (k directoryCommand[A]) Status(ctx context.Context, c command.Command, p directoryPlan) (command.Status, error) {
-	if p.Step == nil {
+	if !p.hasJob() {
 		return command.Status{Where: command.Ended}, nil
 	}
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
@@ -63,23 +66,29 @@ func (directoryCommand[A]) Investigate(_ context.Context, c command.Command) (co
 // Result implements deps.Command. Finish has attached the result.
 func (directoryCommand[A]) Result(context.Context, command.Command, directoryPlan) any { return nil }
 
-// jobResult decodes the last line of the job's output, or returns why the job failed.
-func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, err error) {
-	if r, err := deps.JobResult(ctx, k.Jobs, c.Key); err != nil || !r.OK() {
-		return deps.FailureReason(k.Jobs, c, r, s.Began), err
-	}
-	out, _, err := k.Jobs.Output(c.Key)
+// jobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
+func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	out, _, unread := k.Jobs.Output(c.Key)
 	out = strings.TrimSpace(out)
-	if json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into) != nil {
-		failure = "the output of the job was lost; repeat the command"
+	invalid := json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into)
+	switch {
+	case err != nil || !r.OK():
+		return deps.FailureReason(k.Jobs, c, r, s.Began), err
+	case invalid != nil:
+		return "the output of the job was lost; repeat the command", unread
 	}
-	return failure, err
+	return "", unread
 }
 
 // reportDamage makes the status of the policies agree with what a command has found out or removed.
 // One that has failed does not clear an error.
 func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command, p directoryPlan, failed bool) {
-	known, _ := k.Policies().ReadIfListed(ctx) // the scheduler reports an unreadable document
+	known, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		warnStatus(ctx, err)
+		return
+	}
 	for i := 0; i < len(p.Dirs) && len(known.Policies) > 0; i++ {
 		r := backupdir.Repo{FS: k.Files, Path: p.Dirs[i]}
 		owner, err := r.Owner(ctx)
@@ -104,10 +113,11 @@ func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command
 
 // updateStatus changes what 'backup status' shows.
 func updateStatus(ctx context.Context, k deps.Deps, c command.Command, change func(policy.Document)) {
-	store := k.Policies()
-	store.Wait = time.Minute
-	vgs, _ := k.OpenVGs(ctx) // the record may exist regardless
-	if _, err := store.Update(ctx, activation.Work{Key: c.Key}, vgs, func(d policy.Document) error { change(d); return nil }); err != nil {
-		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
+	if _, err := k.UpdatePolicies(ctx, c.Key, change); err != nil {
+		warnStatus(ctx, err)
 	}
+}
+
+func warnStatus(ctx context.Context, err error) {
+	api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
 }

@@ -38,7 +38,7 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, _ command.Status) (command.Verdict, error) {
 	list := api.BackupList{Backups: []api.Backup{}}
 	if p.Remote != "" {
-		limited, cancel := context.WithTimeout(ctx, 2*time.Minute)
+		limited, cancel := context.WithTimeout(ctx, 15*time.Minute)
 		defer cancel()
 		found, err := listRemote(limited, k.Deps, p.Remote, p.Selected)
 		if list.Backups = append(list.Backups, found...); err != nil {
@@ -62,22 +62,15 @@ func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, 
 
 // describe fails only if the storage does not respond.
 func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Backup, _ error) {
-	checker := r.Checker(backupdir.Headers)
-	for _, id := range ids {
-		b, err := checker.Open(ctx, id)
-		view := api.Backup{ID: id, Guest: filepath.Base(r.Path)}
-		if b.ID != "" {
-			view = r.View(b.Manifest)
-			view.Verified, view.Test = r.Verified(ctx, id), r.Test(ctx, id)
-		}
-		if err != nil {
-			if view.Problem = err.Error(); api.KindOf(err) == api.KindUnknown {
-				return nil, err
-			}
+	catalog, err := r.Catalog(ctx, ids)
+	for _, e := range catalog {
+		view := e.View(filepath.Base(r.Path))
+		if e.Readable() {
+			view.Verified, view.Test = r.Verified(ctx, e.ID), r.Test(ctx, e.ID)
 		}
 		all = append(all, view)
 	}
-	return all, nil
+	return all, err
 }
 
 // Browse lists the backups of a guest in a directory or, without a UUID, the latest backup of each guest.

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -23,6 +24,8 @@ type Needs struct {
 	Remote  string   `json:"remote,omitempty"`
 	Files   []string `json:"files,omitempty"`
 	Secrets []string `json:"secrets,omitempty"` // UUIDs and usage IDs
+	// Chains are directories that the Remote must have, or it is another one. Release 0.3.0 ignores them.
+	Chains []string `json:"chains,omitempty"`
 }
 
 // Readiness is a host's answer to Needs.
@@ -63,7 +66,7 @@ func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
 		err = errors.New("it is drained")
 	}
 	if err == nil && n.Remote != "" {
-		err = d.Remotes().Try(ctx, n.Remote)
+		err = d.Remotes().Try(ctx, n.Remote, n.findChains)
 	}
 	if err != nil {
 		r.Problem = err.Error()
@@ -84,6 +87,20 @@ func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
 	}
 	r.Networks, _ = provision.Networks(ctx, d, nil) // they then count as missing
 	return r
+}
+
+func (n Needs) findChains(ctx context.Context, remote rclone.Remote) error {
+	remote.Versions = true
+	if len(n.Chains) == 0 {
+		_, err := remote.Dirs(ctx, "")
+		return err
+	}
+	for _, dir := range n.Chains {
+		if files, err := remote.Files(ctx, dir); len(files) == 0 {
+			return cmp.Or(err, errors.New("it does not have the backups in "+remote.Path))
+		}
+	}
+	return nil
 }
 
 // Lacks returns those of some files or secrets that the host does not have.

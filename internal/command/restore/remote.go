@@ -1,16 +1,15 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"os"
-	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/backup/rclone"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -28,48 +27,55 @@ func selection(ctx context.Context, d deps.Deps, guest string) offsite.Selection
 	if guest == "" {
 		return offsite.Selection{}
 	}
-	g, _ := d.Lookup().Resolve(ctx, guest) // a recovery must not depend on the cluster
+	g, err := d.Lookup().Resolve(ctx, guest)
+	if err != nil && !deps.IsNotFound(err) { // a recovery must not depend on the cluster
+		api.Warn(ctx, api.WarnNotChecked, "", "the backups of %s are selected by name alone: %v", guest, err)
+	}
 	return offsite.Selection{Name: guest, UUID: g.UUID}
 }
 
-// outline describes the selected backup of a remote in a new private directory, and returns that with the backup's ID.
-func (k restorer) outline(ctx context.Context, a api.BackupRestoreArgs) (origin *offsite.Origin, dir, id string, err error) {
-	remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
-	if err != nil {
-		return nil, "", "", err
-	}
-	remote.Versions = true
-	guests, err := offsite.Find(ctx, remote, selection(ctx, k.Deps, a.Guest))
-	var found [][]offsite.Entry // by guest
-	for _, g := range guests {
-		if entries := slices.DeleteFunc(g.Entries(), func(e offsite.Entry) bool { return a.Backup != "" && e.ID != a.Backup }); len(entries) > 0 {
-			found = append(found, entries)
-		}
-	}
+// outline describes the selected backup of a remote in a directory. It also returns the name that its guest has now, or had
+// at its latest backup.
+func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRestoreArgs, dir string) (backupdir.Entry, string, error) {
+	var e backupdir.Entry
+	selected := selection(ctx, k.Deps, a.Guest)
+	guests, err := r.Find(ctx, selected, a.Backup)
 	switch {
 	case err != nil:
-		return nil, "", "", err
-	case len(found) == 0 || a.Guest == "":
-		return nil, "", "", api.Errorf(api.KindNotFound, "%s has no such backup of guest %s; see 'virtlvm backup list --remote'",
-			remote.Path, a.Guest)
-	case len(found) > 1:
-		return nil, "", "", deps.BadRequest("%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
-			remote.Path, a.Guest, guests[0].UUID, guests[1].UUID)
+		return e, "", err
+	case len(guests) == 0 || a.Guest == "":
+		return e, "", api.Errorf(api.KindNotFound, "%s has no such backup of guest %s; see 'virtlvm backup list --remote'", r.Path, a.Guest)
+	case len(guests) > 1:
+		return e, "", deps.BadRequest("%s has the backups of several guests that were named %s; specify the UUID of one (%s or %s)",
+			r.Path, a.Guest, guests[0].UUID, guests[1].UUID)
 	}
-	session, err := remote.Open(ctx)
+	g := guests[0]
+	if e = r.Backup(ctx, g, a.Backup); !e.Readable() {
+		return e, "", unusableCopy(e, r.Path, e.Problem.Error())
+	}
+	if a.Backup == "" {
+		g.WarnRivals(ctx, e)
+	}
+	if err := r.Reader(g.Chain(e)).Outline(ctx, dir, e.ID, a.Disk); err != nil {
+		return e, "", unusableCopy(e, r.Path, err.Error())
+	}
+	if e.Suspect && a.Disk == "" {
+		api.Warn(ctx, api.WarnOther, "", "%v", e.Problem)
+	}
+	if g.UUID == selected.UUID || e.Guest == a.Guest {
+		return e, a.Guest, nil
+	}
+	name, err := r.Name(ctx, g)
 	if err != nil {
-		return nil, "", "", err
+		api.Warn(ctx, api.WarnNotChecked, "", "guest %s may have been renamed since backup %s: %v", e.Guest, e.ID, err)
+	} else if a.Guest != name && a.Guest != g.UUID {
+		api.Warn(ctx, api.WarnOther, "", "guest %s was renamed to %s", a.Guest, name)
 	}
-	defer session.Close()
-	if dir, err = k.Remotes().Outlines(ctx); err == nil {
-		dir, err = os.MkdirTemp(dir, "")
-	}
-	if err != nil {
-		return nil, "", "", err
-	}
-	remote.Bandwidth = a.Bandwidth
-	r, id := offsite.Latest(ctx, session, found[0])
-	return &offsite.Origin{Remote: remote, Chain: r.Chain.Dir}, dir, id, r.Outline(ctx, dir, id)
+	return e, name, nil
+}
+
+func unusableCopy(e backupdir.Entry, remote, why string) error {
+	return deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote'", e.ID, remote, why)
 }
 
 // planRemote plans a restore from the outline of a remote backup.
@@ -77,38 +83,57 @@ func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (_ co
 	if a.Start {
 		return command.Plan{}, deps.BadRequest("a guest cannot run from a remote; omit --start")
 	}
-	origin, dir, id, err := k.outline(ctx, a)
-	defer func() {
-		if err != nil && dir != "" {
-			_ = os.RemoveAll(dir) // it also expires
-		}
-	}()
+	remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	r := backupdir.Repo{FS: k.Files, Path: dir}
-	b, err := r.Checker(backupdir.Structure).OpenDisk(ctx, id, a.Disk)
+	outlines, err := k.Remotes().Outlines(ctx)
 	if err != nil {
-		why := strings.ReplaceAll(err.Error(), dir, origin.Chain)
-		return command.Plan{}, deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote'",
-			id, origin.Remote.Path, why)
+		return command.Plan{}, err
 	}
-	name := b.Guest
-	if now, _ := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID}); now.Name == a.Guest {
-		name = a.Guest
+	var p plan
+	if p.Dir, err = os.MkdirTemp(outlines, ""); err != nil {
+		return command.Plan{}, err
 	}
-	return k.plan(ctx, a, plan{Dir: dir, Name: name, Origin: origin}, b)
+	defer func() {
+		if err != nil {
+			deps.RemoveOutline(ctx, p.Dir)
+		}
+	}()
+	var e backupdir.Entry
+	remote.Versions = true
+	err = offsite.With(ctx, remote, func(r offsite.Remote) (err error) {
+		e, p.Name, err = k.outline(ctx, r, a, p.Dir)
+		return err
+	})
+	if err != nil {
+		return command.Plan{}, deps.Refusal(err)
+	}
+	b, err := k.repo(p).Checker(backupdir.Structure).OpenDisk(ctx, e.ID, a.Disk)
+	if err != nil {
+		return command.Plan{}, unusableCopy(e, remote.Path, strings.ReplaceAll(err.Error(), p.Dir, e.Dir))
+	}
+	remote.Bandwidth = a.Bandwidth
+	p.Origin = &offsite.Origin{Remote: remote, Chain: e.Dir}
+	return k.plan(ctx, a, p, b)
 }
 
 // listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.
-func listRemote(ctx context.Context, d deps.Deps, path string, s offsite.Selection) (all []api.Backup, _ error) {
+func listRemote(ctx context.Context, d deps.Deps, path string, s offsite.Selection) (all []api.Backup, err error) {
 	remote := d.Remotes().At(path)
 	remote.Versions = true
-	guests, err := offsite.Find(ctx, remote, s)
-	for _, g := range guests {
-		for _, e := range g.Entries() {
-			all = append(all, g.View(e))
+	err = offsite.With(ctx, remote, func(r offsite.Remote) error {
+		guests, err := r.Find(ctx, s, "")
+		for _, g := range guests {
+			catalog := r.Catalog(ctx, g)
+			for _, e := range catalog {
+				view := e.View(cmp.Or(catalog.Name(), g.Label))
+				view.UUID = g.UUID
+				view.Created = e.Time()
+				all = append(all, view)
+			}
 		}
-	}
+		return cmp.Or(err, ctx.Err())
+	})
 	return all, err
 }

@@ -42,7 +42,7 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Action = "restore the guest"
 	}
 	for _, d := range p.Disks {
-		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, append(d.layer().Tags(), d.Tags...)...)
+		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))...)
 		v.Properties, v.KeepSize, v.Guest = d.Properties, d.Overlay, out.Guest
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)

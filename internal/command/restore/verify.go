@@ -3,8 +3,10 @@ package restore
 import (
 	"cmp"
 	"context"
+	"maps"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/step"
@@ -44,17 +46,41 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 	}
 	remote.Bandwidth = a.Bandwidth
 	s := step.VerifyCopies{Remote: remote, Guest: selection(ctx, k.Deps, a.Guest), ID: a.Backup}
-	if s.Scratch, err = k.Remotes().Outlines(ctx); err != nil {
-		return command.Plan{}, err
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		api.Warn(ctx, api.WarnNotChecked, "", "backups that have vanished are not noticed: %v", err)
 	}
+	s.Expected = stored.CopiedTo(remote.Path)
+	maps.DeleteFunc(s.Expected, func(uuid, id string) bool {
+		otherGuest := a.Guest != "" && uuid != cmp.Or(s.Guest.UUID, a.Guest)
+		return otherGuest || a.Backup != "" && id != a.Backup
+	})
 	return directoryPlan{Remote: remote.Path, Step: s.Step()}.encode(remote.Path, a.Guest)
 }
 
 func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
-	var result api.BackupVerifyResult
+	var result step.CopyReport
 	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	k.reportCopies(ctx, c, p.Remote, result)
 	if k.reportDamage(ctx, c, p, failure != ""); failure != "" || err != nil {
 		return deps.NotDone("verification failed: %s", failure), err
 	}
-	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result)
+	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result.BackupVerifyResult)
+}
+
+// reportCopies has the policies replace the damaged copies.
+func (k verifier) reportCopies(ctx context.Context, c command.Command, remote string, report step.CopyReport) {
+	if report.Note != "" {
+		api.Warn(ctx, api.WarnOther, "", "%s", report.Note)
+	}
+	if len(report.Damaged) == 0 {
+		return
+	}
+	updateStatus(ctx, k.Deps, c, func(d policy.Document) {
+		for uuid := range d.Guests {
+			if text, found := report.Damage(uuid); found {
+				d.SetCopyDamage(uuid, remote, policy.CopyDamage{Text: text, Found: k.Now().UTC(), Unmarked: report.Unmarked})
+			}
+		}
+	})
 }

@@ -59,6 +59,11 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 		n.Files, n.Secrets = append(n.Files, g.file), append(n.Secrets, o.secrets...)
 	}
 	n.Files = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(n.Files))), func(path string) bool { return path == "" })
+	if n.Remote != "" && len(guests) > 0 {
+		if latest := slices.MaxFunc(guests, func(a, b saved) int { return a.Created.Compare(b.Created) }); latest.Dir != "" {
+			n.Chains = []string{latest.Dir}
+		}
+	}
 	h := &hosts{d, n.Survey(ctx, d), map[string]int64{}}
 	for i, r := range h.all {
 		if r.Problem == "" && from.dir != "" && !slices.ContainsFunc(guests, func(g saved) bool { return !slices.Contains(r.Missing, g.file) }) {
@@ -74,7 +79,10 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 // choose selects the host that lacks the least for a guest, and then the one with the smallest share of its memory promised.
 func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (host, problem string) {
 	o, keys := outsideOf(g), restore.SecretsOf(g.Manifest)
-	memory, _, _ := placement.RequiredMemory(g.definition) // the restore reports a bad definition
+	memory, _, err := placement.RequiredMemory(g.definition)
+	if err != nil {
+		api.Warn(ctx, api.WarnPlacement, "", "guest %s is placed regardless of its memory: %v", g.name, err)
+	}
 	var best restore.Readiness
 	var bestRank []float64
 	problem = "no host can read its backup"
@@ -123,8 +131,8 @@ func (h *hosts) lacks(ctx context.Context, r restore.Readiness, g saved, mapped 
 		all = append(all, "secret "+id)
 	}
 	for _, m := range o.media {
-		if _, exists, _ := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m); !exists &&
-			(m.Source.Path == "" || slices.Contains(r.Missing, m.Source.Path)) {
+		_, exists, err := h.VolumeOf(ctx, &domain.Domain{Name: g.name}, m)
+		if (err != nil || !exists) && (m.Source.Path == "" || slices.Contains(r.Missing, m.Source.Path)) {
 			all = append(all, fmt.Sprintf("the %s %s", m.Device, m.Source))
 		}
 	}

@@ -3,15 +3,17 @@ package site
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/view"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/restore"
@@ -28,7 +30,8 @@ type planner struct {
 	hosts   *hosts
 	present lookup.Answers
 	stored  policy.Document
-	space   map[string]int64 // the least that the guests need in each VG, in bytes
+	space   map[string]int64          // the most that the guests so far need in each VG, in bytes
+	origins map[string]restore.Origin // of the present guests, by UUID
 	plan    plan
 	out     command.Plan
 }
@@ -58,33 +61,29 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 	}
 	p := planner{Deps: k.Deps, args: a, space: map[string]int64{}}
 	p.plan = plan{Parallel: cmp.Or(a.Parallel, defaultParallel), Impossible: map[string]string{}}
-	var all []saved
-	if p.source, all, err = k.readSource(ctx, a.From, a.AsOf); err == nil && len(all) == 0 {
-		err = api.Errorf(api.KindNotFound, "%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote",
-			a.From)
-	}
-	if err != nil {
+	if err := p.observe(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	guests, err := selectGuests(ctx, a, all)
-	if err == nil {
-		view.Refresh(ctx)
-		p.present, err = k.Lookup().Everywhere(ctx, lookup.Query{})
+	var all []saved
+	if p.source, all, err = (reader{k.Deps, a.AsOf, p.recoveries()}).read(ctx, a.From); err != nil {
+		return command.Plan{}, err
 	}
-	if err == nil {
-		p.stored, err = k.Policies().Read(ctx)
+	if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 }) {
+		return command.Plan{}, api.Errorf(api.KindNotFound,
+			"%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote", a.From)
 	}
-	if err := cmp.Or(err, p.present.Err()); err != nil {
+	h := historyOf(all, p.recoveries(), k.Now())
+	guests, err := p.selectGuests(ctx, all, h)
+	if err != nil {
 		return command.Plan{}, err
 	}
 	p.hosts = survey(ctx, k.Deps, p.source, guests)
 	for _, g := range guests {
 		p.addGuest(ctx, g)
 	}
-	p.checkSpace(ctx)
 	warnUnusedMaps(ctx, a, guests)
 	if len(a.Guests) == 0 {
-		p.plan.Policies = missingPolicies(all, p.stored, k.Now())
+		p.plan.Policies = missingPolicies(h.policies(all), p.stored, k.Now())
 	}
 	for _, policy := range p.plan.Policies {
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
@@ -98,12 +97,8 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 func (p *planner) addGuest(ctx context.Context, g saved) {
 	row := api.PlannedGuest{Guest: g.name}
 	defer func() { p.out.Guests = append(p.out.Guests, row) }()
-	copies := slices.DeleteFunc(slices.Clone(p.present.Copies), func(c lookup.Copy) bool { return g.UUID == "" || c.UUID != g.UUID })
-	if len(copies) > 0 || g.UUID != "" && p.Registered(g.UUID) {
-		p.plan.Existing, row.Reason = append(p.plan.Existing, g.name), "it exists already"
-		if g.problem == "" && len(copies) > 0 && p.complete(ctx, g, copies) {
-			row.Reason += "; its restore is completed"
-		}
+	if p.exists(g) {
+		row.Reason = p.addPresent(ctx, g)
 		return
 	}
 	if g.problem == "" && slices.ContainsFunc(p.present.Copies, func(c lookup.Copy) bool { return c.Name == g.name }) {
@@ -117,9 +112,15 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 	}
 	if g.problem != "" {
 		p.plan.Impossible[g.name], row.Reason = g.problem, "cannot be restored: "+g.problem
+		p.leaveOut(g, api.AccountMissing, g.problem)
 		return
 	}
-	row.Reason = fmt.Sprintf("backup %s, priority %d", g.ID, g.priority())
+	for _, w := range g.warnings {
+		api.Warn(ctx, w.Code, "", "%s", w.Message)
+	}
+	account := api.GuestAccount{Guest: g.name, UUID: g.UUID, State: api.AccountRestored, Backup: g.ID, Time: g.Created}
+	p.plan.Guests = append(p.plan.Guests, account)
+	row.Reason = fmt.Sprintf("%s, priority %d", describeData(account), g.priority())
 	if p.args.Start && g.Running {
 		row.Reason += ", then started"
 	}
@@ -150,23 +151,21 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 		Guest: g.UUID, Dir: p.source.dir, FromRemote: p.source.remote, Backup: g.ID,
 		RestoreMaps: p.args.RestoreMaps, ToVG: p.args.ToVG, Bandwidth: p.args.Bandwidth,
 	}
-	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", map[string]int64{}
+	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", []volume{}
 	for _, d := range g.Disks {
 		if vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, restore.PresentVG(ctx, p.Deps, nil, g.Manifest, d.Target)); vg == "" {
 			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg", d.Target, d.Source)
 		}
-		if t.Bytes += d.VirtualSize; d.Thin {
-			need[vg] += d.Size
-		} else {
-			need[vg] += d.VirtualSize
-		}
+		t.Bytes += d.VirtualSize
+		need = append(need, volume{vg: vg, size: d.VirtualSize, thin: d.Thin, data: g.mostData(d)})
 	}
 	if host, problem = p.hosts.choose(ctx, g, p.args.Networks); problem != "" {
 		return "", problem
 	}
-	for name, size := range need {
-		p.space[name] += size
+	for _, d := range g.Settings.Excluded {
+		need = append(need, volume{vg: p.excludedVG(d, vg), size: d.VirtualSize, thin: d.Thin})
 	}
+	t.Queued = !p.reserve(ctx, need)
 	restore.SettingsOf(ctx, p.Deps, g.Manifest) // for its warnings
 	t.Request = command.NewRequest(api.KindBackupRestore, host, a)
 	p.plan.Tasks = append(p.plan.Tasks, t)
@@ -185,7 +184,10 @@ func (p *planner) complete(ctx context.Context, g saved, copies []lookup.Copy) b
 	g.name = copies[0].Name
 	before, s := len(p.plan.Tasks), restore.SettingsOf(ctx, p.Deps, g.Manifest)
 	e, registered := p.Registry.Lookup(g.UUID)
-	own, _ := p.Records().Read(ctx, g.UUID, "") // setting them again is harmless
+	own, err := p.Records().Read(ctx, g.UUID, "")
+	if err != nil && !errors.Is(err, record.ErrNone) {
+		api.Warn(ctx, api.WarnNotChecked, "", "the settings of guest %s are applied again: %v", g.name, err)
+	}
 	s.Register, s.Protect, s.NoFreeze = s.Register && !registered, s.Protect && !own.Protected(), s.NoFreeze && !own.NoFreeze()
 	if e.Guest != nil && e.Guest.HA != nil {
 		s.HA = nil
@@ -206,7 +208,7 @@ func (p *planner) addExcluded(ctx context.Context, g saved, fallbackVG string, p
 	for _, d := range g.Settings.Excluded {
 		missing := !slices.ContainsFunc(present, func(now lookup.Disk) bool { return now.Target == d.Target })
 		if missing {
-			vg := cmp.Or(p.args.VGs[d.VG], p.args.ToVG, fallbackVG)
+			vg := p.excludedVG(d, fallbackVG)
 			volume := p.NewDiskName(ctx, vg, g.name, d.Target)
 			add(false, api.KindVolumeCreate, api.CreateArgs{Volume: volume, Size: d.VirtualSize, Thin: d.Thin, Zeroing: api.Zeroing{Zero: !d.Thin}})
 			add(true, api.KindGuestAttach, api.AttachArgs{Guest: g.name, Volume: volume, Target: d.Target, Bus: d.Bus, Config: true})
@@ -228,13 +230,8 @@ func (p *planner) addStart(g saved) {
 	p.plan.Tasks = append(p.plan.Tasks, t)
 }
 
-func (p *planner) checkSpace(ctx context.Context) {
-	for _, vg := range slices.Sorted(maps.Keys(p.space)) {
-		if g, err := p.Engine.Space(ctx, vg); err == nil && g.Available() < p.space[vg] {
-			api.Warn(ctx, api.WarnOther, "", "the guests need at least %s in %s, which has %s, so those with the lowest priority will fail",
-				api.FormatSize(p.space[vg]), vg, api.FormatSize(g.Available()))
-		}
-	}
+func (p *planner) excludedVG(d backupdir.ExcludedDisk, fallback string) string {
+	return cmp.Or(p.args.VGs[d.VG], p.args.ToVG, fallback)
 }
 
 // warnUnusedMaps finds misspelled names.

@@ -12,44 +12,54 @@ import (
 	"virtlvm/internal/cluster/policy"
 )
 
-// selectGuests returns the guests that a request means, the highest priority first. It names those that had been deleted.
-func selectGuests(ctx context.Context, a api.ClusterRestoreArgs, all []saved) (selected []saved, _ error) {
+// selectGuests returns the guests that the request means, the highest priority first, and accounts for all others.
+func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (selected []saved, _ error) {
+	a := p.args
 	for _, pattern := range a.Guests {
-		if !slices.ContainsFunc(all, func(g saved) bool { return g.matches([]string{pattern}) }) {
+		if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 && g.matches([]string{pattern}) }) {
 			return nil, api.Errorf(api.KindNotFound, "%s has no backup of a guest %s; see 'virtlvm backup list'", a.From, pattern)
 		}
 	}
-	slices.SortFunc(all, func(a, b saved) int { return cmp.Compare(b.ID, a.ID) })
-	census := map[string]saved{} // the latest backup that lists the guests of each host
-	var deleted []string
+	all = append(slices.Clone(all), h.withoutBackup(all)...)
+	slices.SortStableFunc(all, func(a, b saved) int { return h.compare(b, a) })
+	var deleted, missing []string
 	for _, g := range all {
-		later, known := census[g.Host]
-		_, listed := slices.BinarySearch(later.Cluster.Guests, g.UUID)
 		named := slices.Contains(a.Guests, g.name) || slices.Contains(a.Guests, g.UUID)
+		sameGuest := func(other saved) bool { return other.name == g.name || g.UUID != "" && other.UUID == g.UUID }
 		switch {
-		case len(a.Guests) > 0 && !g.matches(a.Guests), g.matches(a.Except), strings.HasPrefix(g.name, api.SelftestGuestPrefix):
-		case slices.ContainsFunc(selected, func(other saved) bool { return other.name == g.name || g.UUID != "" && other.UUID == g.UUID }):
-			deleted = append(deleted, fmt.Sprintf("an earlier %s (%s)", g.name, g.UUID))
-		case known && !listed && !named && later.Created.After(g.Created):
+		case strings.HasPrefix(g.name, api.SelftestGuestPrefix), strings.HasPrefix(g.name, api.TestGuestPrefix):
+		case len(a.Guests) > 0 && !g.matches(a.Guests), g.matches(a.Except):
+			p.leaveOut(g, api.AccountSkipped, "it was not selected")
+		case len(g.inTime) == 0 && len(g.recent) > 0 && !h.existed(g.UUID):
+			p.leaveOut(g, api.AccountSkipped, "all its backups are later")
+		case len(g.inTime) == 0:
+			if p.leaveOut(g, api.AccountMissing, "it has no backup from that time") {
+				missing = append(missing, g.name)
+			}
+		case slices.ContainsFunc(selected, sameGuest):
+			if p.leaveOut(g, api.AccountDeleted, "a later guest has its name") {
+				deleted = append(deleted, fmt.Sprintf("an earlier %s (%s)", g.name, g.UUID))
+			}
+		case !named && !p.exists(g) && h.deleted(g):
+			p.leaveOut(g, api.AccountDeleted, "a later backup of its cluster does not list it")
 			deleted = append(deleted, g.name)
 		default:
 			selected = append(selected, g)
 		}
-		for _, host := range g.Cluster.Hosts {
-			if _, known := census[host]; !known {
-				census[host] = g
-			}
-		}
 	}
-	if len(deleted) > 0 {
-		slices.Sort(deleted)
-		api.Warn(ctx, api.WarnOther, "", "these guests had been deleted, and are restored only if --guests names them: %s",
-			strings.Join(deleted, ", "))
-	}
+	warnGuests(ctx, api.WarnOther, "had been deleted, and are restored only if --guests names them", deleted)
+	warnGuests(ctx, api.WarnProtection, "existed, but are missing, because "+a.From+" has no backup of them", missing)
 	slices.SortFunc(selected, func(a, b saved) int {
 		return cmp.Or(cmp.Compare(b.priority(), a.priority()), cmp.Compare(a.name, b.name))
 	})
 	return selected, nil
+}
+
+func warnGuests(ctx context.Context, code, predicate string, names []string) {
+	if len(names) > 0 {
+		slices.Sort(names)
+		api.Warn(ctx, code, "", "these guests %s: %s", predicate, strings.Join(names, ", "))
+	}
 }
 
 func (g saved) matches(patterns []string) bool {
@@ -63,10 +73,9 @@ func (g saved) priority() int {
 	return *g.HA.Priority
 }
 
-// missingPolicies returns the policies in the latest backup that the cluster lacks, suspended.
-func missingPolicies(all []saved, present policy.Document, now time.Time) (missing []api.BackupPolicy) {
-	latest := slices.MaxFunc(all, func(a, b saved) int { return cmp.Compare(a.ID, b.ID) })
-	for _, p := range latest.Cluster.Policies {
+// missingPolicies returns the recorded policies that the cluster lacks, suspended.
+func missingPolicies(recorded []api.BackupPolicy, present policy.Document, now time.Time) (missing []api.BackupPolicy) {
+	for _, p := range recorded {
 		if present.Policies[p.Name].Name != "" {
 			continue
 		}

@@ -40,6 +40,8 @@ type plan struct {
 	Impossible map[string]string  `json:"impossible,omitempty"`
 	Existing   []string           `json:"existing,omitempty"`
 	Policies   []api.BackupPolicy `json:"policies,omitempty"`
+	// Guests is the account if all restores succeed.
+	Guests []api.GuestAccount `json:"guests,omitempty"`
 }
 
 // task is a sub-command. It begins when the previous task of its guest has ended, and not at all if the restore has failed.
@@ -50,6 +52,8 @@ type task struct {
 	// Follows is set if the previous task must have succeeded.
 	Follows bool  `json:"follows,omitempty"`
 	Bytes   int64 `json:"bytes,omitempty"`
+	// Queued is set if space may run out. The restore then waits for all tasks before it, except for starts.
+	Queued bool `json:"queued,omitempty"`
 	// A start waits for those with a higher Priority, and for their Delay in seconds.
 	Priority int   `json:"priority,omitempty"`
 	Delay    int64 `json:"delay,omitempty"`
@@ -76,15 +80,18 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ comma
 		k.refused.Delete(keyOf(c, i))
 	}
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(p.Existing))
+	result.Guests = t.settle(p.Guests)
+	summary += describeAccounts(result.Guests)
 	if len(result.Policies) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "these backup policies are suspended: %s; resume each with 'virtlvm backup policy "+
 			"set NAME --resume'", strings.Join(result.Policies, ", "))
 	}
 	v := deps.NotDone("%s; not completed: %s; correct that, and repeat the command", summary, strings.Join(failed, ", "))
 	if len(failed) == 0 {
-		if v, err = deps.WithResult(deps.Done("%s", summary), result); err != nil {
-			return v, err
-		}
+		v = deps.Done("%s", summary)
+	}
+	if v, err = deps.WithResult(v, result); err != nil {
+		return v, err
 	}
 	return k.Conclude(ctx, c.Key, v)
 }

@@ -3,18 +3,18 @@ package site
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/command/deps"
-	"virtlvm/internal/engine/env"
 )
 
 // source is a backup directory or a remote.
@@ -23,135 +23,178 @@ type source struct {
 	remote api.FromRemote
 }
 
-// saved is the backup from which a guest would be restored.
+// saved is a guest with the backup from which it would be restored.
 type saved struct {
-	backupdir.Manifest
+	backupdir.Entry
 	name       string // that it gets
 	definition []byte
-	// file is the path of its manifest in a backup directory.
+	// file is the path of its manifest, if that is in a file system.
 	file string
-	// problem is set if the guest has no usable backup. Only name and UUID are then valid.
+	// problem is set if the guest has no usable backup. The manifest is then the latest readable one, or has only the UUID.
 	problem string
+	// warnings apply if it is restored.
+	warnings []api.Warning
+	// recent are the last of its backups, and inTime those of them that the request allows.
+	recent, inTime backupdir.Catalog
+	first          time.Time // no earlier than its first backup
 }
 
-// readSource returns the latest usable backup of each guest, up to a time.
-func (k restorer) readSource(ctx context.Context, from string, asOf time.Time) (source, []saved, error) {
-	inTime := func(id string) bool { return asOf.IsZero() || !backupdir.TimeOf(id).After(asOf) }
-	isRemote := rclone.IsRemote(from)
-	if !isRemote && filepath.IsAbs(from) {
-		root, _ := k.Files.Resolve(ctx, filepath.Join(from, offsite.Root)) // readDirectory reports the error
-		isRemote, _ = k.Files.IsDirectory(ctx, root)
+// reader finds the latest usable backup of each guest.
+type reader struct {
+	deps.Deps
+	asOf time.Time
+	// recoveries are those of history.
+	recoveries []time.Time
+}
+
+func (k reader) read(ctx context.Context, from string) (_ source, all []saved, _ error) {
+	isRemote, err := k.isRemote(ctx, from)
+	if err != nil {
+		return source{}, nil, deps.Refusal(err)
 	}
 	if !isRemote {
-		all, err := k.readDirectory(ctx, from, inTime)
-		return source{dir: from}, all, err
+		all, err := k.readDirectory(ctx, from)
+		return source{dir: from}, all, deps.Refusal(err)
 	}
 	remote, err := k.Remotes().Open(ctx, from)
 	if err != nil {
 		return source{}, nil, err
 	}
-	all, err := readRemote(ctx, remote, inTime)
+	remote.Versions = true
+	err = offsite.With(ctx, remote, func(r offsite.Remote) error {
+		guests, err := r.Guests(ctx)
+		if err != nil {
+			return err
+		}
+		all, err = collect(guests, func(g offsite.Guest) (saved, error) { return k.readCopy(ctx, r, g), ctx.Err() })
+		return err
+	})
 	return source{remote: api.FromRemote{Remote: remote.Path}}, all, err
 }
 
-// latestUsable tries the backups of a guest, the latest first. It stops at an error that is not about the backup.
-func latestUsable(ctx context.Context, g saved, ids []string, read func(i int) (saved, error)) (saved, error) {
-	var skipped []string
-	for i, id := range slices.Backward(ids) {
-		found, err := read(i)
-		if err == nil && len(skipped) > 0 {
-			api.Warn(ctx, api.WarnProtection, "", "guest %s gets the older backup %s, because %s", found.name, id, skipped[0])
-		}
-		if err == nil || api.KindOf(err) == api.KindUnknown || ctx.Err() != nil {
-			return found, cmp.Or(ctx.Err(), err)
-		}
-		skipped = append(skipped, fmt.Sprintf("backup %s is unusable: %v", id, err))
+func (k reader) isRemote(ctx context.Context, from string) (bool, error) {
+	if !filepath.IsAbs(from) {
+		return rclone.IsRemote(from), nil
 	}
-	g.problem = cmp.Or(skipped...)
-	return g, nil
+	root, err := k.Files.Resolve(ctx, filepath.Join(from, offsite.Root))
+	found := false
+	if err == nil {
+		found, err = k.Files.IsDirectory(ctx, root)
+	}
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
+	return found, err
 }
 
-// collect reads guests in parallel, and drops those without a backup.
-func collect[T any](guests []T, read func(T) (saved, error)) (all []saved, failed error) {
-	type answer struct {
-		saved
-		err error
-	}
-	for _, a := range env.Map(guests, func(g T) (a answer) { a.saved, a.err = read(g); return a }) {
-		if failed = cmp.Or(failed, a.err); a.ID != "" || a.problem != "" {
-			all = append(all, a.saved)
-		}
-	}
-	return all, failed
+// enough reports whether the last backups of a guest include one to restore, and one from before any recovery.
+func (k reader) enough(recent backupdir.Catalog) bool {
+	intact := recent.Until(k.asOf, k.Now()).Where(func(e backupdir.Entry) bool { return e.Problem == nil })
+	return len(intact) > 0 && !slices.ContainsFunc(k.recoveries, intact[0].Created.After)
 }
 
-func (k restorer) readDirectory(ctx context.Context, dir string, inTime func(id string) bool) ([]saved, error) {
+// choose completes a guest that has its name and UUID. read returns the verified definition of a backup.
+func (k reader) choose(g saved, recent backupdir.Catalog, read func(backupdir.Entry) ([]byte, error)) saved {
+	g.name = cmp.Or(recent.Name(), g.name)
+	g.recent = recent
+	g.inTime = recent.Until(k.asOf, k.Now())
+	e, found, passed := g.inTime.Usable(func(e backupdir.Entry) (err error) {
+		g.definition, err = read(e)
+		return err
+	})
+	if !found {
+		if passed != nil {
+			g.problem = passed.Error()
+		}
+		if last, found := g.inTime.Where(backupdir.Entry.Readable).Find(""); found {
+			g.Entry = last
+		}
+		return g
+	}
+	g.Entry = e
+	if passed != nil {
+		g.warn(api.WarnProtection, "guest %s gets the older backup %s, because %v", g.name, e.ID, passed)
+	}
+	if e.Suspect {
+		g.warn(api.WarnOther, "backup %s of guest %s has failed a verification, and there is no other; its restore may fail", e.ID, g.name)
+	}
+	return g
+}
+
+func (g *saved) warn(code, format string, args ...any) {
+	g.warnings = append(g.warnings, api.Warning{Code: code, Message: fmt.Sprintf(format, args...)})
+}
+
+func newSaved(name, uuid string) saved {
+	return saved{name: name, Entry: backupdir.Entry{Manifest: backupdir.Manifest{UUID: uuid}}}
+}
+
+// collect reads guests in parallel, and drops those without a name.
+func collect[T any](guests []T, read func(T) (saved, error)) ([]saved, error) {
+	all := make([]saved, len(guests))
+	var group errgroup.Group
+	group.SetLimit(8)
+	for i, g := range guests {
+		group.Go(func() (err error) {
+			all[i], err = read(g)
+			return err
+		})
+	}
+	err := group.Wait()
+	return slices.DeleteFunc(all, func(g saved) bool { return g.name == "" }), err
+}
+
+func (k reader) readDirectory(ctx context.Context, dir string) ([]saved, error) {
 	found, err := k.BackupRoots().BackupDirs(ctx, dir, "")
 	if err != nil {
 		return nil, err
 	}
-	return collect(found.All(), func(r backupdir.Owned) (saved, error) {
-		ids, err := r.IDs(ctx)
-		if err != nil {
-			return saved{}, deps.Refusal(err)
-		}
-		g := saved{name: cmp.Or(r.Guest, filepath.Base(r.Path)), Manifest: backupdir.Manifest{UUID: r.UUID}}
-		if r.UUID != "" && !r.Original {
-			api.Warn(ctx, api.WarnOther, "", "%s is left out, because it is a copy or was renamed; see 'virtlvm backup restore'", r.Path)
-			return g, nil
-		}
-		ids, checker := slices.DeleteFunc(ids, func(id string) bool { return !inTime(id) }), r.Checker(backupdir.Headers)
-		return latestUsable(ctx, g, ids, func(i int) (found saved, _ error) {
-			b, err := checker.Open(ctx, ids[i])
-			if err == nil && b.UUID != r.UUID {
-				err = errors.New("it belongs to an earlier guest with that name")
-			}
-			if err != nil {
-				return found, err
-			}
-			found = saved{Manifest: b.Manifest, name: g.name, file: filepath.Join(r.Path, backupdir.ManifestName(b.ID))}
-			if test := r.Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
-				api.Warn(ctx, api.WarnOther, "", "backup %s of guest %s did not boot in its test; --as-of selects an earlier one", b.ID, g.name)
-			}
-			found.definition, _, err = r.Repo.Guest(ctx, b.Manifest)
-			return found, err
-		})
-	})
+	return collect(found.All(), func(r backupdir.Owned) (saved, error) { return k.readSubdirectory(ctx, r) })
 }
 
-func readRemote(ctx context.Context, remote rclone.Remote, inTime func(id string) bool) ([]saved, error) {
-	remote.Versions = true
-	guests, err := offsite.Find(ctx, remote, offsite.Selection{})
-	if len(guests) == 0 {
-		return nil, err
+func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned) (saved, error) {
+	if r.UUID != "" && !r.Original {
+		api.Warn(ctx, api.WarnOther, "", "%s is left out, because it is a copy or was renamed; see 'virtlvm backup restore'", r.Path)
+		return saved{}, nil
 	}
-	session, err := remote.Open(ctx)
+	ids, err := r.IDs(ctx)
+	if len(ids) == 0 {
+		return saved{}, err
+	}
+	all, err := r.Catalog(ctx, ids)
 	if err != nil {
-		return nil, err
+		return saved{}, err
 	}
-	defer session.Close()
-	return collect(guests, func(g offsite.Guest) (saved, error) {
-		entries := slices.DeleteFunc(g.Entries(), func(e offsite.Entry) bool { return !inTime(e.ID) })
-		var ids []string
-		for _, e := range entries {
-			ids = append(ids, e.ID)
-		}
-		return latestUsable(ctx, saved{name: g.Name, Manifest: backupdir.Manifest{UUID: g.UUID}}, ids, func(i int) (found saved, err error) {
-			r := offsite.Reader{Session: session, Chain: entries[i].Chain}
-			if found.Manifest, err = r.Manifest(ctx, ids[i]); err == nil {
-				found.name = found.Guest
-				found.definition, err = r.Attachment(ctx, backupdir.DefinitionName(found.ID), found.Definition)
-			}
-			switch {
-			case err != nil && !errors.Is(err, backupdir.ErrDamaged): // an outage must not select an older backup
-				err = api.WrapError(api.KindUnknown, err.Error(), err)
-			case err == nil && found.UUID != g.UUID:
-				err = errors.New("it belongs to another guest")
-			case err == nil && r.Chain.Damaged():
-				api.Warn(ctx, api.WarnOther, "", "the chain of backup %s of guest %s has failed a verification; if older versions of "+
-					"its files do not help, its restore fails", found.ID, found.name)
-			}
-			return found, err
-		})
+	own := all.Where(func(e backupdir.Entry) bool { return !e.Readable() || e.UUID == r.UUID })
+	g := k.choose(newSaved(filepath.Base(r.Path), r.UUID), own, func(e backupdir.Entry) ([]byte, error) {
+		definition, _, err := r.Repo.Guest(ctx, e.Manifest)
+		return definition, err
 	})
+	if !g.Readable() {
+		return g, nil
+	}
+	g.first = backupdir.TimeOf(own[0].ID)
+	g.file = filepath.Join(r.Path, backupdir.ManifestName(g.ID))
+	if test := r.Test(ctx, g.ID); test != nil && test.Result == api.TestFailed {
+		g.warn(api.WarnOther, "backup %s of guest %s did not boot in its test; --as-of selects an earlier one", g.ID, g.name)
+	}
+	return g, nil
+}
+
+func (k reader) readCopy(ctx context.Context, r offsite.Remote, listed offsite.Guest) saved {
+	read := func(e backupdir.Entry) ([]byte, error) { return r.Reader(listed.Chain(e)).Definition(ctx, e) }
+	blank := newSaved(listed.Label, listed.UUID)
+	g := k.choose(blank, r.Recent(ctx, listed, k.enough), read)
+	if (g.problem != "" || g.Suspect) && len(g.recent) < len(listed.Listed()) {
+		g = k.choose(blank, r.Catalog(ctx, listed), read)
+	}
+	if !g.Readable() {
+		return g
+	}
+	g.first = backupdir.TimeOf(listed.Listed()[0].ID)
+	if filepath.IsAbs(r.Path) {
+		g.file = filepath.Join(r.Path, listed.Chain(g.Entry).ManifestPath(g.ID))
+	}
+	listed.WarnRivals(api.WithWarnings(ctx, func(w api.Warning) { g.warnings = append(g.warnings, w) }), g.Entry)
+	return g
 }

@@ -34,8 +34,9 @@ type tally struct {
 	ready             []int // indexes
 	open              int   // number of those that have not ended
 	active            []command.Child
-	restored, started []string // guests
-	failed            []string // each with its reason
+	restored, started []string          // guests
+	failed            []string          // each with its reason
+	lost              map[string]string // why the restore of a guest has failed
 	progress          model.Progress
 }
 
@@ -43,6 +44,8 @@ func (k restorer) tally(ctx context.Context, c command.Command, p plan) (t tally
 	var previous command.ChildState // of the same guest; ChildRunning also for one that waits
 	var lost bool                   // the guest's restore has failed
 	holding := math.MinInt          // the highest priority that keeps lower ones from starting
+	allocating := false             // an earlier task may still take space
+	t.lost = map[string]string{}
 	for i, task := range p.Tasks {
 		if i == 0 || task.Guest != p.Tasks[i-1].Guest {
 			previous, lost = command.ChildDone, false
@@ -59,6 +62,8 @@ func (k restorer) tally(ctx context.Context, c command.Command, p plan) (t tally
 			case lost || task.Follows && previous == command.ChildFailed: // that has been reported
 			case c.Cancelled != "":
 				reason = "it had not begun"
+			case task.Queued && allocating:
+				child.Status = command.ChildRunning
 			default:
 				if child.Status = command.ChildRunning; previous != command.ChildRunning && (!starts || task.Priority >= holding) {
 					t.ready = append(t.ready, i)
@@ -70,6 +75,7 @@ func (k restorer) tally(ctx context.Context, c command.Command, p plan) (t tally
 			holding = max(holding, task.Priority)
 		}
 		previous = child.Status
+		allocating = allocating || !starts && child.Status == command.ChildRunning
 		lost = lost || task.Request.Kind == api.KindBackupRestore && child.Status != command.ChildRunning && child.Status != command.ChildDone
 	}
 	t.progress.Phase = fmt.Sprintf("guests restored: %d, started: %d", len(t.restored), len(t.started))
@@ -89,6 +95,9 @@ func (t *tally) add(task task, child command.Child, reason string) {
 			done = int64(float64(task.Bytes) * float64(sample.Done) / float64(sample.Total))
 		}
 	case child.Status != command.ChildDone:
+		if kind == api.KindBackupRestore {
+			t.lost[task.Guest] = reason
+		}
 		if reason != "" {
 			t.failed = append(t.failed, fmt.Sprintf("%s of %s (%s)", kind, task.Guest, reason))
 		}

@@ -1,6 +1,7 @@
 package autobackup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -83,7 +84,10 @@ func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) boo
 	default:
 		add(alarm.CopyFailed, runs.Copy.Error)
 	}
-	add(alarm.CopyDamaged, runs.VerifyCopy.Error)
+	add(alarm.CopyDamaged, cmp.Or(runs.CopyDamage.Open(), runs.VerifyCopy.Error))
+	if runs.CopyDamage.Replaced {
+		add(alarm.CopyReplaced, runs.CopyDamage.Text)
+	}
 	return all
 }
 

@@ -57,6 +57,9 @@ func keyOf(r policy.Run, kind string) string {
 	if r.Remote() {
 		remote = fmt.Sprint(r.Policy.CopyTo, r.Policy.CopySince.UnixNano(), r.Latest.UnixNano())
 	}
+	if r.Kind == api.KindBackupCopy && r.Damage.Open() != "" {
+		remote += fmt.Sprint(" ", r.Damage.Found.UnixNano())
+	}
 	return fmt.Sprintf("policy %.16x", spread(r.Policy.Name, r.Policy.Dir+remote, r.UUID, r.Covered.UnixNano(), r.Failures, kind))
 }
 
@@ -127,7 +130,7 @@ func (s *Scheduler) prune(ctx context.Context, r policy.Run, step string) error 
 func (s *Scheduler) upload(ctx context.Context, r policy.Run) (policy.Result, error) {
 	p := r.Policy
 	c, err := s.submit(ctx, r, r.Kind, r.Kind, api.BackupCopyArgs{
-		Guest: r.Guest, Dir: p.Dir, Remote: p.CopyTo, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth),
+		Guest: r.Guest, Dir: p.Dir, Remote: p.CopyTo, Bandwidth: cmp.Or(p.CopyBandwidth, p.Bandwidth), NewChain: r.Damage.Unmarked,
 	})
 	var copied api.BackupCopyResult
 	if err == nil && json.Unmarshal(c.Answer, &copied) != nil {

@@ -24,7 +24,7 @@ func (n *Node) ServerOptions() server.Options {
 	d := n.Deps()
 	return server.Options{
 		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
-		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: n.Locks, Notifier: n.Alarms,
+		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: n.Locks, Notifier: checkingNotifier{n.Alarms, n},
 		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
 		Snapshots: snapshot.Lister(d), Settings: provision.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,

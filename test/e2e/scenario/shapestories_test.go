@@ -290,12 +290,13 @@ func backupSteps() []matrixStep {
 		create, again,
 		inDir(api.KindBackupList, nil),
 		inDir(api.KindBackupVerify, nil),
-		inDir(api.KindBackupCopy, map[string]any{"remote": "/srv/matrix-remote"}),
+		inDir(api.KindBackupCopy, map[string]any{"remote": cluster.SharedDir + "/matrix-remote"}),
 		{
 			kind: api.KindClusterRestore, quiet: true,
 			args: func(g *shapeGuest) any { return api.ClusterRestoreArgs{From: dir(g), Guests: []string{g.name}} },
 			then: func(g *shapeGuest, c api.Command) {
-				require.Equal(g, api.ClusterRestoreResult{Existing: []string{g.name}}, result[api.ClusterRestoreResult](g, c))
+				r := result[api.ClusterRestoreResult](g, c)
+				require.Equal(g, api.ClusterRestoreResult{Existing: []string{g.name}, Guests: r.Guests}, r)
 			},
 		},
 		inDir(api.KindBackupTest, map[string]any{"timeout": 1}),

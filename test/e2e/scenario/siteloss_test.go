@@ -41,6 +41,12 @@ func (e *env) otherSite(name string) *env {
 	require.NoError(e, err)
 	require.NoError(e, c.UseWatchdogs(e.ctx))
 	require.NoError(e, c.Install(e.ctx, suite.debs.New))
+	if program := os.Getenv("E2E_RCLONE"); program != "" { // in place of Debian's
+		require.NoError(e, exec.CommandContext(e.ctx, "cp", program, c.SharedPath("rclone")).Run())
+		for _, h := range c.Hosts() {
+			e.step(h, "install "+cluster.SharedDir+"/rclone /usr/bin && rclone version")
+		}
+	}
 	return &env{T: e.T, ctx: e.ctx, c: c, a: c.A, b: c.B, hosts: c.Hosts()}
 }
 

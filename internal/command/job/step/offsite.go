@@ -1,11 +1,13 @@
 package step
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
+	"maps"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -13,10 +15,9 @@ import (
 	"virtlvm/internal/backup/diskbackup"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/backup/rclone"
-	"virtlvm/internal/disk/qemuimg"
 )
 
-// CopyBackups is a step that uploads the backups of a guest. Its last line of output is an api.BackupCopyResult.
+// CopyBackups is a step that uploads the backups of a guest. Its last line of output is an api.BackupCopyResult, also if it fails.
 type CopyBackups struct {
 	offsite.Settings
 	Dir string `json:"dir"`
@@ -29,83 +30,95 @@ func (s *CopyBackups) run(ctx context.Context, h Host) error {
 	h.useShare(0)
 	flattener := diskbackup.Job{Files: h.Files, Libvirt: h.Libvirt, Progress: h.Stdout}
 	u := offsite.Upload{Settings: s.Settings, Repo: backupdir.Repo{FS: h.Files, Path: s.Dir}, Flatten: flattener.Flatten, Progress: h.Stdout}
-	result, err := u.Run(ctx)
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(h.Stdout).Encode(result)
+	return offsite.With(ctx, s.Remote, func(r offsite.Remote) error {
+		u.To = r
+		result, err := u.Run(ctx)
+		return errors.Join(err, json.NewEncoder(h.Stdout).Encode(result))
+	})
 }
 
-// VerifyCopies is a step that verifies the backups in a remote. Its last line of output is an api.BackupVerifyResult.
+// VerifyCopies is a step that verifies the backups in a remote. Its last line of output is a CopyReport, also if it fails.
 type VerifyCopies struct {
 	Remote rclone.Remote     `json:"remote"`
 	Guest  offsite.Selection `json:"guest"`
 	ID     string            `json:"id,omitempty"` // all backups by default
-	// Scratch is a private directory, without symbolic links in its path.
-	Scratch string `json:"scratch"`
+	// Expected has the backup that the policies have last uploaded of each selected guest, by UUID.
+	Expected map[string]string `json:"expected,omitempty"`
+	// Scratch occurs in the stored steps of release 0.3.0.
+	Scratch string `json:"scratch,omitempty"`
+}
+
+// CopyReport is the output of VerifyCopies. Only the end of a job's output is kept, so it is brief about many guests.
+type CopyReport struct {
+	api.BackupVerifyResult
+	// Damaged has offsite.Findings.Urgent by the end of each guest's UUID. All but the first few texts are empty.
+	Damaged  map[string]string `json:"damaged,omitempty"`
+	Unmarked bool              `json:"unmarked,omitempty"`
+	Note     string            `json:"note,omitempty"`
+}
+
+func endOf(uuid string) string { return uuid[strings.LastIndex(uuid, "-")+1:] }
+
+func (r *CopyReport) add(uuid, damage string) {
+	const mostTexts = 5
+	if len(r.Damaged) >= mostTexts {
+		damage = ""
+	}
+	r.Damaged[endOf(uuid)] = damage
+}
+
+// Damage describes what was found in the copy of a guest.
+func (r *CopyReport) Damage(uuid string) (text string, found bool) {
+	text, found = r.Damaged[endOf(uuid)]
+	return cmp.Or(text, "a file in the remote is damaged or missing"), found
 }
 
 // Step returns the command line.
 func (s *VerifyCopies) Step() []string { return commandLine("verify-copies", s) }
 
 func (s *VerifyCopies) run(ctx context.Context, h Host) error {
-	h.useShare(0)
-	guests, err := offsite.Find(ctx, s.Remote, s.Guest)
+	return offsite.With(ctx, s.Remote, func(r offsite.Remote) error {
+		report := CopyReport{Damaged: map[string]string{}}
+		err := s.verify(ctx, h, r, &report)
+		return errors.Join(err, json.NewEncoder(h.Stdout).Encode(report))
+	})
+}
+
+func (s *VerifyCopies) verify(ctx context.Context, h Host, r offsite.Remote, report *CopyReport) error {
+	guests, err := r.Find(ctx, s.Guest, s.ID)
 	if err != nil {
 		return err
 	}
-	var result api.BackupVerifyResult
 	var problems []string
-	for _, c := range s.chains(guests) {
-		ids := c.IDs
-		if s.ID != "" {
-			ids = []string{s.ID}
+	lost := maps.Clone(s.Expected)
+	for _, g := range guests {
+		found, unread := r.Verify(ctx, g, s.ID, h.Stdout)
+		report.Verified += found.Verified
+		problems = append(problems, found.Damage...)
+		if unread != nil {
+			problems = append(problems, unread.Error())
 		}
-		if s.ID != "" && c.Damaged() { // a policy's retries would download it each time
-			problems = append(problems, c.Dir+" has failed an earlier verification")
-			continue
+		if found.Urgent != "" {
+			report.add(g.UUID, found.Urgent)
 		}
-		qemuimg.Announce(h.Stdout, "verifying "+c.Dir, 0)
-		if err := s.verify(ctx, h, c, ids); errors.Is(err, backupdir.ErrDamaged) {
-			problems = append(problems, err.Error())
-		} else if err != nil {
-			return err
+		report.Unmarked = report.Unmarked || found.Unmarked
+		report.Note = cmp.Or(report.Note, cmp.Or(found.Notes...))
+		if slices.ContainsFunc(g.Listed(), func(e backupdir.Entry) bool { return e.ID >= lost[g.UUID] }) {
+			delete(lost, g.UUID)
 		}
-		result.Verified += len(ids)
+	}
+	for _, uuid := range slices.Sorted(maps.Keys(lost)) {
+		damage := offsite.Lost(r.Path, lost[uuid])
+		report.add(uuid, damage)
+		problems = append(problems, damage)
 	}
 	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
 	case len(problems) > 0:
-		return errors.New(strings.Join(problems, "; ") + "; the next 'virtlvm backup copy' begins a new chain")
-	case result.Verified == 0:
+		return errors.New(strings.Join(problems, "; ") + "; 'virtlvm backup list --remote' shows which backups are affected")
+	case report.Verified == 0:
 		return fmt.Errorf("%s has no such backup; see 'virtlvm backup list --remote'", s.Remote.Path)
 	}
-	return json.NewEncoder(h.Stdout).Encode(result)
-}
-
-// chains returns all that have a backup, or the one from which the selected backup would be restored.
-func (s *VerifyCopies) chains(guests []offsite.Guest) (all []offsite.Chain) {
-	for _, g := range guests {
-		for _, e := range g.Entries() {
-			if e.ID == s.ID {
-				all = []offsite.Chain{e.Chain}
-			} else if s.ID == "" && e.ID == e.Chain.IDs[0] {
-				all = append(all, e.Chain)
-			}
-		}
-	}
-	return all
-}
-
-func (s *VerifyCopies) verify(ctx context.Context, h Host, c offsite.Chain, ids []string) error {
-	dir, err := os.MkdirTemp(s.Scratch, "")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	session, err := s.Remote.Open(ctx)
-	if err != nil {
-		return err
-	}
-	defer session.Close()
-	return (&offsite.Reader{Session: session, Chain: c}).Verify(ctx, backupdir.Repo{FS: h.Files, Path: dir}, ids)
+	return nil
 }

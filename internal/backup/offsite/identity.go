@@ -1,0 +1,139 @@
+package offsite
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+
+	"virtlvm/internal/backup/rclone"
+)
+
+// markerDir has a file for each ID of a remote. Hosts that begin to use it at the same time each add one.
+const markerDir = Root + "/.identity"
+
+var markerName = regexp.MustCompile(`^([0-9a-f]{16})\.json$`)
+
+func markerText(id string) string { return fmt.Sprintf(`{"version": 1, "remote": %q}`, id) }
+
+// NewID returns an ID for a remote or a cluster.
+func NewID() string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(rand.Text()))) }
+
+// Identity is what a cluster expects at the path of a remote.
+type Identity struct {
+	Cluster string `json:"cluster,omitempty"`
+	// IDs are those of the remotes that it has accepted there.
+	IDs []string `json:"ids,omitempty"`
+	// Used means that a policy has uploaded backups there. It counts without IDs, as after release 0.3.0.
+	Used bool `json:"used,omitempty"`
+}
+
+// markers returns the IDs of the remote, each with the reason for which its marker is unreadable, or nil.
+func (r Remote) markers(ctx context.Context) (map[string]error, error) {
+	files, err := r.Files(ctx, markerDir)
+	all := map[string]error{}
+	for _, f := range files {
+		if match := markerName.FindStringSubmatch(path.Base(f.Path)); match != nil {
+			all[match[1]] = r.readMarker(ctx, f, match[1])
+		}
+	}
+	return all, err
+}
+
+func (r Remote) readMarker(ctx context.Context, f rclone.File, id string) error {
+	want := markerText(id)
+	data, err := r.Read(ctx, f, 0, min(f.Size, int64(len(want))))
+	if err == nil && string(data) != want {
+		return rclone.ErrCorrupt
+	}
+	return err
+}
+
+func (r Remote) writeMarker(ctx context.Context, id string) error {
+	if err := r.put(ctx, path.Join(markerDir, id+".json"), markerText(id)); err != nil {
+		return err
+	}
+	return r.Flush()
+}
+
+// Identify returns the ID of the remote, and gives it one if it has none.
+func (r Remote) Identify(ctx context.Context) (string, error) {
+	markers, err := r.markers(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, id := range slices.Sorted(maps.Keys(markers)) {
+		if markers[id] == nil {
+			return id, nil
+		}
+	}
+	id := NewID()
+	return id, r.writeMarker(ctx, id)
+}
+
+// Check fails unless this host sees the remote that the cluster expects, and can decrypt it.
+func (r Remote) Check(ctx context.Context, want Identity) error {
+	_, err := r.recognize(ctx, want)
+	return err
+}
+
+// confirm is Check, and replaces a marker that has vanished.
+func (r Remote) confirm(ctx context.Context, want Identity) error {
+	vanished, err := r.recognize(ctx, want)
+	if err != nil || !vanished {
+		return err
+	}
+	return r.writeMarker(ctx, want.IDs[len(want.IDs)-1])
+}
+
+// recognize takes a readable manifest as proof in place of a marker that is unreadable or has vanished.
+func (r Remote) recognize(ctx context.Context, want Identity) (vanished bool, _ error) {
+	markers, err := r.markers(ctx)
+	if err != nil {
+		return false, err
+	}
+	first := len(want.IDs) == 0
+	listed := false
+	for id, unreadable := range markers {
+		if !first && !slices.Contains(want.IDs, id) {
+			continue
+		}
+		if unreadable == nil {
+			return false, nil
+		}
+		listed = true
+	}
+	switch {
+	case listed, first && want.Used:
+		return false, r.findManifest(ctx, func(Chain) bool { return true })
+	case first:
+		return false, nil
+	case len(markers) == 0:
+		return true, r.findManifest(ctx, func(c Chain) bool { return c.Owner == want.Cluster })
+	}
+	return false, r.stranger()
+}
+
+// findManifest fails unless a selected chain has an intact manifest.
+func (r Remote) findManifest(ctx context.Context, selected func(Chain) bool) error {
+	guests, err := r.Guests(ctx)
+	for _, g := range guests {
+		g.Chains = slices.DeleteFunc(g.Chains, func(c Chain) bool { return !selected(c) })
+		name, unread := r.Name(ctx, g)
+		if name != "" {
+			return nil
+		}
+		err = cmp.Or(err, unread)
+	}
+	return cmp.Or(err, r.stranger())
+}
+
+func (r Remote) stranger() error {
+	return refuse("%s is not the remote that this cluster has used, or has another password; check its mount and the rclone "+
+		"configuration, or run 'virtlvm backup remote accept %[1]s' if it was replaced", r.Path)
+}

@@ -1,0 +1,93 @@
+package deps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/offsite"
+	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/engine/activation"
+)
+
+// identifyTimeout bounds reading and writing the marker of a remote.
+const identifyTimeout = 2 * time.Minute
+
+// UpdatePolicies changes the document for the command with a key. The error is record.ErrNoPlace if no VG can store it.
+func (d Deps) UpdatePolicies(ctx context.Context, key string, change func(policy.Document)) (policy.Document, error) {
+	store := d.Policies()
+	store.Wait = time.Minute
+	vgs, noVG := d.OpenVGs(ctx) // the record may exist regardless
+	changed := false
+	stored, err := store.Update(ctx, activation.Work{Key: key}, vgs, func(stored policy.Document) error {
+		change(stored)
+		changed = true
+		return nil
+	})
+	if err == nil && !changed {
+		return stored, fmt.Errorf("%w: %w", record.ErrNoPlace, noVG)
+	}
+	return stored, err
+}
+
+func identityOf(stored policy.Document, remote string) offsite.Identity {
+	known := stored.Remotes[remote]
+	return offsite.Identity{Cluster: known.Cluster, IDs: known.IDs, Used: len(stored.CopiedTo(remote)) > 0}
+}
+
+// CheckRemote returns why this host cannot read a remote, or sees another than the cluster expects.
+func (d Deps) CheckRemote(ctx context.Context, name string) error {
+	stored, err := d.Policies().Read(ctx)
+	if err != nil {
+		return err
+	}
+	return d.Remotes().Try(ctx, name, func(ctx context.Context, remote rclone.Remote) error {
+		return offsite.With(ctx, remote, func(r offsite.Remote) error { return r.Check(ctx, identityOf(stored, r.Path)) })
+	})
+}
+
+// IdentifyRemote returns what the cluster expects at a path. At the first use, that becomes the remote that this host sees.
+func (d Deps) IdentifyRemote(ctx context.Context, key, remote string) (offsite.Identity, error) {
+	stored, err := d.Policies().Read(ctx)
+	known := identityOf(stored, remote)
+	if err != nil || len(known.IDs) > 0 {
+		return known, err
+	}
+	id, err := d.Remotes().Identify(ctx, remote, &known)
+	if err != nil {
+		return known, err
+	}
+	stored, err = d.UpdatePolicies(ctx, key, func(stored policy.Document) {
+		if len(stored.Remotes[remote].IDs) == 0 { // another host may have been first
+			stored.Accept(remote, id, offsite.NewID())
+		}
+	})
+	if errors.Is(err, record.ErrNoPlace) {
+		api.Warn(ctx, api.WarnNotChecked, "", "the identity of %s is not recorded: %v", remote, err)
+		return known, nil
+	}
+	return identityOf(stored, remote), err
+}
+
+// Identify returns the ID of the remote that this host sees at a path, if that meets any expectation.
+func (r Remotes) Identify(ctx context.Context, remote string, expected *offsite.Identity) (id string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
+	defer cancel()
+	if err := r.CheckMounted(ctx, remote); err != nil {
+		return "", err
+	}
+	err = offsite.With(ctx, r.At(remote), func(open offsite.Remote) (err error) {
+		if expected != nil {
+			if err := open.Check(ctx, *expected); err != nil {
+				return err
+			}
+		}
+		id, err = open.Identify(ctx)
+		return err
+	})
+	return id, Refusal(err)
+}

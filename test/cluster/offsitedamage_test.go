@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/policies"
+	"virtlvm/test/backupfixture"
+)
+
+// withCopiedGuest runs a test after a policy has uploaded vm1 to a directory.
+func withCopiedGuest(t *testing.T, test func(t *testing.T, s *backupSim, remote string)) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		remote := t.TempDir() + "/far"
+		s.addGuest(1)
+		s.setPolicy(api.BackupPolicySetArgs{CopyTo: &remote, Last: new(2), Verify: api.Never})
+		s.after(oneDay)
+		require.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
+		test(t, s, remote)
+	})
+}
+
+// lastCopy returns the last file of vm1 in a remote that matches a pattern.
+func lastCopy(t *testing.T, remote, pattern string) string {
+	paths, err := filepath.Glob(remote + "/*/vm1.*/*/" + pattern)
+	require.NoError(t, err)
+	require.NotEmpty(t, paths)
+	return paths[len(paths)-1]
+}
+
+func TestOffsiteDamageIsReportedAndReplaced(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		backupfixture.Flip(t, lastCopy(t, remote, "*.qcow2"))
+		verify := api.BackupVerifyArgs{Guest: "vm1", Backup: s.backups("vm1")[0].ID, FromRemote: api.FromRemote{Remote: remote}}
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupVerify, verify).Error, "is damaged")
+		assert.Equal(t, api.CopyFailed, s.status()["vm1"].Copy.State)
+		s.after(time.Minute)
+		assert.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
+		assert.Contains(t, s.alarms(), "damaged or lost")
+		s.must(api.KindBackupVerify, verify)
+		s.after(oneDay)
+		assert.NotContains(t, s.alarms(), "damaged")
+
+		require.NoError(t, os.Remove(lastCopy(t, remote, "*.qcow2")))
+		s.after(oneDay)
+		assert.Contains(t, s.alarms(), "damaged or lost")
+	})
+}
+
+func TestOffsiteReplacementMustBeAccepted(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		require.NoError(t, os.RemoveAll(remote))
+		s.after(oneDay)
+		assert.Contains(t, s.status()["vm1"].Copy.Problem, "is not the remote that this cluster has used")
+		assert.Regexp(t, "uploads on kvm-b may fail: .* is not the remote", s.setPolicy(api.BackupPolicySetArgs{CopyTo: &remote}))
+		assert.NoDirExists(t, remote)
+		undo := api.BackupRemoteAcceptArgs{Remote: remote, Undo: true}
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRemoteAccept, undo).Error, "policy nightly copies to")
+		s.must(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: remote})
+		s.after(0)
+		assert.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
+	})
+}
+
+func TestOffsiteConfigurationIsTried(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		config := "[far]\ntype = crypt\nremote = " + t.TempDir() + "\npassword = cGFzc3dvcmQgb2YgdGhlIHRlc3Rz"
+		warnings := func(config string) []string {
+			_, err := s.a.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: config})
+			require.NoError(t, err)
+			return policies.CheckConfig(ctx, s.a.Node().Deps())
+		}
+		assert.Empty(t, warnings(config))
+		s.must(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: "far:"})
+		assert.Regexp(t, "cannot read the copies in far:", warnings(config+"AAAA"))
+		assert.Empty(t, warnings(config))
+		assert.Regexp(t, "refreshes the token of disk", warnings("[disk]\ntype = local\ntoken = first"))
+	})
+}
