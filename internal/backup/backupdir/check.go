@@ -203,7 +203,7 @@ func (c Checker) content(ctx context.Context, name string, verify func() error) 
 	case c.level == Contents || c.thorough[name]:
 		_, err = c.contents.get(name, func() (struct{}, error) { return struct{}{}, c.repo.mark(ctx, name, verify()) })
 		if err == nil && marked {
-			_ = c.repo.remove(ctx, name+damagedSuffix) // the medium may be read-only
+			c.repo.removeMark(ctx, name+damagedSuffix)
 		}
 	case c.level == Headers && marked:
 		return mismatch(c.repo.path(name))
@@ -214,9 +214,18 @@ func (c Checker) content(ctx context.Context, name string, verify func() error) 
 // mark returns the result of a file's verification. It records damage, unless the directory is read-only.
 func (r Repo) mark(ctx context.Context, name string, result error) error {
 	if errors.Is(result, ErrDamaged) {
-		_, _ = r.create(ctx, name+damagedSuffix, nil, false)
+		if _, err := r.create(ctx, name+damagedSuffix, nil, false); err != nil {
+			api.Warn(ctx, api.WarnOther, "", "the damage is not recorded: %v", err)
+		}
 	}
 	return result
+}
+
+// removeMark only warns, because the medium may be read-only, and the next command tries again.
+func (r Repo) removeMark(ctx context.Context, name string) {
+	if err := r.remove(ctx, name); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "an outdated mark remains: %v", err)
+	}
 }
 
 func checkSize(f hostfile.File, want int64) error {

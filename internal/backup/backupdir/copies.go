@@ -89,7 +89,7 @@ func (r Repo) Steady(ctx context.Context, c Copy, id string) (b Backup, release 
 	}
 	defer unlock()
 	name := id + c.tag() + copyingSuffix
-	release = func() { _ = r.remove(context.WithoutCancel(ctx), name) } // the next upload tries again
+	release = func() { r.removeMark(context.WithoutCancel(ctx), name) }
 	if _, err = r.create(ctx, name, nil, false); err == nil {
 		b, err = r.Checker(Headers).Open(ctx, id)
 	}

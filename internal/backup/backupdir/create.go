@@ -26,7 +26,7 @@ func (r Repo) Next(ctx context.Context, now time.Time) (string, error) {
 		}
 	}
 	var unique [3]byte
-	_, _ = rand.Read(unique[:]) // never fails
+	rand.Read(unique[:]) // never fails
 	return fmt.Sprintf("%s-%x", now.UTC().Format(idTime), unique), err
 }
 

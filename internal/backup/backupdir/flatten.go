@@ -178,7 +178,7 @@ func withScratch(content []byte, do func(path string) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }()
+	defer os.Remove(f.Name())
 	_, err = f.Write(content)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err

@@ -47,7 +47,10 @@ type imageWriter struct {
 func (w *imageWriter) Write(data []byte) (int, error) {
 	w.head = append(w.head, data[:min(len(data), blockSize-len(w.head))]...)
 	for rest := data; len(rest) > 0; {
-		n, _ := w.block.Write(rest[:min(int64(len(rest)), blockSize-w.size%blockSize)]) // never fails
+		n, err := w.block.Write(rest[:min(int64(len(rest)), blockSize-w.size%blockSize)])
+		if err != nil {
+			return 0, err
+		}
 		if rest, w.size = rest[n:], w.size+int64(n); w.size%blockSize == 0 {
 			if err := w.endBlock(); err != nil {
 				return 0, err
@@ -68,7 +71,9 @@ func (w *imageWriter) endBlock() error {
 
 func (w *imageWriter) finish(image, sums qcow2.Output) error {
 	if w.size%blockSize != 0 {
-		_ = w.endBlock() // Flush repeats the error
+		if err := w.endBlock(); err != nil {
+			return err
+		}
 	}
 	err := w.image.Flush()
 	if err == nil {

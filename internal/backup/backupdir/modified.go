@@ -18,11 +18,14 @@ func (r Repo) modified(ctx context.Context, b Backup, times memo[int64]) (all []
 	for _, chain := range b.Chains {
 		var checked int64
 		for _, l := range chain.Images {
-			written, _ := times.get(l.ID, func() (int64, error) { // 0 for a retired backup
+			written, err := times.get(l.ID, func() (int64, error) {
 				f, err := r.stat(ctx, l.ID+manifestSuffix)
 				return f.Modified, err
 			})
-			if checked = max(checked, written); l.File.Modified >= checked {
+			if err == nil { // a retired backup has no manifest, and an unreadable one vouches for nothing
+				checked = max(checked, written)
+			}
+			if l.File.Modified >= checked {
 				all = append(all, l)
 			}
 		}

@@ -51,9 +51,12 @@ func SumsName(id string, d Disk) string { return sumsName(id, d.Target, d.Checks
 // SumsSize returns the size of the sums of a disk's image, in bytes.
 func SumsSize(d Disk) int64 { return int64(blocksIn(d.Size)) * sumSize }
 
-// TimeOf returns the time in a valid ID.
+// TimeOf returns the time in a valid ID, or zero if its digits are no date.
 func TimeOf(id string) time.Time {
-	at, _ := time.Parse(idTime, id[:len(idTime)])
+	at, err := time.Parse(idTime, id[:len(idTime)])
+	if err != nil {
+		return time.Time{}
+	}
 	return at
 }
 

@@ -178,10 +178,14 @@ func (r Repo) idle(ctx context.Context, names []string, now time.Time) bool {
 
 // usage returns the total size of the files that can be read.
 func (r Repo) usage(ctx context.Context) (total int64) {
-	names, _ := r.files(ctx)
+	names, err := r.files(ctx)
+	if err != nil {
+		api.Warn(ctx, api.WarnOther, "", "the freed space is unknown: %v", err)
+	}
 	for _, name := range names {
-		f, _ := r.stat(ctx, name)
-		total += f.Size
+		if f, err := r.stat(ctx, name); err == nil {
+			total += f.Size
+		}
 	}
 	return total
 }

@@ -50,6 +50,9 @@ func (r Recent) Add(dir string) error {
 		return err
 	}
 	dirs = append([]string{dir}, slices.DeleteFunc(dirs, func(other string) bool { return other == dir })...)
-	text, _ := json.Marshal(recentFile{recentVersion, dirs[:min(len(dirs), maxRecent)]}) // strings only
+	text, err := json.Marshal(recentFile{recentVersion, dirs[:min(len(dirs), maxRecent)]})
+	if err != nil {
+		return err
+	}
 	return atomicfile.Write(string(r), text, 0o600)
 }

@@ -23,7 +23,10 @@ type result struct {
 }
 
 func (r Repo) storeResult(ctx context.Context, name string, t api.BootTest) error {
-	data, _ := json.Marshal(result{resultVersion, t}) // plain data
+	data, err := json.Marshal(result{resultVersion, t})
+	if err != nil {
+		return err
+	}
 	return r.replace(ctx, name, append(data, '\n'))
 }
 

@@ -162,7 +162,10 @@ func (s selection) freeze(ctx context.Context, id, why string) {
 		return
 	}
 	s.frozen[id], s.stays[id] = true, cmp.Or(s.stays[id], why)
-	m, _ := s.checker.load(ctx, id) // applyRules handles an unreadable one
+	m, err := s.checker.load(ctx, id)
+	if err != nil {
+		return // applyRules keeps all that an unreadable one may depend on
+	}
 	for _, d := range m.Disks {
 		s.freeze(ctx, d.Parent, "backup "+id+" depends on it")
 	}
@@ -238,7 +241,10 @@ func (r Repo) WithDependents(ctx context.Context, id string) ([]string, error) {
 	ids := []string{id}
 	for _, name := range names {
 		if strings.HasSuffix(name, manifestSuffix) || strings.HasSuffix(name, retiredSuffix) {
-			m, _ := r.loadAny(ctx, idOf(name)) // an unreadable one prevents the deletion
+			m, err := r.loadAny(ctx, idOf(name))
+			if api.KindOf(err) == api.KindUnknown { // a damaged one prevents the deletion later
+				return nil, err
+			}
 			if slices.ContainsFunc(m.Disks, func(d Disk) bool { return slices.Contains(ids, d.Parent) }) {
 				ids = append(ids, m.ID)
 			}

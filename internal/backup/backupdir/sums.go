@@ -86,7 +86,9 @@ func (r Repo) eachSums(ctx context.Context, l Link, size int64, visit func(image
 			if _, err := stored.ReadAt(data, int64(first)*sumSize); err != nil && !errors.Is(err, io.EOF) {
 				return err
 			}
-			_, _ = binary.Decode(data, binary.BigEndian, s.values) // the sizes match
+			if _, err := binary.Decode(data, binary.BigEndian, s.values); err != nil {
+				return err
+			}
 			if err := visit(image, s); err != nil {
 				return err
 			}

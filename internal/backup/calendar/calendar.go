@@ -49,8 +49,8 @@ func ValidZone(name string) bool {
 
 // LocalZone returns the name of this host's time zone.
 func LocalZone() string {
-	link, _ := os.Readlink("/etc/localtime") // without it, the zone is UTC
-	if _, name, _ := strings.Cut(link, "zoneinfo/"); ValidZone(name) {
+	link, err := os.Readlink("/etc/localtime") // without it, the zone is UTC
+	if _, name, _ := strings.Cut(link, "zoneinfo/"); err == nil && ValidZone(name) {
 		return name
 	}
 	return "UTC"
@@ -97,7 +97,10 @@ func (c *Calendar) nextOnWallClock(ctx context.Context, event string, after time
 	case match == nil:
 		return time.Time{}, fmt.Errorf("cannot evaluate the schedule %q: systemd-analyze printed %q", event, res.Stdout)
 	}
-	next, _ := time.Parse(time.DateTime, string(match[1])) // zero for "never"
+	next, err := time.Parse(time.DateTime, string(match[1]))
+	if err != nil && len(match[1]) > 0 { // it is empty for "never"
+		return time.Time{}, fmt.Errorf("cannot evaluate the schedule %q: %w", event, err)
+	}
 	c.gaps = append(c.gaps[max(0, len(c.gaps)-maxGaps):], gap{event, after, next})
 	return next, nil
 }

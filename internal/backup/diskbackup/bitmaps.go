@@ -47,7 +47,7 @@ func (j Job) addBitmap(ctx context.Context, d *disk, name string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bitmapTimeout)
 	defer cancel()
-	j.ledger(d).set(name, pending)
+	j.ledger(d).set(ctx, name, pending)
 	d.added, d.found[0][name] = append(d.added, name), true
 	if d.live {
 		return j.Libvirt.AddBitmap(ctx, j.Manifest.UUID, d.Target, name)
@@ -59,12 +59,12 @@ func (j Job) addBitmap(ctx context.Context, d *disk, name string) error {
 
 // obsolete returns the bitmaps that are no longer needed once the backup is committed: those of earlier backups in
 // this directory, those of failed backups, and the oldest ones beyond MaxBitmaps.
-func (j Job) obsolete(d *disk, earlier []string) (names []string) {
+func (j Job) obsolete(ctx context.Context, d *disk, earlier []string) (names []string) {
 	if d.Bitmap == "" {
 		return nil
 	}
-	j.ledger(d).set(d.Bitmap, committed)
-	states := j.ledger(d).states()
+	j.ledger(d).set(ctx, d.Bitmap, committed)
+	states := j.ledger(d).states(ctx)
 	known := slices.Collect(maps.Keys(states))
 	for _, found := range d.found {
 		known = slices.AppendSeq(known, maps.Keys(found))
@@ -90,7 +90,7 @@ func (j Job) removeBitmaps(ctx context.Context, d *disk, names []string) (failed
 	for _, name := range names {
 		err := j.removeBitmap(ctx, d, name)
 		if failed = errors.Join(failed, err); err == nil {
-			j.ledger(d).remove(name)
+			j.ledger(d).remove(ctx, name)
 		}
 	}
 	return failed

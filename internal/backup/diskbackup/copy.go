@@ -76,7 +76,7 @@ func (j Job) copyTo(ctx context.Context, d *disk, from source, store func(contex
 		phase = "comparing "
 	}
 	qemuimg.Announce(j.Progress, phase+d.Target, d.VirtualSize)
-	defer func() { _, _ = fmt.Fprintln(j.Progress) }()
+	defer fmt.Fprintln(j.Progress)
 	group, copying := errgroup.WithContext(ctx)
 	batches := make(chan batch)
 	group.Go(func() error {

@@ -139,7 +139,7 @@ func (j Job) Run(ctx context.Context) error {
 	for _, d := range disks {
 		names := d.added
 		if err == nil {
-			names = j.obsolete(d, earlier)
+			names = j.obsolete(ctx, d, earlier)
 		}
 		if err := j.removeBitmaps(ctx, d, names); err != nil {
 			j.Warn(d.wrap(err))

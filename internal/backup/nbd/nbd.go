@@ -77,7 +77,10 @@ func Dial(ctx context.Context, e Export) (*Conn, error) {
 		return nil, errors.Join(err, unix.Close(socket))
 	}
 	ctx, release := context.WithCancel(ctx)
-	context.AfterFunc(ctx, func() { _, _ = unix.Shutdown(socket, unix.SHUT_RDWR), unix.Close(socket) })
+	context.AfterFunc(ctx, func() {
+		unix.Shutdown(socket, unix.SHUT_RDWR) //nolint:errcheck // it fails only if the connection has ended
+		unix.Close(socket)
+	})
 	c, meta := &Conn{export: e, release: release, entries: make([]uint32, 1<<15)}, e.context()
 	name, metaName := C.CString(e.Name), C.CString(meta)
 	defer C.free(unsafe.Pointer(name))

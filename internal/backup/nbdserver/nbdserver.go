@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/disk/qemuimg"
 )
 
@@ -52,7 +53,7 @@ func Serve(ctx context.Context, files []File, use func(ctx context.Context, sock
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
+	defer os.RemoveAll(dir)
 	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "nbd"))
 	if err != nil {
 		return err
@@ -63,11 +64,11 @@ func Serve(ctx context.Context, files []File, use func(ctx context.Context, sock
 	var clients sync.WaitGroup
 	clients.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
-			clients.Go(func() { s.serve(conn) })
+			clients.Go(func() { s.serve(ctx, conn) })
 		}
 	})
 	err = use(serving, listener.Addr().String())
-	_ = listener.Close() // it was open
+	listener.Close()
 	if clients.Wait(); s.failed != nil && ctx.Err() == nil {
 		return s.failed
 	}
@@ -82,9 +83,11 @@ type server struct {
 }
 
 // serve ends when the client disconnects, or sends anything but a read request.
-func (s *server) serve(conn net.Conn) {
+func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
-	_ = conn.(*net.UnixConn).SetWriteBuffer(4 << 20) // it only saves context switches
+	if err := conn.(*net.UnixConn).SetWriteBuffer(4 << 20); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "the backup is read through a small buffer: %v", err)
+	}
 	in := bufio.NewReader(conn)
 	file := s.negotiate(in, conn)
 	var requests errgroup.Group
@@ -105,8 +108,9 @@ func (s *server) serve(conn net.Conn) {
 			writing.Lock()
 			defer writing.Unlock()
 			header := be.AppendUint64(be.AppendUint32(be.AppendUint32(nil, replyMagic), uint32(errno)), q.Cookie) //nolint:gosec // 0 or EIO
-			// The client reports a broken connection.
-			_, _ = (&net.Buffers{header, data}).WriteTo(conn)
+			if _, err := (&net.Buffers{header, data}).WriteTo(conn); err != nil {
+				conn.Close() // the client reports that
+			}
 		}
 		requests.Go(func() error {
 			if err := file.Read(q.Offset, int(q.Length), func(data []byte) { reply(0, data) }); err != nil {
@@ -117,7 +121,7 @@ func (s *server) serve(conn net.Conn) {
 			return nil
 		})
 	}
-	_ = requests.Wait() // they return no error
+	requests.Wait() //nolint:errcheck // they return no error
 }
 
 // negotiate returns the file that the client selects, or nil.

@@ -70,8 +70,9 @@ func (r Remote) Open(ctx context.Context) (*Session, error) {
 
 // Close ends the process.
 func (s *Session) Close() {
-	_, _ = s.conn.Close(), s.cmd.Process.Kill()
-	_ = s.cmd.Wait() // every request has reported its result
+	s.conn.Close()
+	s.cmd.Process.Kill() //nolint:errcheck // it may have exited
+	s.cmd.Wait()         //nolint:errcheck // every request has reported its result
 }
 
 // Files is Remote.Files. The session then reads the files as they are now.

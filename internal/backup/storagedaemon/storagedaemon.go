@@ -45,7 +45,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.RemoveAll(dir) }()
+	defer os.RemoveAll(dir)
 	listener, err := new(net.ListenConfig).Listen(ctx, "unix", filepath.Join(dir, "qmp"))
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		defer func() { _ = listener.Close() }()
+		defer listener.Close()
 		var stderr strings.Builder
 		code, err := fs.Run(running, files, argv, io.Discard, &stderr)
 		if code != 0 {
@@ -67,7 +67,7 @@ func Run(ctx context.Context, fs *hostfile.FS, files []hostfile.File, options []
 	}()
 	conn, err := listener.Accept()
 	if err == nil {
-		defer func() { _ = conn.Close() }()
+		defer conn.Close()
 		m := &Monitor{in: json.NewDecoder(conn), out: json.NewEncoder(conn), socket: filepath.Join(dir, "nbd")}
 		m.Do("qmp_capabilities", Args{})
 		use(m)

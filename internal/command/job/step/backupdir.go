@@ -87,7 +87,9 @@ func (s *verifyBackups) verify(ctx context.Context, h Host, r backupdir.Repo) (n
 	err = checker.Verify(ctx, ids)
 	for i := 0; i < len(ids) && ctx.Err() == nil && api.KindOf(err) != api.KindUnknown; i++ {
 		if _, damage := checker.Open(ctx, ids[i]); damage == nil {
-			_ = r.SetVerified(ctx, ids[i], time.Now()) // the medium may be read-only
+			if err := r.SetVerified(ctx, ids[i], time.Now()); err != nil { // the medium may be read-only
+				api.Warn(ctx, api.WarnOther, "", "the verification is not recorded: %v", err)
+			}
 		}
 	}
 	return len(ids), err

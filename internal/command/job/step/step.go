@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/job"
@@ -94,6 +95,7 @@ func (h Host) Run(ctx context.Context, args []string) int {
 		h.log(fmt.Errorf("invalid job step: %w; restart virtlvmd and repeat the command", err))
 		return exitUsage
 	}
+	ctx = api.WithWarnings(ctx, func(w api.Warning) { h.log(errors.New("warning: " + w.Message)) })
 	if err = s.run(ctx, h); err == nil {
 		return 0
 	}
