@@ -98,7 +98,7 @@ func (k volumeFlatten) restoreChain(ctx context.Context, c command.Command, p fl
 	}
 	content := k.Engine.Describe(ctx, v, deps.FormatQcow2)
 	if unflushed, found := errors.AsType[*storage.UnflushedError](content.LinkErr); found {
-		if err := storage.Relink(ctx, k.Resolver.Root+deps.Device(v.Name()), unflushed.Link); err != nil {
+		if err := storage.Relink(ctx, k.Resolver.Root+unflushed.HeaderPath(), unflushed.Link); err != nil {
 			return false, err
 		}
 		return false, k.declareAgain(ctx, content)

@@ -59,10 +59,20 @@ func binding(v model.Volume) string {
 }
 
 // Tag returns the tag that stores the link on a volume.
-func (l Link) Tag(v model.Volume) string {
+func (l Link) Tag(v model.Volume) string { return TagLink + l.encode(v) }
+
+func (l Link) encode(v model.Volume) string {
 	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, "e") + when(l.Provisional, "p")
-	path := strings.NewReplacer("%2F", "/", "%", "#", "~", "#7E").Replace(url.QueryEscape(l.Path)) // LVM allows few characters
-	return TagLink + strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, path}, ":")
+	return strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, escapePath(l.Path)}, ":")
+}
+
+// escapePath leaves only characters that LVM allows in a tag.
+func escapePath(path string) string {
+	return strings.NewReplacer("%2F", "/", "%", "#", "~", "#7E").Replace(url.QueryEscape(path))
+}
+
+func unescapePath(text string) (string, error) {
+	return url.QueryUnescape(strings.ReplaceAll(text, "#", "%"))
 }
 
 // LinkOf returns the link of a volume. One that no guest can write has none: it was flushed when it became so.
@@ -73,25 +83,35 @@ func LinkOf(v model.Volume) (link Link, found bool, _ error) {
 	if !tagged || replaced || v.Template() {
 		return link, false, nil
 	}
-	unreadable := api.Errorf(api.KindUnsupported,
-		"the tag %s%s of %s is damaged or belongs to a newer release; upgrade this host", TagLink, text, v.Name())
 	fields := strings.Split(text, ":")
-	if len(fields) != linkFields || fields[0] != linkVersion {
-		return link, false, unreadable
-	}
-	depth, depthErr := strconv.Atoi(fields[3])
-	path, pathErr := url.QueryUnescape(strings.ReplaceAll(fields[6], "#", "%"))
-	if depthErr != nil || pathErr != nil {
-		return link, false, unreadable
+	link, valid := decodeLink(fields)
+	if !valid {
+		return Link{}, false, unreadableTag(v, TagLink+text)
 	}
 	if fields[1] != binding(v) {
-		return link, false, nil
+		return Link{}, false, nil
+	}
+	return link, true, nil
+}
+
+func unreadableTag(v model.Volume, tag string) error {
+	return api.Errorf(api.KindUnsupported, "the tag %s of %s is damaged or belongs to a newer release; upgrade this host", tag, v.Name())
+}
+
+func decodeLink(fields []string) (link Link, valid bool) {
+	if len(fields) != linkFields || fields[0] != linkVersion {
+		return link, false
+	}
+	depth, depthErr := strconv.Atoi(fields[3])
+	path, pathErr := unescapePath(fields[6])
+	if depthErr != nil || pathErr != nil {
+		return link, false
 	}
 	flag := func(letter string) bool { return strings.Contains(fields[2], letter) }
 	return Link{
 		Path: path, Format: fields[4], LV: fields[5], Depth: depth,
 		InHeader: flag("h"), Manual: flag("m"), Entrusted: flag("e"), Provisional: flag("p"),
-	}, true, nil
+	}, true
 }
 
 // NewLink returns the link for a chain of at least two images, top first.

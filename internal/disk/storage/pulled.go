@@ -16,13 +16,17 @@ import (
 type UnflushedError struct {
 	Volume  string
 	Link    Link
+	Overlay string  // the backing image whose link it is, if not that of the volume
 	Backing []Layer // the complete chain, nearest first
 }
 
 func (e *UnflushedError) Error() string {
-	return fmt.Sprintf("%s still needs its backing image %s, because a block pull was interrupted as it ended; "+
+	return fmt.Sprintf("%s still needs its backing image %s, because a block job was interrupted as it ended; "+
 		"'virtlvm guest start' or 'virtlvm volume flatten %[1]s' repairs that", e.Volume, e.Link.Path)
 }
+
+// HeaderPath returns the path of the image whose header must name Link.
+func (e *UnflushedError) HeaderPath() string { return cmp.Or(e.Overlay, "/dev/"+e.Volume) }
 
 // Images returns the complete chain as a definition declares it.
 func (e *UnflushedError) Images() (images []api.Image) {
@@ -39,6 +43,11 @@ func (s *Scanner) CheckLink(ctx context.Context, v model.Volume, chain []Layer) 
 	link, found, err := s.linkInForce(v, top)
 	if !found {
 		return err
+	}
+	if !link.Entrusted {
+		if err := s.checkLowerLinks(ctx, v, chain); err != nil {
+			return err
+		}
 	}
 	complete := chain[1:]
 	remaining := chain[1:]
@@ -124,10 +133,14 @@ func cannotRelink(v model.Volume, link Link, reason error) error {
 	if link.Provisional {
 		image = "of unknown name"
 	}
-	return api.Errorf(api.KindInUse, "%s may lack data of its former backing image %s, because a block pull is not known to have "+
+	return cannotPutBack(v, image, link.Tag(v), reason)
+}
+
+func cannotPutBack(v model.Volume, image, tag string, reason error) error {
+	return api.Errorf(api.KindInUse, "%s may lack data of its former backing image %s, because a block job is not known to have "+
 		"been flushed, and that image cannot be put back: %v; make it available and declare it as the disk's <backingStore> or, "+
-		"if the guest was shut down properly after the pull, run \"lvchange --deltag '%s' %[1]s\"",
-		v.Name(), image, reason, link.Tag(v))
+		"if the guest was shut down properly after the job, run \"lvchange --deltag '%s' %[1]s\"",
+		v.Name(), image, reason, tag)
 }
 
 // awaitsFlush reports whether v is among the images that a block pull into overlay may have dropped too early.
@@ -142,6 +155,9 @@ func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool
 	stored, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + overlay.Name(), Format: Qcow2}}, false)
 	if err == nil && len(stored) > link.Depth { // not shortened
 		return false
+	}
+	if s.awaitsCommit(ctx, overlay, stored, v) {
+		return true
 	}
 	former, err := s.linkedChain(ctx, stored[0], link)
 	if errors.Is(err, ErrFormat) && len(former) == 1 { // the image no longer exists

@@ -40,6 +40,33 @@ func (li *Links) Admit(ctx context.Context, d *domain.Domain, v model.Volume, sn
 	})
 }
 
+// AdmitLower stores the link of the backing image at a depth of a disk, whose header a block commit may be about to rewrite.
+func (li *Links) AdmitLower(ctx context.Context, d *domain.Domain, disk domain.Disk, depth int) error {
+	tops := li.topImages(d)
+	i := slices.IndexFunc(tops, func(top topImage) bool { return top.disk.Target == disk.Target })
+	const committedAndBase = 2
+	if i < 0 || len(disk.Backing) < depth+committedAndBase {
+		return nil
+	}
+	s := li.NewScanner()
+	chain, err := s.DiskChain(ctx, disk)
+	if len(chain) <= depth+1 {
+		return err
+	}
+	link, err := s.NewLink(ctx, chain[depth:])
+	if err != nil || !link.InHeader { // libvirt changes a definition only after the flush
+		return err
+	}
+	v, err := li.reread(view.New(ctx), tops[i].volume)
+	if err == nil {
+		err = li.SetTags(ctx, v, []string{storage.LowerLink{Link: link, Overlay: chain[depth].Path}.Tag(v)}, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("cannot record the backing chain on the shared storage: %w", err)
+	}
+	return nil
+}
+
 // shortestChain returns the fewest backing images that the overlay of a snapshot can have.
 func shortestChain(d *domain.Domain) int {
 	var depths []int

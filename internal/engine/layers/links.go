@@ -48,6 +48,13 @@ type Redeclarer func(context.Context, model.Volume, *storage.UnflushedError) err
 
 // store makes the link of a volume that of a chain, whose data must be complete on the storage.
 func (li *Links) store(ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer) error {
+	obsolete, err := s.ObsoleteLowerLinks(v, chain)
+	if err == nil && len(obsolete) > 0 {
+		err = li.SetTags(ctx, v, nil, obsolete)
+	}
+	if err != nil {
+		return err
+	}
 	if len(chain) == 1 {
 		return li.replace(ctx, v)
 	}
@@ -94,13 +101,15 @@ func (li *Links) reread(ctx context.Context, v model.Volume) (model.Volume, erro
 	return now, err
 }
 
-// relink repairs the header of a volume that is held exclusively, and that nothing has open.
-func (li *Links) relink(ctx context.Context, v model.Volume, link storage.Link) error {
+// relink repairs a header in the chain of a volume that is held exclusively, and that nothing has open. The gate admits a
+// commit only on backing images without other overlays.
+func (li *Links) relink(ctx context.Context, v model.Volume, unflushed *storage.UnflushedError) error {
+	link := unflushed.Link
 	if !link.InHeader {
 		return nil
 	}
-	if err := storage.Relink(ctx, li.Resolver.Disks.Resolver.Root+"/dev/"+v.Name(), link); err != nil {
-		return fmt.Errorf("cannot put the backing image %s back into the header of %s: %w", link.Path, v.Name(), err)
+	if err := storage.Relink(ctx, li.Resolver.Disks.Resolver.Root+unflushed.HeaderPath(), link); err != nil {
+		return fmt.Errorf("cannot put the backing image %s back into the header of %s: %w", link.Path, unflushed.HeaderPath(), err)
 	}
 	li.Health.Event(api.EventGuest, v.Name(), "put the backing image "+link.Path+" back under "+v.Name()+" after an unflushed block job")
 	return nil
@@ -144,8 +153,8 @@ func (li *Links) entrust(ctx context.Context, v model.Volume) error {
 	}
 	s := li.NewScanner()
 	err = s.CheckLink(ctx, v, li.chain(ctx, s, byHeaders(v)))
-	if _, unflushed := errors.AsType[*storage.UnflushedError](err); unflushed {
-		err = li.relink(ctx, v, link)
+	if unflushed, found := errors.AsType[*storage.UnflushedError](err); found {
+		err = li.relink(ctx, v, unflushed)
 	}
 	if err != nil {
 		return err

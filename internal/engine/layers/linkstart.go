@@ -108,11 +108,11 @@ func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, v model.V
 // restore repairs the header, and fails if the definition needs a repair too. A hook cannot make that one.
 func (li *Links) restore(ctx context.Context, disk domain.Disk, r repair) error {
 	link := r.unflushed.Link
-	if err := li.relink(ctx, r.volume, link); err != nil {
+	if err := li.relink(ctx, r.volume, r.unflushed); err != nil {
 		return err
 	}
 	s := li.NewScanner()
-	if chain := li.chain(ctx, s, disk); len(chain) > 1 && s.SameImage(chain[1].Path, link.Path) {
+	if slices.ContainsFunc(li.chain(ctx, s, disk), func(l storage.Layer) bool { return s.SameImage(l.Path, link.Path) }) {
 		return nil
 	}
 	li.mu.Lock()

@@ -46,7 +46,7 @@ func (li *Links) storeAtStop(ctx context.Context, uuid string, v model.Volume) e
 	}
 	err = s.CheckLink(ctx, v, chain)
 	if unflushed, ok := errors.AsType[*storage.UnflushedError](err); ok {
-		return li.relink(ctx, v, unflushed.Link)
+		return li.relink(ctx, v, unflushed)
 	}
 	if err != nil {
 		return err

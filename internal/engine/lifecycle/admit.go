@@ -87,7 +87,11 @@ func (ad *Adopter) announce(ctx context.Context, im newImage) error {
 	if err := ad.Layers.Announce(ctx, im.domain, im.Source.Path, snapshot); err != nil {
 		return err
 	}
-	if _, depth := ad.Layers.DiskWith(im.domain, im.name); depth >= 0 || !im.Managed {
+	disk, depth := ad.Layers.DiskWith(im.domain, im.name)
+	if depth > 0 {
+		return ad.Links.AdmitLower(ctx, im.domain, disk, depth)
+	}
+	if depth == 0 || !im.Managed {
 		return nil
 	}
 	return ad.Links.Admit(ctx, im.domain, im.Need.Volume, snapshot)
