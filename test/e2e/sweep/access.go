@@ -13,11 +13,12 @@ import (
 // sysRename is rename(2) on x86_64, the architecture of the hosts. Some others lack it.
 const sysRename = 82
 
-// storageCalls are the system calls that change what a host stores, or that follow such a change at once.
+// storageCalls are the system calls that change what a host stores, or that follow such a change at once. A signal can
+// interrupt an intercepted call, so exit_group must not be one: glibc would then end only the calling thread.
 func storageCalls() []uint32 {
 	return []uint32{
 		unix.SYS_PWRITE64, unix.SYS_PWRITEV, unix.SYS_PWRITEV2, unix.SYS_IO_SUBMIT, unix.SYS_FALLOCATE, unix.SYS_FDATASYNC,
-		sysRename, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_FLOCK, unix.SYS_EXIT_GROUP,
+		sysRename, unix.SYS_RENAMEAT, unix.SYS_RENAMEAT2, unix.SYS_FLOCK,
 	}
 }
 
@@ -48,8 +49,6 @@ func (c call) classify() (access, error) {
 			return access{}, nil
 		}
 		return c.byProgram(lvmChange)
-	case unix.SYS_EXIT_GROUP:
-		return c.byProgram(lvmChange, imageTool)
 	case unix.SYS_IO_SUBMIT:
 		return c.byProgram(emulator, imageTool)
 	}

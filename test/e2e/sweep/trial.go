@@ -39,6 +39,8 @@ func (t *trial) statusFile() string     { return "/run/libvirt/qemu/" + t.guest 
 func (t *trial) definitionFile() string { return "/etc/libvirt/qemu/" + t.guest + ".xml" }
 
 func (t *trial) shell(ctx context.Context, h *cluster.Host, script string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*patience)
+	defer cancel()
 	variables := fmt.Sprintf("g=%s vg=%s vg2=%s dir=%s socket=%s\n", t.guest, t.vg(), t.secondVG(), t.dir(), t.socket())
 	r, err := h.Run(ctx, variables+". "+sharedDir+"/prelude.sh\n"+script)
 	if err == nil && r.Exit != 0 {
