@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -88,4 +89,13 @@ func TestLocalPath(t *testing.T) {
 	for remote, want := range map[string]string{"/srv": "/srv", "usb:site": "/mnt/usb", "short:x": "", "loop:": ""} {
 		assert.Equal(t, want, c.localPath(remote), remote)
 	}
+}
+
+func TestUnusedSessionStaysOpen(t *testing.T) {
+	t.Parallel()
+	s, err := Remote{Path: t.TempDir(), Config: os.DevNull}.Open(t.Context())
+	require.NoError(t, err)
+	defer s.Close()
+	time.Sleep(12 * time.Second) // rclone's timeout is fixed
+	require.NoError(t, s.Write(t.Context(), "dir/file", 1, strings.NewReader("x")))
 }

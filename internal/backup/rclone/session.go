@@ -13,7 +13,6 @@ import (
 	"os/exec"
 	"path"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -28,7 +27,7 @@ type Session struct {
 	cmd       *exec.Cmd
 	log       *messages
 	conn      net.Conn
-	client    *http.Transport
+	client    *http.ClientConn
 	listed    sync.Map // directories, each with the function that lists it once
 }
 
@@ -54,17 +53,16 @@ func (r Remote) Open(ctx context.Context) (*Session, error) {
 	if err := s.cmd.Start(); err != nil {
 		return nil, errors.Join(r.failure(ctx, "open", "", "", err), s.conn.Close())
 	}
-	var dialled atomic.Bool
-	s.client = &http.Transport{
-		Protocols: new(http.Protocols), MaxConnsPerHost: 1,
-		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			if dialled.Swap(true) {
-				return nil, errors.New("rclone has exited")
-			}
-			return s.conn, nil
-		},
+	transport := &http.Transport{
+		Protocols:   new(http.Protocols),
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return s.conn, nil },
 	}
-	s.client.Protocols.SetUnencryptedHTTP2(true)
+	transport.Protocols.SetUnencryptedHTTP2(true)
+	// rclone exits unless the connection begins within 10 seconds, so that cannot wait for the first request.
+	if s.client, err = transport.NewClientConn(ctx, "http", "rclone:80"); err != nil {
+		s.Close()
+		return nil, r.failure(ctx, "open", "", s.log.last(), err)
+	}
 	return s, nil
 }
 
