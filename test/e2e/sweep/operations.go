@@ -22,6 +22,7 @@ type Operation struct {
 const (
 	snapshot   = "virtlvm snapshot create $g one"
 	moveVolume = "virtlvm volume move $lv-top --to-vg $vg2"
+	moveToHost = "virtlvm guest move $g --disk vda --to-vg $vg2 --to-host "
 	flatten    = "virtlvm volume flatten $lv-top"
 	compact    = "virtlvm volume compact $lv-top"
 	grow       = "virtlvm volume resize $lv-top --size +8M"
@@ -54,9 +55,9 @@ func Operations() []Operation {
 		{Name: "detach", kind: api.KindGuestDetach, create: withSCSI, prepare: attach, run: "virtlvm guest detach $g sda --persistent"},
 		{Name: "move", kind: api.KindVolumeMove, create: qcow2, run: moveVolume},
 		{Name: "move_to_file", kind: api.KindGuestMove, create: raw, run: "virtlvm guest move $g --to-dir $dir/images"},
-		{Name: "move_away", kind: api.KindGuestMove, create: raw, run: "virtlvm guest move $g --to-host kvm-b --to-vg $vg2", migrates: true},
+		{Name: "move_away", kind: api.KindGuestMove, create: raw, run: moveToHost + "kvm-b", migrates: true},
 		{
-			Name: "move_here", kind: api.KindGuestMove, create: raw, run: "virtlvm guest move $g --to-host kvm-a --to-vg $vg2",
+			Name: "move_here", kind: api.KindGuestMove, create: raw, run: moveToHost + "kvm-a",
 			migrates: true, arrives: true,
 		},
 		{
