@@ -533,10 +533,6 @@ linters:
       - path: _test\.go|^test/
         source: \b_(, [^ ]+)* :?=
         linters: [errcheck]
-      # Not yet converted.
-      - path: ^internal/(backup|cluster/policy|daemon/(autobackup|alarms)|cli/backup_|command/(deps|job/step|policies|restore|site))
-        source: \b_(, [^ ]+)* :?=|nolint:errcheck
-        linters: [errcheck, nolintlint]
       - path: ^test/
         linters: [gosec, forbidigo]
 

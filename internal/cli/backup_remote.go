@@ -97,7 +97,7 @@ func (p *program) setRemotes(c *cli.Context, config, done string) error {
 	return request(p, c, slow, func(conn *client.Client, ctx context.Context) (api.Replication, error) {
 		r, err := conn.SetBackupRemotes(ctx, api.BackupRemotesRequest{Config: config})
 		if remotes, unlisted := conn.BackupRemotes(ctx); err == nil && unlisted == nil {
-			stranded, _ = conn.BackupPolicies(ctx) // their uploads raise an alarm anyway
+			stranded, _ = conn.BackupPolicies(ctx) //nolint:errcheck // their uploads raise an alarm anyway
 			stranded = slices.DeleteFunc(stranded, func(b api.BackupPolicy) bool {
 				return b.CopyTo == "" || b.CopyTo[0] == '/' || slices.ContainsFunc(remotes, func(r api.BackupRemote) bool {
 					return strings.HasPrefix(b.CopyTo, r.Name+":")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 )
 
@@ -99,7 +100,8 @@ func (r *Run) scheduleCopy(ctx context.Context, c Calendar, now time.Time) error
 	if first.IsZero() || first.After(r.Latest) {
 		first = r.Latest
 	}
-	following, _ := c.Next(ctx, r.Policy.Schedule, r.Policy.TimeZone, first) // it fails like the first
+	following, unread := c.Next(ctx, r.Policy.Schedule, r.Policy.TimeZone, first)
+	tolerate.Log(ctx, "compute the next run of a policy", unread) // it fails like the first
 	period := cmp.Or(following, first.Add(longestLag)).Sub(first)
 	r.Due, r.At = later(first, r.Policy.CopySince), now
 	r.Overdue = r.Due.Add(min(max(period, leastGrace), longestLag))

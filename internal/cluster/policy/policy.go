@@ -87,7 +87,7 @@ func CheckPatterns(patterns []string) error {
 // Matches reports whether a guest's name is among some names and shell patterns.
 func Matches(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		matched, _ := path.Match(pattern, name) // a name need not be a valid pattern
+		matched, _ := path.Match(pattern, name) //nolint:errcheck // a name need not be a valid pattern
 		return matched || pattern == name
 	})
 }

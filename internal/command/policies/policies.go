@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -57,13 +58,14 @@ func (k editor[A, P]) warnUnprotected(ctx context.Context, d policy.Document, p 
 	for uuid, g := range d.Guests {
 		names[uuid], tags[uuid] = g.Name, g.Tags
 	}
-	local, _ := k.Definitions() // the document lacks the guests of the last minute
+	local, err := k.Definitions() // the document lacks the guests of the last minute
+	tolerate.Warn(ctx, "check which guests lose their scheduled backups", err)
 	for _, dom := range local {
 		names[dom.UUID], tags[dom.UUID] = dom.Name, dom.Tags
 	}
 	protects := func(uuid, name string) bool { return d.Protects(uuid, name, tags[uuid]) }
 	maps.DeleteFunc(names, func(uuid, name string) bool { return !protects(uuid, name) })
-	_ = p.apply(d) // it was planned for d
+	_ = p.apply(d) //nolint:errcheck // it was planned for d
 	if maps.DeleteFunc(names, protects); len(names) > 0 {
 		api.Warn(ctx, api.WarnProtection, "", "no policy backs up these guests any more: %s", strings.Join(slices.Sorted(maps.Values(names)), ", "))
 	}
@@ -92,7 +94,8 @@ func (k editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ comm
 func (k editor[A, P]) announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	live, _, _ := k.Engine.Membership(ctx)
+	live, _, err := k.Engine.Membership(ctx)
+	tolerate.Warn(ctx, "check the releases of the other hosts", err)
 	for i, old := range env.Map(live, func(host string) bool {
 		return host != k.Host && api.Outdated(policy.CallNotice.Send(ctx, k.Peers, host, policy.Notice{Changed: true}))
 	}) {

@@ -166,7 +166,7 @@ func (k setter) planSchedules(ctx context.Context, p *setPlan) error {
 		if next.IsZero() {
 			return cmp.Or(err, deps.BadRequest("the schedule %q has no run in the future; correct it, or specify %q", event, api.Never))
 		}
-		zone, _ := time.LoadLocation(p.New.TimeZone) // Next has loaded it
+		zone, _ := time.LoadLocation(p.New.TimeZone) //nolint:errcheck // Next has loaded it
 		p.Next = next.In(zone).Format(time.DateTime + " MST")
 	}
 	return nil

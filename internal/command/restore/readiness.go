@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -46,7 +47,8 @@ func PeerRoute(d deps.Deps) api.PeerRoute {
 
 // Survey asks all live hosts, and returns this one first.
 func (n Needs) Survey(ctx context.Context, d deps.Deps) []Readiness {
-	live, _, _ := d.Engine.Membership(ctx) // this host can still do the work
+	live, _, unread := d.Engine.Membership(ctx)
+	tolerate.Log(ctx, "list the hosts", unread) // this host can still do the work
 	others := slices.DeleteFunc(slices.Sorted(slices.Values(live)), func(host string) bool { return host == d.Host })
 	return env.Map(append([]string{d.Host}, others...), func(host string) Readiness {
 		if host == d.Host {
@@ -85,7 +87,9 @@ func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
 			r.Missing = append(r.Missing, id)
 		}
 	}
-	r.Networks, _ = provision.Networks(ctx, d, nil) // they then count as missing
+	var unread error
+	r.Networks, unread = provision.Networks(ctx, d, nil)
+	tolerate.Log(ctx, "list the networks", unread) // they then count as missing
 	return r
 }
 

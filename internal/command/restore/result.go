@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/dest"
@@ -64,7 +65,8 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 	if derive.SimplifyName(p.Name) != p.Name {
 		api.Warn(ctx, api.WarnOther, "", "AppArmor does not let a guest with this name start; run 'virtlvm guest rename'")
 	}
-	dom, _ := k.defined(p)
+	dom, err := k.defined(p)
+	tolerate.Warn(ctx, "check that the restored disks are attached", err)
 	if dom == nil {
 		return ""
 	}

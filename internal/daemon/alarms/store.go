@@ -107,7 +107,7 @@ func (s *store) update(change func(*state) error) error {
 
 // apply is update for a change that cannot fail. problem reports an unreadable file.
 func (s *store) apply(change func(*state)) {
-	_ = s.update(func(st *state) error {
+	_ = s.update(func(st *state) error { //nolint:errcheck // problem reports it
 		change(st)
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/engine/env"
 )
@@ -96,7 +97,7 @@ func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) boo
 func (s *Scheduler) slowGuests(ctx context.Context, cluster func() (api.ClusterGuests, error)) func(uuid string) bool {
 	answers := map[string]progress{}
 	return func(uuid string) (waits bool) {
-		all, _ := cluster() // the pass reports the error
+		all, _ := cluster() //nolint:errcheck // the pass reports the error
 		i := slices.IndexFunc(all.Guests, func(g api.ClusterGuest) bool { return g.UUID == uuid })
 		if i < 0 {
 			return false
@@ -127,7 +128,8 @@ func (s *Scheduler) progressOn(ctx context.Context, host string) progress {
 	}
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	p, _ := callProgress.Do(ctx, s.Lookup.Peers, host, api.None{}) // without an answer, the backup is simply overdue
+	p, err := callProgress.Do(ctx, s.Lookup.Peers, host, api.None{})
+	tolerate.Log(ctx, "ask a host about its backups", err) // without an answer, the backup is simply overdue
 	return p
 }
 

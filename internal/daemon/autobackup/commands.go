@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
@@ -94,7 +95,7 @@ func (s *Scheduler) execute(ctx context.Context, r policy.Run) (policy.Result, e
 // backUp also prunes before it tries again, because the backup may have failed for lack of space.
 func (s *Scheduler) backUp(ctx context.Context, r policy.Run) (result policy.Result, _ error) {
 	if r.Failures > 0 && r.Error != "" {
-		_ = s.prune(ctx, r, "earlier "+api.KindBackupPrune) // the prune after the backup reports what remains wrong
+		tolerate.Log(ctx, "prune", s.prune(ctx, r, "earlier "+api.KindBackupPrune)) // the prune after the backup reports what remains wrong
 	}
 	c, flaw, err := s.create(ctx, r)
 	if err != nil {
@@ -137,7 +138,7 @@ func (s *Scheduler) upload(ctx context.Context, r policy.Run) (policy.Result, er
 		err = fmt.Errorf("command %d on %s has not reported its upload", c.ID, s.Host)
 	}
 	if err == nil {
-		_ = s.prune(ctx, r, api.KindBackupPrune) // the prune after the next backup reports what remains wrong
+		tolerate.Log(ctx, "prune", s.prune(ctx, r, api.KindBackupPrune)) // the prune after the next backup reports what remains wrong
 	}
 	return policy.Result{At: s.Now().UTC(), Copied: copied.Latest}, err
 }

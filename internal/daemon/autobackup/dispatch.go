@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record/registration"
 )
@@ -32,7 +33,7 @@ func (s *Scheduler) dispatch(ctx context.Context, ready []policy.Run, cluster fu
 	})
 	s.mu.Unlock()
 	for _, r := range ready { // what an earlier daemon has submitted counts towards the limit
-		if _, found, _ := s.Commands.Submitted(ctx, keyOf(r, r.Kind)); found {
+		if _, found, _ := s.Commands.Submitted(ctx, keyOf(r, r.Kind)); found { //nolint:errcheck // a repeated submission has the same key
 			s.start(ctx, r, nil)
 		}
 	}
@@ -122,7 +123,8 @@ func (s *Scheduler) uploads(ctx context.Context, r policy.Run, g api.ClusterGues
 	if g.Host != "" && !unable(g.Host) {
 		return false
 	}
-	live, _, _ := s.Lookup.Cluster.Membership(ctx) // two uploads wait for each other
+	live, _, err := s.Lookup.Cluster.Membership(ctx)
+	tolerate.Log(ctx, "list the hosts", err) // two uploads wait for each other
 	for _, hosts := range [][]string{g.DefinedOn, live} {
 		able := slices.DeleteFunc(slices.Clone(hosts), unable)
 		slices.SortFunc(able, func(a, b string) int { return bytes.Compare(spread(r.UUID, a), spread(r.UUID, b)) })

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 )
@@ -49,7 +50,8 @@ func (s *Scheduler) changedGuests(ctx context.Context, d policy.Document, cluste
 // deleted returns a zero value for each guest in the document that no longer exists.
 func (s *Scheduler) deleted(ctx context.Context, d policy.Document, all api.ClusterGuests) map[string]api.ClusterGuest {
 	gone := map[string]api.ClusterGuest{}
-	live, _, _ := s.Lookup.Cluster.Membership(ctx) // a partial list only keeps more guests
+	live, _, err := s.Lookup.Cluster.Membership(ctx)
+	tolerate.Log(ctx, "list the hosts", err) // a partial list only keeps more guests
 	for uuid, g := range d.Guests {
 		if g.Host == s.Host || slices.Contains(live, g.Host) && !slices.Contains(all.Unreachable, g.Host) {
 			gone[uuid] = api.ClusterGuest{}

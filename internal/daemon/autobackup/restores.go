@@ -81,7 +81,7 @@ func (r *Restores) Pass(ctx context.Context) {
 			continue
 		}
 		var problem *alarm.Problem
-		if user, _ := r.Deps.UserOf(v); user != nil {
+		if user, _ := r.Deps.UserOf(v); user != nil { //nolint:errcheck // a busy guest is tried again by the next pass
 			g := cmp.Or(guests[user.UUID], r.guests[user.UUID], &restore{})
 			if guests[user.UUID] = g; !g.busy && r.Uptime() >= g.retryAt {
 				r.start(ctx, g, v)
@@ -102,10 +102,10 @@ func (r *Restores) Pass(ctx context.Context) {
 
 // idleProblem reports the volume of a guest of this host if no host uses it, so that its copy does not advance.
 func (r *Restores) idleProblem(ctx context.Context, v model.Volume) *alarm.Problem {
-	defined, _ := r.Deps.Definitions() // the monitor reports an unreadable definition
+	defined, _ := r.Deps.Definitions() //nolint:errcheck // the monitor reports an unreadable definition
 	for _, dom := range defined {
 		uses := slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool {
-			at, _ := r.Deps.IsAt(d.Source, v.Name(), v.ID)
+			at, _ := r.Deps.IsAt(d.Source, v.Name(), v.ID) //nolint:errcheck // the start reports an unresolved source
 			return at
 		})
 		if uses && r.Deps.Engine.Free(view.New(ctx), activation.Work{}, v, model.RoleWritable) == nil {

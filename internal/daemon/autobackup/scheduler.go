@@ -178,7 +178,7 @@ func (s *Scheduler) PeerRoutes() []api.PeerRoute {
 func (s *Scheduler) noticeRoute() api.PeerRoute {
 	return policy.CallNotice.Handle(func(ctx context.Context, _ string, n policy.Notice) (none struct{}, _ error) {
 		if n.Changed {
-			_, _ = s.Store.Records.Engine.ManagedVolumes(ctx) // the record may be new; the pass reports a failure
+			_, _ = s.Store.Records.Engine.ManagedVolumes(ctx) //nolint:errcheck // the record may be new; the pass reports a failure
 			s.wake.Set()
 		}
 		s.mu.Lock()
