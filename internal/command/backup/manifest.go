@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -86,20 +87,22 @@ func (k backupCreate) describeCluster(ctx context.Context, stored policy.Documen
 		tolerate.Warn(ctx, "record the list of the cluster's guests in the backup", err)
 		return c
 	}
-	guests := map[string]bool{}
+	names := map[string]string{}
 	for _, found := range all.Copies {
-		guests[found.UUID] = true
+		names[found.UUID] = found.Name
 	}
 	for _, e := range k.Registry.Entries() {
-		guests[e.UUID] = true
+		names[e.UUID] = cmp.Or(names[e.UUID], e.Name)
 	}
 	for uuid, g := range stored.Guests {
 		if !slices.Contains(all.Answered, g.Host) {
-			guests[uuid] = true
+			names[uuid] = cmp.Or(names[uuid], g.Name)
 		}
 	}
-	if !guests[""] { // a definition is unreadable
-		c.Hosts, c.Guests = all.Answered, slices.Sorted(maps.Keys(guests))
+	if _, unreadable := names[""]; !unreadable { // an unreadable definition has no UUID
+		c.Hosts = all.Answered
+		c.Guests = slices.Sorted(maps.Keys(names))
+		c.Names = names
 	}
 	return c
 }
