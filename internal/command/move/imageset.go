@@ -191,8 +191,12 @@ func (k guestMove) companions(ctx context.Context, p *movePlan, a api.GuestMoveA
 		}
 		return ""
 	}
-	if rec.VG != "" && rec.VG != a.ToVG && len(a.Disks) == 0 && k.checkRecordVG(ctx, rec, a.ToVG) == nil {
-		s.Record, s.RecordVG = rec.Name(), a.ToVG
+	if rec.VG != "" && rec.VG != a.ToVG && len(a.Disks) == 0 {
+		if err := k.checkRecordVG(ctx, rec, a.ToVG); err != nil {
+			api.Warn(ctx, api.WarnLeftover, "", "the record of the guest stays in %s: %v", rec.VG, err)
+		} else {
+			s.Record, s.RecordVG = rec.Name(), a.ToVG
+		}
 	}
 	p.Relocation = s.relocation
 	return s, s.addGuest(ctx, disks, all)
