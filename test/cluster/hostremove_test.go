@@ -13,9 +13,9 @@ import (
 	"virtlvm/test/san"
 )
 
-// addDeadHost adds a host that has joined the lockspaces, and left them again.
-func (r *rig) addDeadHost(name string) {
-	h, err := r.c.SAN.AddHost(name)
+// addDeadHost adds kvm-x, which has joined the lockspaces, and left them again.
+func (r *rig) addDeadHost() {
+	h, err := r.c.SAN.AddHost("kvm-x")
 	require.NoError(r.t, err)
 	r.a.Engine().Survey(ctx)
 	for _, vg := range r.a.Engine().KnownVGs() {
@@ -107,7 +107,7 @@ func TestHostRemoveRefusesAHostWithoutStorage(t *testing.T) {
 func TestHostRemoveChecksANewVolumeGroup(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.addDeadHost("kvm-x")
+	r.addDeadHost()
 	args := api.HostRemoveArgs{Host: "kvm-x"}
 	require.NoError(t, r.c.SAN.AddVG(san.VGSpec{Name: "vg_new"}))
 	_, err := r.c.SAN.AddFault(san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "vgs"})
@@ -130,7 +130,7 @@ func TestHostRemoveCrashes(t *testing.T) {
 	t.Parallel()
 	eachCrash(t, func(r *rig) {
 		r.a.Engine().Survey(ctx)
-		r.addDeadHost("kvm-x")
+		r.addDeadHost()
 	}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-x"}).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)

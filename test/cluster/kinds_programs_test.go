@@ -304,6 +304,6 @@ func (r *programRig) programStory() {
 		r.submit(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "layered", Name: fmt.Sprint("s", i)})
 	}
 	r.count("guest.delete layered", api.GuestDeleteArgs{Guest: "layered"})
-	r.addDeadHost("kvm-x")
+	r.addDeadHost()
 	r.count("host.remove", api.HostRemoveArgs{Host: "kvm-x"})
 }

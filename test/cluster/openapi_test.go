@@ -76,7 +76,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, api.RouteHA, nil)
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
-	r.addDeadHost("kvm-x")
+	r.addDeadHost()
 	s.run(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-x"})
 
 	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})

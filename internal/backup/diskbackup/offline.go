@@ -54,7 +54,7 @@ func (g *graph) add(name string, l Layer, backing any, access args) {
 			node["driver"], node["key-secret"] = storage.LUKS, secret
 		}
 	}
-	text, _ := json.Marshal(file) //nolint:errcheck // strings, booleans and maps only
+	text, _ := json.Marshal(file) // strings, booleans and maps only
 	g.files, g.options, g.nodes = append(g.files, files...), append(g.options, "--blockdev", string(text)), append(g.nodes, node)
 }
 

@@ -45,7 +45,7 @@ func (s *quickSite) writeImage(out qcow2.Output, backing string, offset int, dat
 }
 
 // backUp adds a backup an hour after the last. It changes one block.
-func (s *quickSite) backUp(full bool) string {
+func (s *quickSite) backUp(full bool) {
 	ctx := s.t.Context()
 	s.now = s.now.Add(time.Hour)
 	id, err := s.Next(ctx, s.now)
@@ -74,7 +74,6 @@ func (s *quickSite) backUp(full bool) string {
 	copy(content[offset:], data)
 	s.Content[id] = content
 	require.NoError(s.t, s.Commit(ctx, m))
-	return id
 }
 
 func (s *quickSite) tryUpload() (api.BackupCopyResult, error) {

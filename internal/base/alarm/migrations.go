@@ -24,7 +24,7 @@ var (
 	})
 	DestinationUnknown = declare(Type{
 		Key: "problem/{host}/stale-source-{uuid}", Cause: "destination-unknown", Severity: critical,
-		Title:  "guest {guest} is paused on this host after a migration to {peer}, which cannot be queried",
+		Title: "guest {guest} is paused on this host after a migration to {peer}, which cannot be queried",
 		Remedy: "restore the connection to {peer} or, if it has the gate, power that host off; " +
 			"virtlvm resumes the guest once it has evidence that it never ran there",
 	})

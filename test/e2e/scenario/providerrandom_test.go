@@ -287,7 +287,7 @@ func (c *coder) move(_ *workspace, g *codedGuest) bool {
 	dom, _ := c.domain(g)
 	d := dom.Disk(c.targetOf(g, g.disks[c.anyLabel(g)]))
 	vg, _, _ := strings.Cut(d.Layers[0].Volume, "/")
-	err := c.soakDriver.Run(c.b.Name, "", "virtlvm", "guest", "move", g.actual, "--disk", d.Target, "--to-vg", otherVG(vg))
+	err := c.Run(c.b.Name, "", "virtlvm", "guest", "move", g.actual, "--disk", d.Target, "--to-vg", otherVG(vg))
 	if err != nil {
 		require.ErrorContains(c, err, "already exists")
 	}

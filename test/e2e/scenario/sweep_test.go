@@ -64,7 +64,7 @@ func (s *sweeper) blockJobs(e *env) {
 		var end []sweep.Point
 		for i, p := range r.Points {
 			if p.Job == jobs[op.Name] {
-				end = r.Points[i+1:min(i+2, len(r.Points))]
+				end = r.Points[i+1 : min(i+2, len(r.Points))]
 			}
 		}
 		require.NotEmpty(e, end, "%s has run no %s job", op.Name, jobs[op.Name])
