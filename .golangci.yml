@@ -28,6 +28,7 @@ linters:
         - io/fs.Glob # fails only for an invalid pattern
         - path/filepath.Glob
         - (*database/sql.Tx).Rollback # follows a commit or another error
+    forbidigo:
       forbid: [{pattern: ^sync\.OnceValue, msg: "use package lazy, which survives a simulated kill"}]
     depguard:
       # A group imports only itself and the groups above it in ARCHITECTURE.md.
