@@ -111,7 +111,7 @@ func providerDisks(e *env) {
 // providerEarlierRelease runs the provider of the previous release, and then gives its state to this one.
 func providerEarlierRelease(e *env) {
 	if os.Getenv("E2E_OLD_PROVIDER") == "" {
-		e.Skip("set E2E_OLD_PROVIDER to the program of the previous release; see docs/development/testing.md")
+		e.Fatal("E2E_OLD_PROVIDER is not set; use test/e2e/run.sh, which builds the provider of the previous release")
 	}
 	const program = "$(find /usr/share/terraform/plugins -name 'terraform-provider-virtlvm*')"
 	e.second()
