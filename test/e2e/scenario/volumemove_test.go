@@ -48,7 +48,12 @@ func withoutSecond(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(suite.ctx, 3*time.Minute)
 	defer cancel()
-	(&env{T: t, ctx: ctx, c: suite.cluster, a: suite.cluster.A}).wipeSecond()
+	e := &env{T: t, ctx: ctx, c: suite.cluster, a: suite.cluster.A}
+	e.wipeSecond()
+	// Until its next survey, a daemon takes the wiped VG for one with a stopped lockspace.
+	for _, h := range e.c.Hosts() {
+		e.must(h, "while virtlvm status | grep '^"+cluster.Second+" '; do sleep 2; done")
+	}
 }
 
 func (e *env) wipeSecond() { require.NoError(e, e.c.RemoveSecond(e.ctx)) }
