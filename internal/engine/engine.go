@@ -77,8 +77,6 @@ type Deps struct {
 	AwaitOperation func(ctx context.Context, uuid string) error
 	// Checkpointed returns the disks of a guest for which virtlvm has defined a checkpoint in libvirt.
 	Checkpointed func(guest string) ([]string, error)
-	// EndReason is described in layers.Guard.
-	EndReason func(guest string) string
 	// FlushDisks and Redeclare are described in layers.Links.
 	FlushDisks func(ctx context.Context, uuid string) error
 	Redeclare  layers.Redeclarer
@@ -212,7 +210,7 @@ func (e *Engine) wireInventory(d Deps) {
 	}
 	e.Layers = &layers.Guard{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver,
-		Guests: d.Guests, Definitions: d.Definitions, EndReason: d.EndReason,
+		Guests: d.Guests, Definitions: d.Definitions,
 	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,

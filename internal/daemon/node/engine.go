@@ -35,7 +35,6 @@ func (n *Node) engineDeps() engine.Deps {
 		Disks:          &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},
 		Saved:          func(guest string) (bool, error) { return domain.IsSaved(paths.ManagedSave, guest) },
 		AwaitOperation: n.Virt.AwaitOperation,
-		EndReason:      func(guest string) string { return n.crashes().EndReason(guest) },
 		Checkpointed: func(guest string) ([]string, error) {
 			return domain.CheckpointedDisks(filepath.Join(paths.ManagedSave, "../checkpoint"), guest, storage.BitmapPrefix)
 		},

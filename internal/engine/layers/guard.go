@@ -36,8 +36,6 @@ type Guard struct {
 	Retag   func(ctx context.Context, vols []model.Volume, add, del []string) error
 	// Blank reports whether a volume is known not to contain an image of the source's format.
 	Blank func(context.Context, domain.Source) bool
-	// EndReason returns why the latest QEMU of a guest has ended, in libvirt's words, or "".
-	EndReason func(guest string) string
 
 	turns batch.Queue[struct{}] // by owner
 
@@ -128,7 +126,7 @@ func (gu *Guard) Flush(ctx context.Context, owner string) error {
 		}
 		err := gu.tagAll(ctx, gu.changes(owner, live))
 		if err == nil && gu.unsettled(live) {
-			_, err = gu.settle(ctx, live, gu.evidenceOfEnd(live))
+			_, err = gu.settle(ctx, live, stopped)
 		}
 		if gu.Health.Set("layers of "+owner, alarm.Layers.If(err, alarm.About{UUID: owner, Name: owner})); err == nil {
 			gu.mu.Lock()

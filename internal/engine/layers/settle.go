@@ -21,8 +21,7 @@ type evidence int
 const (
 	changing evidence = iota // the guest runs, and libvirt may be about to use a new image
 	idle                     // it runs, and libvirt has finished the operations that have asked for images
-	stopped                  // it has stopped with these disks
-	crashed                  // its QEMU has crashed, and libvirt believes that it had these disks
+	stopped                  // it has stopped, and libvirt believes that it had these disks
 	chosen                   // an administrator has declared them current
 )
 
@@ -136,14 +135,6 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 	return waiting, nil
 }
 
-// evidenceOfEnd says what the last configuration of a guest that has stopped proves.
-func (gu *Guard) evidenceOfEnd(d *domain.Domain) evidence {
-	if gu.EndReason(d.Name) == "crashed" {
-		return crashed
-	}
-	return stopped
-}
-
 // origin returns the image that a switch in the tags of a volume leaves.
 func origin(v model.Volume, s model.Switch) model.ImageName {
 	return cmp.Or(s.From, model.NameImage(v.Name()))
@@ -159,15 +150,15 @@ func (gu *Guard) judge(d *domain.Domain, v model.Volume, s model.Switch, known e
 		return switched, disk
 	case disk.Mirror != nil && Name(gu.Resolver, *disk.Mirror) == s.To:
 		// libvirt does not announce the pivot, and learns of it after QEMU has made it.
-		ended := known == stopped || known == crashed
-		if ended && !disk.MirrorPivoting {
+		if known == stopped && !disk.MirrorPivoting {
 			return stayed, disk
 		}
 		return open, disk
 	case disk.Job.Type == "active-commit" && disk.Mirror == nil: // libvirt records the job before its mirror
 		return open, disk
-	case known == crashed && !s.Overlay && !gu.Writes(d, s.To):
-		// If QEMU dies after a pivot, but before libvirt has fetched the result, libvirt drops the job as if it had failed.
+	case known == stopped && !s.Overlay && !gu.Writes(d, s.To):
+		// If QEMU ends for any reason after a pivot, but before libvirt has fetched the result, libvirt drops the job as if it
+		// had failed. Only a guest that outlives its job proves that it has not switched.
 		return open, disk
 	case known == changing && !gu.Writes(d, s.To):
 		return awaited, disk

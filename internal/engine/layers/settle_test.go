@@ -23,11 +23,11 @@ func TestJudgeACommit(t *testing.T) {
 		known       evidence
 		want        outcome
 	}{
-		"the job has no mirror yet":         {job: job("active-commit"), known: changing, want: open},
-		"a middle layer is committed":       {job: job("commit"), known: changing, want: stayed},
-		"a crash before the pivot":          {mirror: mirror, known: crashed, want: stayed},
-		"a crash has taken the job with it": {known: crashed, want: open},
-		"a stop after the job was aborted":  {known: stopped, want: stayed},
+		"the job has no mirror yet":        {job: job("active-commit"), known: changing, want: open},
+		"a middle layer is committed":      {job: job("commit"), known: changing, want: stayed},
+		"a stop before the pivot":          {mirror: mirror, known: stopped, want: stayed},
+		"a stop has taken the job with it": {known: stopped, want: open},
+		"the guest has outlived the job":   {known: idle, want: stayed},
 	} {
 		d, err := domain.ParseStatus([]byte("<domstatus state='running' pid='1'><blockjobs>" + c.job + `</blockjobs>
 <domain><name>vm1</name><uuid>00000000-0000-4000-8000-000000000001</uuid><devices>
