@@ -79,6 +79,9 @@ const (
 type Manager struct {
 	Options
 
+	// unplanned contains the keys of other hosts' commands whose planning has failed for now, and that are known not to have run.
+	unplanned sync.Map
+
 	submissions keyLocks
 	wake        chan struct{}
 	looks, asks chan struct{}      // places for those that do so now

@@ -36,7 +36,9 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	}
 	// An origin repeats an unanswered request for beginWithin, and sets Waits on repeats only.
 	// A younger journal may have replaced one that ran the command, so it must not start it.
-	if q.Waits {
+	key := keyFrom(peer, q.Sequence)
+	_, neverRan := m.unplanned.LoadAndDelete(key)
+	if q.Waits && !neverRan {
 		age, err := m.Journal.Age(ctx)
 		if err != nil {
 			return api.PeerReport{}, err
@@ -52,6 +54,9 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	var warnings []api.Warning
 	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, q.Cause), &warnings), kind, q.Args)
 	if err != nil {
+		if !refused(err) { // the origin repeats the request
+			m.unplanned.Store(key, true)
+		}
 		return api.PeerReport{}, err
 	}
 	e := m.peerEntry(ctx, peer, q)
@@ -83,6 +88,7 @@ func (m *Manager) PeerAsk(ctx context.Context, peer string, q api.PeerCommand) (
 	if _, err := m.checkPeer(q); err != nil {
 		return api.PeerReport{}, err
 	}
+	m.unplanned.Delete(keyFrom(peer, q.Sequence))
 	if e, found, err := m.Journal.EntryOf(ctx, peer, q.Sequence); err != nil || found {
 		return m.again(ctx, e, q, err)
 	}

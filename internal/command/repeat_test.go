@@ -48,3 +48,15 @@ func TestRepeatedRequestIsRunByAnOldJournal(t *testing.T) {
 		assert.Equal(t, 1, s.w.starts["a-17"])
 	}, "b")
 }
+
+func TestFailedPlanIsRepeatedByAYoungJournal(t *testing.T) {
+	simulate(t, func(s *sim) {
+		s.w.failPlan.Store(true)
+		c := s.hosts["a"].run(copyOf("v1", "b"))
+		time.Sleep(time.Minute)
+		s.w.finish(true)
+		c = s.hosts["a"].until(c.ID, time.Minute, model.StateCompleted)
+		assert.False(t, s.w.failPlan.Load())
+		assert.Equal(t, 1, s.w.starts["a-"+itoa(c.Sequence)])
+	}, "a", "b")
+}

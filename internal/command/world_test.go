@@ -3,8 +3,10 @@ package command
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
@@ -30,6 +32,7 @@ type world struct {
 	resumes  bool           // Finish does what is missing, as kinds without a backend may
 	startErr error          // of Start
 	hidden   map[string]any // keys that Plan refuses
+	failPlan atomic.Bool    // the next plan fails for a passing reason
 
 	guestCrashes []api.Warning
 }
@@ -113,6 +116,9 @@ func (k fakeKind) Place(_ context.Context, args json.RawMessage) (string, error)
 }
 
 func (k fakeKind) Plan(_ context.Context, args json.RawMessage) (Plan, error) {
+	if k.w.failPlan.Swap(false) {
+		return Plan{}, errors.New("input/output error")
+	}
 	k.d.lives()
 	var a fakeArgs
 	if err := json.Unmarshal(args, &a); err != nil || a.Volume == "" {

@@ -1,17 +1,12 @@
 package admin
 
-import (
-	"time"
-
-	"virtlvm/internal/api"
-)
+import "virtlvm/internal/api"
 
 // WithCommand prepares a guest and a command for it, as PowerCut does, and passes the command to submit. Afterwards,
 // it verifies the guest's data. It does not call submit if the seed yields no such command.
 func WithCommand(driver HostileDriver, site Site, kind string, seed uint64, submit func(Request)) error {
 	d := newDay(driver, site, seed, Tally{})
 	return attempt(func() {
-		driver.Wait(time.Minute) // a new journal cannot tell whether it has missed a request
 		d.setUp(1)
 		g := d.guests[0]
 		if seed%3 == 0 {
