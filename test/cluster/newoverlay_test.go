@@ -29,6 +29,60 @@ func TestUnseenPullIntoANewOverlayRefusesTheStart(t *testing.T) {
 	}
 }
 
+// libvirt announces neither the pivot nor the pull, so the new top image must have its link before either.
+func TestTargetOfAPivotHasItsLink(t *testing.T) {
+	t.Parallel()
+	for name, begin := range map[string]func(*rig) error{
+		"shallow copy": func(r *rig) error {
+			r.redefineVM1(Disk{Path: "top", Format: "qcow2"})
+			qcow2(r.t, r.c, "top", "/dev/vg_san/vm1", "raw")
+			r.startOn(r.a)
+			r.withNextVolume()
+			return r.a.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() { r.a.PowerCut() })
+		},
+		"commit": func(r *rig) error {
+			r.redefineVM1(Disk{Path: "top", Format: "qcow2"})
+			r.volume("vg_san", "next", rigSize)
+			qcow2(r.t, r.c, "next", "/dev/vg_san/vm1", "raw")
+			qcow2(r.t, r.c, "top", nextDevice, "qcow2")
+			r.startOn(r.a)
+			defer r.a.PowerCut()
+			return r.a.Virt.BlockCommit(ctx, "vm1", "vda", 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			r.volume("vg_san", "top", rigSize)
+			require.NoError(t, begin(r))
+			r.expire()
+			v, err := r.b.Engine().Lookup(ctx, nextVolume)
+			require.NoError(t, err)
+			_, found, err := storage.LinkOf(v)
+			require.NoError(t, err)
+			require.True(t, found)
+		})
+	}
+}
+
+func TestCommitBelowAFileIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.volume("vg_san", "low", rigSize)
+	r.volume("vg_san", "mid", rigSize)
+	qcow2(t, r.c, "low", "/dev/vg_san/vm1", "raw")
+	qcow2(t, r.c, "mid", "/dev/vg_san/low", "qcow2")
+	r.redefineVM1(Disk{Path: "mid", Format: "qcow2"})
+	r.startOn(r.a)
+	r.withNextVolume()
+	qcow2(t, r.c, "next", "/dev/vg_san/mid", "qcow2")
+	r.putFile(r.a, "/srv/top", string(r.content(nextVolume)))
+	qcow2(t, r.c, "next", "", "")
+	require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", "/srv/top"))
+	require.ErrorContains(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 2), "commit the top image first")
+	require.NoError(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 0))
+}
+
 func TestProvisionalLinkEndsWithItsOperation(t *testing.T) {
 	t.Parallel()
 	for name, operation := range map[string]func(*rig) error{

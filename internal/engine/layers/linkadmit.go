@@ -24,7 +24,7 @@ func (li *Links) Admit(ctx context.Context, d *domain.Domain, v model.Volume, sn
 	if !snapshot {
 		var needed bool
 		var err error
-		if link, needed, err = li.linkOfHotPlug(ctx, v); !needed {
+		if link, needed, err = li.linkOfDiskOrCopy(ctx, d, v); !needed {
 			return err
 		}
 	}
@@ -40,12 +40,58 @@ func (li *Links) Admit(ctx context.Context, d *domain.Domain, v model.Volume, sn
 	})
 }
 
+// AdmitBase stores the link of the volume at a depth of a disk, which a block commit may be about to make the top image.
+func (li *Links) AdmitBase(ctx context.Context, disk domain.Disk, depth int, v model.Volume) error {
+	if depth == len(disk.Backing) || !li.taggable(v) {
+		return nil
+	}
+	s := li.NewScanner()
+	chain, err := s.DiskChain(ctx, disk)
+	if len(chain) <= depth+1 {
+		return err
+	}
+	v, err = li.reread(view.New(ctx), v)
+	if err == nil {
+		err = li.store(ctx, s, v, chain[depth:])
+	}
+	if err != nil {
+		return fmt.Errorf("cannot record the backing chain on the shared storage: %w", err)
+	}
+	return nil
+}
+
+// AdmitParent prepares the backing volume whose header a block commit is about to rewrite. Its own link would be outdated
+// afterwards, so only that of AdmitLower may describe it.
+func (li *Links) AdmitParent(ctx context.Context, d *domain.Domain, disk domain.Disk, v model.Volume) error {
+	if !li.taggable(v) {
+		return nil
+	}
+	if _, found := li.topOf(d, disk); !found {
+		return fmt.Errorf("the top image of disk %s is not on a managed volume, so a commit below %s could not be undone after a "+
+			"failure; commit the top image first, with 'virsh blockcommit --active --shallow --pivot'", disk.Target, v.Name())
+	}
+	v, err := li.reread(view.New(ctx), v)
+	if err != nil {
+		return err
+	}
+	return li.replace(ctx, v)
+}
+
+// topOf returns the volume that stores the links of a disk.
+func (li *Links) topOf(d *domain.Domain, disk domain.Disk) (v model.Volume, found bool) {
+	for _, top := range li.topImages(d) {
+		if top.disk.Target == disk.Target {
+			return top.volume, true
+		}
+	}
+	return v, false
+}
+
 // AdmitLower stores the link of the backing image at a depth of a disk, whose header a block commit may be about to rewrite.
 func (li *Links) AdmitLower(ctx context.Context, d *domain.Domain, disk domain.Disk, depth int) error {
-	tops := li.topImages(d)
-	i := slices.IndexFunc(tops, func(top topImage) bool { return top.disk.Target == disk.Target })
+	top, found := li.topOf(d, disk)
 	const committedAndBase = 2
-	if i < 0 || len(disk.Backing) < depth+committedAndBase {
+	if !found || len(disk.Backing) < depth+committedAndBase {
 		return nil
 	}
 	s := li.NewScanner()
@@ -57,7 +103,7 @@ func (li *Links) AdmitLower(ctx context.Context, d *domain.Domain, disk domain.D
 	if err != nil || !link.InHeader { // libvirt changes a definition only after the flush
 		return err
 	}
-	v, err := li.reread(view.New(ctx), tops[i].volume)
+	v, err := li.reread(view.New(ctx), top)
 	if err == nil {
 		err = li.SetTags(ctx, v, []string{storage.LowerLink{Link: link, Overlay: chain[depth].Path}.Tag(v)}, nil)
 	}
@@ -81,8 +127,22 @@ func shortestChain(d *domain.Domain) int {
 	return slices.Min(depths)
 }
 
-// linkOfHotPlug reads only the volume's own header, because the disk may be raw, and its contents the guest's.
-func (li *Links) linkOfHotPlug(ctx context.Context, v model.Volume) (link storage.Link, needed bool, err error) {
+// linkOfBlank returns the link of a volume without an image, on which libvirt may create the target of a shallow copy.
+func linkOfBlank(d *domain.Domain) (link storage.Link, needed bool) {
+	var depths []int
+	for _, disk := range d.Disks {
+		if guarded(disk) && len(disk.Backing) > 0 {
+			depths = append(depths, len(disk.Backing))
+		}
+	}
+	if len(depths) == 0 {
+		return link, false
+	}
+	return storage.ProvisionalLink(slices.Min(depths)), true
+}
+
+// linkOfDiskOrCopy reads only the volume's own header, because a hot-plugged disk may be raw, and its contents the guest's.
+func (li *Links) linkOfDiskOrCopy(ctx context.Context, d *domain.Domain, v model.Volume) (link storage.Link, needed bool, err error) {
 	old, found, err := storage.LinkOf(v)
 	if err != nil || (found && !old.Entrusted) {
 		return link, false, err
@@ -90,7 +150,8 @@ func (li *Links) linkOfHotPlug(ctx context.Context, v model.Volume) (link storag
 	s := li.NewScanner()
 	chain, err := s.Chain(ctx, []api.Image{s.Image(byHeaders(v).Source)}, true)
 	if errors.Is(err, storage.ErrFormat) {
-		return link, false, nil
+		link, needed = linkOfBlank(d)
+		return link, needed, nil
 	}
 	backing := chain[0].Header.Backing
 	if err != nil || backing == "" {
@@ -103,8 +164,8 @@ func (li *Links) linkOfHotPlug(ctx context.Context, v model.Volume) (link storag
 	return storage.ProvisionalLink(1), true, nil
 }
 
-// Withdraw removes the provisional links of the volumes that have not become overlays. finished reports whether d shows
-// the result of all admissions.
+// Withdraw removes the provisional links of the volumes that have not become overlays, and makes those of the targets of
+// copies final. finished reports whether d shows the result of all admissions.
 func (li *Links) Withdraw(ctx context.Context, d *domain.Domain, finished func() bool) error {
 	return li.admitting(ctx, d.UUID, func() error {
 		if !finished() {
@@ -118,12 +179,41 @@ func (li *Links) Withdraw(ctx context.Context, d *domain.Domain, finished func()
 			if isTop || !exclusive {
 				continue
 			}
-			if err := li.withdraw(ctx, h.Target()); err != nil {
+			update := li.withdraw
+			if li.isCopyTarget(d, h.Target()) {
+				update = li.storeOfCopy
+			}
+			if err := update(ctx, h.Target()); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// isCopyTarget reports whether a block copy writes a qcow2 image to a volume.
+func (li *Links) isCopyTarget(d *domain.Domain, v model.Volume) bool {
+	return slices.ContainsFunc(d.Disks, func(disk domain.Disk) bool {
+		if disk.Mirror == nil || disk.Mirror.Format != storage.Qcow2 {
+			return false
+		}
+		target := Name(li.Resolver, *disk.Mirror)
+		isBase := slices.ContainsFunc(disk.Backing, func(s domain.Source) bool { return Name(li.Resolver, s) == target })
+		return !isBase && target == model.NameImage(v.Name())
+	})
+}
+
+// storeOfCopy gives the target of a copy the link in its header, because libvirt announces neither the pivot nor a pull after it.
+func (li *Links) storeOfCopy(ctx context.Context, v model.Volume) error {
+	v, err := li.reread(ctx, v)
+	if err != nil || !li.taggable(v) {
+		return err
+	}
+	if _, ofCommand := v.HasTagOf(model.TagIncomplete); ofCommand {
+		return nil
+	}
+	s := li.NewScanner()
+	return li.store(ctx, s, v, li.chain(ctx, s, byHeaders(v)))
 }
 
 func (li *Links) withdraw(ctx context.Context, v model.Volume) error {

@@ -89,12 +89,33 @@ func (ad *Adopter) announce(ctx context.Context, im newImage) error {
 	}
 	disk, depth := ad.Layers.DiskWith(im.domain, im.name)
 	if depth > 0 {
-		return ad.Links.AdmitLower(ctx, im.domain, disk, depth)
+		return ad.announceCommit(ctx, im, disk, depth)
 	}
 	if depth == 0 || !im.Managed {
 		return nil
 	}
 	return ad.Links.Admit(ctx, im.domain, im.Need.Volume, snapshot)
+}
+
+// announceCommit stores the links that a commit needs. libvirt asks for its base first, and then for the backing image above
+// the committed ones, if there is one.
+func (ad *Adopter) announceCommit(ctx context.Context, im newImage, disk domain.Disk, depth int) error {
+	if err := ad.Links.AdmitLower(ctx, im.domain, disk, depth); err != nil {
+		return err
+	}
+	var isParent bool
+	ad.Tracker.update(im.guest.UUID, func(r *guestRecord) {
+		const committedAndBase = 2
+		isParent = r.base != "" && ad.Layers.Depth(disk, r.base) >= depth+committedAndBase
+		r.base = im.name
+	})
+	if !im.Managed {
+		return nil
+	}
+	if isParent {
+		return ad.Links.AdmitParent(ctx, im.domain, disk, im.Need.Volume)
+	}
+	return ad.Links.AdmitBase(ctx, disk, depth, im.Need.Volume)
 }
 
 // describe resolves the path of a new image, without running LVM.

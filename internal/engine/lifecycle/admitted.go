@@ -22,6 +22,7 @@ type admissions struct {
 	admitted    uint64 // counts the calls
 	unconcluded bool   // the end of an operation is awaited
 	awaited     []awaitedImage
+	base        model.ImageName // the backing image that was admitted last
 }
 
 // awaitedImage is a held volume that the status file has not shown yet.
@@ -34,6 +35,7 @@ type awaitedImage struct {
 func (a *admissions) forgetImages() {
 	a.unconcluded = false
 	a.awaited = nil
+	a.base = ""
 }
 
 func (a *admissions) awaits(id model.VolumeID) bool {

@@ -19,6 +19,7 @@ func TestLossImages(t *testing.T) {
 		scenario{"images_commit_into_template", imagesCommitIntoTemplate, true},
 		scenario{"images_of_each_operation", imagesOfEachOperation, true},
 		scenario{"images_of_two_disks", imagesOfTwoDisks, true},
+		scenario{"images_of_a_chain", imagesOfAChain, true},
 		scenario{"images_snapshot_cut", imagesSnapshotCut, true},
 		scenario{"images_pivot_cut", imagesPivotCut, true},
 	)
@@ -103,6 +104,29 @@ done`)
 	e.step(e.a, allowWrites("img", "/dev/vg_san/img-vda")+"virsh blockcommit img vda --active --pivot")
 	e.step(e.a, allowWrites("img", "/dev/vg_san/img-next")+"virsh blockcommit img vdb --active --pivot && virsh destroy img")
 	e.step(e.a, imagesSettled+" && virsh start img")
+	imagesRead(e, e.a, "img", 7)
+}
+
+// imagesOfAChain checks the links that precede a pivot, and the jobs that end without one.
+func imagesOfAChain(e *env) {
+	defer e.removeGuests("img")
+	defer e.must(e.a, "rm -f /srv/img-*")
+	e.step(e.a, imagesCreate+" && virsh start img")
+	for _, layer := range []string{"low", "mid"} {
+		e.step(e.a, strings.ReplaceAll(imagesNext+" && "+imagesSnapshot, "img-next", "img-"+layer))
+		e.until(e.a, imagesSettled)
+	}
+	imagesWrite(e, e.a, "img", 7)
+
+	e.step(e.a, "virsh snapshot-create-as img --disk-only --no-metadata --diskspec vda,file=/srv/img-top")
+	lowerCommit := "! virsh blockcommit img vda --top /dev/vg_san/img-low --wait 2>&1"
+	require.Contains(e, e.must(e.a, lowerCommit), "commit the top image first")
+	e.step(e.a, allowWrites("img", "/dev/vg_san/img-mid")+"virsh blockcommit img vda --active --shallow --pivot")
+	e.until(e.a, imagesSettled)
+
+	e.step(e.a, imagesNext+" && "+imagesCopy+" --shallow")
+	e.until(e.a, "lvs --reportformat json -o lv_tags vg_san/img-next | grep 'virtlvm.link=.*img-low'")
+	e.step(e.a, "virsh destroy img && virsh start img") // the job has not ended, so the guest has not switched
 	imagesRead(e, e.a, "img", 7)
 }
 
