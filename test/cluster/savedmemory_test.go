@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/fakevirt"
+	"virtlvm/test/san"
 )
 
 const outdatedMemory = "its saved memory is outdated"
@@ -169,6 +170,17 @@ func TestSavedMemoryAfterAHostWithAnEarlierRelease(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, image), "kvm-b has held vg_san/vm1 since the save")
+}
+
+func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.startOn(r.a)
+	image := r.imageOfVM1(r.a)
+	id := fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "sanlock", Stderr: "input/output error"})
+	require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, image), "cannot read which host last locked vg_san/vm1")
+	require.NoError(t, r.c.SAN.ClearFaults(id))
+	require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
 }
 
 func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {

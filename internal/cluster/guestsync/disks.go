@@ -35,9 +35,10 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 }
 
 // LastHolder returns the other host that last locked a volume, or "".
-func (r *Registry) LastHolder(ctx context.Context, v model.Volume) string {
-	if host := r.e.Cluster.LastHolder(ctx, v); host != r.e.Host {
-		return host
+func (r *Registry) LastHolder(ctx context.Context, v model.Volume) (string, error) {
+	host, err := r.e.Cluster.LastHolder(ctx, v)
+	if err != nil || host == r.e.Host {
+		return "", err
 	}
-	return ""
+	return host, nil
 }

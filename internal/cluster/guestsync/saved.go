@@ -177,7 +177,12 @@ func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string
 		if _, history := r.e.Locks.For(v.VG).(locking.OwnerHistory); !history || !v.HasLock() || v.LockLV != v.ID.LV {
 			continue
 		}
-		if host := r.LastHolder(ctx, v); host != "" && slices.Contains(r.hosts.others(ctx, v.VG, recent), host) {
+		host, err := r.LastHolder(ctx, v)
+		if err != nil {
+			tolerate.Log(ctx, "read the last holder of a lock", err) // all hosts are asked instead
+			break
+		}
+		if host != "" && slices.Contains(r.hosts.others(ctx, v.VG, recent), host) {
 			return []string{host}
 		}
 		return nil
@@ -253,9 +258,15 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) 
 	}
 	images, unread := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
 	tolerate.Log(ctx, "read the disks of a saved guest", unread) // without them, the image stays
-	if !e.Guest.Run.Open && !slices.ContainsFunc(images, func(im inventory.Image) bool {
-		return im.Managed && im.Need.Role == model.RoleWritable && r.LastHolder(ctx, im.Need.Volume) != ""
-	}) {
+	heldElsewhere := func(im inventory.Image) bool {
+		if !im.Managed || im.Need.Role != model.RoleWritable {
+			return false
+		}
+		host, err := r.LastHolder(ctx, im.Need.Volume)
+		tolerate.Log(ctx, "read the last holder of a lock", err) // without it, the image stays
+		return host != ""
+	}
+	if !e.Guest.Run.Open && !slices.ContainsFunc(images, heldElsewhere) {
 		return fmt.Errorf("its managed-save image on this host is outdated; remove it with 'virsh managedsave-remove %s'", local.domain.Name)
 	}
 	if err := r.Libvirt.RemoveManagedSave(ctx, e.UUID); err != nil {

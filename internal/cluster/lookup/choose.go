@@ -3,6 +3,7 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -77,7 +78,7 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	})
 	g.Copy, g.Origin = candidates[0], OriginLastRun
 	if len(g.Hosts.Silent) > 0 {
-		g.holder = l.lastHolder(ctx, g.Copy)
+		g.holder, g.holderUnread = l.lastHolder(ctx, g.Copy)
 	}
 	if !g.LastRun.IsZero() {
 		return
@@ -87,7 +88,11 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 		g.dispute = "the disks in its definitions differ, and no host has recorded a run of it"
 	} else if slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) }) {
 		// Different state files prove a run from before an upgrade, which only the lease remembers.
-		holder := l.lastHolder(ctx, g.Copy)
+		holder, err := l.lastHolder(ctx, g.Copy)
+		if err != nil {
+			g.dispute = fmt.Sprintf("its NVRAM or TPM state differs between hosts, and it is unknown where it last ran (%v)", err)
+			return
+		}
 		g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
 	}
 }

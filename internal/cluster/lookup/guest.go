@@ -31,9 +31,11 @@ type Guest struct {
 	// Hosts tells which hosts answered.
 	Hosts Hosts
 
+	holder       string // last locked its disks; read only where it matters
+	holderUnread error
+
 	asked, here string // the name in the request, and this host
 	namesakes   []Copy // other guests with that name
-	holder      string // last locked its disks; read only where it matters
 	dispute     string // why the choice of the copy may be wrong
 	unrefreshed error  // why this host's copy may not be the record's
 
@@ -156,6 +158,10 @@ func (g Guest) CheckUnique() error {
 
 // CheckNotSaved refuses a guest that has a managed-save image, or may have one on the host that last locked its disks.
 func (g Guest) CheckNotSaved() error {
+	if g.holderUnread != nil && len(g.doubtful().Silent) > 0 {
+		return undetermined("cannot determine whether guest %s has a managed-save image on a host that does not answer: %v; "+
+			"see 'virtlvm host list'", g.asked, g.holderUnread)
+	}
 	if err := g.doubtful().Silent[g.holder]; err != nil {
 		return undetermined("cannot determine whether guest %s has a managed-save image on %s, which last used its disks: %v; see 'virtlvm host list'", g.asked, g.holder, err)
 	}

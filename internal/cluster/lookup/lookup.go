@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/inventory"
 )
@@ -20,7 +21,7 @@ import (
 type Cluster interface {
 	Membership(ctx context.Context, vgs ...string) (live, down []string, err error)
 	Lookup(ctx context.Context, volume string) (model.Volume, error)
-	LastHolder(ctx context.Context, v model.Volume) string
+	LastHolder(ctx context.Context, v model.Volume) (string, error)
 }
 
 // Registry provides the records of registered guests.
@@ -187,13 +188,19 @@ func (l Lookup) Outdated(ctx context.Context, c Copy) bool {
 }
 
 // lastHolder returns the host that last locked a disk of a copy, or "".
-func (l Lookup) lastHolder(ctx context.Context, c Copy) string {
+func (l Lookup) lastHolder(ctx context.Context, c Copy) (string, error) {
 	for _, d := range c.Disks {
-		if name, ok := d.volume(); ok && d.Writable {
-			if v, err := l.Cluster.Lookup(ctx, name); err == nil {
-				return l.Cluster.LastHolder(ctx, v)
-			}
+		name, isVolume := d.volume()
+		if !isVolume || !d.Writable {
+			continue
+		}
+		v, err := l.Cluster.Lookup(ctx, name)
+		if err == nil {
+			return l.Cluster.LastHolder(ctx, v)
+		}
+		if tolerate.Failed(err) {
+			return "", err
 		}
 	}
-	return ""
+	return "", nil
 }

@@ -121,9 +121,9 @@ func (g *Guard) checkLastHolder(ctx context.Context, v model.Volume) error {
 	if markOf(v).state != stateSaved || v.HasTag(model.TagAnyMemory) {
 		return nil
 	}
-	host := g.e.Cluster.LastHolder(ctx, v)
-	if host == "" || host == g.e.Host {
-		return nil
+	host, err := g.e.Cluster.LastHolder(ctx, v)
+	if err != nil || host == "" || host == g.e.Host {
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()

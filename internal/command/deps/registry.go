@@ -40,7 +40,7 @@ type Registry interface {
 	Abandon(ctx context.Context, uuid, vg string) error
 	Watchdogs(ctx context.Context, vg string) map[string]error
 	LocalDisk(dom *domain.Domain) string
-	LastHolder(ctx context.Context, v model.Volume) string
+	LastHolder(ctx context.Context, v model.Volume) (string, error)
 }
 
 // Registered reports whether a guest's definition and state are kept on the shared storage.

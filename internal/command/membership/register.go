@@ -88,7 +88,11 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 	}
 	if dom.Saved && !running { // holding the disks here would make an outdated image look valid
 		for _, v := range disks {
-			if host := k.Registry.LastHolder(ctx, v); host != "" {
+			host, err := k.Registry.LastHolder(ctx, v)
+			if err != nil {
+				return nil, err
+			}
+			if host != "" {
 				return nil, deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first", k.Host, host, v.Name(), dom.Name)
 			}
 		}

@@ -34,18 +34,20 @@ func (cl *Cluster) LiveHosts(ctx context.Context, vgs ...string) ([]string, erro
 	return live, err
 }
 
-// LastHolder returns the host that last locked a volume, which may be this one, or "" if that is unknown.
-func (cl *Cluster) LastHolder(ctx context.Context, v model.Volume) string {
+// LastHolder returns the host that last locked a volume, which may be this one, or "" if the lock has no history.
+func (cl *Cluster) LastHolder(ctx context.Context, v model.Volume) (string, error) {
 	history, ok := cl.Locks.For(v.VG).(OwnerHistory)
 	if !ok || !v.HasLock() {
-		return ""
+		return "", nil
 	}
 	host, self, err := history.LastOwner(ctx, v)
-	tolerate.Log(ctx, "read the last holder of a lock", err) // after an error, the host is empty
-	if self && host != "" {
-		return cl.Host
+	if err != nil {
+		return "", fmt.Errorf("cannot read which host last locked %s: %w", v.Name(), err)
 	}
-	return host
+	if self && host != "" {
+		return cl.Host, nil
+	}
+	return host, nil
 }
 
 // Membership is LiveHosts, and also returns the hosts that are dead in every lockspace that lists them, unless they

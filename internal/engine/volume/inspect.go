@@ -384,7 +384,9 @@ func (ins *Inspector) CheckNotBacking(ctx context.Context, v model.Volume, guest
 
 // CheckLockable is storage.Volume.CheckLockable for this host. An image can be valid only on the last holder of the lock.
 func (ins *Inspector) CheckLockable(ctx context.Context, v model.Volume) error {
-	if host := ins.Cluster.LastHolder(ctx, v); host == "" || host == ins.Host {
+	host, err := ins.Cluster.LastHolder(ctx, v)
+	tolerate.Log(ctx, "read the last holder of a lock", err) // it may then be any host
+	if err == nil && (host == "" || host == ins.Host) {
 		return nil
 	}
 	out, err := ins.withRecords(ctx, v)
