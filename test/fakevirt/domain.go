@@ -165,8 +165,8 @@ func number(n *uint) uint {
 	return *n
 }
 
-// ended removes what the XML of the `stopped` hook lacks: the ID and the detected backing chains. Declared chains
-// remain.
+// ended removes what the XML of the `stopped` hook lacks: the ID, the mirrors and the detected backing chains.
+// Declared chains remain.
 func (h *Host) ended(dom *libvirtxml.Domain) {
 	dom.ID = nil
 	var kept []string
@@ -179,6 +179,7 @@ func (h *Host) ended(dom *libvirtxml.Domain) {
 	}
 	for i := range disksOf(dom) {
 		d := &dom.Devices.Disks[i]
+		d.Mirror = nil
 		if d.Target == nil || !slices.Contains(kept, d.Target.Dev) {
 			d.BackingStore = nil
 		}

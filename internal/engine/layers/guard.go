@@ -91,7 +91,11 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 // Ending reports whether the holds of an owner must remain until Flush has succeeded. live is the last configuration
 // of a guest that has stopped; without it, the definitions are examined. Ending runs no program.
 func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
-	changed := len(gu.changes(owner, live)) > 0 || gu.unsettled(live)
+	unsettled := gu.unsettled(live)
+	if unsettled {
+		gu.addMirrors(live)
+	}
+	changed := unsettled || len(gu.changes(owner, live)) > 0
 	gu.mu.Lock()
 	defer gu.mu.Unlock()
 	_, waiting := gu.pending[owner]
@@ -103,6 +107,29 @@ func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
 		gu.Signals.Kick()
 	}
 	return changed || waiting
+}
+
+// addMirrors completes the configuration of a guest that has just stopped. libvirt omits the targets of block jobs from the
+// hook's document, but the status file still has them. Without it, the switches to them stay open.
+func (gu *Guard) addMirrors(d *domain.Domain) {
+	now, err := gu.Guests.Observe()
+	var status *domain.Domain
+	if err == nil {
+		status, err = domain.ParseStatus(now.ByUUID[d.UUID].XML)
+	}
+	if err != nil {
+		gu.Log.Warn("cannot read the block jobs of a guest that has stopped", "guest", d.Name, "err", err)
+		return
+	}
+	for _, last := range status.Disks {
+		for i := range d.Disks {
+			disk := &d.Disks[i]
+			if disk.Target == last.Target && disk.Source.String() == last.Source.String() {
+				disk.Mirror = last.Mirror
+				disk.MirrorPivoting = last.MirrorPivoting
+			}
+		}
+	}
 }
 
 // Pending returns the owners that wait for Flush.
