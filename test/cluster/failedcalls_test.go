@@ -171,8 +171,15 @@ func (s *callSweep) judge(sim *adminSim, call string, c api.Command, stored []st
 	return "wrong"
 }
 
+// linesNotIn counts repeated lines, because those of two objects can be the same without their incidentals.
 func linesNotIn(lines, other []string) string {
-	return strings.Join(slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(other, line) }), "\n")
+	lines = slices.Clone(lines)
+	for _, line := range other {
+		if i := slices.Index(lines, line); i >= 0 {
+			lines = slices.Delete(lines, i, i+1)
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 // submit runs a command to its end. fault decides each call that any host makes for it.

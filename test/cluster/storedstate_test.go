@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/record"
 )
 
 // incidental matches what differs between two runs of a command.
@@ -76,21 +78,26 @@ func (s *adminSim) describeSAN(h *Host, add func(object, content string)) {
 	volumes, err := d.Engine.ManagedVolumes(ctx)
 	require.NoError(s.t, err)
 	for _, v := range volumes {
-		add(v.Name(), s.asJSON(v.Size>>20)+" MiB\n"+strings.Join(v.Tags, "\n"))
+		object := v.Name()
 		uuid, isRecord := v.HasTagOf(model.TagRecord)
+		if uuid == model.ClusterRecord { // it can be in any VG, and an empty one is as good as none
+			object = "the cluster's record"
+		} else {
+			add(object, s.asJSON(v.Size>>20)+" MiB\n"+strings.Join(v.Tags, "\n"))
+		}
 		if !isRecord {
 			continue
 		}
 		r, err := d.Records().Read(ctx, uuid, v.VG)
-		if err != nil {
-			add(v.Name(), err.Error())
+		if err != nil && !errors.Is(err, record.ErrNone) {
+			add(object, err.Error())
 		}
 		for name, section := range r.Sections {
 			var text bytes.Buffer
 			if json.Indent(&text, section, "", "") != nil {
 				text.WriteString("binary")
 			}
-			add(v.Name()+" "+name, strings.ReplaceAll(text.String(), `\n`, "\n"))
+			add(object+" "+name, strings.ReplaceAll(text.String(), `\n`, "\n"))
 		}
 	}
 }
