@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
@@ -57,6 +58,7 @@ func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, e
 		return command.Plan{}, err
 	}
 	moves, silent := k.active(ctx)
+	warnSilent(ctx, silent)
 	p := batchPlan{Host: k.Host, Parallel: parallelPerHost * len(k.members(ctx).names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
 	for _, host := range slices.Sorted(maps.Keys(silent)) {
 		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, api.OneLine(silent[host].Error())))
@@ -121,6 +123,13 @@ func (k cluster) census(ctx context.Context) lookup.Answers {
 	return all
 }
 
+// warnSilent names the hosts whose guests a plan knows only from their records.
+func warnSilent(ctx context.Context, silent map[string]error) {
+	for _, host := range slices.Sorted(maps.Keys(silent)) {
+		tolerate.Warn(ctx, "list the guests of "+host, silent[host])
+	}
+}
+
 // list adds the guests to those of an earlier shutdown, so that a repetition loses none.
 func (k shutdown) list(ctx context.Context, c command.Command, p batchPlan) error {
 	if len(p.Moves) == 0 {
@@ -166,6 +175,9 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.failures(), next), ctx.Err()
 	}
 	forced := slices.DeleteFunc(t.moved, func(m move) bool { return !m.again })
+	if len(forced) > 0 {
+		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", list(": ", names(forced)))
+	}
 	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s", list("; stopped ", names(p.Moves)), list("; powered off by force: ", names(forced)), next), ctx.Err()
 }
 

@@ -44,6 +44,7 @@ func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan
 	}
 	k.Registry.Rescan(ctx)
 	all, copies := k.census(ctx), map[string][]lookup.Copy{}
+	warnSilent(ctx, all.Silent)
 	for _, c := range all.Copies {
 		copies[c.UUID] = append(copies[c.UUID], c)
 	}
