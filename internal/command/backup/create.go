@@ -263,9 +263,8 @@ func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model
 	if err == nil {
 		_, err = k.MakeRoom(ctx, w, v, usage.End+(diskbackup.MaxBitmaps+1)*(d.VirtualSize/bytesPerBitmapByte+tables))
 	}
-	if err != nil { // a full volume group must not prevent a backup
-		k.Log.Warn("cannot reserve space for dirty bitmaps; the next backup may be a full one", "volume", v.Name(), "err", err)
-	}
+	// A full volume group must not prevent a backup.
+	tolerate.Warn(ctx, "reserve space for dirty bitmaps on "+v.Name()+", so the next backup may be a full one", err)
 	return ctx.Err()
 }
 

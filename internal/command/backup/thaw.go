@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job"
@@ -60,7 +61,6 @@ func resume(ctx context.Context, k deps.Deps, uuid, guest string) {
 	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
 		return
 	}
-	if _, err := k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true }); err != nil {
-		k.Log.Warn("cannot resume the guest after a failed backup", "guest", guest, "err", err)
-	}
+	_, err := k.Virt.ResumeAfterNoSpace(ctx, uuid, func(string) bool { return true })
+	tolerate.Warn(ctx, "resume guest "+guest+" after the failed backup", err)
 }

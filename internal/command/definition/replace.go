@@ -2,6 +2,7 @@ package definition
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -37,7 +38,7 @@ func (u Updater) replace(ctx context.Context, c Change, name string) error {
 	}
 	if err != nil && ctx.Err() == nil && api.KindOf(err) != api.KindUnknown { // otherwise it may still take effect
 		if undone := u.installState(dom, previous, ""); undone != nil {
-			u.Log.Error("cannot restore the previous NVRAM and TPM state", "guest", name, "err", undone)
+			return fmt.Errorf("%w; the previous NVRAM and TPM state of guest %s could not be put back either: %w", err, name, undone)
 		}
 	}
 	return err

@@ -64,7 +64,7 @@ func (in Intents) Intend(ctx context.Context, w activation.Work, g User, kind st
 			}
 		}
 		if err != nil && !Retryable(ctx, err) {
-			in.Log.Warn("cannot create a guest record, so only this host can finish the command", "guest", g.Guest, "command", w.Key, "err", err)
+			tolerate.Warn(ctx, "create a record for guest "+g.Guest+", so only this host can finish the command", err)
 			return i, nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/imagefile"
@@ -175,7 +176,7 @@ func (d Deps) TrimCopy(ctx context.Context, w activation.Work, v model.Volume, t
 	}
 	err := d.Trim(ctx, w, v, model.Volume{Tags: tags}.TaggedSize(), !v.HasTag(model.TagCommand+w.Key) && d.ZeroFirst(v.VG))
 	if err != nil && !OutcomeUnknown(ctx, err) {
-		d.Log.Warn("cannot reduce a thin copy; run 'virtlvm volume compact'", "volume", v.Name(), "err", err)
+		api.Warn(ctx, api.WarnOther, "", "%s is larger than its data requires (%v); run 'virtlvm volume compact %[1]s'", v.Name(), err)
 		return nil
 	}
 	return err

@@ -138,7 +138,7 @@ func (k guestAttach) planVolume(ctx context.Context, p *attachPlan, v model.Volu
 func (k guestAttach) warnUndeclared(ctx context.Context, v model.Volume) {
 	start, err := k.Sizer().Reader(ctx, v)(storage.Range{Length: 4096})
 	if err != nil {
-		k.Log.Warn("cannot read the start of a volume without a format", "volume", v.Name(), "err", err)
+		tolerate.Warn(ctx, "check whether "+v.Name()+" contains a qcow2 image", err)
 		return
 	}
 	if _, err := storage.ParseHeader(start, storage.Qcow2); err == nil {

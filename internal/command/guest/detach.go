@@ -306,12 +306,12 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 func (k guestDetach) attribute(ctx context.Context, key string, p detachPlan) {
 	v, err := k.Engine.Lookup(ctx, p.Volume)
 	_, layer := v.OwningGuest()
-	if err != nil || v.ID != p.ID || layer || v.HasTag(model.TagShared) || p.Eject && !v.HasTag(model.TagMedium) {
-		return
+	sharedMedium := p.Eject && !v.HasTag(model.TagMedium)
+	unattributed := v.ID == p.ID && !layer && !v.HasTag(model.TagShared) && !sharedMedium
+	if err == nil && unattributed {
+		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, []string{model.TagGuest + p.UUID}, nil)
 	}
-	if err := k.Engine.Retag(ctx, activation.Work{Key: key}, v, []string{model.TagGuest + p.UUID}, nil); err != nil {
-		k.Log.Warn("cannot tag a detached volume", "volume", p.Volume, "err", err)
-	}
+	tolerate.Warn(ctx, "tag "+p.Volume+" with its guest, so 'virtlvm guest delete' will not list it", err)
 }
 
 // leftWith returns a verdict if the guest may have migrated with the disk: it is not running here, and the volume is

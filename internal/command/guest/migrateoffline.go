@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/definition"
 	"virtlvm/internal/command/deps"
@@ -126,9 +127,8 @@ func (k Migration) finishOffline(ctx context.Context, c command.Command, p Migra
 		return deps.NotDone("cannot migrate %s to %s: %s", p.Guest, p.To, deps.FailureReason(k.Jobs, c, r, began)), nil
 	}
 	// The copies are equal now, so this matters only for later edits.
-	if err := k.Updater().Send(ctx, p.To, definition.Change{Guest: p.Guest, UUID: p.UUID, Claim: true}); err != nil {
-		k.Log.Warn("cannot make the destination the host of a stopped guest", "guest", p.Guest, "host", p.To, "err", err)
-	}
+	unclaimed := k.Updater().Send(ctx, p.To, definition.Change{Guest: p.Guest, UUID: p.UUID, Claim: true})
+	tolerate.Warn(ctx, "make "+p.To+" the host of guest "+p.Guest, unclaimed)
 	return k.transferLocks(ctx, c, p, notes)
 }
 

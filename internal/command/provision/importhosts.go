@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/env"
 )
@@ -109,7 +110,7 @@ func (k base) lackingDevices(ctx context.Context, devices []string) []string {
 		res, err = k.Files.Runner().Run(ctx, run.Cmd{Name: h.Emulator, Args: []string{"-machine", "none", "-device", "help"}})
 	}
 	if err != nil || len(res.Stdout) == 0 {
-		k.Log.Warn("cannot list the devices of QEMU", "emulator", h.Emulator, "err", err)
+		tolerate.Warn(ctx, "list the devices that QEMU offers", err)
 		return nil
 	}
 	list := string(res.Stdout)

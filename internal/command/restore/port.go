@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
@@ -14,7 +15,7 @@ import (
 func (k restorer) planPort(ctx context.Context, p *plan, source []byte) error {
 	host, err := k.Virt.Platform(ctx)
 	if err != nil { // libvirt still refuses what it cannot run
-		k.Log.Warn("cannot compare the hardware in a backup with this host", "backup", p.Backup, "err", err)
+		tolerate.Warn(ctx, "compare the hardware in the backup with this host", err)
 		return nil
 	}
 	port, changes, err := derive.PlanPort(source, derive.Destination{

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
@@ -147,9 +148,7 @@ func (m *merger) stopJobs(ctx context.Context) error {
 	if err != nil || committing(d) || top < 0 && (!m.Binding || m.Paused) { // the commit may have completed regardless
 		return cmp.Or(err, errMerging)
 	}
-	if err := m.Virt.Confine(ctx, m.s.UUID, d.Target); err != nil {
-		m.Log.Warn("cannot revoke the write access of a failed merge", "guest", m.s.Guest, "err", err)
-	}
+	tolerate.Warn(ctx, "revoke the write access of the failed merge", m.Virt.Confine(ctx, m.s.UUID, d.Target))
 	if top != 0 {
 		return nil
 	}
