@@ -161,6 +161,9 @@ func (s *callSweep) judge(sim *adminSim, call string, c api.Command, stored []st
 	case slices.Equal(stored, s.stored):
 		return "same"
 	}
+	if strings.Contains(call, "placement/survey.go") && slices.Equal(withoutHosts(stored), withoutHosts(s.stored)) {
+		return "same on another host" // one that cannot be evaluated is not chosen
+	}
 	sim.Wait(2 * time.Minute) // the daemons' loops may complete it
 	stored = sim.storedState()
 	if slices.Equal(stored, s.stored) {
@@ -169,6 +172,16 @@ func (s *callSweep) judge(sim *adminSim, call string, c api.Command, stored []st
 	s.t.Errorf("%s conceals a failure of %s\nresult: %s\nmissing:\n%s\nunexpected:\n%s",
 		s.kind, call, c.Outcome, linesNotIn(s.stored, stored), linesNotIn(stored, s.stored))
 	return "wrong"
+}
+
+var hostNames = regexp.MustCompile(`kvm-[a-c]|"id": \d`)
+
+func withoutHosts(lines []string) (plain []string) {
+	for _, line := range lines {
+		plain = append(plain, hostNames.ReplaceAllString(line, "HOST"))
+	}
+	slices.Sort(plain)
+	return plain
 }
 
 // linesNotIn counts repeated lines, because those of two objects can be the same without their incidentals.

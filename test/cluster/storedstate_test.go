@@ -29,6 +29,10 @@ var incidental = regexp.MustCompile(strings.Join([]string{
 	`kvm-[a-c]-\d+`,                             // command keys
 }, "|"))
 
+// unescape makes the XML in a JSON document readable, and treats the two words for a clean stop alike. Which of them is stored
+// depends on whether the hook or the command is first.
+var unescape = strings.NewReplacer(`\n`, "\n", `\u003c`, "<", `\u003e`, ">", `"end": "stopped"`, `"end": "shutdown"`)
+
 // storedState describes the guests, volumes, records and files as sorted lines, which two clusters can have in common.
 func (s *adminSim) storedState() (lines []string) {
 	add := func(object, content string) {
@@ -97,7 +101,7 @@ func (s *adminSim) describeSAN(h *Host, add func(object, content string)) {
 			if json.Indent(&text, section, "", "") != nil {
 				text.WriteString("binary")
 			}
-			add(object+" "+name, strings.ReplaceAll(text.String(), `\n`, "\n"))
+			add(object+" "+name, unescape.Replace(text.String()))
 		}
 	}
 }
