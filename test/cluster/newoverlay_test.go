@@ -65,6 +65,39 @@ func TestTargetOfAPivotHasItsLink(t *testing.T) {
 	}
 }
 
+// A link that stayed in force would put the former backing image under any image that is later written to the volume.
+func TestHeaderOverrulesTheLinkOfAClosedVolume(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ open, end func(*rig) error }{
+		"target of a copy": {
+			open: func(r *rig) error { return r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "qcow2") },
+			end:  func(r *rig) error { return r.a.Virt.AbortCopy(ctx, "vm1", "vda") },
+		},
+		"detached disk": {
+			open: func(r *rig) error {
+				return r.a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: nextDevice, Target: "vdb", Format: "qcow2"}, false)
+			},
+			end: func(r *rig) error { return r.a.Virt.Detach(ctx, "vm1", "vdb", false) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := switchRig(t)
+			r.volume("vg_san", "base", rigSize)
+			_, err := r.a.Run("lvchange", "-asy", "vg_san/base")
+			require.NoError(t, err)
+			qcow2(t, r.c, "next", "/dev/vg_san/base", "raw")
+			inForce := func() bool {
+				link, found, err := storage.LinkOf(r.lookUp(nextVolume))
+				return err == nil && found && !link.Provisional && !link.Entrusted
+			}
+			require.NoError(t, c.open(r))
+			r.until("the link is in force", inForce)
+			require.NoError(t, c.end(r))
+			r.until("the header overrules the link", func() bool { return !inForce() })
+		})
+	}
+}
+
 func TestCommitBelowAFileIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -165,11 +165,18 @@ func (li *Links) linkOfDiskOrCopy(ctx context.Context, d *domain.Domain, v model
 }
 
 // Withdraw removes the provisional links of the volumes that have not become overlays, and makes those of the targets of
-// copies final. finished reports whether d shows the result of all admissions.
-func (li *Links) Withdraw(ctx context.Context, d *domain.Domain, finished func() bool) error {
-	return li.admitting(ctx, d.UUID, func() error {
+// copies final. finished reports whether libvirt has ended the operations of all admissions.
+func (li *Links) Withdraw(ctx context.Context, uuid string, finished func() bool) error {
+	return li.admitting(ctx, uuid, func() error {
 		if !finished() {
 			return nil
+		}
+		d, err := li.status(uuid) // an earlier one may show a copy whose target Closed has handled
+		if errors.Is(err, errStopped) {
+			return nil
+		}
+		if err != nil {
+			return err
 		}
 		ctx := view.New(ctx)
 		tops := li.topImages(d)
@@ -224,7 +231,7 @@ func (li *Links) withdraw(ctx context.Context, v model.Volume) error {
 	return li.replace(ctx, v)
 }
 
-// admitting orders Admit and Withdraw. It does not wait for FollowLinks, which calls libvirt.
+// admitting orders Admit, Withdraw and Closed. It does not wait for FollowLinks, which calls libvirt.
 func (li *Links) admitting(ctx context.Context, uuid string, do func() error) error {
 	return li.turns.Do(ctx, li.Env.Resumed, "admission "+uuid, struct{}{}, func(batch.Take[struct{}]) error { return do() })
 }

@@ -144,6 +144,15 @@ func (li *Links) observe(uuid string) (running.Guest, error) {
 	return g, err
 }
 
+// status returns the present configuration of a running guest.
+func (li *Links) status(uuid string) (*domain.Domain, error) {
+	g, err := li.observe(uuid)
+	if err != nil {
+		return nil, err
+	}
+	return domain.ParseStatus(g.XML)
+}
+
 func (li *Links) stillRuns(g running.Guest) error {
 	now, err := li.observe(g.UUID)
 	if err == nil && now.PID != g.PID {

@@ -3,10 +3,12 @@ package layers
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Stopped updates the links of a guest that has stopped. After a block pull that FollowLinks has not seen, the former
@@ -14,18 +16,58 @@ import (
 // on, because an image that somebody writes over the volume would look like an unflushed pull. Whatever fails is left to
 // the next start.
 func (li *Links) Stopped(ctx context.Context, uuid string) {
+	hasStopped := func() (bool, error) { // libvirt also reports the end of a refused start
+		_, err := li.observe(uuid)
+		if errors.Is(err, errStopped) {
+			return true, nil
+		}
+		return false, err
+	}
 	for _, h := range li.Holds.HoldsBy(uuid) {
 		v, listed := li.Resolver.Catalog.LastListed(h.Target())
 		if !listed || h.Phase != model.PhaseHeld || h.Mode != model.ModeEX {
 			continue
 		}
-		if err := li.storeAtStop(view.New(ctx), uuid, v); err != nil {
-			li.Env.Log.Warn("a volume keeps its former backing image until its next start", "volume", v.Name(), "err", err)
-		}
+		li.warnIfKept(v, li.storeClosed(view.New(ctx), v, hasStopped))
 	}
 }
 
-func (li *Links) storeAtStop(ctx context.Context, uuid string, v model.Volume) error {
+// Closed is Stopped for a volume that a running guest no longer uses, such as a detached disk or the target of a finished copy.
+// awaited reports whether it has been admitted again.
+func (li *Links) Closed(ctx context.Context, uuid string, v model.Volume, awaited func() bool) {
+	unused := func() (bool, error) {
+		d, err := li.status(uuid)
+		if err != nil || awaited() {
+			return false, err
+		}
+		return !li.uses(d, v), nil
+	}
+	err := li.admitting(ctx, uuid, func() error {
+		v, listed := li.Resolver.Catalog.LastListed(v)
+		if !listed || v.Retired() {
+			return nil
+		}
+		return li.storeClosed(view.New(ctx), v, unused)
+	})
+	if !errors.Is(err, errStopped) {
+		li.warnIfKept(v, err)
+	}
+}
+
+// uses reports whether a volume is an image of a guest or of one of its jobs.
+func (li *Links) uses(d *domain.Domain, v model.Volume) bool {
+	isVolume := func(im domain.Image) bool { return Name(li.Resolver, im.Source) == model.NameImage(v.Name()) }
+	return slices.ContainsFunc(d.Disks, func(disk domain.Disk) bool { return slices.ContainsFunc(disk.Images(), isVolume) })
+}
+
+func (li *Links) warnIfKept(v model.Volume, err error) {
+	if err != nil {
+		li.Env.Log.Warn("a volume keeps its former backing image until its next start", "volume", v.Name(), "err", err)
+	}
+}
+
+// storeClosed updates the link of a volume if closed confirms that QEMU has given it up.
+func (li *Links) storeClosed(ctx context.Context, v model.Volume, closed func() (bool, error)) error {
 	link, found, err := storage.LinkOf(v)
 	if !found || !link.InHeader || link.Manual || link.Entrusted {
 		return err
@@ -35,7 +77,7 @@ func (li *Links) storeAtStop(ctx context.Context, uuid string, v model.Volume) e
 	if err != nil {
 		return err
 	}
-	if _, err := li.observe(uuid); !errors.Is(err, errStopped) { // libvirt also reports the end of a refused start
+	if confirmed, err := closed(); !confirmed {
 		return err
 	}
 	if len(chain) > link.Depth {

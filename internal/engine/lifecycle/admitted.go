@@ -99,7 +99,7 @@ func (ad *Adopter) conclude(ctx context.Context, g running.Guest) error {
 		return err
 	}
 	finished := func() bool { return ad.Tracker.guest(g.UUID).admitted == before.admitted }
-	if err := ad.Links.Withdraw(ctx, d, finished); err != nil {
+	if err := ad.Links.Withdraw(ctx, g.UUID, finished); err != nil {
 		return err
 	}
 	if _, err := ad.Layers.Settle(ctx, d, finished); err != nil {

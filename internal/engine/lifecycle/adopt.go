@@ -200,6 +200,9 @@ func (ad *Adopter) adoptGuest(ctx context.Context, s Snapshot, g running.Guest, 
 	if err != nil {
 		return fmt.Errorf("running guest %s is not protected: %w", message.Quote(g.Name), err)
 	}
+	if quiet(g) && failed == nil {
+		ad.closeLinks(ctx, g.UUID, needs)
+	}
 	change := ad.Holds.Commit(ctx, func(tx *hold.Tx) {
 		missing, r := lacking(tx.Set, g.UUID, needs), ad.Tracker.recordOf(tx.Set, g.UUID)
 		if s.sequence < r.adoptedAt || len(missing) > 0 && !r.deciding && (r.newerThan(s) || !lacks) {

@@ -2,7 +2,9 @@ package lifecycle
 
 import (
 	"context"
+	"slices"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/inventory"
@@ -31,6 +33,21 @@ func (hk *Hooks) checkLinks(
 func (ad *Adopter) updateLinks(ctx context.Context, workers *env.Workers, g running.Guest, doc Document) {
 	if ad.Links.Due(doc.Domain) {
 		workers.Go(ctx, "links "+g.UUID, func(ctx context.Context) { ad.Links.Update(ctx, g) })
+	}
+}
+
+// closeLinks updates the links of the volumes that a running guest has stopped writing, before their holds are released.
+func (ad *Adopter) closeLinks(ctx context.Context, uuid string, needs []model.Need) {
+	for _, h := range ad.Holds.HoldsBy(uuid) {
+		needed := slices.ContainsFunc(needs, func(n model.Need) bool { return n.Volume.ID == h.Volume })
+		exclusive := h.Phase == model.PhaseHeld && h.Mode == model.ModeEX
+		awaited := func() bool {
+			admitted := ad.Tracker.guest(uuid).admissions
+			return admitted.awaits(h.Volume)
+		}
+		if !needed && exclusive && !awaited() {
+			ad.Links.Closed(ctx, uuid, h.Target(), awaited)
+		}
 	}
 }
 
