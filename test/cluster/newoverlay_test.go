@@ -116,6 +116,25 @@ func TestCommitBelowAFileIsRefused(t *testing.T) {
 	require.NoError(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 0))
 }
 
+func TestCommitIntoAVolumeBelowTwoFilesIsRefused(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.volume("vg_san", "low", rigSize)
+	qcow2(t, r.c, "low", "/dev/vg_san/vm1", "raw")
+	r.redefineVM1(Disk{Path: "low", Format: "qcow2"})
+	r.startOn(r.a)
+	r.withNextVolume()
+	below := "/dev/vg_san/low"
+	for _, file := range []string{"/srv/mid", "/srv/top"} {
+		qcow2(t, r.c, "next", below, "qcow2")
+		r.putFile(r.a, file, string(r.content(nextVolume)))
+		qcow2(t, r.c, "next", "", "")
+		require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", file))
+		below = file
+	}
+	require.ErrorContains(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 2), "commit the top image first")
+}
+
 func TestProvisionalLinkEndsWithItsOperation(t *testing.T) {
 	t.Parallel()
 	for name, operation := range map[string]func(*rig) error{

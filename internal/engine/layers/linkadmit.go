@@ -66,15 +66,23 @@ func (li *Links) AdmitParent(ctx context.Context, d *domain.Domain, disk domain.
 	if !li.taggable(v) {
 		return nil
 	}
-	if _, found := li.topOf(d, disk); !found {
-		return fmt.Errorf("the top image of disk %s is not on a managed volume, so a commit below %s could not be undone after a "+
-			"failure; commit the top image first, with 'virsh blockcommit --active --shallow --pivot'", disk.Target, v.Name())
+	if err := li.CheckLowerCommit(d, disk, model.NameImage(v.Name())); err != nil {
+		return err
 	}
 	v, err := li.reread(view.New(ctx), v)
 	if err != nil {
 		return err
 	}
 	return li.replace(ctx, v)
+}
+
+// CheckLowerCommit refuses a block commit below a backing image if no volume can store the link of AdmitLower.
+func (li *Links) CheckLowerCommit(d *domain.Domain, disk domain.Disk, parent model.ImageName) error {
+	if _, found := li.topOf(d, disk); found {
+		return nil
+	}
+	return fmt.Errorf("the top image of disk %s is not on a managed volume, so a commit below %s could not be undone after a "+
+		"failure; commit the top image first, with 'virsh blockcommit --active --shallow --pivot'", disk.Target, parent)
 }
 
 // topOf returns the volume that stores the links of a disk.

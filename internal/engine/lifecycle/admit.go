@@ -103,12 +103,17 @@ func (ad *Adopter) announceCommit(ctx context.Context, im newImage, disk domain.
 	if err := ad.Links.AdmitLower(ctx, im.domain, disk, depth); err != nil {
 		return err
 	}
-	var isParent bool
+	var isParent, intoVolume bool
 	ad.Tracker.update(im.guest.UUID, func(r *guestRecord) {
 		const committedAndBase = 2
 		isParent = r.base != "" && ad.Layers.Depth(disk, r.base) >= depth+committedAndBase
+		intoVolume = r.baseTaggable
 		r.base = im.name
+		r.baseTaggable = im.Managed && ad.Resolver.Scope.CheckMutable(im.Need.Volume.VG) == nil
 	})
+	if !im.Managed && isParent && intoVolume {
+		return ad.Links.CheckLowerCommit(im.domain, disk, im.name)
+	}
 	if !im.Managed {
 		return nil
 	}

@@ -18,11 +18,12 @@ const asyncSnapshot = "snapshot"
 // admissions is the part of a guestRecord about new images. libvirt does not report that an operation has failed after
 // its image was admitted, so the image stays held and announced until the status file shows it or the operation has ended.
 type admissions struct {
-	admitting   int    // calls in progress
-	admitted    uint64 // counts the calls
-	unconcluded bool   // the end of an operation is awaited
-	awaited     []awaitedImage
-	base        model.ImageName // the backing image that was admitted last
+	admitting    int    // calls in progress
+	admitted     uint64 // counts the calls
+	unconcluded  bool   // the end of an operation is awaited
+	awaited      []awaitedImage
+	base         model.ImageName // the backing image that was admitted last
+	baseTaggable bool            // it is a managed volume that can have tags
 }
 
 // awaitedImage is a held volume that the status file has not shown yet.
