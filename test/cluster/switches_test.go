@@ -271,6 +271,18 @@ func TestSwitchOnAReturningHostIsOverruled(t *testing.T) {
 	assert.NotContains(t, r.registration(survivor).Definition.XML, nextDevice)
 }
 
+// A command that took the guest for unregistered would edit this host's definition, and cause a conflict.
+func TestGuestIsRegisteredBeforeTheFirstScan(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.completes(api.KindGuestRegister, vm1Args)
+	r.sync()
+	r.a.PowerCut()
+	r.a.Boot()
+	assert.True(t, r.a.Node().UnwrappedDeps().Registered(UUID(1)))
+	assert.False(t, r.a.Node().UnwrappedDeps().Registered(UUID(2)))
+}
+
 func TestOtherEditOnAReturningHostStands(t *testing.T) {
 	t.Parallel()
 	r, _ := haRig(t, api.HAArgs{})

@@ -34,6 +34,19 @@ func (r *Registry) Lookup(guest string) (e registration.Entry, found bool) {
 	return e, found
 }
 
+// Registered is Lookup for a decision. A command that continues after a boot can precede the first scan, so until then, any
+// listing of the guest's record counts, and so does this host's note.
+func (r *Registry) Registered(guest string) bool {
+	if _, found := r.Lookup(guest); found {
+		return true
+	}
+	if r.complete.Load() || checkUUID(guest) != nil {
+		return false
+	}
+	_, listed := r.e.Catalog.CachedRecord(guest)
+	return listed || r.notes.get(guest).VG != ""
+}
+
 // Members reads the records of the guests in keep-apart groups again, and returns the hosts that run them, by group.
 func (r *Registry) Members(ctx context.Context) placement.Groups {
 	groups := placement.Groups{}

@@ -17,6 +17,7 @@ import (
 type Registry interface {
 	MovingState(uuid string)
 	definition.Registry
+	Registered(guest string) bool
 	Overrule(ctx context.Context, record model.Volume, host string) error
 	Entries() []registration.Entry
 	Members(context.Context) placement.Groups
@@ -44,10 +45,7 @@ type Registry interface {
 }
 
 // Registered reports whether a guest's definition and state are kept on the shared storage.
-func (d Deps) Registered(guest string) bool {
-	_, registered := d.Registry.Lookup(guest)
-	return registered
-}
+func (d Deps) Registered(guest string) bool { return d.Registry.Registered(guest) }
 
 // Rules returns what the policy of a guest says about its host. groups is called only for a member of a group.
 func (d Deps) Rules(uuid string, groups func() placement.Groups) placement.Rules {
