@@ -44,7 +44,7 @@ cd /; lvchange -an vg_san/lpull-{base,mid,top}`)
 		"<disk type='block'><driver type='qcow2' cache='none'/><source dev='/dev/vg_san/lpull-mid'/><target dev='vda'/></disk>")
 	e.must(e.a, `set -e; virsh -q start --paused lpull; virtlvm volume activate vg_san/lpull-top
 virsh -q snapshot-create-as lpull --disk-only --no-metadata --diskspec vda,stype=block,file=`+pullTop)
-	e.await(e.a, pullHasLink)
+	e.await(e.a, pullHasLink+".*lpull-mid") // it is provisional at first
 }
 
 // hasPulledData reads through the guest's QEMU, because a definition overrides the headers.
