@@ -10,6 +10,9 @@ import (
 	"virtlvm/internal/api"
 )
 
+// clockSkew is how far the clocks of two hosts can differ without one counting as wrong.
+const clockSkew = time.Minute
+
 // Entry is a backup in a directory or a remote. If its manifest is unreadable, that has only the ID.
 type Entry struct {
 	Manifest
@@ -109,7 +112,8 @@ func (e Entry) betterThan(other Entry) bool {
 }
 
 // Until returns the backups up to a time, which may be that of an ID, or all for the zero time. What follows a later backup is
-// later too, whatever its clock said, unless the date of that one is still in the future.
+// later too, whatever its clock said, unless the date of that one is still in the future. A backup that is dated before its
+// predecessor may have been made at any time up to its successor, so it counts only with that.
 func (c Catalog) Until(limit, now time.Time) (all Catalog) {
 	if limit.IsZero() {
 		return c
@@ -119,14 +123,23 @@ func (c Catalog) Until(limit, now time.Time) (all Catalog) {
 			return c[:i+1]
 		}
 	}
+	var reached time.Time // the latest time so far
+	certain := 0
 	for _, e := range c {
-		if !e.Time().Truncate(time.Second).After(limit) {
-			all = append(all, e)
-		} else if !e.Time().After(now) {
+		later := e.Time().Truncate(time.Second).After(limit)
+		if later && e.Time().After(now) {
+			continue
+		}
+		if later {
 			break
 		}
+		all = append(all, e)
+		if reached.Sub(e.Time()) <= clockSkew || !limit.Before(now) {
+			reached = e.Time()
+			certain = len(all)
+		}
 	}
-	return all
+	return all[:certain]
 }
 
 // Usable returns the latest backup that has no problem and passes a last check, or else the latest such suspect. It does not

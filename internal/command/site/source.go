@@ -87,10 +87,11 @@ func (k reader) isRemote(ctx context.Context, from string) (bool, error) {
 	return found, err
 }
 
-// enough reports whether the last backups of a guest include one to restore, and one from before any recovery.
+// enough reports whether the last backups of a guest include one to restore, and one from before any recovery. A request for
+// a time needs them all, because only the earlier ones show that a clock was behind.
 func (k reader) enough(recent backupdir.Catalog) bool {
-	intact := recent.Until(k.asOf, k.Now()).Where(func(e backupdir.Entry) bool { return e.Problem == nil })
-	return len(intact) > 0 && !slices.ContainsFunc(k.recoveries, intact[0].Created.After)
+	intact := recent.Where(func(e backupdir.Entry) bool { return e.Problem == nil })
+	return k.asOf.IsZero() && len(intact) > 0 && !slices.ContainsFunc(k.recoveries, intact[0].Created.After)
 }
 
 // choose completes a guest that has its name and UUID. read returns the verified definition of a backup.
@@ -114,6 +115,11 @@ func (k reader) choose(g saved, recent backupdir.Catalog, read func(backupdir.En
 	g.Entry = e
 	if passed != nil {
 		g.warn(api.WarnProtection, "guest %s gets the older backup %s, because %v", g.name, e.ID, passed)
+	}
+	doubtful := recent.Where(func(e backupdir.Entry) bool { return !g.inTime.Has(e.ID) && e.Time().Before(k.asOf) })
+	if last, found := doubtful.Find(""); found {
+		g.warn(api.WarnOther, "backup %s of guest %s is not used, because a clock was wrong and it may be later than the requested time",
+			last.ID, g.name)
 	}
 	if e.Suspect {
 		g.warn(api.WarnOther, "backup %s of guest %s has failed a verification, and there is no other; its restore may fail", e.ID, g.name)
