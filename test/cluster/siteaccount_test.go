@@ -97,3 +97,26 @@ func TestClusterRestoreFallsBackInARemote(t *testing.T) {
 		}
 	})
 }
+
+func TestClusterRestoreDoesNotTakeARenamedGuestForDeleted(t *testing.T) {
+	t.Parallel()
+	withBackupSim(t, func(t *testing.T, s *backupSim) {
+		remote := t.TempDir()
+		rename := func(guest, name string) { s.must(api.KindGuestRename, api.GuestRenameArgs{Guest: guest, Name: name}) }
+		var ids []string
+		for n, guest := range []string{"vm1", "vm2"} {
+			s.addGuest(n + 1)
+			rename(guest, "db")
+			ids = append(ids, s.saveGuest("db"))
+			s.must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "db", Dir: s.dir, Remote: remote})
+			rename("db", guest)
+		}
+		s.loseGuests("vm1", "vm2")
+		got, c := s.accounts(api.ClusterRestoreArgs{From: remote})
+		assert.Equal(t, map[string]string{UUID(1): "missing", UUID(2): "restored " + ids[1]}, got)
+		assert.Contains(t, c.Error, "had the same name")
+		rename("db", "vm2")
+		got, _ = s.accounts(api.ClusterRestoreArgs{From: remote})
+		assert.Equal(t, map[string]string{UUID(1): "restored " + ids[0], UUID(2): "present " + ids[1]}, got)
+	})
+}

@@ -104,6 +104,9 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 	if g.problem == "" && slices.ContainsFunc(p.present.Copies, func(c lookup.Copy) bool { return c.Name == g.name }) {
 		g.problem = "another guest has that name; rename that one"
 	}
+	if g.problem == "" && g.namesake {
+		g.problem = fmt.Sprintf("guest %s had the same name in its last backup as another; rename that one after its restore", g.UUID)
+	}
 	if g.problem == "" {
 		g.problem = p.checkSurvivors(ctx, g)
 	}

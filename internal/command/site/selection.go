@@ -25,7 +25,10 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 	var deleted, missing []string
 	for _, g := range all {
 		named := slices.Contains(a.Guests, g.name) || slices.Contains(a.Guests, g.UUID)
-		sameGuest := func(other saved) bool { return other.name == g.name || g.UUID != "" && other.UUID == g.UUID }
+		// A guest that was renamed after its last backup, or is from another cluster, was not replaced by its namesake.
+		replaced := func(other saved) bool {
+			return g.UUID != "" && other.UUID == g.UUID || other.name == g.name && (p.exists(g) || !h.existed(g.UUID) || h.deleted(g))
+		}
 		switch {
 		case strings.HasPrefix(g.name, api.SelftestGuestPrefix), strings.HasPrefix(g.name, api.TestGuestPrefix):
 		case len(a.Guests) > 0 && !g.matches(a.Guests), g.matches(a.Except):
@@ -36,7 +39,7 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 			if p.leaveOut(g, api.AccountMissing, "it has no backup from that time") {
 				missing = append(missing, g.name)
 			}
-		case slices.ContainsFunc(selected, sameGuest):
+		case slices.ContainsFunc(selected, replaced):
 			if p.leaveOut(g, api.AccountDeleted, "a later guest has its name") {
 				deleted = append(deleted, fmt.Sprintf("an earlier %s (%s)", g.name, g.UUID))
 			}
@@ -44,12 +47,13 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 			p.leaveOut(g, api.AccountDeleted, "a later backup of its cluster does not list it")
 			deleted = append(deleted, g.name)
 		default:
+			g.namesake = slices.ContainsFunc(selected, func(other saved) bool { return other.name == g.name && !p.exists(other) })
 			selected = append(selected, g)
 		}
 	}
 	warnGuests(ctx, api.WarnOther, "had been deleted, and are restored only if --guests names them", deleted)
 	warnGuests(ctx, api.WarnProtection, "existed, but are missing, because "+a.From+" has no backup of them", missing)
-	slices.SortFunc(selected, func(a, b saved) int {
+	slices.SortStableFunc(selected, func(a, b saved) int {
 		return cmp.Or(cmp.Compare(b.priority(), a.priority()), cmp.Compare(a.name, b.name))
 	})
 	return selected, nil

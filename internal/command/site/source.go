@@ -32,6 +32,8 @@ type saved struct {
 	file string
 	// problem is set if the guest has no usable backup. The manifest is then the latest readable one, or has only the UUID.
 	problem string
+	// namesake means that a guest with a later backup gets its name.
+	namesake bool
 	// warnings apply if it is restored.
 	warnings []api.Warning
 	// recent are the last of its backups, and inTime those of them that the request allows.
