@@ -68,8 +68,10 @@ func (r Remote) Name(ctx context.Context, g Guest) (string, error) {
 // Listed returns the backups of a guest without reading their manifests.
 func (g Guest) Listed() (all backupdir.Catalog) {
 	chains := map[string]Chain{}
+	turns := map[string]int{}
 	for _, c := range g.Chains {
 		chains[c.Dir] = c
+		turns[c.Dir] = g.turn(c)
 		for _, id := range c.IDs {
 			all = append(all, backupdir.Entry{Manifest: backupdir.Manifest{ID: id}, Dir: c.Dir, Writer: c.writer})
 		}
@@ -84,12 +86,13 @@ func (g Guest) Listed() (all backupdir.Catalog) {
 			places[c.Owner] = append(places[c.Owner], i)
 		}
 	}
+	byTurn := func(a, b backupdir.Entry) int { return cmp.Compare(turns[a.Dir], turns[b.Dir]) }
 	for _, indexes := range places {
 		var own backupdir.Catalog
 		for _, i := range indexes {
 			own = append(own, all[i])
 		}
-		slices.SortStableFunc(own, byNumber)
+		slices.SortStableFunc(own, byTurn)
 		for n, i := range indexes {
 			all[i] = own[n]
 		}

@@ -64,6 +64,18 @@ func TestExpiry(t *testing.T) {
 			assert.Equal(t, 1, taken)
 			assert.Equal(t, 1, s.upload().Expired)
 		},
+		"a drill's chain does not become the latest when it is taken over": func(t *testing.T, s *quickSite) {
+			s.save(true)
+			drill := newQuickSite(t, s.far, 1)
+			drill.settings.Cluster = theirs
+			drill.now = s.now.Add(-time.Minute)
+			drill.save(true)
+			latest := s.save(false).Latest
+			_, err := s.remote.TakeOver(t.Context(), ours, []string{s.UUID})
+			require.NoError(t, err)
+			s.restores(latest)
+			assert.Equal(t, api.BackupCopyResult{Latest: latest, Expired: 1}, s.upload())
+		},
 		"only its own cluster adopts a chain of release 0.3.0": func(t *testing.T, s *quickSite) {
 			s.save(true)
 			chain := filepath.Dir(s.glob("*")[0])

@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -55,6 +56,18 @@ func ownershipOf(c Chain) (o ownership) {
 		}
 	}
 	return o
+}
+
+// turn orders the chains of one owner. A chain that was taken over, as from a drill, shares the turn of the owner's previous
+// one, which may have grown since.
+func (g Guest) turn(c Chain) int {
+	previous := 0
+	for _, other := range g.Chains {
+		if other.writer == c.Owner && other.number <= c.number {
+			previous = max(previous, other.number)
+		}
+	}
+	return cmp.Or(previous, c.number)
 }
 
 // ownedBy returns the guest with only the chains of a cluster.
