@@ -85,3 +85,16 @@ func TestOffsiteConfigurationIsTried(t *testing.T) {
 		assert.Regexp(t, "refreshes the token of disk", warnings("[disk]\ntype = local\ntoken = first"))
 	})
 }
+
+func TestOffsiteDamageThatARestoreFindsIsReplaced(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		backupfixture.Flip(t, lastCopy(t, remote, "*.sums"))
+		restore := api.BackupRestoreArgs{Guest: "vm1", Name: "copy", FromRemote: api.FromRemote{Remote: remote}}
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, restore).Error, "is damaged")
+		assert.Equal(t, api.CopyFailed, s.status()["vm1"].Copy.State)
+		s.after(time.Minute)
+		assert.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
+		assert.Contains(t, s.alarms(), "damaged or lost")
+		s.must(api.KindBackupRestore, restore)
+	})
+}

@@ -42,7 +42,9 @@ func TestRotAffectsOnlyTheBackupsThatNeedTheFile(t *testing.T) {
 				rot(t, s.glob(second + file)[0], offset)
 				require.Contains(t, s.verify().Urgent, second, "%s at %d", file, offset)
 				assert.Equal(t, []string{first}, s.intact())
-				assert.Equal(t, []string{third}, s.upload().Copied)
+				result := s.upload()
+				assert.Equal(t, []string{third}, result.Copied)
+				assert.NotEmpty(t, result.Damage, "whoever has marked it")
 				assert.Empty(t, s.verify().Urgent)
 			}
 		}

@@ -36,6 +36,9 @@ func (u *Upload) observe(ctx context.Context) (last backupdir.Entry, err error) 
 			last = e
 		}
 	}
+	if last.Problem != nil && !last.Unknown() { // a restore or another cluster may have marked it
+		u.result.Damage = cmp.Or(u.result.Damage, last.Problem.Error())
+	}
 	if copied > last.ID && !u.guest.Listed().Has(copied) {
 		return last, u.reportLost(ctx, copied)
 	}

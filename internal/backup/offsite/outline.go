@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -137,11 +139,27 @@ func (o Origin) Read(ctx context.Context, s backupdir.Source, use func(backupdir
 		return err
 	}
 	o.Remote.Versions = false // the mark lets the next restore of the cluster fall back
+	report := OriginError{Damage: err.Error()}
 	if unmarked := o.with(ctx, func(r *Reader) error { return r.mark(ctx, damage.Name) }); unmarked != nil {
+		report.Unmarked = true
 		err = fmt.Errorf("%w, and was not marked (%w)", err, unmarked)
 	}
-	return fmt.Errorf("%w; select another backup, or use 'virtlvm backup restore --allow-damaged'", err)
+	report.error = fmt.Errorf("%w; select another backup, or use 'virtlvm backup restore --allow-damaged'", err)
+	return report
 }
+
+// OriginError is damage that Origin.Read has found.
+type OriginError struct {
+	error
+	Damage string `json:"damage"`
+	// Unmarked is that of Findings.
+	Unmarked bool `json:"unmarked,omitempty"`
+}
+
+func (e OriginError) Unwrap() error { return e.error }
+
+// UUID returns that of the chain's guest.
+func (o Origin) UUID() string { return strings.TrimPrefix(path.Ext(path.Dir(o.Chain)), ".") }
 
 func (o Origin) with(ctx context.Context, use func(*Reader) error) error {
 	return With(ctx, o.Remote, func(r Remote) error {

@@ -70,8 +70,7 @@ func (directoryCommand[A]) Result(context.Context, command.Command, directoryPla
 func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
 	out, _, unread := k.Jobs.Output(c.Key)
-	out = strings.TrimSpace(out)
-	invalid := json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into)
+	invalid := decodeLastLine(out, into)
 	switch {
 	case err != nil || !r.OK():
 		return deps.FailureReason(k.Jobs, c, r, s.Began), err
@@ -79,6 +78,11 @@ func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.St
 		return "the output of the job was lost; repeat the command", unread
 	}
 	return "", unread
+}
+
+func decodeLastLine(out string, into any) error {
+	out = strings.TrimSpace(out)
+	return json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into)
 }
 
 // reportDamage makes the status of the policies agree with what a command has found out or removed.

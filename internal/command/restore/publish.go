@@ -62,7 +62,13 @@ func (k restorer) define(ctx context.Context, p plan) error {
 	return k.Updater().Define(ctx, g.xml)
 }
 
-func (restorer) Withdraw(context.Context, activation.Work, plan) (string, error) { return "", nil }
+// Withdraw implements produce.Publisher. A failed Publish leaves nothing, but the job may have found damage.
+func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (string, error) {
+	if p.Origin != nil {
+		k.reportOrigin(ctx, w.Key, *p.Origin)
+	}
+	return "", nil
+}
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts.

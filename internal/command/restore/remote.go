@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 )
@@ -75,7 +77,8 @@ func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRes
 }
 
 func unusableCopy(e backupdir.Entry, remote, why string) error {
-	return deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote'", e.ID, remote, why)
+	return deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote', and run "+
+		"'virtlvm backup verify --remote' to have any damage replaced", e.ID, remote, why)
 }
 
 // planRemote plans a restore from the outline of a remote backup.
@@ -116,6 +119,28 @@ func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (_ co
 	remote.Bandwidth = a.Bandwidth
 	p.Origin = &offsite.Origin{Remote: remote, Chain: e.Dir}
 	return k.plan(ctx, a, p, b)
+}
+
+// reportOrigin has the policies replace a copy in which the job of a failed restore has found damage.
+func (k restorer) reportOrigin(ctx context.Context, key string, o offsite.Origin) {
+	out, _, err := k.Jobs.Output(key)
+	tolerate.Log(ctx, "read the output of a restore", err) // the next upload finds the mark
+	var found offsite.OriginError
+	if reported := decodeLastLine(out, &found) == nil && found.Damage != ""; !reported {
+		return
+	}
+	stored, err := k.Policies().ReadIfListed(ctx)
+	if err != nil {
+		warnStatus(ctx, err)
+		return
+	}
+	if stored.CopiedTo(o.Remote.Path)[o.UUID()] == "" {
+		return
+	}
+	damage := policy.CopyDamage{Text: found.Damage, Found: k.Now().UTC(), Unmarked: found.Unmarked}
+	if _, err := k.UpdatePolicies(ctx, key, func(d policy.Document) { d.SetCopyDamage(o.UUID(), o.Remote.Path, damage) }); err != nil {
+		warnStatus(ctx, err)
+	}
 }
 
 // listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.

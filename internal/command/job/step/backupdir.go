@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"syscall"
@@ -118,6 +119,7 @@ func (s *pruneBackups) run(ctx context.Context, h Host) error {
 }
 
 // RestoreBackup is a step that copies the disks of a backup to empty images on volumes, and verifies what it reads.
+// After damage in a remote, its last line of output is an offsite.OriginError.
 type RestoreBackup struct {
 	Dir   string         `json:"dir"`
 	ID    string         `json:"id"`
@@ -172,6 +174,10 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 			err = s.Origin.Read(ctx, from, write)
 		} else {
 			err = write(from)
+		}
+		if damage, found := errors.AsType[offsite.OriginError](err); found {
+			fmt.Fprintln(h.Stdout) // ends the progress
+			return errors.Join(err, json.NewEncoder(h.Stdout).Encode(damage))
 		}
 		if err != nil {
 			return err
