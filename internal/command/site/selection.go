@@ -47,7 +47,9 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 			p.leaveOut(g, api.AccountDeleted, "a later backup of its cluster does not list it")
 			deleted = append(deleted, g.name)
 		default:
-			g.namesake = slices.ContainsFunc(selected, func(other saved) bool { return other.name == g.name && !p.exists(other) })
+			g.namesake = slices.ContainsFunc(selected, func(other saved) bool {
+				return other.name == g.name && other.problem == "" && !p.exists(other)
+			})
 			selected = append(selected, g)
 		}
 	}
