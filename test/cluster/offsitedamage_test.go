@@ -98,3 +98,16 @@ func TestOffsiteDamageThatARestoreFindsIsReplaced(t *testing.T) {
 		s.must(api.KindBackupRestore, restore)
 	})
 }
+
+func TestOffsiteAbsenceIsNoLoss(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		require.NoError(t, os.Rename(remote, remote+".unmounted"))
+		verify := api.BackupVerifyArgs{FromRemote: api.FromRemote{Remote: remote}}
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupVerify, verify).Error, "check its mount")
+		assert.Equal(t, api.CopyFailed, s.status()["vm1"].Copy.State)
+		require.NoError(t, os.Rename(remote+".unmounted", remote))
+		s.after(time.Minute)
+		assert.Equal(t, api.CopyOK, s.status()["vm1"].Copy.State)
+		assert.NotContains(t, s.alarms(), "damaged or lost")
+	})
+}

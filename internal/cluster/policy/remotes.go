@@ -43,6 +43,8 @@ type CopyDamage struct {
 	Found time.Time `json:"found"`
 	// Unmarked means that the upload must be told to begin a chain.
 	Unmarked bool `json:"unmarked,omitempty"`
+	// Unconfirmed means that the remote was not recognized, as without its mount. The upload then reports any real loss.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Replaced means that the remote has the latest backup again.
 	Replaced bool `json:"replaced,omitempty"`
 }
@@ -60,7 +62,7 @@ func (c CopyDamage) after(upload Run) CopyDamage {
 	switch {
 	case !c.Found.Equal(upload.Damage.Found): // it was found meanwhile
 		return c
-	case upload.Damage.Open() != "":
+	case upload.Damage.Open() != "" && !c.Unconfirmed:
 		return CopyDamage{Text: c.Text, Found: c.Found, Replaced: true}
 	}
 	return CopyDamage{}

@@ -34,7 +34,8 @@ func (d Deps) UpdatePolicies(ctx context.Context, key string, change func(policy
 	return stored, err
 }
 
-func identityOf(stored policy.Document, remote string) offsite.Identity {
+// IdentityOf returns what the cluster expects at the path of a remote.
+func IdentityOf(stored policy.Document, remote string) offsite.Identity {
 	known := stored.Remotes[remote]
 	return offsite.Identity{Cluster: known.Cluster, IDs: known.IDs, Used: len(stored.CopiedTo(remote)) > 0}
 }
@@ -46,14 +47,14 @@ func (d Deps) CheckRemote(ctx context.Context, name string) error {
 		return err
 	}
 	return d.Remotes().Try(ctx, name, func(ctx context.Context, remote rclone.Remote) error {
-		return offsite.With(ctx, remote, func(r offsite.Remote) error { return r.Check(ctx, identityOf(stored, r.Path)) })
+		return offsite.With(ctx, remote, func(r offsite.Remote) error { return r.Check(ctx, IdentityOf(stored, r.Path)) })
 	})
 }
 
 // IdentifyRemote returns what the cluster expects at a path. At the first use, that becomes the remote that this host sees.
 func (d Deps) IdentifyRemote(ctx context.Context, key, remote string) (offsite.Identity, error) {
 	stored, err := d.Policies().Read(ctx)
-	known := identityOf(stored, remote)
+	known := IdentityOf(stored, remote)
 	if err != nil || len(known.IDs) > 0 {
 		return known, err
 	}
@@ -70,7 +71,7 @@ func (d Deps) IdentifyRemote(ctx context.Context, key, remote string) (offsite.I
 		api.Warn(ctx, api.WarnNotChecked, "", "the identity of %s is not recorded: %v", remote, err)
 		return known, nil
 	}
-	return identityOf(stored, remote), err
+	return IdentityOf(stored, remote), err
 }
 
 // Identify returns the ID of the remote that this host sees at a path, if that meets any expectation.

@@ -50,6 +50,7 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 	if err != nil {
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that have vanished are not noticed: %v", err)
 	}
+	s.Identity = deps.IdentityOf(stored, remote.Path)
 	s.Expected = stored.CopiedTo(remote.Path)
 	maps.DeleteFunc(s.Expected, func(uuid, id string) bool {
 		otherGuest := a.Guest != "" && uuid != cmp.Or(s.Guest.UUID, a.Guest)
@@ -79,7 +80,9 @@ func (k verifier) reportCopies(ctx context.Context, c command.Command, remote st
 	updateStatus(ctx, k.Deps, c, func(d policy.Document) {
 		for uuid := range d.Guests {
 			if text, found := report.Damage(uuid); found {
-				d.SetCopyDamage(uuid, remote, policy.CopyDamage{Text: text, Found: k.Now().UTC(), Unmarked: report.Unmarked})
+				d.SetCopyDamage(uuid, remote, policy.CopyDamage{
+					Text: text, Found: k.Now().UTC(), Unmarked: report.Unmarked, Unconfirmed: report.Unrecognized != "",
+				})
 			}
 		}
 	})

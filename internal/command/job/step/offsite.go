@@ -44,6 +44,8 @@ type VerifyCopies struct {
 	ID     string            `json:"id,omitempty"` // all backups by default
 	// Expected has the backup that the policies have last uploaded of each selected guest, by UUID.
 	Expected map[string]string `json:"expected,omitempty"`
+	// Identity tells a loss from a remote that is not mounted, or has another password.
+	Identity offsite.Identity `json:"identity,omitzero"`
 	// Scratch occurs in the stored steps of release 0.3.0.
 	Scratch string `json:"scratch,omitempty"`
 }
@@ -55,6 +57,8 @@ type CopyReport struct {
 	Damaged  map[string]string `json:"damaged,omitempty"`
 	Unmarked bool              `json:"unmarked,omitempty"`
 	Note     string            `json:"note,omitempty"`
+	// Unrecognized tells why the remote is not the expected one, which explains all of Damaged.
+	Unrecognized string `json:"unrecognized,omitempty"`
 }
 
 func endOf(uuid string) string { return uuid[strings.LastIndex(uuid, "-")+1:] }
@@ -70,7 +74,7 @@ func (r *CopyReport) add(uuid, damage string) {
 // Damage describes what was found in the copy of a guest.
 func (r *CopyReport) Damage(uuid string) (text string, found bool) {
 	text, found = r.Damaged[endOf(uuid)]
-	return cmp.Or(text, "a file in the remote is damaged or missing"), found
+	return cmp.Or(r.Unrecognized, text, "a file in the remote is damaged or missing"), found
 }
 
 // Step returns the command line.
@@ -112,9 +116,16 @@ func (s *VerifyCopies) verify(ctx context.Context, h Host, r offsite.Remote, rep
 		report.add(uuid, damage)
 		problems = append(problems, damage)
 	}
+	if len(report.Damaged) > 0 {
+		if err := r.Check(ctx, s.Identity); err != nil {
+			report.Unrecognized = err.Error()
+		}
+	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
+	case report.Unrecognized != "":
+		return errors.New(report.Unrecognized)
 	case len(problems) > 0:
 		return errors.New(strings.Join(problems, "; ") + "; 'virtlvm backup list --remote' shows which backups are affected")
 	case report.Verified == 0:
