@@ -21,7 +21,7 @@ const (
 
 // fileName matches every file that a backup can have, and captures its ID. The targets are those of libvirt's schema.
 var fileName = regexp.MustCompile(`^(\d{8}T\d{6}Z-[0-9a-f]{6})\.(?:(?:manifest|retired)\.json|xml|screenshot\.(?:png|ppm)|` +
-	`verified|tested|[0-9a-f]{16}\.cop(?:ied|ying)|` +
+	`verified|tested|[0-9a-f]{16}\.(?:copied|copying|retained)|` +
 	`(?:(?:fd|hd|sd|vd|xvd|ubd|nvme)\w+|nvram)\.(?:qcow2|[0-9a-f]{16}\.sums)|(?:nvram|varstore|pstore|tpm)\.tar\.gz)(?:\.tmp|\.damaged)?$`)
 
 // idOf returns the backup that a file belongs to, or "".

@@ -32,6 +32,21 @@ func TestLostFileBeginsAChainAndExpiresNothing(t *testing.T) {
 	})
 }
 
+func TestLossInAnEarlierChainIsReported(t *testing.T) {
+	withAndWithoutCrypt(t, func(t *testing.T, server *server) {
+		for _, file := range []string{".manifest.json", "*"} {
+			s := newQuickSite(t, server.newRemote(t), 9)
+			first := s.save(true).Latest
+			s.save(true)
+			for _, name := range s.glob(first + file) {
+				require.NoError(t, os.Remove(name))
+			}
+			assert.Contains(t, s.save(false).Damage, "no longer has backup "+first, file)
+			assert.Empty(t, s.save(false).Damage, "it is reported once")
+		}
+	})
+}
+
 func TestRotAffectsOnlyTheBackupsThatNeedTheFile(t *testing.T) {
 	withAndWithoutCrypt(t, func(t *testing.T, server *server) {
 		for file, offsets := range map[string][]int{".vda.qcow2": {0, 30_000, -1}, ".vda.*.sums": {-1}, ".manifest.json": {15, 200}} {

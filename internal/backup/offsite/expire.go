@@ -20,7 +20,10 @@ var errSuccessorDamaged = errors.New("the remote has damaged a backup since its 
 func (u *Upload) expire(ctx context.Context, latest backupdir.Entry) error {
 	keepsAll := func(r backupdir.Rules) bool { return r.Retention == api.Retention{} }
 	if len(u.Keep) == 0 || slices.ContainsFunc(u.Keep, keepsAll) || u.Cluster == "" || !u.final(latest) {
-		return nil
+		if err := u.recordRetained(ctx, latest, u.own); err != nil {
+			u.note("the loss of an earlier chain would go unnoticed: %v", err)
+		}
+		return ctx.Err()
 	}
 	err := u.removeExpired(ctx, latest)
 	if err == nil || errors.Is(err, errSuccessorDamaged) || ctx.Err() != nil {
@@ -41,6 +44,9 @@ func (u *Upload) removeExpired(ctx context.Context, latest backupdir.Entry) erro
 	}
 	successors := u.successors(backups)
 	kept = append(kept, successors...)
+	if err := u.recordRetained(ctx, latest, kept); err != nil {
+		return err
+	}
 	expired := slices.DeleteFunc(u.guest.ownedBy(u.Cluster).Chains, func(c Chain) bool {
 		inProgress := len(c.IDs) == 0 && c.number >= u.guest.Chain(latest).number && path.Base(c.Dir) > latest.ID
 		return inProgress || len(c.removable()) == 0 || slices.ContainsFunc(kept, func(e backupdir.Entry) bool { return e.Dir == c.Dir })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/disk/qemuimg"
 )
@@ -83,6 +84,32 @@ func (u *Upload) reportLost(ctx context.Context, id string) error {
 		u.result.Damage = cmp.Or(u.result.Damage, Lost(u.To.Path, id))
 	}
 	return nil
+}
+
+// reportVanished notices the earlier backups that have left no trace, or only the files of an interrupted upload.
+func (u *Upload) reportVanished(ctx context.Context) {
+	if len(u.IDs) > 1 { // disks take turns, and another may have them
+		return
+	}
+	retained, err := u.Repo.Retained(ctx, u.copy(), u.Cluster)
+	if err != nil {
+		u.note("the loss of an earlier chain would go unnoticed: %v", err)
+	}
+	listed := u.guest.Listed()
+	for _, id := range slices.Backward(retained) {
+		if !listed.Has(id) {
+			u.result.Damage = cmp.Or(u.result.Damage, Lost(u.To.Path, id))
+		}
+	}
+}
+
+// recordRetained lets the next upload notice the loss of these backups.
+func (u *Upload) recordRetained(ctx context.Context, latest backupdir.Entry, retained backupdir.Catalog) error {
+	var ids []string
+	for _, e := range retained {
+		ids = append(ids, e.ID)
+	}
+	return u.Repo.SetRetained(ctx, u.copy(), u.Cluster, latest.ID, api.SortedSet(ids))
 }
 
 // Lost describes a backup that a remote has received, but does not list.

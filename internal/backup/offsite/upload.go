@@ -90,6 +90,7 @@ func (u *Upload) complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	u.reportVanished(ctx)
 	if err := u.To.Flush(); err != nil {
 		return err
 	}
