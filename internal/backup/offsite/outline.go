@@ -134,6 +134,16 @@ func (o Origin) Read(ctx context.Context, s backupdir.Source, use func(backupdir
 		}
 		return use(s)
 	})
+	report, found := errors.AsType[OriginError](o.Mark(ctx, err))
+	if !found {
+		return err
+	}
+	report.error = fmt.Errorf("%w; select another backup, or use 'virtlvm backup restore --allow-damaged'", report.error)
+	return report
+}
+
+// Mark records in the chain the damage that an error describes, and returns an OriginError. It returns any other error as it is.
+func (o Origin) Mark(ctx context.Context, err error) error {
 	damage, found := errors.AsType[backupdir.DamageError](err)
 	if !found {
 		return err
@@ -144,11 +154,11 @@ func (o Origin) Read(ctx context.Context, s backupdir.Source, use func(backupdir
 		report.Unmarked = true
 		err = fmt.Errorf("%w, and was not marked (%w)", err, unmarked)
 	}
-	report.error = fmt.Errorf("%w; select another backup, or use 'virtlvm backup restore --allow-damaged'", err)
+	report.error = err
 	return report
 }
 
-// OriginError is damage that Origin.Read has found.
+// OriginError is damage that a restore has found.
 type OriginError struct {
 	error
 	Damage string `json:"damage"`

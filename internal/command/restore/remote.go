@@ -3,6 +3,8 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"os"
 	"strings"
 
@@ -53,13 +55,13 @@ func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRes
 	}
 	g := guests[0]
 	if e = r.Backup(ctx, g, a.Backup); !e.Readable() {
-		return e, "", unusableCopy(e, r.Path, e.Problem.Error())
+		return e, "", unusableCopy(e, r.Path, e.Problem)
 	}
 	if a.Backup == "" {
 		g.WarnRivals(ctx, e)
 	}
 	if err := r.Reader(g.Chain(e)).Outline(ctx, dir, e.ID, a.Disk); err != nil {
-		return e, "", unusableCopy(e, r.Path, err.Error())
+		return e, "", unusableCopy(e, r.Path, err)
 	}
 	if e.Suspect && a.Disk == "" {
 		api.Warn(ctx, api.WarnOther, "", "%v", e.Problem)
@@ -76,9 +78,10 @@ func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRes
 	return e, name, nil
 }
 
-func unusableCopy(e backupdir.Entry, remote, why string) error {
-	return deps.BadRequest("cannot restore backup %s from %s: %s; select another one from 'virtlvm backup list --remote', and run "+
+func unusableCopy(e backupdir.Entry, remote string, why error) error {
+	text := fmt.Sprintf("cannot restore backup %s from %s: %v; select another one from 'virtlvm backup list --remote', and run "+
 		"'virtlvm backup verify --remote' to have any damage replaced", e.ID, remote, why)
+	return api.WrapError(api.KindBadRequest, text, why)
 }
 
 // planRemote plans a restore from the outline of a remote backup.
@@ -109,12 +112,15 @@ func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (_ co
 		e, p.Name, err = k.outline(ctx, r, a, p.Dir)
 		return err
 	})
+	if err != nil && e.Readable() { // which proves the password
+		err = offsite.Origin{Remote: remote, Chain: e.Dir}.Mark(ctx, err)
+	}
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
 	b, err := k.repo(p).Checker(backupdir.Structure).OpenDisk(ctx, e.ID, a.Disk)
 	if err != nil {
-		return command.Plan{}, unusableCopy(e, remote.Path, strings.ReplaceAll(err.Error(), p.Dir, e.Dir))
+		return command.Plan{}, unusableCopy(e, remote.Path, errors.New(strings.ReplaceAll(err.Error(), p.Dir, e.Dir)))
 	}
 	remote.Bandwidth = a.Bandwidth
 	p.Origin = &offsite.Origin{Remote: remote, Chain: e.Dir}
