@@ -111,3 +111,37 @@ func TestOffsiteAbsenceIsNoLoss(t *testing.T) {
 		assert.NotContains(t, s.alarms(), "damaged or lost")
 	})
 }
+
+func TestOffsiteDamageThatRefusesARestoreIsReplaced(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		image := lastCopy(t, remote, "*.qcow2")
+		content, err := os.ReadFile(image)
+		require.NoError(t, err)
+		clear(content[:4])
+		require.NoError(t, os.WriteFile(image, content, 0o600))
+		restore := api.BackupRestoreArgs{Guest: "vm1", Name: "copy", FromRemote: api.FromRemote{Remote: remote}}
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, restore).Error, "is damaged")
+		assert.FileExists(t, image+".damaged")
+		s.after(oneDay)
+		assert.Contains(t, s.alarms(), "damaged or lost")
+		s.must(api.KindBackupRestore, restore)
+	})
+}
+
+func TestOffsiteAliasKeepsTheChainsOfItsPolicy(t *testing.T) {
+	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
+		_, err := s.a.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: "[far]\ntype = alias\nremote = " + remote})
+		require.NoError(t, err)
+		dir := t.TempDir()
+		s.setPolicy(api.BackupPolicySetArgs{Name: "long", Dir: dir, CopyTo: new("far:"), Last: new(9), Verify: api.Never})
+		for range 6 {
+			s.after(oneDay)
+		}
+		manifests, err := filepath.Glob(dir + "/vm1/*.manifest.json")
+		require.NoError(t, err)
+		require.Greater(t, len(manifests), 4)
+		for _, manifest := range manifests {
+			lastCopy(t, remote, filepath.Base(manifest))
+		}
+	})
+}

@@ -67,7 +67,7 @@ func applyPolicies(s *offsite.Settings, stored policy.Document, r backupdir.Owne
 		p := stored.Policies[name]
 		copies := p.CopyTo == s.Remote.Path
 		if copies || p.Dir == filepath.Dir(r.Path) && p.Retention != (api.Retention{}) {
-			keep = append(keep, backupdir.Rules{Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created})
+			keep = append(keep, rulesOf(p))
 		}
 		if !copies {
 			continue
@@ -90,9 +90,38 @@ func (k copier) Start(ctx context.Context, c command.Command, p directoryPlan) (
 		if p.Copy.Identity, err = k.IdentifyRemote(ctx, c.Key, p.Remote); err != nil {
 			return err
 		}
+		if err := k.respectAliases(ctx, &p.Copy.Settings); err != nil {
+			return err
+		}
 		p.Step = p.Copy.Step()
 	}
 	return k.directoryCommand.Start(ctx, c, p)
+}
+
+// respectAliases adds the rules of the policies that reach the same remote by another path. Their chains belong to this
+// cluster too, and would otherwise expire by the wrong rules.
+func (k copier) respectAliases(ctx context.Context, s *offsite.Settings) error {
+	if len(s.Keep) == 0 { // nothing expires
+		return nil
+	}
+	stored, err := k.Policies().Read(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(stored.Guests[s.UUID].Runs)) {
+		p := stored.Policies[name]
+		sameRemote := slices.ContainsFunc(stored.Remotes[p.CopyTo].IDs, func(id string) bool { return slices.Contains(s.IDs, id) })
+		if sameRemote && p.CopyTo != s.Remote.Path {
+			api.Warn(ctx, api.WarnOther, "", "policy %s copies the guest to the same remote as %s, which costs full uploads; "+
+				"give one policy another path in the remote", name, p.CopyTo)
+			s.Keep = append(s.Keep, rulesOf(p))
+		}
+	}
+	return nil
+}
+
+func rulesOf(p api.BackupPolicy) backupdir.Rules {
+	return backupdir.Rules{Retention: p.Retention, TimeZone: p.TimeZone, Policy: p.Name, Since: p.Created}
 }
 
 func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
