@@ -89,6 +89,8 @@ type Change struct {
 // Host is the libvirt of one host. Its methods may be called concurrently, also by several processes. Calls for one
 // guest are serialized, like libvirt's jobs.
 type Host struct {
+	usesFlock bool // Options.Lock is the default
+
 	o Options
 	// migrations maps the UUID of each guest that migrates away to the context.CancelFunc that aborts it.
 	migrations sync.Map
@@ -123,6 +125,7 @@ func New(o Options) (*Host, error) {
 		}
 	}
 	if h.o.Lock == nil {
+		h.usesFlock = true
 		h.o.Lock = func(name string) (func(), error) { return lockFile(filepath.Join(h.locks(), name)) }
 	}
 	for _, dir := range []string{h.definitions(), h.locks(), h.o.RunDir} {

@@ -7,7 +7,19 @@ import (
 
 // AwaitOperation returns once the current operation on a guest has ended, like any query that needs libvirt's job.
 func (h *Host) AwaitOperation(ctx context.Context, name string) error {
-	return failed("", h.withGuest(ctx, name, func() error { return nil }))
+	await := func() error { return failed("", h.withGuest(ctx, name, func() error { return nil })) }
+	if !h.usesFlock {
+		return await()
+	}
+	// flock cannot be interrupted, and the operation may be waiting for the end of the caller's daemon.
+	ended := make(chan error, 1)
+	go func() { ended <- await() }()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // lockInJob is lockImage during an asynchronous job, which the status file shows meanwhile.
