@@ -206,6 +206,19 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 	}
 }
 
+// Between the two, a host failure would leave nothing that names the new image.
+func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
+	r := switchRig(t)
+	r.completes(api.KindGuestRegister, vm1Args)
+	r.sync()
+	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
+	require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
+	require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
+	require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
+	require.False(t, r.switching())
+	assert.Contains(t, r.registration(r.a).Definition.XML, nextDevice)
+}
+
 func TestSwitchIsRefused(t *testing.T) {
 	t.Parallel()
 	for tag, reason := range map[string]string{

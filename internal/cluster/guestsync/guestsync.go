@@ -124,6 +124,7 @@ func New(e *engine.Engine, o Options) *Registry {
 		slots: make(chan struct{}, parallel), refused: make(chan string, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}
+	e.Layers.StoreDefinition = r.storeDefinition
 	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }
 	next := e.OnGuests
 	e.OnGuests = func(ctx context.Context, snap running.Snapshot) {

@@ -87,6 +87,17 @@ func (r *Registry) inTransition(uuid string) bool {
 	return r.liveness(uuid) != running.Gone || len(r.e.Holds.HoldsBy(uuid)) > 0
 }
 
+// storeDefinition is layers.Guard.StoreDefinition. libvirt may be waiting for the caller.
+func (r *Registry) storeDefinition(ctx context.Context, uuid string) error {
+	if r.memory(uuid).entry.Guest == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, endTimeout)
+	defer cancel()
+	defer r.recheck(uuid)
+	return r.inTurn(ctx, uuid, func() error { return r.storeRunning(ctx, uuid, false) })
+}
+
 // storeRunning keeps the record of a guest that runs here up to date. It takes over the run after a migration.
 func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) error {
 	r.release(ctx, uuid)

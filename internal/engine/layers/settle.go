@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
@@ -119,6 +120,7 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 			}
 			if result == switched {
 				err = gu.retire(ctx, d, disk, v, s)
+				gu.storeDefinition(ctx, d, known)
 			} else if known == chosen {
 				err = gu.reject(ctx, d, disk, v, s)
 			}
@@ -133,6 +135,15 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 	}
 	gu.remember(d.UUID, remaining)
 	return waiting, nil
+}
+
+// storeDefinition precedes the removal of a switch, which is all that leads another host to the new image until then. Without
+// either, a start is still refused.
+func (gu *Guard) storeDefinition(ctx context.Context, d *domain.Domain, known evidence) {
+	runs := known == changing || known == idle
+	if runs && gu.StoreDefinition != nil {
+		tolerate.Log(ctx, "store the definition of a guest that has switched images", gu.StoreDefinition(ctx, d.UUID))
+	}
 }
 
 // origin returns the image that a switch in the tags of a volume leaves.
