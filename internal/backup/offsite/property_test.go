@@ -112,6 +112,9 @@ func (w *world) changed(name string, content []byte) {
 	if id == "" || strings.HasSuffix(name, ".damaged") {
 		return
 	}
+	if content != nil && w.expired(chain) { // its first writer can begin it again
+		delete(w.owners, chain)
+	}
 	w.owners[chain] = cmp.Or(w.owners[chain], w.acting.settings.Cluster)
 	require.Equal(w.t, w.owners[chain], w.acting.settings.Cluster, "a cluster has changed another's %s", name)
 	require.Contains(w.t, chain, w.acting.UUID)
@@ -126,6 +129,18 @@ func (w *world) changed(name string, content []byte) {
 	if m, err := backupdir.Decode(id, content); err == nil {
 		w.manifests[name] = m
 	}
+}
+
+// expired reports whether nothing is left of a chain, not even the claim of a takeover.
+func (w *world) expired(chain string) bool {
+	for name, state := range w.files {
+		if path.Dir(name) == chain && state != gone {
+			return false
+		}
+	}
+	claims, err := filepath.Glob(filepath.Join(w.far.dir, chain, "owner.*"))
+	require.NoError(w.t, err)
+	return len(claims) == 0
 }
 
 // worst returns the condition of the worst file that a backup in a chain needs.
