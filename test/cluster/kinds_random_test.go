@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
+	"virtlvm/internal/engine/lifecycle"
 )
 
 // mishap is what happens to a command when it has been looked at so often.
@@ -98,7 +99,12 @@ func live(t *testing.T, k lostKind, story []mishap) {
 		if v.Outcome == done || v.Outcome == notDone || ticks > 8 && strings.Contains(v.Reason, "virtlvm command resolve") {
 			break
 		}
-		require.Less(t, i, 2000, "no end: %+v", v)
+		if i == 1000 { // a guest that came and went unseen keeps its holds that long
+			r.c.Advance(2 * lifecycle.StartGrace)
+			r.a.Node().Engine.Tracker.Sync(ctx, "")
+			r.a.Node().Engine.Signals.Kick()
+		}
+		require.Less(t, i, 5000, "no end: %+v", v)
 		time.Sleep(time.Millisecond)
 	}
 	r.kill.again(0, false)
