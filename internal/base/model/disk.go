@@ -48,7 +48,7 @@ func ParseDisk(tag string) (d Disk, valid bool) {
 	return Disk{ID: fields[1], Owner: fields[2], Label: fields[3]}, true
 }
 
-// Foreign reports whether the disk was assigned to something other than a guest.
+// Foreign reports whether the disk has an owner other than the given guest.
 func (d Disk) Foreign(guest string) bool { return d.Owner != "" && d.Owner != guest }
 
 // IsDiskTag reports whether a tag states an identity, in any version.
