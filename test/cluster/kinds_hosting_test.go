@@ -135,6 +135,11 @@ type fakeRegistry struct {
 
 func (*fakeRegistry) CancelLeaving(string, string) {}
 
+func (f *fakeRegistry) Registered(guest string) bool {
+	_, found := f.Lookup(guest)
+	return found
+}
+
 func (f *fakeRegistry) Lookup(string) (registration.Entry, bool) {
 	return registration.Entry{Guest: &registration.Guest{HA: &registration.Policy{Hosts: f.allowed}}}, true
 }
