@@ -67,7 +67,8 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 	for _, dom := range defined {
 		run := runs.Read(dom.UUID)
 		stopped := now.Liveness(dom.UUID, dom.Name) == running.Gone && len(g.Engine.HoldsBy(dom.UUID)) == 0
-		if dom.Err != nil || !stopped || g.Registered(dom.UUID) || run.Boot == "" && run.Failure == "" {
+		_, hasRecord := g.Deps.Registry.Lookup(dom.UUID) // until it has been read, only this host's runs can tell
+		if dom.Err != nil || !stopped || hasRecord || run.Boot == "" && run.Failure == "" {
 			continue
 		}
 		copies, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: dom.UUID})
