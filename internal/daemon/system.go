@@ -71,7 +71,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		WatchdogInTime: func(ctx context.Context, sanlock lease.Daemon) error { return d.checker.WatchdogInTime(ctx, sanlock) },
 		CompleteStatus: func(ctx context.Context, s api.Status) api.Status { return d.server.CompleteStatus(ctx, s) },
 	})
-	d.Engine.OnGuests = d.guestMonitors(d.Engine)
+	d.Engine.OnGuests(d.guestMonitors(d.Engine))
 	d.checker = d.newChecker(store == nil)
 	return nil
 }

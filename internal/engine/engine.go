@@ -144,8 +144,7 @@ type Engine struct {
 	Reporter      *status.Reporter
 	Extender      *growth.Extender
 
-	// OnGuests receives the guests that each pass observes. It is optional, must be set before Run and must not block.
-	OnGuests func(context.Context, running.Snapshot)
+	subscribers []func(context.Context, running.Snapshot) // see OnGuests
 }
 
 // New wires the components, each after its dependencies. Call Load before using them.

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/running"
 )
 
 // retryPauses are the intervals between passes while work is pending. The last one repeats.
@@ -31,15 +32,26 @@ func (e *Engine) Load(ctx context.Context) {
 	}
 }
 
+// OnGuests adds a function that receives the guests that each pass observes, and must not block. Call it before Run.
+func (e *Engine) OnGuests(receive func(context.Context, running.Snapshot)) {
+	e.subscribers = append(e.subscribers, receive)
+}
+
+func (e *Engine) publish(ctx context.Context, s running.Snapshot) {
+	for _, receive := range e.subscribers {
+		receive(ctx, s)
+	}
+}
+
 // Run reconciles until ctx ends: at startup, on request, at every interval, and more often while work is pending.
 func (e *Engine) Run(ctx context.Context, interval time.Duration) {
 	defer e.Monitor.Wait()
 	defer e.JobGuard.Wait()
 	workers := env.NewWorkers(e.Env)
 	defer workers.Wait()
-	if e.OnGuests != nil { // running guests cannot wait for the initial scan
+	if len(e.subscribers) > 0 { // running guests cannot wait for the initial scan
 		if s, err := e.Tracker.Snapshot(); err == nil {
-			e.OnGuests(ctx, s.Snapshot)
+			e.publish(ctx, s.Snapshot)
 		}
 	}
 	e.Executor.AwaitOrphans(ctx, "")
@@ -165,9 +177,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	endStage()
 	s, err := e.Tracker.Snapshot()
 	if err == nil {
-		if e.OnGuests != nil {
-			e.OnGuests(ctx, s.Snapshot)
-		}
+		e.publish(ctx, s.Snapshot)
 		var unread []*alarm.Problem
 		for _, u := range s.Unknown {
 			unread = append(unread, alarm.StatusFile.Raise(alarm.About{Name: u.Path, Detail: u.Reason}))

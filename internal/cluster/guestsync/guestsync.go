@@ -126,12 +126,7 @@ func New(e *engine.Engine, o Options) *Registry {
 	}
 	e.Layers.StoreDefinition = r.storeDefinition
 	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }
-	next := e.OnGuests
-	e.OnGuests = func(ctx context.Context, snap running.Snapshot) {
-		if r.observed.Store(&snap); next != nil {
-			next(ctx, snap)
-		}
-	}
+	e.OnGuests(func(_ context.Context, snap running.Snapshot) { r.observed.Store(&snap) })
 	return r
 }
 

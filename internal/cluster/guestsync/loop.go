@@ -94,10 +94,8 @@ func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (
 			continue
 		}
 		registered = true
-		last := &g.checked
-		changed := last.generation != g.entry.Generation || last.unreadable != (g.entry.Err != nil) || last.held != held[uuid] ||
-			last.held != "" && (last.state != snap.ByUUID[uuid].State || r.files.hasState(uuid))
-		if sweep || changed || g.announce || !g.retryAt.IsZero() && !now.Before(g.retryAt) {
+		retry := !g.retryAt.IsZero() && !now.Before(g.retryAt)
+		if sweep || retry || r.mayHaveChanged(g, held[uuid], snap.ByUUID[uuid]) {
 			suspects = append(suspects, uuid)
 		}
 	}
@@ -108,6 +106,19 @@ func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (
 		}
 	}
 	return registered
+}
+
+// mayHaveChanged compares a guest with its last reconciliation, without reading a file.
+func (r *Registry) mayHaveChanged(g *guest, held hold.State, process running.Guest) bool {
+	last := &g.checked
+	recordChanged := last.generation != g.entry.Generation || last.unreadable != (g.entry.Err != nil)
+	if recordChanged || g.announce || last.held != held {
+		return true
+	}
+	if last.state != process.State || last.alive != process.Alive {
+		return true
+	}
+	return held != "" && (r.files.hasState(g.entry.UUID) || last.tags != strings.Join(g.entry.Volume.Tags, ","))
 }
 
 // situation is everything on which the reconciliation of a guest depends.
