@@ -55,7 +55,7 @@ func (a *Agent) stranded(b *departure.Board) map[string]*departure.Guest {
 	if !b.Network {
 		return all
 	}
-	now, _ := k.Guests.Observe() //nolint:errcheck // the engine reports that
+	now, _ := a.Recent() //nolint:errcheck // the engine reports that
 	for _, e := range k.Registry.Entries() {
 		if lost := a.cutOff(e, now); len(lost) > 0 && a.portable(e) {
 			all[e.UUID] = &departure.Guest{Name: e.Name, Serial: e.Guest.Run.Serial, Links: lost}

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/running"
 )
 
 const (
@@ -40,6 +41,7 @@ type Local struct {
 	*env.Env
 	AwaitReady func(context.Context) error
 	Deps       func() deps.Deps
+	Recent     func() (running.Snapshot, error) // running.Observer.Recent
 	Commands   func(cause string) Commands
 }
 

@@ -67,7 +67,7 @@ func (h *Hangs) Run(ctx context.Context) {
 // Pass acts on a halted guest only at its second sight, because libvirt may be about to dump or reset it.
 func (h *Hangs) Pass(ctx context.Context) {
 	k := h.Deps()
-	now, _ := k.Guests.Observe() //nolint:errcheck // the engine reports that
+	now, _ := h.Recent() //nolint:errcheck // the engine reports that
 	halted, dumps := map[string]bool{}, map[string]dump{}
 	for uuid, g := range now.ByUUID {
 		if g.Alive != running.Alive || g.Job.Async == "dump" || migrating(g) || strings.HasPrefix(g.Name, api.TestGuestPrefix) {

@@ -46,7 +46,7 @@ func (a *Agent) watchLinks(ctx context.Context, b *departure.Board) {
 		return
 	}
 	k := a.Deps()
-	now, _ := k.Guests.Observe() //nolint:errcheck // the engine reports that
+	now, _ := a.Recent() //nolint:errcheck // the engine reports that
 	var all []domain.Link
 	for _, e := range k.Registry.Entries() {
 		if e.Guest != nil && e.Guest.HA != nil {

@@ -59,16 +59,19 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 	if err != nil {
 		return nil, err
 	}
-	now, err := g.Guests.Observe()
+	now, err := g.Recent()
 	if err != nil {
 		return nil, err
 	}
 	runs := g.Local().Runs
 	for _, dom := range defined {
-		run := runs.Read(dom.UUID)
 		stopped := now.Liveness(dom.UUID, dom.Name) == running.Gone && len(g.Engine.HoldsBy(dom.UUID)) == 0
 		_, hasRecord := g.Deps.Registry.Lookup(dom.UUID) // until it has been read, only this host's runs can tell
-		if dom.Err != nil || !stopped || hasRecord || run.Boot == "" && run.Failure == "" {
+		if dom.Err != nil || !stopped || hasRecord {
+			continue
+		}
+		run := runs.Read(dom.UUID)
+		if run.Boot == "" && run.Failure == "" {
 			continue
 		}
 		copies, err := g.Lookup().Everywhere(ctx, lookup.Query{UUID: dom.UUID})

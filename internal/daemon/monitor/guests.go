@@ -26,6 +26,8 @@ type Guests struct {
 	Mishaps  *Mishaps
 	// Problems returns what the rest of the daemon reports, so that no condition is reported twice.
 	Problems func() []api.Alarm
+	// Recent is running.Observer.Recent.
+	Recent func() (running.Snapshot, error)
 	// Status parses the status file of a guest, with a cache.
 	Status      func(running.Guest) (*domain.Domain, error)
 	SnapshotAge func() time.Duration
@@ -69,7 +71,7 @@ func isTest(guest string) bool { return strings.HasPrefix(guest, api.TestGuestPr
 
 // running returns the guests that have a QEMU here, in a fixed order.
 func (g Guests) running() (all []running.Guest, err error) {
-	now, err := g.Guests.Observe()
+	now, err := g.Recent()
 	for _, uuid := range slices.Sorted(maps.Keys(now.ByUUID)) {
 		if guest := now.ByUUID[uuid]; guest.Alive == running.Alive && !isTest(guest.Name) {
 			all = append(all, guest)

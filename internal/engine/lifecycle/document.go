@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"fmt"
 	"strings"
 
@@ -11,25 +10,25 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// Document is a parsed status file. It is cached, because parsing costs a hundred times as much as the checksum.
+// Document is a parsed status file. It is cached, because parsing costs a hundred times as much as a comparison.
 type Document struct {
-	sum    [sha256.Size]byte // see ofDomain
-	Domain *domain.Domain    // read-only
-	key    string            // see disksKey
+	text   []byte         // see ofDomain
+	Domain *domain.Domain // read-only
+	key    string         // see disksKey
 }
 
 // ReadStatus returns the parsed status file of a guest.
 func (tr *Tracker) ReadStatus(g running.Guest) (Document, error) {
-	sum := sha256.Sum256(ofDomain(g.XML))
+	text := ofDomain(g.XML)
 	doc := tr.guest(g.UUID).status
-	if doc.sum == sum {
+	if doc.Domain != nil && bytes.Equal(doc.text, text) {
 		return doc, nil
 	}
 	d, err := domain.ParseStatus(g.XML)
 	if err != nil {
 		return Document{}, fmt.Errorf("cannot read the disks of running guest %s: %w", message.Quote(g.Name), err)
 	}
-	doc = Document{sum: sum, Domain: d, key: disksKey(d)}
+	doc = Document{text: text, Domain: d, key: disksKey(d)}
 	tr.update(g.UUID, func(r *guestRecord) { r.status = doc })
 	return doc, nil
 }

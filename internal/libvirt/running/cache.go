@@ -1,34 +1,30 @@
 package running
 
 import (
-	"crypto/sha256"
+	"bytes"
 	"maps"
 	"slices"
 )
 
 // cachedStatus is a parsed status file. Every hook call reads all files, most of them unchanged, and parsing one takes a
-// hundred times as long as computing its checksum.
+// hundred times as long as comparing it. Its mtime and inode are unreliable.
 type cachedStatus struct {
-	sum   [sha256.Size]byte // of the document; its mtime and inode are unreliable
-	guest Guest             // without the document
+	guest Guest // with the document
 	err   error
 }
 
 // parsed is parseStatus with a cache.
 func (o *Observer) parsed(name string, doc []byte) (Guest, error) {
-	sum := sha256.Sum256(doc)
 	o.mu.Lock()
 	now, ok := o.cachedStatus[name]
 	o.mu.Unlock()
-	if !ok || now.sum != sum {
-		now = cachedStatus{sum: sum}
+	if !ok || !bytes.Equal(now.guest.XML, doc) {
 		now.guest, now.err = parseStatus(doc)
-		now.guest.XML = nil
+		now.guest.XML = slices.Clip(doc)
 		o.mu.Lock()
 		o.cachedStatus[name] = now
 		o.mu.Unlock()
 	}
-	now.guest.XML = doc
 	return now.guest, now.err
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -32,12 +33,29 @@ func (o *Observer) Observe() (Snapshot, error) {
 	o.passes.Lock()
 	defer o.passes.Unlock()
 	if o.passes.begun.Load() == earlier {
-		o.passes.begun.Add(1)
-		o.passes.last, o.passes.err = o.pass()
+		o.refresh()
 	}
-	s := o.passes.last
-	s.ByUUID, s.Unknown = maps.Clone(s.ByUUID), slices.Clone(s.Unknown)
-	return s, o.passes.err
+	return o.passes.result()
+}
+
+// Recent returns the last observation if no status file has been replaced since. It can lack the exit of a process until
+// the observation that Watch causes, so use it for polling, and never to decide about a lock.
+func (o *Observer) Recent() (Snapshot, error) {
+	o.passes.Lock()
+	defer o.passes.Unlock()
+	unchanged := o.passes.version != 0 && o.passes.version == o.version()
+	if !unchanged || time.Since(o.passes.at) > o.fallback+time.Second {
+		o.refresh()
+	}
+	return o.passes.result()
+}
+
+// refresh makes a pass. The caller has locked o.passes.
+func (o *Observer) refresh() {
+	o.passes.begun.Add(1)
+	o.passes.version = o.version()
+	o.passes.at = time.Now()
+	o.passes.last, o.passes.err = o.pass()
 }
 
 // passes serializes the passes of an Observer, and has the result of the last one.
@@ -46,6 +64,13 @@ type passes struct {
 	begun atomic.Uint64
 	last  Snapshot
 	err   error
+	// When the last one began, and the version of the directory then.
+	at      time.Time
+	version int64
+}
+
+func (p *passes) result() (Snapshot, error) {
+	return Snapshot{ByUUID: maps.Clone(p.last.ByUUID), Unknown: slices.Clone(p.last.Unknown)}, p.err
 }
 
 func (o *Observer) pass() (Snapshot, error) {

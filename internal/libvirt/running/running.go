@@ -56,7 +56,7 @@ type Guest struct {
 	Start uint64
 	Alive Liveness
 	Job   Job
-	// XML is the whole status document. It can hold secrets: never log it.
+	// XML is the whole status document. Observations share it, so never modify it. It can hold secrets: never log it.
 	XML []byte
 	// DropsCache is set if QEMU drops the host's page cache on migration, so libvirt can migrate disks that use it
 	// (capability migration-file-drop-cache).

@@ -406,3 +406,28 @@ func TestTextOfAStatusFileCounts(t *testing.T) {
 	h.look()
 	assert.Empty(t, h.cachedStatus)
 }
+
+func TestRecentFollowsStatusFilesAndObservations(t *testing.T) {
+	h := newHost(t)
+	recent := func() Guest {
+		s, err := h.Recent()
+		require.NoError(t, err)
+		return s.ByUUID[uuid1]
+	}
+	h.process(3600, "S", 4711, qemuArgs("vm1", uuid1)...)
+	path := filepath.Join(h.run, "vm1.xml")
+	for _, state := range []string{"running", "paused"} {
+		require.NoError(t, os.WriteFile(path+".new", []byte(h.status("state='running'", "state='"+state+"'")), 0o600))
+		require.NoError(t, os.Rename(path+".new", path))
+		require.Eventually(t, func() bool { return h.version() != 0 }, time.Minute, 10*time.Millisecond)
+		assert.Equal(t, state, recent().State)
+	}
+	h.fallback = time.Hour
+	passes := h.passes.begun.Load()
+	assert.Equal(t, Alive, recent().Alive)
+	assert.Equal(t, passes, h.passes.begun.Load(), "nothing is read again")
+
+	require.NoError(t, os.RemoveAll(h.proc))
+	h.look()
+	assert.Equal(t, Gone, recent().Alive)
+}
