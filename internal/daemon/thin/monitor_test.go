@@ -327,3 +327,21 @@ func TestFaults(t *testing.T) {
 		assert.Zero(t, h.queries+h.extensions)
 	})
 }
+
+func TestPollsFollowWrites(t *testing.T) {
+	scenario(t, "a lost event is noticed as early as ever", func(t *testing.T, h *host) {
+		h.monitor.Written = func(int) (uint64, error) {
+			defer h.lock()()
+			return uint64(h.top.end), nil
+		}
+		h.start()
+		queries := h.queries
+		h.wait(2 * time.Minute)
+		assert.Equal(t, queries, h.queries, "the guest has written nothing")
+
+		extensions := h.extensions
+		h.top.end = h.top.size - mebibyte
+		h.wait(idlePoll + 2*time.Second)
+		assert.Greater(t, h.extensions, extensions)
+	})
+}

@@ -15,6 +15,9 @@ const (
 	busyPoll = 2 * time.Second
 )
 
+// maxSkippedPolls bounds the time for which a threshold that another client has replaced goes unnoticed.
+const maxSkippedPolls = 30
+
 // worker schedules the checks of one guest, so that an unresponsive guest delays no other.
 type worker struct {
 	name string
@@ -68,12 +71,39 @@ func (w *worker) run(ctx context.Context, g *guest) {
 		events := w.events
 		g.view, w.events, w.interrupt = w.view, nil, cancel
 		w.mu.Unlock()
+		unchanged := g.watchWrites()
 		pause := g.check(ctx, queries, events)
 		cancel()
+		w.await(ctx, pause, unchanged)
+	}
+}
+
+// await returns when the next check is due. It omits the polls of an idle guest that could find nothing new.
+func (w *worker) await(ctx context.Context, pause time.Duration, unchanged func() bool) {
+	for range maxSkippedPolls {
 		select {
 		case <-w.wake:
-		case <-time.After(pause):
+			return
 		case <-ctx.Done():
+			return
+		case <-time.After(pause):
 		}
+		if pause != idlePoll || !unchanged() {
+			return
+		}
+	}
+}
+
+// watchWrites returns a function that reports whether the guest's QEMU has certainly written nothing since, under the same policy.
+func (g *guest) watchWrites() (unchanged func() bool) {
+	if g.Written == nil || g.State != "running" {
+		return func() bool { return false }
+	}
+	policy := g.Policy()
+	before, unread := g.Written(g.PID)
+	return func() bool {
+		now, err := g.Written(g.PID)
+		known := unread == nil && err == nil
+		return known && now == before && g.Policy() == policy
 	}
 }

@@ -168,3 +168,14 @@ func readLimited(path string, limit int64) ([]byte, error) {
 func noProcess(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH)
 }
+
+// Written returns the number of bytes that a process has sent to storage (proc_pid_io(5)).
+func (o *Observer) Written(pid int) (uint64, error) {
+	text, err := readLimited(filepath.Join(o.proc, strconv.Itoa(pid), "io"), 4<<10)
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(text), "\nwrite_bytes: ")
+	number, _, _ := strings.Cut(rest, "\n")
+	return strconv.ParseUint(number, 10, 64)
+}
