@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	background "virtlvm/internal/base/task"
+
 	"virtlvm/internal/api"
 )
 
@@ -25,7 +27,7 @@ func (m *Manager) watchHolds(ctx context.Context) {
 			return
 		case <-m.After(m.Interval):
 		}
-		m.giveBack(ctx)
+		background.Do(ctx, func() { m.giveBack(ctx) })
 	}
 }
 

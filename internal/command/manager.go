@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	background "virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/journal"
 )
@@ -216,6 +217,7 @@ func (m *Manager) resumed() bool {
 // launch begins what is due and says when the next thing is.
 func (m *Manager) launch(ctx context.Context) time.Duration {
 	const resume = 5 * time.Second
+	defer background.Begin(ctx)()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if ctx.Err() != nil || !m.running {

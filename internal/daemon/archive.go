@@ -8,21 +8,19 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// pruneArchives limits LVM's archive of the managed VGs until ctx ends.
-func (d *Daemon) pruneArchives(ctx context.Context) {
+// pruneArchives limits LVM's archive of the managed VGs.
+func (d *Daemon) pruneArchives(ctx context.Context) time.Duration {
 	root := d.Config().Paths.Root
-	repeat(ctx, 2*time.Minute, func() time.Duration {
-		if groups := d.Engine.Reporter.Spaces(); len(groups) > 0 {
-			settings, err := lvm.New(d.exec, root+"/sys").Config(ctx, "backup/archive_dir")
-			for _, g := range groups {
-				if dir := settings["archive_dir"]; dir != "" {
-					err = errors.Join(err, lvm.PruneArchive(root+dir, g.Name))
-				}
-			}
-			if err != nil && ctx.Err() == nil {
-				d.Log.Warn("cannot prune LVM's metadata archive; will retry", "err", err)
+	if groups := d.Engine.Reporter.Spaces(); len(groups) > 0 {
+		settings, err := lvm.New(d.exec, root+"/sys").Config(ctx, "backup/archive_dir")
+		for _, g := range groups {
+			if dir := settings["archive_dir"]; dir != "" {
+				err = errors.Join(err, lvm.PruneArchive(root+dir, g.Name))
 			}
 		}
-		return 10 * time.Minute
-	})
+		if err != nil && ctx.Err() == nil {
+			d.Log.Warn("cannot prune LVM's metadata archive; will retry", "err", err)
+		}
+	}
+	return 10 * time.Minute
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"time"
 
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/daemon/watch"
 )
 
@@ -35,6 +36,7 @@ func (d *Daemon) watchNetwork(ctx context.Context) {
 // that cannot be resolved is left out: asking the host tells as well, only later.
 func (d *Daemon) originAddresses(ctx context.Context) map[string][]netip.Addr {
 	const patience = 3 * time.Second
+	defer task.Begin(ctx)()
 	all := map[string][]netip.Addr{}
 	for _, host := range d.Commands().Origins() {
 		name := d.peers.Address(host)

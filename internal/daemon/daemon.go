@@ -43,6 +43,9 @@ const (
 	downPatience = 45 * time.Second
 )
 
+// taskPatience bounds the wait for the background tasks before the journal is closed. One may hang in the kernel.
+const taskPatience = 2 * time.Second
+
 // Platform is what differs on simulated hosts. The zero value describes a real host.
 type Platform struct {
 	Units job.Units // systemd by default
@@ -70,8 +73,7 @@ type Daemon struct {
 	checker  *check.Checker
 	server   *server.Server
 	servers  []*http.Server
-	looked   chan struct{} // closed when the command manager has stopped
-	booted   atomic.Bool   // the boot window has ended
+	booted   atomic.Bool // the boot window has ended
 	live     struct {
 		mu    sync.Mutex
 		names []string
@@ -161,7 +163,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 	d.drainSpool(ctx)
 	d.GuestMonitor().OpenRuns()
 	d.serve(listeners)
-	d.background(ctx)
+	d.Background.Start(ctx, d.tasks()...)
 	return nil
 }
 
@@ -188,66 +190,6 @@ func (d *Daemon) serve(listeners map[net.Listener]string) {
 	}
 }
 
-// background starts what runs beside the server.
-func (d *Daemon) background(ctx context.Context) {
-	interval := d.Config().Reconcile.Interval
-	go d.Engine.Run(ctx, interval)
-	go d.Registry.Run(ctx, interval)
-	go d.Supervisor.Run(ctx, d.Registry.Interrupted)
-	go func() {
-		if d.Engine.Signals.AwaitReady(ctx) == nil {
-			go d.TendBackups(ctx)
-			d.Backups().Run(ctx)
-		}
-	}()
-	go d.Failover.Run(ctx)
-	go d.Failover.TakeBack(ctx)
-	go d.Hangs(d.virt).Run(ctx)
-	guests := d.GuestMonitor()
-	guests.PingAgent = d.virt.PingAgent
-	d.Monitor.Start(ctx, d.Engine.Signals.AwaitReady, append(guests.Sources(), d.checkSource())...)
-	go d.Alarms.Run(ctx)
-	go d.Audit.Log.Run(ctx)
-	go d.watchLUNs(ctx)
-	go d.Engine.Lockspaces.StartLockspaces(ctx)
-	go d.endBootWindow(ctx)
-	go d.watchSpool(ctx)
-	go d.Locks.WatchHosts(ctx)
-	go d.watchDevices(ctx)
-	go d.watchLibvirt(ctx)
-	go d.stampGuests(ctx)
-	go d.watchPools(ctx)
-	go d.surveySpace(ctx)
-	go d.pruneArchives(ctx)
-	go d.writeTextfiles(ctx)
-	go d.watchdog(ctx)
-	d.looked = make(chan struct{})
-	go func() {
-		defer close(d.looked)
-		d.Commands().Run(ctx)
-	}()
-	go d.watchNetwork(ctx)
-	go d.connectPeers(ctx)
-	go d.sweepJobs(ctx, d.jobs)
-	go d.RepairDefinitions(ctx)
-	changed := make(chan struct{}, 1)
-	go func() {
-		if err := d.Guests.Watch(ctx, changed); err != nil && ctx.Err() == nil {
-			d.Log.Error("cannot watch the guests; falling back to polling", "err", err)
-		}
-	}()
-	go func() {
-		for {
-			select {
-			case <-changed:
-				d.Engine.Signals.Kick()
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-}
-
 // stop ends cleanly: no new calls, running ones get their verdict, LVM commands finish
 // or are left recorded, when patience is over.
 func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
@@ -262,10 +204,7 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 	// Hooks have a deadline of their own: what the sockets have used up does not count.
 	d.Commands().Stop(context.Background())
 	cancel()
-	select {
-	case <-d.looked:
-	case <-ctx.Done():
-	}
+	d.Background.Wait(ctx, node.TaskCommands)
 	if d.hostGoesDown() {
 		down, done := context.WithTimeout(context.Background(), downPatience)
 		defer done()
@@ -273,6 +212,9 @@ func (d *Daemon) stop(cancel context.CancelFunc, patience time.Duration) error {
 	}
 	d.Engine.Queues.Drain(ctx)
 	d.peers.Close()
+	ending, ended := context.WithTimeout(ctx, taskPatience)
+	defer ended()
+	d.Background.Wait(ending)
 	return errors.Join(err, d.Store.Close())
 }
 

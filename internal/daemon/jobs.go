@@ -5,25 +5,19 @@ import (
 	"errors"
 	"time"
 
-	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/job"
 )
 
-// sweepJobs periodically removes the jobs of commands that have reached a final state, and the runs of removed guests.
-func (d *Daemon) sweepJobs(ctx context.Context, jobs *job.Jobs) {
-	const pause = 10 * time.Minute
-	for {
-		if err := d.collectJobs(ctx, jobs); err != nil && ctx.Err() == nil {
-			d.Log.Warn("cannot clean up finished jobs; will retry", "err", err)
-		}
-		if err := d.PruneRuns(); err != nil {
-			d.Log.Warn("cannot clean up the runs of removed guests; will retry", "err", err)
-		}
-		if !wait.Sleep(ctx, pause) {
-			return
-		}
+// sweepJobs removes the jobs of commands that have reached a final state, and the runs of removed guests.
+func (d *Daemon) sweepJobs(ctx context.Context) time.Duration {
+	if err := d.collectJobs(ctx, d.jobs); err != nil && ctx.Err() == nil {
+		d.Log.Warn("cannot clean up finished jobs; will retry", "err", err)
 	}
+	if err := d.PruneRuns(); err != nil {
+		d.Log.Warn("cannot clean up the runs of removed guests; will retry", "err", err)
+	}
+	return 10 * time.Minute
 }
 
 func (d *Daemon) collectJobs(ctx context.Context, jobs *job.Jobs) error {

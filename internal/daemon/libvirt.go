@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"virtlvm/internal/api"
@@ -16,10 +15,24 @@ func (d *Daemon) watchLibvirt(ctx context.Context) {
 	d.virt.Watch(ctx, d.guestsRun, pause, d.Engine.Signals.Kick, d.Mishaps.Add)
 }
 
+// watchResumes renews the stamp of each guest that resumes.
+func (d *Daemon) watchResumes(ctx context.Context) {
+	d.virt.WatchResumes(ctx, d.guestsRun, time.Second, d.Memory.Renew, d.Memory.RenewAll)
+}
+
+// watchGuests requests reconciliation when a status file changes or a QEMU exits.
+func (d *Daemon) watchGuests(ctx context.Context) {
+	changed := make(chan struct{}, 1)
+	go onEach(ctx, changed, d.Engine.Signals.Kick)
+	if err := d.Guests.Watch(ctx, changed); err != nil && ctx.Err() == nil {
+		d.Log.Error("cannot watch the guests; falling back to polling", "err", err)
+	}
+}
+
 // guestsRun reports whether libvirt has a guest's status file.
 func (d *Daemon) guestsRun() bool {
-	files, err := filepath.Glob(filepath.Join(d.Config().Paths.LibvirtRun, "*.xml"))
-	return err == nil && len(files) > 0
+	now, err := d.Guests.Recent()
+	return err == nil && len(now.ByUUID)+len(now.Unknown) > 0
 }
 
 // registryTimeout bounds a start, which includes the hook's wait for its turn, and a definition, for which libvirt may

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/san/lvm"
 )
@@ -129,12 +130,10 @@ func (c *counters) called(host string, took time.Duration, err error) {
 	}
 }
 
-// writeTextfiles periodically updates the node_exporter text file, if one is configured.
-func (d *Daemon) writeTextfiles(ctx context.Context) {
-	ticks := time.NewTicker(textfilePause)
-	defer ticks.Stop()
+// updateTextfile returns the pass that updates the node_exporter text file, if one is configured.
+func (d *Daemon) updateTextfile() task.Pass {
 	said := ""
-	for {
+	return func(ctx context.Context) time.Duration {
 		problem := ""
 		if path := d.Config().Metrics.Textfile; path != "" {
 			if err := d.writeTextfile(ctx, path); err != nil && ctx.Err() == nil {
@@ -145,11 +144,7 @@ func (d *Daemon) writeTextfiles(ctx context.Context) {
 			d.Log.Warn("cannot write metrics.textfile", "err", problem)
 		}
 		said = problem
-		select {
-		case <-ticks.C:
-		case <-ctx.Done():
-			return
-		}
+		return textfilePause
 	}
 }
 

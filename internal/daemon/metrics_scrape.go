@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/cluster/ha"
 )
@@ -41,13 +42,14 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	_, unresolved, _ := d.Commands().Summary(ctx) //nolint:errcheck // the engine already counts an unreadable journal as a problem
 	problems := now.Problems + len(unresolved) + len(d.Engine.Reporter.SpaceAlarms())
 	s.gauge("virtlvm_problems", "Problems that `virtlvm status` shows.", float64(problems))
-	monitored, _ := d.Monitor.Alarms()
+	monitored, _ := d.Monitored()
 	alarms := s.gauges("virtlvm_alarm", "1 for each alarm about a guest, link, path or check that this host has found.", "key", "severity")
 	for _, a := range alarm.MergeByKey(monitored) {
 		alarms.WithLabelValues(a.Key, a.Severity).Set(1)
 	}
 	s.space(d.Engine.Reporter)
 	s.backups(d.Backups().LastStatus())
+	s.tasks(d.Background.Status())
 	s.restarts(d.Supervisor)
 	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without protection.", flag(d.Engine.Settings().BreakGlass()))
 	passes := newCounter(s, "virtlvm_reconcile_passes_total", "Reconciliation passes by outcome.", "outcome")
@@ -142,5 +144,17 @@ func (s scrape) restarts(from *ha.Supervisor) {
 	states := s.gauges("virtlvm_ha_guest_state", "1 for the current state of a guest with automatic restart.", "guest", "state")
 	for guest, state := range from.States() {
 		states.WithLabelValues(validLabel(guest), state).Set(1)
+	}
+}
+
+// tasks reports the background tasks.
+func (s scrape) tasks(all []task.Status) {
+	passes := newCounter(s, "virtlvm_task_passes_total", "Passes that a background task has finished.", "task")
+	busy := newCounter(s, "virtlvm_task_busy_seconds_total", "Total duration of those passes.", "task")
+	overdue := s.gauges("virtlvm_task_overdue", "1 while a pass of a background task has missed its deadline.", "task")
+	for _, t := range all {
+		passes.WithLabelValues(t.Name).Add(float64(t.Passes))
+		busy.WithLabelValues(t.Name).Add(t.Busy.Seconds())
+		overdue.WithLabelValues(t.Name).Set(flag(t.Overdue))
 	}
 }

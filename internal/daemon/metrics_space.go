@@ -5,17 +5,15 @@ import (
 	"context"
 	"time"
 
-	"virtlvm/internal/base/wait"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/engine/status"
 )
 
-// surveySpace keeps the capacity in status and metrics current, and logs its warnings.
-func (d *Daemon) surveySpace(ctx context.Context) {
+// surveySpace returns the pass that keeps the capacity in status and metrics current, and logs its warnings.
+func (d *Daemon) surveySpace() task.Pass {
 	const shortestPause = 5 * time.Second
-	if d.Engine.Signals.AwaitReady(ctx) != nil {
-		return
-	}
-	for warned := map[string]bool{}; ; {
+	warned := map[string]bool{}
+	return func(ctx context.Context) time.Duration {
 		d.Engine.Reporter.SurveySpace(ctx)
 		for _, g := range d.Engine.Reporter.Spaces() {
 			p := cmp.Or(g.Problem(), g.Metadata.Problem(g.Name))
@@ -24,9 +22,7 @@ func (d *Daemon) surveySpace(ctx context.Context) {
 			}
 			warned[g.Name] = p != nil
 		}
-		if !wait.Sleep(ctx, max(shortestPause, d.Config().Reconcile.Interval)) {
-			return
-		}
+		return max(shortestPause, d.Config().Reconcile.Interval)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/peer"
@@ -70,7 +71,7 @@ func (d *Daemon) connectPeers(ctx context.Context) {
 		if !wait.Sleep(ctx, pause) {
 			return
 		}
-		d.peers.Connect(ctx)
+		task.Do(ctx, func() { d.peers.Connect(ctx) })
 	}
 }
 

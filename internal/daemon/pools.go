@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/pool"
@@ -41,6 +42,7 @@ func (d *Daemon) watchPools(ctx context.Context) {
 
 func (d *Daemon) collect(ctx context.Context, a rpc.Activation) {
 	const poll = 20 * time.Millisecond
+	defer task.Begin(ctx)()
 	start, err := run.ProcessStart(a.PID)
 	if err == nil {
 		err = d.Engine.Collector.Collect(ctx, pool.Command{

@@ -2,10 +2,8 @@ package daemon
 
 import (
 	"context"
-	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/wait"
 	"virtlvm/internal/journal/spool"
 )
 
@@ -21,13 +19,5 @@ func (d *Daemon) drainSpool(ctx context.Context) {
 	if taken+broken > 0 {
 		d.Log.Info("processed spooled hook events", "processed", taken, "unreadable", broken)
 		d.Engine.Signals.Kick()
-	}
-}
-
-// watchSpool processes events that are spooled at runtime, when a hook times out on a slow daemon.
-func (d *Daemon) watchSpool(ctx context.Context) {
-	const pause = 5 * time.Second
-	for wait.Sleep(ctx, pause) {
-		d.drainSpool(ctx)
 	}
 }

@@ -15,8 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/base/wait"
-	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/base/task"
 )
 
 // notify sends a state to systemd (sd_notify(3)). Without systemd it does nothing.
@@ -42,7 +41,7 @@ func (d *Daemon) watchdog(ctx context.Context) {
 	for {
 		select {
 		case <-ticks.C:
-			d.Engine.Holds.Pulse()
+			task.Do(ctx, d.Engine.Holds.Pulse)
 			d.notify(sd.SdNotifyWatchdog)
 		case <-ctx.Done():
 			return
@@ -61,9 +60,7 @@ func (d *Daemon) hostGoesDown() bool {
 
 // endBootWindow ends the extension of the hook's deadline that lets autostart guests wait for their storage.
 func (d *Daemon) endBootWindow(ctx context.Context) {
-	if !wait.Sleep(ctx, inventory.BootWindow-uptime()) {
-		return
-	}
+	defer task.Begin(ctx)()
 	d.booted.Store(true)
 	if err := d.writeHookSettings(); err != nil {
 		d.Log.Error("cannot write the hook settings", "err", err)

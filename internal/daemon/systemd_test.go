@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"bytes"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,7 +12,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/base/task"
+	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/running"
 )
 
 // At host shutdown the daemon releases volumes, however long the stop has taken. If only the daemon
@@ -36,7 +40,8 @@ func TestStopWithTheHost(t *testing.T) {
 			require.NoError(t, os.Mkdir(d.outDir(), 0o700))
 			store := journal.New(journal.Options{Path: filepath.Join(dir, "virtlvm.db")})
 			require.NoError(t, d.assemble(store, slog.New(slog.NewTextHandler(&log, nil))))
-			d.looked = make(chan struct{}) // a command that does not end
+			endless := task.Task{Name: node.TaskCommands, Run: func(ctx context.Context) { <-ctx.Done() }}
+			d.Background.Start(t.Context(), endless)
 			require.NoError(t, d.stop(func() {}, time.Millisecond))
 			assert.Equal(t, tt.down, bytes.Contains(log.Bytes(), []byte("host is shutting down")), "%s", log.String())
 		})
@@ -45,7 +50,7 @@ func TestStopWithTheHost(t *testing.T) {
 
 func TestGuestsRun(t *testing.T) {
 	d, dir := host(t, false, nil), t.TempDir()
-	d.Config().Paths.LibvirtRun = dir
+	d.Guests = running.New(dir, "/proc")
 	assert.False(t, d.guestsRun())
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "vm1.xml"), nil, 0o600))
 	assert.True(t, d.guestsRun())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/daemon/watch"
 )
@@ -13,16 +14,7 @@ import (
 func (d *Daemon) watchDevices(ctx context.Context) {
 	const pause = 10 * time.Second
 	changed := make(chan struct{}, 1)
-	go func() {
-		for {
-			select {
-			case <-changed:
-				d.Engine.Drift.DevicesChanged(ctx)
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
+	go onEach(ctx, changed, func() { d.Engine.Drift.DevicesChanged(ctx) })
 	for {
 		socket, err := watch.Open()
 		if err == nil {
@@ -36,5 +28,17 @@ func (d *Daemon) watchDevices(ctx context.Context) {
 			return
 		}
 		d.Engine.Drift.DevicesChanged(ctx) // catch up on missed events
+	}
+}
+
+// onEach makes a pass for each event until ctx ends.
+func onEach(ctx context.Context, events <-chan struct{}, pass func()) {
+	for {
+		select {
+		case <-events:
+			task.Do(ctx, pass)
+		case <-ctx.Done():
+			return
+		}
 	}
 }

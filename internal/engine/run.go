@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
 )
@@ -152,6 +153,7 @@ func (e *Engine) debounce(ctx context.Context) (urgent bool) {
 // pass reconciles the host once. A full pass includes the periodic checks that run LVM. Everything that can
 // block on a VG runs in a worker, so that a slow VG delays neither other VGs nor the next pass.
 func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
+	defer task.Begin(ctx)()
 	// The first pass establishes the state on which requests are decided, so each of its stages must complete.
 	endStage := workers.Wait
 	if e.Signals.Ready() {
@@ -164,6 +166,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	e.Health.Set("database", alarm.Database.If(cmp.Or(e.Journal.Health(ctx), flushErr), alarm.About{}))
 	if full {
 		workers.Go(ctx, "survey", func(ctx context.Context) {
+			defer task.Begin(ctx)()
 			e.Lockspaces.Survey(ctx)
 			e.Monitor.Survey(ctx)
 			e.Drift.Detect(ctx, true)
@@ -194,6 +197,7 @@ func (e *Engine) pass(ctx context.Context, workers *env.Workers, full bool) {
 	vgs := e.Holds.VGs("")
 	for _, vg := range vgs {
 		workers.Go(ctx, "reconcile "+vg, func(ctx context.Context) {
+			defer task.Begin(ctx)()
 			e.Reconciler.ReconcileVG(ctx, vg)
 			e.History.Refresh(ctx)
 		})

@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/job/jobtest"
 	"virtlvm/internal/command/snapshot"
+	"virtlvm/internal/daemon/node"
 	"virtlvm/test/admin"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
@@ -109,18 +110,21 @@ func (s *adminSim) launch(h *Host) {
 		<-d.dead
 		cancel()
 	}()
-	go d.Node.Registry.Run(loops, time.Minute)
-	go d.Node.Supervisor.Run(loops, nil)
-	go d.Node.Failover.Run(loops)
-	go d.Node.Failover.TakeBack(loops)
-	go d.Node.TendBackups(loops)
-	go func() {
-		select {
-		case <-s.scheduling:
-			s.newScheduler(h).Run(loops)
-		case <-loops.Done():
+	for _, background := range d.Node.Tasks() {
+		switch background.Name {
+		case node.TaskReconcile, node.TaskCommands: // they run already
+			continue
+		case node.TaskPolicies:
+			background.Run = func(ctx context.Context) {
+				select {
+				case <-s.scheduling:
+					s.newScheduler(h).Run(ctx)
+				case <-ctx.Done():
+				}
+			}
 		}
-	}()
+		d.Node.Background.Start(loops, background)
+	}
 	s.stop[h] = func() { cancel(); m.stop() }
 }
 

@@ -31,7 +31,7 @@ func (d *Daemon) system() node.System {
 		Log:   slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
 		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.goingDown.Load,
-		WrapEngine: d.injectFaults, Sources: sourceVirt{d},
+		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {
 			if wire := h.c.Commands.Get(); wire != nil {

@@ -44,6 +44,11 @@ var (
 		Key: "locks/{host}", Cause: "locks", Severity: critical, Reboot: true,
 		Title: "the lock manager cannot be queried", Remedy: "run 'virtlvm check'",
 	})
+	TaskOverdue = declare(Type{
+		Key: "task/{host}/{name}", Cause: "task-overdue", Severity: warning, Kind: "host", Follows: true,
+		Title:  "the background task {name} is overdue on {host}",
+		Remedy: "check libvirt and the storage there; if both answer, run 'virtlvm report' and restart virtlvmd",
+	})
 	Spool = declare(Type{
 		Key: "spool/{host}", Cause: "spool", Severity: warning,
 		Title: "spool: unreadable hook events ({name})", Remedy: "run 'virtlvm check'",

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/hold"
@@ -28,9 +29,6 @@ const (
 // Run reconciles registered guests until ctx ends. It lists their records at every interval, and otherwise only
 // watches local files.
 func (r *Registry) Run(ctx context.Context, interval time.Duration) {
-	if r.e.Signals.AwaitReady(ctx) != nil {
-		return
-	}
 	workers := env.NewWorkers(r.e.Env)
 	defer workers.Wait()
 	var scanned time.Duration
@@ -42,7 +40,10 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		}
 		if scanned == 0 || r.e.Uptime()-scanned >= pause {
 			scanned = r.e.Uptime()
-			workers.Go(ctx, "scan", r.Rescan)
+			workers.Go(ctx, "scan", func(ctx context.Context) {
+				defer task.Begin(ctx)()
+				r.Rescan(ctx)
+			})
 		}
 		now := fmt.Sprint(r.scans.Load(), r.files.directories())
 		if r.poll(ctx, workers, now != swept) {
@@ -80,6 +81,7 @@ func (r *Registry) Flush(ctx context.Context) {
 // poll starts the reconciliation of the guests that need it, and reports whether any guest is registered. Unless it
 // sweeps, it reads only the state files of the guests that run here.
 func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (registered bool) {
+	defer task.Begin(ctx)()
 	snap, now := *cmp.Or(r.observed.Load(), &running.Snapshot{}), r.e.Now()
 	held := map[string]hold.State{}
 	for h := range r.e.Holds.All() {
@@ -161,6 +163,7 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 	case <-ctx.Done():
 		return
 	}
+	defer task.Begin(ctx)()
 	snap, _ := r.observe(uuid) //nolint:errcheck // reconcile reports an error
 	if !r.due(uuid, snap) {
 		return

@@ -92,17 +92,6 @@ type turn struct {
 	problem    *alarm.Problem // of this host's last attempt
 }
 
-// Run supervises until ctx ends. wake requests an early pass.
-func (s *Supervisor) Run(ctx context.Context, wake <-chan struct{}) {
-	for ctx.Err() == nil {
-		select {
-		case <-s.After(s.Pass(ctx)):
-		case <-wake:
-		case <-ctx.Done():
-		}
-	}
-}
-
 // Pass restarts the guests whose turn has come, and returns the time until the next pass is needed.
 func (s *Supervisor) Pass(ctx context.Context) time.Duration {
 	entries := s.watch.read(ctx, s.Env, s.Registry)

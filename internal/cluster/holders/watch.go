@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/san/lease"
 )
 
@@ -39,6 +40,7 @@ func (l *Locks) WatchHosts(ctx context.Context) {
 
 // pollHosts compares the hosts with the previous poll and reports whether one is failing.
 func (l *Locks) pollHosts(ctx context.Context, seen map[hostKey]lease.Host) (silent bool) {
+	defer task.Begin(ctx)()
 	for _, vg := range l.Scope.KnownVGs() {
 		hosts, err := l.Leases.Hosts(ctx, vg)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/engine/env"
 )
@@ -30,6 +31,7 @@ func (g *Guard) Run(ctx context.Context, stamp StampFunc) {
 	limited := func(ctx context.Context, uuid, id string) error {
 		slots <- struct{}{}
 		defer func() { <-slots }()
+		defer task.Begin(ctx)()
 		return stamp(ctx, uuid, id)
 	}
 	for {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/daemon/notify"
 )
 
@@ -71,7 +72,7 @@ func (s *Service) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ticks.C:
-			s.Round(ctx)
+			task.Do(ctx, func() { s.Round(ctx) })
 		case <-ctx.Done():
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
 )
 
@@ -162,9 +163,11 @@ func (l *Log) Run(ctx context.Context) {
 		case <-l.wake:
 		case <-daily.C:
 			daily.Reset(24 * time.Hour)
+			endPass := task.Begin(ctx)
 			if err := l.store.prune(l.Now().Add(-l.Keep())); err != nil {
 				l.Log.Warn("cannot remove old entries of the audit log", "err", err)
 			}
+			endPass()
 		}
 		l.mu.Lock()
 		open, l.following = l.following, nil

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
@@ -59,13 +60,10 @@ type restore struct {
 // Run completes restores until ctx ends.
 func (r *Restores) Run(ctx context.Context) {
 	defer r.Wait()
-	for ctx.Err() == nil {
+	task.Repeat(func(ctx context.Context) time.Duration {
 		r.Pass(ctx)
-		select {
-		case <-r.After(restorePoll):
-		case <-ctx.Done():
-		}
-	}
+		return restorePoll
+	}, nil)(ctx)
 }
 
 // Wait waits for the copies that Pass has started.

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
@@ -83,13 +84,7 @@ func New(o Options) *Scheduler {
 // Run runs the policies until ctx ends. The next daemon finds the commands that are still in progress.
 func (s *Scheduler) Run(ctx context.Context) {
 	defer s.Wait()
-	for ctx.Err() == nil {
-		select {
-		case <-s.After(s.Pass(ctx)):
-		case <-s.wake:
-		case <-ctx.Done():
-		}
-	}
+	task.Repeat(s.Pass, s.wake)(ctx)
 }
 
 // Wake makes Run start the next pass now.

@@ -6,21 +6,17 @@ import (
 	"slices"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/env"
 )
 
-// SweepScratch removes the scratch volumes of commands whose hosts have failed, until ctx ends. A free lock proves that
+// SweepScratch returns the task that removes the scratch volumes of commands whose hosts have failed. A free lock proves that
 // a volume is abandoned, once its creation is over.
-func SweepScratch(ctx context.Context, e *env.Env, d deps.Deps) {
-	for seen := []model.Volume(nil); ; {
-		select {
-		case <-e.After(interval):
-		case <-ctx.Done():
-			return
-		}
+func SweepScratch(d deps.Deps) func(context.Context) {
+	var seen []model.Volume
+	return task.Every(interval, func(ctx context.Context) {
 		listed := d.Engine.CachedTagged(model.TagScratch)
 		for _, v := range listed {
 			if len(d.Engine.HoldsOf(v.ID)) == 0 && slices.ContainsFunc(seen, func(old model.Volume) bool { return old.ID == v.ID }) {
@@ -28,7 +24,7 @@ func SweepScratch(ctx context.Context, e *env.Env, d deps.Deps) {
 			}
 		}
 		seen = listed
-	}
+	})
 }
 
 func removeAbandoned(ctx context.Context, d deps.Deps, v model.Volume) {

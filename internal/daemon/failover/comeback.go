@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/command"
 )
 
@@ -18,9 +19,6 @@ const (
 
 // TakeBack migrates back the guests that this host has sent away at its last shutdown.
 func (h Local) TakeBack(ctx context.Context) {
-	if h.AwaitReady(ctx) != nil {
-		return
-	}
 	for attempt := 0; h.awaitsReturn(); {
 		pause := idlePause
 		switch status := h.restore(ctx, attempt); {
@@ -45,6 +43,7 @@ func (h Local) awaitsReturn() bool {
 
 // restore returns the state of an attempt. It waits for the lockspaces, without which no guest can arrive.
 func (h Local) restore(ctx context.Context, attempt int) command.ChildState {
+	defer task.Begin(ctx)()
 	if live, err := h.Deps().Engine.LiveHosts(ctx); err != nil || !slices.Contains(live, h.Host) || len(live) < 2 {
 		return command.ChildAbsent
 	}

@@ -39,10 +39,9 @@ type Commands interface {
 // Local is what all parts of this package use.
 type Local struct {
 	*env.Env
-	AwaitReady func(context.Context) error
-	Deps       func() deps.Deps
-	Recent     func() (running.Snapshot, error) // running.Observer.Recent
-	Commands   func(cause string) Commands
+	Deps     func() deps.Deps
+	Recent   func() (running.Snapshot, error) // running.Observer.Recent
+	Commands func(cause string) Commands
 }
 
 // Agent takes part in the departures of all hosts. Only one goroutine may use it.
@@ -68,16 +67,6 @@ type Agent struct {
 type run struct {
 	uuid   string
 	serial uint64
-}
-
-// Run makes passes until ctx ends.
-func (a *Agent) Run(ctx context.Context) {
-	for a.AwaitReady(ctx) == nil && ctx.Err() == nil {
-		select {
-		case <-a.After(a.Pass(ctx)):
-		case <-ctx.Done():
-		}
-	}
 }
 
 // Pass does what the board and the links require, and returns the time until the next pass.

@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	hangPause = 2 * time.Second
+	// HangPause separates two passes of Hangs.
+	HangPause = 2 * time.Second
 	// resetWindow is how long after a reset by its watchdog a guest is still restarted. Later, it has booted too far.
 	resetWindow = 15 * time.Second
 	// dumpIdle is how long a crashed guest must have transferred no data before its crash dump counts as ended.
@@ -51,17 +52,6 @@ type Hangs struct {
 type dump struct {
 	bytes int64
 	since time.Duration // uptime
-}
-
-// Run makes passes until ctx ends.
-func (h *Hangs) Run(ctx context.Context) {
-	for h.AwaitReady(ctx) == nil && ctx.Err() == nil {
-		h.Pass(ctx)
-		select {
-		case <-h.After(hangPause):
-		case <-ctx.Done():
-		}
-	}
 }
 
 // Pass acts on a halted guest only at its second sight, because libvirt may be about to dump or reset it.

@@ -28,7 +28,7 @@ type process struct {
 
 func (a *agents) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	guests, err := a.running()
-	if err != nil || a.PingAgent == nil {
+	if err != nil {
 		return nil, err
 	}
 	var watched []running.Guest
@@ -40,7 +40,7 @@ func (a *agents) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	}
 	heard := map[process]time.Time{}
 	for i, excused := range env.Map(watched, func(g running.Guest) bool {
-		return g.State != "running" || domain.HasAgent(g.XML) && a.PingAgent(ctx, g.UUID) == nil
+		return g.State != "running" || domain.HasAgent(g.XML) && a.Libvirt.PingAgent(ctx, g.UUID) == nil
 	}) {
 		g := watched[i]
 		last, known := a.heard[process{g.PID, g.Start}]

@@ -32,8 +32,13 @@ type Guests struct {
 	Status      func(running.Guest) (*domain.Domain, error)
 	SnapshotAge func() time.Duration
 	// Moving reports whether a guest has been stopped for its start on another host.
-	Moving    func(uuid string) bool
-	PingAgent func(ctx context.Context, uuid string) error // optional
+	Moving  func(uuid string) bool
+	Libvirt Libvirt
+}
+
+// Libvirt is the part of rpc.Virt that the sources use.
+type Libvirt interface {
+	PingAgent(ctx context.Context, uuid string) error
 }
 
 // Sources returns them all.
@@ -41,7 +46,7 @@ func (g Guests) Sources() []Source {
 	return []Source{
 		{"states", Often, g.halted},
 		{"uplinks", Often, g.uplinks},
-		{"stopped guests", 2 * Often, g.down},
+		{"stopped-guests", 2 * Often, g.down},
 		{"definitions", Rarely, (&definitions{Guests: g}).find},
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"snapshots", Rarely, g.snapshots},

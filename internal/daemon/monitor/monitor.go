@@ -12,8 +12,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/base/wait"
 )
 
 // Pauses between two passes of a source.
@@ -42,19 +42,17 @@ type Monitor struct {
 	unknown map[string]bool        // the running sources that have not completed a pass
 }
 
-// Start runs sources until ctx ends, once ready has returned.
-func (m *Monitor) Start(ctx context.Context, ready func(context.Context) error, sources ...Source) {
+// Tasks returns the tasks that run sources. The findings are incomplete until each has made a pass.
+func (m *Monitor) Tasks(sources ...Source) (all []task.Task) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.unknown = map[string]bool{}
 	for _, s := range sources {
 		m.unknown[s.Name] = true
-		go func() {
-			for ready(ctx) == nil && wait.Sleep(ctx, s.Pause) {
-				m.Pass(ctx, s)
-			}
-		}()
+		run := task.Every(s.Pause, func(ctx context.Context) { m.Pass(ctx, s) })
+		all = append(all, task.Task{Name: "monitor-" + s.Name, Deadline: passTimeout + task.Quick, AfterScan: true, Run: run})
 	}
+	return all
 }
 
 // Pass runs sources once.

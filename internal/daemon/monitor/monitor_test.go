@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -30,7 +31,8 @@ func TestSourcesAreIndependentAndKeepTheirFindingsAfterAnError(t *testing.T) {
 			}
 			return []*alarm.Problem{alarm.Paused.Raise(alarm.About{Guest: "vm1"})}, nil
 		}
-		m.Start(ctx, context.Context.Err, Source{"hung", Often, hung}, Source{"once", Often, once})
+		background := task.Group{AwaitScan: context.Context.Err}
+		background.Start(ctx, m.Tasks(Source{"hung", Often, hung}, Source{"once", Often, once})...)
 		for _, want := range []bool{false, true} {
 			time.Sleep(2 * time.Minute)
 			alarms, complete := m.Alarms()

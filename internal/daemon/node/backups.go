@@ -24,9 +24,3 @@ func (n *Node) RenewBackups() {
 		},
 	}))
 }
-
-// TendBackups completes restores and removes the scratch volumes of backups until ctx ends.
-func (n *Node) TendBackups(ctx context.Context) {
-	go autobackup.SweepScratch(ctx, n.Engine.Env, n.Deps())
-	(&autobackup.Restores{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}).Run(ctx)
-}

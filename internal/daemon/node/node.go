@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
@@ -56,6 +57,7 @@ type System struct {
 	Virt         deps.Virt
 	RegistryVirt guestsync.Libvirt // has time for a start
 	Sources      migration.Libvirt
+	Probes       Probes
 	Pools        pool.Libvirt // optional
 	GuestLoad    func(context.Context) (map[string]api.LoadCounters, error)
 
@@ -83,6 +85,12 @@ type System struct {
 	WrapCommands func(*deps.Deps)
 }
 
+// Probes is the part of rpc.Virt that examines guests which may hang.
+type Probes interface {
+	failover.Libvirt
+	monitor.Libvirt
+}
+
 // Node contains the components of a host.
 type Node struct {
 	System
@@ -105,6 +113,7 @@ type Node struct {
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
 	Audit      *audit.Libvirt
+	Background task.Group
 
 	commands atomic.Pointer[command.Manager]
 	backups  atomic.Pointer[autobackup.Scheduler]
@@ -126,6 +135,7 @@ func New(s System) *Node {
 
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
+	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.Locks = n.newLocks()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Engine.Hooks.Ending = n.Mishaps.Ending
@@ -143,7 +153,7 @@ func New(s System) *Node {
 
 func (n *Node) newAlarms() *alarms.Service {
 	local := &alarms.Local{
-		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names, Monitored: n.Monitor.Alarms,
+		Engine: n.Engine, Sanlock: n.Leases.Daemon, Peers: n.Peers.Names, Monitored: n.Monitored,
 		Status: func(ctx context.Context) api.Status {
 			return n.CompleteStatus(ctx, n.Engine.Reporter.StatusWithoutEvents(ctx))
 		},

@@ -6,16 +6,14 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/base/wait"
 )
 
-// RepairDefinitions corrects the definitions that an earlier release has left unable to start. It returns when it has
+// repairDefinitions corrects the definitions that an earlier release has left unable to start. It returns when it has
 // examined them all.
-func (n *Node) RepairDefinitions(ctx context.Context) {
-	if n.Engine.Signals.AwaitReady(ctx) != nil {
-		return
-	}
+func (n *Node) repairDefinitions(ctx context.Context) {
 	done := map[string]bool{}
 	for pause := 2 * time.Second; !n.repairRemaining(view.New(ctx), done); pause = min(2*pause, time.Hour) {
 		if !wait.Sleep(ctx, pause) {
@@ -26,6 +24,7 @@ func (n *Node) RepairDefinitions(ctx context.Context) {
 
 // repairRemaining reports whether no guest remains.
 func (n *Node) repairRemaining(ctx context.Context, done map[string]bool) bool {
+	defer task.Begin(ctx)()
 	defined, err := n.Definitions()
 	if err != nil || len(defined) > 0 && n.Registry.Discover(ctx) != nil { // a registered guest is repaired in its record
 		return false

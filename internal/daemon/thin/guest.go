@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/engine/growth"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
@@ -33,6 +34,7 @@ type guest struct {
 // check extends what is needed, sets the thresholds and resumes the guest. It returns the time until the next check.
 // queries ends when another event arrives.
 func (g *guest) check(ctx, queries context.Context, events []rpc.Allocation) time.Duration {
+	defer task.Begin(ctx)()
 	defer g.report()
 	pause := idlePoll
 	if g.track() {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/san/lvm"
@@ -42,6 +43,7 @@ func (h *LockspaceHistory) has(uuid string) bool {
 func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
 	complete := false
 	for {
+		endPass := task.Begin(ctx)
 		booting := ls.Uptime() < inventory.BootWindow
 		vgs, err := ls.Scope.VGs(), error(nil) // the periodic survey keeps them current
 		if booting || !complete {
@@ -59,6 +61,7 @@ func (ls *Lockspaces) StartLockspaces(ctx context.Context) {
 		if complete = ls.startNew(ctx, vgs); complete || !booting {
 			pause = max(pause, lateStorage)
 		}
+		endPass()
 		select {
 		case <-ls.After(pause):
 		case <-ctx.Done():

@@ -15,6 +15,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/wait"
 )
@@ -46,10 +47,11 @@ func (v *Virt) Watch(ctx context.Context, worth func() bool, pause time.Duration
 
 // watch calls handle with nil after each subscription, and then with each event.
 func (v *Virt) watch(ctx context.Context, ids []libvirt.DomainEventID, worth func() bool, pause time.Duration, handle func(any)) {
+	timed := func(event any) { task.Do(ctx, func() { handle(event) }) }
 	for {
 		if v.serving() && worth() {
 			// Retry after any error.
-			tolerate.Log(ctx, "follow libvirt's events", v.listen(ctx, ids, worth, pause, handle))
+			tolerate.Log(ctx, "follow libvirt's events", v.listen(ctx, ids, worth, pause, timed))
 		}
 		if !wait.Sleep(ctx, pause) {
 			return

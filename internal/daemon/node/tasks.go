@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/base/task"
+	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/daemon/failover"
+	"virtlvm/internal/daemon/monitor"
+)
+
+// The tasks that other packages refer to.
+const (
+	TaskReconcile = "reconcile"
+	TaskCommands  = "commands"
+	TaskPolicies  = "backup-policies"
+)
+
+// Tasks lists the background work of a host, to be started in Background. The daemon adds what needs a kernel or systemd,
+// and passes its own sources of alarms.
+func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
+	interval := n.Config().Reconcile.Interval
+	restores := &autobackup.Restores{Env: n.Engine.Env, Health: n.Engine.Health, Deps: n.Deps()}
+	all := []task.Task{
+		{Name: TaskReconcile, Deadline: task.Slow, Run: func(ctx context.Context) { n.Engine.Run(ctx, interval) }},
+		{Name: TaskCommands, Deadline: task.Slow, Run: n.Commands().Run},
+		{Name: "lockspaces", Deadline: task.Slow, Run: n.Engine.Lockspaces.StartLockspaces},
+		{Name: "host-leases", Deadline: task.Slow, Run: n.Locks.WatchHosts},
+		{Name: "registry", Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Registry.Run(ctx, interval) }},
+		{Name: "definition-repair", Deadline: task.Slow, AfterScan: true, Run: n.repairDefinitions},
+
+		{Name: "restarts", Deadline: task.Slow, Run: task.Repeat(n.Supervisor.Pass, n.Registry.Interrupted)},
+		{Name: "failover", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(n.Failover.Pass, nil)},
+		{Name: "return", Deadline: task.Slow, AfterScan: true, Run: n.Failover.TakeBack},
+		{Name: "panics", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.HangPause, n.Hangs(n.Probes).Pass)},
+
+		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
+		{Name: "restores", Deadline: task.Slow, AfterScan: true, Run: restores.Run},
+		{Name: "scratch-volumes", Deadline: task.Slow, AfterScan: true, Run: autobackup.SweepScratch(n.Deps())},
+
+		{Name: "notifications", Deadline: 2 * task.Quick, Run: n.Alarms.Run},
+		{Name: "audit", Deadline: task.Quick, Run: n.Audit.Log.Run},
+	}
+	return append(all, n.Monitor.Tasks(append(n.GuestMonitor().Sources(), sources...)...)...)
+}
+
+// Monitored is monitor.Monitor.Alarms with the overdue tasks.
+func (n *Node) Monitored() (all []api.Alarm, complete bool) {
+	all, complete = n.Monitor.Alarms()
+	return append(all, alarm.Render(n.Host, n.Background.Problems()...)...), complete
+}

@@ -1,0 +1,36 @@
+package daemon
+
+import (
+	"context"
+	"time"
+
+	"virtlvm/internal/base/task"
+	"virtlvm/internal/engine/inventory"
+)
+
+// tasks completes the node's list with the work that only a real host has.
+func (d *Daemon) tasks() []task.Task {
+	own := []task.Task{
+		{Name: "status-files", Deadline: task.Quick, Run: d.watchGuests},
+		{Name: "devices", Deadline: task.Slow, Run: d.watchDevices},
+		{Name: "routes", Deadline: task.Quick, Run: d.watchNetwork},
+		{Name: "libvirt-events", Deadline: task.Quick, Run: d.watchLibvirt},
+		{Name: "resumes", Deadline: task.Quick, Run: d.watchResumes},
+		{Name: "stamps", Deadline: task.Slow, Run: func(ctx context.Context) { d.Memory.Run(ctx, d.virt.Stamp) }},
+		{Name: "pools", Deadline: task.Slow, Run: d.watchPools},
+		// A hook spools its event at runtime if it times out on a slow daemon.
+		{Name: "spool", Deadline: task.Slow, Run: task.Every(5*time.Second, d.drainSpool)},
+
+		{Name: "luns", Deadline: task.Slow, AfterScan: true, Run: d.followLUNs()},
+		{Name: "pvmove", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(d.findManualMoves, nil)},
+		{Name: "capacity", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(d.surveySpace(), nil)},
+		{Name: "lvm-archive", Deadline: task.Slow, Run: task.Delay(2*time.Minute, task.Repeat(d.pruneArchives, nil))},
+		{Name: "jobs", Deadline: task.Slow, Run: task.Repeat(d.sweepJobs, nil)},
+
+		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},
+		{Name: "boot-window", Deadline: task.Quick, Run: task.Delay(inventory.BootWindow-uptime(), d.endBootWindow)},
+		{Name: "textfile", Deadline: task.Quick, Run: task.Repeat(d.updateTextfile(), nil)},
+		{Name: "keep-alive", Deadline: task.Quick, Run: d.watchdog},
+	}
+	return append(d.Tasks(d.checkSource()), own...)
+}
