@@ -25,6 +25,9 @@ const (
 	maxSpread = 5 * time.Minute
 )
 
+// standInRounds is how often a host leaves a due event to the first in rank.
+const standInRounds = 3
+
 // Limits of an alarm in an event.
 const (
 	maxText    = 600 // characters of the title and of the detail
@@ -35,6 +38,8 @@ const (
 type announcer struct {
 	since map[facet]time.Time // the start of the survey that first found it
 	ended map[facet]time.Time // the same for the end of one that was announced
+	// neglected counts the consecutive rounds in which an event was due, by key, while another host ranks first.
+	neglected map[string]int
 }
 
 // track notes when each facet was first found.
@@ -58,19 +63,45 @@ func earliest(times map[facet]time.Time, part facet, fallback time.Time) time.Ti
 
 // announce queues the events that are due, and reports whether there were any.
 func (an *announcer) announce(d *document, f findings, now time.Time) bool {
-	var events []notify.Event
-	for _, u := range an.due(d, f, now) {
-		e := event(notify.Raised, u.alarm, f.self, now)
-		e.Text += u.note()
-		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), f.self, now)
-		events = append(events, e)
-	}
-	for _, a := range an.recede(d, f, now) {
-		d.Announced.put(a.Key, nil, f.self, now)
-		events = append(events, event(notify.Cleared, a, f.self, now))
-	}
+	an.neglected = nil
+	events := d.markRaised(an.due(d, f, now), f.self, now)
+	events = append(events, d.markCleared(an.recede(d, f, now), f.self, now)...)
 	d.post(d.Targets.keys(), events...)
 	return len(events) > 0
+}
+
+// standIn is announce for a host that is not the first in rank. It queues the events of its own alarms that stay due, because
+// the first may be unable to fetch them.
+func (an *announcer) standIn(d *document, f findings, now time.Time) bool {
+	before := an.neglected
+	an.neglected = map[string]int{}
+	leftToFirst := func(a api.Alarm) bool {
+		an.neglected[a.Key] = before[a.Key] + 1
+		return !slices.Contains(a.Hosts, f.self) || an.neglected[a.Key] <= standInRounds
+	}
+	raised := slices.DeleteFunc(an.due(d, f, now), func(u update) bool { return leftToFirst(u.alarm) })
+	cleared := slices.DeleteFunc(an.recede(new(d.clone()), f, now), leftToFirst)
+	events := append(d.markRaised(raised, f.self, now), d.markCleared(cleared, f.self, now)...)
+	d.post(d.Targets.keys(), events...)
+	return len(events) > 0
+}
+
+func (d *document) markRaised(updates []update, self string, now time.Time) (events []notify.Event) {
+	for _, u := range updates {
+		e := event(notify.Raised, u.alarm, self, now)
+		e.Text += u.note()
+		d.Announced.put(u.alarm.Key, new(shortened(widened(u.alarm, u.known))), self, now)
+		events = append(events, e)
+	}
+	return events
+}
+
+func (d *document) markCleared(alarms []api.Alarm, self string, now time.Time) (events []notify.Event) {
+	for _, a := range alarms {
+		d.Announced.put(a.Key, nil, self, now)
+		events = append(events, event(notify.Cleared, a, self, now))
+	}
+	return events
 }
 
 func shortened(a api.Alarm) api.Alarm {

@@ -3,7 +3,8 @@
 // Nothing here uses the shared storage, and there is no leader. Each host keeps a copy of one document in a local file,
 // and merges it with that of every host that it calls. While a target exists, each host surveys all others in rounds.
 // The first in rank among those that answer queues the events, and the first that can reach a target delivers them.
-// Hosts that cannot reach each other both send, because a duplicate is better than a loss.
+// Hosts that cannot reach each other both send, because a duplicate is better than a loss. So does a host whose own
+// alarm the first leaves unannounced.
 package alarms
 
 import (
@@ -104,6 +105,8 @@ func (s *Service) Round(ctx context.Context) {
 	s.store.apply(func(st *state) {
 		if first(standings, "") == s.Host {
 			queued = s.announcer.announce(&st.document, found, s.Now())
+		} else {
+			queued = s.announcer.standIn(&st.document, found, s.Now())
 		}
 		doc = st.clone()
 	})
