@@ -235,23 +235,41 @@ func TestHAWaitsForAFailedHostThatSharesAVolume(t *testing.T) {
 	r.restarted()
 }
 
-func TestHAGivesUp(t *testing.T) {
+func TestHARetriesFailedStartsWithoutALimit(t *testing.T) {
 	t.Parallel()
-	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
-	tried := map[string]bool{}
+	r, c := haRig(t, api.HAArgs{MaxRestarts: new(2)})
+	tries := map[string]int{}
 	r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
 		if call.Op == "prepare" {
-			tried[host] = true
+			tries[host]++
 			r.c.Hosts[host].qemus.FailNext.Store(true)
 		}
 	})
 	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
-	r.until("it has failed", func() bool { r.supervise(time.Second); return r.haStatus(c).HA.State == "failed" })
-	assert.Len(t, tried, 3, "each host has had its turn")
+	r.until("each host has failed three times", func() bool {
+		r.supervise(time.Second)
+		return min(tries["kvm-a"], tries["kvm-b"], tries["kvm-c"]) >= 3
+	})
+	assert.Equal(t, "restarting", r.haStatus(c).HA.State)
+	assert.Contains(t, problemsOf(r.b), "cannot restart guest vm1 on kvm-b")
+	e, _ := c.Node().Registry.Lookup(UUID(1))
+	assert.Len(t, e.Guest.Run.Attempts, 3, "the record does not grow")
 	r.c.Spy.Set(nil)
-	r.supervise(time.Minute)
+	r.restarted()
+	assert.Equal(t, 1, r.haStatus(c).HA.Restarts)
+}
+
+func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
+	t.Parallel()
+	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
+	for range 3 {
+		require.NoError(t, r.runner().Virt.Crash(ctx, "vm1"))
+		r.restarted()
+	}
+	require.NoError(t, r.runner().Virt.Crash(ctx, "vm1"))
+	r.supervise(2 * time.Minute)
 	assert.Nil(t, r.runner())
-	assert.Contains(t, problemsOf(r.b), "guest vm1 is not restarted: it has failed after 3 restarts (on kvm-")
+	assert.Contains(t, problemsOf(r.b), "guest vm1 is not restarted: it has failed after 3 restarts")
 	r.startOn(r.b)
 	assert.Equal(t, "protected", r.haStatus(c).HA.State)
 }

@@ -18,7 +18,7 @@ import (
 // restart marks a start as automatic. The hook then verifies under the lock that it is still due, and counts it.
 type restart struct{ counted bool }
 
-// Restart starts a guest whose automatic restart is due. A failure is counted in the record, unless it is only because
+// Restart starts a guest whose automatic restart is due. A failure is noted in the record, unless it is only because
 // a volume is locked or libvirt is down.
 func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	e := r.memory(uuid).entry
@@ -90,14 +90,9 @@ func (r *Registry) countFailure(ctx context.Context, e registration.Entry, count
 	if err != nil {
 		return err
 	}
-	attempt := registration.Attempt{Host: r.e.Host, Error: api.OneLine(failed.Error())}
 	return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
-		last := len(g.Run.Attempts) - 1
-		switch {
-		case counted && last >= 0 && g.Run.Attempts[last].Host == r.e.Host:
-			g.Run.Attempts[last] = attempt
-		case !counted && g.Condition(table) == registration.Due:
-			g.Run.Attempts = append(g.Run.Attempts, attempt)
+		if counted || g.Condition(table) == registration.Due {
+			g.Run.Refuse(r.e.Host, api.OneLine(failed.Error()), counted)
 		}
 		return nil
 	})

@@ -155,7 +155,8 @@ func (d *draft) visible() string {
 	if d.Run.Open && d.HA != nil && (d.HA.Apart != "" || d.Run.Host.Boot == "") { // the latter after a handover
 		host = d.Run.Host.Name
 	}
-	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, host, state, d.Run.Wanted && !d.Run.Open, len(d.Run.Attempts), d.Run.SavedOn(), d.Run.End == registration.EndRebooting)
+	return fmt.Sprint(d.Definition.Digest, d.ConflictHosts(), d.HA, host, state, d.Run.Wanted && !d.Run.Open,
+		d.Run.Restarts(), d.Run.Refusals(), d.Run.SavedOn(), d.Run.End == registration.EndRebooting)
 }
 
 func decode(uuid string, rec record.Record) (*draft, error) {

@@ -22,20 +22,13 @@ func (g guest) candidates() (hosts []string) {
 	return hosts
 }
 
-// mayTry reports whether a host may attempt a restart although its CPU seems unsuitable. It may fail once, and after
-// any failure it leaves the last attempt to a suitable host that may return.
-func (g guest) mayTry(host string) bool {
-	attempts := g.Guest.Run.Attempts
-	last := len(attempts)+1 >= g.Guest.HA.MaxRestarts
-	return !slices.ContainsFunc(attempts, func(a registration.Attempt) bool { return a.Error != "" && (last || a.Host == host) })
-}
+// mayTry reports whether a host may attempt a restart although its CPU seems unsuitable. It may fail once.
+func (g guest) mayTry(host string) bool { return g.Guest.Run.LastRefusal(host) < 0 }
 
-// alternatives returns the other candidates that have not failed to start the guest. Waiting for one that has would use up the
-// guest's restarts.
+// alternatives returns the other candidates that have not failed to start the guest.
 func (g guest) alternatives(host string) []string {
 	return slices.DeleteFunc(g.candidates(), func(other string) bool {
-		failed := func(a registration.Attempt) bool { return a.Host == other && a.Error != "" }
-		return other == host || slices.ContainsFunc(g.Guest.Run.Attempts, failed)
+		return other == host || g.Guest.Run.LastRefusal(other) >= 0
 	})
 }
 
@@ -94,17 +87,16 @@ func orders(guests []guest) map[string][]string {
 
 // order prefers the hosts that have not failed at the guest, then those without members of its group, then its last
 // host, and then those with the fewest guests. After its own failure, the last host takes only its share. A host that
-// has given the guest up comes after all that have not failed.
+// has given the guest up comes after all that have not failed. Those that have failed take turns.
 func (s spread) order(g guest) []string {
 	hosts, run, keys := g.candidates(), g.Guest.Run, map[string]string{}
 	evacuated := run.End == registration.EndEvacuated
 	crashed := !run.Open && !evacuated && run.End != registration.EndHostFailed && run.End != registration.EndHostShutdown
 	for _, host := range hosts {
-		failed, tried := 0, 0
+		failed := run.LastRefusal(host) + 1
+		tried := 0
 		for _, a := range run.Attempts {
-			if a.Host == host && a.Error != "" {
-				failed++
-			} else if a.Host == host && crashed {
+			if a.Host == host && a.Error == "" && crashed {
 				tried++
 			}
 		}

@@ -40,6 +40,8 @@ const (
 	uplinkWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
 	backoff = 5 * time.Second
+	// slowRetry is the longest pause before a host repeats a start that has failed there.
+	slowRetry = time.Minute
 	// fitMaxAge is how long an evaluation of this host is used.
 	fitMaxAge = 30 * time.Second
 	// The first pass within fitLead of the expiry of a host's leases makes it, because an idle libvirt must start first.
@@ -179,17 +181,27 @@ func (s *Supervisor) report(problems map[string]*alarm.Problem) {
 
 func (s *Supervisor) turnOf(g guest, orders func() map[string][]string) turn {
 	run := g.Guest.Run
-	failure := fmt.Sprint(run.Serial, len(run.Attempts), g.candidates())
-	if t := s.turns[g.UUID]; t.failure == failure {
-		return t
+	failure := fmt.Sprint(run.Serial, run.Restarts(), run.Refusals(), g.candidates())
+	previous, wasDue := s.turns[g.UUID]
+	if previous.failure == failure {
+		return previous
 	}
 	order, step := orders()[g.UUID], stagger
 	if s.Uptime()-s.watch.joinedAt < joinWindow {
 		step = joinStagger
 	}
-	first := s.Uptime() + time.Duration(len(run.Attempts))*backoff
+	first := s.Uptime() + time.Duration(run.Restarts())*backoff
+	if run.LastRefusal(s.Host) >= 0 {
+		first += min(time.Duration(run.Refusals())*backoff, slowRetry)
+	}
 	lastResort := first + time.Duration(len(order)+slices.Index(order, s.Host))*step
+	var problem *alarm.Problem
+	if wasDue && run.Refusals() > 0 { // the retries of another host must neither end the alarm nor postpone this one for ever
+		lastResort = min(lastResort, previous.lastResort)
+		problem = previous.problem
+	}
 	return turn{
+		problem:    problem,
 		failure:    failure,
 		at:         first + time.Duration(max(0, slices.Index(order, s.Host)))*step,
 		crowded:    lastResort + apartWait,

@@ -98,7 +98,7 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 	}
 	g.HA = &api.GuestHA{
 		State: string(condition), Detail: guest{&e, table, condition}.detail(order), Apart: p.Apart, Delay: p.Delay,
-		Priority: p.Priority, Hosts: p.Hosts, Restarts: len(run.Attempts), MaxRestarts: p.MaxRestarts,
+		Priority: p.Priority, Hosts: p.Hosts, Restarts: run.Restarts(), MaxRestarts: p.MaxRestarts,
 	}
 	if unreadable == nil {
 		g.HA.NoPanicDevice = !dom.Panic.Device
@@ -124,7 +124,8 @@ func (g guest) detail(order []string) string {
 		}
 		return "none of its allowed hosts is live"
 	case registration.Failed:
-		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'", len(run.Attempts), lastError, g.Name)
+		return fmt.Sprintf("it has failed after %d restarts%s; correct the cause, then run 'virtlvm guest start %s'",
+			run.Restarts(), lastError, g.Name)
 	case registration.Unsafe:
 		return fmt.Sprintf("%s had no watchdog and may still be writing; power it off, then run 'virtlvm guest start %s'", run.Host.Name, g.Name)
 	case registration.Protected:

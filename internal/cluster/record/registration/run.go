@@ -19,7 +19,7 @@ type Run struct {
 	Starting bool `json:"starting,omitempty"`
 	// End is the reason why the run was closed.
 	End string `json:"end,omitempty"`
-	// Attempts are the automatic restarts since the guest last ran stably.
+	// Attempts are the automatic restarts since the guest last ran stably. Of the failed ones, each host keeps its latest.
 	Attempts []Attempt `json:"attempts,omitempty"`
 }
 
@@ -30,12 +30,6 @@ type Host struct {
 	Generation int64  `json:"generation"` // sanlock's; 0 if unknown
 	Boot       string `json:"boot"`       // empty until a host that has received the guest takes over the run
 	Watchdog   bool   `json:"watchdog"`
-}
-
-// Attempt is an automatic restart.
-type Attempt struct {
-	Host  string `json:"host"`
-	Error string `json:"error,omitempty"`
 }
 
 // Reasons for the end of a run, besides those of libvirt's release hook.
@@ -66,6 +60,9 @@ func (r *Run) Begin(h Host) {
 
 // Close ends the run.
 func (r *Run) Close(reason string) {
+	if r.Starting && reason != EndHostFailed { // a guest that takes its host down must not be tried for ever
+		r.Refuse(r.Host.Name, "libvirt has not completed the start", true)
+	}
 	r.Open, r.Starting, r.End = false, false, reason
 	if Deliberate(reason) {
 		r.Wanted = false
@@ -153,7 +150,7 @@ func (g *Guest) Condition(table map[int]lease.Host) Condition {
 		return Stopped
 	case r.Open && !rejoined && !r.Host.Watchdog:
 		return Unsafe
-	case len(r.Attempts) >= g.HA.MaxRestarts:
+	case r.Restarts() >= g.HA.MaxRestarts:
 		return Failed
 	}
 	return Due
