@@ -214,9 +214,7 @@ func TestAnUnansweredRequestHasNoLaterEffect(t *testing.T) {
 func TestAStopDuringAnEvacuationIsDeliberate(t *testing.T) {
 	t.Parallel()
 	withFleet(t, func(t *testing.T, f *fleet) {
-		f.add("deaf", 11)
-		f.must(api.KindGuestRegister, api.RegisterArgs{Guest: "deaf"})
-		f.must(api.KindHAEnable, api.HAArgs{Guest: "deaf"})
+		f.addDeaf()
 		f.submitOn(f.hosts[2], api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"})
 		for len(f.guestsOn(f.a)) > 1 {
 			time.Sleep(time.Second)

@@ -230,6 +230,10 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	if protected && !late && !migrated && r.GoingDown() {
 		e.Reason = registration.EndHostShutdown
 	}
+	explained := migrated || e.Reason == "" || registration.Deliberate(e.Reason)
+	if !explained && r.stopRequested(n) {
+		e.Reason = registration.EndStopped
+	}
 	if handoff.Stale(h) { // only the copy that a migration left behind has ended
 		e.Reason = registration.EndMigrated
 	}

@@ -50,8 +50,9 @@ type note struct {
 	// Ending says how the registration has ended, in a former note.
 	Ending string `json:"ending,omitempty"`
 	// Rebooting is one more than the serial number of the run that a reboot is ending, or 0.
-	Rebooting uint64   `json:"rebooting,omitempty"`
-	Leaving   *leaving `json:"leaving,omitempty"`
+	Rebooting uint64       `json:"rebooting,omitempty"`
+	Leaving   *leaving     `json:"leaving,omitempty"`
+	Stop      *stopRequest `json:"stop,omitempty"`
 }
 
 // end is the end of a run on one host.

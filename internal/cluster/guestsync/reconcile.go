@@ -120,11 +120,15 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		return err
 	}
 	stable := !m.since.IsZero() && r.e.Now().Sub(m.since) > stableAfter
+	wanted := !r.stopRequested(n)
 	change := func(d *draft) error {
 		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot || stopTagged(d.volume, d.Run) {
 			d.Run.Begin(self)
 		}
-		if d.Run.Host, d.Run.Wanted, d.Run.Starting = self, true, false; stable {
+		d.Run.Host = self
+		d.Run.Wanted = wanted
+		d.Run.Starting = false
+		if stable {
 			d.Run.Attempts = nil
 		}
 		d.takeState(c)
@@ -136,8 +140,12 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		}
 		return nil
 	}
-	if known := m.entry.Guest; pull || c.hasEdit(known) || differs(c, known) || !known.Run.Open || !known.Run.Wanted || known.Run.Starting ||
-		known.Run.Host != self || stopTagged(m.entry.Volume, known.Run) || stable && len(known.Run.Attempts) > 0 {
+	known := m.entry.Guest
+	filesChanged := pull || c.hasEdit(known) || differs(c, known)
+	runsHere := known.Run.Open && known.Run.Host == self && !stopTagged(m.entry.Volume, known.Run)
+	becameStable := stable && len(known.Run.Attempts) > 0
+	runChanged := known.Run.Wanted != wanted || known.Run.Starting || becameStable
+	if filesChanged || !runsHere || runChanged {
 		if err := r.lockedUpdate(ctx, uuid, change); err != nil {
 			return err
 		}
@@ -153,6 +161,9 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 			n.End = nil
 		} else if n.End != nil { // it has ended meanwhile
 			n.End = &end{Serial: serial, Reason: n.End.Reason, To: n.End.To}
+		}
+		if r.stopRequested(*n) { // the request may have preceded the takeover after a migration
+			n.Stop = &stopRequest{Serial: serial, Boot: n.Stop.Boot, Until: n.Stop.Until}
 		}
 		n.Serial, n.Own = serial, own
 	})

@@ -102,12 +102,20 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 				g.entry = registration.Entry{UUID: uuid}
 			}
 			g.entry.Volume, g.segments = v, segments[v.LV]
-			if run := g.entry.Guest; run != nil && run.Run.Open && run.Run.Host.Name == r.e.Host && (run.Run.Host != self || len(run.Run.Attempts) > 0) {
-				g.checked = situation{} // the run depends on time and on the state of this host
+			if g.entry.Guest != nil && r.needsReview(g.entry.Guest.Run, self) {
+				g.checked = situation{}
 			}
 		})
 	}
 	return cmp.Or(r.Reread(ctx, vg), unfollowed)
+}
+
+// needsReview reports whether a run on this host can change with time, or with the state of the host.
+func (r *Registry) needsReview(run registration.Run, self registration.Host) bool {
+	if !run.Open || run.Host.Name != r.e.Host {
+		return false
+	}
+	return run.Host != self || len(run.Attempts) > 0 || !run.Wanted
 }
 
 // Reread reads the given records, or else all known ones of a VG, without running LVM. It gives up if the storage does not

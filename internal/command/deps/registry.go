@@ -25,6 +25,8 @@ type Registry interface {
 	EndReboot(ctx context.Context, uuid, reason string) error
 	BeginLeaving(uuid, reason string, within time.Duration) error
 	CancelLeaving(uuid, reason string)
+	RequestStop(ctx context.Context, uuid string, within time.Duration) error
+	WithdrawStop(ctx context.Context, uuid string) error
 	Reread(ctx context.Context, vg string, uuids ...string) error
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error

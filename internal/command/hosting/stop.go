@@ -20,6 +20,9 @@ import (
 // stop implements guest.stop. A job asks libvirt, and the command waits until the guest is gone.
 type stop struct{ cluster }
 
+// stopMargin is how long the request for a stop outlasts its timeout, unless the command withdraws it.
+const stopMargin = time.Minute
+
 // stopPlan has no Host if the guest was not running.
 type stopPlan struct {
 	instance
@@ -166,6 +169,10 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if p.Host == "" {
 		return nil
 	}
+	if p.Host == k.Host && !p.Reboot {
+		// After a failure, the release hook still records the stop.
+		tolerate.Log(ctx, "record the request to stop a guest", k.Registry.RequestStop(ctx, p.UUID, p.Timeout+stopMargin))
+	}
 	lines := [][]string{p.virsh("shutdown")}
 	switch {
 	case p.Force:
@@ -210,6 +217,9 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	}
 	w := k.locate(ctx, p.query())
 	there, answered := w.answers[p.Host]
+	if there.Running() && !p.Reboot {
+		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, p.UUID)) // the registry repeats it
+	}
 	switch running := w.running(); {
 	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
 		return deps.NotDone("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",

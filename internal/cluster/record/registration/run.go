@@ -10,7 +10,7 @@ import (
 // Run is the current or the last run of a guest. While it is open, only its host may declare it ended, unless sanlock
 // reports that host lost. A free lock alone never proves a failure: the host may be about to record a shutdown.
 type Run struct {
-	// Wanted is set from a successful start until a deliberate stop.
+	// Wanted is set from a successful start until a deliberate stop, or the request for one.
 	Wanted bool   `json:"wanted"`
 	Serial uint64 `json:"serial"`
 	Open   bool   `json:"open"`
