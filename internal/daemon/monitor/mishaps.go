@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
@@ -106,9 +107,9 @@ func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
 	return all
 }
 
-// Ending is lifecycle.Hooks.Ending. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
+// Ending serves lifecycle.Hooks.Ending. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
 func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string) {
-	const crashed = "crashed"
+	const crashed = registration.EndCrashed
 	ms.mu.Lock()
 	m := ms.last[uuid]
 	ms.mu.Unlock()

@@ -3,6 +3,8 @@ package node
 import (
 	"time"
 
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -20,4 +22,13 @@ func (n *Node) GuestMonitor() monitor.Guests {
 			return doc.Domain, err
 		},
 	}
+}
+
+// ending is lifecycle.Hooks.Ending. A signal from another program is a crash, unless systemd is ending all processes.
+func (n *Node) ending(uuid string, release api.HookCall) (corrected, failure string) {
+	signal := n.crashes().ForeignSignal(release.Guest, release.Stamp.LibvirtdPID)
+	if signal != "" && !n.GoingDown() {
+		return registration.EndCrashed, "its QEMU process was ended by " + signal
+	}
+	return n.Mishaps.Ending(uuid, release.Guest, release.Extra)
 }

@@ -138,7 +138,7 @@ func New(s System) *Node {
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
 	n.Locks = n.newLocks()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
-	n.Engine.Hooks.Ending = n.Mishaps.Ending
+	n.Engine.Hooks.Ending = n.ending
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Memory = n.newMemory(ports.Guests)

@@ -45,7 +45,7 @@ type Hooks struct {
 	Registry   Registry // optional
 	Memory     Memory   // optional
 	// Ending corrects libvirt's reason for the end of a guest, and describes the end if it is a failure. It is optional.
-	Ending func(uuid, guest, reason string) (corrected, failure string)
+	Ending func(uuid string, release api.HookCall) (corrected, failure string)
 }
 
 // Registry keeps the records of registered guests in step with their runs.

@@ -32,7 +32,7 @@ func (hk *Hooks) closeRun(uuid string, call api.HookCall) (reason string) {
 			return
 		}
 		if run.Boot = ""; hk.Ending != nil {
-			reason, run.Failure = hk.Ending(uuid, call.Guest, reason)
+			reason, run.Failure = hk.Ending(uuid, call)
 		}
 	})
 	if err != nil {

@@ -36,6 +36,7 @@ type Host struct {
 const (
 	EndMigrated     = "migrated" // libvirt's
 	EndShutdown     = "shutdown" // libvirt's
+	EndCrashed      = "crashed"  // libvirt's
 	EndSaved        = "saved"    // libvirt's; kept only while Run.Host has a valid managed-save image
 	EndStopped      = "stopped"  // by a command while it was not running, or saved without a managed-save image
 	EndHostFailed   = "host failed"
