@@ -39,13 +39,15 @@ type HAStatus struct {
 const (
 	HAHostReady       = "ready"
 	HAHostUnreachable = "unreachable"
+	HAHostDegraded    = "degraded"
 	HAHostOutdated    = "outdated"
 )
 
 // HAHost is one host in an HAStatus.
 type HAHost struct {
-	Host  string `json:"host"`
-	State string `json:"state"` // "ready", "unreachable", or "outdated" if its release has none of these functions
+	Host string `json:"host"`
+	// "ready", "unreachable", "degraded" if its libvirt does not answer, or "outdated" if its release has none of these functions.
+	State string `json:"state"`
 	// The networks of protected guests that have lost their uplink there.
 	NoUplink []string `json:"no_uplink,omitempty"`
 	// Whether it migrates its guests when it shuts down. It is false unless the host is ready.

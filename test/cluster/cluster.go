@@ -132,6 +132,10 @@ type Host struct {
 	retain atomic.Bool     // [locks] release = "retain"
 	alone  Setting[string] // why the host has no peers, or ""
 	report atomic.Bool     // [migration] leftover = "report"
+	// libvirtFault is the result of the probes, and of the registry's calls to libvirt.
+	libvirtFault Setting[error]
+	// frozen has the time at which each hung QEMU has stopped answering, by UUID.
+	frozen sync.Map
 	// ungated is set if its libvirt has no lock driver.
 	ungated atomic.Bool
 	// unguarded is set if the host has no watchdog, and goingDown while it shuts down.

@@ -3,6 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
+	"time"
+
+	"virtlvm/internal/api"
 )
 
 // probeVirt is node.Probes on a fake libvirt, whose guests have no display and always answer through their agent.
@@ -15,3 +18,21 @@ func (probeVirt) Screenshot(context.Context, string) ([]byte, error) {
 func (probeVirt) ResumePanicked(context.Context, string) error { return errors.ErrUnsupported }
 
 func (probeVirt) PingAgent(context.Context, string) error { return nil }
+
+func (v probeVirt) Ping(context.Context) error { return v.h.libvirtFault.Get() }
+
+func (v probeVirt) Unanswered(ctx context.Context, uuids []string) (map[string]time.Duration, error) {
+	waits := map[string]time.Duration{}
+	for _, uuid := range uuids {
+		if since, frozen := v.h.frozen.Load(uuid); frozen {
+			waits[uuid] = time.Since(since.(time.Time))
+		}
+	}
+	return waits, v.Ping(ctx)
+}
+
+// What the calls to a libvirt return that hangs, or that crashes in a loop.
+var (
+	errLibvirtHangs = api.NewError(api.KindUnknown, "libvirt timed out")
+	errLibvirtFails = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
+)

@@ -17,6 +17,9 @@ func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name str
 	if err := v.d.c.fault(ctx, "libvirt "+what); err != nil {
 		return err
 	}
+	if err := v.d.Host.libvirtFault.Get(); err != nil {
+		return err
+	}
 	return around(ctx, v.d, "change", "libvirt "+what, func() error {
 		all, err := v.d.Host.Virt.List()
 		if err != nil {

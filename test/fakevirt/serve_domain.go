@@ -20,6 +20,7 @@ const (
 	procUpdate          = 174
 	procSnapshot        = 185
 	procBlockInfo       = 194
+	procControlInfo     = 229
 	procUndefine        = 231
 	procBlockJob        = 238
 	procBlockResize     = 251
@@ -58,6 +59,8 @@ func (h *Host) domainProcedure(ctx context.Context, proc uint32, args arguments)
 	case procIsActive:
 		active, err := h.Active(name)
 		return xdr(map[bool]int{true: 1}[active]), err
+	case procControlInfo: // nothing waits for QEMU
+		return xdr(0, 0, hyper(0)), nil
 	case procUndefine:
 		return nil, h.Undefine(ctx, name, args.number()&1 != 0)
 	case procRename:

@@ -14,6 +14,11 @@ var (
 		Key: "guest/{guest}", Cause: "watchdog", Severity: critical, Kind: "guest",
 		Title: "the watchdog of guest {guest} has fired", Remedy: "check the guest's log for the cause of the hang",
 	})
+	Hung = declare(Type{
+		Key: "guest/{guest}", Cause: "qemu-hung", Severity: critical, Kind: "guest",
+		Title:  "the QEMU process of guest {guest} does not answer",
+		Remedy: "check the storage of {host}; if that works, stop the guest with --force and start it again",
+	})
 	SilentAgent = declare(Type{
 		Key: "agent/{guest}", Cause: "silent-agent", Severity: warning, Kind: "guest",
 		Title: "the agent of guest {guest} has stopped answering", Remedy: "check whether the guest hangs; it is not restarted for this",

@@ -44,6 +44,11 @@ var (
 		Key: "locks/{host}", Cause: "locks", Severity: critical, Reboot: true,
 		Title: "the lock manager cannot be queried", Remedy: "run 'virtlvm check'",
 	})
+	LibvirtSilent = declare(Type{
+		Key: "libvirt/{host}", Cause: "libvirt-silent", Severity: critical, Kind: "host",
+		Title:  "libvirt does not answer on {host}, so its guests are not watched",
+		Remedy: "restart libvirtd or virtqemud there, which stops no guest",
+	})
 	TaskOverdue = declare(Type{
 		Key: "task/{host}/{name}", Cause: "task-overdue", Severity: warning, Kind: "host", Follows: true,
 		Title:  "the background task {name} is overdue on {host}",

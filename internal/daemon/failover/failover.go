@@ -41,6 +41,7 @@ type Local struct {
 	*env.Env
 	Deps     func() deps.Deps
 	Recent   func() (running.Snapshot, error) // running.Observer.Recent
+	Ping     func(context.Context) error      // rpc.Virt.Ping
 	Commands func(cause string) Commands
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -15,6 +16,9 @@ import (
 
 // shutdownDir exists while virtlvm-shutdown.service is active.
 const shutdownDir = "/run/virtlvm-shutdown"
+
+// pingTimeout lets an idle libvirt start, and ends before the call of another host does.
+const pingTimeout = 8 * time.Second
 
 var callStatus = api.PeerCall[api.None, api.HAHost]{Path: "/v1/peer/failover", Feature: api.FeatureFailover}
 
@@ -27,6 +31,11 @@ func (h Local) describe(ctx context.Context) api.HAHost {
 	k := h.Deps()
 	_, err := os.Stat(k.Resolver.Root + shutdownDir)
 	s := api.HAHost{Host: h.Host, State: api.HAHostReady, MigratesAtShutdown: err == nil}
+	asking, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	if err := h.Ping(asking); err != nil && api.KindOf(err) != api.KindBusy {
+		s = api.HAHost{Host: h.Host, State: api.HAHostDegraded, Detail: err.Error()}
+	}
 	links := map[domain.Link]bool{}
 	for _, e := range k.Registry.Entries() {
 		if e.Guest == nil || e.Guest.HA == nil {

@@ -30,6 +30,7 @@ type Guests struct {
 	Recent func() (running.Snapshot, error)
 	// Status parses the status file of a guest, with a cache.
 	Status      func(running.Guest) (*domain.Domain, error)
+	Uptime      func() time.Duration
 	SnapshotAge func() time.Duration
 	// Moving reports whether a guest has been stopped for its start on another host.
 	Moving  func(uuid string) bool
@@ -39,6 +40,7 @@ type Guests struct {
 // Libvirt is the part of rpc.Virt that the sources use.
 type Libvirt interface {
 	PingAgent(ctx context.Context, uuid string) error
+	Unanswered(ctx context.Context, uuids []string) (map[string]time.Duration, error)
 }
 
 // Sources returns them all.
@@ -49,6 +51,7 @@ func (g Guests) Sources() []Source {
 		{"stopped-guests", 2 * Often, g.down},
 		{"definitions", Rarely, (&definitions{Guests: g}).find},
 		{"agents", Rarely, (&agents{Guests: g}).find},
+		{"hangs", Rarely, (&hangs{Guests: g}).find},
 		{"snapshots", Rarely, g.snapshots},
 		{"takeover", Rarely, g.takeover},
 	}

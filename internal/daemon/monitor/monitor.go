@@ -3,6 +3,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -102,4 +103,16 @@ func (m *Monitor) Alarms() (all []api.Alarm, complete bool) {
 		all = append(all, m.found[source]...)
 	}
 	return all, len(m.unknown) == 0
+}
+
+// lasting has the uptime at which each of some conditions was first seen.
+type lasting map[string]time.Duration
+
+// keep returns the conditions that hold now.
+func (l lasting) keep(now time.Duration, keys ...string) lasting {
+	kept := lasting{}
+	for _, key := range keys {
+		kept[key] = cmp.Or(l[key], now)
+	}
+	return kept
 }

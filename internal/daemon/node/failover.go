@@ -7,7 +7,7 @@ import (
 
 func (n *Node) newFailover() *failover.Agent {
 	local := failover.Local{
-		Env: n.Engine.Env, Deps: n.Deps, Recent: n.Guests.Recent,
+		Env: n.Engine.Env, Deps: n.Deps, Recent: n.Guests.Recent, Ping: n.Probes.Ping,
 		Commands: func(cause string) failover.Commands { return command.Children{Commands: n.Commands(), Cause: cause} },
 	}
 	return &failover.Agent{Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved}

@@ -89,6 +89,7 @@ type System struct {
 type Probes interface {
 	failover.Libvirt
 	monitor.Libvirt
+	Ping(context.Context) error
 }
 
 // Node contains the components of a host.

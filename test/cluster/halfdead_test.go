@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+)
+
+// alarmTime is the time within which a guest without progress has a critical alarm.
+const alarmTime = 3 * time.Minute
+
+// critical returns the critical alarms that the last host lists, as "KEY CAUSE".
+func (f *fleet) critical() (all []string) {
+	for _, a := range f.hosts[2].Node().Alarms.Alarms(ctx) {
+		for cause := range a.Causes {
+			if a.Severity == api.SeverityCritical {
+				all = append(all, a.Key+" "+cause)
+			}
+		}
+	}
+	return all
+}
+
+func TestAHungQEMUIsReportedAndNotKilled(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.calls("")
+		f.a.frozen.Store(UUID(3), time.Now())
+		time.Sleep(alarmTime)
+		assert.Equal(t, []string{"guest/db qemu-hung"}, f.critical())
+		stopped, _ := f.calls("stopped")
+		assert.Empty(t, stopped)
+		f.a.frozen.Clear()
+		time.Sleep(time.Minute)
+		assert.Empty(t, f.critical())
+	})
+}
+
+func TestAHostWhoseLibvirtDoesNotAnswerIsNotReady(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.a.libvirtFault.Set(errLibvirtFails)
+		assert.Equal(t, api.HAHostDegraded, f.haStatus().Hosts[0].State)
+		time.Sleep(30 * time.Second)
+		require.Empty(t, f.critical(), "libvirt may be restarting")
+		time.Sleep(time.Minute)
+		assert.Equal(t, []string{"libvirt/kvm-a libvirt-silent"}, f.critical())
+	})
+}
