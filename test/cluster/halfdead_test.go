@@ -51,3 +51,21 @@ func TestAHostWhoseLibvirtDoesNotAnswerIsNotReady(t *testing.T) {
 		assert.Equal(t, []string{"libvirt/kvm-a libvirt-silent"}, f.critical())
 	})
 }
+
+func TestAGuestThatDiesUnderAHungLibvirtRestartsElsewhere(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.a.libvirtFault.Set(errLibvirtHangs)
+		require.NoError(t, f.a.Virt.KillQEMU(ctx, "db"))
+		f.a.Engine().Kick() // as the exit of a real process does
+		time.Sleep(alarmTime)
+		host := f.places()["db"]
+		require.Contains(t, []string{"kvm-b", "kvm-c"}, host, f.problems())
+
+		f.a.libvirtFault.Set(nil)
+		require.NoError(t, f.a.Virt.Notice(ctx, "db"))
+		time.Sleep(2 * time.Minute)
+		assert.Equal(t, host, f.places()["db"])
+		assert.Empty(t, f.critical())
+	})
+}

@@ -197,7 +197,7 @@ func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error
 		return &ended, nil
 	}
 	var err error
-	if ended.Reason, err = r.Libvirt.ShutoffReason(ctx, e.UUID); err == nil && ended.Reason == "" {
+	if ended.Reason, err = r.shutoffReason(ctx, e.UUID); err == nil && ended.Reason == "" {
 		err = errLater
 	}
 	if err != nil {
