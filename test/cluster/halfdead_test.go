@@ -69,3 +69,28 @@ func TestAGuestThatDiesUnderAHungLibvirtRestartsElsewhere(t *testing.T) {
 		assert.Empty(t, f.critical())
 	})
 }
+
+func TestAGuestThatStaysDownHasACriticalAlarm(t *testing.T) {
+	t.Parallel()
+	causes := map[string]func(*fleet){
+		"host/kvm-a guests-unwatched": func(f *fleet) {
+			f.a.StopDaemon()
+			require.NoError(f.t, f.a.Virt.KillQEMU(ctx, "db"))
+		},
+		"restart/db restart-overdue": func(f *fleet) {
+			f.must(api.KindHAEnable, api.HAArgs{Guest: "dc1", Delay: new(int64(600))})
+			require.NoError(f.t, f.a.Virt.Crash(ctx, "dc1"))
+			require.NoError(f.t, f.a.Virt.Crash(ctx, "db"))
+		},
+	}
+	for want, cause := range causes {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			withFleet(t, func(t *testing.T, f *fleet) {
+				cause(f)
+				time.Sleep(alarmTime)
+				assert.Contains(t, f.critical(), want)
+			})
+		})
+	}
+}

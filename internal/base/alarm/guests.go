@@ -75,6 +75,10 @@ var (
 		Key: "restart/{guest}", Cause: "restart-failed", Severity: critical, Shared: true,
 		Title: "cannot restart guest {guest} on {host}",
 	})
+	RestartOverdue = declare(Type{
+		Key: "restart/{guest}", Cause: "restart-overdue", Severity: critical, Shared: true,
+		Title: "guest {guest} should be running, and is not", Remedy: "see 'virtlvm ha status', and 'virtlvm status' on each host",
+	})
 	NoTakeover = declare(Type{
 		Key: "takeover/{host}", Cause: "no-takeover", Severity: warning, Kind: "guest", Shared: true, Reboot: true,
 		Title: "if {host} fails, no host can restart {objects}", Remedy: "see 'virtlvm check --cluster' and 'virtlvm ha status'",

@@ -27,6 +27,11 @@ var (
 		Key: "host/{host}", Cause: "host-unreachable", Severity: warning, Kind: "host", Shared: true, Reboot: true,
 		Title: "{host} is unreachable", Remedy: "run 'virtlvm peer test {host}'",
 	})
+	Unwatched = declare(Type{
+		Key: "host/{host}", Cause: "guests-unwatched", Severity: critical, Kind: "host", Shared: true,
+		Title:  "{host} holds its leases but does not answer, so the state of its guests is unknown",
+		Remedy: "check its network and virtlvmd, or run 'virtlvm host drain {host} --restart'",
+	})
 	Undetermined = declare(Type{
 		Key: "status/{host}", Cause: "status-unknown", Severity: warning, Kind: "unknown", Reboot: true,
 		Title: "the status of {host} cannot be determined", Remedy: "run 'virtlvm check'",

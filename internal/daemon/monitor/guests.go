@@ -31,6 +31,7 @@ type Guests struct {
 	// Status parses the status file of a guest, with a cache.
 	Status      func(running.Guest) (*domain.Domain, error)
 	Uptime      func() time.Duration
+	LiveHosts   func(context.Context) ([]string, error) // from a cache
 	SnapshotAge func() time.Duration
 	// Moving reports whether a guest has been stopped for its start on another host.
 	Moving  func(uuid string) bool
@@ -49,6 +50,8 @@ func (g Guests) Sources() []Source {
 		{"states", Often, g.halted},
 		{"uplinks", Often, g.uplinks},
 		{"stopped-guests", 2 * Often, g.down},
+		{"wanted-guests", 2 * Often, (&wanted{Guests: g}).find},
+		{"hosts", Rarely, (&hosts{Guests: g}).find},
 		{"definitions", Rarely, (&definitions{Guests: g}).find},
 		{"agents", Rarely, (&agents{Guests: g}).find},
 		{"hangs", Rarely, (&hangs{Guests: g}).find},

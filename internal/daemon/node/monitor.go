@@ -16,6 +16,7 @@ func (n *Node) GuestMonitor() monitor.Guests {
 		Deps: n.Deps(), Moving: n.Failover.Moving, Registry: n.Registry, Mishaps: n.Mishaps, Problems: n.Engine.Health.Alarms,
 		Libvirt:     n.Probes,
 		Uptime:      n.Uptime,
+		LiveHosts:   n.LiveHosts,
 		Recent:      n.Guests.Recent,
 		SnapshotAge: func() time.Duration { return n.Config().Alarms.SnapshotAge },
 		Status: func(g running.Guest) (*domain.Domain, error) {
