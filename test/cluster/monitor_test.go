@@ -127,3 +127,20 @@ func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
 	assert.Len(t, alarms(func() {}), 1)
 	assert.Empty(t, alarms(func() { r.defineOn(r.a, XML("vm1", UUID(1), Disk{Path: "successor"})) }))
 }
+
+func TestClocksThatDifferRaiseAnAlarm(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		differing := func(skew time.Duration) (hosts []string) {
+			f.hosts[1].Skew.Set(skew)
+			time.Sleep(time.Minute)
+			found, _ := f.a.Node().Monitored()
+			for _, a := range found {
+				hosts = append(hosts, a.Causes[alarm.Clocks.Cause]...)
+			}
+			return hosts
+		}
+		assert.Equal(t, []string{"kvm-a", "kvm-b"}, differing(-8*24*time.Hour))
+		assert.Empty(t, differing(5*time.Second))
+	})
+}

@@ -90,6 +90,10 @@ var (
 		Key: "cluster/host-names", Cause: "host-names", Severity: critical, Former: "problem/{host}/host-names", Shared: true,
 		Title: "host names or host IDs conflict",
 	})
+	Clocks = declare(Type{
+		Key: "cluster/clocks", Cause: "clocks-differ", Severity: warning, Kind: "host",
+		Title: "the clocks of {objects} differ", Remedy: "enable time synchronization on all hosts; 'virtlvm host list' shows the offsets",
+	})
 	CheckFailed = declare(Type{
 		Key: "check/{host}/{name}", Cause: "check-failed", Severity: critical, Kind: "check", Reboot: true,
 		Title: "the check {name} fails on {host}",

@@ -15,6 +15,8 @@ import (
 
 const (
 	helloTimeout = 10 * time.Second
+	// maxOffset is far more than time synchronization leaves, and less than what confuses schedules and notifications.
+	maxOffset = 30 * time.Second
 	// silencePatience exceeds the upgrade of a daemon, and the time in which sanlock notices a dead host.
 	silencePatience = 100 * time.Second
 )
@@ -27,6 +29,7 @@ type hosts struct {
 
 type greeting struct {
 	answered bool
+	offset   time.Duration // the least by which the clocks differ
 }
 
 func (h *hosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
@@ -40,6 +43,10 @@ func (h *hosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	for i, g := range env.Map(others, func(host string) greeting { return h.greet(ctx, host) }) {
 		if !g.answered {
 			silent = append(silent, others[i])
+		}
+		if g.offset > maxOffset {
+			detail := "by about " + g.offset.Round(time.Second).String()
+			all = append(all, alarm.Clocks.Raise(alarm.About{Objects: []string{h.Host, others[i]}, Detail: detail}))
 		}
 	}
 	h.silent = h.silent.keep(began, silent...)
@@ -57,8 +64,12 @@ func (h *hosts) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 func (h *hosts) greet(ctx context.Context, host string) greeting {
 	ctx, cancel := context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
-	_, err := api.CallHello.Do(ctx, h.Peers, host, api.None{})
-	return greeting{answered: err == nil || api.Answered(err)}
+	sent := h.Now()
+	hello, err := api.CallHello.Do(ctx, h.Peers, host, api.None{})
+	if err != nil {
+		return greeting{answered: api.Answered(err)}
+	}
+	return greeting{answered: true, offset: max(sent.Sub(hello.Now), hello.Now.Sub(h.Now()))}
 }
 
 // wantedOn names the registered guests that should be running on a host that renews its leases. Any other has an alarm already.
