@@ -329,3 +329,7 @@ func (f failingSteps) DefineCheckpoint(ctx context.Context, uuid, target, name s
 		return f.next.DefineCheckpoint(ctx, uuid, target, name)
 	})
 }
+
+func (f failingVirt) TryStart(ctx context.Context, hardware platform.Virtual) error {
+	return doUnlessFailed(ctx, f.c, "libvirt TryStart", func() error { return f.next.TryStart(ctx, hardware) })
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/fakevirt"
 )
 
 // alarmTime is the time within which a guest without progress has a critical alarm.
@@ -93,4 +94,28 @@ func TestAGuestThatStaysDownHasACriticalAlarm(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		for _, guest := range []string{"dc1", "dc2", "web1", "web2"} {
+			f.must(api.KindGuestStop, api.StopArgs{Guest: guest})
+		}
+		f.enableFailover()
+		f.c.Spy.Set(func(host string, call fakevirt.HookCall) {
+			assert.False(t, host == "kvm-a" && call.Op == "stopped", "the guest is powered off")
+			if call.Op == "prepare" {
+				f.c.Hosts[host].qemus.FailNext.Store(true)
+			}
+		})
+		f.a.setUplink(false)
+		time.Sleep(15 * time.Minute)
+
+		for _, h := range f.hosts[1:] {
+			h.libvirtFault.Set(errLibvirtFails)
+		}
+		assert.Contains(t, f.submit(api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"}).Error, errLibvirtFails.Error())
+		assert.Equal(t, []string{"db"}, f.guestsOn(f.a))
+	})
 }

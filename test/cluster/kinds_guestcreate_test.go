@@ -33,6 +33,8 @@ func (v virtOf) Platform(context.Context) (platform.Host, error) {
 
 func (virtOf) Provides(context.Context, platform.Virtual) error { return nil }
 
+func (v virtOf) TryStart(context.Context, platform.Virtual) error { return v.h.libvirtFault.Get() }
+
 func (v virtOf) Addresses(context.Context, string) ([]api.GuestAddress, error) {
 	return []api.GuestAddress{{Address: "192.0.2.1", Interface: v.h.Name, Source: "agent"}}, nil
 }

@@ -22,7 +22,9 @@ const (
 	procVersion            = 4
 	procCapabilities       = 7
 	procCreate             = 9
+	procCreateXML          = 10
 	procDefineXML          = 11
+	procDestroy            = 12
 	procLookupUUID         = 24
 	procNetworkXML         = 43
 	procLookupNetwork      = 46
@@ -147,6 +149,17 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		return h.allStats(args)
 	case procCreate:
 		return nil, h.Start(ctx, firstString(args))
+	case procCreateXML: // the guest is defined until procDestroy
+		name, err := h.Define(ctx, []byte(firstString(args)))
+		if err != nil {
+			return nil, err
+		}
+		if err := h.Start(ctx, name); err != nil {
+			return nil, errors.Join(err, h.UndefineStopped(ctx, name))
+		}
+		return h.describe(encodeDomain, named(name))
+	case procDestroy:
+		return nil, errors.Join(h.Destroy(ctx, firstString(args)), h.UndefineStopped(ctx, firstString(args)))
 	case procDefineXML:
 		name, err := h.Define(ctx, []byte(firstString(args)))
 		if err != nil {

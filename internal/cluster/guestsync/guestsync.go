@@ -104,13 +104,14 @@ type guest struct {
 	entry    registration.Entry
 	segments []lvm.Extent
 
-	checked    situation // at the last reconciliation; zero requests one
-	retryAt    time.Time // of a reconciliation that has failed
-	announce   bool      // other hosts should read the record
-	since      time.Time // start of the run on this host
-	purged     uint64    // the value of Registry.purges after its purge
-	unfinished bool      // its record names an unfinished command
-	restart    *restart  // an automatic restart in progress
+	checked    situation     // at the last reconciliation; zero requests one
+	retryAt    time.Time     // of a reconciliation that has failed
+	announce   bool          // other hosts should read the record
+	since      time.Time     // start of the run on this host
+	prepared   time.Duration // uptime of a prepare hook that no started hook has followed, or 0
+	purged     uint64        // the value of Registry.purges after its purge
+	unfinished bool          // its record names an unfinished command
+	restart    *restart      // an automatic restart in progress
 }
 
 // New creates the registry of a host and connects it to the engine, which must not be running yet.

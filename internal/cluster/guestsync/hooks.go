@@ -37,6 +37,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 	if err := r.CheckNotDeleted(dom.UUID); err != nil { // Preparing is not called for a migration
 		return err
 	}
+	r.notePrepared(dom.UUID, r.e.Uptime())
 	if err := r.checkWatchdog(ctx, dom.UUID); err != nil {
 		return err
 	}
@@ -188,6 +189,7 @@ func editors(v model.Volume) (hosts []string) {
 
 // Started implements lifecycle.Registry. From now on, the guest is wanted running.
 func (r *Registry) Started(ctx context.Context, uuid string) {
+	r.notePrepared(uuid, 0)
 	h, held := r.recordHold(uuid)
 	if held && h.Phase == model.PhaseIncoming {
 		r.logFailure(uuid, r.noteStateBeforeArrival(uuid, h.Guest))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -63,6 +64,18 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 
 // Restarting reports whether this host is starting a guest automatically.
 func (r *Registry) Restarting(uuid string) bool { return r.memory(uuid).restart != nil }
+
+// FailedToStart reports whether the latest start or arrival of a guest on this host is recent, and has produced no QEMU.
+func (r *Registry) FailedToStart(uuid string, within time.Duration) bool {
+	prepared := r.memory(uuid).prepared
+	return prepared > 0 && r.e.Uptime()-prepared < within
+}
+
+func (r *Registry) notePrepared(uuid string, uptime time.Duration) {
+	if r.memory(uuid).entry.Guest != nil {
+		r.with(uuid, func(g *guest) { g.prepared = uptime })
+	}
+}
 
 // attempt starts a guest. counted is set if the hook has admitted it.
 func (r *Registry) attempt(ctx context.Context, uuid string) (counted bool, failed error) {

@@ -16,6 +16,7 @@ import (
 // Hypervisor is the part of rpc.Virt that describes a host's hardware.
 type Hypervisor interface {
 	Provides(context.Context, platform.Virtual) error
+	TryStart(context.Context, platform.Virtual) error
 	Platform(context.Context) (platform.Host, error)
 }
 

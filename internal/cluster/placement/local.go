@@ -31,6 +31,8 @@ type Guest struct {
 	CPU *string `json:"cpu,omitempty"`
 	// Connected is set for a running guest whose networks have their uplinks. A host that lacks one is then unsuitable.
 	Connected bool `json:"connected,omitempty"`
+	// Prove has the host start a trial QEMU, because the guest will be powered off on its word.
+	Prove bool `json:"prove,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.
@@ -123,6 +125,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		general = append(general, err.Error())
 	}
 	starter, lacks := &prereq.Starter{Host: l.Host, Offline: l.Offline}, l.hardwareCheck(ctx)
+	trial := &trials{Hypervisor: l.Hypervisor, results: map[platform.Virtual]error{}}
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {
 		f := &fits[i]
@@ -157,6 +160,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			f.Problems = append(slices.Clip(f.Problems), f.Disconnection())
 		}
 		f.StateProblems = starter.StateProblems(dom)
+		trial.complete(ctx, f, g, text)
 	}
 	return fits
 }

@@ -67,7 +67,7 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 func (k evacuate) destinations(ctx context.Context, entries []registration.Entry, hosts []string) (all []evacuee) {
 	var asked []placement.Guest
 	for _, e := range entries {
-		asked = append(asked, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)})
+		asked = append(asked, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML), Prove: true})
 	}
 	survey, members, watchdogs := k.Placement().Survey(ctx, k.Peers, hosts, asked...), k.Members(ctx), map[string]map[string]error{}
 	groups := lazy.Value(func() placement.Groups { return members().Clone() })

@@ -129,7 +129,7 @@ func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map
 				best, g.To = rank, host
 			}
 		}
-		if g.Migrates = reachable[g.To] && a.failures[run{e.UUID, g.Serial}] < migrationAttempts; g.Migrates {
+		if g.Migrates = reachable[g.To] && len(a.recentFailures(run{e.UUID, g.Serial})) < migrationAttempts; g.Migrates {
 			migrations++
 		}
 		if g.To != "" && (!g.Migrates || migrations <= api.DefaultParallelMigrations) {
@@ -138,6 +138,16 @@ func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map
 		}
 	}
 	return chosen
+}
+
+// recentFailures returns the failed migrations of a run, unless a host that has withdrawn its offer after the last may be
+// offering again. That host must then prove itself with a migration.
+func (a *Agent) recentFailures(r run) []time.Duration {
+	all := a.failures[r]
+	if len(all) == 0 || a.Uptime()-all[len(all)-1] > failedStartLife/2 {
+		return nil
+	}
+	return all
 }
 
 // beside counts the members of a guest's keep-apart group that run on a host, or are about to.

@@ -26,6 +26,8 @@ const (
 	busyPause = time.Second
 	// stampLife is how long a host acts on the answers to its stamp.
 	stampLife = time.Minute
+	// failedStartLife is how long a host makes no offer for a guest that it has failed to start.
+	failedStartLife = 10 * time.Minute
 	// forgottenAfter, in addition to that, is when any host removes a departure that has not changed.
 	forgottenAfter = 10 * time.Minute
 )
@@ -52,6 +54,8 @@ type Agent struct {
 	Evaluate func(context.Context, ...placement.Guest) []placement.Fit
 	// Unable returns why this host must not restart any guest.
 	Unable func(context.Context) error
+	// FailedToStart is guestsync.Registry.FailedToStart.
+	FailedToStart func(uuid string, within time.Duration) bool
 	// Moved reports a migration.
 	Moved func(guest, text string)
 
@@ -60,7 +64,7 @@ type Agent struct {
 	links    links
 	fitting  fitting
 	marked   departure.Stamp          // of the request for which this host was marked as drained
-	failures map[run]int              // failed migrations
+	failures map[run][]time.Duration  // uptimes of the failed migrations
 	seen     map[string]time.Duration // uptime at which each departure was first seen in its present state
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -168,8 +169,8 @@ func (r round) end(ctx context.Context, outcomes map[string]outcome) error {
 	for uuid, g := range r.Guests {
 		if failure := outcomes[uuid].failure; failure != "" {
 			r.Log.Warn("cannot move a guest off this host", "guest", g.Name, "to", g.To, "err", failure)
-			maps.DeleteFunc(r.failures, func(earlier run, _ int) bool { return earlier != run{uuid, g.Serial} && earlier.uuid == uuid })
-			r.failures = with(r.failures, run{uuid, g.Serial}, r.failures[run{uuid, g.Serial}]+1)
+			maps.DeleteFunc(r.failures, func(earlier run, _ []time.Duration) bool { return earlier.uuid == uuid && earlier.serial != g.Serial })
+			r.failures = with(r.failures, run{uuid, g.Serial}, append(r.recentFailures(run{uuid, g.Serial}), r.Uptime()))
 		} else if g.Migrates {
 			r.Moved(g.Name, fmt.Sprintf("migrated %s to %s, because %s has no uplink here", g.Name, g.To, g.Links[0]))
 		}

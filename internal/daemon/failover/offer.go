@@ -64,6 +64,9 @@ func (a *Agent) candidate(b *departure.Board, uuid string, g *departure.Guest) (
 	if e.Guest == nil || e.Guest.HA == nil || e.Err != nil || !e.Guest.HA.Allows(a.Host) {
 		return e, false
 	}
+	if a.FailedToStart(uuid, failedStartLife) {
+		return e, false
+	}
 	return e, b.Network && !b.HasLeft(uuid, a.Host, a.Now()) && a.connects(e, g.Links)
 }
 
@@ -96,7 +99,7 @@ func (a *Agent) fit(ctx context.Context, entries []registration.Entry) map[strin
 	}
 	var guests []placement.Guest
 	for _, e := range entries {
-		guests = append(guests, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)})
+		guests = append(guests, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML), Prove: true})
 	}
 	fits, promised := map[string]bool{}, map[bool]int64{}
 	for i, fit := range a.Evaluate(ctx, guests...) {

@@ -10,7 +10,10 @@ func (n *Node) newFailover() *failover.Agent {
 		Env: n.Engine.Env, Deps: n.Deps, Recent: n.Guests.Recent, Ping: n.Probes.Ping,
 		Commands: func(cause string) failover.Commands { return command.Children{Commands: n.Commands(), Cause: cause} },
 	}
-	return &failover.Agent{Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved}
+	return &failover.Agent{
+		Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved,
+		FailedToStart: n.Registry.FailedToStart,
+	}
 }
 
 // Hangs returns the part that restarts hung guests.

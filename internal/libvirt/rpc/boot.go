@@ -3,11 +3,13 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
 
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/platform"
 )
 
 // Boot is the result of TryBoot.
@@ -41,4 +43,25 @@ func (v *Virt) TryBoot(ctx context.Context, xml string, timeout time.Duration) (
 		destroyed := l.DomainDestroy(dom)
 		return b, cmp.Or(err, destroyed)
 	})
+}
+
+// trials serializes TryStart in this process, because its guests have the same name.
+var trials sync.Mutex
+
+// TryStart starts a paused guest without devices, and ends it. libvirt calls the hooks for it.
+func (v *Virt) TryStart(ctx context.Context, hardware platform.Virtual) error {
+	xml, err := hardware.Trial()
+	if err != nil {
+		return err
+	}
+	_, err = call(ctx, v.probing(), "start a trial guest", writeSockets, func(l *libvirt.Libvirt) (none struct{}, _ error) {
+		trials.Lock()
+		defer trials.Unlock()
+		dom, err := l.DomainCreateXML(xml, libvirt.DomainStartPaused|libvirt.DomainStartAutodestroy)
+		if err != nil {
+			return none, err
+		}
+		return none, l.DomainDestroy(dom)
+	})
+	return err
 }
