@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -155,3 +156,9 @@ func (k Kind) ExitCode() int {
 
 // OneLine replaces each run of white space in a message, line breaks included, with one space.
 func OneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// MayPass reports whether an error can end without a change to the request or the configuration.
+func MayPass(err error) bool {
+	passing := []Kind{KindHeld, KindInUse, KindLocking, KindStuck, KindUnknown, KindUnreachable, KindBusy}
+	return err != nil && slices.Contains(passing, KindOf(err))
+}

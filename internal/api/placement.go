@@ -61,6 +61,8 @@ type DrainArgs struct {
 	Parallel int    `json:"parallel,omitempty"` // number of simultaneous migrations, at most 64; 4 by default
 	// The host is shutting down. It stays in placement, gives up at migration.shutdown_deadline, and restores itself after its boot.
 	Shutdown bool `json:"shutdown,omitempty"`
+	// The seconds of that deadline which earlier attempts have used.
+	Elapsed int64 `json:"elapsed,omitempty"`
 	MigrationOptions
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/test/fakevirt"
 )
 
@@ -117,5 +118,18 @@ func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
 		}
 		assert.Contains(t, f.submit(api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"}).Error, errLibvirtFails.Error())
 		assert.Equal(t, []string{"db"}, f.guestsOn(f.a))
+	})
+}
+
+func TestAShutdownWaitsForASilentDestination(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.a.goingDown.Store(true)
+		f.a.isolate()
+		args := api.DrainArgs{Host: "kvm-a", Shutdown: true}
+		_, err := f.a.Node().Commands().Preview(ctx, command.NewRequest(api.KindHostDrain, "", args))
+		assert.True(t, api.MayPass(err), err)
+		args.Elapsed = 300
+		assert.Contains(t, f.Submit("kvm-a", api.KindHostDrain, args).Error, "these guests stop with kvm-a")
 	})
 }

@@ -25,6 +25,8 @@ type Candidate struct {
 	Fits []Fit // by guest; a host that did not answer has the reason as its problem
 	// Outdated is set if the host's release cannot evaluate guests. Use it only if the user has named it.
 	Outdated bool
+	// Silent is set if it has not answered.
+	Silent bool
 
 	promised map[bool]int64 // bytes, by Fit.Huge
 }
@@ -58,6 +60,7 @@ func (c *Candidate) ask(ctx context.Context, peers api.Caller, guests []Guest) {
 	case api.Outdated(err):
 		c.Outdated, problem = true, "its virtlvm is too old to be evaluated; upgrade it, or name the host explicitly"
 	case err != nil:
+		c.Silent = true
 		problem = fmt.Sprintf("its state is unknown: %v", err)
 	case len(c.Fits) != len(guests):
 		problem = "its state is unknown: its answer is incomplete"

@@ -32,7 +32,9 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		return command.Plan{}, deps.Unsupported("%v", err)
 	}
 	if a.Shutdown {
-		if p.Boot, p.Deadline = k.BootID, k.MigrationSettings().ShutdownDeadline; !k.GoingDown() {
+		p.Boot = k.BootID
+		p.Deadline = k.MigrationSettings().ShutdownDeadline - time.Duration(max(a.Elapsed, 0))*time.Second
+		if !k.GoingDown() {
 			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain'", k.Host)
 		}
 	}
@@ -69,7 +71,23 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	for _, c := range candidates {
 		p.Moves = append(p.Moves, c.move)
 	}
+	if err := awaitChance(p, candidates); err != nil {
+		return command.Plan{}, err
+	}
 	return p.plan()
+}
+
+// awaitChance postpones the drain of a shutdown while no guest can move, but one may soon. 'host leave' repeats the request.
+func awaitChance(p batchPlan, all []*candidate) error {
+	if p.Boot == "" || p.Deadline <= 0 || slices.ContainsFunc(p.Moves, move.planned) {
+		return nil
+	}
+	for _, c := range all {
+		if c.delayed {
+			return api.Errorf(api.KindBusy, "guest %s cannot leave %s yet: %s", c.Guest, p.Host, c.Reason)
+		}
+	}
+	return nil
 }
 
 // runningHere maps the names of the guests that may be running on this host to their UUIDs.
@@ -95,6 +113,7 @@ type candidate struct {
 	move
 	index    int    // in the survey
 	accepted string // the last destination for which the migration was planned successfully
+	delayed  bool   // a destination was ruled out for a reason that may pass
 }
 
 // assign chooses destinations, for the largest guest first, and has guest.migrate check them. A refusal rules out
@@ -102,6 +121,7 @@ type candidate struct {
 func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey, all []*candidate, named bool) {
 	for _, host := range survey {
 		for _, c := range all {
+			c.delayed = c.delayed || host.Silent
 			if c.Memory = max(c.Memory, host.Fits[c.index].Memory); named && host.Outdated {
 				host.Fits[c.index] = placement.Fit{}
 			}
@@ -132,6 +152,7 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 			}
 			if err != nil {
 				fit.Problems = []string{err.Error()}
+				c.delayed = c.delayed || api.MayPass(err)
 				return
 			}
 			fit.Problems, c.accepted, c.Temporary = before, c.To, c.Persistent && !there.Defined
