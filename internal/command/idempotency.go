@@ -15,6 +15,7 @@ import (
 // first attempt to deliver it. A repeated idempotency key returns the existing command.
 func (m *Manager) Request(ctx context.Context, req api.CommandRequest, by string) (api.Command, error) {
 	ctx = redact(ctx, &req)
+	m.reserve(ctx, req.Kind)
 	if req.IdempotencyKey == "" {
 		return m.submit(ctx, req, by, "")
 	}

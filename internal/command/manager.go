@@ -54,6 +54,8 @@ type Options struct {
 	After   func(time.Duration) <-chan time.Time // default time.After
 	// Crashes describes the guests that have crashed during a command that ends on this host. It may be nil.
 	Crashes func(context.Context, Command) []api.Warning
+	// Reserve precedes the first journal write for a command of a type, and can make room for it. It may be nil.
+	Reserve func(ctx context.Context, kind string)
 	// Interval is how often an origin asks for its open commands.
 	Interval time.Duration
 }
@@ -390,5 +392,11 @@ func turn(ctx context.Context, places chan struct{}) (leave func(), err error) {
 		return func() { <-places }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
+	}
+}
+
+func (m *Manager) reserve(ctx context.Context, kind string) {
+	if m.Reserve != nil {
+		m.Reserve(ctx, kind)
 	}
 }

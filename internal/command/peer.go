@@ -19,6 +19,7 @@ import (
 func (m *Manager) PeerRun(ctx context.Context, peer string, q api.PeerCommand) (api.PeerReport, error) {
 	m.heardFrom(peer)
 	began := m.Now()
+	m.reserve(ctx, q.Kind)
 	r, err := m.peerRun(ctx, peer, q)
 	if err != nil { // else the command has a row of its own
 		m.notePeer(ctx, peer, []string{"command", q.Kind, string(q.Args)}, began, "", err)
@@ -62,7 +63,20 @@ func (m *Manager) peerRun(ctx context.Context, peer string, q api.PeerCommand) (
 	e := m.peerEntry(ctx, peer, q)
 	e.State, e.Why, e.Warnings = model.StateStarted, "accepted", warnings
 	e.Planned, e.Plan, e.Targets, e.Backend = true, record, plan.Targets, plan.Backend
-	return m.accept(ctx, e, q)
+	report, err := m.accept(ctx, e, q)
+	if api.KindOf(err) == api.KindDatabase && !q.Waits {
+		err = m.refuseUnjournalled(ctx, e, err)
+	}
+	return report, err
+}
+
+// refuseUnjournalled turns the failure to store a command into a refusal, if it certainly has no row. Otherwise the origin
+// would repeat the request, and it could overtake a later command once there is space.
+func (m *Manager) refuseUnjournalled(ctx context.Context, e journal.Entry, failure error) error {
+	if _, found, err := m.Journal.EntryOf(ctx, e.Origin, e.Sequence); found || err != nil {
+		return failure
+	}
+	return api.NewError(api.KindBusy, failure.Error())
 }
 
 // notePeer journals a request of another host that no command has come of.

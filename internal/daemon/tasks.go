@@ -25,6 +25,7 @@ func (d *Daemon) tasks() []task.Task {
 		{Name: "pvmove", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(d.findManualMoves, nil)},
 		{Name: "capacity", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(d.surveySpace(), nil)},
 		{Name: "lvm-archive", Deadline: task.Slow, Run: task.Delay(2*time.Minute, task.Repeat(d.pruneArchives, nil))},
+		{Name: "disk-reserve", Deadline: task.Quick, Run: task.Repeat(d.Reserve.Pass, d.Reserve.Opened)},
 		{Name: "jobs", Deadline: task.Slow, Run: task.Repeat(d.sweepJobs, nil)},
 
 		{Name: "peers", Deadline: task.Slow, Run: d.connectPeers},

@@ -62,6 +62,8 @@ type Options struct {
 	Finish func(ctx context.Context, definition []byte) ([]byte, error)
 	// Recover is recovery.Guest.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
+	// Reserve is reserve.Reserve.Open.
+	Reserve func(context.Context)
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// Restarted, if set, is called for each automatic restart on this host.

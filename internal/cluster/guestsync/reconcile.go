@@ -73,6 +73,9 @@ func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) e
 	if err != nil {
 		return err
 	}
+	if ended != nil { // other hosts wait for that, and the record's lock needs the journal
+		r.Reserve(ctx)
+	}
 	return r.inTurn(ctx, e.UUID, func() error {
 		r.release(ctx, e.UUID)
 		if r.inTransition(e.UUID) || r.memory(e.UUID).entry.Generation != e.Generation {
@@ -204,11 +207,12 @@ func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error
 		return nil, err
 	}
 	n.Leaving.explain(&ended, r.e.Uptime())
-	return &ended, r.notes.update(e.UUID, func(n *note) {
+	r.logFailure(e.UUID, r.notes.update(e.UUID, func(n *note) {
 		if n.ID == e.Guest.ID && !r.inTransition(e.UUID) {
 			n.End = &ended
 		}
-	})
+	}))
+	return &ended, nil
 }
 
 // storeStopped writes this host's changes to the record of a guest that does not run here.

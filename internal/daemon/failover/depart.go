@@ -24,6 +24,7 @@ func (a *Agent) depart(ctx context.Context, b *departure.Board) error {
 	d, stamped := b.Departures[a.Host], departure.Stamp{}
 	if d != nil {
 		stamped = d.Stamp
+		a.Reserve(ctx)
 	}
 	switch {
 	case d == nil:
@@ -76,6 +77,7 @@ func (a *Agent) ask(ctx context.Context, b *departure.Board) error {
 	if len(guests) == 0 {
 		return nil
 	}
+	a.Reserve(ctx)
 	return a.update(ctx, func(b *departure.Board) {
 		if b.Network && b.Departures[a.Host] == nil {
 			b.Departures[a.Host] = &departure.Departure{

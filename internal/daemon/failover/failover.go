@@ -56,6 +56,8 @@ type Agent struct {
 	Unable func(context.Context) error
 	// FailedToStart is guestsync.Registry.FailedToStart.
 	FailedToStart func(uuid string, within time.Duration) bool
+	// Reserve is reserve.Reserve.Open.
+	Reserve func(context.Context)
 	// Moved reports a migration.
 	Moved func(guest, text string)
 

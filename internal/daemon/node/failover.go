@@ -12,7 +12,7 @@ func (n *Node) newFailover() *failover.Agent {
 	}
 	return &failover.Agent{
 		Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved,
-		FailedToStart: n.Registry.FailedToStart,
+		FailedToStart: n.Registry.FailedToStart, Reserve: n.Reserve.Open,
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/journal/reserve"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/libvirt/uplink"
@@ -103,6 +104,7 @@ type Node struct {
 	Resolver *domain.Resolver
 	Uplinks  *uplink.Reader
 	Peers    holders.Peers
+	Reserve  *reserve.Reserve
 
 	Engine     *engine.Engine
 	Locks      *holders.Locks
@@ -132,6 +134,7 @@ func New(s System) *Node {
 	n.Guests = running.New(paths.LibvirtRun, paths.Proc)
 	n.Resolver = &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs}
 	n.Uplinks = &uplink.Reader{Root: paths.Root, Runner: s.Runner}
+	n.Reserve = reserve.In(paths.StateDir)
 	n.Peers = caller{s.Transport, n}
 
 	ports := n.engineDeps()

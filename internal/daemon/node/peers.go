@@ -36,7 +36,7 @@ func (n *Node) PeerRoutes() []api.PeerRoute {
 		return n.Report(ctx, q.File)
 	}
 	return slices.Concat(
-		n.Engine.PeerRoutes(), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
+		n.reserveForMigrations(n.Engine.PeerRoutes()), n.Registry.PeerRoutes(), n.Commands().PeerRoutes(), all.PeerRoutes(n.Deps()),
 		n.Alarms.PeerRoutes(), n.Ports().PeerRoutes(), n.Overview().PeerRoutes(), n.Backups().PeerRoutes(),
 		[]api.PeerRoute{
 			api.CallHello.Handle(n.hello), api.CallGuestDirectory.Handle(n.localGuests), api.CallReport.Handle(report),

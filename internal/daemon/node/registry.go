@@ -41,6 +41,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 			return backup.Yield(ctx, n.Deps(), backup.Claim{Guest: guest, For: api.KindGuestStart})
 		},
 		RequireWatchdog: rule.Check,
+		Reserve:         n.Reserve.Open,
 		GoingDown:       n.GoingDown,
 		Restarted:       n.Alarms.Restarted,
 	})
