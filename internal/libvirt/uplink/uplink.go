@@ -104,7 +104,25 @@ func (r *Reader) works(name string, isSwitch bool) bool {
 		flags, _ := strconv.ParseUint(r.read(name, "flags"), 0, 32) //nolint:errcheck // a device that has vanished is down
 		return flags&1 != 0 || !r.has(name, "bridge")               // Open vSwitch forwards although its own interface is down
 	}
-	return r.read(name, "carrier") == "1" && r.read(name, "bonding_slave/mii_status") != "down"
+	return r.read(name, "carrier") == "1" && r.read(name, "bonding_slave/mii_status") != "down" && !r.lacpFailed(name)
+}
+
+// lacpFailed recognizes a member of an 802.3ad bond that has a carrier, but whose switch port does not take part.
+func (r *Reader) lacpFailed(name string) bool {
+	// Bits of the actor's state in IEEE 802.1AX.
+	const (
+		collectingAndDistributing = 0x30
+		defaultedOrExpired        = 0xc0
+	)
+	state, err := strconv.Atoi(r.read(name, "bonding_slave/ad_actor_oper_port_state"))
+	if err != nil { // the bond has another mode
+		return false
+	}
+	isStandby := r.read(name, "bonding_slave/ad_aggregator_id") != r.read(name, "master/bonding/ad_aggregator")
+	if isStandby {
+		return state&defaultedOrExpired != 0
+	}
+	return state&collectingAndDistributing != collectingAndDistributing
 }
 
 // below returns the members of a bond, the parent of a VLAN, or the ports of a bridge that lead out of the host.

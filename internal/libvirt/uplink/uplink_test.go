@@ -26,6 +26,7 @@ func write(t *testing.T, r *Reader, files string) {
 const (
 	bridge = "br0/bridge br0/flags=0x1003 br0/carrier=1 br0/lower_vnet0 vnet0/tun_flags vnet0/carrier=1 "
 	nics   = "eth0/device eth0/carrier=1 eth1/device eth1/carrier=1 "
+	lacp   = "/bonding_slave/ad_actor_oper_port_state="
 	bonded = bridge + nics + "br0/lower_bond0.7 bond0.7/carrier=1 bond0.7/lower_bond0 bond0/carrier=1 bond0/lower_eth0 bond0/lower_eth1 "
 )
 
@@ -44,9 +45,17 @@ func TestDevices(t *testing.T) {
 			bridge + "br0/lower_eth0 eth0/device br0/lower_veth0 veth0/carrier=1",
 			State{Down: true, Failed: []string{"eth0"}},
 		},
-		"VLAN on a bond":        {bonded, up},
-		"member without link":   {bonded + "eth1/carrier=0", State{Up: true, Failed: []string{"eth1"}}},
-		"member fails ARP":      {bonded + "eth1/bonding_slave/mii_status=down", State{Up: true, Failed: []string{"eth1"}}},
+		"VLAN on a bond":      {bonded, up},
+		"member without link": {bonded + "eth1/carrier=0", State{Up: true, Failed: []string{"eth1"}}},
+		"member fails ARP":    {bonded + "eth1/bonding_slave/mii_status=down", State{Up: true, Failed: []string{"eth1"}}},
+		"LACP works":          {bonded + "eth1" + lacp + "63", up},
+		"LACP is not in use":  {bonded + "eth1" + lacp + "N/A", up},
+		"LACP standby":        {bonded + "eth1" + lacp + "7 eth1/bonding_slave/ad_aggregator_id=2", up},
+		"silent LACP partner": {
+			bonded + "eth1" + lacp + "71 eth1/bonding_slave/ad_aggregator_id=2",
+			State{Up: true, Failed: []string{"eth1"}},
+		},
+		"no LACP partner":       {bonded + "eth0" + lacp + "79 eth1" + lacp + "71", State{Down: true, Failed: []string{"eth0", "eth1"}}},
 		"bond below min_links":  {bonded + "eth1/carrier=0 bond0/carrier=0", State{Down: true, Failed: []string{"eth1", "bond0"}}},
 		"both members are down": {bonded + "eth0/carrier=0 eth1/carrier=0", State{Down: true, Failed: []string{"eth0", "eth1"}}},
 	} {
