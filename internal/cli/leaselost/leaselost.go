@@ -21,8 +21,9 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// Limit is the total timeout. The watchdog fires about 40 s after sanlock loses the leases.
-const Limit = 25 * time.Second
+// Limit is the total timeout. sanlock runs the command once, 60 to 80 s into an outage, and waits 40 s for it. multipath
+// fails the queued I/O of a silent target only after about 96 s, so nearly all of that time is needed.
+const Limit = 38 * time.Second
 
 // parallel is the number of devices isolated concurrently.
 const parallel = 16
