@@ -15,6 +15,7 @@ import (
 
 func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 	f.Paths = Paths{Maps: map[string]Multipath{}, Twins: map[string][]string{}, Fabric: map[string]bool{}}
+	f.Paths.NVMe = map[string]lun.NVMeFabric{}
 	byWWID := map[string][]lvm.PV{}
 	for _, pv := range f.managedPVs() {
 		// A partition of a multipath device is "part1-mpath-WWID".
@@ -45,13 +46,14 @@ func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 	f.Paths.Err = err
 }
 
-// gatherDisk examines a PV on a SCSI disk or one of its partitions.
+// gatherDisk examines a PV on an NVMe namespace, a SCSI disk or one of its partitions.
 func (s *Sources) gatherDisk(pv string, p *Paths) {
 	for _, nvme := range lun.NVMePaths(s.Sys, pv, 0) {
 		if nvme.State != lun.NVMeLive {
 			p.FailedNVMe = append(p.FailedNVMe, fmt.Sprintf("the path %s of %s is %s", nvme.Device, pv, nvme.State))
 		}
 	}
+	p.NVMe[pv] = lun.NVMeFabricOf(s.Sys, pv)
 	disk := strings.TrimRight(path.Base(pv), "0123456789")
 	wwid := func(disk string) string {
 		text, _ := fs.ReadFile(s.Sys, "block/"+disk+"/device/wwid") //nolint:errcheck // not every device has it

@@ -102,9 +102,10 @@ func All() []Check {
 			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", withVGs(checkPaths),
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
-			"When all paths fail, multipath should queue I/O for as long as sanlock waits, which is 8 x `io_timeout`. FAIL: it " +
+			"When all paths fail, multipath or NVMe should queue I/O for as long as sanlock waits, which is 8 x `io_timeout`. FAIL: it " +
 				"queues indefinitely. WARN: it queues longer, or for less than half of that.",
-			"Set `no_path_retry 16` in multipath.conf, for the default `io_timeout` and `polling_interval`.", checkQueueing,
+			"Set `no_path_retry 16` in multipath.conf, for the default `io_timeout` and `polling_interval`. For NVMe, " +
+				"set `fast_io_fail_tmo` to 80.", checkQueueing,
 		}, {
 			"lvm.kill_command", groupLVM, "lease-loss command",
 			"When leases are lost, lvmlockctl runs `lvmlockctl_kill_command` and drops the locks if it succeeds, so it must stop " +

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -18,6 +19,8 @@ type Paths struct {
 	Fabric map[string]bool
 	// FailedNVMe describes the paths of native NVMe multipath that do not work.
 	FailedNVMe []string
+	// NVMe has the fabric controllers by PV name.
+	NVMe map[string]lun.NVMeFabric
 	// Err is set if multipathd cannot be queried although there are multipath devices.
 	Err error
 }
@@ -59,6 +62,8 @@ func checkPaths(f *Facts) Result {
 			found.fail(useMultipath, "LVM uses only the path %s of %s, although %s leads to the same LUN", pv.Name, pv.VG, join(f.Paths.Twins[pv.Name], ", "))
 		case f.Paths.Fabric[pv.Name]:
 			found.warn("add a second path, "+useMultipath, "%s of %s has a single path", pv.Name, pv.VG)
+		case f.Paths.NVMe[pv.Name].Controllers == 1:
+			found.warn("connect a second controller; see 'nvme list-subsys'", "%s of %s has a single path", pv.Name, pv.VG)
 		case !multipath:
 		case f.Paths.Err != nil:
 			found.warn("see 'multipath -ll'", "the paths of %s cannot be determined: %s", pv.Name, f.Paths.Err)
@@ -71,29 +76,40 @@ func checkPaths(f *Facts) Result {
 	return found.result("%s", join(good, ", "))
 }
 
-// checkQueueing compares multipath's queueing with the 8 x io_timeout after which sanlock gives up a lockspace.
+// checkQueueing compares the queueing of each PV with the 8 x io_timeout after which sanlock gives up a lockspace.
 func checkQueueing(f *Facts) Result {
 	var found findings
 	queues := map[string]bool{}
 	for _, pv := range f.managedPVs() {
-		m, multipath := f.Paths.Maps[pv.Name]
 		limit := 8 * f.Sanlock.Value.Spaces[pv.VG].IOTimeout
-		if !multipath || limit == 0 || f.Paths.Err != nil {
+		queue, fix := f.Paths.queueing(pv.Name, limit)
+		if fix == "" || limit == 0 {
 			continue
 		}
-		queues[fmt.Sprintf("%d s", m.Queue)] = true
-		fix := fmt.Sprintf("in the overrides section of multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
+		queues[fmt.Sprintf("%d s", queue)] = true
 		switch {
-		case m.Queue < 0:
+		case queue < 0:
 			found.fail(fix, "%s queues I/O indefinitely; if all paths fail, its guests cannot be stopped and the watchdog resets this host", pv.Name)
-		case m.Queue > limit:
-			found.warn(fix, "%s queues I/O for %d s, but sanlock gives up after %d s; the watchdog may reset this host", pv.Name, m.Queue, limit)
-		case m.Queue < limit/2:
-			found.warn(fix, "%s queues I/O for only %d s; guests get I/O errors in an outage that sanlock would survive (%d s)", pv.Name, m.Queue, limit)
+		case queue > limit:
+			found.warn(fix, "%s queues I/O for %d s, but sanlock gives up after %d s; the watchdog may reset this host", pv.Name, queue, limit)
+		case queue < limit/2:
+			const format = "%s queues I/O for only %d s; guests get I/O errors in an outage that sanlock would survive (%d s)"
+			found.warn(fix, format, pv.Name, queue, limit)
 		}
 	}
 	if len(queues) == 0 {
-		return skip("no sanlock lockspace is on a multipath device that can be queried")
+		return skip("no sanlock lockspace is on a multipath device or an NVMe fabric that can be queried")
 	}
 	return found.result("%s", join(slices.Sorted(maps.Keys(queues)), ", "))
+}
+
+// queueing returns the seconds for which a PV queues I/O, and how to change them to limit. fix is empty if they are unknown.
+func (p Paths) queueing(pv string, limit int) (seconds int, fix string) {
+	if nvme := p.NVMe[pv]; nvme.Controllers > 0 {
+		return nvme.Queue, fmt.Sprintf("set fast_io_fail_tmo to %d for each of its NVMe controllers", limit)
+	}
+	if m, multipath := p.Maps[pv]; multipath && p.Err == nil {
+		return m.Queue, fmt.Sprintf("in the overrides section of multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
+	}
+	return 0, ""
 }

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/run/runtest"
 	"virtlvm/internal/san/dlm"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -62,6 +63,21 @@ func TestDLMHostPasses(t *testing.T) {
 	}
 }
 
+func TestNVMeFabricIsJudged(t *testing.T) {
+	const pv = "/dev/nvme0n1"
+	f := good()
+	f.PVs.Value = []lvm.PV{{Name: pv, VG: "vg_san"}}
+	w := &Watcher{Checker: &Checker{sources: Sources{Sys: fstest.MapFS{}}}}
+	f.Paths.NVMe = map[string]lun.NVMeFabric{pv: {Controllers: 2, Queue: 600}}
+	assert.Contains(t, checkQueueing(f).Detail, "queues I/O for 600 s")
+	assert.Contains(t, checkQueueing(f).Fix, "fast_io_fail_tmo")
+	assert.Empty(t, w.failedPaths(f))
+
+	f.Paths.NVMe[pv] = lun.NVMeFabric{Controllers: 1}
+	assert.Contains(t, checkPaths(f).Detail, "has a single path")
+	assert.Len(t, w.failedPaths(f), 1, "the kernel has deleted a controller")
+}
+
 func TestGatherPaths(t *testing.T) {
 	f, runner := good(), runtest.New(t)
 	f.PVs.Value = []lvm.PV{{Name: "/dev/sdb1", VG: "vg_san"}, {Name: "/dev/mapper/mpatha", VG: "vg_san"}, {Name: "/dev/vdb", VG: "vg_san"}}
@@ -78,6 +94,7 @@ func TestGatherPaths(t *testing.T) {
 	assert.Equal(t, Paths{
 		Maps:  map[string]Multipath{"/dev/mapper/mpatha": {Active: 1, Total: 2, Queue: 80}},
 		Twins: map[string][]string{"/dev/sdb1": {"sdc"}}, Fabric: map[string]bool{"/dev/sdb1": true},
+		NVMe: map[string]lun.NVMeFabric{"/dev/sdb1": {}, "/dev/vdb": {}},
 	}, f.Paths)
 
 	for queueing, want := range map[string]int{"on|0": -1, "off|0": 0, "-|0": 0, "-|1 queue_if_no_path": -1, "12 sec|1 queue_if_no_path": 12} {

@@ -145,6 +145,13 @@ func (w *Watcher) failedPaths(f *Facts) (all []*alarm.Problem) {
 				about.Objects, about.Detail = append(about.Objects, nvme.Device), nvme.Device+" is "+nvme.State
 			}
 		}
+		if present := f.Paths.NVMe[pv.Name].Controllers; present > 0 {
+			w.paths[pv.Name] = max(w.paths[pv.Name], present)
+			for n := range w.paths[pv.Name] - present {
+				about.Objects = append(about.Objects, fmt.Sprintf("%s (missing controller %d)", pv.Name, n+1))
+				about.Detail = fmt.Sprintf("%d of %d controllers are connected", present, w.paths[pv.Name])
+			}
+		}
 		if len(about.Objects) > 0 {
 			all = append(all, alarm.PathFailed.Raise(about))
 		}
