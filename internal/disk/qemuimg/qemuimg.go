@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/directio"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
@@ -153,6 +154,9 @@ func (q Tool) Measure(ctx context.Context, size int64, options ...string) (int64
 
 // Zero implements deps.Images. It does not return while blkdiscard may still be writing.
 func (q Tool) Zero(ctx context.Context, device string, offset, length int64) error {
+	if punchHole(device, offset, length) == nil {
+		return nil
+	}
 	args := []string{"--zeroout", "--offset", strconv.FormatInt(offset, 10), "--length", strconv.FormatInt(length, 10), device}
 	_, err := q.Runner.Run(ctx, run.Cmd{Name: "blkdiscard", Args: args})
 	if late, ok := errors.AsType[*run.TimeoutError](err); ok {
@@ -162,4 +166,13 @@ func (q Tool) Zero(ctx context.Context, device string, offset, length int64) err
 		}
 	}
 	return err
+}
+
+// punchHole opens the device exclusively, as blkdiscard does.
+func punchHole(device string, offset, length int64) error {
+	f, err := os.OpenFile(device, os.O_WRONLY|os.O_EXCL, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(directio.PunchHole(f, offset, length), f.Close())
 }

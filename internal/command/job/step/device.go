@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unsafe"
 
+	"virtlvm/internal/base/directio"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -73,6 +75,9 @@ func (b blockDevices) identify(st *unix.Stat_t, path, uuid string) error {
 type blockDevice struct{ *os.File }
 
 func (d blockDevice) Zero(offset, length int64) error {
+	if directio.PunchHole(d.File, offset, length) == nil {
+		return nil
+	}
 	return d.ioctl("zero", unix.BLKZEROOUT, offset, length)
 }
 
