@@ -10,6 +10,7 @@ const (
 type GuestDeleteArgs struct {
 	Guest       string `json:"guest"`                  // name
 	KeepVolumes bool   `json:"keep_volumes,omitempty"` // delete no volume
+	Discard     bool   `json:"discard,omitempty"`      // zero and discard the volumes first, so that a thin LUN reclaims them
 	// The IDs of the disks to delete, also if they are detached. The other disks are kept. By default the guest's attached disks.
 	Disks []string `json:"disks,omitempty"`
 	// The digest of a plan. The command is refused if it would now delete another guest or other volumes.

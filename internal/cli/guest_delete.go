@@ -22,9 +22,13 @@ func (p *program) guestDeleteCommand() *cli.Command {
 			"In a terminal, the command lists the volumes and asks first. If `zero_on_delete` in virtlvm.toml(5) applies, they " +
 			"are erased before they are removed.",
 		example: "virtlvm guest delete web1",
-		flags:   backgroundFlags(boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers"), yesFlag()),
+		flags: backgroundFlags(
+			boolFlag("keep-volumes", "Keep all volumes, including the snapshot layers"),
+			boolFlag("discard", "Zero and discard the volumes first, so that the storage can reclaim them"),
+			yesFlag(),
+		),
 		run: func(c *cli.Context, args []string) (err error) {
-			a := api.GuestDeleteArgs{Guest: args[0], KeepVolumes: c.Bool("keep-volumes")}
+			a := api.GuestDeleteArgs{Guest: args[0], KeepVolumes: c.Bool("keep-volumes"), Discard: c.Bool("discard")}
 			if p.mayAsk(c) {
 				if a.Confirmed, err = p.confirmDeletion(c, a); err != nil {
 					return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -450,6 +451,22 @@ func TestGuestDeleteInAFullVolumeGroup(t *testing.T) {
 	r.completes(api.KindGuestDelete, deleteVM1)
 	r.returns(r.b)
 	r.deleted("vg_san/rest")
+}
+
+func TestGuestDeleteDiscards(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	data, err := os.Open(r.data("vg_san/vm1")) // remains readable after the removal
+	require.NoError(t, err)
+	defer data.Close()
+	_, err = r.ask(r.a, api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1", Discard: true, KeepVolumes: true})
+	require.ErrorContains(t, err, "cannot be used together")
+
+	r.succeedsOn(r.a, api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1", Discard: true})
+	r.deleted()
+	content, err := io.ReadAll(data)
+	require.NoError(t, err)
+	assert.True(t, bytes.Equal(content, make([]byte, rigSize)))
 }
 
 func TestGuestDeleteZeroes(t *testing.T) {

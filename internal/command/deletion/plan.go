@@ -42,6 +42,7 @@ type plan struct {
 	Hosts   []string  `json:"hosts,omitempty"` // that define the guest
 	Images  []image   `json:"images,omitempty"`
 	Notes   []string  `json:"notes,omitempty"`
+	Discard bool      `json:"discard,omitempty"`
 	Planned time.Time `json:"planned"`
 	scope
 
@@ -70,6 +71,13 @@ func (p plan) doomed() []image {
 	return slices.DeleteFunc(slices.Clone(p.Images), func(im image) bool { return im.Stays != "" })
 }
 
+func (p *plan) discardDoomed() {
+	p.Discard = true
+	for i, im := range p.Images {
+		p.Images[i].Zero = isDoomed(im)
+	}
+}
+
 func (p plan) zeroes() bool {
 	return slices.ContainsFunc(p.Images, func(im image) bool { return im.Zero })
 }
@@ -86,7 +94,7 @@ func (p plan) digest() string {
 
 func (k deleter) Place(ctx context.Context, a api.GuestDeleteArgs) (string, error) {
 	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil || len(a.Disks) == 0 {
+	if err != nil || (len(a.Disks) == 0 && !a.Discard) {
 		return host, err
 	}
 	return host, k.Require(ctx, api.FeatureDisks, host)
@@ -96,12 +104,18 @@ func (k deleter) Plan(ctx context.Context, a api.GuestDeleteArgs) (command.Plan,
 	if a.Disks != nil && len(a.Disks) == 0 {
 		return command.Plan{}, deps.BadRequest("the list of disks is empty; to delete none, specify keep_volumes")
 	}
+	if a.Discard && a.KeepVolumes {
+		return command.Plan{}, deps.BadRequest("--discard and --keep-volumes cannot be used together")
+	}
 	p, err := k.survey(ctx, lookup.Query{Name: a.Guest}, scope{Keep: a.KeepVolumes, Disks: a.Disks})
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if a.Confirmed != "" && a.Confirmed != p.digest() {
 		return command.Plan{}, deps.InUse("guest %s or its volumes have changed since the deletion was confirmed, so nothing was deleted; repeat the command", a.Guest)
+	}
+	if a.Discard {
+		p.discardDoomed()
 	}
 	what := "its record is deleted; no live host defines it"
 	if len(p.Hosts) > 0 {

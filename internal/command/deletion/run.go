@@ -249,7 +249,7 @@ func (k deleter) zero(ctx context.Context, c command.Command, p plan, doomed []m
 		var steps []job.Step
 		for _, v := range doomed {
 			if slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID && im.Zero }) {
-				steps = append(steps, step.ZeroSteps(deps.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, false)...)
+				steps = append(steps, step.ZeroSteps(deps.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, p.Discard)...)
 			}
 		}
 		if err = deps.StartJob(ctx, k.Jobs, c.Key, "zero the volumes of guest "+p.Guest, steps); err == nil {
