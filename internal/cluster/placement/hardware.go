@@ -30,6 +30,12 @@ func (l Local) hardwareCheck(ctx context.Context) func(platform.Needs) []string 
 		if err := asked[n.Virtual]; err != nil {
 			problems = append(problems, err.Error())
 		}
+		if n.TrialCPU != "" {
+			n.CPU = n.TrialCPU
+			if err := l.Hypervisor.TryStart(ctx, n.Virtual); err != nil {
+				problems = append(problems, err.Error())
+			}
+		}
 		for _, d := range n.Devices {
 			if !l.has(d) {
 				problems = append(problems, fmt.Sprintf("it lacks the guest's %s", d.Name))
@@ -65,5 +71,9 @@ func (l Local) Live(ctx context.Context, name string, definition []byte) Guest {
 		n.CPU = ""
 	}
 	dom, err := domain.Parse(definition)
-	return Guest{Name: name, Definition: definition, CPU: &n.CPU, Connected: err == nil && len(l.Uplinks.Down(ctx, dom.Links)) == 0}
+	g := Guest{Name: name, Definition: definition, CPU: &n.CPU, Connected: err == nil && len(l.Uplinks.Down(ctx, dom.Links)) == 0}
+	if n.Type == "kvm" {
+		g.Vendor = l.vendor(ctx)
+	}
+	return g
 }

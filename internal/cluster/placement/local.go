@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -31,6 +32,8 @@ type Guest struct {
 	CPU *string `json:"cpu,omitempty"`
 	// Connected is set for a running guest whose networks have their uplinks. A host that lacks one is then unsuitable.
 	Connected bool `json:"connected,omitempty"`
+	// Vendor is that of the processors on which a KVM guest is running.
+	Vendor string `json:"vendor,omitempty"`
 	// Prove has the host start a trial QEMU, because the guest will be powered off on its word.
 	Prove bool `json:"prove,omitempty"`
 }
@@ -52,6 +55,8 @@ type Fit struct {
 	StateProblems []string `json:"state_problems,omitempty"`
 	// NoUplink lists the guest's networks that have lost their uplink there. Such a host is the last choice.
 	NoUplink []string `json:"no_uplink,omitempty"`
+	// Risk is why a live migration to the host may harm the guest. Hosts without one are preferred.
+	Risk string `json:"risk,omitempty"`
 }
 
 // Disconnection describes NoUplink, or returns "".
@@ -126,6 +131,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	}
 	starter, lacks := &prereq.Starter{Host: l.Host, Offline: l.Offline}, l.hardwareCheck(ctx)
 	trial := &trials{Hypervisor: l.Hypervisor, results: map[platform.Virtual]error{}}
+	vendor := lazy.Value(func() string { return l.vendor(ctx) })
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {
 		f := &fits[i]
@@ -160,6 +166,9 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			f.Problems = append(slices.Clip(f.Problems), f.Disconnection())
 		}
 		f.StateProblems = starter.StateProblems(dom)
+		if g.Vendor != "" {
+			f.Risk = vendorRisk(g.Vendor, vendor())
+		}
 		trial.complete(ctx, f, g, text)
 	}
 	return fits

@@ -55,6 +55,8 @@ type Ties struct {
 	Compared  []string // hosts
 	Unchecked []string
 	Warnings  []string
+	// Differences are those between the hosts that hinder the live migration of any guest.
+	Differences []string
 }
 
 // Ties finds the guests that are defined here and that some of their allowed hosts cannot run.
@@ -75,6 +77,7 @@ func (l Local) Ties(ctx context.Context, peers api.Caller, hosts []string, rules
 		answers[hosts[i]], offers, t.Compared = h, append(offers, h.Offers), append(t.Compared, hosts[i])
 	}
 	t.Model = platform.BestModel(offers)
+	t.Differences = differences(offers)
 	for i, d := range defined {
 		r := rules(d.UUID)
 		var lacking, cpus []string

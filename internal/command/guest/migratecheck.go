@@ -37,6 +37,9 @@ func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domai
 	if err == nil {
 		err = k.checkThin(ctx, p.To, guest)
 	}
+	if err == nil && !p.Offline {
+		err = k.checkCPU(ctx, p)
+	}
 	if err == nil {
 		return rows, nil
 	}
@@ -45,6 +48,18 @@ func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domai
 		kind = api.KindUnsupported
 	}
 	return nil, api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
+}
+
+func (k Migration) checkCPU(ctx context.Context, p *MigrationPlan) error {
+	g, err := k.Local().Running(p.Guest)
+	if err != nil {
+		return err
+	}
+	definition, err := g.Definition()
+	if err != nil {
+		return err
+	}
+	return k.Placement().CheckLiveCPU(ctx, k.Peers, p.To, definition)
 }
 
 func (k Migration) collect(ctx context.Context, c *prereq.Collector, p *MigrationPlan, guest *domain.Domain) error {

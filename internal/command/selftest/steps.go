@@ -72,6 +72,7 @@ func (t *trial) create(ctx context.Context) (string, error) {
 	}
 	child, err := t.submit(ctx, api.KindGuestCreate, t.Host, api.GuestCreateArgs{
 		Name: t.Guest, Image: image, VG: t.VG, Size: diskSize, Memory: 64 << 20, Networks: []string{"none"},
+		CPUs: 2, // some hosts can exchange only guests with one core
 	})
 	if err != nil {
 		return "", err

@@ -25,5 +25,8 @@ func checkTies(f *Facts) Result {
 	for _, warning := range t.Warnings {
 		found.warn("restrict the guest with 'virtlvm ha enable --hosts', or change its hardware with 'virsh edit'; "+model, "%s", warning)
 	}
+	for _, difference := range t.Differences {
+		found.warn("stop and start guests to move them between such hosts; see 'virtlvm host drain --plan'", "%s", difference)
+	}
 	return found.result("%s", model)
 }

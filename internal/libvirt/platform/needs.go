@@ -17,6 +17,8 @@ type Needs struct {
 	Passthrough bool     `json:"passthrough,omitempty"`
 	HostModel   bool     `json:"host_model,omitempty"`
 	Devices     []Device `json:"devices,omitempty"`
+	// TrialCPU is a <cpu> element that the host tests by starting a guest with it.
+	TrialCPU string `json:"trial_cpu,omitempty"`
 }
 
 // Virtual is the part of Needs that QEMU provides.
