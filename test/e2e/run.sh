@@ -12,6 +12,7 @@
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
 #   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml or container; see cluster/profile.go
 #   MODULAR=HOSTS          container hosts that run libvirt's modular daemons: all, or names separated by commas
+#   BOOKWORM=HOSTS         container hosts that have Debian 12 whatever SUITE is, separated by commas
 #   E2E_RUN=REGEX          only scenarios whose name matches
 #   E2E_REST=1             only scenarios that container hosts do not cover; see scenario/needs_test.go
 #   E2E_LIST=1             print the names of the selected scenarios, and boot nothing
@@ -192,6 +193,16 @@ if [[ -n ${MODULAR:-} && -z ${E2E_ATTACH:-} ]]; then
     daemons=$("$here/modular/build.sh" "$E2E_IMAGE")
     for host in kvm-a kvm-b kvm-c; do
         [[ $MODULAR != all && $MODULAR != *$host* ]] || ln -s "$daemons/root" "$E2E_DIR/modular-$host"
+    done
+fi
+if [[ -n ${BOOKWORM:-} && -z ${E2E_ATTACH:-} ]]; then
+    [[ ${PROFILE:-} == container && $BOOKWORM =~ ^kvm-[abc](,kvm-[abc])*$ ]] || {
+        echo "run.sh: BOOKWORM needs PROFILE=container, and must be a list such as kvm-a,kvm-c" >&2
+        exit 2
+    }
+    older=$(SUITE=bookworm "$here/image/build.sh")
+    for host in ${BOOKWORM//,/ }; do
+        ln -s "$older" "$E2E_DIR/image-$host"
     done
 fi
 # selected TEST SCENARIO tells whether a scenario of one of the tests will run.

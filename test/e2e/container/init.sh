@@ -7,6 +7,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$1 id=$2 name=$3 image=$4
 disk=$dir/host$id.root own=$dir/san/hosts/$name
+[ ! -e "$dir/image-$name" ] || image=$(realpath "$dir/image-$name") # see BOOKWORM in run.sh
 umask 022
 
 addresses=("10.0.2.1$id" "10.77.0.$id")
