@@ -27,6 +27,7 @@ var incidental = regexp.MustCompile(strings.Join([]string{
 	`[0-9a-f]{8,}|-r?[0-9a-f]{6}\b`,             // checksums and random names
 	`[A-Z2-7]{26}`,                              // IDs of registrations
 	`kvm-[a-c]-\d+`,                             // command keys
+	`"seconds":[\d.]+`,                          // durations of the self-test
 }, "|"))
 
 // unescape makes the XML in a JSON document readable, and treats the two words for a clean stop alike. Which of them is stored
