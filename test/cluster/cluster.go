@@ -134,6 +134,8 @@ type Host struct {
 	report atomic.Bool     // [migration] leftover = "report"
 	// libvirtFault is the result of the probes, and of the registry's calls to libvirt.
 	libvirtFault Setting[error]
+	// diskFull fails the engine's writes to the journal, as if the reserve were used up too.
+	diskFull atomic.Bool
 	// frozen has the time at which each hung QEMU has stopped answering, by UUID.
 	frozen sync.Map
 	// ungated is set if its libvirt has no lock driver.

@@ -5,13 +5,15 @@ import (
 	"slices"
 	"sync"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/daemon/notify"
 )
 
 // Inbox receives the events of all hosts, as "TYPE KEY" or "restarted GUEST".
 type Inbox struct {
-	mu     sync.Mutex
-	events []string
+	mu       sync.Mutex
+	events   []string
+	critical sync.Map // see Critical, by key
 }
 
 func (in *Inbox) send(_ context.Context, _ notify.Target, m notify.Message) error {
@@ -20,6 +22,7 @@ func (in *Inbox) send(_ context.Context, _ notify.Target, m notify.Message) erro
 	for _, e := range m.Events {
 		if e.Alarm != nil {
 			e.Guest = e.Alarm.Key
+			in.critical.Store(e.Alarm.Key, e.Type == notify.Raised && e.Alarm.Severity == api.SeverityCritical)
 		}
 		in.events = append(in.events, e.Type+" "+e.Guest)
 	}
@@ -31,4 +34,12 @@ func (in *Inbox) All() []string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return slices.Clone(in.events)
+}
+
+// Critical reports whether one of the alarms has been raised as critical, and not cleared.
+func (in *Inbox) Critical(keys ...string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool {
+		active, _ := in.critical.Load(key)
+		return active == true
+	})
 }

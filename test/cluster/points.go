@@ -54,6 +54,9 @@ type pointJournal struct {
 }
 
 func (j pointJournal) write(ctx context.Context, what string, do func() error) error {
+	if j.d.Host.diskFull.Load() {
+		return api.NewError(api.KindDatabase, "the disk is full")
+	}
 	return around(ctx, j.d, "journal", what, do)
 }
 

@@ -42,7 +42,8 @@ const fleetShare = 40
 
 // TestSimHA runs random schedules of operations and faults on a guest with automatic restart. It checks that the guest
 // never has two writers, never starts after a deliberate stop or with outdated state, and runs in the end, on a host with an
-// uplink if there is one. It is never given up without a better host or a timely request. On a fleet, it
+// uplink if there is one. It is never given up without a better host or a timely request. While half-dead hosts
+// keep it down, a critical alarm is delivered. On a fleet, the test
 // also checks priorities and keep-apart groups, and interrupts real drains and merges.
 func TestSimHA(t *testing.T) {
 	t.Parallel()
@@ -295,6 +296,7 @@ func (s *haSim) schedule() {
 		{"flapping link", s.flap, true},
 		{"request through the SAN", s.request, true},
 		{"orderly reboot", s.reboot, true},
+		{"half-dead hosts", s.halfDead, true},
 		{"partition", s.partition, false},
 		{"daemon restart", func(*Host) { s.restartDaemon(s.hosts[s.rand.IntN(len(s.hosts))]) }, false},
 	}
