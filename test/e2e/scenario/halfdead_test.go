@@ -1,0 +1,71 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestOutagesHalfDead(t *testing.T) {
+	minutes.run(t,
+		scenario{"foreign_signal", foreignSignal, true},
+		scenario{"hung_qemu", hungQEMU, true},
+		scenario{"hung_libvirt", hungLibvirt, true},
+		scenario{"reboot_during_drain", rebootDuringDrain, true},
+	)
+}
+
+// startProtected starts a new guest with a raw disk on kvm-a, and returns the PID of its QEMU.
+func (e *env) startProtected(guest string) string {
+	e.alarmGuest(guest, "", e.volumeDisk(guest))
+	e.must(e.a, fmt.Sprintf("virtlvm guest register %s && virtlvm ha enable %[1]s && virsh -q start %[1]s", guest))
+	return e.must(e.a, "cat /run/libvirt/qemu/"+guest+".pid")
+}
+
+func foreignSignal(e *env) {
+	defer e.removeGuests("al-")
+	e.must(e.a, "kill -TERM "+e.startProtected("al-killed"))
+	e.until(e.a, "virtlvm status | grep 'restarted al-killed.*crashed'")
+
+	// libvirt sends the same signal after a power-off.
+	e.until(e.a, "virsh qemu-monitor-command al-killed --hmp 'o /h 0x604 0x2000'; virtlvm ha status | grep 'al-killed.* stopped'")
+}
+
+func hungQEMU(e *env) {
+	defer e.removeGuests("al-")
+	pid := e.startProtected("al-hung")
+	e.must(e.a, "kill -STOP "+pid)
+	e.until(e.b, "virtlvm alarm list | grep 'guest al-hung does not answer'")
+	e.must(e.a, "kill -CONT "+pid)
+	e.until(e.b, "! virtlvm alarm list | grep al-hung")
+}
+
+func hungLibvirt(e *env) {
+	defer e.removeGuests("al-")
+	qemu := e.startProtected("al-orphan")
+	libvirt := e.must(e.a, "systemctl show -P MainPID "+e.a.Libvirt())
+	e.must(e.a, "kill -STOP "+libvirt+" && kill -KILL "+qemu)
+	defer e.until(e.a, "kill -CONT "+libvirt+" && virsh -q domstate al-orphan | grep -x 'shut off'")
+	e.until(e.b, "virsh -q domstate al-orphan | grep -x running")
+	e.until(e.b, "virtlvm alarm list | grep libvirt/kvm-a")
+	assert.Regexp(e, `kvm-a +degraded`, e.step(e.b, "virtlvm ha status || true"))
+}
+
+func rebootDuringDrain(e *env) {
+	const slowArrival = "/etc/libvirt/hooks/qemu.d/zz-slow"
+	defer e.removeGuests("al-")
+	e.startProtected("al-first")
+	e.startProtected("al-second")
+	e.must(e.b, `printf '#!/bin/sh\n[ $2 != started ] || sleep 15\n' | install -D /dev/stdin `+slowArrival)
+	defer e.must(e.b, "rm "+slowArrival)
+	e.must(e.a, "systemctl enable --now virtlvm-shutdown && virtlvm host drain kvm-a --parallel 1 --detach")
+	e.goesDown(e.a)
+	for _, guest := range []string{"al-first", "al-second"} {
+		assert.Equal(e, "running (migrated)", e.must(e.b, "virsh -q domstate --reason "+guest))
+	}
+	e.boot(e.a)
+	e.until(e.a, "systemctl disable --now virtlvm-shutdown && virtlvm host restore kvm-a")
+}
