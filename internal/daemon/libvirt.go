@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/daemon/overview"
+	"virtlvm/internal/libvirt/running"
 )
 
 // watchLibvirt requests reconciliation when libvirt reports a device change. The details come from the
@@ -26,6 +28,18 @@ func (d *Daemon) watchGuests(ctx context.Context) {
 	go onEach(ctx, changed, d.Engine.Signals.Kick)
 	if err := d.Guests.Watch(ctx, changed); err != nil && ctx.Err() == nil {
 		d.Log.Error("cannot watch the guests; falling back to polling", "err", err)
+	}
+}
+
+// breakDeadlocks returns the pass that fails the starts which libvirt would never end.
+func (d *Daemon) breakDeadlocks() func(context.Context) {
+	deadlocks := &running.Deadlocks{Observer: d.Guests}
+	return func(ctx context.Context) {
+		guests, err := deadlocks.Break(time.Now())
+		tolerate.Log(ctx, "end the deadlocked start of a guest", err) // the next pass tries again
+		for _, guest := range guests {
+			d.Engine.Health.Event(api.EventGuest, guest, "ended the start of "+guest+", which had deadlocked in libvirt's lock driver; repeat it")
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ func (d *Daemon) tasks() []task.Task {
 		{Name: "libvirt-events", Deadline: task.Quick, Run: d.watchLibvirt},
 		{Name: "resumes", Deadline: task.Quick, Run: d.watchResumes},
 		{Name: "stamps", Deadline: task.Slow, Run: func(ctx context.Context) { d.Memory.Run(ctx, d.virt.Stamp) }},
+		{Name: "deadlocked-starts", Deadline: task.Quick, Run: task.Every(5*time.Second, d.breakDeadlocks())},
 		{Name: "pools", Deadline: task.Slow, Run: d.watchPools},
 		// A hook spools its event at runtime if it times out on a slow daemon.
 		{Name: "spool", Deadline: task.Slow, Run: task.Every(5*time.Second, d.drainSpool)},

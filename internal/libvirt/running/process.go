@@ -16,6 +16,9 @@ import (
 // maxCmdline limits how much of a command line is read, in bytes.
 const maxCmdline = 4 << 20
 
+// noteStarting is the Note of a guest whose process is still a fork of libvirt.
+const noteStarting = "its process is starting"
+
 // pfKthread marks a kernel thread in the flags of /proc/PID/stat (linux/sched.h).
 const pfKthread = 0x00200000
 
@@ -92,7 +95,7 @@ func (o *Observer) checkCommand(g *Guest, dir string, stat procStat) {
 		g.Note = "its process is exiting"
 	case g.Reason == "starting up":
 		// libvirt writes the file between fork and exec, when the command line is still libvirt's.
-		g.Note = "its process is starting"
+		g.Note = noteStarting
 	default:
 		g.Alive, g.Note = Gone, "its pid was reused by another process"
 	}

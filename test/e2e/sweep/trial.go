@@ -84,7 +84,7 @@ func (t *trial) prepare(ctx context.Context) error {
 	if op.create != raw { // which keeps no dirty bitmap
 		create += "; backup"
 	}
-	if err := t.shell(ctx, t.host, create+"; virsh -q start $g; "+op.prepare); err != nil {
+	if err := t.shell(ctx, t.host, create+"; start; "+op.prepare); err != nil {
 		return err
 	}
 	return t.write()

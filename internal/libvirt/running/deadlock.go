@@ -1,0 +1,73 @@
+package running
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// deadlockPatience is how long a fork must have been seen waiting.
+const deadlockPatience = 5 * time.Second
+
+// Deadlocks ends the starts that hang in libvirt's lockd driver. Only one goroutine may use it.
+//
+// That driver connects to its service between fork and exec, and takes a global mutex of GLib for that. If another thread of
+// libvirt has held the mutex at the fork, nothing ever releases it. libvirt then waits for ever with the guest locked, so that
+// even 'virsh destroy' hangs. The process has not become QEMU, so killing it only fails the start.
+type Deadlocks struct {
+	Observer *Observer
+
+	since map[int]time.Time // by PID
+}
+
+// Break kills the forks that have been deadlocked since an earlier call, and names their guests.
+func (d *Deadlocks) Break(now time.Time) (guests []string, failed error) {
+	s, failed := d.Observer.Recent()
+	before := d.since
+	d.since = map[int]time.Time{}
+	for _, g := range s.ByUUID {
+		if g.Note != noteStarting || !d.Observer.deadlocked(g) {
+			continue
+		}
+		d.since[g.PID] = cmp.Or(before[g.PID], now)
+		if now.Sub(d.since[g.PID]) >= deadlockPatience {
+			guests = append(guests, g.Name)
+			failed = errors.Join(failed, d.Observer.kill(g))
+		}
+	}
+	return guests, failed
+}
+
+// deadlocked reports whether a guest's process is not QEMU yet, and has only one thread, which waits for a futex.
+func (o *Observer) deadlocked(g Guest) bool {
+	dir := filepath.Join(o.proc, strconv.Itoa(g.PID))
+	waitsIn, err := os.ReadFile(filepath.Join(dir, "wchan"))
+	if err != nil || !bytes.Contains(waitsIn, []byte("futex")) {
+		return false
+	}
+	if threads, err := os.ReadDir(filepath.Join(dir, "task")); err != nil || len(threads) != 1 {
+		return false
+	}
+	cmdline, err := readLimited(filepath.Join(dir, "cmdline"), maxCmdline)
+	program, _, _ := bytes.Cut(cmdline, []byte{0})
+	return err == nil && isLibvirt(string(program))
+}
+
+func isLibvirt(program string) bool {
+	name := filepath.Base(program)
+	return name == "libvirtd" || name == "virtqemud"
+}
+
+func (o *Observer) kill(g Guest) error {
+	process, err := openPidfd(o.proc, g)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.PidfdSendSignal(int(process.Fd()), unix.SIGKILL, nil, 0), process.Close())
+}
