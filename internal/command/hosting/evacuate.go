@@ -193,12 +193,10 @@ func (k evacuate) Finish(ctx context.Context, c command.Command, p evacuatePlan,
 			}
 		})
 	}
-	switch {
-	case ctx.Err() != nil:
+	if ctx.Err() != nil {
 		return command.Verdict{}, ctx.Err()
-	case err != nil:
-		k.Log.Warn("cannot remove a request from the shared storage; it expires by itself", "host", p.Host, "err", err)
 	}
+	tolerate.Warn(ctx, "remove the request from the shared storage, where it expires by itself", err)
 	return k.Conclude(ctx, c.Key, k.judge(ctx, c, p, d))
 }
 
