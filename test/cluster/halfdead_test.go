@@ -60,6 +60,9 @@ func TestAGuestThatDiesUnderAHungLibvirtRestartsElsewhere(t *testing.T) {
 		f.a.libvirtFault.Set(errLibvirtHangs)
 		require.NoError(t, f.a.Virt.KillQEMU(ctx, "db"))
 		f.a.Engine().Kick() // as the exit of a real process does
+		listed, err := f.hosts[1].Node().ClusterGuests(ctx)
+		require.NoError(t, err)
+		assert.Equal(t, "db waiting", listed.Guests[0].Name+" "+listed.Guests[0].HA.State)
 		time.Sleep(alarmTime)
 		host := f.places()["db"]
 		require.Contains(t, []string{"kvm-b", "kvm-c"}, host, f.problems())

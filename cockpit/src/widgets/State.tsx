@@ -8,6 +8,7 @@ const colors = new Map<string, LabelProps["color"]>([
   ...["unknown", "undetermined", "unreachable", "unresolved", "paused", "waiting", "overdue", "suspended", "incomplete"].map(
     (state) => [state, "orange"] as const,
   ),
+  ["degraded", "red"],
   ...["in progress", "restarting", "drained", "current", "due", "evacuating"].map((state) => [state, "blue"] as const),
 ]);
 

@@ -103,6 +103,11 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 	if unreadable == nil {
 		g.HA.NoPanicDevice = !dom.Panic.Device
 	}
+	shouldRun := condition == registration.Protected && run.Open && !run.Starting
+	if shouldRun && run.Wanted && g.State == api.GuestShutOff {
+		g.HA.State = string(registration.Waiting)
+		g.HA.Detail = "its QEMU process has gone, and " + run.Host.Name + " has not recorded why yet"
+	}
 	if table == nil || e.Err != nil {
 		g.HA.State, g.HA.Detail = api.Unknown, "its record or its lockspace cannot be read on this host; see 'virtlvm status'"
 	}
