@@ -3148,6 +3148,10 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        elapsed:
+          description: The seconds of that deadline which earlier attempts have used.
+          type: integer
+          format: int64
         host:
           type: string
         max_downtime_ms:
@@ -3573,6 +3577,9 @@ components:
         confirmed:
           description: The digest of a plan. The command is refused if it would now delete another guest or other volumes.
           type: string
+        discard:
+          description: zero and discard the volumes first, so that a thin LUN reclaims them
+          type: boolean
         disks:
           description: The IDs of the disks to delete, also if they are detached. The other disks are kept. By default the guest's attached disks.
           type: array
@@ -4533,7 +4540,7 @@ components:
           type: array
           items: {type: string}
         state:
-          description: '"ready", "unreachable", or "outdated" if its release has none of these functions'
+          description: '"ready", "unreachable", "degraded" if its libvirt does not answer, or "outdated" if its release has none of these functions.'
           type: string
     HASetArgs:
       description: HASetArgs changes the settings of the cluster for automatic restarts.
