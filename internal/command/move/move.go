@@ -294,7 +294,7 @@ func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (comma
 }
 
 func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
-	switch err := k.recoverOwn(ctx, c.Key, p); {
+	switch err := k.recoverAfterReturn(ctx, c, p); {
 	case err != nil:
 		return command.Verdict{}, err
 	case p.Tier == api.TierTransfer:

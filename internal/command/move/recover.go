@@ -40,6 +40,10 @@ func Recover(ctx context.Context, d deps.Deps, w activation.Work, intent *record
 			// If a definition shows the pivot, the destination is at least as new, even if an administrator ended the pause.
 			switched = slices.Contains(intent.Switched, o.Dest) || at == onDest
 			blocked = (blocked || o.src.superseded) && (switched || at != noGuest)
+			undoesFile := blocked && !switched && o.toFile()
+			if undoesFile && intent.Host != k.Host && !k.Registered(p.UUID) { // nothing could overrule the definition there
+				return deps.InUse("the definition of guest %s on %s may already have %s; wait for that host", p.Guest, intent.Host, o.Dest)
+			}
 		}
 		switch {
 		case !o.dst.incomplete, !o.dst.pivot:
