@@ -25,6 +25,7 @@ type cluster struct {
 	claims  sync.Map // what only one resource can have, to that resource
 
 	attaching sync.Mutex   // held from the check that a volume is unused until it is attached
+	assigning sync.Mutex   // held from the check of the owner of a disk until it has another
 	releasing atomic.Int32 // the number of guests that are about to detach a volume
 }
 

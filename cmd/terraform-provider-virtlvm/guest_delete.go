@@ -37,6 +37,8 @@ func (o observed) deletion(m guest) (a api.GuestDeleteArgs, all catalog, err err
 	for _, d := range disksOf(m.Disks) {
 		if d.owned() {
 			ids = append(ids, d.ID.ValueString())
+		} else {
+			ids = without(ids, []string{d.ID.ValueString()})
 		}
 	}
 	ids = slices.DeleteFunc(api.SortedSet(ids), func(id string) bool { return !o.owns(all.disk(id).newest().Disk) })
@@ -54,6 +56,9 @@ func (guests) planDelete(ctx context.Context, c *cluster, prior guest) error {
 	}
 	var data []string
 	for _, id := range a.Disks {
+		if err := c.claimFate(all.disk(id).newest(), diskDeleted); err != nil {
+			return err
+		}
 		isSeed := slices.ContainsFunc(o.drives, func(d api.GuestDrive) bool { return d.Seed && d.Disk.ID == id })
 		if id != prior.DiskID.ValueString() && !isSeed {
 			data = append(data, all.disk(id).newest().Name)

@@ -254,6 +254,9 @@ func (p diskPlanner) checkLeaving(ctx context.Context) error {
 		case p.prior.Protect.ValueBool() && p.next.Protect.ValueBool():
 			return fmt.Errorf("%s would be deleted, but the guest is protected; keep the disk, or set protect = false", what)
 		default:
+			if err := p.claimFate(volumes.newest(), diskDeleted); err != nil {
+				return err
+			}
 			warn(ctx, "%s will be deleted with its data", what)
 		}
 	}

@@ -186,15 +186,19 @@ func (u *updater) changeDisks(ctx context.Context) error {
 
 // assign stores on the shared storage what the configuration says about a disk of the guest.
 func (u *updater) assign(ctx context.Context, now api.GuestDrive, label string, d disk) error {
-	switch {
-	case !u.owns(now.Disk):
+	if !u.owns(now.Disk) || d.owned() && u.labelOf(now.Disk) == label {
 		return nil
-	case !d.owned():
-		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: now.Source, Independent: true, Label: d.Volume.ValueString()})
-	case u.labelOf(now.Disk) != label:
+	}
+	u.assigning.Lock()
+	defer u.assigning.Unlock()
+	v, err := askUsable(ctx, u.cluster, now.Source, host.Volume)
+	if err != nil || !u.owns(v.Disk) { // a virtlvm_volume of this run has taken it
+		return err
+	}
+	if d.owned() {
 		return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: now.Source, Guest: u.Name, Label: label})
 	}
-	return nil
+	return u.do(ctx, api.KindVolumeAssign, api.AssignArgs{Volume: now.Source, Independent: true, Label: d.Volume.ValueString()})
 }
 
 // adjust grows a disk, and moves it if the configuration has changed its volume group.

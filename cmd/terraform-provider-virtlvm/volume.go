@@ -156,6 +156,8 @@ func (k volumes) update(ctx context.Context, c *cluster, reached *volume, next v
 	}
 	// The label lets guests find the disk by the ID of the resource.
 	if label := next.ID.ValueString(); v.Disk.Owner != model.DiskIndependent || v.Disk.Label != label {
+		c.assigning.Lock()
+		defer c.assigning.Unlock()
 		if err := c.run(ctx, api.KindVolumeAssign, v.Name, api.AssignArgs{Volume: v.Name, Independent: true, Label: label}); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // plannedVolume is what a virtlvm_volume is going to be, for the plans of the guests that refer to it.
@@ -125,6 +126,9 @@ func (volumes) planUpdate(ctx context.Context, c *cluster, ch change[volume]) er
 	if err := checkGrowth("volume "+prior.ID.ValueString(), prior.Size, m.Size); err != nil {
 		return err
 	}
+	if err := planIndependence(ctx, c, ch); err != nil {
+		return err
+	}
 	grows := bytesOf(m.Size) > bytesOf(prior.Size)
 	if !moves && !grows && m.Template.Equal(prior.Template) {
 		return nil
@@ -143,6 +147,47 @@ func (volumes) planUpdate(ctx context.Context, c *cluster, ch change[volume]) er
 		return fmt.Errorf("%s cannot grow, because it is the backing image of %s; create another template", v.Name, v.Children[0])
 	case !v.Template && grows:
 		return c.probe(ctx, api.KindVolumeResize, api.ResizeArgs{Volume: v.Name, Size: bytesOf(m.Size)})
+	}
+	return nil
+}
+
+// planIndependence asks for an update of a volume that would be deleted with a guest, because an import changes no owner.
+func planIndependence(ctx context.Context, c *cluster, ch change[volume]) error {
+	all, err := ch.prior.find(ctx, c)
+	if err != nil {
+		return unlessGone(err)
+	}
+	v := all.newest()
+	if v.Template || v.Disk.Owner == model.DiskIndependent || v.Disk.Owner == model.DiskUnknown {
+		return nil
+	}
+	if err := c.claimFate(v, diskKept); err != nil {
+		return err
+	}
+	if !v.Disk.Assigned && ch.history.Version == 0 || !isCurrent(v) { // the state of release 0.3.0 needs no update
+		return nil
+	}
+	if v, err = c.describe(ctx, all); err != nil || v.Disk.Owner == "" {
+		return err
+	}
+	warn(ctx, "%s belongs to a guest; the update makes it independent, so that it outlives that guest", v.Name)
+	ch.next.UUID = types.StringUnknown()
+	return nil
+}
+
+// fate is what a plan does with a disk.
+type fate int
+
+const (
+	diskKept fate = iota
+	diskDeleted
+)
+
+// claimFate refuses a plan in which a guest deletes the disk of a virtlvm_volume, whichever of the two is planned first.
+func (c *cluster) claimFate(v api.Volume, wanted fate) error {
+	if first, _ := c.claims.LoadOrStore("fate "+v.Disk.ID, wanted); first != wanted {
+		return fmt.Errorf("%s is a virtlvm_volume, and would be deleted as a guest's disk; run 'virtlvm volume assign %[1]s --independent' first",
+			v.Name)
 	}
 	return nil
 }

@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/terraform-plugin-framework/types"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+)
+
+// labelledVolume returns vg/ID as a disk of the guest web.
+func labelledVolume(id, label string) api.Volume {
+	return api.Volume{Name: "vg/" + id, UUID: id, Disk: api.DiskIdentity{ID: id, Owner: "uuid", Assigned: true, Label: label}}
+}
+
+// webCluster has the guest web, whose disks from vdb on are the attached volumes.
+func webCluster(t *testing.T, attached catalog, detached ...api.Volume) *cluster {
+	web := api.GuestResources{UUID: "uuid"}
+	for i, v := range attached {
+		target := fmt.Sprintf("vd%c", 'b'+i)
+		web.Drives = append(web.Drives, api.GuestDrive{Target: target, Device: "disk", Source: v.Name, Size: 8 * mebibyte, Disk: v.Disk})
+	}
+	all := slices.Concat(attached, detached)
+	answers := map[string]any{
+		api.RouteClusterGuests:  api.ClusterGuests{Guests: []api.ClusterGuest{{Name: "web", UUID: "uuid"}}},
+		api.RouteVolumes:        all,
+		api.RouteGuestResources: []api.GuestResources{web},
+		api.RouteGuestSettings:  api.GuestSettings{Machine: "pc-q35-7.2"},
+		api.RouteCommandPlan:    api.CommandPlan{},
+	}
+	for _, v := range all {
+		answers[api.RouteVolume+"?volume="+url.QueryEscape(v.Name)] = v
+	}
+	return clusterOf(t, t.TempDir(), daemon(t, answers))
+}
+
+func webState(disks map[string]disk) guest {
+	return guest{
+		ID: types.StringValue("uuid"), Name: types.StringValue("web"), Disks: mapOfDisks(disks),
+		DiskID: types.StringValue("system"), DiskLV: types.StringValue("system"), DiskTarget: types.StringValue("vda"),
+	}
+}
+
+func dataState() volume {
+	name := types.StringValue("data")
+	return volume{ID: types.StringValue("vg/data"), VG: types.StringValue("vg"), Name: name, UUID: name, DiskID: name}
+}
+
+// warningsOf returns those of a step that must succeed.
+func warningsOf(t *testing.T, step func(context.Context) error) string {
+	var all []api.Warning
+	require.NoError(t, step(api.CollectWarnings(t.Context(), &all)))
+	return fmt.Sprint(all)
+}
+
+func TestGuestDoesNotDeleteConfiguredVolume(t *testing.T) {
+	data, web := catalog{labelledVolume("data", "vdb")}, webState(map[string]disk{"vdb": ownDisk("data")})
+	keep := func(c *cluster) error {
+		return volumes{}.planUpdate(t.Context(), c, change[volume]{prior: new(dataState()), next: new(dataState())})
+	}
+	destroy := func(c *cluster) error { return guests{}.planDelete(t.Context(), c, web) }
+	remove := func(c *cluster) error {
+		_, err := diskPlanner{cluster: c, volumes: c.lazyCatalog(t.Context()), prior: web}.plan(t.Context(), mapOfDisks(nil))
+		return err
+	}
+	for _, order := range [][]func(*cluster) error{{keep, destroy}, {destroy, keep}, {keep, remove}} {
+		c := webCluster(t, data)
+		require.NoError(t, order[0](c))
+		require.ErrorContains(t, order[1](c), "assign vg/data --independent")
+	}
+
+	web = webState(map[string]disk{"d": {ID: types.StringValue("data"), Volume: types.StringValue("vg/data")}})
+	assert.NotContains(t, warningsOf(t, func(ctx context.Context) error { return guests{}.planDelete(ctx, webCluster(t, data), web) }), "data")
+}
+
+func TestVolumeOfGuestBecomesIndependent(t *testing.T) {
+	updates := func(owner string, assigned bool, version int) bool {
+		c := webCluster(t, catalog{{Name: "vg/data", Disk: api.DiskIdentity{ID: "data", Owner: owner, Assigned: assigned}}})
+		ch := change[volume]{prior: new(dataState()), next: new(dataState()), history: history{Version: version}}
+		require.NoError(t, volumes{}.planUpdate(t.Context(), c, ch))
+		return ch.next.UUID.IsUnknown()
+	}
+	assert.True(t, updates("uuid", false, historyVersion))
+	assert.True(t, updates("uuid", true, 0))
+	assert.False(t, updates("uuid", false, 0))
+	assert.False(t, updates("", false, historyVersion))
+	assert.False(t, updates(model.DiskIndependent, true, historyVersion))
+}
