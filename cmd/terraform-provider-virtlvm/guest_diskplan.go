@@ -234,6 +234,7 @@ func (p diskPlanner) checkLeaving(ctx context.Context) error {
 		volumes := all.disk(d.ID.ValueString())
 		identity := volumes.newest().Disk
 		successor, listed := wanted[label]
+		_, labelListed := wanted[identity.Label]
 		what := fmt.Sprintf("disk %q (%s) of guest %s", label, cmp.Or(volumes.newest().Name, d.Target.ValueString()), name)
 		spelling := fmt.Sprintf("%q = { size = %s }", label, d.Size)
 		switch {
@@ -251,6 +252,9 @@ func (p diskPlanner) checkLeaving(ctx context.Context) error {
 		case len(added) > 0:
 			return fmt.Errorf("%s would be deleted, and %s created empty; to keep the data, write %s, and otherwise apply the removal first",
 				what, strings.Join(added, " and "), spelling)
+		case labelListed:
+			return fmt.Errorf("%s would be deleted, but now has the label %q, which is in disks; keep %s, or give it a label of its own",
+				what, identity.Label, spelling)
 		case p.prior.Protect.ValueBool() && p.next.Protect.ValueBool():
 			return fmt.Errorf("%s would be deleted, but the guest is protected; keep the disk, or set protect = false", what)
 		default:

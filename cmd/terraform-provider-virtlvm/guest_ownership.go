@@ -125,14 +125,25 @@ func (c *cluster) readDisks(ctx context.Context, o observed, m *guest) error {
 		if d.owned() {
 			d.Size = sizeText(d.Size, now.Size, extentSize)
 		}
-		stored := o.labelOf(now.Disk)
-		if _, taken := all[stored]; d.owned() && stored != "" && !taken { // 'volume assign' can change it
-			label = stored
-		}
 		all[label] = d
 	}
-	m.Disks = mapOfDisks(all)
+	m.Disks = mapOfDisks(o.relabel(all))
 	return nil
+}
+
+// relabel follows 'volume assign --label' for all disks at once, since they can swap. It changes none if two would have one label.
+func (o observed) relabel(all map[string]disk) map[string]disk {
+	next := map[string]disk{}
+	for label, d := range all {
+		if stored := o.labelOf(o.driveOf(d.ID).Disk); d.owned() && stored != "" {
+			label = stored
+		}
+		next[label] = d
+	}
+	if len(next) < len(all) {
+		return all
+	}
+	return next
 }
 
 // readDetached refreshes a disk that the guest does not have. It keeps its target if another tool has put a copy or an overlay

@@ -93,3 +93,17 @@ func TestVolumeOfGuestBecomesIndependent(t *testing.T) {
 	assert.False(t, updates("", false, historyVersion))
 	assert.False(t, updates(model.DiskIndependent, true, historyVersion))
 }
+
+func TestRelabelledDiskIsNotDeleted(t *testing.T) {
+	keepOnlyB := func(ctx context.Context, labelOfSecond string) error {
+		c := webCluster(t, catalog{labelledVolume("first", "b"), labelledVolume("second", labelOfSecond)})
+		web := webState(map[string]disk{"a": ownDisk("first"), "b": ownDisk("second")})
+		require.NoError(t, guests{}.read(ctx, c, &web))
+		_, err := diskPlanner{cluster: c, volumes: c.lazyCatalog(ctx), prior: web}.plan(ctx, mapOfDisks(map[string]disk{"b": ownDisk("")}))
+		return err
+	}
+	for _, label := range []string{"a", "old"} {
+		assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return keepOnlyB(ctx, label) }), "(vg/second) of guest web will be")
+	}
+	require.ErrorContains(t, keepOnlyB(t.Context(), "b"), `now has the label "b"`)
+}
