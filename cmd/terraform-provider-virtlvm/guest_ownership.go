@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/terraform-plugin-framework/types"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // removedLabel is that of a disk which has left the configuration, but cannot be deleted yet. No configuration can have it.
@@ -92,10 +93,21 @@ func (o observed) identify(d disk) (types.String, error) {
 	continues := func(v api.Volume) bool {
 		return lvName(v.Name) == d.LV.ValueString() || lvName(v.Disk.Label) == d.LV.ValueString() || restored.MatchString(lvName(v.Name))
 	}
+	detached := all.ids(func(v api.Volume) bool {
+		formerDisk := hasTag(v, model.TagGuest+o.UUID) && o.driveOf(types.StringValue(v.Disk.ID)).Target == ""
+		return formerDisk && isCurrent(v) && !v.Template && o.owns(v.Disk) && lvName(v.Name) == d.LV.ValueString()
+	})
 	for _, drive := range slices.Insert(o.dataDrives(), 0, o.drive(d.Target)) {
-		if d.LV.ValueString() != "" && all.disk(drive.Disk.ID).has(continues) {
-			return types.StringValue(drive.Disk.ID), nil
+		if d.LV.ValueString() == "" || !all.disk(drive.Disk.ID).has(continues) {
+			continue
 		}
+		if len(detached) > 0 { // the name fits both
+			return types.StringNull(), nil
+		}
+		return types.StringValue(drive.Disk.ID), nil
+	}
+	if len(detached) == 1 && o.drive(d.Target).Target == "" {
+		return types.StringValue(detached[0]), nil
 	}
 	return types.StringNull(), nil
 }

@@ -107,3 +107,19 @@ func TestRelabelledDiskIsNotDeleted(t *testing.T) {
 	}
 	require.ErrorContains(t, keepOnlyB(t.Context(), "b"), `now has the label "b"`)
 }
+
+func TestEarlierStateWithDetachedDisk(t *testing.T) {
+	identify := func(attached catalog, guest string) string {
+		detached := api.Volume{Name: "vg/logs", Tags: []string{model.TagGuest + guest}, Disk: api.DiskIdentity{ID: "detached"}}
+		o, err := webCluster(t, attached, detached).observe(t.Context(), "uuid")
+		require.NoError(t, err)
+		id, err := o.identify(disk{Target: types.StringValue("vdb"), LV: types.StringValue("logs")})
+		require.NoError(t, err)
+		return id.ValueString()
+	}
+	namesake := catalog{{Name: "other/logs", Disk: api.DiskIdentity{ID: "namesake"}}}
+	assert.Equal(t, "detached", identify(nil, "uuid"))
+	assert.Empty(t, identify(namesake, "uuid"))
+	assert.Empty(t, identify(nil, "another"))
+	assert.Equal(t, "namesake", identify(namesake, "another"))
+}
