@@ -171,7 +171,22 @@ func (a *adapter[M]) planChange(ctx context.Context, ch change[M], key string, r
 	for _, name := range changed {
 		resp.RequiresReplace.Append(path.Root(name))
 	}
-	return nil
+	return replacementError(changed, a.announceReplacement(ctx, ch))
+}
+
+// announceReplacement gives the warnings of a replacement in its first plan, because OpenTofu discards those of the second.
+func (a *adapter[M]) announceReplacement(ctx context.Context, ch change[M]) error {
+	if !ch.complete {
+		warn(ctx, "the successor has values that are known only during apply, and cannot be checked fully")
+	}
+	return a.kind.planDelete(ctx, a.cluster, *ch.prior)
+}
+
+func replacementError(changed []string, err error) error {
+	if err != nil && len(changed) > 0 {
+		return fmt.Errorf("a change of %s needs a replacement, but %w", strings.Join(changed, " and "), err)
+	}
+	return err
 }
 
 // planCreate checks a creation, and the deletion of the object with a key, if there is one.
@@ -182,14 +197,12 @@ func (a *adapter[M]) planCreate(ctx context.Context, ch change[M], key string) e
 		return a.kind.planCreate(ctx, a.cluster, ch)
 	}
 	ch.prior = &old.state
-	err := a.kind.planDelete(ctx, a.cluster, old.state)
-	if err == nil {
-		err = a.kind.planCreate(ctx, a.cluster, ch)
+	if len(old.changed) == 0 { // otherwise the first plan has checked it
+		if err := a.kind.planDelete(ctx, a.cluster, old.state); err != nil {
+			return err
+		}
 	}
-	if err != nil && len(old.changed) > 0 {
-		return fmt.Errorf("a change of %s needs a replacement, but %w", strings.Join(old.changed, " and "), err)
-	}
-	return err
+	return replacementError(old.changed, a.kind.planCreate(ctx, a.cluster, ch))
 }
 
 // Create also stores an object that it has not completed, which the next run then replaces.

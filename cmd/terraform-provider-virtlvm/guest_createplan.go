@@ -29,9 +29,6 @@ func (guests) planCreate(ctx context.Context, c *cluster, ch change[guest]) erro
 	if err := c.checkReferences(ctx, guest{}, ch.config); err != nil {
 		return err
 	}
-	if ch.prior != nil && !ch.complete {
-		warn(ctx, "the successor of guest %s has values that are known only during apply, and cannot be checked fully", old.Name.ValueString())
-	}
 	a, checkable, err := c.trial(ctx, old, ch.config)
 	if err != nil || !checkable {
 		return err

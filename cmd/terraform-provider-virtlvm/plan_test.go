@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/hashicorp/terraform-plugin-framework/resource"
 	"github.com/hashicorp/terraform-plugin-framework/types"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -122,4 +123,15 @@ func TestEarlierStateWithDetachedDisk(t *testing.T) {
 	assert.Empty(t, identify(namesake, "uuid"))
 	assert.Empty(t, identify(nil, "another"))
 	assert.Equal(t, "namesake", identify(namesake, "another"))
+}
+
+func TestFirstPlanWarnsOfDeletions(t *testing.T) {
+	data := labelledVolume("data", "data")
+	data.UsedBy = []string{"is disk vdb of guest web"}
+	a := adapter[guest]{kind: guests{}, cluster: webCluster(t, catalog{data})}
+	ch := change[guest]{prior: new(webState(nil)), next: &guest{Image: types.StringUnknown()}}
+	assert.Regexp(t, "cannot be checked fully.*data disks vg/data", warningsOf(t, func(ctx context.Context) error {
+		return a.planChange(ctx, ch, "web", &resource.ModifyPlanResponse{})
+	}))
+	assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return volumes{}.planDelete(ctx, a.cluster, dataState()) }), "vdb of")
 }

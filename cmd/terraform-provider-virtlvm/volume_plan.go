@@ -93,13 +93,9 @@ func (k volumes) planCreate(ctx context.Context, c *cluster, ch change[volume]) 
 
 // trialName returns the name with which the daemon can check a creation. A replacement frees the real one only later.
 func (volumes) trialName(ctx context.Context, c *cluster, ch change[volume]) (string, error) {
-	if ch.prior != nil {
-		_, old, err := ch.prior.observe(ctx, c)
-		if unlessGone(err) != nil {
+	if ch.prior != nil { // its deletion needs one current volume
+		if _, _, err := ch.prior.observe(ctx, c); unlessGone(err) != nil {
 			return "", err
-		}
-		if len(old.UsedBy) > 0 {
-			warn(ctx, "%s %s, so its replacement fails unless this plan destroys that guest", old.Name, old.UsedBy[0])
 		}
 	}
 	name := ch.next.ID.ValueString()
@@ -204,4 +200,15 @@ func checkDestination(ctx context.Context, c *cluster, v api.Volume, name string
 	return err
 }
 
-func (volumes) planDelete(context.Context, *cluster, volume) error { return nil }
+// planDelete can only warn, because OpenTofu does not say whether the plan also destroys the guest.
+func (volumes) planDelete(ctx context.Context, c *cluster, prior volume) error {
+	all, err := prior.find(ctx, c)
+	if err != nil {
+		return unlessGone(err)
+	}
+	v, err := askUsable(ctx, c, all.newest().Name, host.Volume)
+	if len(v.UsedBy) > 0 {
+		warn(ctx, "%s %s; unless this plan destroys that guest, apply the volume's removal from it first", v.Name, v.UsedBy[0])
+	}
+	return err
+}
