@@ -60,7 +60,7 @@ func (guests) planDelete(ctx context.Context, c *cluster, prior guest) error {
 			return err
 		}
 		isSeed := slices.ContainsFunc(o.drives, func(d api.GuestDrive) bool { return d.Seed && d.Disk.ID == id })
-		if id != prior.DiskID.ValueString() && !isSeed {
+		if id != o.driveOf(prior.DiskID).Disk.ID && !isSeed {
 			data = append(data, all.disk(id).newest().Name)
 		}
 	}

@@ -85,7 +85,22 @@ func (p diskPlanner) planDisk(ctx context.Context, label string, d disk) (disk, 
 	if d.Target.IsUnknown() {
 		return d, cmp.Or(checkGrowth("it", before.Size, d.Size), p.checkAttachable(ctx, d.ID.ValueString(), true))
 	}
+	if err := p.checkMove(ctx, p.prior, "it", before, cmp.Or(d.VG, p.next.VG)); err != nil {
+		return d, err
+	}
 	return d, p.checkResize(ctx, p.prior, "it", before, d.Size)
+}
+
+// checkMove refuses to move a disk that the guest no longer has, unless what has taken its place is there already.
+func (c *cluster) checkMove(ctx context.Context, g guest, what string, before disk, vg types.String) error {
+	if !known(vg) || vg.Equal(cmp.Or(before.VG, g.VG)) || !known(before.ID) {
+		return nil
+	}
+	o, err := c.observe(ctx, g.ID.ValueString())
+	if err != nil || o.driveOf(before.ID).Target != "" || vgName(o.drive(before.Target).Source) == vg.ValueString() {
+		return err
+	}
+	return fmt.Errorf("%s cannot move, because the guest no longer has it; attach it, or import the guest again", what)
 }
 
 // checkResize refuses to shrink a disk, and to grow one that the guest no longer has.

@@ -116,6 +116,8 @@ func (o observed) identify(d disk) (types.String, error) {
 func (c *cluster) readDisks(ctx context.Context, o observed, m *guest) error {
 	if system := o.driveOf(m.DiskID); system.Target != "" {
 		m.DiskTarget = types.StringValue(system.Target)
+	} else if known(m.DiskID) {
+		warn(ctx, "guest %s no longer has its system disk %s; attach it, or import the guest again", o.Name, m.DiskLV.ValueString())
 	}
 	m.DiskSize = sizeText(m.DiskSize, o.drive(m.DiskTarget).Size, extentSize)
 	all := disksOf(m.Disks)

@@ -138,7 +138,11 @@ func mayBe(v types.Bool) bool { return v.IsUnknown() || v.ValueBool() }
 
 func (c *cluster) checkSystemDisk(ctx context.Context, prior, next guest) error {
 	system := disk{ID: prior.DiskID, Target: prior.DiskTarget, LV: prior.DiskLV, Size: prior.DiskSize}
-	return c.checkResize(ctx, prior, "the system disk of guest "+prior.Name.ValueString(), system, next.DiskSize)
+	what := "the system disk of guest " + prior.Name.ValueString()
+	if err := c.checkMove(ctx, prior, what, system, next.VG); err != nil {
+		return err
+	}
+	return c.checkResize(ctx, prior, what, system, next.DiskSize)
 }
 
 func (c *cluster) checkRename(ctx context.Context, prior, next guest) error {

@@ -135,3 +135,12 @@ func TestFirstPlanWarnsOfDeletions(t *testing.T) {
 	}))
 	assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return volumes{}.planDelete(ctx, a.cluster, dataState()) }), "vdb of")
 }
+
+func TestDetachedSystemDiskIsReported(t *testing.T) {
+	system, moved := labelledVolume("system", ""), guest{VG: types.StringValue("other")}
+	c, web := webCluster(t, nil, system), webState(nil)
+	assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return guests{}.read(ctx, c, &web) }), "no longer has its system disk")
+	assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return guests{}.planDelete(ctx, c, web) }), "vg/system")
+	require.ErrorContains(t, c.checkSystemDisk(t.Context(), web, moved), "cannot move")
+	require.NoError(t, webCluster(t, catalog{system}).checkSystemDisk(t.Context(), web, moved))
+}
