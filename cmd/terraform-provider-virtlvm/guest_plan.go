@@ -71,6 +71,30 @@ func (m guest) agrees(attribute string, now api.GuestSettings) bool {
 	return false
 }
 
+// checkImported refuses hardware that an imported guest lacks, because an update would only write it into the state.
+func (c *cluster) checkImported(ctx context.Context, ch change[guest]) error {
+	names := ch.history.assumed(ch.prior.creationArgs(), ch.next.creationArgs(), "machine", "tpm", "uefi")
+	if len(names) == 0 {
+		return nil
+	}
+	o, err := c.observe(ctx, ch.prior.ID.ValueString())
+	if err != nil || o.settings.Machine == "" { // its host has an earlier release
+		return err
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return !ch.next.agrees(name, o.settings) }) {
+		return fmt.Errorf("the imported guest %s has machine = %q, tpm = %t and uefi = %t; write that, or taint the guest to replace it",
+			o.Name, o.settings.Machine, o.settings.TPM, o.settings.UEFI)
+	}
+	return nil
+}
+
+// warnOfImage is for an update to a template of the same name. That replaces nothing, since it may be a copy on new storage.
+func warnOfImage(ctx context.Context, prior, next guest) {
+	if known(prior.Image) && known(next.Image) && !next.Image.Equal(prior.Image) {
+		warn(ctx, "image %s counts as the same as %s; if its content differs, rebuild the guest with -replace", next.Image, prior.Image)
+	}
+}
+
 // checkVG verifies the name of a volume group that is new in the configuration.
 func (c *cluster) checkVG(ctx context.Context, before, vg types.String) error {
 	if !known(vg) || vg.Equal(before) {
@@ -99,6 +123,10 @@ func (c *cluster) checkReferences(ctx context.Context, prior, next guest) error 
 
 func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err error) {
 	m, prior, config := ch.next, *ch.prior, ch.config
+	if err := c.checkImported(ctx, ch); err != nil {
+		return err
+	}
+	warnOfImage(ctx, prior, *m)
 	m.ID = prior.ID
 	m.DiskID = prior.DiskID
 	m.DiskTarget = prior.DiskTarget

@@ -81,6 +81,11 @@ func (h *history) noteRemoved(prior, next creationArgs) {
 	}
 }
 
+// assumed returns those of the named arguments that get their first value after an import, which changed takes on trust.
+func (h history) assumed(prior, next creationArgs, names ...string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return !h.Imported || !prior[name].IsNull() || !known(next[name]) })
+}
+
 // changed returns the arguments that ask for another object. A removal does not, and neither does a default that is spelled out,
 // or the first value after an import.
 func (h history) changed(prior, next creationArgs, defaults map[string]string) (names []string) {

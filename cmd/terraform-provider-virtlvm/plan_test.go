@@ -144,3 +144,23 @@ func TestDetachedSystemDiskIsReported(t *testing.T) {
 	require.ErrorContains(t, c.checkSystemDisk(t.Context(), web, moved), "cannot move")
 	require.NoError(t, webCluster(t, catalog{system}).checkSystemDisk(t.Context(), web, moved))
 }
+
+func TestArgumentsWithoutEffectAreReported(t *testing.T) {
+	c, imported := webCluster(t, catalog{labelledVolume("data", "")}), history{Imported: true}
+	update := func(ctx context.Context, image string, tpm bool) error {
+		prior, next := webState(nil), webState(nil)
+		prior.Image, next.Image, next.TPM = types.StringValue("vg/base"), types.StringValue(image), types.BoolValue(tpm)
+		config := guest{Interfaces: types.ListNull(nicType())}
+		return guests{}.planUpdate(ctx, c, change[guest]{prior: &prior, next: &next, config: config, history: imported})
+	}
+	require.ErrorContains(t, update(t.Context(), "vg/base", true), "tpm = false")
+	assert.Contains(t, warningsOf(t, func(ctx context.Context) error { return update(ctx, "other/base", false) }), "counts as the same")
+
+	next := dataState()
+	next.Format = types.StringValue("qcow2")
+	assert.Contains(t, warningsOf(t, func(ctx context.Context) error {
+		names, err := volumes{}.replacements(ctx, c, change[volume]{prior: new(dataState()), next: &next, history: imported})
+		assert.Empty(t, names)
+		return err
+	}), "keeps format = raw")
+}

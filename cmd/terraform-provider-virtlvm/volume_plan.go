@@ -50,7 +50,8 @@ func (volumes) remember(h *history, prior, config volume) {
 func (volumes) replacements(ctx context.Context, c *cluster, ch change[volume]) ([]string, error) {
 	wanted := ch.next.creationArgs()
 	names := ch.history.changed(ch.prior.creationArgs(), wanted, map[string]string{"thin": "false"})
-	if len(names) == 0 {
+	assumed := without(ch.history.assumed(ch.prior.creationArgs(), wanted, "format", "thin"), names)
+	if len(names)+len(assumed) == 0 {
 		return nil, nil
 	}
 	all, err := ch.prior.find(ctx, c)
@@ -62,6 +63,11 @@ func (volumes) replacements(ctx context.Context, c *cluster, ch change[volume]) 
 		return !all.has(func(below api.Volume) bool { return below.Name == v.Backing })
 	}).newest()
 	actual := map[string]string{"name": lvName(base.Name), "format": cmp.Or(base.Format, "raw"), "thin": fmt.Sprint(base.Thin)}
+	for _, name := range assumed { // a move or restore may have changed it since the configuration was written
+		if wanted[name].ValueString() != actual[name] {
+			warn(ctx, "the imported volume %s keeps %s = %s unless it is replaced", base.Name, name, actual[name])
+		}
+	}
 	return slices.DeleteFunc(names, func(name string) bool { return wanted[name].Equal(types.StringValue(actual[name])) }), nil
 }
 
