@@ -84,17 +84,8 @@ func (r *Registry) Discover(ctx context.Context) error {
 	return nil
 }
 
-// awaitsFirstScan reports whether this host has registered guests, but has not listed their records since the daemon started.
-func (r *Registry) awaitsFirstScan() bool {
-	return r.scans.Load() == 0 && len(r.notes.all()) > len(r.Entries())
-}
-
 // Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
 func (r *Registry) Refresh(ctx context.Context, guest string) error {
-	if _, known := r.Lookup(guest); !known && r.awaitsFirstScan() {
-		vgs := slices.Sorted(maps.Values(r.notes.all()))
-		r.Scan(ctx, slices.Compact(vgs)...)
-	}
 	e, registered := r.Lookup(guest)
 	if !registered {
 		return nil

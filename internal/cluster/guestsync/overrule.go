@@ -7,19 +7,72 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 )
 
-// overruleSilent precedes a run that follows one whose host has not stored its end. libvirt may have changed the disks in
-// the definition there, and they would lack everything that the new run writes. heard lists the hosts whose edits are merged.
+// overruleSilent precedes a run that follows one whose host has not stored its end, or a command whose host has not finished it.
+// The disks in the definition there may have changed, and would lack everything that the new run writes. heard lists the hosts
+// whose edits are merged.
 func (r *Registry) overruleSilent(ctx context.Context, d *draft, heard []string) error {
-	host := d.Run.Host.Name
-	interrupted := d.Run.Open || d.Run.End == registration.EndStopped
-	if !interrupted || host == "" || slices.Contains(heard, host) {
+	intent, err := record.Record{Volume: d.volume, Sections: d.sections}.Unfinished()
+	tolerate.Log(ctx, "read the unfinished command of a guest", err) // the tags of its volumes still apply
+	hosts := []string{intent.Host}
+	if d.Run.Open || d.Run.End == registration.EndStopped {
+		hosts = append(hosts, d.Run.Host.Name)
+	}
+	var tags []string
+	for _, host := range slices.Compact(hosts) {
+		if host != "" && !slices.Contains(heard, host) {
+			tags = append(tags, model.TagOverruled+host)
+		}
+	}
+	if len(tags) == 0 {
 		return nil
 	}
-	return r.e.Editor.Retag(ctx, work(d.uuid), d.volume, []string{model.TagOverruled + host}, nil)
+	return r.e.Editor.Retag(ctx, work(d.uuid), d.volume, tags, nil)
+}
+
+// CatchUp precedes the continuation of a command after a reboot. It fails until this host's definition of a guest is one that
+// no other host has overruled or replaced, because commands judge their progress by it. It ignores an unregistered guest.
+func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
+	vg := r.notes.get(uuid).VG
+	if vg == "" {
+		return nil
+	}
+	if err := r.e.Signals.AwaitReady(ctx); err != nil {
+		return err
+	}
+	if !r.Scan(ctx, vg) {
+		return undetermined("cannot read the guest records in %s; see 'virtlvm status'", vg)
+	}
+	if behind, err := r.isBehind(uuid); !behind {
+		return err
+	}
+	tolerate.Log(ctx, "update a guest from its record", r.Refresh(ctx, uuid)) // the result is verified
+	if behind, err := r.isBehind(uuid); !behind {
+		return err
+	}
+	return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.e.Host, r.memory(uuid).entry.Name)
+}
+
+func (r *Registry) isBehind(uuid string) (bool, error) {
+	e := r.memory(uuid).entry
+	if e.Volume.HasTag(model.TagOverruled + r.e.Host) {
+		return true, nil
+	}
+	if e.Guest == nil {
+		return false, nil
+	}
+	c, local, err := r.localChanges(uuid, e.Name, false)
+	if err != nil || local.domain == nil {
+		return false, err
+	}
+	relation := e.Guest.Relate(c.Definition, c.of(e.Guest).Base)
+	replaced := relation == registration.Outdated || relation == registration.Unrelated
+	return replaced && !hasImagesOf(local.domain, e.Guest.Definition), nil
 }
 
 // dropOverruled makes this host's definition an outdated copy, if the record says so. An edit that leaves the disks alone stands.

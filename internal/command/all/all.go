@@ -27,7 +27,7 @@ import (
 func All(d deps.Deps) map[string]command.Kind {
 	all := map[string]command.Kind{}
 	for _, t := range Types(d) {
-		kind := t.Kind.(typed)
+		var kind typed = returning{t.Kind.(typed), d}
 		if !t.Access.Members {
 			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}
@@ -44,6 +44,25 @@ type typed interface {
 	command.Kind
 	command.Placer
 	command.Tender
+}
+
+// returning keeps a command that continues after a reboot from acting on a definition that other hosts have since replaced.
+type returning struct {
+	typed
+	deps deps.Deps
+}
+
+func (k returning) Finish(ctx context.Context, c command.Command, s command.Status) (command.Verdict, error) {
+	for _, t := range c.Targets {
+		isGuest := t.Volume.VG == ""
+		if !c.Rebooted || !isGuest {
+			continue
+		}
+		if err := k.deps.Registry.CatchUp(ctx, t.Volume.LV); err != nil {
+			return command.Verdict{}, err
+		}
+	}
+	return k.typed.Finish(ctx, c, s)
 }
 
 type rootOnly struct {

@@ -24,6 +24,7 @@ type Registry interface {
 	BeginReboot(uuid string) error
 	EndReboot(ctx context.Context, uuid, reason string) error
 	BeginLeaving(uuid, reason string, within time.Duration) error
+	CatchUp(ctx context.Context, uuid string) error
 	CancelLeaving(uuid, reason string)
 	RequestStop(ctx context.Context, uuid string, within time.Duration) error
 	WithdrawStop(ctx context.Context, uuid string) error

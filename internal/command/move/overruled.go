@@ -2,11 +2,9 @@ package move
 
 import (
 	"context"
-	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -26,7 +24,7 @@ func (k mover) recoverAfterReturn(ctx context.Context, c command.Command, p move
 		return k.recoverOwn(ctx, c.Key, p)
 	}
 	if !k.Registered(p.UUID) {
-		if err := k.checkNoLaterRun(ctx, c, p, doubted[0]); err != nil {
+		if err := k.checkNoLaterRun(ctx, p, doubted[0]); err != nil {
 			return err
 		}
 		return k.recoverOwn(ctx, c.Key, p)
@@ -92,19 +90,11 @@ func (k mover) followRecord(ctx context.Context, key string, p movePlan) error {
 	return nil
 }
 
-// checkNoLaterRun fails unless no other host has run an unregistered guest since the command began.
-func (k mover) checkNoLaterRun(ctx context.Context, c command.Command, p movePlan, d moveDisk) error {
-	all, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: p.UUID})
-	if err != nil {
+func (k mover) checkNoLaterRun(ctx context.Context, p movePlan, d moveDisk) error {
+	host, err := k.Lookup().LaterRun(ctx, p.UUID, k.Host)
+	if host == "" {
 		return err
 	}
-	later := slices.IndexFunc(all.Copies, func(other lookup.Copy) bool {
-		return other.Host != k.Host && (other.Running() || other.LastRun.After(c.Created))
-	})
-	if later < 0 {
-		return all.Err()
-	}
 	return deps.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
-		"correct that definition with 'virsh edit', then run 'virtlvm command resolve'",
-		p.Guest, all.Copies[later].Host, d.Volume, d.Dest, k.Host)
+		"correct that definition with 'virsh edit', then run 'virtlvm command resolve'", p.Guest, host, d.Volume, d.Dest, k.Host)
 }

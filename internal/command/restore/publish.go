@@ -76,6 +76,9 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 	if p.Only != "" {
 		return "", nil
 	}
+	if err := k.checkNotOvertaken(ctx, w, p); err != nil {
+		return "", err
+	}
 	old, err := k.acquireOld(ctx, w, p)
 	if err != nil {
 		return "", err

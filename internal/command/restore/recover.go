@@ -44,6 +44,9 @@ func Recover(ctx context.Context, d deps.Deps, w activation.Work, intent *record
 // reinstall repeats Publish and Install if the command had passed its commit point.
 func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (decided bool, _ error) {
 	published, err := k.Published(ctx, p)
+	if err == nil && published {
+		err = k.checkNotOvertaken(ctx, w, p)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -62,4 +65,17 @@ func (k restorer) reinstall(ctx context.Context, w activation.Work, p plan) (dec
 	}
 	_, err = k.Install(ctx, w, p)
 	return true, err
+}
+
+// checkNotOvertaken fails if another host has run an unregistered guest on its previous disks, after this one had defined it with
+// the restored ones and lost its locks. The record of a registered guest replaces such a definition.
+func (k restorer) checkNotOvertaken(ctx context.Context, w activation.Work, p plan) error {
+	if len(p.Old) == 0 || k.Registered(p.UUID) || k.Holds(w, model.Volume{ID: p.Old[0].Volume}) {
+		return nil
+	}
+	host, err := k.Lookup().LaterRun(ctx, p.UUID, k.Host)
+	if host == "" {
+		return err
+	}
+	return deps.Unsupported("the guest has run on %s since the command was interrupted, so it keeps its disks there", host)
 }

@@ -22,6 +22,7 @@ func (m fileMove) cutAtPivot(meanwhile func(recovered error)) command.Verdict {
 		_, err := recovery.Guest(ctx, m.deps(m.b.Daemon(), &killer{}), UUID(1))
 		meanwhile(err)
 		m.a.Boot()
+		w.c.Rebooted = true
 	}
 	return w.end()
 }
@@ -49,4 +50,34 @@ func TestUnregisteredGuestWaitsForTheHostThatMovedItToAFile(t *testing.T) {
 		require.ErrorContains(t, m.b.Virt.Start(ctx, "vm1"), "superseded")
 	})
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
+}
+
+func TestReturningHostDoesNotCompleteARestoreAfterALaterRun(t *testing.T) {
+	t.Parallel()
+	for name, registered := range map[string]bool{"registered": true, "unregistered": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t)
+			series, args := r.backupSeries()
+			series.Add(t, 1)
+			if registered {
+				r.completes(api.KindGuestRegister, vm1Args)
+				r.sync()
+			}
+			w := r.mustAsk(r.a, api.KindBackupRestore, args)
+			r.kill.arm(0, "define", true)
+			w.restart = func() {
+				r.a.PowerCut()
+				r.c.Advance(10 * time.Minute)
+				require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+				require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+				r.a.Boot()
+				w.c.Rebooted = true
+			}
+			v := w.end()
+			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
+			assert.NotContains(t, r.tags("vg_san/vm1"), "virtlvm.superseded")
+			assert.Equal(t, "vg_san/vm1", r.declared(r.b)[0][0])
+		})
+	}
 }
