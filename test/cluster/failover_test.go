@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -269,17 +268,11 @@ func TestOlderHostsAreNamed(t *testing.T) {
 	})
 }
 
-// screen is a libvirt whose guests show one picture.
-type screen struct{}
-
-func (screen) Screenshot(context.Context, string) ([]byte, error) { return []byte("P6 panic"), nil }
-func (screen) ResumePanicked(context.Context, string) error       { return errors.New("unexpected") }
-
 func TestAHungGuestIsRestartedWithinItsLimit(t *testing.T) {
 	t.Parallel()
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.must(api.KindHAEnable, api.HAArgs{Guest: "db", MaxRestarts: new(2), Hosts: &[]string{"kvm-a"}})
-		hangs, written := f.a.Node().Hangs(screen{}), int64(0)
+		hangs, written := f.a.Node().Hangs(probeVirt{f.a}), int64(0)
 		hangs.Load = func(context.Context) (map[string]api.LoadCounters, error) {
 			return map[string]api.LoadCounters{UUID(3): {Disk: &api.Traffic{Out: written}}}, nil
 		}

@@ -8,12 +8,10 @@ import (
 	"virtlvm/internal/api"
 )
 
-// probeVirt is node.Probes on a fake libvirt, whose guests have no display and always answer through their agent.
+// probeVirt is node.Probes on a fake libvirt, whose guests show one picture and always answer through their agent.
 type probeVirt struct{ h *Host }
 
-func (probeVirt) Screenshot(context.Context, string) ([]byte, error) {
-	return nil, errors.ErrUnsupported
-}
+func (probeVirt) Screenshot(context.Context, string) ([]byte, error) { return []byte("P6 panic"), nil }
 
 func (probeVirt) ResumePanicked(context.Context, string) error { return errors.ErrUnsupported }
 
