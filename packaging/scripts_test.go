@@ -344,8 +344,11 @@ func TestOrderOfUnits(t *testing.T) {
 		}
 		return all
 	}
-	assert.ElementsMatch(t, []string{"sanlock.service", "dlm.service", "lvmlockd.service", "lvmlocks.service", "network.target", "remote-fs-pre.target"},
-		of("After", "../systemd/virtlvmd.service"))
+	needed := []string{
+		"sanlock.service", "dlm.service", "lvmlockd.service", "lvmlocks.service",
+		"network.target", "remote-fs-pre.target", "blk-availability.service",
+	}
+	assert.ElementsMatch(t, needed, of("After", "../systemd/virtlvmd.service"))
 	assert.Equal(t, []string{"libvirt-guests.service"}, of("Before", "../systemd/virtlvmd.service"))
 	for _, libvirt := range []string{"libvirtd", "virtqemud"} {
 		assert.Equal(t, []string{"virtlvmd.service"}, of("After", "../systemd/"+libvirt+".service.d/50-virtlvm.conf"))
