@@ -329,7 +329,7 @@ func TestFaults(t *testing.T) {
 }
 
 func TestPollsFollowWrites(t *testing.T) {
-	scenario(t, "a lost event is noticed as early as ever", func(t *testing.T, h *host) {
+	scenario(t, "polling detects a missed threshold event within the idle interval", func(t *testing.T, h *host) {
 		h.monitor.Written = func(int) (uint64, error) {
 			defer h.lock()()
 			return uint64(h.top.end), nil
