@@ -13,9 +13,11 @@ import (
 
 func TestReserveIsReleasedInPartsAndOnlyOnRequest(t *testing.T) {
 	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=16M"); err != nil {
-		t.Skip("a small file system needs root:", err)
+	mountErr := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=16M")
+	if os.IsPermission(mountErr) {
+		t.Skip("mounting a tmpfs needs CAP_SYS_ADMIN:", mountErr)
 	}
+	require.NoError(t, mountErr)
 	t.Cleanup(func() { assert.NoError(t, unix.Unmount(dir, 0)) })
 	write := func(name string, size int) error {
 		return os.WriteFile(filepath.Join(dir, name), make([]byte, size), 0o600)
