@@ -345,6 +345,7 @@ func (e *Engine) wireVolumes(d Deps) {
 	e.Operator.CheckLockable, e.Transfers.CheckLockable = e.Inspector.CheckLockable, e.Inspector.CheckLockable
 	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeAllTags
 	e.Layers.Blank = e.Inspector.Blank
+	e.Monitor.SetTags = e.Editor.ChangeTags
 	e.Processes = &activation.Processes{
 		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,
 		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Selector: e.Inspector, Alive: d.Alive,

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,11 +17,14 @@ import (
 )
 
 // unfinishedMove runs the job of withVolumes, with a fault at one step, and leaves the command unfinished.
-func unfinishedMove(t *testing.T, at fakevirt.Step, fault error) (*rig, *work) {
+func unfinishedMove(t *testing.T, at fakevirt.Step, fault error, prepare ...func(*rig)) (*rig, *work) {
 	t.Helper()
 	r := newRig(t, "kvm-c")
 	for _, h := range r.c.Hosts {
 		require.NoError(t, h.LVM.LockStart("vg_two"))
+	}
+	for _, p := range prepare {
+		p(r)
 	}
 	r.startVM1()
 	r.step = func(s fakevirt.Step) error {
@@ -118,10 +122,47 @@ func TestStorageMigrationLosesTheReply(t *testing.T) {
 func TestStorageMigrationLosesTheFinishCall(t *testing.T) {
 	t.Parallel()
 	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrReplyLost)
+	r.oneSetOfDisks(w.failsEventually(), true)
+}
+
+// failsEventually waits for a command that depends on the engine's passes.
+func (w *work) failsEventually() command.Verdict {
 	var v command.Verdict
-	require.Eventually(t, func() bool {
+	require.Eventually(w.r.t, func() bool {
 		v = w.tries(1)
 		return v.Outcome == command.NotDone
 	}, 2*time.Minute, 50*time.Millisecond)
-	r.oneSetOfDisks(v, true)
+	return v
+}
+
+// libvirt leaves a definition with the copies on the destination, although the guest continues on the source.
+func TestStorageMigrationFailsAfterStoringTheDefinition(t *testing.T) {
+	t.Parallel()
+	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrDiesInFinish)
+	r.oneSetOfDisks(w.failsEventually(), true)
+	assert.False(t, r.isDefined(r.b))
+}
+
+// That definition must not become a registered guest's, even if the source fails before the command has ended.
+func TestStorageMigrationKeepsWritesAfterAFailedFinish(t *testing.T) {
+	t.Parallel()
+	register := func(r *rig) { r.completes(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"}) }
+	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrDiesInFinish, register)
+	r.until("the source continues", func() bool { return r.guestState(r.a) == "running" })
+	r.sync()
+	r.a.PowerCut()
+	r.expire()
+	usesSource := func(h *Host) bool {
+		doc, err := h.Virt.Migratable("vm1", true)
+		return err == nil && strings.Contains(string(doc), "/dev/vg_san/vm1")
+	}
+	r.until("the destination has the old disk again", func() bool { return usesSource(r.b) })
+	assert.True(t, usesSource(r.c.Hosts["kvm-c"]))
+	require.NoError(t, recoverVM1(r.b))
+	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, "ex", r.b.Mode("vm1"))
+	r.boot()
+	w.failsEventually()
+	assert.Empty(t, r.tags("vg_san/vm1"))
+	assert.False(t, r.exists("vg_two/vm1"))
 }

@@ -73,6 +73,8 @@ var (
 	ErrReplyLost = errors.New("Cannot recv data: Connection reset by peer") //nolint:staticcheck // libvirt's words
 	// ErrFinishLate at StepPerformed breaks the connection too, but the destination runs Finish after the source has given up.
 	ErrFinishLate = errors.New("connection closed due to keepalive timeout")
+	// ErrDiesInFinish at StepPerformed kills the destination's QEMU after libvirt has stored the definition, and before the resume.
+	ErrDiesInFinish = errors.New("internal error: QEMU unexpectedly closed the monitor")
 	// ErrHostGone is the power failure of a host. On the source, it also kills virsh, so Migrate returns at once; the
 	// destination notices in Host.ConnectionLost.
 	ErrHostGone = errors.New("End of file while reading data: Input/output error")
@@ -106,6 +108,8 @@ type migration struct {
 
 	gone bool  // the client has gone, so Step is no longer called
 	late error // an error of Step that could no longer fail the migration
+
+	beforeResume error // fails Finish once the definition is stored
 }
 
 // Migrate migrates a guest, like `virsh migrate --live`. The error is ErrClientGone, or an *Error that wraps what Step
@@ -193,6 +197,9 @@ func (m *migration) complete(ctx, work context.Context) error {
 		return errors.Join(m.cancel(work, err), m.dst.ConnectionLost(work, m.name))
 	case errors.Is(err, ErrFinishLate):
 		return errors.Join(m.cancel(work, err), m.finish(ctx, work))
+	case errors.Is(err, ErrDiesInFinish):
+		m.beforeResume = err
+		err = m.finish(ctx, work)
 	case err != nil:
 		err = errors.Join(err, m.finishCancelled(work))
 	default:

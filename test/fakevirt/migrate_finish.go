@@ -74,6 +74,9 @@ func (m *migration) takeOver(ctx context.Context) error {
 			return err
 		}
 	}
+	if m.beforeResume != nil {
+		return m.beforeResume
+	}
 	paused := m.o.Suspend || m.paused
 	if !paused {
 		if err := m.dst.lockResume(ctx, &m.in); err != nil {

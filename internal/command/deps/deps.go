@@ -82,6 +82,7 @@ type Engine interface {
 	ChooseDisks(ctx context.Context, key string, dom *domain.Domain) error
 	ExpectArrival(uuid string, a migration.Arrival)
 	ForgetArrival(uuid string)
+	NeverResumed(uuid string) (bool, error)
 	Shareable(ctx context.Context, uuid string) error
 	LiveHosts(ctx context.Context, vgs ...string) ([]string, error)
 	Hosts(ctx context.Context) (map[string]map[string]lease.Host, error)

@@ -151,15 +151,23 @@ func (r *receiver) usage(ctx context.Context, q request) (u usage, _ error) {
 			continue
 		}
 		u.Defined = true
-		if u.Written || c.Mirrored {
-			u.Written = true
+		if u.Written {
 			continue
 		}
-		if u.Written, err = r.storeOf(q, c).modified(ctx); err != nil {
+		if u.Written, err = r.mayHaveWritten(ctx, q, c); err != nil {
 			return u, err
 		}
 	}
 	return u, nil
+}
+
+// mayHaveWritten is for a copy to which the guest's definition refers.
+func (r *receiver) mayHaveWritten(ctx context.Context, q request, c replica) (bool, error) {
+	if !c.Mirrored {
+		return r.storeOf(q, c).modified(ctx)
+	}
+	never, err := r.Engine.NeverResumed(q.UUID)
+	return !never, err
 }
 
 func (r *receiver) commit(ctx context.Context, q request) error {

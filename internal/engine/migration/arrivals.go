@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gate"
 )
 
 // Arrival announces a live migration for which a command has prepared new disks on this host.
@@ -34,6 +35,7 @@ func (a Arrival) provides(im inventory.Image) bool {
 // Arrivals holds the announced migrations. A restart forgets them, so that the hooks refuse those migrations.
 type Arrivals struct {
 	byGuest sync.Map // UUID to Arrival
+	gate    gate.Store
 }
 
 // ExpectArrival announces the migration of a guest.

@@ -59,7 +59,10 @@ type DestinationDeps struct {
 // NewDestination returns an initialized Destination.
 func NewDestination(d DestinationDeps) *Destination {
 	return &Destination{
-		DestinationDeps: d, Arrivals: &Arrivals{}, confirmed: map[string]int64{}, handedOver: map[string]map[model.VolumeID]bool{},
+		DestinationDeps: d,
+		Arrivals:        &Arrivals{gate: d.Gate},
+		confirmed:       map[string]int64{},
+		handedOver:      map[string]map[model.VolumeID]bool{},
 	}
 }
 

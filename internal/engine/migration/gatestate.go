@@ -43,6 +43,7 @@ func (src *Source) closeGate(ctx context.Context, req api.LendRequest, grant mod
 		PID:           g.PID,
 		JobStarted:    g.Job.Started,
 		ArrivesPaused: g.Job.Flags&flagPaused != 0,
+		CopiesDisks:   g.Job.Flags&flagsCopyDisks != 0,
 		Resume:        g.State == "running",
 	}
 	exclusive := exclusiveOf(src.Holds.HoldsBy(req.UUID))
@@ -136,6 +137,9 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 		return false, err
 	}
 	if exclusive && d.Outcome == gate.NeverRan {
+		if err := mo.rejectCopies(ctx, g.UUID, d); err != nil { // reclaim has done so, unless the journal was lost
+			return false, err
+		}
 		if err := mo.Gate.UpdateDeparture(g.UUID, d, func(d *gate.Departure) { d.Open = true }); err != nil {
 			return false, err
 		}

@@ -48,6 +48,7 @@ type Monitor struct {
 	LVM         env.LVM
 	Gate        gate.Store
 	Libvirt     Libvirt
+	SetTags     func(ctx context.Context, v model.Volume, add, del []string) error
 	// Restarts reports whether a guest is restarted automatically after a failure.
 	Restarts func(uuid string) bool
 

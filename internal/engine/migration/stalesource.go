@@ -38,7 +38,7 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	}
 	stale := handoff.Stale(h) || takenOver(d) || mo.History.Reached(uuid, model.StepLeftOver) || mo.isolated(ctx, uuid)
 	if cleared(d) && !stale {
-		mo.reclaim(ctx, h)
+		mo.reclaim(ctx, h, d)
 		return
 	}
 	if stale && mo.markStale(ctx, h, peer, attempt) {
@@ -83,7 +83,7 @@ func (mo *Monitor) reclaimIfNeverRan(ctx context.Context, h model.Hold, d *gate.
 			mo.Health.Set(topic, alarm.HandoffUnfinished.If(err, about))
 			return
 		}
-		mo.reclaim(ctx, h)
+		mo.reclaim(ctx, h, d)
 	default:
 		mo.Health.Set(topic, alarm.MayHaveRun.Raise(about))
 	}
@@ -111,8 +111,13 @@ func (mo *Monitor) current(h model.Hold) model.Hold {
 	return h
 }
 
-// reclaim ends the migration of a hold, so that the guest regains exclusive locks.
-func (mo *Monitor) reclaim(ctx context.Context, h model.Hold) {
+// reclaim ends the migration of a hold, so that the guest regains exclusive locks. d may be nil.
+func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.Departure) {
+	// With its lock on the record, the registry would fetch the destination's definition.
+	if err := mo.rejectCopies(ctx, h.Owner, d); err != nil {
+		mo.Health.Set(topicStaleSource+h.Owner, alarm.HandoffUnfinished.If(err, aboutSource(h)))
+		return
+	}
 	mo.Health.Set(topicStaleSource+h.Owner, nil)
 	mo.Holds.ApplyWhere(ctx, hold.EndMigration, func(other model.Hold) bool {
 		return other.Owner == h.Owner && other.Phase == model.PhaseLent && other.Grant == h.Grant

@@ -34,6 +34,8 @@ type Departure struct {
 	JobStarted uint64 `json:"job_started"`
 	// ArrivesPaused is set if libvirt does not start the CPUs on the destination.
 	ArrivesPaused bool `json:"arrives_paused,omitempty"`
+	// CopiesDisks is set if the migration gives the guest other disks, until the source has rejected them.
+	CopiesDisks bool `json:"copies_disks,omitempty"`
 	// Devices are the device-mapper UUIDs of the volumes from which a stale copy is isolated.
 	Devices []string `json:"devices,omitempty"`
 	// Mark is set once the destination has promised to run the guest only after it has told this host or set that mark.
