@@ -155,7 +155,9 @@ func (guests) planUpdate(ctx context.Context, c *cluster, ch change[guest]) (err
 			return err
 		}
 	}
-	reboots := !m.CPUs.Equal(prior.CPUs) || !m.Memory.Equal(prior.Memory) || !m.Name.Equal(prior.Name) || reseeds(prior, *m)
+	newSeed := c.planSeedRepair(ctx, prior, m) || reseeds(prior, *m)
+	newHardware := !m.CPUs.Equal(prior.CPUs) || !m.Memory.Equal(prior.Memory)
+	reboots := newSeed || newHardware || !m.Name.Equal(prior.Name)
 	if reboots && prior.Running.ValueBool() && mayBe(m.Running) && mayBe(m.AllowReboot) {
 		warn(ctx, "guest %s will be rebooted", prior.Name.ValueString())
 	}

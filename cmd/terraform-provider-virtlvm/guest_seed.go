@@ -42,8 +42,41 @@ func (c *cluster) planSeed(ctx context.Context, prior, next guest) error {
 	return c.probe(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: name, SeedChange: next.seed()})
 }
 
+// seedHasDrifted reports whether a restore or an administrator has changed a seed that is updated in place.
+func (c *cluster) seedHasDrifted(ctx context.Context, name string, m guest) bool {
+	hasSeed := m.seedText().ValueString() != string(encode(guest{}.seed()))
+	if m.CloudInitUpdate.ValueString() != inPlace || !fullyKnown(m.CloudInit) || m.CloudInit.IsNull() || !hasSeed {
+		return false
+	}
+	plan, err := c.preview(ctx, api.KindGuestSet, api.GuestSetArgs{Guest: name, SeedChange: m.seed()})
+	if err != nil {
+		warn(ctx, "cannot compare the seed of guest %s with cloud_init: %v", name, err)
+		return false
+	}
+	return len(plan.Targets) > 1 // the guest, and its seed if that is written
+}
+
+// planSeedRepair reports whether an update must restore the seed. No argument changes then, so unknown addresses ask for it.
+func (c *cluster) planSeedRepair(ctx context.Context, prior guest, next *guest) bool {
+	name := prior.Name.ValueString()
+	if reseeds(prior, *next) || !c.seedHasDrifted(ctx, name, *next) {
+		return false
+	}
+	warn(ctx, "the seed of guest %s differs from cloud_init, and is rewritten; %s", name, api.SeedEffect)
+	next.Addresses = types.ListUnknown(types.StringType)
+	return true
+}
+
+func (u *updater) needsSeed(ctx context.Context) bool {
+	if reseeds(*u.reached, u.next) {
+		return true
+	}
+	repairMayBePlanned := u.next.Addresses.IsUnknown() && !u.reached.Addresses.IsUnknown()
+	return repairMayBePlanned && u.seedHasDrifted(ctx, u.Name, u.next)
+}
+
 func (u *updater) reseed(ctx context.Context) error {
-	if !reseeds(*u.reached, u.next) {
+	if !u.needsSeed(ctx) {
 		return nil
 	}
 	c, err := u.submit(ctx, api.KindGuestSet, u.Name, api.GuestSetArgs{Guest: u.Name, SeedChange: u.next.seed()})

@@ -61,8 +61,15 @@ output "facts" { value = "${data.virtlvm_guest.g.disks.vda.size} ${data.virtlvm_
 `)
 	assert.Regexp(e, `(?s)SSH host keys.*1 changed, 0 destroyed.*"8M none"`, t.apply())
 	e.must(e.runners("tf-db")[0], "dd if=/dev/vg_san/tf-db-vdb iflag=direct bs=1M status=none | grep -ac /bin/second")
+	e.step(e.a, "echo '#!/bin/manual' >/tmp/tf-seed && virtlvm guest set tf-db --user-data /tmp/tf-seed")
+	assert.Regexp(e, `(?s)differs from cloud_init.*1 changed, 0 destroyed`, t.apply())
+	e.must(e.runners("tf-db")[0], "dd if=/dev/vg_san/tf-db-vdb iflag=direct bs=1M status=none | grep -ac /bin/second")
 	t.refuses("apply -auto-approve", "the timeout of 1ns has passed", `"1h"`, `"1ns"`)
 	t.refuses("plan", "specify at least that as disk_size", `"`+blankImage+`"`, "virtlvm_volume.large.id", policy, policy+large)
+	t.edit(`disk_size = "8M"`, `disk_size = "4M"`)
+	t.refuses("plan", "would shrink")
+	t.must("plan -destroy -refresh=false")
+	t.edit(`disk_size = "4M"`, `disk_size = "8M"`)
 	t.destroyAll()
 }
 
