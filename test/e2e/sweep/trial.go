@@ -176,6 +176,11 @@ func (t *trial) startAgain(ctx context.Context) error {
 	if err := t.awaitCommands(ctx); err != nil {
 		return err
 	}
+	if t.Operation.migrates { // the command may have continued when its destination returned
+		if err := t.verify("after the end of the command"); err != nil {
+			return err
+		}
+	}
 	if err := t.shell(ctx, t.host, "virsh -q destroy $g"); err != nil {
 		return err
 	}
