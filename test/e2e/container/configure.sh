@@ -1,8 +1,8 @@
 #!/bin/bash
-# configure.sh DIR ID NAME - adapts the host image in the current directory to a container host, at its first boot.
+# configure.sh DIR ID NAME KEY - adapts the host image in the current directory to a container host, at its first boot.
 # docs/development/testing.md lists the differences.
 set -euo pipefail
-dir=$1 id=$2 name=$3
+dir=$1 id=$2 name=$3 key=$4
 units=etc/systemd/system
 
 mkdir san mnt/shared old-root
@@ -10,6 +10,13 @@ ln -s san/luns luns # where the fake LVM reports the contents of inactive volume
 echo "$name" >etc/hostname
 : >etc/fstab
 printf 'local {\n\thost_id = %s\n}\n' "$id" >etc/lvm/lvmlocal.conf
+
+# Each image has its own SSH keys, and a cluster can have two images. KEY replaces them.
+install -m 600 "$key" root/.ssh/id_ed25519
+install -m 600 "$key" etc/ssh/ssh_host_ed25519_key
+install -m 644 "$key.pub" etc/ssh/ssh_host_ed25519_key.pub
+install -m 600 "$key.pub" root/.ssh/authorized_keys
+sed -i "s| .*| $(cut -d' ' -f1,2 "$key.pub")|" root/.ssh/known_hosts
 
 # These would act on the machine's kernel or devices.
 for unit in systemd-udevd{.service,-control.socket,-kernel.socket,-varlink.socket} systemd-udev-{trigger,settle}.service \

@@ -7,6 +7,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 dir=$1 id=$2 name=$3 image=$4
 disk=$dir/host$id.root own=$dir/san/hosts/$name
+key=$image/id_e2e
 [ ! -e "$dir/image-$name" ] || image=$(realpath "$dir/image-$name") # see BOOKWORM in run.sh
 umask 022
 
@@ -25,7 +26,7 @@ mkdir -p "$disk"/{lower,upper,work,merged}
 flock "$image" mount -o ro,noload,loop "$image/base.ext4" "$disk/lower"
 mount -t overlay -o "lowerdir=$disk/lower,upperdir=$disk/upper,workdir=$disk/work" overlay "$disk/merged"
 cd "$disk/merged"
-[ -e etc/machine-id ] || "$here/configure.sh" "$dir" "$id" "$name"
+[ -e etc/machine-id ] || "$here/configure.sh" "$dir" "$id" "$name" "$key"
 
 # protect DIR WRITABLE mounts a directory read-only, except for a subdirectory that belongs to the network namespace.
 protect() {
