@@ -56,7 +56,13 @@ e2e-emulated: setup
 	E2E_REST=1 test/e2e/run.sh ha
 
 # Other platforms; see docs/reference/support.md.
-.PHONY: e2e-iscsi e2e-dlm e2e-rhel e2e-selinux e2e-testing
+.PHONY: e2e-releases e2e-hardware e2e-svm e2e-iscsi e2e-dlm e2e-rhel e2e-selinux e2e-testing
+e2e-releases: setup
+	PROFILE=container BOOKWORM=kvm-a test/e2e/run.sh releases
+e2e-hardware: setup
+	PROFILE=iscsi SUITE=bookworm test/e2e/run.sh hardware
+e2e-svm: setup
+	PROFILE=svm SUITE=bookworm test/e2e/run.sh TestPlatform/selftest
 e2e-iscsi: setup
 	PROFILE=iscsi test/e2e/run.sh smoke migrate paths
 	PROFILE=iscsi E2E_RUN=luns test/e2e/run.sh storage

@@ -3,14 +3,14 @@
 # A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
-# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases; paths, dlm, rhel and selinux, which need their profiles;
-# and setup, readme, ha and linux, which must each run alone.
+# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases; paths, hardware, dlm, rhel and selinux,
+# which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
 #   SUITE=RELEASE          Debian release of the hosts: trixie, bookworm or testing
-#   PROFILE=LIST           any of iscsi, dlm, rhel and selinux, separated by commas, or uml or container; see cluster/profile.go
+#   PROFILE=LIST           any of iscsi, dlm, rhel, selinux and svm, separated by commas, or uml or container; see cluster/profile.go
 #   MODULAR=HOSTS          container hosts that run libvirt's modular daemons: all, or names separated by commas
 #   BOOKWORM=HOSTS         container hosts that have Debian 12 whatever SUITE is, separated by commas
 #   E2E_RUN=REGEX          only scenarios whose name matches
@@ -40,6 +40,8 @@ for suite; do
     case $suite in
     smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
+    releases) tests+=${tests:+|}Releases ;;
+    hardware) tests+=${tests:+|}Hardware minutes=$((minutes + 30)) ;;
     times) tests+="${tests:+|}(Backup)?Times" ;;
     regression) tests+="${tests:+|}Regression.*" ;;
     phases) tests+=${tests:+|}Phases minutes=$((minutes + 90)) ;;

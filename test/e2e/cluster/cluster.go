@@ -50,7 +50,7 @@ func newCluster(opts Options) *Cluster {
 		name := cmp.Or(opts.site, "kvm") + "-" + letter
 		m := &machine{
 			name: name, id: id, image: opts.Image, emulator: opts.Emulator, scripts: opts.Scripts, dir: opts.Dir,
-			uml: opts.Profile.UML, container: opts.Profile.Container, options: opts.Profile.kernelOptions(),
+			svm: opts.Profile.SVM, uml: opts.Profile.UML, container: opts.Profile.Container, options: opts.Profile.kernelOptions(),
 		}
 		return &Host{Name: name, ID: id, profile: opts.Profile, log: opts.Log, crashed: opts.Crashed, machine: m}
 	}

@@ -83,8 +83,16 @@ func (h *Host) CutPaths(ctx context.Context, portals ...string) error {
 	return err
 }
 
-// RestorePaths undoes CutPaths.
+// SilencePaths drops the packets between a host and all portals, so that only timeouts end its connections.
+func (h *Host) SilencePaths(ctx context.Context) error {
+	_, err := h.Must(ctx, `nft 'add table ip silence
+add chain ip silence in { type filter hook input priority 0; }; add rule ip silence in tcp sport 3260 drop
+add chain ip silence out { type filter hook output priority 0; }; add rule ip silence out tcp dport 3260 drop'`)
+	return err
+}
+
+// RestorePaths undoes CutPaths and SilencePaths.
 func (h *Host) RestorePaths(ctx context.Context) error {
-	_, err := h.Must(ctx, "ip route flush type unreachable")
+	_, err := h.Must(ctx, "ip route flush type unreachable && nft 'add table ip silence; delete table ip silence'")
 	return err
 }

@@ -15,6 +15,8 @@ type Profile struct {
 	RHEL  bool // LVM's devices file and the .rpm
 	// SELinux loads Debian's policy in permissive mode; denials are in the kernel's log.
 	SELinux bool
+	// SVM emulates AMD's virtualization, so that the hosts' guests use KVM. It can abort the emulator.
+	SVM bool
 	// UML runs the hosts as User-Mode Linux, whose guests are fast enough to boot an operating system.
 	UML bool
 	// Container runs the hosts in namespaces on this machine's kernel. LVM, sanlock and the watchdog are fakes.
@@ -23,10 +25,12 @@ type Profile struct {
 
 // ParseProfile reads a list such as "iscsi,rhel".
 func ParseProfile(list string) (p Profile, err error) {
-	known := map[string]*bool{"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux, "uml": &p.UML, "container": &p.Container}
+	known := map[string]*bool{
+		"iscsi": &p.ISCSI, "dlm": &p.DLM, "rhel": &p.RHEL, "selinux": &p.SELinux, "svm": &p.SVM, "uml": &p.UML, "container": &p.Container,
+	}
 	for name := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
 		if known[name] == nil {
-			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel, selinux, uml or container", name)
+			return p, fmt.Errorf("unknown profile %q; use iscsi, dlm, rhel, selinux, svm, uml or container", name)
 		}
 		*known[name] = true
 	}

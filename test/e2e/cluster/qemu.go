@@ -30,6 +30,7 @@ type machine struct {
 	dir       string // run directory
 	container bool   // namespaces on this machine's kernel, which need neither an accelerator nor ports
 	uml       bool   // User-Mode Linux, which needs neither an accelerator nor ports
+	svm       bool   // see Profile
 	accel     string // "kvm" or "tcg"
 	ssh       int    // TCP port on 127.0.0.1 that leads to the host's port 22
 	net       int    // UDP port on 127.0.0.1 where frames arrive
@@ -88,6 +89,9 @@ func (m *machine) program() string {
 func (m *machine) args() []string {
 	// With emulated SVM, a host would offer KVM to its guests, which can abort the emulator in tcg_handle_interrupt.
 	accel, cpu := "tcg,thread=multi,tb-size=768", "max,svm=off"
+	if m.svm {
+		cpu = "max"
+	}
 	if m.accel == "kvm" {
 		accel, cpu = "kvm", "host"
 	}

@@ -26,6 +26,11 @@ SIZE=3G # of the root file system; the file is sparse
 # shellcheck source-path=SCRIPTDIR source=uml.sh
 . "$here/uml.sh"
 
+if [[ $SUITE == bookworm && ${PROFILE:-} == *selinux* ]]; then
+    echo "build.sh: the profile selinux needs Debian 13 or later" >&2
+    exit 2
+fi
+
 export KERNEL=linux-image-cloud-amd64
 tools=(cpio:cpio ssh-keygen:openssh-client xz:xz-utils dpkg-deb:dpkg)
 case ${PROFILE:-} in
@@ -81,8 +86,8 @@ say "initramfs for kernel $kver"
 make_initrd "$root" "$kver" "$here/init" "$(find "$tmp/b" -path '*bin/busybox' -type f)" "$tmp/ird" "$out/initrd.img"
 take_emulator "$root" "$out/emulator"
 [ "$variant" != profile ] || take_programs "$root" "$out/emulator" /usr/sbin/tgtd /usr/sbin/tgtadm /usr/bin/nc.openbsd
-# SELinux labels have no effect unless the profile enables it.
-[ "$variant" != profile ] || chroot "$root" setfiles -m -F /etc/selinux/default/contexts/files/file_contexts / >&2
+# SELinux labels have no effect unless the profile enables it. The setfiles of Debian 12 does not work in a chroot.
+[[ $variant != profile || $SUITE == bookworm ]] || chroot "$root" setfiles -m -F /etc/selinux/default/contexts/files/file_contexts / >&2
 say "file system"
 mke2fs -q -t ext4 -L root -d "$root" "$out/base.ext4" "$SIZE" >&2
 chmod 444 "$out/base.ext4"

@@ -20,6 +20,9 @@ func (e *env) selftestLeftNothing() {
 func selftestPasses(e *env) {
 	out := e.step(e.a, "virtlvm selftest")
 	assert.NotRegexp(e, "FAIL|SKIP", out)
+	if e.c.Profile.SVM {
+		e.must(e.a, "grep -e '-accel kvm' /var/log/libvirt/qemu/*self*.log")
+	}
 	assert.Regexp(e, `\d+ writes, none lost`, out)
 	e.selftestLeftNothing()
 	report := e.must(e.a, "cd $(mktemp -d) && virtlvm report >/dev/null && tar -xOf * --wildcards '*kvm-a/selftest.json'; rm -r $PWD")
