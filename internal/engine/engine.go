@@ -359,6 +359,6 @@ func (e *Engine) wireVolumes(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
 		Preflight: e.Preflight, Inspector: e.Inspector, Started: d.Now(), Journal: d.Journal, LVM: d.LVM,
-		Guests: d.Guests, Disks: d.Disks, Unopened: d.Unopened,
+		Guests: d.Guests, Disks: d.Disks, Unopened: d.Unopened, Tracker: e.Tracker,
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
@@ -106,6 +105,7 @@ type Local struct {
 	Mark          MarkFile
 	DefinitionDir string // libvirt's, with GUEST.xml
 	Uplinks       *uplink.Reader
+	Parsed        *Cache      // optional
 	GoingDown     func() bool // optional; it keeps running guests away
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
@@ -135,14 +135,14 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {
 		f := &fits[i]
-		text, dom, err := l.definition(g)
-		if err == nil {
-			f.Memory, f.Huge, err = RequiredMemory(text)
-		}
+		text, p, err := l.definition(g)
 		if err != nil {
 			f.Problems = []string{err.Error()}
 			continue
 		}
+		dom := p.dom
+		f.Memory = p.memory
+		f.Huge = p.huge
 		f.UUID, f.Free, f.Problems = dom.UUID, memory.Free, general
 		if f.Huge {
 			f.Free = memory.FreeHuge
@@ -151,15 +151,15 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			f.Stateful = f.Stateful || !state.Implicit
 		}
 		if len(general) == 0 {
-			needs := platform.NeedsOf(text)
+			needs := p.hardware
 			needs.CPU = *cmp.Or(g.CPU, &needs.CPU)
 			missing := lacks(needs)
-			f.Problems = append(starter.Problems(ctx, dom, text), missing...)
+			f.Problems = append(starter.Problems(ctx, dom, p.connections), missing...)
 			if needs.CPU = ""; g.CPU == nil && len(missing) > 0 && len(lacks(needs)) == 0 {
 				f.CPUProblem = missing[0]
 			}
 		}
-		if _, here, err := l.definition(Guest{Name: g.Name}); len(g.Definition) > 0 && err == nil && here.UUID != dom.UUID {
+		if len(g.Definition) > 0 && l.hasNamesake(g.Name, dom.UUID) {
 			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")
 		}
 		if f.NoUplink = l.Uplinks.Down(ctx, dom.Links); g.Connected && len(f.NoUplink) > 0 {
@@ -174,18 +174,22 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	return fits
 }
 
-func (l Local) definition(g Guest) (text []byte, dom *domain.Domain, err error) {
+// hasNamesake reports whether another guest is defined here under a name.
+func (l Local) hasNamesake(name, uuid string) bool {
+	_, here, err := l.definition(Guest{Name: name})
+	return err == nil && here.dom.UUID != uuid
+}
+
+func (l Local) definition(g Guest) (text []byte, _ *parsed, err error) {
 	if text = g.Definition; len(text) == 0 {
 		text, err = os.ReadFile(filepath.Join(l.DefinitionDir, filepath.Base(g.Name+".xml")))
 		if errors.Is(err, fs.ErrNotExist) || strings.Contains(g.Name, "/") {
 			return nil, nil, errors.New("the guest is not defined there")
 		}
 	}
-	if err == nil {
-		dom, err = domain.Parse(text)
-	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the guest's definition: %w", err)
 	}
-	return text, dom, nil
+	p, err := l.Parsed.parse(text)
+	return text, p, err
 }

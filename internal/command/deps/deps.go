@@ -179,6 +179,7 @@ type Deps struct {
 	LUNs        LUNs
 	Lockspaces  Lockspaces
 	Uplinks     *uplink.Reader
+	Parsed      *placement.Cache
 	Host        string
 	BootID      string
 	Dirs        Dirs

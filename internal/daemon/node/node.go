@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/holders"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/deps"
@@ -103,6 +104,7 @@ type Node struct {
 	Guests   *running.Observer
 	Resolver *domain.Resolver
 	Uplinks  *uplink.Reader
+	parsed   placement.Cache
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
 

@@ -48,8 +48,8 @@ func (rp *Reporter) localDisks() (all []domain.Disk) {
 	}
 	now, _ := rp.Guests.Observe() //nolint:errcheck // the engine reports what is unreadable
 	for _, g := range now.ByUUID {
-		if dom, err := domain.ParseStatus(g.XML); err == nil {
-			all = append(all, dom.Disks...)
+		if doc, err := rp.Tracker.ReadStatus(g); err == nil {
+			all = append(all, doc.Domain.Disks...)
 		}
 	}
 	return all

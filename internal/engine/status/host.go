@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/engine/migration"
 	"virtlvm/internal/engine/volume"
@@ -36,6 +37,7 @@ type Reporter struct {
 	Observer  *inventory.Observer
 	Catalog   *inventory.Catalog
 	Preflight *migration.Preflight
+	Tracker   *lifecycle.Tracker
 	Inspector *volume.Inspector
 	Started   time.Time
 	Journal   env.Journal

@@ -7,6 +7,10 @@ import (
 
 // HasAgent reports whether libvirt's status file shows a connected guest agent.
 func HasAgent(doc []byte) bool {
+	// Most guests have none, and a search costs a hundredth of the parsing.
+	if !bytes.Contains(doc, []byte(`'connected'`)) && !bytes.Contains(doc, []byte(`"connected"`)) {
+		return false
+	}
 	dec := xml.NewDecoder(bytes.NewReader(doc))
 	for {
 		token, err := dec.Token()

@@ -11,9 +11,15 @@ type secretReference struct {
 	Usage string `xml:"usage,attr"`
 }
 
-// Connections adds the needs of a definition that the storage model does not cover: networks, directories exported
-// to the guest, and login secrets.
-func (c *Collector) Connections(definition []byte) error {
+// Connections is what a definition refers to, besides its images. It does not depend on the host.
+type Connections struct {
+	interfaces []Need
+	exports    []string // directories
+	logins     []string // secrets
+}
+
+// ParseConnections reads the networks, exported directories and logins of a definition.
+func ParseConnections(definition []byte) (Connections, error) {
 	var doc struct {
 		Exports []struct {
 			Dir string `xml:"dir,attr"`
@@ -22,16 +28,36 @@ func (c *Collector) Connections(definition []byte) error {
 		SourceLogins []secretReference `xml:"devices>disk>source>auth>secret"`
 	}
 	if err := xml.Unmarshal(definition, &doc); err != nil {
-		return fmt.Errorf("cannot parse its definition: %w", err)
+		return Connections{}, fmt.Errorf("cannot parse its definition: %w", err)
 	}
-	c.Interfaces(definition)
+	all := Connections{interfaces: interfaceNeeds(definition)}
 	for _, e := range doc.Exports {
-		if !c.hidden(e.Dir) {
-			c.add(Need{Type: Path, Name: e.Dir, For: "a filesystem device"})
-		}
+		all.exports = append(all.exports, e.Dir)
 	}
 	for _, s := range append(doc.DiskLogins, doc.SourceLogins...) {
-		c.add(Need{Type: Secret, Name: cmp.Or(s.UUID, s.Usage), For: "a network disk"})
+		all.logins = append(all.logins, cmp.Or(s.UUID, s.Usage))
 	}
+	return all, nil
+}
+
+// Connections adds the needs of a definition's networks, exported directories and logins.
+func (c *Collector) Connections(definition []byte) error {
+	all, err := ParseConnections(definition)
+	if err != nil {
+		return err
+	}
+	c.connect(all)
 	return nil
+}
+
+func (c *Collector) connect(all Connections) {
+	c.addInterfaces(all.interfaces)
+	for _, dir := range all.exports {
+		if !c.hidden(dir) {
+			c.add(Need{Type: Path, Name: dir, For: "a filesystem device"})
+		}
+	}
+	for _, secret := range all.logins {
+		c.add(Need{Type: Secret, Name: secret, For: "a network disk"})
+	}
 }

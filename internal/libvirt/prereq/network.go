@@ -19,11 +19,19 @@ import (
 )
 
 // Interfaces adds the networks of a definition or status file.
-func (c *Collector) Interfaces(document []byte) {
+func (c *Collector) Interfaces(document []byte) { c.addInterfaces(interfaceNeeds(document)) }
+
+func interfaceNeeds(document []byte) (all []Need) {
 	doc := etree.NewDocument()
 	_ = doc.ReadFromBytes(document) //nolint:errcheck // the caller has parsed it
 	for _, e := range append(doc.FindElements("domain/devices/interface"), doc.FindElements("domstatus/domain/devices/interface")...) {
-		n := InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e))
+		all = append(all, InterfaceNeed(e.SelectAttrValue("type", ""), derive.InterfaceOf(e)))
+	}
+	return all
+}
+
+func (c *Collector) addInterfaces(all []Need) {
+	for _, n := range all {
 		if n.Type != "" && !slices.ContainsFunc(c.Needs, func(o Need) bool { return reflect.DeepEqual(o, n) }) {
 			c.Needs = append(c.Needs, n)
 		}

@@ -21,11 +21,9 @@ type Starter struct {
 }
 
 // Problems lists what this host lacks for a guest. It reads no image headers and activates nothing.
-func (s *Starter) Problems(ctx context.Context, guest *domain.Domain, definition []byte) (problems []string) {
+func (s *Starter) Problems(ctx context.Context, guest *domain.Domain, connections Connections) (problems []string) {
 	c := &Collector{Host: s.Host}
-	if err := c.Connections(definition); err != nil {
-		return []string{err.Error()}
-	}
+	c.connect(connections)
 	for _, tpm := range guest.TPMs {
 		if tpm.Backend == "emulator" {
 			c.add(Need{Type: Program, Name: "swtpm", For: "the TPM"})
