@@ -31,8 +31,9 @@ var (
 
 // callSample selects the calls that TestFailedCalls fails without -calls.match, by command type.
 var callSample = map[string]string{
-	api.KindBackupCreate: `^record.*backup/manifest\.go`,
-	api.KindGuestRename:  `^(libvirt|lvchange)`, // the registry's loop may make the call to libvirt first
+	api.KindBackupCreate:    `^record.*backup/manifest\.go`,
+	api.KindGuestRename:     `^(libvirt|lvchange)`, // the registry's loop may make the call to libvirt first
+	api.KindClusterSelftest: `^lvremove at record/writer`,
 }
 
 // TestFailedCalls fails each call of each command type to LVM, libvirt, a record or a peer once. The command must fail,

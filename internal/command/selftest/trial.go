@@ -193,7 +193,11 @@ func (t *trial) removeGuest(ctx context.Context) error {
 		}
 		return err
 	}
+	deletion := api.GuestDeleteArgs{Guest: t.Guest}
 	g, err := t.Lookup().Resolve(view.New(ctx), t.Guest)
+	if deps.IsNotFound(err) { // a deletion that has failed at its end leaves the record, which only another one finds
+		_, err = t.Commands().Preview(ctx, command.NewRequest(api.KindGuestDelete, "", deletion))
+	}
 	if deps.IsNotFound(err) {
 		return nil
 	}
@@ -203,5 +207,5 @@ func (t *trial) removeGuest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return run(api.KindGuestDelete, api.GuestDeleteArgs{Guest: t.Guest})
+	return run(api.KindGuestDelete, deletion)
 }
