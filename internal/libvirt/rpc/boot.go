@@ -23,6 +23,10 @@ type Boot struct {
 // connection ends, so it cannot outlive this process.
 func (v *Virt) TryBoot(ctx context.Context, xml string, timeout time.Duration) (Boot, error) {
 	return call(ctx, v, "boot the backup", writeSockets, func(l *libvirt.Libvirt) (b Boot, _ error) {
+		xml, err := acceptable(l, xml)
+		if err != nil {
+			return b, err
+		}
 		dom, err := l.DomainCreateXML(xml, libvirt.DomainStartAutodestroy)
 		if err != nil {
 			return b, err

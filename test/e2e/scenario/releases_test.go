@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"virtlvm/test/e2e/cluster"
 )
 
 // TestReleases is meant for hosts with different releases of Debian; see BOOKWORM in run.sh. Between equal hosts, all guests migrate.
 func TestReleases(t *testing.T) {
-	run(t, scenario{"several_cores", severalCores, true})
+	run(t, scenario{"several_cores", severalCores, true}, scenario{"restart_on_older_host", restartOnOlderHost, true})
 }
 
 // hasQEMU10 reports whether a host's QEMU lists the CPU feature ht, as that of Debian 13 does.
@@ -47,4 +48,26 @@ func severalCores(e *env) {
 		assert.Equal(e, "running", e.must(e.b, "virsh -q domstate "+guest))
 	}
 	e.must(e.b, "virtlvm guest stop rel-four --force")
+}
+
+// restartOnOlderHost gives kvm-a a guest whose definition, NVRAM and backup kvm-b has written.
+func restartOnOlderHost(e *env) {
+	const dir = cluster.SharedDir + "/rel-backups"
+	defer e.removeGuests("rel-")
+	defer e.must(e.b, "rm -r "+dir)
+	out := e.step(e.b, "truncate -s 4M /var/tmp/rel.raw && mkdir "+dir+" && virtlvm guest create rel-uefi --image /var/tmp/rel.raw --vg "+
+		cluster.VG+" --uefi --tpm --memory 128M --network none --ha 2>&1 && virtlvm guest start rel-uefi --on kvm-b")
+	assert.NotContains(e, out, "does not have its definition")
+	e.step(e.b, "virtlvm backup create rel-uefi --to-dir "+dir)
+	require.NoError(e, e.b.Kill())
+	e.until(e.a, "virsh -q domstate rel-uefi | grep -x running")
+	e.rejoin(e.b)
+
+	e.step(e.a, "virtlvm guest stop rel-uefi --force && virtlvm backup restore rel-uefi --dir "+dir)
+	e.step(e.a, "virtlvm guest start rel-uefi --on kvm-a")
+	e.step(e.a, "virtlvm guest migrate rel-uefi --to-host kvm-b && virtlvm guest migrate rel-uefi --to-host kvm-a")
+	for _, h := range e.hosts {
+		e.until(h, "! virtlvm status | grep -e 'cannot be applied' -e conflict")
+	}
+	e.must(e.a, "virtlvm guest stop rel-uefi --force")
 }
