@@ -124,6 +124,19 @@ func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
 	})
 }
 
+func TestNoGuestIsPoweredOffForHostsThatHaveRefusedIt(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		for _, h := range f.hosts[1:] {
+			h.qemus.FailNext.Store(true)
+			require.NotEmpty(t, f.submit(api.KindGuestMigrate, api.MigrateArgs{Guest: "db", To: h.Name}).Error)
+		}
+		refusal := f.submit(api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"}).Error
+		assert.Contains(t, refusal, "last start or migration has failed there")
+		assert.Equal(t, []string{"db"}, f.guestsOn(f.a))
+	})
+}
+
 func TestAShutdownWaitsForASilentDestination(t *testing.T) {
 	t.Parallel()
 	withFleet(t, func(t *testing.T, f *fleet) {

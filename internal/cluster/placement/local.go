@@ -107,6 +107,8 @@ type Local struct {
 	Uplinks       *uplink.Reader
 	Parsed        *Cache      // optional
 	GoingDown     func() bool // optional; it keeps running guests away
+	// Unready returns what the daemon knows against a start of a guest here. It is optional, and applies with Guest.Prove.
+	Unready func(ctx context.Context, uuid string) error
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
 }
@@ -130,7 +132,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 		general = append(general, err.Error())
 	}
 	starter, lacks := &prereq.Starter{Host: l.Host, Offline: l.Offline}, l.hardwareCheck(ctx)
-	trial := &trials{Hypervisor: l.Hypervisor, results: map[platform.Virtual]error{}}
+	trial := &trials{Hypervisor: l.Hypervisor, unready: l.Unready, results: map[platform.Virtual]error{}}
 	vendor := lazy.Value(func() string { return l.vendor(ctx) })
 	fits := make([]Fit, len(guests))
 	for i, g := range guests {

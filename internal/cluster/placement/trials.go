@@ -9,6 +9,7 @@ import (
 // trials tries what no comparison can tell, once for equal guests.
 type trials struct {
 	Hypervisor
+	unready func(context.Context, string) error // see Local
 	results map[platform.Virtual]error
 }
 
@@ -24,7 +25,14 @@ func (t *trials) complete(ctx context.Context, f *Fit, g Guest, definition []byt
 	if len(f.Problems) > 0 || !g.Prove {
 		return
 	}
-	if err := t.start(ctx, platform.NeedsOf(definition).Bare()); err != nil {
+	if err := t.prove(ctx, f.UUID, definition); err != nil {
 		f.Problems = []string{err.Error()}
 	}
+}
+
+func (t *trials) prove(ctx context.Context, uuid string, definition []byte) error {
+	if err := t.start(ctx, platform.NeedsOf(definition).Bare()); err != nil || t.unready == nil {
+		return err
+	}
+	return t.unready(ctx, uuid)
 }

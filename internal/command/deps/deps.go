@@ -180,6 +180,7 @@ type Deps struct {
 	Lockspaces  Lockspaces
 	Uplinks     *uplink.Reader
 	Parsed      *placement.Cache
+	Unready     func(ctx context.Context, uuid string) error // see placement.Local
 	Host        string
 	BootID      string
 	Dirs        Dirs

@@ -146,7 +146,7 @@ func (a *Agent) assign(b *departure.Board, d *departure.Departure, reachable map
 // offering again. That host must then prove itself with a migration.
 func (a *Agent) recentFailures(r run) []time.Duration {
 	all := a.failures[r]
-	if len(all) == 0 || a.Uptime()-all[len(all)-1] > failedStartLife/2 {
+	if len(all) == 0 || a.Uptime()-all[len(all)-1] > FailedStartLife/2 {
 		return nil
 	}
 	return all

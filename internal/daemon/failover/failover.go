@@ -26,8 +26,8 @@ const (
 	busyPause = time.Second
 	// stampLife is how long a host acts on the answers to its stamp.
 	stampLife = time.Minute
-	// failedStartLife is how long a host makes no offer for a guest that it has failed to start.
-	failedStartLife = 10 * time.Minute
+	// FailedStartLife is how long a host makes no offer for a guest that it has failed to start.
+	FailedStartLife = 10 * time.Minute
 	// forgottenAfter, in addition to that, is when any host removes a departure that has not changed.
 	forgottenAfter = 10 * time.Minute
 )

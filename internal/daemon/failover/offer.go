@@ -64,7 +64,7 @@ func (a *Agent) candidate(b *departure.Board, uuid string, g *departure.Guest) (
 	if e.Guest == nil || e.Guest.HA == nil || e.Err != nil || !e.Guest.HA.Allows(a.Host) {
 		return e, false
 	}
-	if a.FailedToStart(uuid, failedStartLife) {
+	if a.FailedToStart(uuid, FailedStartLife) {
 		return e, false
 	}
 	return e, b.Network && !b.HasLeft(uuid, a.Host, a.Now()) && a.connects(e, g.Links)

@@ -58,7 +58,7 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 		Jobs: n.Jobs, Files: n.Files(), LUNs: lun.Host{Runner: n.Runner, Root: paths.Root},
 		Images: qemuimg.Tool{Inspector: &domain.Inspector{Runner: n.Runner}, Runner: n.Runner},
 		Peers:  n.Peers, URI: n.URI, ForgetPeer: n.ForgetPeer, TestPorts: n.Ports().Test, Types: all.Types,
-		Uplinks: n.Uplinks, Parsed: &n.parsed, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
+		Uplinks: n.Uplinks, Parsed: &n.parsed, Unready: n.unready, GoingDown: n.GoingDown, BackupsChanged: func() { n.Backups().Wake() },
 		Dirs: deps.Dirs{
 			Definitions: paths.Definitions,
 			Metadata:    filepath.Join(paths.ManagedSave, ".."),

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 
 	"virtlvm/internal/api"
@@ -13,6 +14,7 @@ import (
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/daemon/failover"
 	"virtlvm/internal/daemon/watchdog"
 	"virtlvm/internal/engine/env"
 )
@@ -67,6 +69,20 @@ func (n *Node) newSupervisor() *ha.Supervisor {
 			return n.Watchdog(ctx)
 		},
 	}
+}
+
+// unready is placement.Local.Unready. A trial guest needs neither the journal nor the site's hooks to accept the real one.
+func (n *Node) unready(ctx context.Context, uuid string) error {
+	if n.Registry.FailedToStart(uuid, failover.FailedStartLife) {
+		return errors.New("the guest's last start or migration has failed there; see 'virtlvm hooks' on that host")
+	}
+	if n.Reserve.NearlyFull() {
+		return errors.New("its state directory is full")
+	}
+	if err := n.Store.Health(ctx); err != nil {
+		return fmt.Errorf("its journal cannot be written: %w", err)
+	}
+	return nil
 }
 
 // ClusterGuests answers api.RouteClusterGuests.

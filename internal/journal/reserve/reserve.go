@@ -66,6 +66,12 @@ func (r *Reserve) Pass(ctx context.Context) time.Duration {
 	return time.Minute
 }
 
+// NearlyFull reports whether the disk has too little space for further guests. The reserve is not for those.
+func (r *Reserve) NearlyFull() bool {
+	_, err := os.Stat(r.dir)
+	return err == nil && !r.hasFree(2*partSize)
+}
+
 func (r *Reserve) part(n int) string { return filepath.Join(r.dir, strconv.Itoa(n)) }
 
 // fill takes at most half of the free space.
