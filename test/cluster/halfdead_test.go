@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/fakevirt"
 )
 
@@ -39,6 +40,17 @@ func TestAHungQEMUIsReportedAndNotKilled(t *testing.T) {
 		f.a.frozen.Clear()
 		time.Sleep(time.Minute)
 		assert.Empty(t, f.critical())
+	})
+}
+
+func TestAQEMUThatHangsInAJobIsReported(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.a.frozen.Store(UUID(3), rpc.InJob)
+		time.Sleep(40 * time.Second)
+		require.Empty(t, f.critical(), "a job also makes short calls")
+		time.Sleep(alarmTime - 40*time.Second)
+		assert.Equal(t, []string{"guest/db qemu-hung"}, f.critical())
 	})
 }
 

@@ -22,8 +22,11 @@ func (v probeVirt) Ping(context.Context) error { return v.h.libvirtFault.Get() }
 func (v probeVirt) Unanswered(ctx context.Context, uuids []string) (map[string]time.Duration, error) {
 	waits := map[string]time.Duration{}
 	for _, uuid := range uuids {
-		if since, frozen := v.h.frozen.Load(uuid); frozen {
-			waits[uuid] = time.Since(since.(time.Time))
+		switch since, _ := v.h.frozen.Load(uuid); since := since.(type) {
+		case time.Time:
+			waits[uuid] = time.Since(since)
+		case time.Duration: // rpc.InJob
+			waits[uuid] = since
 		}
 	}
 	return waits, v.Ping(ctx)

@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -17,17 +17,19 @@ const hangPatience = 45 * time.Second
 type hangs struct {
 	Guests
 	silent lasting
+	inJob  lasting // by UUID
 }
 
 func (h *hangs) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 	now, err := h.Recent()
 	if err != nil || len(now.ByUUID) == 0 { // an idle libvirt may exit
 		h.silent = nil
+		h.inJob = nil
 		return nil, err
 	}
 	var probed []string
 	for uuid, g := range now.ByUUID {
-		if answersPromptly(g) {
+		if hasStarted(g) {
 			probed = append(probed, uuid)
 		}
 	}
@@ -37,12 +39,27 @@ func (h *hangs) find(ctx context.Context) (all []*alarm.Problem, _ error) {
 		return h.judgeLibvirt(err, began)
 	}
 	h.silent = nil
-	for uuid, wait := range waits {
+	for uuid, wait := range h.timeJobs(waits, began) {
 		if wait > hangPatience {
 			all = append(all, alarm.Hung.Raise(alarm.About{Guest: now.ByUUID[uuid].Name}))
 		}
 	}
 	return all, nil
+}
+
+// timeJobs replaces rpc.InJob by the time since which every pass has found libvirt waiting.
+func (h *hangs) timeJobs(waits map[string]time.Duration, now time.Duration) map[string]time.Duration {
+	var waiting []string
+	for uuid, wait := range waits {
+		if wait == rpc.InJob {
+			waiting = append(waiting, uuid)
+		}
+	}
+	h.inJob = h.inJob.keep(now, waiting...)
+	for uuid, since := range h.inJob {
+		waits[uuid] = now - since
+	}
+	return waits
 }
 
 func (h *hangs) judgeLibvirt(err error, asked time.Duration) ([]*alarm.Problem, error) {
@@ -56,10 +73,10 @@ func (h *hangs) judgeLibvirt(err error, asked time.Duration) ([]*alarm.Problem, 
 	return []*alarm.Problem{alarm.LibvirtSilent.If(err, alarm.About{})}, nil
 }
 
-// answersPromptly excludes the jobs that permit no query, or whose own calls to QEMU can take long.
-func answersPromptly(g running.Guest) bool {
+// hasStarted excludes the jobs that launch a QEMU. They wait for hooks, and have their own alarms.
+func hasStarted(g running.Guest) bool {
 	if g.Alive != running.Alive || isTest(g.Name) {
 		return false
 	}
-	return g.Job.Async == "none" || g.Job.Async == domain.JobBackup || g.Job.Async == "migration out"
+	return g.Job.Async != running.JobStart && g.Job.Async != running.JobIn
 }

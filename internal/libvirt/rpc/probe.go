@@ -17,6 +17,9 @@ const (
 	probeWait = time.Second
 )
 
+// InJob is the wait for a QEMU during a background job, such as a save. libvirt then tells only the age of that job.
+const InJob time.Duration = -1
+
 // Ping fails unless libvirt answers.
 func (v *Virt) Ping(ctx context.Context) error {
 	_, err := v.Unanswered(ctx, nil)
@@ -43,6 +46,8 @@ func (v *Virt) Unanswered(ctx context.Context, uuids []string) (map[string]time.
 				return nil, err
 			case state == uint32(libvirt.DomainControlOccupied):
 				waits[uuid] = time.Duration(millis) * time.Millisecond //nolint:gosec // it is less than the uptime
+			case state == uint32(libvirt.DomainControlJob):
+				waits[uuid] = InJob
 			default:
 				idle = append(idle, dom)
 			}

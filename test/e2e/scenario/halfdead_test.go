@@ -37,10 +37,12 @@ func foreignSignal(e *env) {
 func hungQEMU(e *env) {
 	defer e.removeGuests("al-")
 	pid := e.startProtected("al-hung")
-	e.must(e.a, "kill -STOP "+pid)
+	saving := e.startProtected("al-saving")
+	e.must(e.a, "kill -STOP "+pid+" "+saving+" && systemd-run -q --collect virsh managedsave al-saving")
 	e.until(e.b, "virtlvm alarm list | grep 'guest al-hung does not answer'")
-	e.must(e.a, "kill -CONT "+pid)
-	e.until(e.b, "! virtlvm alarm list | grep al-hung")
+	e.until(e.b, "virtlvm alarm list | grep 'guest al-saving does not answer'")
+	e.must(e.a, "kill -CONT "+pid+" "+saving)
+	e.until(e.b, "! virtlvm alarm list | grep -e al-hung -e al-saving")
 }
 
 func hungLibvirt(e *env) {
