@@ -15,6 +15,12 @@ func (f Finder) EndReason(guest string) string {
 	return endReason(readTail(filepath.Join(f.Root+LogDir, filepath.Base(guest)+".log"), time.Time{}))
 }
 
+// LacksEnd reports whether a guest has a log that ends before its latest QEMU did, as on a full disk.
+func (f Finder) LacksEnd(guest string) bool {
+	lines := readTail(filepath.Join(f.Root+LogDir, filepath.Base(guest)+".log"), time.Time{})
+	return len(lines) > 0 && endReason(lines) == ""
+}
+
 // endReason returns the first reason after the last start. libvirt also logs one for each refused start.
 func endReason(lines []string) (reason string) {
 	for _, line := range slices.Backward(lines) {

@@ -24,6 +24,9 @@ func (g Guests) down(ctx context.Context) ([]*alarm.Problem, error) {
 func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 	tables := map[string]map[int]lease.Host{}
 	failure := func(e registration.Entry) string {
+		if g.shutDownHere(e) { // it is not restarted, because somebody may have asked for that
+			return g.Local().Runs.Read(e.UUID).Failure
+		}
 		if e.Guest == nil || e.Guest.HA != nil || !e.Guest.Run.Wanted || g.Moving(e.UUID) {
 			return ""
 		}
@@ -51,6 +54,14 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		}
 	}
 	return all
+}
+
+// shutDownHere reports whether libvirt on this host has taken the end of a guest's last run for a shutdown.
+func (g Guests) shutDownHere(e registration.Entry) bool {
+	if e.Guest == nil || e.Guest.Run.Open {
+		return false
+	}
+	return e.Guest.Run.End == registration.EndShutdown && e.Guest.Run.Host.Name == g.Host
 }
 
 // downUnregistered judges by the runs on this host, and asks the others whether a guest has run there since.

@@ -5,6 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/daemon/crash"
 	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -32,5 +33,10 @@ func (n *Node) ending(uuid string, release api.HookCall) (corrected, failure str
 	if signal != "" && !n.GoingDown() {
 		return registration.EndCrashed, "its QEMU process was ended by " + signal
 	}
-	return n.Mishaps.Ending(uuid, release.Guest, release.Extra)
+	corrected, failure = n.Mishaps.Ending(uuid, release.Guest, release.Extra)
+	mayBeSignal := corrected == registration.EndShutdown || corrected == "-" || corrected == ""
+	if failure == "" && mayBeSignal && !release.Spooled && n.crashes().LacksEnd(release.Guest) {
+		failure = "its log in " + crash.LogDir + " is incomplete, so a signal may have ended it instead of a shutdown"
+	}
+	return corrected, failure
 }

@@ -12,6 +12,7 @@ import (
 func TestOutagesHalfDead(t *testing.T) {
 	minutes.run(t,
 		scenario{"foreign_signal", foreignSignal, true},
+		scenario{"signal_with_full_log", signalWithFullLog, true},
 		scenario{"hung_qemu", hungQEMU, true},
 		scenario{"hung_libvirt", hungLibvirt, true},
 		scenario{"reboot_during_drain", rebootDuringDrain, true},
@@ -32,6 +33,19 @@ func foreignSignal(e *env) {
 
 	// libvirt sends the same signal after a power-off.
 	e.until(e.a, "virsh qemu-monitor-command al-killed --hmp 'o /h 0x604 0x2000'; virtlvm ha status | grep 'al-killed.* stopped'")
+}
+
+// signalWithFullLog leaves nothing to tell a signal from a shutdown.
+func signalWithFullLog(e *env) {
+	const logs = "/var/log/libvirt/qemu"
+	defer e.removeGuests("al-")
+	e.must(e.a, "mount -t tmpfs -o size=256k tmpfs "+logs)
+	defer e.must(e.a, "umount -l "+logs)
+	pid := e.startProtected("al-unlogged")
+	e.must(e.a, "cd "+logs+"; cat /dev/zero >filler; yes '' >>al-unlogged.log; kill -TERM "+pid)
+	e.until(e.b, "virtlvm alarm list | grep 'al-unlogged.*a signal may have ended it'")
+	e.must(e.a, "virtlvm guest stop al-unlogged")
+	e.until(e.b, "! virtlvm alarm list | grep al-unlogged")
 }
 
 func hungQEMU(e *env) {
