@@ -58,3 +58,15 @@ func TestAGuestThatIgnoresItsStopIsProtectedAgain(t *testing.T) {
 		assert.Contains(t, f.awaitRunning(len(f.policies)+1), "deaf")
 	})
 }
+
+func TestAStopThatTimesOutLeavesAnotherInForce(t *testing.T) {
+	t.Parallel()
+	withFleet(t, func(t *testing.T, f *fleet) {
+		f.addDeaf()
+		f.submitOn(f.a, api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 600})
+		assert.Contains(t, f.submit(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
+		require.NoError(t, f.a.Virt.Crash(ctx, "deaf"))
+		time.Sleep(2 * time.Minute)
+		assert.NotContains(t, f.places(), "deaf")
+	})
+}

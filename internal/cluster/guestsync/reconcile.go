@@ -166,7 +166,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 			n.End = &end{Serial: serial, Reason: n.End.Reason, To: n.End.To}
 		}
 		if r.stopRequested(*n) { // the request may have preceded the takeover after a migration
-			n.Stop = &stopRequest{Serial: serial, Boot: n.Stop.Boot, Until: n.Stop.Until}
+			n.Stop = &stopRequest{Serial: serial, Boot: n.Stop.Boot, Commands: n.Stop.Commands}
 		}
 		n.Serial, n.Own = serial, own
 	})

@@ -13,39 +13,56 @@ const stopRecordTimeout = 5 * time.Second
 type stopRequest struct {
 	Serial uint64 `json:"serial"`
 	Boot   string `json:"boot"`
-	// Until restores the protection of a guest that ignores the request, if its command is lost.
-	Until time.Duration `json:"until"` // uptime
+	// Commands has the uptime at which the request of each waiting command expires, by key. That restores the protection of a
+	// guest that ignores the request, if the command is lost. The map is never modified.
+	Commands map[string]time.Duration `json:"commands"`
 }
 
-func (r *Registry) stopRequested(n note) bool {
+// stopRequests returns a copy of the Commands that still apply to a guest's run.
+func (r *Registry) stopRequests(n note) map[string]time.Duration {
+	current := map[string]time.Duration{}
 	q := n.Stop
-	if q == nil || q.Boot != r.e.BootID {
-		return false
+	if q == nil || q.Boot != r.e.BootID || q.Serial != n.Serial {
+		return current
 	}
-	return q.Serial == n.Serial && r.e.Uptime() < q.Until
+	for key, until := range q.Commands {
+		if r.e.Uptime() < until {
+			current[key] = until
+		}
+	}
+	return current
 }
 
-// RequestStop announces that any end of the guest on this host within a period is deliberate.
-func (r *Registry) RequestStop(ctx context.Context, uuid string, within time.Duration) error {
-	n := r.notes.get(uuid)
-	if n.VG == "" { // it is not registered
+func (r *Registry) stopRequested(n note) bool { return len(r.stopRequests(n)) > 0 }
+
+// RequestStop announces for a command that any end of the guest on this host within a period is deliberate.
+func (r *Registry) RequestStop(ctx context.Context, key, uuid string, within time.Duration) error {
+	if r.notes.get(uuid).VG == "" { // it is not registered
 		return nil
 	}
-	return r.setStopRequest(ctx, uuid, &stopRequest{Serial: n.Serial, Boot: r.e.BootID, Until: r.e.Uptime() + within})
+	return r.changeStopRequests(ctx, uuid, func(all map[string]time.Duration) { all[key] = r.e.Uptime() + within })
 }
 
-// WithdrawStop undoes RequestStop for a guest that keeps running.
-func (r *Registry) WithdrawStop(ctx context.Context, uuid string) error {
+// WithdrawStop undoes a command's RequestStop for a guest that keeps running.
+func (r *Registry) WithdrawStop(ctx context.Context, key, uuid string) error {
 	if r.notes.get(uuid).Stop == nil {
 		return nil
 	}
-	return r.setStopRequest(ctx, uuid, nil)
+	return r.changeStopRequests(ctx, uuid, func(all map[string]time.Duration) { delete(all, key) })
 }
 
-// setStopRequest leaves the record to reconciliation after an error.
-func (r *Registry) setStopRequest(ctx context.Context, uuid string, q *stopRequest) error {
+// changeStopRequests leaves the record to reconciliation after an error.
+func (r *Registry) changeStopRequests(ctx context.Context, uuid string, change func(map[string]time.Duration)) error {
 	defer r.recheck(uuid)
-	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Stop = q })) // it still applies in memory
+	unsaved := r.notes.update(uuid, func(n *note) {
+		all := r.stopRequests(*n)
+		change(all)
+		n.Stop = nil
+		if len(all) > 0 {
+			n.Stop = &stopRequest{Serial: n.Serial, Boot: r.e.BootID, Commands: all}
+		}
+	})
+	r.logFailure(uuid, unsaved) // it still applies in memory
 	if !r.notes.get(uuid).Protected {
 		return nil
 	}

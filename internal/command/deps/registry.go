@@ -26,8 +26,8 @@ type Registry interface {
 	BeginLeaving(uuid, reason string, within time.Duration) error
 	CatchUp(ctx context.Context, uuid string) error
 	CancelLeaving(uuid, reason string)
-	RequestStop(ctx context.Context, uuid string, within time.Duration) error
-	WithdrawStop(ctx context.Context, uuid string) error
+	RequestStop(ctx context.Context, key, uuid string, within time.Duration) error
+	WithdrawStop(ctx context.Context, key, uuid string) error
 	Reread(ctx context.Context, vg string, uuids ...string) error
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error

@@ -171,7 +171,7 @@ func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	}
 	if p.Host == k.Host && !p.Reboot {
 		// After a failure, the release hook still records the stop.
-		tolerate.Log(ctx, "record the request to stop a guest", k.Registry.RequestStop(ctx, p.UUID, p.Timeout+stopMargin))
+		tolerate.Log(ctx, "record the request to stop a guest", k.Registry.RequestStop(ctx, c.Key, p.UUID, p.Timeout+stopMargin))
 	}
 	lines := [][]string{p.virsh("shutdown")}
 	switch {
@@ -218,7 +218,7 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	w := k.locate(ctx, p.query())
 	there, answered := w.answers[p.Host]
 	if there.Running() && !p.Reboot {
-		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, p.UUID)) // the registry repeats it
+		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, c.Key, p.UUID)) // the registry repeats it
 	}
 	switch running := w.running(); {
 	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
