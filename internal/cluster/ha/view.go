@@ -108,6 +108,10 @@ func describe(g *api.ClusterGuest, e registration.Entry, table map[int]lease.Hos
 		g.HA.State = string(registration.Waiting)
 		g.HA.Detail = "its QEMU process has gone, and " + run.Host.Name + " has not recorded why yet"
 	}
+	if condition == registration.Protected && run.Starting && g.State == api.GuestShutOff {
+		g.HA.State = string(registration.Due)
+		g.HA.Detail = "its start on " + run.Host.Name + " has not finished"
+	}
 	if table == nil || e.Err != nil {
 		g.HA.State, g.HA.Detail = api.Unknown, "its record or its lockspace cannot be read on this host; see 'virtlvm status'"
 	}
