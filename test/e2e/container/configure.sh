@@ -43,7 +43,7 @@ service() {
     ln -sf "../$1.service" "$units/multi-user.target.wants/"
 }
 service wdmd 'ExecStart=/usr/sbin/wdmd watchdog'
-service sanlock Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
+service sanlock Type=oneshot RemainAfterExit=yes ExecStart=/bin/true '[Unit]' After=wdmd.service
 service lvmlockd Type=oneshot RemainAfterExit=yes 'ExecStart=/usr/sbin/sanfake lockd-adopt' 'ExecStop=/usr/sbin/sanfake lockd-stop'
 # Without cgroup controllers, libvirt creates no scopes for its guests. This ends the guests at shutdown when theirs would.
 service guest-scopes Type=oneshot RemainAfterExit=yes ExecStart=/bin/true 'ExecStop=-/usr/bin/pkill --uid libvirt-qemu' \
