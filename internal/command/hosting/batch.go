@@ -67,7 +67,7 @@ type move struct {
 	Stage int   `json:"stage,omitempty"`
 	Delay int64 `json:"delay,omitempty"`
 
-	again  bool           // the second attempt
+	retry  int            // the number of earlier attempts
 	result api.MoveResult // of its migration
 }
 
@@ -97,26 +97,37 @@ func inParallel(n int, do func(i int)) {
 }
 
 func keyOf(c command.Command, m move) string {
-	if m.again {
-		return "command " + c.Key + " " + m.UUID + " again"
+	key := "command " + c.Key + " " + m.UUID
+	switch m.retry {
+	case 0:
+		return key
+	case 1:
+		return key + " again"
 	}
-	return "command " + c.Key + " " + m.UUID
+	return fmt.Sprint(key, " again ", m.retry)
 }
 
-// attempt returns the current attempt at a move, and its command.
+// attempt returns the current attempt at a move, and its command. That is absent if the attempt is due.
 func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (move, command.Child, error) {
 	children := k.Commands().Children(c)
-	first, err := children.Find(ctx, keyOf(c, m))
-	if first.Status != command.ChildFailed || first.Cancelled != "" || !k.retries(p) {
-		return m, first, err
+	child, err := children.Find(ctx, keyOf(c, m))
+	for err == nil && hasFailed(child) && k.retries(p) {
+		next := m
+		next.retry++
+		var following command.Child
+		following, err = children.Find(ctx, keyOf(c, next))
+		isDue := next.retry == 1 && c.Cancelled == ""
+		if following.Status == command.ChildAbsent && !isDue {
+			break
+		}
+		m = next
+		child = following
 	}
-	retry := m
-	retry.again = true
-	second, err := children.Find(ctx, keyOf(c, retry))
-	if second.Status == command.ChildAbsent && c.Cancelled != "" {
-		return m, first, err
-	}
-	return retry, second, err
+	return m, child, err
+}
+
+func hasFailed(child command.Child) bool {
+	return child.Status == command.ChildFailed && child.Cancelled == ""
 }
 
 // tally sorts the moves of a batch by their state.
@@ -126,6 +137,7 @@ type tally struct {
 	active   []command.Child
 	moved    []move
 	failed   map[string]string // reasons by guest name
+	spare    []move            // further attempts at failed moves, for which the batch does not wait
 	progress model.Progress
 }
 
@@ -162,6 +174,10 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 			}
 		case child.Status != command.ChildDone:
 			t.failed[m.Guest] = child.Result()
+			if hasFailed(child) && k.Now().Sub(child.Finished) > sparePause {
+				m.retry++
+				t.spare = append(t.spare, m)
+			}
 		default:
 			_ = json.Unmarshal(child.Answer, &m.result) //nolint:errcheck // only its times are used
 			if t.moved = append(t.moved, m); m.Delay > 0 {
@@ -214,10 +230,7 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		return err
 	}
 	t, err := k.tally(ctx, c, p)
-	next, places := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.again && !k.together }), p.Parallel
-	if len(next) == 0 {
-		next, places = t.waiting, 1
-	}
+	next, places := k.due(p, t)
 	n := min(len(next), places-len(t.active), cmp.Or(k.burst, places))
 	if err != nil || n <= 0 {
 		return err
@@ -233,6 +246,27 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		}
 	})
 	return nil
+}
+
+// sparePause separates the attempts at a move during a shutdown.
+const sparePause = 15 * time.Second
+
+// due returns the moves to submit, and how many commands may then run.
+func (k batch) due(p batchPlan, t tally) (_ []move, places int) {
+	if p.Boot != "" && k.retries(p) && len(t.active) > 0 && len(t.waiting) == 0 {
+		// 'host leave' repeats the drain only after its end, which a hung guest can prevent until the deadline.
+		return t.spare, p.Parallel
+	}
+	first := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.retry > 0 })
+	switch {
+	case k.together:
+		return t.waiting, p.Parallel
+	case len(first) > 0:
+		return first, p.Parallel
+	case p.Boot != "":
+		return t.waiting, p.Parallel
+	}
+	return t.waiting, 1
 }
 
 func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m move) error {
@@ -264,7 +298,7 @@ func (k batch) Cancel(ctx context.Context, c command.Command) error {
 func (k batch) forget(c command.Command, p batchPlan) {
 	for _, m := range p.Moves {
 		k.refused.Delete(keyOf(c, m))
-		m.again = true
+		m.retry++
 		k.refused.Delete(keyOf(c, m))
 	}
 }

@@ -138,7 +138,11 @@ func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
 }
 
 func startKey(c command.Command, g evacuee, again bool) string {
-	return keyOf(c, move{UUID: g.UUID, again: again})
+	m := move{UUID: g.UUID}
+	if again {
+		m.retry++
+	}
+	return keyOf(c, m)
 }
 
 // startAgain tries the planned host, and then any. A refusal is repeated, because the volumes may still be locked.

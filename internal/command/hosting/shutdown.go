@@ -28,7 +28,7 @@ func newShutdown(c cluster) shutdown {
 		noun: "shutdown", verb: "stop", ongoing: "stopping", past: "stopped",
 		request: func(p batchPlan, m move) api.CommandRequest {
 			a, executor := api.StopArgs{Guest: m.Guest, Timeout: p.Timeout}, ""
-			if m.again {
+			if m.retry > 0 {
 				a.Force, a.Timeout = true, 0
 			}
 			if slices.ContainsFunc(p.Moves, func(o move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
@@ -174,7 +174,7 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 	if len(left.failed) > 0 {
 		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.failures(), next), ctx.Err()
 	}
-	forced := slices.DeleteFunc(t.moved, func(m move) bool { return !m.again })
+	forced := slices.DeleteFunc(t.moved, func(m move) bool { return m.retry == 0 })
 	if len(forced) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", list(": ", names(forced)))
 	}

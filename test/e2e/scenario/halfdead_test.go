@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/e2e/cluster"
 )
 
 func TestOutagesHalfDead(t *testing.T) {
@@ -16,6 +19,7 @@ func TestOutagesHalfDead(t *testing.T) {
 		scenario{"hung_qemu", hungQEMU, true},
 		scenario{"hung_libvirt", hungLibvirt, true},
 		scenario{"reboot_during_drain", rebootDuringDrain, true},
+		scenario{"reboot_with_hung_guest", rebootWithHungGuest, true},
 	)
 }
 
@@ -82,6 +86,24 @@ func rebootDuringDrain(e *env) {
 	for _, guest := range []string{"al-first", "al-second"} {
 		assert.Equal(e, "running (migrated)", e.must(e.b, "virsh -q domstate --reason "+guest))
 	}
+	e.boot(e.a)
+	e.until(e.a, "systemctl disable --now virtlvm-shutdown && virtlvm host restore kvm-a")
+}
+
+// rebootWithHungGuest has kvm-b refuse a guest three times, while the migration of another one never ends.
+func rebootWithHungGuest(e *env) {
+	const refusal = "/etc/libvirt/hooks/qemu.d/zz-refuse"
+	defer e.removeGuests("al-")
+	e.startProtected("al-refused")
+	hung := e.startProtected("al-stuck")
+	script := "#!/bin/sh\n[ $1.$2 = al-refused.prepare ] || exit 0\necho >>/run/refusals\n[ $(wc -l </run/refusals) -gt 3 ]\n"
+	e.must(e.b, "printf %s "+cluster.Quote(script)+" | install -D /dev/stdin "+refusal)
+	defer e.must(e.b, "rm -f /run/refusals "+refusal)
+	e.must(e.a, "systemctl enable --now virtlvm-shutdown && kill -STOP "+hung+" && systemctl reboot")
+	e.until(e.b, "virsh -q domstate --reason al-refused | grep running")
+	assert.Equal(e, "running (migrated)", e.must(e.b, "virsh -q domstate --reason al-refused"))
+	require.NoError(e, e.a.Kill())
+	e.until(e.b, "virsh -q domstate al-stuck | grep -x running")
 	e.boot(e.a)
 	e.until(e.a, "systemctl disable --now virtlvm-shutdown && virtlvm host restore kvm-a")
 }
