@@ -186,7 +186,7 @@ fi
 E2E_IMAGE=$("$here/image/build.sh")
 export E2E_IMAGE E2E_EMULATOR=$E2E_IMAGE
 # Debian 12's QEMU is much slower, and does not run without its modules.
-[[ ${SUITE:-} != bookworm || ${PROFILE:-} == container ]] || E2E_EMULATOR=$(SUITE=trixie "$here/image/build.sh")
+[[ ${SUITE:-} != bookworm || ${PROFILE:-} == container ]] || E2E_EMULATOR=$(SUITE=trixie PROFILE='' "$here/image/build.sh")
 if [[ -n ${MODULAR:-} && -z ${E2E_ATTACH:-} ]]; then
     [[ ${PROFILE:-} == container && $MODULAR =~ ^(all|kvm-[abc](,kvm-[abc])*)$ ]] || {
         echo "run.sh: MODULAR needs PROFILE=container, and must be all or a list such as kvm-a,kvm-c" >&2
