@@ -165,11 +165,12 @@ func TestLateWatchdogIsReplaced(t *testing.T) {
 		rule     = "/etc/modprobe.d/virtlvm-no-iTCO_wdt.conf"
 	)
 	for name, tt := range map[string]struct {
-		wdmd                       string
+		wdmd, noWayOut             string
 		joined, disabled, unloaded bool
 	}{
 		"new host":                {disabled: true, unloaded: true},
 		"host with lockspaces":    {joined: true, disabled: true},
+		"no way out":              {noWayOut: "1", disabled: true},
 		"wdmd halves the timeout": {wdmd: "\x00iTCO_wdt\x00"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -180,10 +181,13 @@ func TestLateWatchdogIsReplaced(t *testing.T) {
 			}
 			f.Write("/usr/sbin/wdmd", tt.wdmd)
 			f.Write(identity, "iTCO_wdt\n")
+			f.Write("/sys/class/watchdog/watchdog0/nowayout", tt.noWayOut)
+			f.Write("/dev/watchdog0", "")
 			f.complete()
 			assert.Equal(t, tt.disabled, f.Files()[rule] != "")
 			assert.Equal(t, tt.disabled, slices.Contains(f.Changes, "modprobe softdog"))
 			assert.Equal(t, tt.unloaded, slices.Contains(f.Changes, "systemctl stop sanlock wdmd"))
+			assert.Equal(t, tt.unloaded, f.Files()["/dev/watchdog0"] == "V")
 			assert.Equal(t, tt.unloaded, slices.Contains(f.Changes, "modprobe -r iTCO_wdt"))
 			assert.Equal(t, "active", f.Units["sanlock"])
 		})

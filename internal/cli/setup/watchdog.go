@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,7 +28,7 @@ func (p *planner) planWatchdog(ctx context.Context) error {
 	none := len(all) == 0 && !p.exists("/dev/watchdog") // IPMI's driver has no sysfs entry
 	if len(devices) < len(all) {
 		none = len(devices) == 0
-		if err := p.planWithoutITCO(ctx); err != nil {
+		if err := p.planWithoutITCO(ctx, all); err != nil {
 			return err
 		}
 	}
@@ -50,9 +51,11 @@ func (p *planner) planWatchdog(ctx context.Context) error {
 	return nil
 }
 
+func isITCO(d wdmd.Device) bool { return d.Identity == wdmd.ITCO }
+
 // usableWatchdogs omits Intel's chipset watchdog unless wdmd knows it. A version number would not show a backport.
 func (p *planner) usableWatchdogs(all []wdmd.Device) ([]wdmd.Device, error) {
-	others := slices.DeleteFunc(slices.Clone(all), func(d wdmd.Device) bool { return d.Identity == wdmd.ITCO })
+	others := slices.DeleteFunc(slices.Clone(all), isITCO)
 	if len(others) == len(all) {
 		return all, nil
 	}
@@ -64,11 +67,16 @@ func (p *planner) usableWatchdogs(all []wdmd.Device) ([]wdmd.Device, error) {
 }
 
 // planWithoutITCO removes the driver, because the numbers of the devices can change at each boot.
-func (p *planner) planWithoutITCO(ctx context.Context) error {
+func (p *planner) planWithoutITCO(ctx context.Context, all []wdmd.Device) error {
 	p.warn("With this release of wdmd, %s resets the host too late, so setup disables it.", wdmd.ITCO)
 	if !p.exists(noITCO) {
 		const rule = "install " + wdmd.ITCO + " /bin/true"
 		p.addEdit(noITCO, "", rule+"\n", rule)
+	}
+	chipset := all[slices.IndexFunc(all, isITCO)]
+	if chipset.NoWayOut {
+		p.warn("%s cannot be stopped. Drain and reboot this host to change its watchdog.", wdmd.ITCO)
+		return nil
 	}
 	if p.sanlock.Running {
 		err := p.requireIdleSanlock(ctx)
@@ -81,12 +89,25 @@ func (p *planner) planWithoutITCO(ctx context.Context) error {
 		}
 	}
 	p.add("Stop sanlock, which holds no locks, and wdmd", p.stopIdleSanlock, "systemctl stop sanlock wdmd")
+	// The driver cannot be unloaded while the timer runs, and the firmware may have started that.
+	device := "/dev/" + chipset.Name
+	p.add("Stop the timer of "+wdmd.ITCO, func(context.Context) error { return disarm(p.path(device)) }, "printf V >"+device)
 	p.addCommand("Unload "+wdmd.ITCO, "modprobe", "-r", wdmd.ITCO)
 	// planLockServices starts both again.
 	p.units["wdmd"]["ActiveState"] = "inactive"
 	p.units["sanlock"]["ActiveState"] = "inactive"
 	p.sanlock = lease.Daemon{}
 	return nil
+}
+
+// disarm stops a watchdog with the kernel's magic close.
+func disarm(device string) error {
+	f, err := os.OpenFile(device, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString("V")
+	return errors.Join(err, f.Close())
 }
 
 func (p *planner) stopIdleSanlock(ctx context.Context) error {

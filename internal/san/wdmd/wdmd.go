@@ -18,6 +18,7 @@ type Device struct {
 	Name     string // such as "watchdog0"
 	Identity string // such as "Software Watchdog", or "" if the kernel does not tell
 	Timeout  int    // in seconds, or 0 if the kernel does not tell
+	NoWayOut bool   // once armed, it cannot be stopped
 }
 
 // Devices lists the watchdogs in sysfs.
@@ -42,6 +43,11 @@ func readDevice(sys fs.FS, name string) (d Device, err error) {
 	if d.Identity, err = attribute(sys, name, "identity"); err != nil {
 		return d, err
 	}
+	noWayOut, err := attribute(sys, name, "nowayout")
+	if err != nil {
+		return d, err
+	}
+	d.NoWayOut = noWayOut == "1"
 	timeout, err := attribute(sys, name, "timeout")
 	if timeout == "" {
 		return d, err

@@ -22,11 +22,11 @@ func TestHardware(t *testing.T) {
 		t.Fatal("this suite needs PROFILE=iscsi")
 	}
 	beside(t, scenario{"silent_outages", silentOutages, true},
-		scenario{"chipset_watchdog", chipsetWatchdog, false},
 		scenario{"nvme_timeouts", nvmeTimeouts, false},
 		scenario{"thin_lun", thinLUN, false},
 		scenario{"lacp_partner", lacpPartner, false},
 		scenario{"shutdown_order", shutdownOrder, false},
+		scenario{"chipset_watchdog", chipsetWatchdog, false},
 	)
 }
 
@@ -39,6 +39,9 @@ for portal in ` + cluster.PortalA + ` ` + cluster.PortalB + `; do
 	until [ $(multipathd show paths format %t | grep -c active) = 4 ]; do sleep 2; done
 done`
 
+// withoutWatchdogs unloads the drivers. That of the chipset refuses while the timer runs, as it does after the boot.
+const withoutWatchdogs = `for device in /dev/watchdog?; do printf V >$device; done; modprobe -r softdog iTCO_wdt`
+
 // outageLog prints the steps of an outage that has begun at a time, with their seconds since then.
 const outageLog = `journalctl -q -o short-unix --since @%s |
 grep -E 'killed|isolated|may still write|ping timeout|Disable queueing|check_our_lease failed' | awk '{ $1 = int($1 - %[1]s) " s"; print }'`
@@ -48,7 +51,7 @@ func silentOutages(e *env) {
 	const outages = 5
 	// sanlock's last renewal precedes the outage, so the watchdog would have fired by then.
 	length := e.c.Profile.SanlockExpiry() + 5*time.Second
-	e.must(e.b, stockDetection+"\nmodprobe -r iTCO_wdt")
+	e.must(e.b, stockDetection+"\n"+withoutWatchdogs+"\nmodprobe softdog")
 	v := e.two
 	_, other := e.guarded(v)
 	defer e.orAfresh()
@@ -78,7 +81,7 @@ func silentOutages(e *env) {
 
 // chipsetWatchdog arms the watchdog of the Q35 chipset, which only a recent wdmd sets to half of the time.
 func chipsetWatchdog(e *env) {
-	e.must(e.a, "modprobe -r softdog iTCO_wdt && modprobe -a lpc_ich iTCO_wdt")
+	e.must(e.a, withoutWatchdogs+" && modprobe iTCO_wdt")
 	e.watchdog(e.a)
 	e.step(e.a, "grep . /sys/class/watchdog/*/{identity,timeout}")
 	if e.must(e.a, "grep -c iTCO_wdt /usr/sbin/wdmd || true") != "0" {
@@ -86,7 +89,9 @@ func chipsetWatchdog(e *env) {
 		return
 	}
 	e.judged(e.a, "sanlock.watchdog", api.CheckFail, "(iTCO_wdt) can take 120 s")
-	assert.Contains(e, e.step(e.a, "virtlvm setup --plan 2>&1 || true"), "setup disables it")
+	assert.Contains(e, e.step(e.a, "vgchange --lockstop && virtlvm setup --yes 2>&1"), "setup disables it")
+	e.meanwhile(func() { require.NoError(e, e.a.StartLockspace(e.ctx)) })
+	e.judged(e.a, "sanlock.watchdog", api.CheckPass, "Software Watchdog")
 }
 
 // withVG creates a shared volume group on a device that only kvm-a has, until the result is called.
@@ -99,7 +104,7 @@ func (e *env) withVG(vg, device string) (remove func()) {
 // nvmeTarget connects kvm-a to a target of its own, with the kernel's default timeouts.
 const nvmeTarget = `set -e
 modprobe -a nvmet-tcp nvme-tcp
-truncate -s 1G /var/tmp/nvme
+truncate -s 4G /var/tmp/nvme
 cd /sys/kernel/config/nvmet
 mkdir subsystems/e2e subsystems/e2e/namespaces/1 ports/1
 echo 1 >subsystems/e2e/attr_allow_any_host
@@ -161,7 +166,7 @@ done`
 
 // lacpPartner silences the ports of a switch, which keep their carrier.
 func lacpPartner(e *env) {
-	const uplinks = "virtlvm alarm list | grep uplink/kvm-a"
+	const uplinks = "virtlvm alarm list | grep -A1 uplink/kvm-a"
 	e.must(e.a, lacpBonds)
 	defer e.must(e.a, "for link in hwbr hwbond hwswitch hw0 hw1; do ip link del $link; done")
 	e.defineWith(e.a, "linked", "", "<interface type='bridge'><source bridge='hwbr'/><model type='virtio'/></interface>")
