@@ -16,14 +16,14 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// TestHardware uses the kernel's drivers for devices that servers have. The other scenarios run on kvm-a while kvm-b has no storage.
+// TestHardware uses the kernel's drivers for devices that servers have. Most scenarios run on kvm-a while kvm-b has no storage.
 func TestHardware(t *testing.T) {
 	if !suite.cluster.Profile.ISCSI {
 		t.Fatal("this suite needs PROFILE=iscsi")
 	}
+	run(t, scenario{"thin_lun", thinLUN, false}) // its commands ask kvm-b
 	beside(t, scenario{"silent_outages", silentOutages, true},
 		scenario{"nvme_timeouts", nvmeTimeouts, false},
-		scenario{"thin_lun", thinLUN, false},
 		scenario{"lacp_partner", lacpPartner, false},
 		scenario{"shutdown_order", shutdownOrder, false},
 		scenario{"chipset_watchdog", chipsetWatchdog, false},
