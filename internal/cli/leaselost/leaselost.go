@@ -21,9 +21,10 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// Limit is the total timeout. sanlock runs the command once, 60 to 80 s into an outage, and waits 40 s for it. multipath
-// fails the queued I/O of a silent target only after about 96 s, so nearly all of that time is needed.
-const Limit = 38 * time.Second
+// Limit is the total timeout. sanlock runs the command once, 60 to 80 s into an outage, and the watchdog fires 50 to 60 s later.
+// multipath fails the queued I/O of a silent target only after about 96 s, so nearly all of that time is needed. The end of
+// sanlock's grace, after 40 s, does not matter: lvmlockd forbids SIGKILL, and ignores SIGTERM while it holds locks.
+const Limit = 48 * time.Second
 
 // parallel is the number of devices isolated concurrently.
 const parallel = 16

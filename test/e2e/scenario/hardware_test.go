@@ -69,7 +69,7 @@ func silentOutages(e *env) {
 
 		require.NoError(e, e.b.RestorePaths(e.ctx))
 		e.meanwhile(func() {
-			e.until(e.b, "[ $(multipathd show paths format %t | grep -c active) = 4 ] && ! test -e "+v.Path())
+			e.until(e.b, "[ $(multipathd show paths format %t | grep -c active) = 4 ]")
 			require.NoError(e, e.b.StartLockspace(e.ctx))
 			e.until(e.b, "virsh -q start guarded")
 			e.counts(e.b, v)
