@@ -11,7 +11,8 @@ import (
 // listScenarios returns all that container hosts can run. The skipped tests fail without their own profiles.
 func listScenarios(ctx context.Context) (names []string, _ error) {
 	out, err := output(ctx, "env", "PROFILE=container", "E2E_LIST=1",
-		"go", "test", "-vet=off", "-v", "-tags=e2e", "-exec=env -C ..", "-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux)$", "./test/e2e/scenario")
+		"go", "test", "-vet=off", "-v", "-tags=e2e", "-exec=env -C ..",
+		"-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux)$", "./test/e2e/scenario")
 	for line := range strings.Lines(out) {
 		if name, found := strings.CutPrefix(line, "scenario: "); found {
 			names = append(names, strings.TrimSpace(name))

@@ -30,7 +30,8 @@ func (e *env) guestCount() int {
 
 // idleMinute prints the processor time in milliseconds that virtlvmd, its programs and libvirt need in a minute.
 const idleMinute = `ticks() {
-	for unit in virtlvmd %s; do cat /proc/$(systemctl show -P MainPID $unit)/stat; done | awk '{ n += $14 + $15 + $16 + $17 } END { print n }'
+	for unit in virtlvmd %s; do cat /proc/$(systemctl show -P MainPID $unit)/stat; done |
+		awk '{ n += $14 + $15 + $16 + $17 } END { print n }'
 }
 sleep 20; before=$(ticks); sleep 60; echo $((($(ticks) - before) * 10))`
 
