@@ -54,6 +54,7 @@ func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error
 	case slices.Contains(cmd.Args, "suspend"):
 		return run.Result{}, v.h.Virt.Suspend(ctx, cmd.Args[4])
 	case slices.Contains(cmd.Args, "resume"):
+		time.Sleep(time.Minute) // on a slow host, reconciliation sees the paused guest first
 		return run.Result{}, v.h.Virt.Resume(ctx, cmd.Args[4])
 	case !slices.Contains(cmd.Args, "domblkstat"):
 		return v.virtOf.Run(ctx, cmd)

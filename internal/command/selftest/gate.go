@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"strings"
 
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/deps"
+	"virtlvm/internal/engine/activation"
 )
 
 const barReason = "the self-test keeps this guest paused"
@@ -23,6 +26,11 @@ func (t *trial) barResume(ctx context.Context) (string, error) {
 	if len(driver.Overrides) > 0 {
 		return "", fmt.Errorf("%s in qemu-lockd.conf hides images from the gate; run 'virtlvm setup --gate on'", driver.Overrides[0])
 	}
+	// Reconciliation lifts the bar of a guest for which no command holds a volume.
+	work := activation.Work{Key: t.c.Key, Guest: t.created.UUID}
+	if _, err := t.Engine.Acquire(view.New(ctx), work, t.created.Disks[0].Volume, model.RoleMirror); err != nil {
+		return "", err
+	}
 	if _, err := t.virsh(ctx, t.Host, "suspend"); err != nil {
 		return "", err
 	}
@@ -30,6 +38,9 @@ func (t *trial) barResume(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := errors.Join(t.expectRefusal(ctx), t.Engine.AllowResume(t.created.UUID)); err != nil {
+		return "", err
+	}
+	if err := t.Engine.ReleaseHolds(ctx, t.c.Key); err != nil {
 		return "", err
 	}
 	if _, err := t.virsh(ctx, t.Host, "resume"); err != nil {

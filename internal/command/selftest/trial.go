@@ -185,6 +185,9 @@ func (t *trial) cleanUp(ctx context.Context) (string, error) {
 }
 
 func (t *trial) removeGuest(ctx context.Context) error {
+	if err := t.Engine.ReleaseHolds(ctx, t.c.Key); err != nil { // of an unfinished barResume
+		return err
+	}
 	run := func(kind string, args any) error {
 		key := fmt.Sprintf("command %s %s %d", t.c.Key, kind, t.Now().UnixNano())
 		child, err := t.Commands().Children(t.c).Ensure(view.New(ctx), key, command.NewRequest(kind, "", args))
