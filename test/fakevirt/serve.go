@@ -29,6 +29,7 @@ const (
 	procNetworkXML         = 43
 	procLookupNetwork      = 46
 	procAuthList           = 66
+	procLibraryVersion     = 157
 	procGetState           = 212
 	procListNetworks       = 283
 	procDomainCapabilities = 342
@@ -123,7 +124,7 @@ func (h *Host) procedure(ctx context.Context, proc uint32, args []byte) ([]byte,
 		return xdr(1, 0), nil // one method: none
 	case procOpen, procClose:
 		return nil, nil
-	case procVersion:
+	case procVersion, procLibraryVersion:
 		return xdr(0, 10_000_000), nil
 	case procCapabilities:
 		return xdr(capabilities), nil
