@@ -44,7 +44,10 @@ func TestGuests(t *testing.T) {
 
 // removeGuests removes the guests and volumes whose names have a prefix, and all records.
 func (e *env) removeGuests(prefix string) {
-	e.must(e.a, "systemctl start "+cluster.Units+"; virtlvm guest unregister --all || true")
+	// A guest that restarts automatically cannot be unregistered, and the hosts would define it again.
+	e.must(e.a, "systemctl start "+cluster.Units+`
+for guest in $(virsh -q list --all --name | grep '^`+prefix+`'); do virtlvm ha disable $guest >/dev/null 2>&1; done
+virtlvm guest unregister --all || true`)
 	require.NoError(e, e.c.All(func(h *cluster.Host) error {
 		_, err := h.Must(e.ctx, `each=$(virsh -q list --all --name | sed -n "/^`+prefix+`/s/.*/destroy &; undefine & --managed-save --nvram --checkpoints-metadata;/p")
 [ -z "$each" ] || virsh -q "$each" 2>/dev/null
