@@ -393,85 +393,85 @@ linters:
             - virtlvm/internal/base
             - virtlvm/internal/journal
         command-parts:
-          files: ["**/internal/command/job/**", "**/internal/command/definition/*.go", "!$test"]
+          files: ["**/internal/command/shared/job/**", "**/internal/command/shared/definition/*.go", "!$test"]
           list-mode: lax
           deny: &commands [{pkg: virtlvm/internal/command/, desc: "only lower layers; see ARCHITECTURE.md"}]
           allow:
-            - virtlvm/internal/command/job
+            - virtlvm/internal/command/shared/job
         command-deps:
-          files: ["**/internal/command/deps/*.go", "!$test"]
+          files: ["**/internal/command/shared/deps/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/definition
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/definition
         command-dest:
-          files: ["**/internal/command/dest/*.go", "!$test"]
+          files: ["**/internal/command/shared/dest/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/deps
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/deps
         command-produce:
-          files: ["**/internal/command/produce/*.go", "**/internal/command/ingest/*.go", "!$test"]
+          files: ["**/internal/command/shared/produce/*.go", "**/internal/command/shared/ingest/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/dest
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/dest
         command-types:
           files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/selftest/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/definition
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/dest
-            - virtlvm/internal/command/produce
-            - virtlvm/internal/command/ingest
-            - virtlvm/internal/command/vacate
-            - virtlvm/internal/command/recovery
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/definition
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/dest
+            - virtlvm/internal/command/shared/produce
+            - virtlvm/internal/command/shared/ingest
+            - virtlvm/internal/command/shared/vacate
+            - virtlvm/internal/command/shared/recovery
         command-restore:
           files: ["**/internal/command/restore/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/definition
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/dest
-            - virtlvm/internal/command/produce
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/definition
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/dest
+            - virtlvm/internal/command/shared/produce
             - virtlvm/internal/command/provision
         command-vacate:
-          files: ["**/internal/command/vacate/*.go", "!$test"]
+          files: ["**/internal/command/shared/vacate/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/produce
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/produce
         command-migrate:
           files: ["**/internal/command/migrate/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/definition
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/dest
-            - virtlvm/internal/command/produce
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/definition
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/dest
+            - virtlvm/internal/command/shared/produce
             - virtlvm/internal/command/guest
         command-move:
           files: ["**/internal/command/move/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
-            - virtlvm/internal/command/job
-            - virtlvm/internal/command/definition
-            - virtlvm/internal/command/deps
-            - virtlvm/internal/command/dest
-            - virtlvm/internal/command/produce
+            - virtlvm/internal/command/shared/job
+            - virtlvm/internal/command/shared/definition
+            - virtlvm/internal/command/shared/deps
+            - virtlvm/internal/command/shared/dest
+            - virtlvm/internal/command/shared/produce
             - virtlvm/internal/command/guest
             - virtlvm/internal/command/migrate
         libvirt-xml:

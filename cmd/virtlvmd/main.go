@@ -9,7 +9,7 @@ import (
 	"runtime/debug"
 
 	"virtlvm/internal/base/version"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon"
 )

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/libvirt/apparmor"
 	"virtlvm/internal/libvirt/domain"

@@ -23,7 +23,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/version"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/daemon/node"

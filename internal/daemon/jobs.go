@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 )
 
 // sweepJobs removes the jobs of commands that have reached a final state, and the runs of removed guests.

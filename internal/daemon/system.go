@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/diagnostics"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/daemon/notify"

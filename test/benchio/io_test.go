@@ -20,7 +20,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/nbd"
 	"virtlvm/internal/backup/storagedaemon"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"

@@ -19,8 +19,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/jobtest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/test/admin"

@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/holders"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"

@@ -13,8 +13,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/fakevirt"
 )
 

@@ -19,7 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/san"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/job/jobtest"
+	"virtlvm/internal/command/shared/job/jobtest"
 	"virtlvm/test/san"
 )
 

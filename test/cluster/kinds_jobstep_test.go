@@ -14,7 +14,7 @@ import (
 
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/admin"

@@ -14,7 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // twoSnapshots gives vm1 the snapshots one and two, with overlapping writes in all three layers.

@@ -15,7 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )

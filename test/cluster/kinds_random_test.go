@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/lifecycle"
 )
 

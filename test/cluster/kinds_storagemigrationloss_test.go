@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/test/fakevirt"
 )
 

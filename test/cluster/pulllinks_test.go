@@ -12,7 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/disk/storage"
 )
 

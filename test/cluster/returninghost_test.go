@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/command/shared/recovery"
 )
 
 // cutAtPivot cuts the power when libvirt has switched the definition, and calls meanwhile with the result of kvm-b's recovery.

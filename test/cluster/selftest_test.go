@@ -22,9 +22,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/ports"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
 	"virtlvm/internal/command/selftest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/admin"
 )
 

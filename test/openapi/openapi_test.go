@@ -23,7 +23,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 func TestSchemasMatchTheCode(t *testing.T) {

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Runs the tests of internal/command/job on an isolated systemd: a user manager
+# Runs the tests of internal/command/shared/job on an isolated systemd: a user manager
 # in a mount and pid namespace of its own. As root; it changes nothing outside.
 set -eu
 cd "$(dirname "$0")/../.."
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-go test -c -o "$dir/job.test" ./internal/command/job
+go test -c -o "$dir/job.test" ./internal/command/shared/job
 cat >"$dir/inside.sh" <<'EOF'
 set -eu
 dir=$1
@@ -26,7 +26,7 @@ while [ ! -S "$dir/run/systemd/private" ]; do
 	[ "$i" -lt 100 ] || { echo "systemd does not come up" >&2; exit 1; }
 	sleep 0.1
 done
-cd internal/command/job
+cd internal/command/shared/job
 code=0
 VIRTLVM_TEST_SYSTEMD="$dir/run/systemd/private" "$dir/job.test" -test.timeout 120s -test.v -test.run Systemd || code=$?
 exit $code

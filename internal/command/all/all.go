@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/hosting"
 	"virtlvm/internal/command/migrate"
@@ -20,6 +19,7 @@ import (
 	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/vg"
 )
 

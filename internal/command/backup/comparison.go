@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
-	"virtlvm/internal/command/produce"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/produce"
 )
 
 func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapshotPlan, s command.Status) (command.Verdict, error) {

@@ -3,7 +3,7 @@ package backup
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // Types declares the command types of this package.

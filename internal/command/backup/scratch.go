@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/diskbackup"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/imagefile"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"

@@ -5,8 +5,8 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/step"
 )
 
 func (k backupCreate) Status(ctx context.Context, c command.Command, p createPlan) (s command.Status, _ error) {

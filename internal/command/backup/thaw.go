@@ -9,9 +9,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/libvirt/running"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/seed"
 )
 

@@ -14,9 +14,9 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/engine/activation"
 )
 

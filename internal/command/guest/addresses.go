@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // callAddresses answers an api.GuestQuery with the addresses of a guest that runs there.

@@ -3,7 +3,7 @@ package guest
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/prereq"
 )
 

@@ -9,9 +9,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/definition"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 )
 
 // planOffline plans a cold migration, which moves the definition and any retained locks. A free volume needs no lock

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // checkURI accepts an empty URI or a plain remote one. virsh runs as root, and URI parameters can name programs to

@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )

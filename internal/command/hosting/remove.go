@@ -16,7 +16,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/san/lease"
 )

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // shutdown implements cluster.shutdown. Each stop is deliberate, so nothing restarts the guest.

@@ -11,9 +11,9 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/recovery"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/recovery"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.

@@ -8,11 +8,11 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
-	"virtlvm/internal/command/ingest"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/produce"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/engine/activation"
 )
 

@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // If a guest has stopped while libvirt could switch its disks, guest.resolve also declares the chosen definition current.

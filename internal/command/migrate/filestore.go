@@ -3,8 +3,8 @@ package migrate
 import (
 	"context"
 
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/hostfile"
 )
 

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // growCopies extends each qcow2 volume that QEMU fills by as much as its source has grown since the plan. The

@@ -9,8 +9,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/prereq"

@@ -7,7 +7,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 

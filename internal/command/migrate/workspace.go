@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // patience is how long a host or file system may fail to respond before the command gives up.

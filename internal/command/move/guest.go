@@ -6,9 +6,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/migrate"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // guestMove implements guest.move: it moves a guest's disks to a VG or directory, all or none, or migrates the guest.

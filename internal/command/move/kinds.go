@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/migrate"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // Types declares the command types of this package.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // destination is where the administrator wants a disk: in a VG or a directory, optionally with a name.

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // offlineDisk is a disk with the current state of its ends.

@@ -7,9 +7,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/migrate"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 )

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // RemoteTypes declares the command types for remotes.

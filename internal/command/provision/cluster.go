@@ -10,7 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/platform"
 )

@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // setIdentity keeps what identifies the guest to its own software, or says that it does not.

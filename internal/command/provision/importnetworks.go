@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/appliance"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
-	"virtlvm/internal/command/ingest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/ingest"
 	"virtlvm/internal/disk/seed"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/definition"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/step"
 )
 
 // copier implements backup.copy.

@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
 )

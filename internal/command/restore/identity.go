@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // planIdentities gives each new volume the identity of the disk that it restores, and corrects p.Old, which was chosen by target.

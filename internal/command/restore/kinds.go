@@ -8,8 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/produce"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 )
 
 // Types declares the command types of this package.

@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/produce"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 

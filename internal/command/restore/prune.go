@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/san/lvm"
 )
 

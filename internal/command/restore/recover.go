@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/engine/activation"
 )
 

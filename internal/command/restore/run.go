@@ -7,10 +7,10 @@ import (
 
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/engine/activation"
 )
 

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // Settings are what a deleted guest gets back besides its definition.

@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/step"
 )
 
 type verifier struct {

@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 const resultVersion = 1

@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // Types declares the command types of this package.

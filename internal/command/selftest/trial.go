@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )

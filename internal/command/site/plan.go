@@ -15,8 +15,8 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 

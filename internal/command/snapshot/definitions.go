@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/definition"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
 )

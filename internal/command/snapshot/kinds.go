@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // base is what the command types share.

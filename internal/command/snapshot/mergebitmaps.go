@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"

@@ -8,9 +8,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"

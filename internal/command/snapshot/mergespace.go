@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"

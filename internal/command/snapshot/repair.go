@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/definition"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // repair is snapshot.repair.

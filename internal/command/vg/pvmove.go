@@ -8,8 +8,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/job"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/san/lun"
 )

@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/vacate"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/vacate"
 	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )

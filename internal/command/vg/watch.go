@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 // CatchUp makes the LUNs usable that other hosts have added or grown without this one. It returns what is still wrong,

@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/vacate"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/vacate"
 )
 
 // compactor implements volume.compact. The disk of a running guest moves to a new volume, which gets only its data, and

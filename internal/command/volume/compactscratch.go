@@ -9,8 +9,8 @@ import (
 	"os"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )

@@ -3,8 +3,8 @@ package volume
 
 import (
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/produce"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
 )
 
 // Types declares the command types of this package.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/deps"
-	"virtlvm/internal/command/dest"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 )

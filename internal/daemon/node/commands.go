@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/crash"
 	"virtlvm/internal/disk/qemuimg"

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"

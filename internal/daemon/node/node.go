@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
 	"virtlvm/internal/daemon/alarms"
 	"virtlvm/internal/daemon/audit"

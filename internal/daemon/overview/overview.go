@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command/deps"
 	"virtlvm/internal/command/provision"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
 )
 

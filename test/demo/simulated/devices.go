@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/hostfile"
 )
 

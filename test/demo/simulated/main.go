@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"virtlvm/internal/command/job/jobtest"
-	"virtlvm/internal/command/job/step"
+	"virtlvm/internal/command/shared/job/jobtest"
+	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/daemon"
 	"virtlvm/internal/disk/hostfile"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"virtlvm/internal/command/all"
-	"virtlvm/internal/command/deps"
+	"virtlvm/internal/command/shared/deps"
 )
 
 func TestEachRecoveryIsSwept(t *testing.T) {

@@ -1,0 +1,44 @@
+package deps
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/definition"
+	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/libvirt/rpc"
+)
+
+// FitCache enlarges the metadata cache in the definitions that have a volume as a disk, after a command has enlarged its
+// image or made it qcow2. Only the guest's speed depends on it, so a failure is a warning.
+func (d Deps) FitCache(ctx context.Context, volume string) {
+	v, err := d.Engine.Lookup(ctx, volume)
+	if err != nil || !definition.MayNeedCache(v) {
+		return
+	}
+	content := d.Engine.Describe(ctx, v, "")
+	cache, done := definition.MetadataCache(content.Layers()...), map[string]bool{}
+	for _, u := range content.Uses {
+		if u.Part != api.PartDisk || u.UUID == "" || cache == 0 || done[u.UUID] {
+			continue
+		}
+		done[u.UUID] = true
+		t := derive.Tuning{Caches: map[string]int64{u.Target: cache}, CacheOnly: true}
+		lacks := func(doc []byte, _ error) bool {
+			_, added, err := derive.Tuned(doc, t)
+			return err != nil || len(added) > 0
+		}
+		if live, err := d.Virt.Migratable(ctx, u.UUID, rpc.InGuest); err == nil && len(d.Engine.HoldsBy(u.UUID)) > 0 && lacks(live, nil) {
+			api.Warn(ctx, api.WarnPending, "", "disk %s of guest %s reaches its full speed only with a larger metadata cache; run 'virtlvm guest reboot %[2]s' when convenient", u.Target, u.Guest)
+		}
+		if !lacks(d.Lookup().Document(u.Guest)) {
+			continue
+		}
+		if err = d.Registry.Refresh(ctx, u.UUID); err == nil {
+			err = d.Updater().Apply(ctx, definition.Change{Guest: u.Guest, UUID: u.UUID, Edit: &derive.Edit{Tuning: t}})
+		}
+		if err != nil {
+			api.Warn(ctx, api.WarnOther, "", "cannot enlarge the metadata cache of disk %s: %v; run 'virtlvm guest set %s --tune-disks'", u.Target, err, u.Guest)
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package dest
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/qemuimg"
+)
+
+// fill returns the steps that copy size bytes from vg/a to the volume vg/b.
+func fill(from, to string, size, room, bandwidth int64) []job.Step {
+	p := deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: from, ToFormat: to, Bandwidth: bandwidth}}
+	return volumeTarget(model.Volume{VG: "vg", LV: "b", Size: room}).Fill(p.Copy(), size)
+}
+
+func TestFillVolume(t *testing.T) {
+	const head = `json:{"driver":"raw","file":{"cache.direct":true,"filename":"/dev/vg/b"},"size":100}`
+	for name, tt := range map[string]struct {
+		steps []job.Step
+		want  []string
+	}{
+		"raw": {fill("raw", "raw", 100, 100, 0), []string{
+			"copying: qemu-img convert -p -n -t none -T none -f raw -O raw -W /dev/vg/a /dev/vg/b",
+			"verifying: qemu-img compare -p -T none -f raw -F raw /dev/vg/a /dev/vg/b",
+		}},
+		"larger destination": {fill("raw", "raw", 100, 200, 0), []string{
+			"copying: qemu-img convert -p -n -t none -T none -f raw -O raw -W /dev/vg/a /dev/vg/b",
+			"verifying: qemu-img compare -p -T none -f raw -F raw /dev/vg/a " + head,
+		}},
+		"to qcow2, slowly": {fill("raw", "qcow2", 100, 300, 20), []string{
+			": qemu-img create -q -f qcow2 /dev/vg/b 100",
+			"copying: qemu-img convert -p -n -t none -T none -f raw -O qcow2 --target-is-zero -r 20971520 /dev/vg/a /dev/vg/b",
+			"verifying: qemu-img compare -p -T none -f raw -F qcow2 /dev/vg/a /dev/vg/b",
+		}},
+		"from qcow2": {fill("qcow2", "raw", 100, 104, 0), []string{
+			"copying: qemu-img convert -p -n -t none -T none -f qcow2 -O raw -W /dev/vg/a /dev/vg/b",
+			"verifying: qemu-img compare -p -T none -f qcow2 -F raw /dev/vg/a " + head,
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var lines []string
+			for _, s := range tt.steps {
+				lines = append(lines, s.Phase+": "+strings.Join(s.Argv, " "))
+			}
+			assert.Equal(t, tt.want, lines)
+		})
+	}
+}
+
+// qemu-img flushes a file only with an explicit cache mode.
+func TestFillFile(t *testing.T) {
+	to, err := File{Deps: deps.Deps{Files: &hostfile.FS{}}, Key: "a-7", Target: hostfile.Target{Path: t.TempDir() + "/a"}}.Create(t.Context(), Spec{})
+	require.NoError(t, err)
+	steps := to.Fill(deps.CopyPlan{CopyArgs: api.CopyArgs{Source: "vg/a", Format: "raw", ToFormat: "qcow2", Bandwidth: 2}}.Copy(), 100)
+	require.Len(t, steps, 2)
+	for i, want := range []string{
+		"qemu-img convert -p -t writeback -T none -f raw -O qcow2 -r 2097152 /dev/vg/a ",
+		"qemu-img compare -p -f raw -F qcow2 /dev/vg/a ",
+	} {
+		assert.Contains(t, steps[i].Argv[3], `"argv":["`+strings.ReplaceAll(want+to.File.Ref(), " ", `","`)+`"]`)
+	}
+}
+
+// The real qemu-img must accept the command lines, print its progress as it is parsed, and find a difference.
+func TestFillWithRealQemuImg(t *testing.T) {
+	for _, tt := range []struct {
+		from, to string
+		room     int64
+	}{{"raw", "raw", 3 << 20}, {"raw", "raw", 4 << 20}, {"raw", "qcow2", 8 << 20}, {"qcow2", "raw", 4 << 20}, {"qcow2", "qcow2", 8 << 20}} {
+		t.Run(tt.from+" to "+tt.to, func(t *testing.T) {
+			const virtual = 3 << 20
+			src, dst := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
+			// Not every file system supports O_DIRECT.
+			local := strings.NewReplacer("/dev/vg/a", src, "/dev/vg/b", dst, "none", "writeback", "true", "false")
+			run := func(argv ...string) (string, error) {
+				cmd := exec.Command(argv[0])
+				for _, word := range argv[1:] {
+					cmd.Args = append(cmd.Args, local.Replace(word))
+				}
+				out, err := cmd.CombinedOutput()
+				return string(out), err
+			}
+			require.NoError(t, os.WriteFile(src, bytes.Repeat([]byte("content "), virtual/8), 0o600))
+			if tt.from == "qcow2" {
+				out, err := run("qemu-img", "create", "-q", "-f", "qcow2", "/dev/vg/a", "3M")
+				require.NoError(t, err, out)
+			}
+			require.NoError(t, os.WriteFile(dst, bytes.Repeat([]byte{0xee}, int(tt.room)), 0o600))
+			var out string
+			steps := fill(tt.from, tt.to, virtual, tt.room, 0)
+			for _, s := range steps {
+				text, err := run(s.Argv...)
+				require.NoError(t, err, "%q: %s", s.Argv, text)
+				if out += text; s.Phase == "copying" {
+					assert.InDelta(t, 1, qemuimg.Fraction(strings.TrimSuffix(out, "\n")), 0)
+				}
+			}
+			assert.Zero(t, qemuimg.Fraction(out), "the last step has ended")
+			assert.Equal(t, "Images are identical.", strings.TrimSpace(qemuimg.WithoutProgress(out)))
+			if tt.to != "raw" {
+				return
+			}
+			data, err := os.ReadFile(dst)
+			require.NoError(t, err)
+			data[2<<20] = 'x'
+			require.NoError(t, os.WriteFile(dst, data, 0o600))
+			out, err = run(steps[len(steps)-1].Argv...)
+			require.Error(t, err)
+			assert.Equal(t, "Content mismatch at offset 2097152!", strings.TrimSpace(qemuimg.WithoutProgress(out)))
+		})
+	}
+}

@@ -1,0 +1,91 @@
+package dest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Overwritten is an existing volume whose data is replaced. The caller acquires it, and checks that nothing depends on
+// its content, before Create.
+type Overwritten struct {
+	Volume
+	// ID is zero if the plan is not known, and the volume may then also be a new one.
+	ID model.VolumeID
+	// Was contains its tags at planning. They can include this command's own if the executor lost its journal and
+	// received the request again.
+	Was []string
+}
+
+// Create implements Dest. It extends a volume that is too small.
+func (d Overwritten) Create(ctx context.Context, s Spec) (Target, error) {
+	v, err := deps.LookupPlanned(ctx, d.Engine, d.Name, d.ID)
+	if err != nil {
+		return Target{}, err
+	}
+	if missing := s.Size - v.Size; missing > 0 {
+		if _, free, err := d.Engine.ExtentSize(ctx, v.VG); err != nil || missing > free {
+			return Target{}, cmp.Or(err, d.Sizer().NoRoom(ctx, v.VG, missing, free))
+		}
+		if v, err = d.MakeRoom(ctx, d.Work, v, s.Size); err != nil {
+			return Target{}, err
+		}
+	}
+	// The copy invalidates the progress of an interrupted erase.
+	erased := slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, model.TagErased) })
+	return volumeTarget(v), d.Engine.Retag(ctx, d.Work, v, []string{d.incompleteTag()}, erased)
+}
+
+// State implements Dest. The volume has the same tags before Create as after Commit.
+func (d Overwritten) State(ctx context.Context) (State, model.Volume, error) {
+	v, err := d.Engine.Lookup(ctx, d.Name)
+	if deps.IsNotFound(err) || err == nil && v.ID != cmp.Or(d.ID, v.ID) {
+		return Absent, model.Volume{}, nil
+	}
+	state := d.stateOf(v)
+	if state == Complete && !v.HasTag(model.TagCommand+d.Work.Key) {
+		state = Unknown
+	}
+	return state, v, err
+}
+
+// Commit implements Dest. All data is new, so it also removes the tags that earlier content and commands have left.
+func (d Overwritten) Commit(ctx context.Context) (lost string, err error) {
+	state, v, err := d.State(ctx)
+	if err != nil {
+		return "", err
+	}
+	stale := append(deps.ContentTags(v), deps.EraseTags(v)...)
+	if v.HasTag(model.TagSuperseded) {
+		stale = append(stale, model.TagSuperseded)
+		// Its identity has passed to the volume that replaced it.
+		stale = append(stale, v.TagsWith(model.TagDisk)...)
+		d.Tags = model.WithDisk(d.Tags, model.NewDisk("", d.Work.Key))
+	}
+	uuid, _ := v.HasTagOf(model.TagLeftover)
+	return d.commit(ctx, state, v, append(stale, model.LeftoverTags(uuid)...))
+}
+
+// Discard implements Dest. The volume remains tagged as incomplete if it may have been written.
+func (d Overwritten) Discard(ctx context.Context) (note string, err error) {
+	state, v, err := d.State(ctx)
+	if err != nil || state != Incomplete {
+		if err == nil && state == Absent {
+			note = "; " + d.Name + " was removed or replaced"
+		}
+		return note, err
+	}
+	r, err := deps.JobResult(ctx, d.Jobs, d.Work.Key)
+	if err != nil {
+		return "", err
+	}
+	if deps.MayHaveWritten(r) || slices.Contains(d.Was, d.incompleteTag()) {
+		return fmt.Sprintf("; %s is partially overwritten and remains tagged %s, so no guest can start from it: repeat the copy with --overwrite, or delete the volume", d.Name, d.incompleteTag()), nil
+	}
+	return "", d.Engine.Retag(ctx, d.Work, v, nil, []string{d.incompleteTag()})
+}

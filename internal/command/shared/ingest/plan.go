@@ -1,0 +1,219 @@
+// Package ingest plans and runs the copy of one disk image to a new volume. The image is a file, a block device or a template.
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/storage"
+)
+
+// Planner inspects images and prepares their copies.
+type Planner struct{ deps.Deps }
+
+// Plan is the stored plan of one copy. Sizes are in bytes.
+type Plan struct {
+	api.ImportArgs
+	// Images and then Templates form the backing chain, top first.
+	Images    []imagefile.Image `json:"images"`
+	Templates []template        `json:"templates,omitempty"`
+	// Chain is the result of deps.Admit for the Templates.
+	Chain []api.Image `json:"-"`
+	// Bytewise copies a qcow2 file as it is, because a conversion would lose something.
+	Bytewise bool `json:"bytewise,omitempty"`
+	// Encrypted is set if the image needs a key, which the guest itself may supply.
+	Encrypted bool `json:"-"`
+	// Empty copies nothing. The new image is an overlay on the templates, if there are any.
+	Empty   bool     `json:"empty,omitempty"`
+	Size    int64    `json:"size"`              // as a guest sees it
+	Need    int64    `json:"need"`              // on the volume
+	Extent  int64    `json:"extent"`            // of the volume group
+	Options []string `json:"options,omitempty"` // see storage.Header
+	Tags    []string `json:"tags,omitempty"`
+	Note    string   `json:"note,omitempty"` // appended to the result
+}
+
+// template is a backing image on a managed volume.
+type template struct {
+	Volume string         `json:"volume"`
+	ID     model.VolumeID `json:"id"`
+	Format string         `json:"format"`
+}
+
+// Targets returns the new volume and the templates that the copy reads.
+func (p Plan) Targets() []command.Target {
+	targets := []command.Target{deps.PlannedTarget(p.Volume)}
+	for _, t := range p.Templates {
+		targets = append(targets, command.Target{Volume: t.ID, Name: t.Volume, Shared: true})
+	}
+	return targets
+}
+
+// SourceFormat returns the format of the top image.
+func (p Plan) SourceFormat() string {
+	if len(p.Images) == 0 {
+		return p.Templates[0].Format
+	}
+	return p.Images[0].Format
+}
+
+// File plans the copy of a file or block device. A size other than 0 enlarges a qcow2 volume's disk.
+func (k Planner) File(ctx context.Context, a api.ImportArgs, size int64) (Plan, error) {
+	p := Plan{ImportArgs: a, Size: size}
+	err := k.complete(ctx, &p)
+	return p, deps.Refusal(err)
+}
+
+func (k Planner) complete(ctx context.Context, p *Plan) (err error) {
+	err = deps.CheckBandwidth(p.Bandwidth)
+	if err == nil {
+		err = deps.CheckFormat(&p.ToFormat, "")
+	}
+	if err == nil {
+		err = deps.ThinFormat(p.Thin, &p.ToFormat)
+	}
+	switch {
+	case err != nil:
+		return err
+	case p.Format != "" && !imagefile.Supported(p.Format):
+		return deps.BadRequest("unsupported source format %q; specify raw, qcow2, vmdk or vhdx", p.Format)
+	case p.AllowExternal && !command.ByRoot(ctx):
+		return deps.RootOnly("specify --allow-external")
+	}
+	if p.Volume, err = k.UnusedName(ctx, p.Volume); err != nil {
+		return err
+	}
+	top, err := k.planChain(ctx, p)
+	if err != nil {
+		return err
+	}
+	if err := p.chooseMethod(top); err != nil {
+		return err
+	}
+	size, err := top.VirtualSize(ctx, k.Files)
+	if err != nil {
+		return err
+	}
+	return k.planSpace(ctx, p, size, top)
+}
+
+// chooseMethod decides the format and tags of the volume, and refuses a copy that would lose a property of the image.
+func (p *Plan) chooseMethod(top imagefile.Description) error {
+	ignored := top.Content != top.Format
+	if ignored && top.Content == imagefile.FormatByName(top.File.Path) && (p.ToFormat == "" || p.Thin) {
+		return deps.BadRequest("%s is a %s image, not raw; omit --format, or add --to-format raw to copy the file byte for byte", p.Source, top.Content)
+	}
+	if top.Format == deps.FormatQcow2 {
+		p.ToFormat = cmp.Or(p.ToFormat, deps.FormatQcow2)
+	}
+	p.ToFormat, p.Options = cmp.Or(p.ToFormat, deps.FormatRaw), top.Header.Options
+	p.Tags = storage.Layer{Image: api.Image{Format: p.ToFormat}, Header: top.Header}.Tags()
+	p.Note = "; the volume's format is " + p.ToFormat
+	switch {
+	case top.Content == storage.LUKS || top.Header.Keys.Length > 0:
+		p.Encrypted = true
+		p.Note += "; it is encrypted: attach it with --secret, unless the guest decrypts it"
+	case ignored:
+		p.Note += fmt.Sprintf("; the %s header of the source is treated as guest data", top.Content)
+	}
+	property := lostByConversion(top)
+	switch {
+	case property == "" || p.Format == deps.FormatRaw:
+		return nil
+	case p.ToFormat != top.Format:
+		return deps.Unsupported("%s has %s, which changing its format would drop; omit --to-format and --thin", p.Source, property)
+	case len(p.Images) > 1 || len(top.Data) > 0 || len(p.Templates) > 0 && !strings.HasPrefix(top.Header.Backing, "/dev/"):
+		return deps.Unsupported("%s has %s, which merging it with the files that it names would drop; make it self-contained with qemu-img first", p.Source, property)
+	case len(p.Templates) > 0:
+		p.Tags = append(p.Tags, model.TagBacking+p.Templates[0].ID.LV)
+		p.Note += "; it needs the backing image " + p.Templates[0].Volume
+	}
+	p.Bytewise = top.Format == deps.FormatQcow2
+	return nil
+}
+
+func lostByConversion(d imagefile.Description) string {
+	switch {
+	case d.Header.Keys.Length > 0 || d.Content == storage.LUKS:
+		return "encryption"
+	case d.Header.Snapshots > 0:
+		return "internal snapshots"
+	case d.Header.Bitmaps > 0:
+		return "dirty bitmaps"
+	}
+	return ""
+}
+
+// setSize sets the size of the disk to that of its source, unless a larger one was requested.
+func (p *Plan) setSize(source int64) error {
+	switch p.Size = cmp.Or(p.Size, source); {
+	case source <= 0 || source > deps.MaxSize:
+		return deps.BadRequest("%s has the invalid disk size of %d bytes; check the image", p.Source, source)
+	case p.Size < source:
+		return deps.BadRequest("the disk cannot be smaller than %s (%s requested, %s required); specify a larger --size, or omit it", p.Source, api.FormatSize(p.Size), api.FormatSize(source))
+	case p.Size > source && p.Bytewise:
+		return deps.Unsupported("%s cannot be enlarged while it is copied; omit --size, or rewrite it with 'qemu-img convert' first", p.Source)
+	}
+	return nil
+}
+
+func (k Planner) planSpace(ctx context.Context, p *Plan, size int64, top imagefile.Description) (err error) {
+	if err := p.setSize(size); err != nil {
+		return err
+	}
+	if p.Need, err = k.Sizer().VolumeSize(ctx, p.ToFormat, p.Size, deps.Sector, p.Options...); err != nil {
+		return err
+	}
+	if p.Bytewise {
+		if top.Header.Snapshots > 0 { // they keep their clusters while the guest rewrites its disk
+			p.Need += top.File.Size
+		}
+		p.Need = max(p.Need+top.Header.Keys.Length, top.File.Size)
+	}
+	if p.Thin {
+		if err := k.planThin(ctx, p); err != nil {
+			return err
+		}
+	}
+	var free int64
+	if p.Extent, free, err = k.Engine.ExtentSize(ctx, deps.VGOf(p.Volume)); err != nil {
+		return err
+	}
+	if need := deps.RoundUp(p.Need, p.Extent); need > free {
+		return k.Sizer().NoRoom(ctx, deps.VGOf(p.Volume), need, free)
+	}
+	return nil
+}
+
+// planThin sizes the volume for the data of the image.
+func (k Planner) planThin(ctx context.Context, p *Plan) (err error) {
+	var used int64
+	if p.Bytewise {
+		used = p.Images[0].File.Size
+	} else {
+		var data int64
+		for _, image := range p.Images {
+			size, err := image.DataSize(ctx, k.Files, storage.ClusterSize(p.Options))
+			if err != nil {
+				return err
+			}
+			data += size
+		}
+		for _, t := range p.Templates {
+			data += k.Sizer().LayerData(ctx, t.Volume, t.Format, p.Size, p.Options)
+		}
+		if used, err = k.Sizer().ImageSize(ctx, p.Size, data, p.Options); err != nil {
+			return err
+		}
+	}
+	p.Tags = deps.WithThin(p.Tags, p.Size)
+	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, used)
+	return err
+}

@@ -1,0 +1,83 @@
+package ingest
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/engine/activation"
+)
+
+// Prepare acquires the templates, creates the volume, and returns the steps that fill and verify it. A volume without a
+// source and an overlay need none.
+func (k Planner) Prepare(ctx context.Context, w activation.Work, p Plan, out dest.Dest) ([]job.Step, error) {
+	for _, t := range p.Templates {
+		v, err := deps.AcquirePlanned(ctx, k.Engine, w, t.Volume, t.ID, model.RoleBacking)
+		if err == nil {
+			err = deps.CheckCurrent(v)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	spec := dest.Spec{Format: p.ToFormat, Size: p.Need}
+	if backing, found := (model.Volume{Tags: p.Tags}).HasTagOf(model.TagBacking); found {
+		spec.Tags = []string{model.TagBacking + backing} // from the start, so that a deletion of that volume sees it
+	}
+	to, err := out.Create(ctx, spec)
+	for _, t := range p.Templates {
+		if err == nil && len(spec.Tags) > 0 && deps.VGOf(t.Volume) != to.Volume.VG {
+			err = k.ConfirmReference(ctx, w, t.Volume, t.ID)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.Empty {
+		return nil, k.Images.Create(ctx, to.Path(), p.emptyImage())
+	}
+	var files []hostfile.File
+	for _, image := range p.Images {
+		files = append(files, image.Files()...)
+	}
+	cp, size := p.copy()
+	if len(files) == 0 {
+		return append(job.Steps("", step.SameStep(to.Volume)), to.Fill(cp, size)...), nil
+	}
+	return slices.Concat(
+		job.Steps("checking the source", step.CheckStep(p.Images...), step.SameStep(to.Volume)),
+		to.Fill(cp, size, files...),
+		job.Steps("", step.UnchangedStep(files...)),
+	), nil
+}
+
+// copy describes the source with its whole chain, and returns the number of bytes to copy.
+func (p Plan) copy() (qemuimg.Copy, int64) {
+	if p.Bytewise {
+		file := p.Images[0].File
+		p.Images, p.Templates = []imagefile.Image{{File: file, Format: deps.FormatRaw}}, nil
+		p.ToFormat, p.Size = deps.FormatRaw, deps.RoundUp(file.Size, deps.Sector)
+	}
+	var chain qemuimg.Node
+	for _, t := range slices.Backward(p.Templates) {
+		n := qemuimg.Node{"driver": t.Format, "file": qemuimg.Node{"filename": deps.Device(t.Volume), "cache.direct": true}}
+		if t.Format == deps.FormatQcow2 {
+			n["backing"] = chain
+		}
+		chain = n
+	}
+	for _, image := range slices.Backward(p.Images) {
+		chain = image.Node(chain)
+	}
+	return qemuimg.Copy{
+		From: qemuimg.Image{Name: qemuimg.JSONName(chain), Format: p.SourceFormat()}, To: qemuimg.Image{Format: p.ToFormat},
+		Bandwidth: p.Bandwidth, Options: p.Options,
+	}, p.Size
+}

@@ -1,0 +1,65 @@
+package ingest
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/qemuimg"
+)
+
+// Template plans a thin volume that is a copy of a template, or an overlay on it if linked is set. A size other than 0
+// enlarges the disk.
+func (k Planner) Template(ctx context.Context, from model.Volume, volume string, size int64, linked bool) (Plan, error) {
+	if err := deps.CheckTemplate(from); err != nil {
+		return Plan{}, err
+	}
+	p := thinPlan(volume, size)
+	p.Source, p.Empty = from.Name(), linked
+	content, err := k.addTemplates(ctx, &p, from, "")
+	if err != nil {
+		return p, err
+	}
+	if !linked {
+		p.Options = content.Image.Header.Options
+		err = k.planSpace(ctx, &p, content.VirtualSize(), imagefile.Description{})
+		return p, err
+	}
+	p.Tags = append(p.Tags, model.TagBacking+from.ID.LV)
+	err = p.setSize(content.VirtualSize())
+	if err == nil {
+		err = k.planEmpty(ctx, &p)
+	}
+	return p, err
+}
+
+// Blank plans a thin volume that reads as zeros.
+func (k Planner) Blank(ctx context.Context, volume string, size int64) (Plan, error) {
+	p := thinPlan(volume, size)
+	p.Empty = true
+	err := k.planEmpty(ctx, &p)
+	return p, err
+}
+
+func thinPlan(volume string, size int64) Plan {
+	return Plan{
+		ImportArgs: api.ImportArgs{Volume: volume, ToFormat: deps.FormatQcow2, Thin: true},
+		Size:       size, Tags: []string{model.TagFormat + deps.FormatQcow2},
+	}
+}
+
+func (k Planner) planEmpty(ctx context.Context, p *Plan) (err error) {
+	p.Tags = deps.WithThin(p.Tags, p.Size)
+	p.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(p.emptyImage()))
+	return err
+}
+
+func (p Plan) emptyImage() qemuimg.ImageSpec {
+	spec := qemuimg.ImageSpec{Size: p.Size}
+	if len(p.Templates) > 0 {
+		return spec.Over(deps.Device(p.Templates[0].Volume), p.Templates[0].Format)
+	}
+	return spec
+}
