@@ -20,8 +20,6 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/provision"
 	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/check"
-	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/locking"
@@ -30,6 +28,8 @@ import (
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/relay"
+	"virtlvm/internal/service/check"
+	"virtlvm/internal/service/monitor"
 )
 
 // checkTime bounds the checks of one host without a daemon.

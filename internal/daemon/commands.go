@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/daemon/watch"
+	"virtlvm/internal/service/watch"
 )
 
 // peerConns is told how many relays of another host are connected.

@@ -25,13 +25,13 @@ import (
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/daemon/node"
 	"virtlvm/internal/daemon/server"
-	"virtlvm/internal/daemon/watchdog"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/service/check"
+	"virtlvm/internal/service/watchdog"
 )
 
 // stopPatience bounds a clean stop: what an LVM command has not finished by then goes on

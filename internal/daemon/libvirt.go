@@ -6,8 +6,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/daemon/overview"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/service/overview"
 )
 
 // watchLibvirt requests reconciliation when libvirt reports a device change. The details come from the

@@ -16,8 +16,8 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
-	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/service/check"
 )
 
 // sanlockConf names this host for the lockspaces (our_host_name, sanlock(8)), and so for

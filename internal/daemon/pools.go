@@ -9,9 +9,9 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/daemon/watch"
 	"virtlvm/internal/engine/pool"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/service/watch"
 )
 
 // poolDriver implements pool.Libvirt.

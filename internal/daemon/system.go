@@ -16,13 +16,13 @@ import (
 	"virtlvm/internal/base/diagnostics"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/job"
-	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/node"
-	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/service/audit"
+	"virtlvm/internal/service/notify"
 )
 
 // assemble connects the components to this host. store is nil if they only run the checks.

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/daemon/pace"
-	"virtlvm/internal/daemon/thin"
 	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/service/pace"
+	"virtlvm/internal/service/thin"
 )
 
 // guestMonitors returns the function that passes each observation to the monitors of the guests' disks.

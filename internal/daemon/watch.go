@@ -6,7 +6,7 @@ import (
 
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/base/wait"
-	"virtlvm/internal/daemon/watch"
+	"virtlvm/internal/service/watch"
 )
 
 // watchDevices notifies the engine of device-mapper uevents, and falls back to polling if they are

@@ -11,7 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/daemon/alarms"
+	"virtlvm/internal/service/alarms"
 )
 
 var hookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}

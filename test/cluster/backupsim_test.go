@@ -15,7 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/service/autobackup"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 // Inbox receives the events of all hosts, as "TYPE KEY" or "restarted GUEST".

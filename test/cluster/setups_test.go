@@ -15,12 +15,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
-	"virtlvm/internal/daemon/check"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/service/check"
 	"virtlvm/test/san"
 )
 

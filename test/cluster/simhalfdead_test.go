@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/alarms"
-	"virtlvm/internal/daemon/monitor"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/alarms"
+	"virtlvm/internal/service/monitor"
+	"virtlvm/internal/service/notify"
 )
 
 // deliveryTime is how long an alarm may take to be sent, even if the first host in rank cannot fetch it.

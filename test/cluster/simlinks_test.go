@@ -17,7 +17,7 @@ import (
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/daemon/failover"
+	"virtlvm/internal/service/failover"
 )
 
 // onBridge connects a guest to br0.

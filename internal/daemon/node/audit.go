@@ -8,8 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/daemon/audit"
 	"virtlvm/internal/daemon/server"
+	"virtlvm/internal/service/audit"
 )
 
 func (n *Node) newAudit() *audit.Libvirt {

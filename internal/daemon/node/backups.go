@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
-	"virtlvm/internal/daemon/autobackup"
+	"virtlvm/internal/service/autobackup"
 )
 
 // Backups returns the scheduler of the backup policies.

@@ -14,11 +14,11 @@ import (
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/crash"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/san/lun"
+	"virtlvm/internal/service/crash"
 )
 
 // Commands returns the command manager.

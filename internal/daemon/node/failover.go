@@ -2,7 +2,7 @@ package node
 
 import (
 	"virtlvm/internal/command"
-	"virtlvm/internal/daemon/failover"
+	"virtlvm/internal/service/failover"
 )
 
 func (n *Node) newFailover() *failover.Agent {

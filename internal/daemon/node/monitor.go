@@ -5,10 +5,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/daemon/crash"
-	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/service/crash"
+	"virtlvm/internal/service/monitor"
 )
 
 // GuestMonitor returns the sources of the alarms about guests.

@@ -20,12 +20,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
-	"virtlvm/internal/daemon/alarms"
-	"virtlvm/internal/daemon/audit"
-	"virtlvm/internal/daemon/autobackup"
-	"virtlvm/internal/daemon/failover"
-	"virtlvm/internal/daemon/monitor"
-	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/executor"
@@ -38,6 +32,12 @@ import (
 	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/service/alarms"
+	"virtlvm/internal/service/audit"
+	"virtlvm/internal/service/autobackup"
+	"virtlvm/internal/service/failover"
+	"virtlvm/internal/service/monitor"
+	"virtlvm/internal/service/notify"
 )
 
 // System is everything outside the daemon that the components use.

@@ -14,9 +14,9 @@ import (
 	"virtlvm/internal/command/backup"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/recovery"
-	"virtlvm/internal/daemon/failover"
-	"virtlvm/internal/daemon/watchdog"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/service/failover"
+	"virtlvm/internal/service/watchdog"
 )
 
 func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {

@@ -6,7 +6,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/policies"
-	"virtlvm/internal/daemon/alarms"
+	"virtlvm/internal/service/alarms"
 )
 
 // checkingNotifier tries a new rclone configuration on the remotes that the cluster uses.

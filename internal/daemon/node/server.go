@@ -13,10 +13,10 @@ import (
 	"virtlvm/internal/command/selftest"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
-	"virtlvm/internal/daemon/overview"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/journal/spool"
+	"virtlvm/internal/service/overview"
 )
 
 // ServerOptions returns what the API serves. The daemon adds what only a real host has, such as its checks and metrics.

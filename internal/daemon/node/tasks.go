@@ -6,9 +6,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/daemon/autobackup"
-	"virtlvm/internal/daemon/failover"
-	"virtlvm/internal/daemon/monitor"
+	"virtlvm/internal/service/autobackup"
+	"virtlvm/internal/service/failover"
+	"virtlvm/internal/service/monitor"
 )
 
 // The tasks that other packages refer to.

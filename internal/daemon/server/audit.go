@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/audit"
+	"virtlvm/internal/service/audit"
 )
 
 // auditedRoute describes a POST route in the audit log.

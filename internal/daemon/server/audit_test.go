@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/audit"
+	"virtlvm/internal/service/audit"
 )
 
 func TestEveryChangeIsAudited(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/audit"
+	"virtlvm/internal/service/audit"
 )
 
 // Engine provides the host's state and synchronous operations.

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 	"virtlvm/test/e2e/cluster"
 )
 

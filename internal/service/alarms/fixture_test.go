@@ -18,8 +18,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/daemon/notify"
 	"virtlvm/internal/peer"
+	"virtlvm/internal/service/notify"
 )
 
 // limit is the time within which an event must arrive.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 // storedTarget hides a target from release 0.2.0 if that would ignore its format, proxy or CA. That release sees only the

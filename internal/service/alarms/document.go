@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 const (

@@ -16,10 +16,10 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/hosting"
-	"virtlvm/internal/daemon/monitor"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/internal/service/monitor"
 )
 
 const (

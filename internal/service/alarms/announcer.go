@@ -9,7 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 // How long a condition must last before it is announced. The margins absorb the jitter of the rounds.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 const maxTargets = 16

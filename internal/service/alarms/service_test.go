@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 func TestSending(t *testing.T) {

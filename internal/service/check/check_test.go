@@ -417,7 +417,7 @@ func TestDocs(t *testing.T) {
 	}
 	have, err := os.ReadFile(path)
 	require.NoError(t, err)
-	assert.Equal(t, want, string(have), "run UPDATE=1 go test ./internal/daemon/check")
+	assert.Equal(t, want, string(have), "run UPDATE=1 go test ./internal/service/check")
 }
 
 func docs() string {
@@ -449,7 +449,7 @@ func alarmOf(id string) string {
 
 const docsHead = `# Host checks
 
-<!-- Generated from internal/daemon/check/list.go: make docs -->
+<!-- Generated from internal/service/check/list.go: make docs -->
 
 ` + "`virtlvm check`" + ` verifies the configuration and state of a host. Scripts should use the IDs, which are stable.
 

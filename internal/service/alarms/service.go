@@ -16,7 +16,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/daemon/notify"
+	"virtlvm/internal/service/notify"
 )
 
 // Interval is the time between two rounds.
