@@ -421,7 +421,7 @@ linters:
             - virtlvm/internal/command/shared/deps
             - virtlvm/internal/command/shared/dest
         command-types:
-          files: ["**/internal/command/backup/*.go", "**/internal/command/clone/*.go", "**/internal/command/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/rename/*.go", "**/internal/command/selftest/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
+          files: ["**/internal/command/backup/*.go", "**/internal/command/guest/clone/*.go", "**/internal/command/guest/deletion/*.go", "**/internal/command/guest/*.go", "**/internal/command/hosting/*.go", "**/internal/command/volume/importer/*.go", "**/internal/command/membership/*.go", "**/internal/command/backup/policies/*.go", "**/internal/command/provision/*.go", "**/internal/command/guest/rename/*.go", "**/internal/command/cluster/selftest/*.go", "**/internal/command/snapshot/*.go", "**/internal/command/vg/*.go", "**/internal/command/volume/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -434,7 +434,7 @@ linters:
             - virtlvm/internal/command/shared/vacate
             - virtlvm/internal/command/shared/recovery
         command-restore:
-          files: ["**/internal/command/restore/*.go", "!$test"]
+          files: ["**/internal/command/backup/restore/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -452,7 +452,7 @@ linters:
             - virtlvm/internal/command/shared/deps
             - virtlvm/internal/command/shared/produce
         command-migrate:
-          files: ["**/internal/command/migrate/*.go", "!$test"]
+          files: ["**/internal/command/guest/migrate/withvolumes/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -463,7 +463,7 @@ linters:
             - virtlvm/internal/command/shared/produce
             - virtlvm/internal/command/guest
         command-move:
-          files: ["**/internal/command/move/*.go", "!$test"]
+          files: ["**/internal/command/volume/move/*.go", "!$test"]
           list-mode: lax
           deny: *commands
           allow:
@@ -473,7 +473,7 @@ linters:
             - virtlvm/internal/command/shared/dest
             - virtlvm/internal/command/shared/produce
             - virtlvm/internal/command/guest
-            - virtlvm/internal/command/migrate
+            - virtlvm/internal/command/guest/migrate/withvolumes
         libvirt-xml:
           files: ["**/internal/**", "!$test", "!**/internal/libvirt/**", "!**/disk/appliance/*.go", "!**/diagnostics/redact.go", "!**/step/v2v.go"]
           list-mode: lax

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/policies"
+	"virtlvm/internal/command/backup/policies"
 	"virtlvm/test/backupfixture"
 )
 

@@ -22,7 +22,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/ports"
-	"virtlvm/internal/command/selftest"
+	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/admin"

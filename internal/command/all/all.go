@@ -12,15 +12,16 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup"
+	"virtlvm/internal/command/backup/policies"
+	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/guest"
+	"virtlvm/internal/command/guest/migrate"
+	"virtlvm/internal/command/guest/migrate/withvolumes"
 	"virtlvm/internal/command/hosting"
-	"virtlvm/internal/command/migrate"
-	"virtlvm/internal/command/move"
-	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
-	"virtlvm/internal/command/restore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/vg"
+	"virtlvm/internal/command/volume/move"
 )
 
 // All returns every command type by its name, with its access and priority enforced.
@@ -94,7 +95,8 @@ func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(
 		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
-		hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d), migrate.PeerRoutes(d), move.PeerRoutes(d),
+		hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
+		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		policies.PeerRoutes(d),
 		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},
 	)

@@ -6,45 +6,47 @@ import (
 	"slices"
 
 	"virtlvm/internal/command/backup"
-	"virtlvm/internal/command/clone"
-	"virtlvm/internal/command/deletion"
+	backuppolicies "virtlvm/internal/command/backup/policies"
+	backuprestore "virtlvm/internal/command/backup/restore"
+	clusterselftest "virtlvm/internal/command/cluster/selftest"
+	clustersite "virtlvm/internal/command/cluster/site"
 	"virtlvm/internal/command/guest"
+	guestclone "virtlvm/internal/command/guest/clone"
+	guestdeletion "virtlvm/internal/command/guest/deletion"
+	guestmigrate "virtlvm/internal/command/guest/migrate"
+	guestrename "virtlvm/internal/command/guest/rename"
 	"virtlvm/internal/command/hosting"
-	"virtlvm/internal/command/importer"
 	"virtlvm/internal/command/membership"
-	"virtlvm/internal/command/move"
-	"virtlvm/internal/command/policies"
 	"virtlvm/internal/command/provision"
-	"virtlvm/internal/command/rename"
-	"virtlvm/internal/command/restore"
-	"virtlvm/internal/command/selftest"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/site"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume"
+	volumeimporter "virtlvm/internal/command/volume/importer"
+	volumemove "virtlvm/internal/command/volume/move"
 )
 
 // Types returns the declarations of all command types.
 func Types(d deps.Deps) []deps.Type {
 	return slices.Concat(
 		backup.Types(d),
-		clone.Types(d),
-		deletion.Types(d),
+		backuppolicies.RemoteTypes(d),
+		backuppolicies.Types(d),
+		backuprestore.Types(d),
+		clusterselftest.Types(d),
+		clustersite.Types(d),
 		guest.Types(d),
+		guestclone.Types(d),
+		guestdeletion.Types(d),
+		guestmigrate.Types(d),
+		guestrename.Types(d),
 		hosting.Types(d),
-		importer.Types(d),
 		membership.Types(d),
-		move.Types(d),
-		policies.RemoteTypes(d),
-		policies.Types(d),
 		provision.Types(d),
-		rename.Types(d),
-		restore.Types(d),
-		selftest.Types(d),
-		site.Types(d),
 		snapshot.Types(d),
 		vg.Types(d),
 		volume.Types(d),
+		volumeimporter.Types(d),
+		volumemove.Types(d),
 	)
 }

@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/policies"
+	"virtlvm/internal/command/backup/policies"
 	"virtlvm/internal/service/alarms"
 )
 

@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/restore"
+	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/engine/env"
 )
 

@@ -1,0 +1,136 @@
+package withvolumes
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/prereq"
+)
+
+// The peer calls, in the order of their use. Every request can be repeated.
+var (
+	callSees    = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees", Feature: api.FeatureThin}
+	callPlace   = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place", Feature: api.FeatureThin}
+	callOpen    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open", Feature: api.FeatureThin}
+	callWrite   = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write", Feature: api.FeatureThin}
+	callSeal    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal", Feature: api.FeatureThin}
+	callExpect  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect", Feature: api.FeatureThin}
+	callUsage   = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage", Feature: api.FeatureThin}
+	callCommit  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit", Feature: api.FeatureThin}
+	callDiscard = api.PeerCall[request, string]{Path: "/v1/peer/copy/discard", Feature: api.FeatureThin}
+)
+
+// replica is an image on the destination.
+type replica struct {
+	// Either Volume ("vg/lv") or File is set.
+	Volume string          `json:"volume,omitempty"`
+	File   hostfile.Target `json:"file,omitzero"`
+	Format string          `json:"format"`
+	Tags   []string        `json:"tags,omitempty"`
+	// Properties of the source, which the volume gets once it is complete.
+	Properties model.Properties `json:"properties,omitzero"`
+
+	Size   int64 `json:"size"`   // of the source, bytes
+	Space  int64 `json:"space"`  // bytes to reserve
+	Length int64 `json:"length"` // bytes to send; those beyond Size are zeros
+
+	// Template is set for an image that the guest only reads, and Mirrored for one that QEMU fills.
+	Template bool `json:"template,omitempty"`
+	Mirrored bool `json:"mirrored,omitempty"`
+	// Exists is set if the destination has a template of that name. It is compared instead of written.
+	Exists bool `json:"exists,omitempty"`
+}
+
+func (r replica) name() string { return cmp.Or(r.Volume, r.File.Path) }
+
+func (r replica) path() string { return cmp.Or(r.File.Path, deps.Device(r.Volume)) }
+
+// placement is the request of callPlace.
+type placement struct {
+	VG     string    `json:"vg,omitempty"`
+	Dir    string    `json:"dir,omitempty"`
+	ByRoot bool      `json:"by_root,omitempty"`
+	Copies []replica `json:"copies"`
+}
+
+// request is the request of the routes that follow planning.
+type request struct {
+	Key   string `json:"key"` // of the command
+	Guest string `json:"guest,omitempty"`
+	UUID  string `json:"uuid,omitempty"`
+
+	// Copies and Replaced describe the whole migration.
+	Copies   []replica        `json:"copies,omitempty"`
+	Replaced []model.VolumeID `json:"replaced,omitempty"`
+	// Grantor names the source in callExpect, if the guest has an exclusive lock there.
+	Grantor string `json:"grantor,omitempty"`
+
+	// Copy is the subject of callOpen, callWrite and callSeal.
+	Copy   replica `json:"copy,omitzero"`
+	Create bool    `json:"create,omitempty"`
+	Chunk  chunk   `json:"chunk,omitzero"`
+}
+
+func (q request) work() activation.Work { return activation.Work{Key: q.Key} }
+
+// chunkSize is that of the largest qcow2 cluster, so the first chunk contains the whole header.
+const chunkSize = 2 << 20
+
+// chunk is a range of an image.
+type chunk struct {
+	Offset int64  `json:"offset"`
+	Length int64  `json:"length"`
+	Data   []byte `json:"data,omitempty"` // absent for zeros, and for a comparison
+	Sum    []byte `json:"sum"`            // SHA-256
+}
+
+func checksum(data []byte) []byte {
+	sum := sha256.Sum256(data)
+	return sum[:]
+}
+
+func padded(data []byte, length int64) []byte {
+	return append(data, make([]byte, length-int64(len(data)))...)
+}
+
+// device names a volume in a way that a rename cannot redirect.
+func device(d deps.Deps, id model.VolumeID) string {
+	return d.Resolver.Root + "/dev/disk/by-id/dm-uuid-" + id.DMUUID()
+}
+
+// usage is the answer of callUsage.
+type usage struct {
+	Running bool `json:"running,omitempty"` // the guest has a QEMU process or holds a copy
+	Defined bool `json:"defined,omitempty"` // its definition refers to a copied disk
+	// Written is set if, in addition, the guest may have run with the copies.
+	Written bool `json:"written,omitempty"`
+}
+
+// request describes the whole migration to the destination.
+func (p Plan) request(c command.Command) request {
+	q := request{Key: c.Key, Guest: p.Guest, UUID: p.UUID}
+	for _, im := range p.Images {
+		q.Copies = append(q.Copies, im.Copy)
+		if im.managed() {
+			q.Replaced = append(q.Replaced, im.ID)
+		}
+	}
+	return q
+}
+
+// peers limits each call to a minute.
+func (k Mover) peers() api.Caller {
+	return api.CallerFunc(func(ctx context.Context, host, route string, in, out any) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		return k.Peers.Call(ctx, host, route, in, out)
+	})
+}
