@@ -21,7 +21,7 @@ var adminFaults = []adminFault{
 	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
 		{"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
 		{"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
-		{"commits into a newer base", "../command/snapshot/deletecheck.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
+		{"commits into a newer base", "../command/snapshot/delete_check.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
 	}},
 	{"revert-delete-data-disk", "vanished unasked", []mutant{
 		{"removes a data volume", "../command/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},

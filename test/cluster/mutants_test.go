@@ -115,16 +115,16 @@ var claimMutants = []mutant{
 		"if !slices.Contains(lvs, h.Volume.LV) {", "if !slices.Contains(lvs, h.Volume.LV) || h.Claim == \"\" {",
 	},
 	{
-		"the first of two does not wait for the other's intent to go", "locking/claimrequest.go",
+		"the first of two does not wait for the other's intent to go", "locking/claim_request.go",
 		"c.LV != w.Volume.ID.LV || compatible(w.Mode, c) {",
 		`c.LV != w.Volume.ID.LV || compatible(w.Mode, c) || onlyIntent(c) && host > "kvm-a" {`,
 	},
 	{
-		"a member that does not answer does not count", "locking/claimrequest.go",
+		"a member that does not answer does not count", "locking/claim_request.go",
 		"case cb.Fencing.isFenced(ctx, host):", "case true:",
 	},
 	{
-		"a claim is made exclusive while another shares it", "locking/claimrequest.go",
+		"a claim is made exclusive while another shares it", "locking/claim_request.go",
 		"func compatible(mode model.LockMode, c api.Claim) bool {\n", "if c.Claimed == string(model.ModeSH) {\nreturn true\n}\n",
 	},
 	{
