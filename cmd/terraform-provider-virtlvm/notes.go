@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 )
 
 // note is the file that lets a later run resume a creation that the state lacks: a killed OpenTofu also loses the results of its
@@ -45,34 +44,28 @@ func openNotes(hosts []string) (*notes, error) {
 	return &notes{dir: filepath.Join(data, "virtlvm"), workspace: workspace, hosts: hosts}, nil
 }
 
-func (all *notes) file(object string) string {
-	return filepath.Join(all.dir, fmt.Sprintf("%x.json", sha256.Sum256(encode([]any{all.workspace, all.hosts, object}))))
+func (all *notes) file(object string) jsondoc.File[note] {
+	name := fmt.Sprintf("%x.json", sha256.Sum256(encode([]any{all.workspace, all.hosts, object})))
+	return jsondoc.File[note]{Path: filepath.Join(all.dir, name), Version: noteVersion}
 }
 
 func (all *notes) read(ctx context.Context, object string) (n note, found bool) {
-	text, err := os.ReadFile(all.file(object))
-	if err == nil {
-		err = json.Unmarshal(text, &n)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	n, found, err := all.file(object).Read()
+	if err != nil {
 		warn(ctx, "cannot resume the creation of %s: %v", object, err)
 	}
-	return n, err == nil && n.Version == noteVersion
+	return n, found
 }
 
 func (all *notes) write(ctx context.Context, object string, n note) {
-	err := os.MkdirAll(all.dir, 0o700)
-	if err == nil {
-		err = atomicfile.Write(all.file(object), encode(n), 0o600)
-	}
-	if err != nil {
+	if err := all.file(object).Write(n); err != nil {
 		warn(ctx, "after an interruption, %s would have to be imported: %v", object, err)
 	}
 }
 
 // forget removes the note of an object that is in the state, so that nothing else takes it over.
 func (all *notes) forget(object string) {
-	if err := os.Remove(all.file(object)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := all.file(object).Remove(); err != nil {
 		log.Printf("[WARN] cannot remove the note of %s: %v", object, err)
 	}
 }

@@ -1,15 +1,12 @@
 package backupdir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 	"sync"
 
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 )
 
 const (
@@ -28,17 +25,17 @@ type recentFile struct {
 // recentMu serialises the updates of backups that end at the same time.
 var recentMu sync.Mutex
 
+func (r Recent) file() jsondoc.File[recentFile] {
+	return jsondoc.File[recentFile]{Path: string(r), Version: recentVersion}
+}
+
 // List returns the directories, the most recently used first.
 func (r Recent) List() ([]string, error) {
-	text, err := os.ReadFile(string(r))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+	stored, _, err := r.file().Read()
+	if errors.Is(err, jsondoc.ErrDamaged) {
+		return nil, fmt.Errorf("%w; remove it", err)
 	}
-	var f recentFile
-	if err == nil && (json.Unmarshal(text, &f) != nil || f.Version != recentVersion) {
-		return nil, fmt.Errorf("cannot read %s: it is damaged or belongs to a newer release; remove it", r)
-	}
-	return f.Dirs, err
+	return stored.Dirs, err
 }
 
 // Add records the use of a directory.
@@ -50,9 +47,5 @@ func (r Recent) Add(dir string) error {
 		return err
 	}
 	dirs = append([]string{dir}, slices.DeleteFunc(dirs, func(other string) bool { return other == dir })...)
-	text, err := json.Marshal(recentFile{recentVersion, dirs[:min(len(dirs), maxRecent)]})
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(string(r), text, 0o600)
+	return r.file().Write(recentFile{recentVersion, dirs[:min(len(dirs), maxRecent)]})
 }

@@ -5,9 +5,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/jsondoc"
 )
 
 // Each result has a file of its own, because the manifest never changes for one, and several commands can report at once.
@@ -23,6 +26,9 @@ type result struct {
 }
 
 func (r Repo) storeResult(ctx context.Context, name string, t api.BootTest) error {
+	if err := r.checkNotNewer(ctx, name); err != nil {
+		return err
+	}
 	data, err := json.Marshal(result{resultVersion, t})
 	if err != nil {
 		return err
@@ -30,10 +36,29 @@ func (r Repo) storeResult(ctx context.Context, name string, t api.BootTest) erro
 	return r.replace(ctx, name, append(data, '\n'))
 }
 
+// checkNotNewer fails if a result must not be replaced.
+func (r Repo) checkNotNewer(ctx context.Context, name string) error {
+	data, err := r.read(ctx, name, MaxManifest)
+	if notFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := jsondoc.CheckVersion(data, resultVersion); errors.Is(err, jsondoc.ErrNewer) {
+		return fmt.Errorf("cannot write %s: %w", r.path(name), err)
+	}
+	return nil
+}
+
 // loadResult returns nil for a file that is missing or unreadable.
 func (r Repo) loadResult(ctx context.Context, name string) *api.BootTest {
+	data, err := r.read(ctx, name, MaxManifest)
+	if err != nil {
+		return nil
+	}
 	var stored result
-	if data, err := r.read(ctx, name, MaxManifest); err != nil || json.Unmarshal(data, &stored) != nil || stored.Version != resultVersion {
+	if jsondoc.Decode(data, resultVersion, &stored) != nil {
 		return nil
 	}
 	return &stored.BootTest

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+
+	"virtlvm/internal/base/jsondoc"
 )
 
 const (
@@ -41,8 +43,8 @@ func (r Repo) Retained(ctx context.Context, c Copy, cluster string) ([]string, e
 		return nil, err
 	}
 	var stored retainedFile
-	if err := json.Unmarshal(data, &stored); err != nil || stored.Version != retainedVersion {
-		return nil, fmt.Errorf("%s is damaged or belongs to a newer release", r.path(name))
+	if err := jsondoc.Decode(data, retainedVersion, &stored); err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w", r.path(name), err)
 	}
 	if stored.Cluster != cluster {
 		return nil, nil

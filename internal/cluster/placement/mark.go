@@ -1,16 +1,12 @@
 package placement
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 )
 
 const markVersion = 1
@@ -47,20 +43,15 @@ type MarkFile string
 // MarkIn returns the MarkFile of a state directory.
 func MarkIn(stateDir string) MarkFile { return MarkFile(filepath.Join(stateDir, "drained.json")) }
 
+func (f MarkFile) file() jsondoc.File[Mark] {
+	return jsondoc.File[Mark]{Path: string(f), Version: markVersion}
+}
+
 // Read returns the mark, which is zero if the host was never drained. After an error, treat the host as drained.
-func (f MarkFile) Read() (m Mark, err error) {
-	data, err := os.ReadFile(string(f))
-	if errors.Is(err, fs.ErrNotExist) {
-		return m, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(data, &m)
-	}
-	if err == nil && m.Version != markVersion {
-		err = fmt.Errorf("unsupported version %d", m.Version)
-	}
+func (f MarkFile) Read() (Mark, error) {
+	m, _, err := f.file().Read()
 	if err != nil {
-		return Mark{}, fmt.Errorf("cannot read the drained mark %s: %w; remove the file to return the host to service", f, err)
+		return Mark{}, fmt.Errorf("the host counts as drained: %w; remove the file to return the host to service", err)
 	}
 	return m, nil
 }
@@ -74,12 +65,5 @@ func (f MarkFile) Drained() bool {
 // Write replaces the mark atomically and durably.
 func (f MarkFile) Write(m Mark) error {
 	m.Version = markVersion
-	data, err := json.Marshal(m)
-	if err == nil {
-		err = atomicfile.Write(string(f), data, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("cannot write the drained mark %s: %w", f, err)
-	}
-	return nil
+	return f.file().Write(m)
 }

@@ -1,12 +1,11 @@
 package savedmemory
 
 import (
-	"encoding/json"
-	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+
+	"virtlvm/internal/base/jsondoc"
 )
 
 const runVersion = 1
@@ -35,7 +34,9 @@ type runs struct {
 	known map[string]run // by UUID
 }
 
-func (rs *runs) path(uuid string) string { return filepath.Join(rs.dir, filepath.Base(uuid)+".json") }
+func (rs *runs) file(uuid string) jsondoc.File[run] {
+	return jsondoc.File[run]{Path: filepath.Join(rs.dir, filepath.Base(uuid)+".json"), Version: runVersion, Volatile: true}
+}
 
 func (rs *runs) get(uuid string) run {
 	rs.mu.Lock()
@@ -49,8 +50,8 @@ func (rs *runs) load(uuid string) run {
 	if known {
 		return r
 	}
-	doc, err := os.ReadFile(rs.path(uuid))
-	if err != nil || json.Unmarshal(doc, &r) != nil || r.Version != runVersion {
+	r, _, err := rs.file(uuid).Read()
+	if err != nil {
 		return run{}
 	}
 	return r
@@ -71,14 +72,7 @@ func (rs *runs) update(uuid string, change func(*run)) error {
 		rs.known = map[string]run{}
 	}
 	rs.known[uuid] = r
-	doc, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(rs.dir, 0o700); err != nil {
-		return fmt.Errorf("cannot create the directory of runs: %w", err)
-	}
-	return os.WriteFile(rs.path(uuid), doc, 0o600)
+	return rs.file(uuid).Write(r)
 }
 
 // updateRun does not fail, because a full file system must not keep guests from starting.

@@ -118,7 +118,7 @@ func TestSourceWaitsForEvidence(t *testing.T) {
 func TestUnreadableStateIsNeitherIgnoredNorOverwritten(t *testing.T) {
 	for _, doc := range []string{`{"version":2}`, `{"vers`} {
 		g := newGate(t, volume, "")
-		path := filepath.Join(g.Store.Dir, guestFile(vm1.UUID))
+		path := g.Store.guestFile(vm1.UUID).Path
 		require.NoError(t, os.WriteFile(path, []byte(doc), 0o600))
 		require.Error(t, g.Store.Lift(vm1.UUID))
 		require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), path)

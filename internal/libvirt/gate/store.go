@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,12 +10,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"virtlvm/internal/base/jsondoc"
 )
 
 const (
 	stateVersion = 1
 	guestPrefix  = "guest-"
-	scopeFile    = "scope.json"
 )
 
 // Retention is how long the Arrival of a guest that has gone is kept for the source's queries.
@@ -29,12 +29,18 @@ type Store struct{ Dir string }
 // StoreIn returns the Store of virtlvm's runtime directory.
 func StoreIn(runDir string) Store { return Store{Dir: filepath.Join(runDir, "gate")} }
 
-func guestFile(uuid string) string { return guestPrefix + filepath.Base(uuid) + ".json" }
+func (st Store) guestFile(uuid string) jsondoc.File[State] {
+	name := guestPrefix + filepath.Base(uuid) + ".json"
+	return jsondoc.File[State]{Path: filepath.Join(st.Dir, name), Version: stateVersion, Volatile: true}
+}
+
+func (st Store) scopeFile() jsondoc.File[scope] {
+	return jsondoc.File[scope]{Path: filepath.Join(st.Dir, "scope.json"), Version: stateVersion, Volatile: true}
+}
 
 // Read returns the state of a guest, which is empty for most.
 func (st Store) Read(uuid string) (State, error) {
-	var s State
-	err := st.load(guestFile(uuid), &s, &s.Version)
+	s, _, err := st.guestFile(uuid).Read()
 	return s, err
 }
 
@@ -54,7 +60,7 @@ func (st Store) Update(uuid string, change func(*State)) (State, error) {
 		return s, st.Forget(uuid)
 	}
 	s.Version = stateVersion
-	return s, st.save(guestFile(uuid), s)
+	return s, st.guestFile(uuid).Write(s)
 }
 
 // UpdateDeparture changes a Departure, and refreshes d. It fails with ErrReplaced if that migration is no longer stored.
@@ -103,9 +109,9 @@ func (st Store) Bar(uuid, reason string) error {
 // Lift ends a Bar.
 func (st Store) Lift(uuid string) error { return st.Bar(uuid, "") }
 
-// Forget removes the state of a guest that has no QEMU.
+// Forget removes the state of a guest that has no QEMU, whichever release has written it.
 func (st Store) Forget(uuid string) error {
-	return os.RemoveAll(filepath.Join(st.Dir, guestFile(uuid)))
+	return os.RemoveAll(st.guestFile(uuid).Path)
 }
 
 // Guests returns the time of the last change for each guest that has a state, by UUID.
@@ -146,12 +152,11 @@ func (st Store) SetUnmanaged(vgs map[string]string) error {
 		return fmt.Errorf("cannot lock the state of the gate: %w", err)
 	}
 	defer lock.Close()
-	return st.save(scopeFile, scope{Version: stateVersion, Unmanaged: vgs})
+	return st.scopeFile().Write(scope{Version: stateVersion, Unmanaged: vgs})
 }
 
 func (st Store) unmanaged() (map[string]string, error) {
-	var s scope
-	err := st.load(scopeFile, &s, &s.Version)
+	s, _, err := st.scopeFile().Read()
 	return s.Unmanaged, err
 }
 
@@ -174,36 +179,4 @@ func (st Store) lock() (*os.File, error) {
 		_ = unix.Nanosleep(&pause, nil) //nolint:errcheck // a signal only shortens it; unlike time.Sleep, it ignores a simulated clock
 	}
 	return nil, errors.Join(err, dir.Close())
-}
-
-// load decodes a file, if it exists. version points to that field of value.
-func (st Store) load(name string, value any, version *int) error {
-	path := filepath.Join(st.Dir, name)
-	doc, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("cannot read the state of the gate: %w", err)
-	}
-	if err := json.Unmarshal(doc, value); err != nil {
-		return fmt.Errorf("cannot read %s: %w", path, err)
-	}
-	if *version != stateVersion {
-		return fmt.Errorf("cannot read %s: its format version is %d, and this release supports %d", path, *version, stateVersion)
-	}
-	return nil
-}
-
-// save replaces a file under the lock. It needs no fsync, because the state ends with the boot.
-func (st Store) save(name string, value any) error {
-	doc, err := json.Marshal(value)
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(st.Dir, name)
-	if err := os.WriteFile(path+".new", doc, 0o600); err != nil {
-		return fmt.Errorf("cannot write the state of the gate: %w", err)
-	}
-	return os.Rename(path+".new", path)
 }

@@ -1,7 +1,6 @@
 package running
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -9,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 )
 
 // Runs records when each guest last ran on this host, in one file per guest. The hosts compare these times to
@@ -33,6 +32,10 @@ type Run struct {
 
 func (r Runs) path(uuid string) string { return filepath.Join(r.Dir, filepath.Base(uuid)+".json") }
 
+func (r Runs) file(uuid string) jsondoc.File[Run] {
+	return jsondoc.File[Run]{Path: r.path(uuid), Version: runVersion}
+}
+
 // Mark records that this host has the current copy of a guest.
 func (r Runs) Mark(uuid string) error {
 	return r.Update(uuid, func(run *Run) { run.Time = time.Now().UTC() })
@@ -51,12 +54,9 @@ func (r Runs) Update(uuid string, change func(*Run)) error {
 		return nil
 	}
 	run.Version = runVersion
-	doc, err := json.Marshal(run)
-	if err == nil {
-		err = os.MkdirAll(r.Dir, 0o700)
-	}
-	if err == nil {
-		err = atomicfile.Write(r.path(uuid), doc, 0o600)
+	err := r.file(uuid).Write(run)
+	if errors.Is(err, jsondoc.ErrNewer) {
+		err = errors.Join(err, os.Chtimes(r.path(uuid), time.Time{}, run.Time)) // see Read
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record the run of guest %s: %w", uuid, err)
@@ -64,12 +64,21 @@ func (r Runs) Update(uuid string, change func(*Run)) error {
 	return nil
 }
 
-// Read returns the run of a guest, which is zero if none is readable.
-func (r Runs) Read(uuid string) (run Run) {
-	if doc, err := os.ReadFile(r.path(uuid)); r.Dir == "" || err != nil || json.Unmarshal(doc, &run) != nil || run.Version != runVersion {
+// Read returns the run of a guest, which is zero if none is readable. The file of a newer release keeps its content, and its
+// modification time serves as the Time: otherwise, the older definition of another host would count as the current one.
+func (r Runs) Read(uuid string) Run {
+	if r.Dir == "" {
 		return Run{}
 	}
-	return run
+	run, _, err := r.file(uuid).Read()
+	if !errors.Is(err, jsondoc.ErrNewer) {
+		return run
+	}
+	info, err := os.Stat(r.path(uuid))
+	if err != nil {
+		return Run{}
+	}
+	return Run{Time: info.ModTime().UTC()}
 }
 
 // Last returns the time of the latest Mark, or the zero time.

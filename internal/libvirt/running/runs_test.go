@@ -23,7 +23,21 @@ func TestRuns(t *testing.T) {
 	assert.Equal(t, 2020, runs.Last("defined").Year())
 	assert.NotZero(t, runs.Last("recent"))
 	assert.NoFileExists(t, runs.path("removed"))
+}
 
-	require.NoError(t, os.WriteFile(runs.path("newer"), []byte(`{"version":2,"time":"2020-01-02T03:04:05Z"}`), 0o600))
-	assert.Zero(t, runs.Last("newer"))
+func TestRunOfNewerReleaseIsKept(t *testing.T) {
+	runs := RunsIn(t.TempDir())
+	const content = `{"version":2,"time":7}`
+	written := time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)
+	require.NoError(t, os.MkdirAll(runs.Dir, 0o700))
+	require.NoError(t, os.WriteFile(runs.path("newer"), []byte(content), 0o600))
+	require.NoError(t, os.Chtimes(runs.path("newer"), written, written))
+	assert.Equal(t, written, runs.Last("newer"))
+
+	before := time.Now()
+	require.ErrorContains(t, runs.Mark("newer"), "newer release")
+	assert.WithinRange(t, runs.Last("newer"), before, time.Now())
+	kept, err := os.ReadFile(runs.path("newer"))
+	require.NoError(t, err)
+	assert.Equal(t, content, string(kept))
 }

@@ -4,15 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"os"
 	"sync"
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 )
 
 // formatVersion is that of the file, and of the document in an exchange.
@@ -46,24 +43,23 @@ type store struct {
 	checked bool
 }
 
+func (s *store) file() jsondoc.File[state] {
+	return jsondoc.File[state]{Path: s.path, Version: formatVersion}
+}
+
 // load reads the file, unless that has succeeded before.
 func (s *store) load() error {
 	if s.state != nil {
 		return nil
 	}
-	loaded := state{Version: formatVersion}
-	data, err := os.ReadFile(s.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	} else if loaded.Version = 0; err == nil && (json.Unmarshal(data, &loaded) != nil || loaded.Version < 1) {
-		err = errors.New("it is damaged") // the parser's error can quote a secret
+	loaded, _, err := s.file().Read()
+	if errors.Is(err, jsondoc.ErrNewer) {
+		return api.Errorf(api.KindUnsupported, "%v", err)
 	}
-	switch {
-	case loaded.Version > formatVersion:
-		return api.Errorf(api.KindUnsupported, "cannot read %s: it has version %d, from a newer release; upgrade virtlvm on this host", s.path, loaded.Version)
-	case err != nil:
-		return api.Errorf(api.KindDatabase, "cannot read %s: %v; delete it, and this host copies the settings of the others", s.path, err)
+	if err != nil {
+		return api.Errorf(api.KindDatabase, "%v; delete it, and this host copies the settings of the others", err)
 	}
+	loaded.Version = formatVersion
 	loaded.document = loaded.clone()
 	s.state = &loaded
 	s.exported = loaded.remotes()
@@ -98,10 +94,8 @@ func (s *store) update(change func(*state) error) error {
 	if err != nil || s.writeErr == nil && bytes.Equal(data, s.saved) {
 		return err
 	}
-	s.saved, s.writeErr = data, nil
-	if err := atomicfile.Write(s.path, append(data, '\n'), 0o600); err != nil {
-		s.writeErr = fmt.Errorf("cannot write %s: %w", s.path, err)
-	}
+	s.saved = data
+	s.writeErr = s.file().Write(*s.state)
 	return nil
 }
 

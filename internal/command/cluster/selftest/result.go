@@ -1,14 +1,11 @@
 package selftest
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -20,26 +17,22 @@ type stored struct {
 	Key string `json:"key"` // of the command
 }
 
-func resultFile(d deps.Deps) string { return d.Dirs.Selftest + ".json" }
+func resultFile(d deps.Deps) jsondoc.File[stored] {
+	return jsondoc.File[stored]{Path: d.Dirs.Selftest + ".json", Version: resultVersion}
+}
 
-func load(d deps.Deps) (s stored, _ error) {
-	text, err := os.ReadFile(resultFile(d))
-	if errors.Is(err, fs.ErrNotExist) {
-		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run 'virtlvm selftest'", d.Host)
+func load(d deps.Deps) (stored, error) {
+	s, found, err := resultFile(d).Read()
+	if errors.Is(err, jsondoc.ErrDamaged) {
+		return s, fmt.Errorf("%w; run 'virtlvm selftest' again", err)
 	}
-	if err == nil && (json.Unmarshal(text, &s) != nil || s.Version != resultVersion) {
-		return stored{}, fmt.Errorf("cannot read %s: it is damaged or belongs to a newer release; run 'virtlvm selftest' again", resultFile(d))
+	if err == nil && !found {
+		return s, api.Errorf(api.KindNotFound, "no self-test has run on %s; run 'virtlvm selftest'", d.Host)
 	}
 	return s, err
 }
 
-func (s stored) save(d deps.Deps) error {
-	text, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(resultFile(d), text, 0o600)
-}
+func (s stored) save(d deps.Deps) error { return resultFile(d).Write(s) }
 
 // Last answers api.RouteSelftest.
 func Last(d deps.Deps) (api.SelftestResult, error) {
