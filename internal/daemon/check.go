@@ -18,7 +18,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/provision"
+	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/activation"
@@ -96,7 +96,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 			return gate.Probe(ctx, filepath.Join(cfg.Paths.Root, gate.SocketPath))
 		},
 		Spool: d.CountSpool, Ports: d.Ports().Test,
-		Untuned: func(ctx context.Context) []string { return provision.Untuned(view.New(ctx), d.Deps()) },
+		Untuned: func(ctx context.Context) []string { return guestset.Untuned(view.New(ctx), d.Deps()) },
 		Transport: func(at time.Time) error {
 			m := d.Config().Migration
 			_, err := prereq.Transport{Network: m.Network, TLS: m.TLS}.Check(os.DirFS(cfg.Paths.Root+"/"), d.Host, at)

@@ -17,9 +17,10 @@ import (
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
+	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/hosting"
-	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume/move"
 )
@@ -98,7 +99,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		policies.PeerRoutes(d),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},
+		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

@@ -12,12 +12,14 @@ import (
 	clustersite "virtlvm/internal/command/cluster/site"
 	"virtlvm/internal/command/guest"
 	guestclone "virtlvm/internal/command/guest/clone"
+	guestcreate "virtlvm/internal/command/guest/create"
 	guestdeletion "virtlvm/internal/command/guest/deletion"
+	guestimporter "virtlvm/internal/command/guest/importer"
 	guestmigrate "virtlvm/internal/command/guest/migrate"
 	guestrename "virtlvm/internal/command/guest/rename"
+	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/hosting"
 	"virtlvm/internal/command/membership"
-	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
@@ -37,12 +39,14 @@ func Types(d deps.Deps) []deps.Type {
 		clustersite.Types(d),
 		guest.Types(d),
 		guestclone.Types(d),
+		guestcreate.Types(d),
 		guestdeletion.Types(d),
+		guestimporter.Types(d),
 		guestmigrate.Types(d),
 		guestrename.Types(d),
+		guestset.Types(d),
 		hosting.Types(d),
 		membership.Types(d),
-		provision.Types(d),
 		snapshot.Types(d),
 		vg.Types(d),
 		volume.Types(d),

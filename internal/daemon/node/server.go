@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/guest"
-	"virtlvm/internal/command/provision"
+	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/daemon/server"
@@ -26,7 +26,7 @@ func (n *Node) ServerOptions() server.Options {
 		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
 		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: n.Locks, Notifier: checkingNotifier{n.Alarms, n},
 		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
-		Snapshots: snapshot.Lister(d), Settings: provision.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
+		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
 		Audit: n.Audit.Log, Heard: n.Engine.Fencing.Heard, PeerRoutes: n.PeerRoutes(),
 	}

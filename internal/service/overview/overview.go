@@ -11,8 +11,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
-	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/engine/env"
 )
 

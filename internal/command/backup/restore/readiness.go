@@ -12,8 +12,8 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/engine/env"
 )
 

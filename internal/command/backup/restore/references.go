@@ -10,8 +10,8 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command/provision"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )

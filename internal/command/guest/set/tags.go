@@ -1,4 +1,4 @@
-package provision
+package set
 
 import (
 	"context"
@@ -7,16 +7,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 )
-
-// guestTags checks and sorts all tags of one guest. The result is never nil.
-func guestTags(tags []string) ([]string, error) {
-	if tags = append([]string{}, api.SortedSet(tags)...); len(tags) > api.MaxTags {
-		return nil, deps.BadRequest("a guest can have at most %d tags; remove some", api.MaxTags)
-	}
-	return tags, api.CheckTags(tags...)
-}
 
 // planTags returns all tags that the guest is to have, or nil if the arguments concern none.
 func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, a api.GuestSetArgs) (*[]string, error) {
@@ -32,7 +25,7 @@ func (k guestSet) planTags(ctx context.Context, dom *domain.Domain, a api.GuestS
 		}
 	}
 	removed := func(tag string) bool { return slices.Contains(a.RemoveTags, tag) }
-	tags, err := guestTags(slices.DeleteFunc(slices.Concat(dom.Tags, a.AddTags), removed))
+	tags, err := provision.GuestTags(slices.DeleteFunc(slices.Concat(dom.Tags, a.AddTags), removed))
 	d, unread := k.Policies().ReadIfListed(ctx)
 	tolerate.Warn(ctx, "check the effect on scheduled backups", unread)
 	if err == nil && d.Protects(dom.UUID, dom.Name, dom.Tags) && !d.Protects(dom.UUID, dom.Name, tags) {

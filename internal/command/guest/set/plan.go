@@ -1,4 +1,4 @@
-package provision
+package set
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
@@ -101,7 +102,8 @@ func (k guestSet) planEdit(ctx context.Context, p *setPlan, g lookup.Guest, a ap
 	tags := api.GuestSetArgs{Guest: a.Guest, Protect: a.Protect, Freeze: a.Freeze, AddTags: a.AddTags, RemoveTags: a.RemoveTags}
 	p.OnlyTags = reflect.DeepEqual(a, tags)
 	dom, before, err := k.editable(g, p.OnlyTags)
-	if err = cmp.Or(checkSize(cmp.Or(a.Memory, defaultMemory), cmp.Or(a.CPUs, 1)), checkDescription(a.Description), err); err != nil {
+	if err = cmp.Or(provision.CheckSize(cmp.Or(a.Memory, provision.DefaultMemory), cmp.Or(a.CPUs, 1)),
+		checkDescription(a.Description), err); err != nil {
 		return err
 	}
 	p.Edit = &derive.Edit{CPUs: a.CPUs, Memory: deps.RoundUp(a.Memory, deps.Mebibyte), Description: a.Description, Panic: a.PanicDevice}
@@ -176,19 +178,19 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 	if e, _ := k.Registry.Lookup(p.UUID); e.Guest != nil {
 		live = slices.DeleteFunc(live, func(host string) bool { return !e.Guest.HA.Allows(host) })
 	}
-	d := &draft{plan: plan{Name: p.Guest}}
-	if d.cluster, err = k.survey(ctx, live, down); err != nil {
+	d := &provision.Draft{Plan: provision.Plan{Name: p.Guest}}
+	if d.Cluster, err = k.Survey(ctx, live, down); err != nil {
 		return err
 	}
-	d.warnings = slices.DeleteFunc(d.warnings, func(text string) bool { return strings.HasSuffix(text, withoutKVM) })
-	if err := d.check(spec{cpus: a.CPUs}); err != nil {
+	d.Warnings = slices.DeleteFunc(d.Warnings, func(text string) bool { return strings.HasSuffix(text, provision.WithoutKVM) })
+	if err := d.Check(provision.Spec{CPUs: a.CPUs}); err != nil {
 		return err
 	}
-	if err := d.checkTotalMemory(a.Memory); err != nil {
+	if err := checkTotalMemory(d, a.Memory); err != nil {
 		return err
 	}
 	if a.CPU != "" {
-		cpu, err := d.chooseCPU(spec{cpu: strings.TrimPrefix(a.CPU, "best")})
+		cpu, err := d.ChooseCPU(provision.Spec{CPU: strings.TrimPrefix(a.CPU, "best")})
 		if err == nil {
 			p.Edit.CPU, err = cpu.Marshal()
 		}
@@ -198,7 +200,7 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 	}
 	now, err := derive.Settings(before)
 	if err == nil {
-		p.Edit.Interfaces, err = d.changeInterfaces(now.Interfaces, h, a)
+		p.Edit.Interfaces, err = changeInterfaces(d, now.Interfaces, h, a)
 	}
 	if err != nil {
 		return err
@@ -206,25 +208,25 @@ func (k guestSet) planHardware(ctx context.Context, p *setPlan, before []byte, h
 	if p.Live != nil {
 		p.Live.Interfaces = liveInterfaces(ctx, h, p.Edit.Interfaces)
 	}
-	api.WarnAll(ctx, api.WarnPlacement, d.warnings)
+	api.WarnAll(ctx, api.WarnPlacement, d.Warnings)
 	after, err := p.Edit.Apply(before)
 	if d.Definition = string(after); err == nil && a.CPUs > now.CPUs { // the limit depends on the machine type
-		err = k.checkHardware(ctx, d)
+		err = k.CheckHardware(ctx, d)
 	}
 	if err != nil {
 		return err
 	}
-	return k.checkInterfaces(ctx, d.cluster, p.UUID, p.Edit.Interfaces)
+	return k.CheckInterfaces(ctx, d.Cluster, p.UUID, p.Edit.Interfaces)
 }
 
-func (d *draft) checkTotalMemory(memory int64) error {
+func checkTotalMemory(d *provision.Draft, memory int64) error {
 	fits := func(h platform.Host) bool { return h.Memory == 0 || memory < h.Memory }
-	if !slices.ContainsFunc(d.hosts, fits) {
-		largest := slices.MaxFunc(d.hosts, func(a, b platform.Host) int { return cmp.Compare(a.Memory, b.Memory) })
+	if !slices.ContainsFunc(d.Hosts, fits) {
+		largest := slices.MaxFunc(d.Hosts, func(a, b platform.Host) int { return cmp.Compare(a.Memory, b.Memory) })
 		return deps.Unsupported("no host has more than %s of memory; specify less than that", api.FormatSize(largest.Memory))
 	}
-	if hosts := d.lacking(fits); hosts != "" {
-		d.warnings = append(d.warnings, "the guest no longer fits into the memory of "+hosts+", not even for an automatic restart")
+	if hosts := d.Lacking(fits); hosts != "" {
+		d.Warnings = append(d.Warnings, "the guest no longer fits into the memory of "+hosts+", not even for an automatic restart")
 	}
 	return nil
 }

@@ -1,4 +1,6 @@
-package provision
+// Package importer implements guest.import, which copies a guest from another hypervisor. It plans the disks, and the devices
+// for which the guest has drivers; package provision writes the volumes and defines the guest.
+package importer
 
 import (
 	"cmp"
@@ -16,44 +18,25 @@ import (
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindGuestImport, Access: deps.Members,
+			Kind: produce.Kind(d, guestImport{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
+		},
+	}
+}
+
 // guestImport implements guest.import.
-type guestImport struct{ base }
-
-// importPlan is the part of the stored plan that only guest.import has.
-type importPlan struct {
-	Descriptor hostfile.File      `json:"descriptor"`
-	Digests    []appliance.Digest `json:"digests,omitempty"`
-	MACs       []string           `json:"macs,omitempty"`
-	Conversion *conversion        `json:"conversion,omitempty"`
-	KeptUUID   string             `json:"kept_uuid,omitempty"`
-	// Replaced names the devices that have another model now, and Dropped what the guest no longer has.
-	Replaced []string `json:"replaced,omitempty"`
-	Dropped  []string `json:"dropped,omitempty"`
-	// Excluded lists the targets of the disks that backups leave out.
-	Excluded []string `json:"excluded,omitempty"`
-	Protect  bool     `json:"protect,omitempty"`
-}
-
-// changes returns the notes of the plan.
-func (p importPlan) changes() []string {
-	all := slices.Clone(p.Replaced)
-	for _, what := range p.Dropped {
-		all = append(all, "dropped "+what)
-	}
-	if len(p.Excluded) > 0 {
-		all = append(all, "backups leave out "+strings.Join(p.Excluded, ", ")+", as in the source")
-	}
-	if p.Protect {
-		all = append(all, "the guest is protected from deletion, as in the source")
-	}
-	return all
-}
+type guestImport struct{ provision.Base }
 
 // Place implements produce.Producer. A path is meaningful only on the host that was asked.
 func (guestImport) Place(context.Context, api.GuestImportArgs) (string, error) { return "", nil }
@@ -63,25 +46,25 @@ func (k guestImport) Plan(ctx context.Context, a api.GuestImportArgs) (command.P
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	out, err := k.finish(ctx, d)
+	out, err := k.CompletePlan(ctx, d)
 	if a.KeepUUID {
 		out.Targets = append(out.Targets, deps.GuestTarget("uuid "+d.UUID, d.Name))
 	}
-	out.Backend, out.Notes = true, slices.Concat(d.Import.changes(), d.moved, out.Notes)
+	out.Backend, out.Notes = true, slices.Concat(d.Import.Changes(), d.Moved, out.Notes)
 	return out, err
 }
 
-func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, error) {
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), checkOS(a.OS)); err != nil {
+func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*provision.Draft, error) {
+	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS)); err != nil {
 		return nil, err
 	}
-	p := importPlan{}
+	p := provision.ImportPlan{}
 	if a.Convert {
 		program, err := k.findConverter(ctx)
 		if err != nil {
 			return nil, err
 		}
-		p.Conversion = &conversion{Program: program}
+		p.Conversion = &provision.Conversion{Program: program}
 	}
 	g, err := k.read(ctx, a)
 	if err != nil {
@@ -89,37 +72,38 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 	}
 	name, err := guestName(a, g)
 	if err == nil && a.KeepUUID {
-		p.KeptUUID, err = g.UUID, k.checkUUID(ctx, g.UUID, "")
+		p.KeptUUID, err = g.UUID, k.CheckUUID(ctx, g.UUID, "")
 	}
 	if err != nil {
 		return nil, err
 	}
-	tags, err := guestTags(a.Tags)
+	tags, err := provision.GuestTags(a.Tags)
 	if err != nil {
 		return nil, err
 	}
-	d, err := k.begin(ctx, spec{
-		name: name, vg: a.VG, cpu: a.CPU, machine: a.Machine, legacy: prefersI440FX(g), memory: g.Memory, cpus: g.CPUs,
-		uefi: g.UEFI, secureBoot: g.SecureBoot, tpm: g.TPM, ha: a.HA, start: a.Start,
-		windows: a.OS == osWindows || a.OS == "" && g.Windows, uuid: p.KeptUUID, tags: tags,
+	d, err := k.NewDraft(ctx, provision.Spec{
+		Name: name, VG: a.VG, CPU: a.CPU, Machine: a.Machine, Legacy: prefersI440FX(g), Memory: g.Memory, CPUs: g.CPUs,
+		UEFI: g.UEFI, SecureBoot: g.SecureBoot, TPM: g.TPM, HA: a.HA, Start: a.Start,
+		Windows: a.OS == provision.OSWindows || a.OS == "" && g.Windows, UUID: p.KeptUUID, Tags: tags,
 	})
 	if err != nil {
 		return nil, err
 	}
 	p.Descriptor, p.Digests, p.Dropped, p.Protect = g.Descriptor, g.Digests, g.Dropped, g.Protected
 	if a.Name == "" && derive.SimplifyName(g.Name) != g.Name {
-		p.Replaced = append(p.Replaced, fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
+		p.Replaced = append(p.Replaced,
+			fmt.Sprintf("the name %q became %q, because AppArmor does not allow some of its characters", g.Name, name))
 	}
 	d.Import = p
-	networks, err := d.mapNetworks(g.NICs, a.Networks)
+	networks, err := d.MapNetworks(g.NICs, a.Networks)
 	if err != nil {
 		return nil, err
 	}
-	lacking, err := k.inspectHosts(ctx, d.names, hostQuery{UUID: d.UUID, Devices: optionalDevices(g)})
+	lacking, err := k.InspectHosts(ctx, d.Names, provision.HostQuery{UUID: d.UUID, Devices: optionalDevices(g)})
 	if err != nil {
 		return nil, err
 	}
-	hw := hardware{draft: d, source: g, lacking: lacking}
+	hw := hardware{Draft: d, source: g, lacking: lacking}
 	hw.setProcessorAndClock()
 	hw.setIdentity()
 	if err := hw.addInterfaces(networks); err != nil {
@@ -132,7 +116,7 @@ func (k guestImport) draft(ctx context.Context, a api.GuestImportArgs) (*draft, 
 		if err != nil {
 			return nil, err
 		}
-		hw.attach(disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
+		hw.attach(provision.Disk{Target: target, Plan: p, Packed: from.Packed}, model, i)
 	}
 	hw.noteChipset()
 	if a.Convert {
@@ -159,7 +143,7 @@ func (k guestImport) read(ctx context.Context, a api.GuestImportArgs) (appliance
 		}
 	}
 	if command.ByRoot(ctx) {
-		r.External = func(path string) (hostfile.File, error) { return k.images().IdleFile(ctx, path) }
+		r.External = func(path string) (hostfile.File, error) { return k.Ingest().IdleFile(ctx, path) }
 	}
 	return r.Read(ctx, path)
 }
@@ -182,14 +166,14 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	}
 	capacity := deps.RoundUp(from.Capacity, deps.Sector)
 	if from.Blank() {
-		return k.images().Blank(ctx, volume, capacity)
+		return k.Ingest().Blank(ctx, volume, capacity)
 	}
 	packed := from.Packed.File.Path != ""
 	if packed {
-		p, err = k.images().Blank(ctx, volume, capacity)
+		p, err = k.Ingest().Blank(ctx, volume, capacity)
 		p.Source = from.Packed.File.Name()
 	} else {
-		p, err = k.images().Inspected(ctx, from.Image, volume, capacity)
+		p, err = k.Ingest().Inspected(ctx, from.Image, volume, capacity)
 	}
 	if p.Bandwidth = a.Bandwidth; err != nil || !a.Convert && !packed {
 		return p, err
@@ -203,8 +187,8 @@ func (k guestImport) planDisk(ctx context.Context, from appliance.Disk, volume s
 	return p, err
 }
 
-func (k guestImport) Product(c command.Command, p plan) produce.Product {
-	out := k.base.Product(c, p)
+func (k guestImport) Product(c command.Command, p provision.Plan) produce.Product {
+	out := k.Base.Product(c, p)
 	out.Action, out.NoJob = "import guest "+p.Name, false
 	if p.Import.Conversion != nil {
 		out.Success += "; virt-v2v installed virtio drivers"
@@ -224,11 +208,11 @@ func (k guestImport) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-func (k guestImport) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, _ error) {
+func (k guestImport) Prepare(ctx context.Context, w activation.Work, p provision.Plan, outputs []dest.Dest) (steps []job.Step, _ error) {
 	if len(p.Import.Digests) > 0 {
 		steps = job.Steps("checking the manifest", step.ManifestStep(p.Import.Digests...))
 	}
-	copies, err := k.base.Prepare(ctx, w, p, outputs)
+	copies, err := k.Base.Prepare(ctx, w, p, outputs)
 	if err != nil {
 		return nil, err
 	}
@@ -242,15 +226,15 @@ func (k guestImport) Prepare(ctx context.Context, w activation.Work, p plan, out
 }
 
 // Publish implements produce.Publisher. Another guest may have taken a MAC address during the copy.
-func (k guestImport) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+func (k guestImport) Publish(ctx context.Context, w activation.Work, p provision.Plan) (note string, err error) {
 	if len(p.Import.MACs) > 0 {
 		live, _, err := k.Engine.Membership(ctx, p.VG)
 		if err == nil {
-			_, err = k.inspectHosts(ctx, append(live, k.Host), hostQuery{UUID: p.UUID, MACs: p.Import.MACs})
+			_, err = k.InspectHosts(ctx, append(live, k.Host), provision.HostQuery{UUID: p.UUID, MACs: p.Import.MACs})
 		}
 		if api.KindOf(err) == api.KindInUse { // as for the name, a host that has failed must not block the command
 			return "", err
 		}
 	}
-	return k.base.Publish(ctx, w, p)
+	return k.Base.Publish(ctx, w, p)
 }

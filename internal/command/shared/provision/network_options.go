@@ -13,6 +13,9 @@ import (
 	"virtlvm/internal/disk/appliance"
 )
 
+// CommonNICs are the network cards that every build of QEMU has. libvirt and QEMU name them alike.
+var CommonNICs = []string{"virtio", "e1000", "e1000e", "rtl8139"}
+
 var firstOption = regexp.MustCompile(`(?i)^(vlan|tag|trunk|portgroup|model|mac|link)=|,\s*\w+\s*=`)
 
 // splitNetwork separates the name in a value of --network, which may be empty or contain commas, from its options.
@@ -52,12 +55,12 @@ func setOption(i *api.GuestInterface, key, value string) (err error) {
 	case "trunk":
 		i.Trunk, err = parseVLANs(lower)
 	case "portgroup":
-		if i.PortGroup = value; value == noNetwork {
+		if i.PortGroup = value; value == NoNetwork {
 			i.PortGroup = ""
 		}
 	case "model":
-		if i.Model = lower; !slices.Contains(commonNICs, lower) {
-			return fmt.Errorf("the model must be one of %s", strings.Join(commonNICs, ", "))
+		if i.Model = lower; !slices.Contains(CommonNICs, lower) {
+			return fmt.Errorf("the model must be one of %s", strings.Join(CommonNICs, ", "))
 		}
 	case "mac":
 		mac, _ := net.ParseMAC(value) //nolint:errcheck // refused below
@@ -75,7 +78,7 @@ func setOption(i *api.GuestInterface, key, value string) (err error) {
 }
 
 func parseVLANs(text string) ([]int, error) {
-	if text == noNetwork {
+	if text == NoNetwork {
 		return nil, nil
 	}
 	return appliance.ParseVLANs(text)

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-func (k base) Published(ctx context.Context, p plan) (bool, error) {
+func (k Base) Published(ctx context.Context, p Plan) (bool, error) {
 	if lost := k.lostUUID(ctx, p) != nil; lost {
 		return false, nil
 	}
@@ -28,12 +28,12 @@ func (k base) Published(ctx context.Context, p plan) (bool, error) {
 	return v.HasTag(model.TagRegistered), err
 }
 
-func (k base) defined(p plan) (bool, error) {
+func (k Base) defined(p Plan) (bool, error) {
 	all, err := k.Definitions()
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
 }
 
-func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
 		// Every host answered at planning. One that has failed since must not block the command.
 		err := k.lostUUID(ctx, p)
@@ -67,9 +67,9 @@ func (k base) Publish(ctx context.Context, w activation.Work, p plan) (note stri
 	return "", err
 }
 
-func (base) Install(context.Context, activation.Work, plan) (string, error) { return "", nil }
+func (Base) Install(context.Context, activation.Work, Plan) (string, error) { return "", nil }
 
-func (k base) Withdraw(ctx context.Context, w activation.Work, p plan) (note string, err error) {
+func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
 	defined, err := k.defined(p)
 	if err != nil || k.lostUUID(ctx, p) != nil {
 		return "", err
@@ -87,7 +87,7 @@ func (k base) Withdraw(ctx context.Context, w activation.Work, p plan) (note str
 	return note, err
 }
 
-func (k base) discardRecord(ctx context.Context, w activation.Work, p plan) error {
+func (k Base) discardRecord(ctx context.Context, w activation.Work, p Plan) error {
 	name := record.VolumeName(p.VG, p.UUID)
 	if _, err := k.Engine.Lookup(ctx, name); deps.IsNotFound(err) {
 		return nil

@@ -23,84 +23,60 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// spec is what every command asks of a new guest.
-type spec struct {
-	name, vg     string // vg is optional
-	cpu, machine string // as requested; optional
-	legacy       bool   // prefer i440FX to Q35
-	memory       int64  // bytes
-	cpus         int
-	uefi, tpm    bool
-	// secureBoot enrolls the usual keys, so that UEFI boots only signed systems.
-	secureBoot bool
-	ha, start  bool
-	windows    bool
-	uuid       string   // optional
-	tags       []string // sorted
-}
-
-// draft is a plan in the making. A command gets it from begin, adds its disks and interfaces, and calls finish.
-type draft struct {
-	plan
-	cluster
-	domain     *libvirtxml.Domain
+// Draft is a plan in the making. A command gets it from NewDraft, adds its disks and interfaces, and calls CompletePlan.
+type Draft struct {
+	Plan
+	Cluster
+	Domain     *libvirtxml.Domain
 	tags       []string
-	interfaces []derive.Interface
-	moved      []string // the imported interfaces whose network has another name
+	Interfaces []derive.Interface
+	Moved      []string // the imported interfaces whose network has another name
 }
 
-// begin checks a spec against all hosts, and returns a guest without disks and interfaces.
-func (k base) begin(ctx context.Context, s spec) (*draft, error) {
-	if err := derive.CheckName(s.name); err != nil {
+// NewDraft checks a spec against all hosts, and returns a guest without disks and interfaces.
+func (k Base) NewDraft(ctx context.Context, s Spec) (*Draft, error) {
+	if err := derive.CheckName(s.Name); err != nil {
 		return nil, deps.BadRequest("%v", err)
 	}
-	if err := checkSize(s.memory, s.cpus); err != nil {
+	if err := CheckSize(s.Memory, s.CPUs); err != nil {
 		return nil, err
 	}
-	vg, err := k.chooseVG(ctx, s.vg)
+	vg, err := k.chooseVG(ctx, s.VG)
 	if err != nil {
 		return nil, err
 	}
-	d := &draft{plan: plan{Name: s.name, UUID: cmp.Or(s.uuid, uuid.NewString()), VG: vg.Name, Register: vg.LockType == model.LockSanlock, HA: s.ha, Start: s.start}}
-	d.tags = s.tags
+	d := &Draft{Plan: Plan{
+		Name: s.Name, UUID: cmp.Or(s.UUID, uuid.NewString()), VG: vg.Name,
+		Register: vg.LockType == model.LockSanlock, HA: s.HA, Start: s.Start,
+	}}
+	d.tags = s.Tags
 	live, down, unlisted := k.Engine.Membership(ctx)
 	checked := make(chan error, 1)
-	go func(p plan) {
+	go func(p Plan) {
 		defer close(checked)
 		checked <- k.checkName(ctx, p)
-	}(d.plan)
-	d.cluster, err = k.survey(ctx, live, down)
+	}(d.Plan)
+	d.Cluster, err = k.Survey(ctx, live, down)
 	if err = cmp.Or(<-checked, unlisted, err); err != nil {
 		return nil, err
 	}
-	err = d.check(s)
+	err = d.Check(s)
 	if err == nil {
 		err = k.checkNVRAM(s)
 	}
 	if err == nil {
-		err = k.checkHA(ctx, d.plan)
+		err = k.checkHA(ctx, d.Plan)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if d.domain, err = d.newDomain(s); err != nil {
+	if d.Domain, err = d.newDomain(s); err != nil {
 		return nil, err
 	}
 	return d, k.checkMemory(ctx, d, s)
 }
 
-func checkSize(memory int64, cpus int) error {
-	const leastMemory = 16 << 20
-	switch {
-	case memory < leastMemory || memory > 1<<50:
-		return deps.BadRequest("invalid memory size of %s; specify at least %s, with a unit such as 2G", api.FormatSize(memory), api.FormatSize(leastMemory))
-	case cpus < 1:
-		return deps.BadRequest("invalid number of CPUs %d; specify at least 1", cpus)
-	}
-	return nil
-}
-
-func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
+func (k Base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 	managed, err := k.Engine.ManagedVGs(ctx, name)
 	if len(managed) > 1 {
 		managed = slices.DeleteFunc(managed, func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
@@ -121,7 +97,7 @@ func (k base) chooseVG(ctx context.Context, name string) (lvm.VG, error) {
 }
 
 // checkName verifies that no host and no record has another guest with the name.
-func (k base) checkName(ctx context.Context, p plan) error {
+func (k Base) checkName(ctx context.Context, p Plan) error {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return err
@@ -134,67 +110,75 @@ func (k base) checkName(ctx context.Context, p plan) error {
 }
 
 // checkNVRAM refuses the name of an undefined guest whose UEFI variables libvirt would hand to the new one.
-func (k base) checkNVRAM(s spec) error {
+func (k Base) checkNVRAM(s Spec) error {
 	for _, suffix := range []string{"_VARS.fd", "_VARS.qcow2"} {
-		path := gueststate.LibvirtDir + "/qemu/nvram/" + s.name + suffix
-		if _, err := os.Lstat(k.Resolver.Root + path); err == nil && s.uefi {
+		path := gueststate.LibvirtDir + "/qemu/nvram/" + s.Name + suffix
+		if _, err := os.Lstat(k.Resolver.Root + path); err == nil && s.UEFI {
 			return deps.InUse("%s already exists on %s; specify another name, or remove that file", path, k.Host)
 		}
 	}
 	return nil
 }
 
-func (k base) checkHA(ctx context.Context, p plan) error {
+func (k Base) checkHA(ctx context.Context, p Plan) error {
 	if !p.HA {
 		return nil
 	}
 	if !p.Register {
 		return deps.Unsupported("automatic restart requires sanlock, which %s does not use; omit --ha", p.VG)
 	}
-	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), p.VG, func(string) bool { return true }) // ha.enable repeats the warnings
+	// ha.enable repeats the warnings.
+	return k.CheckWatchdogs(api.WithWarnings(ctx, func(api.Warning) {}), p.VG, func(string) bool { return true })
 }
 
 // checkMemory refuses a guest that is to be started, but for which no host has the memory.
-func (k base) checkMemory(ctx context.Context, d *draft, s spec) error {
-	if !s.start {
+func (k Base) checkMemory(ctx context.Context, d *Draft, s Spec) error {
+	if !s.Start {
 		return nil
 	}
-	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>", d.domain.Type, d.UUID, s.memory)
-	if choice := k.Placement().Survey(ctx, k.Peers, d.names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, placement.Rules{}); choice.Host == "" {
-		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.name, choice)
+	bare := fmt.Appendf(nil, "<domain type='%s'><name>%[2]s</name><uuid>%[2]s</uuid><memory unit='b'>%d</memory></domain>",
+		d.Domain.Type, d.UUID, s.Memory)
+	choice := k.Placement().Survey(ctx, k.Peers, d.Names, placement.Guest{Name: d.UUID, Definition: bare}).Choose(0, placement.Rules{})
+	if choice.Host == "" {
+		return deps.Unsupported("cannot start guest %s on %s; specify less memory, or omit --start", s.Name, choice)
 	}
 	return nil
 }
 
-// finish verifies that the volumes can be created, and returns the plan.
-func (k base) finish(ctx context.Context, d *draft) (out command.Plan, err error) {
-	if err := k.checkVolumes(ctx, d.plan); err != nil {
+// CompletePlan verifies that the volumes can be created, and returns the plan.
+func (k Base) CompletePlan(ctx context.Context, d *Draft) (out command.Plan, err error) {
+	if err := k.checkVolumes(ctx, d.Plan); err != nil {
 		return out, err
 	}
 	if d.Definition, err = d.definition(); err != nil {
 		return out, err
 	}
-	if err := k.checkHardware(ctx, d); err != nil {
+	if err := k.CheckHardware(ctx, d); err != nil {
 		return out, err
 	}
-	if err := k.checkInterfaces(ctx, d.cluster, d.UUID, d.interfaces); err != nil {
+	if err := k.CheckInterfaces(ctx, d.Cluster, d.UUID, d.Interfaces); err != nil {
 		return out, err
 	}
-	api.WarnAll(ctx, api.WarnPlacement, d.warnings)
+	api.WarnAll(ctx, api.WarnPlacement, d.Warnings)
 	// The guest itself is not a target, so that the commands which enable its restart and start it are accepted.
-	out = command.Plan{Targets: []command.Target{deps.GuestTarget("name "+d.Name, d.Name)}, Definition: d.Definition, Notes: d.warnings, Once: true}
+	out = command.Plan{
+		Targets:    []command.Target{deps.GuestTarget("name "+d.Name, d.Name)},
+		Definition: d.Definition, Notes: d.Warnings, Once: true,
+	}
 	for _, disk := range d.Disks {
-		v := api.PlannedVolume{Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method()}
+		v := api.PlannedVolume{
+			Volume: disk.Source, Guest: d.Name, Disk: disk.Target, Tier: api.TierLightweight, To: disk.Volume, Reason: disk.method(),
+		}
 		if disk.copied() {
 			v.Tier, v.Bytes, out.Backend = api.TierFull, disk.Size, true
 		}
 		out.Targets, out.Volumes = append(out.Targets, disk.Targets()...), append(out.Volumes, v)
 	}
-	out.Record = d.plan
+	out.Record = d.Plan
 	return out, nil
 }
 
-func (k base) checkVolumes(ctx context.Context, p plan) error {
+func (k Base) checkVolumes(ctx context.Context, p Plan) error {
 	extent, free, err := k.Engine.ExtentSize(ctx, p.VG)
 	if err != nil {
 		return err

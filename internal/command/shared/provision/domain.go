@@ -15,6 +15,13 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
+// FreeTarget returns the first unused target on a bus.
+func (d *Draft) FreeTarget(bus string) string {
+	return derive.FreeTarget(bus, func(name string) bool {
+		return slices.ContainsFunc(d.Domain.Devices.Disks, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
+	})
+}
+
 // commonXML is the part of the definition that is the same for every guest. Nothing in it is local to a host.
 const commonXML = `<domain>
   <features><acpi/><apic/></features>
@@ -41,7 +48,7 @@ const commonXML = `<domain>
 const rootPorts = 14
 
 // newDomain returns the definition of a guest without disks and interfaces.
-func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
+func (d *Draft) newDomain(s Spec) (dom *libvirtxml.Domain, err error) {
 	dom = &libvirtxml.Domain{}
 	if err := dom.Unmarshal(commonXML); err != nil {
 		return nil, err
@@ -50,77 +57,86 @@ func (d *draft) newDomain(s spec) (dom *libvirtxml.Domain, err error) {
 	if err != nil {
 		return nil, err
 	}
-	dom.Type, dom.Name, dom.UUID = d.hosts[0].Type, d.Name, d.UUID
-	dom.Memory = &libvirtxml.DomainMemory{Value: uint(deps.RoundUp(s.memory, deps.Mebibyte) / deps.Mebibyte), Unit: "MiB"} //nolint:gosec // checked by begin
-	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.cpus)}
+	dom.Type, dom.Name, dom.UUID = d.Hosts[0].Type, d.Name, d.UUID
+	dom.Memory = &libvirtxml.DomainMemory{
+		Value: uint(deps.RoundUp(s.Memory, deps.Mebibyte) / deps.Mebibyte), //nolint:gosec // checked by NewDraft
+		Unit:  "MiB",
+	}
+	dom.VCPU = &libvirtxml.DomainVCPU{Value: uint(s.CPUs)}
 	dom.OS = &libvirtxml.DomainOS{Type: &libvirtxml.DomainOSType{Arch: platform.Arch, Machine: machine, Type: "hvm"}}
-	if s.uefi {
+	if s.UEFI {
 		dom.OS.Firmware, dom.OS.FirmwareInfo = "efi", &libvirtxml.DomainOSFirmwareInfo{
-			Features: []libvirtxml.DomainOSFirmwareFeature{{Name: "enrolled-keys", Enabled: map[bool]string{true: "yes", false: "no"}[s.secureBoot]}},
+			Features: []libvirtxml.DomainOSFirmwareFeature{
+				{Name: "enrolled-keys", Enabled: map[bool]string{true: "yes", false: "no"}[s.SecureBoot]},
+			},
 		}
 	}
-	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewString()}); s.windows {
+	if dom.GenID = (&libvirtxml.DomainGenID{Value: uuid.NewString()}); s.Windows {
 		d.enlighten(dom)
 	}
-	if s.tpm {
-		dom.Devices.TPMs = []libvirtxml.DomainTPM{{Model: "tpm-crb", Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}}}}
+	if s.TPM {
+		dom.Devices.TPMs = []libvirtxml.DomainTPM{{
+			Model:   "tpm-crb",
+			Backend: &libvirtxml.DomainTPMBackend{Emulator: &libvirtxml.DomainTPMBackendEmulator{Version: "2.0"}},
+		}}
 	}
 	if platform.Family(machine) == platform.Q35 {
 		dom.Devices.Controllers = append(dom.Devices.Controllers, libvirtxml.DomainController{Type: "pci", Model: "pcie-root"})
-		dom.Devices.Controllers = append(dom.Devices.Controllers, slices.Repeat([]libvirtxml.DomainController{{Type: "pci", Model: "pcie-root-port"}}, rootPorts)...)
+		dom.Devices.Controllers = append(dom.Devices.Controllers,
+			slices.Repeat([]libvirtxml.DomainController{{Type: "pci", Model: "pcie-root-port"}}, rootPorts)...)
 	}
-	if dom.CPU, err = d.chooseCPU(s); err != nil {
+	if dom.CPU, err = d.ChooseCPU(s); err != nil {
 		return nil, err
 	}
-	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.cpus, Threads: 1} // Windows limits the sockets
-	if width := derive.AddressBits(s.memory, dom.CPU.Mode); width > 0 {
+	dom.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: 1, Cores: s.CPUs, Threads: 1} // Windows limits the sockets
+	if width := derive.AddressBits(s.Memory, dom.CPU.Mode); width > 0 {
 		dom.CPU.MaxPhysAddr = &libvirtxml.DomainCPUMaxPhysAddr{Mode: "emulate", Bits: width}
 	}
 	return dom, nil
 }
 
-func (d *draft) enlighten(dom *libvirtxml.Domain) {
+func (d *Draft) enlighten(dom *libvirtxml.Domain) {
 	dom.Clock.Offset = "localtime"
-	if dom.Features.HyperV = platform.HyperV(d.hosts); dom.Features.HyperV == nil {
-		d.warnings = append(d.warnings, "no Hyper-V feature is available on all hosts, so Windows runs more slowly")
+	if dom.Features.HyperV = platform.HyperV(d.Hosts); dom.Features.HyperV == nil {
+		d.Warnings = append(d.Warnings, "no Hyper-V feature is available on all hosts, so Windows runs more slowly")
 		return
 	}
 	dom.Clock.Timer = append(dom.Clock.Timer, libvirtxml.DomainTimer{Name: "hypervclock", Present: "yes"})
 }
 
-// addDisk adds a new volume to the plan and the definition, and returns its element.
-func (d *draft) addDisk(v disk, bus string) *libvirtxml.DomainDisk {
+// AddDisk adds a new volume to the plan and the definition, and returns its element.
+func (d *Draft) AddDisk(v Disk, bus string) *libvirtxml.DomainDisk {
 	d.Disks = append(d.Disks, v)
-	x := d.addDrive(v.Target, bus, v.Volume, v.ToFormat)
+	x := d.AddDrive(v.Target, bus, v.Volume, v.ToFormat)
 	if v.Empty && len(v.Chain) > 0 {
 		x.BackingStore = rpc.BackingStore(append([]api.Image{{Format: v.ToFormat}}, v.Chain...))
 	}
 	return x
 }
 
-// addDrive adds a volume to the definition. The element is valid until the next call.
-func (d *draft) addDrive(target, bus, volume, format string) *libvirtxml.DomainDisk {
+// AddDrive adds a volume to the definition. The element is valid until the next call.
+func (d *Draft) AddDrive(target, bus, volume, format string) *libvirtxml.DomainDisk {
 	x := libvirtxml.DomainDisk{
 		Device: "disk",
 		Driver: &libvirtxml.DomainDiskDriver{Name: "qemu", Type: format},
 		Source: &libvirtxml.DomainDiskSource{Block: &libvirtxml.DomainDiskSourceBlock{Dev: deps.Device(volume)}},
 		Target: &libvirtxml.DomainDiskTarget{Dev: target, Bus: bus},
 	}
-	disks := &d.domain.Devices.Disks
+	disks := &d.Domain.Devices.Disks
 	*disks = append(*disks, x)
 	return &(*disks)[len(*disks)-1]
 }
 
 // definition returns the finished XML.
-func (d *draft) definition() (string, error) {
-	t := derive.Tuning{Caches: map[string]int64{}, Thread: platform.All(d.hosts, platform.Host.ThreadSafeNBD)}
-	for _, x := range d.domain.Devices.Disks {
+func (d *Draft) definition() (string, error) {
+	t := derive.Tuning{Caches: map[string]int64{}, Thread: platform.All(d.Hosts, platform.Host.ThreadSafeNBD)}
+	for _, x := range d.Domain.Devices.Disks {
 		t.Caches[x.Target.Dev] = 0
 	}
 	for _, v := range d.Disks {
 		t.Caches[v.Target] = derive.MetadataCache(storage.Header{Size: v.Size, Options: v.Options}.Tables())
 	}
-	text, err := d.domain.Marshal()
+	text, err := d.Domain.Marshal()
 	if err != nil {
 		return "", err
 	}

@@ -1,7 +1,7 @@
-// Package provision implements the commands that bring a new guest into the cluster. Each plans its own disks and
-// devices; the rest is shared. The new volumes remain incomplete until the guest is registered. That is the commit
-// point: an earlier failure removes everything, and a later one is retried. guest.set changes
-// the same hardware later.
+// Package provision has what guest.create and guest.import share to bring a new guest into the cluster. Each plans its own
+// disks and devices. The new volumes remain incomplete until the guest is registered. That is the commit point: an earlier
+// failure removes everything, and a later one is retried. guest.set checks its changes against the hosts with the same code,
+// and backup.restore resolves networks with it.
 package provision
 
 import (
@@ -22,30 +22,18 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Types declares the command types of this package.
-func Types(d deps.Deps) []deps.Type {
-	return []deps.Type{
-		{Name: api.KindGuestCreate, Access: deps.Members, Kind: produce.Kind(d, guestCreate{base{d}}), Recovery: deps.OnlyCreates},
-		{Name: api.KindGuestImport, Access: deps.Members, Kind: produce.Kind(d, guestImport{base{d}}), Recovery: deps.OnlyCreates},
-		{
-			Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{base{d}}),
-			Recovery: deps.NoRecovery("it replaces definitions atomically, and writes only a cloud-init seed, which a repetition completes"),
-		},
-	}
-}
+// Base implements produce.Producer, except for Place and Plan, and produce.Publisher.
+type Base struct{ deps.Deps }
 
-// base implements produce.Producer, except for Place and Plan, and produce.Publisher.
-type base struct{ deps.Deps }
+var _ produce.Publisher[Plan] = Base{}
 
-var _ produce.Publisher[plan] = base{}
-
-// plan is the stored plan.
-type plan struct {
+// Plan is the stored plan.
+type Plan struct {
 	Name       string `json:"name"`
 	UUID       string `json:"uuid"`
 	VG         string `json:"vg"`
 	Definition string `json:"definition"`
-	Disks      []disk `json:"disks"`
+	Disks      []Disk `json:"disks"`
 	// Register is set unless the volume group cannot store records.
 	Register bool `json:"register,omitempty"`
 	HA       bool `json:"ha,omitempty"`
@@ -55,21 +43,21 @@ type plan struct {
 	Medium      command.Target `json:"medium,omitzero"`
 	// Note is appended to the result.
 	Note   string     `json:"note,omitempty"`
-	Import importPlan `json:"import,omitzero"`
+	Import ImportPlan `json:"import,omitzero"`
 }
 
-// disk is the plan for one new volume.
-type disk struct {
+// Disk is the plan for one new volume.
+type Disk struct {
 	Target string `json:"target"`
 	ingest.Plan
-	Seed *seedPlan `json:"seed,omitempty"`
+	Seed *SeedPlan `json:"seed,omitempty"`
 	// Packed is a compressed image that fills the empty volume.
 	Packed imagefile.Image `json:"packed,omitzero"`
 }
 
-func (d disk) copied() bool { return !d.Empty && d.Seed == nil || d.Packed.File.Path != "" }
+func (d Disk) copied() bool { return !d.Empty && d.Seed == nil || d.Packed.File.Path != "" }
 
-func (d disk) method() string {
+func (d Disk) method() string {
 	switch {
 	case d.Seed != nil:
 		return "cloud-init seed"
@@ -81,11 +69,11 @@ func (d disk) method() string {
 	return "empty"
 }
 
-func (k base) Product(c command.Command, p plan) produce.Product {
+func (k Base) Product(c command.Command, p Plan) produce.Product {
 	out := produce.Product{
 		Action:  "create guest " + p.Name,
 		Success: fmt.Sprintf("guest %s was created and registered", p.Name),
-		NoJob:   !slices.ContainsFunc(p.Disks, disk.copied),
+		NoJob:   !slices.ContainsFunc(p.Disks, Disk.copied),
 	}
 	if !p.Register {
 		out.Success = fmt.Sprintf("guest %s was created on %s; it is not registered, because %s does not use sanlock", p.Name, c.Executor, p.VG)
@@ -107,18 +95,21 @@ func (k base) Product(c command.Command, p plan) produce.Product {
 	return out
 }
 
-func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) (steps []job.Step, err error) {
+func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (steps []job.Step, err error) {
 	for i, d := range p.Disks {
 		var more []job.Step
 		if d.Seed != nil {
 			err = k.writeSeed(ctx, p, d, outputs[i])
 		} else {
-			more, err = k.images().Prepare(ctx, w, d.Plan, outputs[i])
+			more, err = k.Ingest().Prepare(ctx, w, d.Plan, outputs[i])
 		}
 		if err == nil && d.Packed.File.Path != "" {
 			var v model.Volume
 			v, err = k.Engine.Lookup(ctx, d.Volume)
-			unpack := step.Unpack{Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"), Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth}
+			unpack := step.Unpack{
+				Image: d.Packed, Temporary: k.JobFile(w.Key, "unpacked"),
+				Device: deps.Device(d.Volume), Size: d.Size, Bandwidth: d.Bandwidth,
+			}
 			more = job.Steps("decompressing", step.SameStep(v), unpack.Step(), step.UnchangedStep(d.Packed.File))
 		}
 		if err != nil {
@@ -129,10 +120,14 @@ func (k base) Prepare(ctx context.Context, w activation.Work, p plan, outputs []
 	return steps, nil
 }
 
-func (k base) images() ingest.Planner { return ingest.Planner(k) }
+// Ingest returns the planner for the content of new volumes.
+func (k Base) Ingest() ingest.Planner { return ingest.Planner(k) }
 
-func (base) Result(_ context.Context, c command.Command, p plan) any {
-	r := api.NewGuestResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register, Replaced: p.Import.Replaced, Dropped: p.Import.Dropped}
+func (Base) Result(_ context.Context, c command.Command, p Plan) any {
+	r := api.NewGuestResult{
+		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register,
+		Replaced: p.Import.Replaced, Dropped: p.Import.Dropped,
+	}
 	for _, d := range p.Disks {
 		r.Disks = append(r.Disks, api.NewGuestDisk{Target: d.Target, Volume: d.Volume, Format: d.ToFormat, Size: d.Size, From: d.Source})
 	}

@@ -1,4 +1,4 @@
-package provision
+package importer
 
 import (
 	"context"
@@ -11,14 +11,9 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/appliance"
 )
-
-// conversion is the plan for virt-v2v.
-type conversion struct {
-	Program string `json:"program"`
-	Domain  string `json:"domain"`
-}
 
 // findConverter returns the name of virt-v2v-in-place, which Red Hat installs outside the search path.
 func (k guestImport) findConverter(ctx context.Context) (string, error) {
@@ -30,12 +25,13 @@ func (k guestImport) findConverter(ctx context.Context) (string, error) {
 			return program, nil
 		}
 	}
-	return "", deps.Unsupported("virt-v2v-in-place is not installed on %s, or does not run; install the package virt-v2v, or omit --convert", k.Host)
+	return "", deps.Unsupported("virt-v2v-in-place is not installed on %s, or does not run; "+
+		"install the package virt-v2v, or omit --convert", k.Host)
 }
 
 // conversionDomain describes the new volumes on their old buses, from which virt-v2v derives the device names that it
 // must replace in the guest's configuration.
-func conversionDomain(disks []disk, g appliance.Guest) (string, error) {
+func conversionDomain(disks []provision.Disk, g appliance.Guest) (string, error) {
 	dom := libvirtxml.Domain{Type: "kvm", Name: "import", Devices: &libvirtxml.DomainDeviceList{}}
 	for i, d := range disks {
 		bus := "scsi"
@@ -54,7 +50,7 @@ func conversionDomain(disks []disk, g appliance.Guest) (string, error) {
 }
 
 // conversionSteps are run after all copies have been verified.
-func (k guestImport) conversionSteps(ctx context.Context, p plan) ([]job.Step, error) {
+func (k guestImport) conversionSteps(ctx context.Context, p provision.Plan) ([]job.Step, error) {
 	var volumes []model.Volume
 	for _, d := range p.Disks {
 		v, err := k.Engine.Lookup(ctx, d.Volume)

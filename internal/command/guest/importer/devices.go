@@ -1,4 +1,4 @@
-package provision
+package importer
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/appliance"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
@@ -31,11 +32,8 @@ var emulations = map[appliance.Controller]emulation{
 	appliance.LSI53C895A: {bus: "scsi", prefix: "sd", scsiModel: "lsilogic", device: "lsi53c895a"},
 }
 
-// Network cards, which libvirt and QEMU name alike. Some builds of QEMU lack the optional ones.
-var (
-	commonNICs   = []string{"virtio", "e1000", "e1000e", "rtl8139"}
-	optionalNICs = []string{"vmxnet3", "pcnet"}
-)
+// optionalNICs are the network cards that some builds of QEMU lack. libvirt and QEMU name them alike.
+var optionalNICs = []string{"vmxnet3", "pcnet"}
 
 const (
 	fallbackNIC = "e1000"
@@ -64,7 +62,7 @@ func optionalDevices(g appliance.Guest) (devices []string) {
 
 // hardware gives a draft the devices for which the source's guest has drivers.
 type hardware struct {
-	*draft
+	*provision.Draft
 	source  appliance.Guest
 	lacking []string // see optionalDevices
 	// scsi lists the model of each SCSI controller, and the number of its disks.
@@ -82,7 +80,7 @@ func (h *hardware) converted() bool { return h.Import.Conversion != nil }
 // noteChipset names a chipset that differs from the source's.
 func (h *hardware) noteChipset() {
 	var change string
-	switch g, q35 := h.source, platform.Family(h.domain.OS.Type.Machine) == platform.Q35; {
+	switch g, q35 := h.source, platform.Family(h.Domain.OS.Type.Machine) == platform.Q35; {
 	case q35 == g.Q35:
 		return
 	case !q35:
@@ -99,16 +97,16 @@ func (h *hardware) noteChipset() {
 
 func (h *hardware) setProcessorAndClock() {
 	g := h.source
-	h.domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
-	if h.domain.Clock.Offset = "utc"; g.LocalTime {
-		h.domain.Clock.Offset = "localtime"
+	h.Domain.CPU.Topology = &libvirtxml.DomainCPUTopology{Sockets: g.CPUs / g.Cores / g.Threads, Cores: g.Cores, Threads: g.Threads}
+	if h.Domain.Clock.Offset = "utc"; g.LocalTime {
+		h.Domain.Clock.Offset = "localtime"
 	}
 }
 
 // addInterfaces adds the interfaces whose network is not mapped to none.
 func (h *hardware) addInterfaces(networks map[string]string) error {
 	for i, nic := range h.source.NICs {
-		if networks[nic.Network] == noNetwork {
+		if networks[nic.Network] == provision.NoNetwork {
 			h.Import.Dropped = append(h.Import.Dropped, fmt.Sprintf("interface %d, to %q", i+1, nic.Network))
 			continue
 		}
@@ -116,27 +114,27 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 		switch {
 		case h.converted():
 			model = "virtio"
-		case !slices.Contains(commonNICs, model) && !slices.Contains(optionalNICs, model) || slices.Contains(h.lacking, model):
+		case !slices.Contains(provision.CommonNICs, model) && !slices.Contains(optionalNICs, model) || slices.Contains(h.lacking, model):
 			model = fallbackNIC
 			if nic.Model != "" {
 				h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("interface %d is %s instead of %s", i+1, model, nic.Model))
 			}
 		}
 		from := api.GuestInterface{MAC: nic.MAC, Model: model, VLAN: nic.VLAN, Trunk: nic.Trunk, PortGroup: nic.PortGroup, Down: nic.Down}
-		if err := h.addInterface(networks[nic.Network], from); err != nil {
+		if err := h.AddInterface(networks[nic.Network], from); err != nil {
 			return err
 		}
-		last := len(h.interfaces) - 1
-		now := h.interfaces[last]
+		last := len(h.Interfaces) - 1
+		now := h.Interfaces[last]
 		if now.MAC != "" {
 			h.Import.MACs = append(h.Import.MACs, now.MAC)
 		}
 		if was := nic.Network + from.Segment(); now.Network+now.Segment() != was {
-			h.moved = append(h.moved, fmt.Sprintf("interface %d moves from %q to %s%s", i+1, was, now.Network, now.Segment()))
+			h.Moved = append(h.Moved, fmt.Sprintf("interface %d moves from %q to %s%s", i+1, was, now.Network, now.Segment()))
 		}
 		if nic.Boot {
 			h.networkBoots++
-			h.domain.Devices.Interfaces[last].Boot = &libvirtxml.DomainDeviceBoot{Order: h.networkBoots}
+			h.Domain.Devices.Interfaces[last].Boot = &libvirtxml.DomainDeviceBoot{Order: h.networkBoots}
 		}
 		if now.Down {
 			h.Note += ", with the link down as in the source"
@@ -149,7 +147,7 @@ func (h *hardware) addInterfaces(networks map[string]string) error {
 // all its disks on IDE. Otherwise it is IDE, which every guest of VMware and VirtualBox has.
 func (h *hardware) controller(d appliance.Disk) appliance.Controller {
 	e, emulated := emulations[d.Controller]
-	hasIDE := platform.Family(h.domain.OS.Type.Machine) == platform.I440FX && h.disksNamed("hd") < ideDrives
+	hasIDE := platform.Family(h.Domain.OS.Type.Machine) == platform.I440FX && h.disksNamed("hd") < ideDrives
 	switch {
 	case h.converted():
 		return appliance.Virtio
@@ -178,7 +176,7 @@ func (h *hardware) nextTarget(c appliance.Controller) string {
 }
 
 // attach adds the volume for the source's disk with an index.
-func (h *hardware) attach(v disk, c appliance.Controller, index int) {
+func (h *hardware) attach(v provision.Disk, c appliance.Controller, index int) {
 	from, e := h.source.Disks[index], emulations[c]
 	if c != from.Controller && !h.converted() {
 		h.Import.Replaced = append(h.Import.Replaced, fmt.Sprintf("%s is on %s instead of %s", v.Target, c, from.Controller))
@@ -186,7 +184,7 @@ func (h *hardware) attach(v disk, c appliance.Controller, index int) {
 	if from.NoBackup {
 		h.Import.Excluded = append(h.Import.Excluded, v.Target)
 	}
-	x := h.addDisk(v, e.bus)
+	x := h.AddDisk(v, e.bus)
 	order := index + 1
 	switch first := slices.IndexFunc(h.source.Disks, func(d appliance.Disk) bool { return d.Boot }); {
 	case index == first:
@@ -216,7 +214,8 @@ func (h *hardware) scsiAddress(model string) *libvirtxml.DomainAddressDrive {
 	}
 	index, target := uint(i), h.scsi[i].disks
 	if h.scsi[i].disks++; target == 0 {
-		h.domain.Devices.Controllers = append(h.domain.Devices.Controllers, libvirtxml.DomainController{Type: "scsi", Index: &index, Model: model})
+		h.Domain.Devices.Controllers = append(h.Domain.Devices.Controllers,
+			libvirtxml.DomainController{Type: "scsi", Index: &index, Model: model})
 	}
 	if model == "lsilogic" { // for this model, libvirt's unit is the target
 		return &libvirtxml.DomainAddressDrive{Controller: &index, Unit: &target}

@@ -1,4 +1,6 @@
-package provision
+// Package create implements guest.create, which creates a guest from an image or an installation medium. It plans the disks
+// and interfaces; package provision writes the volumes and defines the guest.
+package create
 
 import (
 	"cmp"
@@ -14,19 +16,27 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/ingest"
+	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// Defaults of guest.create, in bytes.
-const (
-	defaultMemory = 1 << 30
-	defaultSize   = 20 << 30
-)
+// defaultSize is the size of an empty system disk, in bytes, unless it is specified.
+const defaultSize = 20 << 30
+
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindGuestCreate, Access: deps.Members,
+			Kind: produce.Kind(d, guestCreate{provision.Base{Deps: d}}), Recovery: deps.OnlyCreates,
+		},
+	}
+}
 
 // guestCreate implements guest.create.
-type guestCreate struct{ base }
+type guestCreate struct{ provision.Base }
 
 // Place implements produce.Producer. A path is meaningful only on the host that was asked.
 func (guestCreate) Place(context.Context, api.GuestCreateArgs) (string, error) { return "", nil }
@@ -42,17 +52,18 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 			return command.Plan{}, err
 		}
 	}
-	s := spec{
-		name: a.Name, vg: a.VG, memory: cmp.Or(a.Memory, defaultMemory), cpus: cmp.Or(a.CPUs, 1), uefi: a.UEFI, tpm: a.TPM, ha: a.HA, start: a.Start,
-		cpu: a.CPU, machine: a.Machine,
+	s := provision.Spec{
+		Name: a.Name, VG: a.VG, Memory: cmp.Or(a.Memory, provision.DefaultMemory), CPUs: cmp.Or(a.CPUs, 1),
+		UEFI: a.UEFI, TPM: a.TPM, HA: a.HA, Start: a.Start,
+		CPU: a.CPU, Machine: a.Machine,
 	}
-	if a.OS == osWindows { // the requirements of Windows 11
-		s.windows, s.uefi, s.secureBoot, s.tpm, s.memory, s.cpus = true, true, true, true, cmp.Or(a.Memory, 4<<30), cmp.Or(a.CPUs, 2)
+	if a.OS == provision.OSWindows { // the requirements of Windows 11
+		s.Windows, s.UEFI, s.SecureBoot, s.TPM, s.Memory, s.CPUs = true, true, true, true, cmp.Or(a.Memory, 4<<30), cmp.Or(a.CPUs, 2)
 	}
-	if s.tags, err = guestTags(a.Tags); err != nil {
+	if s.Tags, err = provision.GuestTags(a.Tags); err != nil {
 		return command.Plan{}, err
 	}
-	d, err := k.begin(ctx, s)
+	d, err := k.NewDraft(ctx, s)
 	if err == nil {
 		err = addInterfaces(d, a)
 	}
@@ -70,21 +81,12 @@ func (k guestCreate) Plan(ctx context.Context, a api.GuestCreateArgs) (command.P
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return k.finish(ctx, d)
-}
-
-const osWindows = "windows"
-
-func checkOS(os string) error {
-	if os != "" && os != "linux" && os != osWindows {
-		return deps.BadRequest("unknown operating system %q; specify linux or windows", os)
-	}
-	return nil
+	return k.CompletePlan(ctx, d)
 }
 
 // lacksVirtio reports whether the guest's installer would have no driver for a virtio device.
 func lacksVirtio(a api.GuestCreateArgs) bool {
-	return a.OS == osWindows && a.Image == "" && a.Drivers == ""
+	return a.OS == provision.OSWindows && a.Image == "" && a.Drivers == ""
 }
 
 func isVolume(source string) bool { return source != "" && !filepath.IsAbs(source) }
@@ -101,13 +103,13 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 		return deps.BadRequest("%s describes a whole guest; use 'virtlvm guest import'", a.Image)
 	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
 		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
-	case len(a.Networks) > 1 && slices.Contains(a.Networks, noNetwork):
+	case len(a.Networks) > 1 && slices.Contains(a.Networks, provision.NoNetwork):
 		return deps.BadRequest("--network none cannot be combined with another network")
 	}
-	return cmp.Or(deps.CheckBandwidth(a.Bandwidth), checkOS(a.OS))
+	return cmp.Or(deps.CheckBandwidth(a.Bandwidth), provision.CheckOS(a.OS))
 }
 
-func addInterfaces(d *draft, a api.GuestCreateArgs) error {
+func addInterfaces(d *provision.Draft, a api.GuestCreateArgs) error {
 	networks, model := a.Networks, "virtio"
 	if lacksVirtio(a) {
 		model = "e1000e"
@@ -116,14 +118,14 @@ func addInterfaces(d *draft, a api.GuestCreateArgs) error {
 		networks = []string{""}
 	}
 	for _, name := range networks {
-		if name == noNetwork {
+		if name == provision.NoNetwork {
 			continue
 		}
-		if err := d.addInterface(name, api.GuestInterface{Model: model}); err != nil {
+		if err := d.AddInterface(name, api.GuestInterface{Model: model}); err != nil {
 			return err
 		}
 	}
-	if all := d.domain.Devices.Interfaces; a.PXE && len(all) == 0 {
+	if all := d.Domain.Devices.Interfaces; a.PXE && len(all) == 0 {
 		return deps.BadRequest("--pxe requires a network")
 	} else if a.PXE {
 		all[0].Boot = &libvirtxml.DomainDeviceBoot{Order: 3}
@@ -131,45 +133,47 @@ func addInterfaces(d *draft, a api.GuestCreateArgs) error {
 	return nil
 }
 
-func (k guestCreate) addSystemDisk(ctx context.Context, d *draft, a api.GuestCreateArgs) error {
+func (k guestCreate) addSystemDisk(ctx context.Context, d *provision.Draft, a api.GuestCreateArgs) error {
 	target, bus := "vda", "virtio"
 	if lacksVirtio(a) {
 		target, bus = "sda", "sata"
-		d.warnings = append(d.warnings, "without a second --cdrom with the virtio drivers, the guest has a SATA disk and an emulated network card, which are slower")
+		d.Warnings = append(d.Warnings,
+			"without a second --cdrom with the virtio drivers, the guest has a SATA disk and an emulated network card, which are slower")
 	}
 	p, err := k.planSystemDisk(ctx, a, k.NewDiskName(ctx, d.VG, d.Name, target), deps.RoundUp(a.Size, deps.Sector))
 	if err != nil {
 		return err
 	}
 	if p.Encrypted {
-		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import', and attach it with 'virtlvm guest attach --secret'", a.Image)
+		return deps.Unsupported("%s is encrypted; copy it with 'virtlvm volume import', and attach it with 'virtlvm guest attach --secret'",
+			a.Image)
 	}
 	p.Bandwidth = a.Bandwidth
-	d.addDisk(disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
+	d.AddDisk(provision.Disk{Target: target, Plan: p}, bus).Boot = &libvirtxml.DomainDeviceBoot{Order: 1}
 	return nil
 }
 
 func (k guestCreate) planSystemDisk(ctx context.Context, a api.GuestCreateArgs, volume string, size int64) (ingest.Plan, error) {
 	switch {
-	case a.Image == "" && a.OS == osWindows:
-		return k.images().Blank(ctx, volume, cmp.Or(size, 64<<30))
+	case a.Image == "" && a.OS == provision.OSWindows:
+		return k.Ingest().Blank(ctx, volume, cmp.Or(size, 64<<30))
 	case a.Image == "":
-		return k.images().Blank(ctx, volume, cmp.Or(size, defaultSize))
+		return k.Ingest().Blank(ctx, volume, cmp.Or(size, defaultSize))
 	case !isVolume(a.Image):
-		return k.images().File(ctx, api.ImportArgs{Source: a.Image, Volume: volume, Thin: true}, size)
+		return k.Ingest().File(ctx, api.ImportArgs{Source: a.Image, Volume: volume, Thin: true}, size)
 	}
 	template, err := k.Engine.Lookup(ctx, a.Image)
 	if err != nil {
 		return ingest.Plan{}, err
 	}
-	return k.images().Template(ctx, template, volume, size, a.Linked)
+	return k.Ingest().Template(ctx, template, volume, size, a.Linked)
 }
 
 // addCDROM adds a medium. The guest boots from the first as long as its disk is not bootable. A file is copied
 // to the shared storage.
-func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, bandwidth int64) error {
+func (k guestCreate) addCDROM(ctx context.Context, d *provision.Draft, medium string, bandwidth int64) error {
 	const bus = "sata"
-	drives, target := d.domain.Devices.Disks, d.freeTarget(bus)
+	drives, target := d.Domain.Devices.Disks, d.FreeTarget(bus)
 	var x *libvirtxml.DomainDisk
 	if isVolume(medium) {
 		v, err := k.Engine.Lookup(ctx, medium)
@@ -190,15 +194,17 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, band
 		if err != nil {
 			return err
 		}
-		x = d.addDrive(target, bus, v.Name(), content.Image.Format)
+		x = d.AddDrive(target, bus, v.Name(), content.Image.Format)
 		x.BackingStore, d.Medium, d.OtherMedium = rpc.BackingStore(chain), deps.VolumeTarget(v, true), d.Medium
 	} else {
-		p, err := k.images().File(ctx, api.ImportArgs{Source: medium, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth}, 0)
+		p, err := k.Ingest().File(ctx, api.ImportArgs{
+			Source: medium, Volume: k.NewDiskName(ctx, d.VG, d.Name, target), ToFormat: deps.FormatRaw, Bandwidth: bandwidth,
+		}, 0)
 		if err != nil {
 			return err
 		}
 		p.Tags = append(p.Tags, model.TagMedium, model.TagGuest+d.UUID)
-		x = d.addDisk(disk{Target: target, Plan: p}, bus)
+		x = d.AddDisk(provision.Disk{Target: target, Plan: p}, bus)
 	}
 	x.Device, x.ReadOnly = "cdrom", &libvirtxml.DomainDiskReadOnly{}
 	if len(drives) == 1 {
@@ -206,11 +212,4 @@ func (k guestCreate) addCDROM(ctx context.Context, d *draft, medium string, band
 	}
 	x.Source.StartupPolicy = "optional" // backups omit the medium, and a restored guest must start without it
 	return nil
-}
-
-// freeTarget returns the first unused target on a bus.
-func (d *draft) freeTarget(bus string) string {
-	return derive.FreeTarget(bus, func(name string) bool {
-		return slices.ContainsFunc(d.domain.Devices.Disks, func(x libvirtxml.DomainDisk) bool { return x.Target.Dev == name })
-	})
 }

@@ -1,4 +1,6 @@
-package provision
+// Package set implements guest.set, which changes the hardware and other settings of a guest. It also answers the queries for
+// the present settings, and for the disks that would gain from tuning.
+package set
 
 import (
 	"cmp"
@@ -13,14 +15,25 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindGuestSet, Access: deps.Members, Kind: deps.Typed(guestSet{provision.Base{Deps: d}}),
+			Recovery: deps.NoRecovery("it replaces definitions atomically, and writes only a cloud-init seed, which a repetition completes"),
+		},
+	}
+}
+
 // guestSet implements guest.set. It changes the definitions first and then the running guest, so an interruption leaves at
 // worst a pending change.
-type guestSet struct{ base }
+type guestSet struct{ provision.Base }
 
 // setPlan is the stored plan.
 type setPlan struct {
@@ -127,7 +140,8 @@ func (k guestSet) applyLive(ctx context.Context, p *setPlan) {
 }
 
 func (guestSet) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing", c.Executor), nil
+	return deps.NotDone("%s failed before it had confirmed the change; repeat the command, which changes only what is missing",
+		c.Executor), nil
 }
 
 func (k guestSet) Result(ctx context.Context, _ command.Command, p setPlan) any {

@@ -1,4 +1,4 @@
-package provision
+package set
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -26,14 +27,17 @@ func selectInterface(all []api.GuestInterface, name string) (int, error) {
 		}
 	}
 	if len(macs) > 1 {
-		return 0, deps.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface", strings.Join(macs, "; "))
+		return 0, deps.BadRequest("it has several such interfaces (%s); select one by its MAC address, for --network with --interface",
+			strings.Join(macs, "; "))
 	}
 	return found, nil
 }
 
 // changeInterfaces returns the wanted state of each interface that the arguments concern. now are those of the definition. The arguments
 // can also select one that only the running guest has, and any by the MAC address that it has there.
-func (d *draft) changeInterfaces(now []api.GuestInterface, h *derive.Hardware, a api.GuestSetArgs) (changes []derive.Interface, _ error) {
+func changeInterfaces(
+	d *provision.Draft, now []api.GuestInterface, h *derive.Hardware, a api.GuestSetArgs,
+) (changes []derive.Interface, _ error) {
 	paired, liveOnly := h.LiveInterfaces()
 	definedName := func(name string) string {
 		for mac, live := range paired {
@@ -55,7 +59,7 @@ func (d *draft) changeInterfaces(now []api.GuestInterface, h *derive.Hardware, a
 		case err != nil:
 			return nil, err
 		case n < 0:
-			d.warnings = append(d.warnings, fmt.Sprintf("the guest has no interface %q to remove", name))
+			d.Warnings = append(d.Warnings, fmt.Sprintf("the guest has no interface %q to remove", name))
 		default:
 			changes = append(changes, derive.Interface{GuestInterface: api.GuestInterface{MAC: all[n].MAC}, Remove: true})
 			account(all[n].MAC)
@@ -67,14 +71,14 @@ func (d *draft) changeInterfaces(now []api.GuestInterface, h *derive.Hardware, a
 		if n, err := selectInterface(now, definedName(a.Interface)); err == nil && n < 0 {
 			now, liveOnly = slices.Concat(now, liveOnly), nil
 		}
-		i, err := d.changeInterface(now, definedName(a.Interface), a.Network)
+		i, err := changeInterface(d, now, definedName(a.Interface), a.Network)
 		if err != nil {
 			return nil, err
 		}
 		changes = append(changes, i)
 	}
 	for _, text := range a.AddNetworks {
-		i, err := d.newInterface(now, liveOnly, h.InterfaceModel(), text)
+		i, err := newInterface(d, now, liveOnly, h.InterfaceModel(), text)
 		if err != nil {
 			return nil, err
 		}
@@ -113,23 +117,23 @@ func liveInterfaces(ctx context.Context, h *derive.Hardware, changes []derive.In
 }
 
 // changeInterface also updates the element of now.
-func (d *draft) changeInterface(now []api.GuestInterface, name, text string) (i derive.Interface, _ error) {
+func changeInterface(d *provision.Draft, now []api.GuestInterface, name, text string) (i derive.Interface, _ error) {
 	n, err := selectInterface(now, name)
 	switch {
 	case err != nil:
 		return i, err
-	case text == "" || text == noNetwork:
+	case text == "" || text == provision.NoNetwork:
 		return i, deps.BadRequest("specify the new network with --network, or use --remove-network")
 	case n < 0: // a repeated command has already moved it
 		for _, o := range now {
-			if i, err := d.resolveInterface(o, text); err == nil && i.MAC == o.MAC && i.String() == o.String() {
-				d.warnings = append(d.warnings, fmt.Sprintf("the guest has no interface %q, and %s already has these settings", name, o.MAC))
+			if i, err := d.ResolveInterface(o, text); err == nil && i.MAC == o.MAC && i.String() == o.String() {
+				d.Warnings = append(d.Warnings, fmt.Sprintf("the guest has no interface %q, and %s already has these settings", name, o.MAC))
 				return i, nil
 			}
 		}
 		return i, deps.BadRequest("it has no interface %q; see 'virtlvm guest show'", name)
 	}
-	if i, err = d.resolveInterface(now[n], text); err != nil {
+	if i, err = d.ResolveInterface(now[n], text); err != nil {
 		return i, err
 	}
 	if i.MAC != now[n].MAC && slices.ContainsFunc(now, func(o api.GuestInterface) bool { return o.MAC == i.MAC }) {
@@ -140,8 +144,8 @@ func (d *draft) changeInterface(now []api.GuestInterface, name, text string) (i 
 }
 
 // newInterface returns an existing interface if it matches, so that a repeated command adds none.
-func (d *draft) newInterface(now, liveOnly []api.GuestInterface, model, text string) (derive.Interface, error) {
-	i, err := d.resolveInterface(api.GuestInterface{}, text)
+func newInterface(d *provision.Draft, now, liveOnly []api.GuestInterface, model, text string) (derive.Interface, error) {
+	i, err := d.ResolveInterface(api.GuestInterface{}, text)
 	if err != nil {
 		return i, err
 	}

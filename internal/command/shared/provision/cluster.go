@@ -21,11 +21,11 @@ var callPlatform = api.PeerCall[api.None, platform.Host]{Path: "/v1/peer/platfor
 // PeerRoutes lists the requests that this package answers for other hosts.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{callPlatform.Handle(func(ctx context.Context, _ string, _ struct{}) (platform.Host, error) {
-		return base{d}.platform(ctx)
-	}), callImport.Handle(base{d}.answerImport), callSettings.Handle(base{d}.localSettings)}
+		return Base{d}.platform(ctx)
+	}), callImport.Handle(Base{d}.answerImport)}
 }
 
-func (k base) platform(ctx context.Context) (h platform.Host, err error) {
+func (k Base) platform(ctx context.Context) (h platform.Host, err error) {
 	if h, err = k.Virt.Platform(ctx); err != nil {
 		return h, err
 	}
@@ -43,18 +43,19 @@ func (k base) platform(ctx context.Context) (h platform.Host, err error) {
 	return h, err
 }
 
-// cluster is the hosts that a new guest must be able to run on. This host is the first.
-type cluster struct {
-	names []string
-	hosts []platform.Host
-	// warnings name the hosts that were left out, and hardware that limits where the guest can run.
-	warnings []string
+// Cluster is the hosts that a new guest must be able to run on. This host is the first.
+type Cluster struct {
+	Names []string
+	Hosts []platform.Host
+	// Warnings name the hosts that were left out, and hardware that limits where the guest can run.
+	Warnings []string
 }
 
-const withoutKVM = " has no KVM, so the guest is emulated and slow"
+// WithoutKVM follows the name of this host in the warning of Survey that it emulates guests.
+const WithoutKVM = " has no KVM, so the guest is emulated and slow"
 
-// survey asks all hosts what they offer.
-func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ error) {
+// Survey asks all hosts what they offer.
+func (k Base) Survey(ctx context.Context, live, down []string) (c Cluster, _ error) {
 	type reply struct {
 		platform.Host
 		err error
@@ -69,7 +70,7 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		return r
 	})
 	leftOut := func(host, why string) {
-		c.warnings = append(c.warnings, fmt.Sprintf("%s may be unable to run the guest: %s", host, why))
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%s may be unable to run the guest: %s", host, why))
 	}
 	for i, r := range replies {
 		switch {
@@ -80,39 +81,39 @@ func (k base) survey(ctx context.Context, live, down []string) (c cluster, _ err
 		case r.Type != "kvm" && replies[0].Type == "kvm":
 			leftOut(live[i], "it has no KVM")
 		default:
-			c.names, c.hosts = append(c.names, live[i]), append(c.hosts, r.Host)
+			c.Names, c.Hosts = append(c.Names, live[i]), append(c.Hosts, r.Host)
 		}
 	}
 	for _, host := range down {
 		leftOut(host, "it is down, so it was not checked")
 	}
 	if replies[0].Type != "kvm" {
-		c.warnings = append(c.warnings, k.Host+withoutKVM)
+		c.Warnings = append(c.Warnings, k.Host+WithoutKVM)
 	}
 	return c, nil
 }
 
-// lacking lists the hosts that do not satisfy a condition, or returns "".
-func (c cluster) lacking(ok func(platform.Host) bool) string {
+// Lacking lists the hosts that do not satisfy a condition, or returns "".
+func (c Cluster) Lacking(ok func(platform.Host) bool) string {
 	var names []string
-	for i, h := range c.hosts {
+	for i, h := range c.Hosts {
 		if !ok(h) {
-			names = append(names, c.names[i])
+			names = append(names, c.Names[i])
 		}
 	}
 	return strings.Join(names, " and ")
 }
 
-// check refuses hardware that one of the hosts cannot provide.
-func (c cluster) check(s spec) error {
-	if hosts := c.lacking(func(h platform.Host) bool { return h.UEFI || !s.uefi }); hosts != "" {
+// Check refuses hardware that one of the hosts cannot provide.
+func (c Cluster) Check(s Spec) error {
+	if hosts := c.Lacking(func(h platform.Host) bool { return h.UEFI || !s.UEFI }); hosts != "" {
 		return deps.Unsupported("libvirt on %s has no UEFI firmware; install the package ovmf or edk2-ovmf", hosts)
 	}
-	if hosts := c.lacking(func(h platform.Host) bool { return h.TPM || !s.tpm }); hosts != "" {
+	if hosts := c.Lacking(func(h platform.Host) bool { return h.TPM || !s.TPM }); hosts != "" {
 		return deps.Unsupported("libvirt on %s cannot emulate a TPM; install the packages swtpm and swtpm-tools", hosts)
 	}
-	if hosts := c.lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.cpus <= h.MaxCPUs }); hosts != "" {
-		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify fewer", hosts, s.cpus)
+	if hosts := c.Lacking(func(h platform.Host) bool { return h.MaxCPUs == 0 || s.CPUs <= h.MaxCPUs }); hosts != "" {
+		return deps.Unsupported("%s cannot run a guest with %d CPUs; specify fewer", hosts, s.CPUs)
 	}
 	return nil
 }

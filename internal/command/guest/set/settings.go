@@ -1,4 +1,4 @@
-package provision
+package set
 
 import (
 	"context"
@@ -6,12 +6,18 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
 )
 
 // callSettings answers an api.GuestQuery with the settings of that host's copy.
 var callSettings = api.PeerCall[api.GuestQuery, api.GuestSettings]{Path: "/v1/peer/guest/settings", Feature: api.FeatureSettings}
+
+// PeerRoute answers the Settings of another host.
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return callSettings.Handle(guestSet{provision.Base{Deps: d}}.localSettings)
+}
 
 // Settings returns the handler of api.RouteGuestSettings.
 func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSettings, error) {
@@ -21,7 +27,7 @@ func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSet
 		switch q := (api.GuestQuery{Name: g.Name, UUID: g.UUID}); {
 		case err != nil:
 		case g.Host == d.Host || g.Host == "":
-			s, err = base{d}.localSettings(ctx, "", q)
+			s, err = guestSet{provision.Base{Deps: d}}.localSettings(ctx, "", q)
 		default:
 			s, err = callSettings.Do(ctx, d.Peers, g.Host, q)
 		}
@@ -33,7 +39,7 @@ func Settings(d deps.Deps) func(ctx context.Context, guest string) (api.GuestSet
 	}
 }
 
-func (k base) localSettings(_ context.Context, _ string, q api.GuestQuery) (s api.GuestSettings, _ error) {
+func (k guestSet) localSettings(_ context.Context, _ string, q api.GuestQuery) (s api.GuestSettings, _ error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
 		return s, err

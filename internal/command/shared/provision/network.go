@@ -16,22 +16,23 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// noNetwork is the name with which a user asks for no interface.
-const noNetwork = "none"
+// NoNetwork is the name with which a user asks for no interface.
+const NoNetwork = "none"
 
 func networksOf(h platform.Host) []string { return h.Networks }
-func bridgesOf(h platform.Host) []string  { return slices.Concat(h.Bridges, h.Switches) }
+
+func bridgesOf(h platform.Host) []string { return slices.Concat(h.Bridges, h.Switches) }
 
 // common returns the names that all hosts have.
-func (c cluster) common(of func(platform.Host) []string) []string {
-	return slices.DeleteFunc(slices.Sorted(slices.Values(of(c.hosts[0]))), func(name string) bool {
-		return !platform.All(c.hosts, func(h platform.Host) bool { return slices.Contains(of(h), name) })
+func (c Cluster) common(of func(platform.Host) []string) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(of(c.Hosts[0]))), func(name string) bool {
+		return !platform.All(c.Hosts, func(h platform.Host) bool { return slices.Contains(of(h), name) })
 	})
 }
 
 // Networks lists the libvirt networks, and then the bridges, that all the hosts have.
 func Networks(ctx context.Context, d deps.Deps, hosts []string) ([]string, error) {
-	c, err := base{d}.survey(ctx, hosts, nil)
+	c, err := Base{d}.Survey(ctx, hosts, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +40,7 @@ func Networks(ctx context.Context, d deps.Deps, hosts []string) ([]string, error
 }
 
 // defaultNetwork returns the only libvirt network of the cluster or, if it has none, the only bridge.
-func (c cluster) defaultNetwork() (string, error) {
+func (c Cluster) defaultNetwork() (string, error) {
 	all := c.common(networksOf)
 	if len(all) == 0 {
 		all = c.common(func(h platform.Host) []string { return h.Bridges })
@@ -49,7 +50,8 @@ func (c cluster) defaultNetwork() (string, error) {
 	}
 	switch len(all) {
 	case 0:
-		return "", deps.BadRequest("no network is active on all hosts; on each, run 'virsh net-start default' and 'virsh net-autostart default' or create a bridge, or specify --network none")
+		return "", deps.BadRequest("no network is active on all hosts; " +
+			"on each, run 'virsh net-start default' and 'virsh net-autostart default' or create a bridge, or specify --network none")
 	case 1:
 		return all[0], nil
 	}
@@ -58,7 +60,7 @@ func (c cluster) defaultNetwork() (string, error) {
 
 // connect finds a libvirt network or else a bridge, which every host must have. As with virt-install, the prefix network=
 // or bridge= selects the type.
-func (c cluster) connect(i *derive.Interface, text string) error {
+func (c Cluster) connect(i *derive.Interface, text string) error {
 	name, onlyBridge := strings.CutPrefix(text, "bridge=")
 	name, onlyNetwork := strings.CutPrefix(name, "network=")
 	on := func(of func(platform.Host) []string) func(platform.Host) bool {
@@ -66,28 +68,30 @@ func (c cluster) connect(i *derive.Interface, text string) error {
 	}
 	isSwitch := on(func(h platform.Host) []string { return h.Switches })
 	switch i.Network = name; {
-	case !onlyBridge && slices.ContainsFunc(c.hosts, on(networksOf)):
-		if hosts := c.lacking(on(networksOf)); hosts != "" {
+	case !onlyBridge && slices.ContainsFunc(c.Hosts, on(networksOf)):
+		if hosts := c.Lacking(on(networksOf)); hosts != "" {
 			return deps.BadRequest("network %s is not active on %s; see 'virsh net-define' and 'virsh net-start'", name, hosts)
 		}
 		i.Type = "network"
-	case !onlyNetwork && slices.ContainsFunc(c.hosts, on(bridgesOf)):
-		if hosts := c.lacking(on(bridgesOf)); hosts != "" {
+	case !onlyNetwork && slices.ContainsFunc(c.Hosts, on(bridgesOf)):
+		if hosts := c.Lacking(on(bridgesOf)); hosts != "" {
 			return deps.BadRequest("bridge %s does not exist on %s; create it there", name, hosts)
 		}
-		i.Type, i.Switch = "bridge", slices.ContainsFunc(c.hosts, isSwitch)
-		if hosts := c.lacking(isSwitch); i.Switch && hosts != "" {
-			return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; define a libvirt network for it on each host", name, hosts)
+		i.Type, i.Switch = "bridge", slices.ContainsFunc(c.Hosts, isSwitch)
+		if hosts := c.Lacking(isSwitch); i.Switch && hosts != "" {
+			return deps.BadRequest("%s is a Linux bridge on %s, but an Open vSwitch bridge elsewhere; "+
+				"define a libvirt network for it on each host", name, hosts)
 		}
 	default:
 		available := strings.Join(slices.Concat(c.common(networksOf), c.common(bridgesOf)), ", ")
-		return deps.BadRequest("no active network or bridge is named %q (available: %s); see 'virsh net-list --all'", name, cmp.Or(available, "none"))
+		return deps.BadRequest("no active network or bridge is named %q (available: %s); see 'virsh net-list --all'",
+			name, cmp.Or(available, "none"))
 	}
 	return nil
 }
 
-// resolveInterface applies a value of --network to an interface, which keeps what the value does not state.
-func (c cluster) resolveInterface(from api.GuestInterface, text string) (i derive.Interface, err error) {
+// ResolveInterface applies a value of --network to an interface, which keeps what the value does not state.
+func (c Cluster) ResolveInterface(from api.GuestInterface, text string) (i derive.Interface, err error) {
 	name, options := splitNetwork(text)
 	if i.GuestInterface, err = withOptions(from, options); err != nil {
 		return i, deps.BadRequest("invalid network %q: %v", text, err)
@@ -99,14 +103,15 @@ func (c cluster) resolveInterface(from api.GuestInterface, text string) (i deriv
 		err = c.connect(&i, cmp.Or(name, from.Network))
 	}
 	if err == nil && i.PortGroup != "" && i.Type != "network" {
-		err = deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none", i.Network, i.PortGroup)
+		err = deps.BadRequest("%s is a bridge, so it has no port group %q; specify a libvirt network, or add ,portgroup=none",
+			i.Network, i.PortGroup)
 	}
 	return i, err
 }
 
-// addInterface connects the guest to a network, or to the default one if text names none.
-func (d *draft) addInterface(text string, from api.GuestInterface) error {
-	i, err := d.resolveInterface(from, text)
+// AddInterface connects the guest to a network, or to the default one if text names none.
+func (d *Draft) AddInterface(text string, from api.GuestInterface) error {
+	i, err := d.ResolveInterface(from, text)
 	if err != nil {
 		return err
 	}
@@ -115,13 +120,13 @@ func (d *draft) addInterface(text string, from api.GuestInterface) error {
 	if err == nil {
 		err = nic.Unmarshal(element)
 	}
-	d.domain.Devices.Interfaces, d.interfaces = append(d.domain.Devices.Interfaces, nic), append(d.interfaces, i)
+	d.Domain.Devices.Interfaces, d.Interfaces = append(d.Domain.Devices.Interfaces, nic), append(d.Interfaces, i)
 	d.Note += "; it is connected to " + i.Network + i.Segment()
 	return err
 }
 
-// checkInterfaces refuses a MAC address that is in use, and a VLAN or port group that a host would ignore.
-func (k base) checkInterfaces(ctx context.Context, c cluster, uuid string, all []derive.Interface) error {
+// CheckInterfaces refuses a MAC address that is in use, and a VLAN or port group that a host would ignore.
+func (k Base) CheckInterfaces(ctx context.Context, c Cluster, uuid string, all []derive.Interface) error {
 	q, macs := prereq.Query{UUID: uuid}, []string{}
 	for _, i := range all {
 		if i.Segment() != "" && !i.Remove {
@@ -133,10 +138,10 @@ func (k base) checkInterfaces(ctx context.Context, c cluster, uuid string, all [
 			macs = append(macs, i.MAC)
 		}
 	}
-	if _, err := k.inspectHosts(ctx, c.names, hostQuery{UUID: uuid, MACs: macs}); err != nil || len(q.Needs) == 0 {
+	if _, err := k.InspectHosts(ctx, c.Names, HostQuery{UUID: uuid, MACs: macs}); err != nil || len(q.Needs) == 0 {
 		return err
 	}
-	return cmp.Or(env.Map(c.names, func(host string) (err error) {
+	return cmp.Or(env.Map(c.Names, func(host string) (err error) {
 		var a prereq.Answer
 		if host == k.Host {
 			a = prereq.Host{Resolver: k.Resolver, Libvirt: k.Virt}.Check(ctx, q)
@@ -152,11 +157,11 @@ func (k base) checkInterfaces(ctx context.Context, c cluster, uuid string, all [
 
 // Connection returns an <interface> for a network or bridge of this host.
 func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
-	c, err := base{d}.survey(ctx, nil, nil)
+	c, err := Base{d}.Survey(ctx, nil, nil)
 	if err != nil {
 		return "", err
 	}
-	i, err := c.resolveInterface(api.GuestInterface{}, text)
+	i, err := c.ResolveInterface(api.GuestInterface{}, text)
 	switch {
 	case err != nil:
 		return "", err
@@ -167,5 +172,5 @@ func Connection(ctx context.Context, d deps.Deps, text string) (string, error) {
 	if err != nil {
 		return element, err
 	}
-	return element, base{d}.checkInterfaces(ctx, c, "", []derive.Interface{i})
+	return element, Base{d}.CheckInterfaces(ctx, c, "", []derive.Interface{i})
 }

@@ -15,11 +15,11 @@ import (
 	"virtlvm/internal/engine/env"
 )
 
-// callImport answers a hostQuery with a hostAnswer.
-var callImport = api.PeerCall[hostQuery, hostAnswer]{Path: "/v1/peer/import-check", Feature: api.FeatureLifecycle}
+// callImport answers a HostQuery with a hostAnswer.
+var callImport = api.PeerCall[HostQuery, hostAnswer]{Path: "/v1/peer/import-check", Feature: api.FeatureLifecycle}
 
-// hostQuery asks whether an imported guest fits on a host.
-type hostQuery struct {
+// HostQuery asks whether an imported guest fits on a host.
+type HostQuery struct {
 	UUID    string   `json:"uuid"`
 	MACs    []string `json:"macs,omitempty"`
 	Devices []string `json:"devices,omitempty"` // QEMU's names
@@ -31,8 +31,8 @@ type hostAnswer struct {
 	Lacking []string          `json:"lacking,omitempty"` // devices
 }
 
-// inspectHosts refuses a MAC address that is in use, and returns the devices that the QEMU of some host lacks.
-func (k base) inspectHosts(ctx context.Context, hosts []string, q hostQuery) (lacking []string, _ error) {
+// InspectHosts refuses a MAC address that is in use, and returns the devices that the QEMU of some host lacks.
+func (k Base) InspectHosts(ctx context.Context, hosts []string, q HostQuery) (lacking []string, _ error) {
 	if len(q.MACs)+len(q.Devices) == 0 {
 		return nil, nil
 	}
@@ -52,7 +52,8 @@ func (k base) inspectHosts(ctx context.Context, hosts []string, q hostQuery) (la
 	}) {
 		for _, mac := range q.MACs {
 			if owner, taken := r.Owners[mac]; taken {
-				return nil, deps.InUse("guest %s on %s already has the MAC address %s; for a second copy use 'virtlvm guest clone', otherwise change one of the addresses", owner, hosts[i], mac)
+				return nil, deps.InUse("guest %s on %s already has the MAC address %s; "+
+					"for a second copy use 'virtlvm guest clone', otherwise change one of the addresses", owner, hosts[i], mac)
 			}
 		}
 		if r.err != nil {
@@ -63,7 +64,7 @@ func (k base) inspectHosts(ctx context.Context, hosts []string, q hostQuery) (la
 	return lacking, failure
 }
 
-func (k base) answerImport(ctx context.Context, _ string, q hostQuery) (a hostAnswer, err error) {
+func (k Base) answerImport(ctx context.Context, _ string, q HostQuery) (a hostAnswer, err error) {
 	if len(q.MACs) > 0 {
 		a.Owners, err = k.macOwners(q)
 	}
@@ -77,7 +78,7 @@ func (k base) answerImport(ctx context.Context, _ string, q hostQuery) (a hostAn
 var macElement = regexp.MustCompile(`<mac address=["']([[:xdigit:]:]{17})`)
 
 // macOwners searches the definitions and the running guests of this host.
-func (k base) macOwners(q hostQuery) (map[string]string, error) {
+func (k Base) macOwners(q HostQuery) (map[string]string, error) {
 	owners := map[string]string{}
 	search := func(name, uuid string, doc []byte) {
 		for _, m := range macElement.FindAllSubmatch(doc, -1) {
@@ -103,7 +104,7 @@ func (k base) macOwners(q hostQuery) (map[string]string, error) {
 
 // lackingDevices asks QEMU, because libvirt's capabilities list neither SCSI controllers nor network cards. If QEMU does
 // not answer, libvirt still refuses an unknown device later.
-func (k base) lackingDevices(ctx context.Context, devices []string) []string {
+func (k Base) lackingDevices(ctx context.Context, devices []string) []string {
 	h, err := k.Virt.Platform(ctx)
 	var res run.Result
 	if err == nil && h.Emulator != "" {

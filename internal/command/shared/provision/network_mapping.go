@@ -9,8 +9,8 @@ import (
 	"virtlvm/internal/disk/appliance"
 )
 
-// mapNetworks returns the new name of each network of a source. A mapping is OLD=NEW, or NEW for all others.
-func (c cluster) mapNetworks(nics []appliance.NIC, mappings []string) (map[string]string, error) {
+// MapNetworks returns the new name of each network of a source. A mapping is OLD=NEW, or NEW for all others.
+func (c Cluster) MapNetworks(nics []appliance.NIC, mappings []string) (map[string]string, error) {
 	var names []string
 	for _, nic := range nics {
 		if !slices.Contains(names, nic.Network) {
@@ -33,8 +33,9 @@ func (c cluster) mapNetworks(nics []appliance.NIC, mappings []string) (map[strin
 		case len(names) == 1 && noDefault == nil && !nics[0].Private:
 			mapped[name] = only
 		default:
-			return nil, deps.BadRequest("the cluster has no network for %q of the source (which has %q); map each with --network OLD=NEW, where NEW is one of: %s",
-				name, names, strings.Join(append(available, noNetwork), ", "))
+			return nil, deps.BadRequest("the cluster has no network for %q of the source (which has %q); "+
+				"map each with --network OLD=NEW, where NEW is one of: %s",
+				name, names, strings.Join(append(available, NoNetwork), ", "))
 		}
 	}
 	return mapped, nil

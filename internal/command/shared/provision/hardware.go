@@ -1,0 +1,70 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/platform"
+)
+
+// chooseMachine returns a versioned machine type that all hosts have.
+func (d *Draft) chooseMachine(s Spec) (string, error) {
+	wanted := cmp.Or(s.Machine, platform.Q35)
+	if old := platform.Machine(d.Hosts, platform.I440FX); wanted == "i440fx" ||
+		s.Machine == "" && s.Legacy && old != "" && !platform.Deprecated(d.Hosts, old) {
+		wanted = platform.I440FX
+	} else if s.Machine == "" && s.Legacy {
+		d.Warnings = append(d.Warnings,
+			"the guest has the chipset Q35, because i440FX is deprecated or missing; if it does not boot, import it with --machine pc")
+	}
+	machine := platform.Machine(d.Hosts, wanted)
+	switch family := platform.Family(wanted); {
+	case family == "":
+		return "", deps.BadRequest("invalid machine type %q; specify q35, pc, or one of their versions from 'virsh capabilities'", s.Machine)
+	case machine == "":
+		return "", deps.Unsupported("no %s machine type is supported by all hosts; "+
+			"install the same QEMU version on every host, or specify another --machine", wanted)
+	case s.SecureBoot && family != platform.Q35:
+		return "", deps.BadRequest("Secure Boot requires the machine type q35; omit --machine")
+	}
+	d.warnIfDeprecated("machine type", machine)
+	return machine, nil
+}
+
+// ChooseCPU returns the CPU that a spec asks for, or the default for these hosts.
+func (d *Draft) ChooseCPU(s Spec) (*libvirtxml.DomainCPU, error) {
+	cpu, err := platform.GuestCPU(d.Hosts, s.CPU)
+	switch {
+	case err != nil:
+		return nil, deps.BadRequest("%v", err)
+	case cpu.Model != nil:
+		d.warnIfDeprecated("CPU model", cpu.Model.Value)
+	case d.Lacking(func(h platform.Host) bool { return h.CPU == d.Hosts[0].CPU }) != "":
+		d.Warnings = append(d.Warnings, "the hosts' CPUs differ, so a guest with "+cpu.Mode+" cannot migrate between all of them")
+	}
+	return cpu, nil
+}
+
+func (d *Draft) warnIfDeprecated(what, name string) {
+	if platform.Deprecated(d.Hosts, name) {
+		d.Warnings = append(d.Warnings, fmt.Sprintf("the %s %s is deprecated, so the guest may not start after an upgrade of QEMU", what, name))
+	}
+}
+
+// CheckHardware asks the libvirt of every host about the finished definition.
+func (k Base) CheckHardware(ctx context.Context, d *Draft) error {
+	needs := []platform.Needs{platform.NeedsOf([]byte(d.Definition))}
+	needs[0].CPU = "" // each host has listed the model as usable, which is more accurate than a comparison
+	for i, h := range k.Placement().AskHardware(ctx, k.Peers, d.Names, needs) {
+		if len(h.Lacks) > 0 && len(h.Lacks[0]) > 0 {
+			return deps.Unsupported("%s could not run guest %s: %s; specify other hardware, or another --machine",
+				d.Names[i], d.Name, strings.Join(h.Lacks[0], "; "))
+		}
+	}
+	return nil
+}
