@@ -9,30 +9,33 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // balance implements cluster.balance.
-type balance struct{ batch }
+type balance struct{ bulk.Batch }
 
 func (balance) Place(context.Context, api.BalanceArgs) (string, error) { return "", nil }
 
 // mobility is what the hosts have said about a guest that a balance wants to move.
 type mobility struct {
-	live     liveGuest
+	live     locate.LiveGuest
 	against  map[string]string // by destination; nil until the hosts were asked
 	accepted string            // the last destination for which the migration was planned successfully
 }
 
 // Plan implements deps.Command. Only the guests that would move are examined; a refusal repeats the choice.
 func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, k.Host, a.Parallel, a.MigrationOptions)
+	p, err := k.NewPlan(ctx, k.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	loads, missing := Loads(ctx, k.Deps)
+	loads, missing := locate.Loads(ctx, k.Deps)
 	for host, err := range missing {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s is left out: %s", host, api.OneLine(err.Error())))
 	}
@@ -54,25 +57,25 @@ func (k balance) Plan(ctx context.Context, a api.BalanceArgs) (command.Plan, err
 		moves := placement.Balance(loads,
 			func(uuid string) placement.Rules { return k.Rules(uuid, func() placement.Groups { return groups }) },
 			func(uuid, to string) bool { return known[uuid].against[to] == "" })
-		p.Moves = make([]move, len(moves)) // one stays empty if the simulation kills the daemon during its check
-		inParallel(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
-		if !slices.ContainsFunc(p.Moves, func(m move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
+		p.Moves = make([]bulk.Move, len(moves)) // one stays empty if the simulation kills the daemon during its check
+		parallel.Do(len(moves), func(i int) { p.Moves[i] = k.check(ctx, p, moves[i], hosts, known[moves[i].UUID]) })
+		if !slices.ContainsFunc(p.Moves, func(m bulk.Move) bool { return m.To != "" && known[m.UUID].accepted != m.To }) {
 			for _, violation := range groups.Violations() {
 				p.Notes = append(p.Notes, violation.Condition()+", and no other host can take one of them")
 			}
 			p.Notes = append(p.Notes, refusals(known)...)
 			slices.Sort(p.Notes)
-			return p.plan()
+			return p.CommandPlan()
 		}
 	}
 	return command.Plan{}, ctx.Err()
 }
 
 // check has the hosts evaluate a move, and notes their answers.
-func (k balance) check(ctx context.Context, p batchPlan, wanted placement.Move, hosts []string, g *mobility) move {
+func (k balance) check(ctx context.Context, p bulk.Plan, wanted placement.Move, hosts []string, g *mobility) bulk.Move {
 	if g.against == nil {
 		var err error
-		g.live, err = k.examine(ctx, wanted.From, wanted.Name)
+		g.live, err = k.Examine(ctx, wanted.From, wanted.Name)
 		g.live.Name, g.against = wanted.Name, map[string]string{}
 		others := slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return host == wanted.From })
 		for _, c := range k.Placement().Survey(ctx, k.Peers, others, g.live.Guest) {
@@ -81,12 +84,12 @@ func (k balance) check(ctx context.Context, p batchPlan, wanted placement.Move, 
 			}
 		}
 	}
-	m := move{
+	m := bulk.Move{
 		PlannedGuest: api.PlannedGuest{Guest: wanted.Name, From: wanted.From, To: wanted.To, Reason: wanted.Reason},
 		UUID:         wanted.UUID, Memory: wanted.Memory, Persistent: g.live.Persistent,
 	}
 	if g.accepted != m.To && g.against[m.To] == "" {
-		if err := k.preview(ctx, p, m); err != nil {
+		if err := k.Preview(ctx, p, m); err != nil {
 			g.against[m.To] = api.OneLine(err.Error())
 		} else {
 			g.accepted = m.To
@@ -106,22 +109,22 @@ func refusals(known map[string]*mobility) (notes []string) {
 	return notes
 }
 
-func (k balance) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
-	t, err := k.tally(ctx, c, p)
+func (k balance) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.forget(c, p)
+	k.Forget(c, p)
 	api.WarnAll(ctx, api.WarnPlacement, p.Notes)
 	switch {
-	case len(t.failed) > 0:
-		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command", t.failures(), list("; migrated ", t.destinations())), nil
-	case len(t.moved) == 0:
+	case len(t.Failed) > 0:
+		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command", t.Failures(), bulk.List("; migrated ", t.Destinations())), nil
+	case len(t.Moved) == 0:
 		return deps.Done("no migration would improve the balance"), nil
 	}
-	return deps.Done("%s", list("migrated ", t.destinations())), nil
+	return deps.Done("%s", bulk.List("migrated ", t.Destinations())), nil
 }
 
 func (k balance) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(m move, host string) bool { return host == m.To })
+	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host == m.To })
 }

@@ -3,7 +3,6 @@ package hosting
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,20 +10,23 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/running"
 )
 
 // drain implements host.drain on the host that is drained.
-type drain struct{ batch }
+type drain struct{ bulk.Batch }
 
 func (drain) Place(_ context.Context, a api.DrainArgs) (string, error) { return placeOn(a.Host) }
 
 func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
+	p, err := k.NewPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -38,12 +40,12 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain'", k.Host)
 		}
 	}
-	live := k.members(ctx)
-	hosts := slices.DeleteFunc(slices.Clone(live.names), func(host string) bool { return host == k.Host })
+	live := k.LiveHosts(ctx)
+	hosts := slices.DeleteFunc(slices.Clone(live.Names), func(host string) bool { return host == k.Host })
 	if a.To == k.Host {
 		return command.Plan{}, deps.BadRequest("cannot drain %s to itself; specify another host with --to-host", a.To)
 	} else if a.To != "" {
-		if err := live.check(a.To); err != nil {
+		if err := live.Check(a.To); err != nil {
 			return command.Plan{}, err
 		}
 		hosts = []string{a.To}
@@ -55,11 +57,11 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	var candidates []*candidate
 	var asked []placement.Guest
 	for _, name := range slices.Sorted(maps.Keys(running)) {
-		c := &candidate{move: move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
-		live, err := k.examine(ctx, k.Host, name)
+		c := &candidate{Move: bulk.Move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
+		live, err := k.Examine(ctx, k.Host, name)
 		if err != nil {
 			c.Reason = api.OneLine(err.Error())
-			p.Moves = append(p.Moves, c.move)
+			p.Moves = append(p.Moves, c.Move)
 			continue
 		}
 		c.Persistent = live.Persistent
@@ -69,17 +71,17 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
 	}
 	for _, c := range candidates {
-		p.Moves = append(p.Moves, c.move)
+		p.Moves = append(p.Moves, c.Move)
 	}
 	if err := awaitChance(p, candidates); err != nil {
 		return command.Plan{}, err
 	}
-	return p.plan()
+	return p.CommandPlan()
 }
 
 // awaitChance postpones the drain of a shutdown while no guest can move, but one may soon. 'host leave' repeats the request.
-func awaitChance(p batchPlan, all []*candidate) error {
-	if p.Boot == "" || p.Deadline <= 0 || slices.ContainsFunc(p.Moves, move.planned) {
+func awaitChance(p bulk.Plan, all []*candidate) error {
+	if p.Boot == "" || p.Deadline <= 0 || slices.ContainsFunc(p.Moves, bulk.Move.Planned) {
 		return nil
 	}
 	for _, c := range all {
@@ -110,7 +112,7 @@ func (k drain) runningHere() (map[string]string, error) {
 
 // candidate is a guest that needs a destination.
 type candidate struct {
-	move
+	bulk.Move
 	index    int    // in the survey
 	accepted string // the last destination for which the migration was planned successfully
 	delayed  bool   // a destination was ruled out for a reason that may pass
@@ -118,7 +120,7 @@ type candidate struct {
 
 // assign chooses destinations, for the largest guest first, and has guest.migrate check them. A refusal rules out
 // that destination for that guest, and the choice is repeated.
-func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey, all []*candidate, named bool) {
+func (k drain) assign(ctx context.Context, p bulk.Plan, survey placement.Survey, all []*candidate, named bool) {
 	for _, host := range survey {
 		for _, c := range all {
 			c.delayed = c.delayed || host.Silent
@@ -134,21 +136,21 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 		groups := lazy.Value(func() placement.Groups { return members().Clone() })
 		var unchecked []*candidate
 		for _, c := range all {
-			if c.choose(survey, c.index, k.Rules(c.UUID, groups)); c.To != "" && c.To != c.accepted {
+			if c.Choose(survey, c.index, k.Rules(c.UUID, groups)); c.To != "" && c.To != c.accepted {
 				unchecked = append(unchecked, c)
 			}
 		}
 		if len(unchecked) == 0 {
 			return
 		}
-		inParallel(len(unchecked), func(i int) {
+		parallel.Do(len(unchecked), func(i int) {
 			c := unchecked[i]
 			fit := &survey.Host(c.To).Fits[c.index]
 			before := fit.Problems
 			fit.Problems = []string{"the migration was not checked"} // every round makes progress, however the check ends
-			there, err := k.ask(ctx, c.To, query(c.Guest, c.UUID))
+			there, err := k.Ask(ctx, c.To, locate.Query(c.Guest, c.UUID))
 			if err == nil {
-				err = k.preview(ctx, p, c.move)
+				err = k.Preview(ctx, p, c.Move)
 			}
 			if err != nil {
 				fit.Problems = []string{err.Error()}
@@ -160,16 +162,8 @@ func (k drain) assign(ctx context.Context, p batchPlan, survey placement.Survey,
 	}
 }
 
-// choose selects the destination of the guest with an index in the survey.
-func (m *move) choose(survey placement.Survey, index int, rules placement.Rules) {
-	choice := survey.ChooseOrTry(index, rules)
-	survey.Promise(index, choice.Host)
-	rules.Put(choice.Host)
-	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()
-}
-
 // recordDrain keeps the guests of an earlier drain, so that a restore brings back all of them.
-func recordDrain(mark *placement.Mark, p batchPlan, now time.Time) {
+func recordDrain(mark *placement.Mark, p bulk.Plan, now time.Time) {
 	if p.Boot == "" {
 		mark.Drained = cmp.Or(mark.Drained, now)
 	}
@@ -185,8 +179,8 @@ func recordDrain(mark *placement.Mark, p batchPlan, now time.Time) {
 }
 
 // Finish implements deps.Command. The drain has succeeded only if every guest has migrated and none has arrived.
-func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
-	t, err := k.tally(ctx, c, p)
+func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -194,29 +188,29 @@ func (k drain) Finish(ctx context.Context, c command.Command, p batchPlan, _ com
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.forget(c, p)
+	k.Forget(c, p)
 	if err := k.Start(ctx, c, p); err != nil {
 		return deps.NotDone("cannot drain %s: %v", p.Host, err), nil
 	}
 	for name := range running {
-		t.failed[name] = cmp.Or(t.failed[name], "it started or arrived during the drain")
+		t.Failed[name] = cmp.Or(t.Failed[name], "it started or arrived during the drain")
 	}
-	moved := t.destinations()
+	moved := t.Destinations()
 	if p.Boot != "" {
 		return leftAtShutdown(p, t), nil
 	}
 	k.warnSaved(ctx)
-	if len(t.failed) > 0 {
+	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
-			p.Host, t.failures(), list("; migrated ", moved)), nil
+			p.Host, t.Failures(), bulk.List("; migrated ", moved)), nil
 	}
-	return deps.Done("%s is drained%s", p.Host, cmp.Or(list("; migrated ", moved), "; no guest was running")), nil
+	return deps.Done("%s is drained%s", p.Host, cmp.Or(bulk.List("; migrated ", moved), "; no guest was running")), nil
 }
 
-func leftAtShutdown(p batchPlan, t tally) command.Verdict {
-	moved := list("; migrated ", t.destinations())
-	if len(t.failed) > 0 {
-		return deps.NotDone("these guests stop with %s: %s%s", p.Host, t.failures(), moved)
+func leftAtShutdown(p bulk.Plan, t bulk.Tally) command.Verdict {
+	moved := bulk.List("; migrated ", t.Destinations())
+	if len(t.Failed) > 0 {
+		return deps.NotDone("these guests stop with %s: %s%s", p.Host, t.Failures(), moved)
 	}
 	return deps.Done("no guest is left on %s%s", p.Host, moved)
 }
@@ -236,23 +230,13 @@ func (k drain) warnSaved(ctx context.Context) {
 	}
 }
 
-func (t tally) destinations() (all []string) {
-	for _, m := range t.moved {
-		if all = append(all, m.Guest+" to "+m.To); m.result.Duration > 0 {
-			all[len(all)-1] += " (" + deps.MigrationTimes(m.result) + ")"
-		}
-	}
-	return all
-}
-
-func (t tally) failures() string {
-	var all []string
-	for _, name := range slices.Sorted(maps.Keys(t.failed)) {
-		all = append(all, fmt.Sprintf("%s (%s)", name, t.failed[name]))
-	}
-	return strings.Join(all, ", ")
-}
-
 func (k drain) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(m move, host string) bool { return m.planned() && host == m.To })
+	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return m.Planned() && host == m.To })
+}
+
+func placeOn(host string) (string, error) {
+	if err := api.CheckHostName(host); err != nil {
+		return "", deps.BadRequest("%v", err)
+	}
+	return host, nil
 }

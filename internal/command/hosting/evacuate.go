@@ -10,11 +10,14 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 const (
@@ -26,7 +29,7 @@ const (
 
 // evacuate implements host.evacuate. The request travels through the cluster's record, and takes effect only if this command
 // confirms the host's answer. The supervisors restart the protected guests, and the command starts the others.
-type evacuate struct{ cluster }
+type evacuate struct{ locate.Locator }
 
 // request returns the command's entry on the board, or nil.
 func (p evacuatePlan) request(c command.Command, b *departure.Board) *departure.Departure {
@@ -84,7 +87,7 @@ func (k evacuate) Tend(ctx context.Context, c command.Command, _ command.Status)
 		return err
 	}
 	if d := p.request(c, b); d != nil && d.Phase != departure.Asked {
-		inParallel(len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
+		parallel.Do(len(p.Guests), func(i int) { k.startAgain(ctx, c, p.Guests[i]) })
 		return nil
 	}
 	if !k.negotiate(c, p, b) {
@@ -138,11 +141,11 @@ func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
 }
 
 func startKey(c command.Command, g evacuee, again bool) string {
-	m := move{UUID: g.UUID}
+	m := bulk.Move{UUID: g.UUID}
 	if again {
-		m.retry++
+		m.Retry++
 	}
-	return keyOf(c, m)
+	return bulk.KeyOf(c, m)
 }
 
 // startAgain tries the planned host, and then any. A refusal is repeated, because the volumes may still be locked.
@@ -205,14 +208,14 @@ func (k evacuate) Finish(ctx context.Context, c command.Command, p evacuatePlan,
 }
 
 func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, d *departure.Departure) command.Verdict {
-	t, left := tally{failed: map[string]string{}}, k.moved(ctx, p)
+	t, left := bulk.Tally{Failed: map[string]string{}}, k.moved(ctx, p)
 	for _, m := range left {
-		t.moved = append(t.moved, move{PlannedGuest: api.PlannedGuest{Guest: m.Guest, To: m.To}})
+		t.Moved = append(t.Moved, bulk.Move{PlannedGuest: api.PlannedGuest{Guest: m.Guest, To: m.To}})
 	}
 	switch answered := d != nil && d.Phase != departure.Asked; {
 	case !answered && len(left) > 0:
 		return deps.NotDone("%s has not confirmed its drain%s; see 'virtlvm ha status', and repeat the command",
-			p.Host, list("; restarted ", t.destinations()))
+			p.Host, bulk.List("; restarted ", t.Destinations()))
 	case !answered && (c.Cancelled != "" || c.Rebooted):
 		return deps.NotDone("the request to %s was withdrawn", p.Host)
 	case !answered:
@@ -220,17 +223,17 @@ func (k evacuate) judge(ctx context.Context, c command.Command, p evacuatePlan, 
 			"stop its guests on its console, or power it off", p.Host, answerTime, api.FeatureFailover)
 	}
 	for name, reason := range d.Remaining {
-		t.failed[name] = cmp.Or(reason, "it has started there meanwhile")
+		t.Failed[name] = cmp.Or(reason, "it has started there meanwhile")
 	}
 	for _, g := range p.Guests {
 		if reason := k.failure(ctx, c, g, d); reason != "" {
-			t.failed[g.Guest] = reason
+			t.Failed[g.Guest] = reason
 		}
 	}
-	restarted := list("; restarted ", t.destinations())
-	if len(t.failed) > 0 {
+	restarted := bulk.List("; restarted ", t.Destinations())
+	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not restarted elsewhere: %s%s; "+
-			"'virtlvm host restore %[1]s' returns it to service", p.Host, t.failures(), restarted)
+			"'virtlvm host restore %[1]s' returns it to service", p.Host, t.Failures(), restarted)
 	}
 	return deps.Done("%s is drained%s", p.Host, cmp.Or(restarted, "; no guest was running"))
 }

@@ -36,8 +36,8 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 	if a.Timeout < 0 || a.Timeout > longestEvacuationTimeout {
 		return command.Plan{}, deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 30 minutes", a.Timeout)
 	}
-	live := k.members(ctx)
-	if err := live.check(a.Host); err != nil {
+	live := k.LiveHosts(ctx)
+	if err := live.Check(a.Host); err != nil {
 		return command.Plan{}, err
 	}
 	if _, err := k.OpenVGs(ctx); err != nil {
@@ -54,7 +54,7 @@ func (k evacuate) Plan(ctx context.Context, a api.EvacuateHostArgs) (command.Pla
 		return e.Guest == nil || !e.Guest.Run.Open || e.Guest.Run.Host.Name != a.Host
 	})
 	slices.SortStableFunc(entries, func(x, y registration.Entry) int { return cmp.Compare(y.Policy().Priority, x.Policy().Priority) })
-	others := slices.DeleteFunc(live.names, func(host string) bool { return host == a.Host })
+	others := slices.DeleteFunc(live.Names, func(host string) bool { return host == a.Host })
 	p := evacuatePlan{a.Host, cmp.Or(a.Timeout, api.DefaultEvacuationTimeout), k.destinations(ctx, entries, others)}
 	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+a.Host, a.Host)}, Record: p, Backend: true, Once: true}
 	for _, g := range p.Guests {

@@ -16,12 +16,13 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 )
 
 // reboot implements guest.reboot as a stop and a start, because only a new QEMU reads the definition.
-type reboot struct{ cluster }
+type reboot struct{ locate.Locator }
 
 type rebootPlan struct {
 	api.StopArgs
@@ -48,7 +49,7 @@ func rebootOf(ctx context.Context) (instance, bool) {
 }
 
 // interruptReboot keeps a reboot from undoing a stop.
-func (k cluster) interruptReboot(ctx context.Context, uuid string) {
+func (k stop) interruptReboot(ctx context.Context, uuid string) {
 	if m := k.Commands(); m != nil {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
@@ -239,7 +240,7 @@ func (k reboot) startAgain(ctx context.Context, c command.Command, guest instanc
 	if child.Status == command.ChildRunning || child.Status == command.ChildAbsent && (wasBusy || k.busy(ctx, guest.UUID)) {
 		return rebooting()
 	}
-	here, unread := k.ask(ctx, k.Host, guest.query())
+	here, unread := k.Ask(ctx, k.Host, guest.query())
 	tolerate.Log(ctx, "observe a rebooted guest", unread)
 	if child.Status != command.ChildDone && !here.Running() {
 		return deps.NotDone("guest %s was shut down, but did not start again: %v", guest.Guest, failure(child, err))

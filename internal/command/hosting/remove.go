@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/san/lease"
 )
@@ -26,7 +27,7 @@ var callForget = api.PeerCall[api.HostRemoveArgs, api.None]{Path: "/v1/peer/host
 
 // remove implements host.remove. It does its work in Finish, which observes first and can be repeated. The VG tags
 // come first, so that no host leaves new notices behind the clean-up.
-type remove struct{ cluster }
+type remove struct{ locate.Locator }
 
 func (remove) Place(context.Context, api.HostRemoveArgs) (string, error) { return "", nil }
 
@@ -175,7 +176,7 @@ func (k remove) tag(ctx context.Context, host string) error {
 
 // tellAll has the live hosts forget the removed one.
 func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
-	live := k.members(ctx).names
+	live := k.LiveHosts(ctx).Names
 	for i, err := range env.Map(live, func(host string) (err error) {
 		if host == k.Host {
 			_, err = k.answerForget(ctx, host, p)

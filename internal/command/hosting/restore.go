@@ -9,13 +9,16 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // restore implements host.restore on the host that returns to service.
-type restore struct{ batch }
+type restore struct{ bulk.Batch }
 
 // Reasons for which a guest does not return, and which are not failures.
 const (
@@ -28,7 +31,7 @@ func (restore) Place(_ context.Context, a api.HostRestoreArgs) (string, error) {
 }
 
 func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan, error) {
-	p, err := k.newPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
+	p, err := k.NewPlan(ctx, a.Host, a.Parallel, a.MigrationOptions)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -37,25 +40,25 @@ func (k restore) Plan(ctx context.Context, a api.HostRestoreArgs) (command.Plan,
 	if err != nil {
 		return command.Plan{}, deps.Unsupported("%v", err)
 	}
-	moves := make([]move, len(mark.Guests))
-	inParallel(len(moves), func(i int) {
+	moves := make([]bulk.Move, len(mark.Guests))
+	parallel.Do(len(moves), func(i int) {
 		g, m := mark.Guests[i], &moves[i]
 		m.Guest, m.UUID = g.Name, g.UUID
 		if err := k.planReturn(ctx, p, g, m); err != nil {
 			m.To, m.Reason = "", api.OneLine(err.Error())
 		}
 	})
-	p.Moves = slices.DeleteFunc(moves, func(m move) bool { return m.From == k.Host })
+	p.Moves = slices.DeleteFunc(moves, func(m bulk.Move) bool { return m.From == k.Host })
 	k.checkFit(ctx, p.Moves)
-	return p.plan()
+	return p.CommandPlan()
 }
 
 // planReturn finds a guest and has its current host check the migration.
-func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved, m *move) error {
-	w := k.locate(ctx, query(g.Name, g.UUID))
-	running := w.running()
+func (k restore) planReturn(ctx context.Context, p bulk.Plan, g placement.Moved, m *bulk.Move) error {
+	w := k.Locate(ctx, locate.Query(g.Name, g.UUID))
+	running := w.Running()
 	if len(running) == 0 {
-		if err := k.checkStopped(ctx, g.Name, w); err != nil {
+		if err := k.CheckStopped(ctx, g.Name, w); err != nil {
 			return err
 		}
 		return errors.New(notRunning)
@@ -66,17 +69,17 @@ func (k restore) planReturn(ctx context.Context, p batchPlan, g placement.Moved,
 	if m.From, m.To, m.Reason = running[0], k.Host, "it ran here before the drain"; m.From == k.Host {
 		return nil
 	}
-	m.Persistent = w.answers[m.From].Defined
-	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.preview(ctx, p, *m) == nil {
+	m.Persistent = w.Answers[m.From].Defined
+	if m.Undefine = m.Persistent && g.Temporary && g.To == m.From && !k.Registered(g.UUID); m.Undefine && k.Preview(ctx, p, *m) == nil {
 		return nil
 	}
 	m.Undefine = false // it would lose checkpoints, for example
-	return k.preview(ctx, p, *m)
+	return k.Preview(ctx, p, *m)
 }
 
 // checkFit keeps away the guests that their rules exclude from this host, or for which it lacks memory or anything else.
-func (k restore) checkFit(ctx context.Context, moves []move) {
-	var checked []*move
+func (k restore) checkFit(ctx context.Context, moves []bulk.Move) {
+	var checked []*bulk.Move
 	var asked []placement.Guest
 	groups := k.Members(ctx)
 	for i, m := range moves {
@@ -88,7 +91,7 @@ func (k restore) checkFit(ctx context.Context, moves []move) {
 			moves[i].To, moves[i].Reason = "", keptApart
 		default:
 			rules.Put(k.Host)
-			live, unknown := k.examine(ctx, m.From, m.Guest) // for an older release, this host's definition must do
+			live, unknown := k.Examine(ctx, m.From, m.Guest) // for an older release, this host's definition must do
 			if _, err := os.Stat(k.Local().Path(m.Guest)); err == nil || unknown == nil {
 				live.Name = m.Guest
 				checked, asked = append(checked, &moves[i]), append(asked, live.Guest)
@@ -108,44 +111,44 @@ func (k restore) checkFit(ctx context.Context, moves []move) {
 	}
 }
 
-func recordRestore(mark *placement.Mark, _ batchPlan, _ time.Time) { mark.Drained = time.Time{} }
+func recordRestore(mark *placement.Mark, _ bulk.Plan, _ time.Time) { mark.Drained = time.Time{} }
 
 // Finish implements deps.Command. The mark keeps the guests that failed, so that a repetition tries them again.
-func (k restore) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
-	t, err := k.tally(ctx, c, p)
+func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.forget(c, p)
+	k.Forget(c, p)
 	var moved []string
 	excused := map[string][]string{}
-	for _, m := range t.moved {
+	for _, m := range t.Moved {
 		moved = append(moved, m.Guest+" from "+m.From)
 	}
 	for _, m := range p.Moves {
 		if m.Reason == notRunning || m.Reason == keptApart {
 			excused[m.Reason] = append(excused[m.Reason], m.Guest)
-			delete(t.failed, m.Guest)
+			delete(t.Failed, m.Guest)
 		}
 	}
-	if err := k.updateMark(func(mark *placement.Mark) {
+	if err := k.UpdateMark(func(mark *placement.Mark) {
 		recordRestore(mark, p, time.Time{})
-		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.failed[g.Name] == "" })
+		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.Failed[g.Name] == "" })
 		if len(mark.Guests) == 0 {
 			mark.Return = ""
 		}
 	}); err != nil {
 		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
 	}
-	notes := list("; migrated ", moved) + list("; no longer running: ", excused[notRunning]) + list("; kept apart from their groups: ", excused[keptApart])
-	if len(t.failed) > 0 {
-		return deps.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.failures(), notes), nil
+	notes := bulk.List("; migrated ", moved) + bulk.List("; no longer running: ", excused[notRunning]) + bulk.List("; kept apart from their groups: ", excused[keptApart])
+	if len(t.Failed) > 0 {
+		return deps.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.Failures(), notes), nil
 	}
 	return deps.Done("%s is in service%s", p.Host, notes), nil
 }
 
 func (k restore) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	moves, hosts, err := k.whereNow(ctx, c)
+	moves, hosts, err := k.WhereNow(ctx, c)
 	var away []string
 	for i, m := range moves {
 		if hosts[i] != c.Executor && m.Reason != notRunning && m.Reason != keptApart {

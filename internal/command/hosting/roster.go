@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -32,23 +33,23 @@ type stoppedGuest struct {
 	Time time.Time `json:"time"`
 }
 
-func (k cluster) readRoster(ctx context.Context) (roster, error) {
-	rec, err := k.Records().Read(ctx, model.ClusterRecord, "")
+func readRoster(ctx context.Context, d deps.Deps) (roster, error) {
+	rec, err := d.Records().Read(ctx, model.ClusterRecord, "")
 	if errors.Is(err, record.ErrNone) { // which is certain only if the storage is there
-		_, err = k.RecordVG(ctx, nil)
+		_, err = d.RecordVG(ctx, nil)
 	}
 	r, unknown := rosterSection.Read(rec)
 	return *r, cmp.Or(err, unknown)
 }
 
 // updateRoster changes the roster. It waits for a host that is storing backup results in the same record.
-func (k cluster) updateRoster(ctx context.Context, c command.Command, change func(map[string]stoppedGuest)) error {
+func updateRoster(ctx context.Context, d deps.Deps, c command.Command, change func(map[string]stoppedGuest)) error {
 	ctx = view.New(ctx)
-	vgs, err := k.OpenVGs(ctx)
+	vgs, err := d.OpenVGs(ctx)
 	if err != nil {
 		return err
 	}
-	return k.Records().WithCluster(ctx, activation.Work{Key: c.Key}, vgs, 30*time.Second, func(wr *record.Writer) error {
+	return d.Records().WithCluster(ctx, activation.Work{Key: c.Key}, vgs, 30*time.Second, func(wr *record.Writer) error {
 		return rosterSection.Update(ctx, wr, func(r *roster) error {
 			change(r.Guests)
 			return nil

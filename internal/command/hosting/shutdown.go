@@ -10,35 +10,35 @@ import (
 	"sync"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // shutdown implements cluster.shutdown. Each stop is deliberate, so nothing restarts the guest.
 type shutdown struct {
-	batch
+	bulk.Batch
 	listed *sync.Map // the result of storing the roster, by the key of the command
 }
 
-func newShutdown(c cluster) shutdown {
-	k := shutdown{listed: &sync.Map{}, batch: batch{cluster: c, refused: &sync.Map{}, action: action{
-		noun: "shutdown", verb: "stop", ongoing: "stopping", past: "stopped",
-		request: func(p batchPlan, m move) api.CommandRequest {
+func newShutdown(c locate.Locator) shutdown {
+	k := shutdown{listed: &sync.Map{}, Batch: bulk.New(c, bulk.Action{
+		Noun: "shutdown", Verb: "stop", Ongoing: "stopping", Past: "stopped",
+		Request: func(p bulk.Plan, m bulk.Move) api.CommandRequest {
 			a, executor := api.StopArgs{Guest: m.Guest, Timeout: p.Timeout}, ""
-			if m.retry > 0 {
+			if m.Retry > 0 {
 				a.Force, a.Timeout = true, 0
 			}
-			if slices.ContainsFunc(p.Moves, func(o move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
+			if slices.ContainsFunc(p.Moves, func(o bulk.Move) bool { return o.Guest == m.Guest && o.UUID != m.UUID }) {
 				executor = m.From
 			}
 			return command.NewRequest(api.KindGuestStop, executor, a)
 		},
-		retries: func(p batchPlan) bool { return p.Force }, together: true,
-	}}}
-	k.prepare = func(ctx context.Context, c command.Command, p batchPlan) error {
+		Retries: func(p bulk.Plan) bool { return p.Force }, Together: true,
+	})}
+	k.Prepare = func(ctx context.Context, c command.Command, p bulk.Plan) error {
 		if c.Rebooted { // the guests may have been started on purpose since
 			return fmt.Errorf("%s was restarted during the shutdown", k.Host)
 		}
@@ -54,27 +54,27 @@ func (shutdown) Place(context.Context, api.ShutdownArgs) (string, error) { retur
 
 func (k shutdown) Plan(ctx context.Context, a api.ShutdownArgs) (command.Plan, error) {
 	const parallelPerHost = 32
-	if err := checkShutdownTimeout(a.Timeout); err != nil {
+	if err := deps.CheckShutdownTimeout(a.Timeout); err != nil {
 		return command.Plan{}, err
 	}
 	moves, silent := k.active(ctx)
 	warnSilent(ctx, silent)
-	p := batchPlan{Host: k.Host, Parallel: parallelPerHost * len(k.members(ctx).names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
+	p := bulk.Plan{Host: k.Host, Parallel: parallelPerHost * len(k.LiveHosts(ctx).Names), Timeout: a.Timeout, Force: a.Force, Moves: moves}
 	for _, host := range slices.Sorted(maps.Keys(silent)) {
 		p.Notes = append(p.Notes, fmt.Sprintf("the guests of %s cannot be listed: %s", host, api.OneLine(silent[host].Error())))
 	}
-	return p.plan()
+	return p.CommandPlan()
 }
 
 // active returns the guests that run or would be restarted, in the order in which they stop.
-func (k shutdown) active(ctx context.Context) (moves []move, silent map[string]error) {
+func (k shutdown) active(ctx context.Context) (moves []bulk.Move, silent map[string]error) {
 	k.Registry.Rescan(ctx)
-	all := k.census(ctx)
-	byUUID := map[string]move{}
+	all := census(ctx, k.Deps)
+	byUUID := map[string]bulk.Move{}
 	for _, e := range k.Registry.Entries() {
 		if e.Guest != nil && e.Guest.HA != nil && e.Guest.Run.Wanted {
 			row := api.PlannedGuest{Guest: e.Name, Reason: "its automatic restart is cancelled"}
-			byUUID[e.UUID] = move{PlannedGuest: row, UUID: e.UUID, Stops: true, Persistent: true, Stage: math.MinInt32}
+			byUUID[e.UUID] = bulk.Move{PlannedGuest: row, UUID: e.UUID, Stops: true, Persistent: true, Stage: math.MinInt32}
 		}
 	}
 	for _, c := range all.Copies {
@@ -82,7 +82,7 @@ func (k shutdown) active(ctx context.Context) (moves []move, silent map[string]e
 			continue
 		}
 		e, registered := k.Registry.Lookup(c.UUID)
-		m := move{UUID: cmp.Or(c.UUID, c.Name), Stops: true, Persistent: c.Defined || registered, Stage: e.Policy().Priority}
+		m := bulk.Move{UUID: cmp.Or(c.UUID, c.Name), Stops: true, Persistent: c.Defined || registered, Stage: e.Policy().Priority}
 		if m.Guest, m.From, m.Reason = c.Name, c.Host, fmt.Sprint("priority ", m.Stage); !m.Persistent {
 			m.Reason += "; it is transient, so it cannot be started again"
 		}
@@ -91,51 +91,16 @@ func (k shutdown) active(ctx context.Context) (moves []move, silent map[string]e
 	return slices.SortedFunc(maps.Values(byUUID), byStage), all.Silent
 }
 
-func byStage(a, b move) int {
+func byStage(a, b bulk.Move) int {
 	return cmp.Or(cmp.Compare(a.Stage, b.Stage), cmp.Compare(a.Guest, b.Guest))
 }
 
-// census returns the copies of all guests. A host whose release cannot list its guests counts as silent.
-func (k cluster) census(ctx context.Context) lookup.Answers {
-	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
-	if err != nil {
-		all.Silent[k.Host] = err
-	}
-	for _, host := range all.Answered {
-		if host == k.Host || slices.ContainsFunc(all.Copies, func(c lookup.Copy) bool { return c.Host == host }) {
-			continue
-		}
-		if !api.Outdated(lookup.CallCopies.Send(ctx, k.Peers, host, lookup.Query{})) {
-			continue
-		}
-		entries, err := api.CallGuestDirectory.Do(ctx, k.Peers, host, api.None{}) // of release 5282abb
-		if err != nil {
-			all.Silent[host] = err
-		}
-		for _, e := range entries {
-			c := lookup.Copy{Host: host, Name: e.Name, UUID: e.UUID, Defined: true}
-			if e.State != api.GuestShutOff {
-				c.State = e.State
-			}
-			all.Copies = append(all.Copies, c)
-		}
-	}
-	return all
-}
-
-// warnSilent names the hosts whose guests a plan knows only from their records.
-func warnSilent(ctx context.Context, silent map[string]error) {
-	for _, host := range slices.Sorted(maps.Keys(silent)) {
-		tolerate.Warn(ctx, "list the guests of "+host, silent[host])
-	}
-}
-
 // list adds the guests to those of an earlier shutdown, so that a repetition loses none.
-func (k shutdown) list(ctx context.Context, c command.Command, p batchPlan) error {
+func (k shutdown) list(ctx context.Context, c command.Command, p bulk.Plan) error {
 	if len(p.Moves) == 0 {
 		return nil
 	}
-	return k.updateRoster(ctx, c, func(guests map[string]stoppedGuest) {
+	return updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
 			if m.Persistent {
 				guests[m.UUID] = stoppedGuest{m.Guest, m.From, c.Created.UTC()}
@@ -145,8 +110,8 @@ func (k shutdown) list(ctx context.Context, c command.Command, p batchPlan) erro
 }
 
 // Finish implements deps.Command. The shutdown has succeeded only if no host has a guest left.
-func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
-	t, err := k.tally(ctx, c, p)
+func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -154,34 +119,34 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p batchPlan, _ 
 	if failure, tried := k.listed.LoadAndDelete(c.Key); !tried || failure != nil {
 		if err := k.list(ctx, c, p); err != nil {
 			api.Warn(ctx, api.WarnOther, "", "the list of guests was not stored (%v)", err)
-			next = "start each guest yourself" + list(": ", names(t.moved))
+			next = "start each guest yourself" + bulk.List(": ", names(t.Moved))
 		}
 	}
 	moves, silent := k.active(view.New(ctx))
-	left := tally{failed: map[string]string{}}
+	left := bulk.Tally{Failed: map[string]string{}}
 	for _, m := range moves {
 		// If libvirt's hook names no reason, as on Debian 12, the guest's host stores the stop only some seconds later.
-		stopped := m.From == "" && slices.ContainsFunc(t.moved, func(o move) bool { return o.UUID == m.UUID })
+		stopped := m.From == "" && slices.ContainsFunc(t.Moved, func(o bulk.Move) bool { return o.UUID == m.UUID })
 		if stopped && k.Registry.SetStopped(ctx, m.UUID) == nil {
 			continue
 		}
-		left.failed[m.Guest] = cmp.Or(t.failed[m.Guest], "it was started during the shutdown")
+		left.Failed[m.Guest] = cmp.Or(t.Failed[m.Guest], "it was started during the shutdown")
 	}
 	for host, err := range silent {
-		left.failed["those of "+host] = api.OneLine(err.Error())
+		left.Failed["those of "+host] = api.OneLine(err.Error())
 	}
-	k.forget(c, p)
-	if len(left.failed) > 0 {
-		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.failures(), next), ctx.Err()
+	k.Forget(c, p)
+	if len(left.Failed) > 0 {
+		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.Failures(), next), ctx.Err()
 	}
-	forced := slices.DeleteFunc(t.moved, func(m move) bool { return m.retry == 0 })
+	forced := slices.DeleteFunc(t.Moved, func(m bulk.Move) bool { return m.Retry == 0 })
 	if len(forced) > 0 {
-		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", list(": ", names(forced)))
+		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", bulk.List(": ", names(forced)))
 	}
-	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s", list("; stopped ", names(p.Moves)), list("; powered off by force: ", names(forced)), next), ctx.Err()
+	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s", bulk.List("; stopped ", names(p.Moves)), bulk.List("; powered off by force: ", names(forced)), next), ctx.Err()
 }
 
-func names(moves []move) (all []string) {
+func names(moves []bulk.Move) (all []string) {
 	for _, m := range moves {
 		all = append(all, m.Guest)
 	}
@@ -191,7 +156,7 @@ func names(moves []move) (all []string) {
 func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	moves, silent := k.active(ctx)
 	if len(moves)+len(silent) > 0 {
-		return deps.NotDone("%s failed during the shutdown%s; repeat the command", c.Executor, list(", and these guests are not stopped: ", names(moves))), nil
+		return deps.NotDone("%s failed during the shutdown%s; repeat the command", c.Executor, bulk.List(", and these guests are not stopped: ", names(moves))), nil
 	}
 	return deps.Done("no guest is running"), nil
 }

@@ -13,11 +13,12 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/recovery"
 )
 
 // start implements guest.start by running virsh in a job. The hook locks the volumes as in any start.
-type start struct{ cluster }
+type start struct{ locate.Locator }
 
 type startPlan struct {
 	instance
@@ -32,7 +33,7 @@ func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 		p, err := k.choose(ctx, a, nil)
 		return p.Host, err
 	}
-	if err := k.members(ctx).check(a.On); err != nil || k.outdated(ctx, a.On) {
+	if err := k.LiveHosts(ctx).Check(a.On); err != nil || k.Outdated(ctx, a.On) {
 		return "", err
 	}
 	return a.On, nil
@@ -72,7 +73,7 @@ func (k start) Plan(ctx context.Context, a api.StartArgs) (command.Plan, error) 
 
 // planAgain plans the start within a reboot. The guest was judged before its shutdown, so now only the hook can refuse it.
 func (k start) planAgain(ctx context.Context, guest instance) (command.Plan, error) {
-	if running := k.locate(ctx, guest.query()).running(); len(running) > 0 {
+	if running := k.Locate(ctx, guest.query()).Running(); len(running) > 0 {
 		return command.Plan{}, runsAlready(guest.Guest, running)
 	}
 	return startPlan{instance: guest}.plan("it is being rebooted")
@@ -95,28 +96,28 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 	if a.Guest == "" {
 		return p, deps.BadRequest("no guest is specified")
 	}
-	live := k.members(ctx)
-	w := k.locate(ctx, p.query())
-	if there := w.answers[a.On]; present != nil {
+	live := k.LiveHosts(ctx)
+	w := k.Locate(ctx, p.query())
+	if there := w.Answers[a.On]; present != nil {
 		there.State = ""
-		w.answers[a.On] = there
+		w.Answers[a.On] = there
 	}
-	hosts := live.names
-	switch running := w.running(); {
+	hosts := live.Names
+	switch running := w.Running(); {
 	case len(running) > 0:
 		return p, runsAlready(a.Guest, running)
-	case len(w.defined()) == 0:
+	case len(w.Defined()) == 0:
 		return p, unknownGuest(a.Guest)
 	case a.On != "":
-		if err := live.check(a.On); err != nil {
+		if err := live.Check(a.On); err != nil {
 			return p, err
 		}
 		hosts = []string{a.On}
 	}
 	var saved []string
 	if p.Discard = a.DiscardSaved; p.Discard {
-		p.Images = w.withImage()
-	} else if saved = k.savedOn(ctx, a.Guest, w); len(saved) > 0 {
+		p.Images = w.WithImage()
+	} else if saved = k.SavedOn(ctx, a.Guest, w); len(saved) > 0 {
 		if err := checkResumable(a, saved, w); err != nil {
 			return p, err
 		}
@@ -125,7 +126,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 	if present != nil {
 		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
 	}
-	if a.On != "" && survey[0].Outdated && w.answers[a.On].Defined {
+	if a.On != "" && survey[0].Outdated && w.Answers[a.On].Defined {
 		survey[0].Fits[0] = placement.Fit{}
 		if p.URI, err = k.URI(ctx, a.On); err != nil {
 			return p, err
@@ -145,10 +146,10 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 		}
 		return p, deps.Unsupported("cannot start guest %s on %s", a.Guest, choice)
 	}
-	if !w.answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
+	if !w.Answers[k.Host].Defined && p.Host != k.Host && p.URI == "" {
 		return p, nil // the executor has the definition that checkStopped needs
 	}
-	return p, k.checkStopped(ctx, a.Guest, w)
+	return p, k.CheckStopped(ctx, a.Guest, w)
 }
 
 // rules returns the guest's placement rules. An outdated host reports no UUID, so the local definition supplies it.
@@ -166,8 +167,8 @@ func (k start) rules(ctx context.Context, i instance) (placement.Rules, error) {
 const discardAdvice = "to boot it without its saved memory, add --discard-saved"
 
 // checkResumable fails unless a saved guest can be started on the one host that has its image.
-func checkResumable(a api.StartArgs, saved []string, w whereabouts) error {
-	switch _, answered := w.answers[saved[0]]; {
+func checkResumable(a api.StartArgs, saved []string, w locate.Whereabouts) error {
+	switch _, answered := w.Answers[saved[0]]; {
 	case len(saved) > 1:
 		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s", a.Guest, strings.Join(saved, " and "), discardAdvice)
 	case !answered:
@@ -179,25 +180,25 @@ func checkResumable(a api.StartArgs, saved []string, w whereabouts) error {
 }
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
-func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w whereabouts, saved []string) (uuid string, err error) {
+func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w locate.Whereabouts, saved []string) (uuid string, err error) {
 	stateful := false
 	for _, c := range survey {
 		fit := &c.Fits[0]
 		if uuid = cmp.Or(uuid, fit.UUID); fit.UUID != "" && fit.UUID != uuid {
-			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.defined(), " and "))
+			return "", deps.BadRequest("different guests are named %s on %s; select the host with --on", a.Guest, strings.Join(w.Defined(), " and "))
 		}
 		stateful = stateful || fit.Stateful
 		if e, _ := k.Registry.Lookup(fit.UUID); e.Guest != nil && e.Guest.StateHost() != c.Host {
 			*fit = fit.Installing()
 		}
-		if answer, known := w.answers[c.Host]; known && !answer.Defined && c.Outdated {
+		if answer, known := w.Answers[c.Host]; known && !answer.Defined && c.Outdated {
 			fit.Problems = []string{"the guest is not defined there"}
 		}
 		if len(saved) == 1 && saved[0] != c.Host {
 			fit.Problems = []string{"the guest has a managed-save image on " + saved[0]}
 		}
 	}
-	if a.On != "" || len(saved) > 0 || len(w.defined()) == 1 && w.unknown == nil || k.Registered(uuid) {
+	if a.On != "" || len(saved) > 0 || len(w.Defined()) == 1 && w.Unknown == nil || k.Registered(uuid) {
 		return uuid, nil
 	}
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest, UUID: uuid})
@@ -248,7 +249,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 		return command.Verdict{}, err
 	}
 	if !r.OK() {
-		there, err := k.ask(ctx, p.Host, p.query())
+		there, err := k.Ask(ctx, p.Host, p.query())
 		if err != nil {
 			return command.Verdict{}, err
 		}
@@ -258,7 +259,9 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 		}
 	}
 	v := deps.Done("guest %s was started on %s", p.Guest, p.Host)
-	v.Reason += list("; discarded its managed-save image on ", p.Images)
+	if len(p.Images) > 0 {
+		v.Reason += "; discarded its managed-save image on " + strings.Join(p.Images, ", ")
+	}
 	if len(p.Hosts) > 1 {
 		v.Reason += "; considered " + placement.Choice{Hosts: p.Hosts}.String()
 	}
@@ -275,14 +278,14 @@ func (k start) Investigate(ctx context.Context, c command.Command) (command.Verd
 		return command.Verdict{}, err
 	}
 	p.Guest, p.Host = cmp.Or(p.Guest, a.Guest), cmp.Or(p.Host, a.On, c.Executor)
-	w := k.locate(ctx, p.query())
-	switch running := w.running(); {
+	w := k.Locate(ctx, p.query())
+	switch running := w.Running(); {
 	case slices.Contains(running, p.Host):
 		return deps.Done("guest %s is running on %s", p.Guest, p.Host), nil
 	case len(running) > 0:
 		return deps.NotDone("guest %s is running on %s, not on %s", p.Guest, running[0], p.Host), nil
 	}
-	return deps.NotDone("guest %s is not running on any host", p.Guest), k.checkStopped(ctx, p.Guest, w)
+	return deps.NotDone("guest %s is not running on any host", p.Guest), k.CheckStopped(ctx, p.Guest, w)
 }
 
 func (start) Result(_ context.Context, _ command.Command, p startPlan) any {

@@ -5,18 +5,19 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // startup implements cluster.start.
-type startup struct{ batch }
+type startup struct{ bulk.Batch }
 
 // Reasons for which a guest is not started, and which are not failures.
 const (
@@ -24,31 +25,31 @@ const (
 	deleted        = "it no longer exists"
 )
 
-func newStartup(c cluster) startup {
-	return startup{batch{cluster: c, refused: &sync.Map{}, action: action{
-		noun: "start", verb: "start", ongoing: "starting", past: "started",
-		request: func(_ batchPlan, m move) api.CommandRequest {
+func newStartup(c locate.Locator) startup {
+	return startup{bulk.New(c, bulk.Action{
+		Noun: "start", Verb: "start", Ongoing: "starting", Past: "started",
+		Request: func(_ bulk.Plan, m bulk.Move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
 		},
-		retries: func(p batchPlan) bool { return len(p.Moves) > 1 },
-	}}}
+		Retries: func(p bulk.Plan) bool { return len(p.Moves) > 1 },
+	})}
 }
 
 func (startup) Place(context.Context, api.ClusterStartArgs) (string, error) { return "", nil }
 
 func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
 	const parallelPerHost = 8
-	stopped, err := k.readRoster(ctx)
+	stopped, err := readRoster(ctx, k.Deps)
 	if err != nil {
 		return command.Plan{}, api.WrapError(api.KindOf(err), "cannot determine which guests were running: "+err.Error(), err)
 	}
 	k.Registry.Rescan(ctx)
-	all, copies := k.census(ctx), map[string][]lookup.Copy{}
+	all, copies := census(ctx, k.Deps), map[string][]lookup.Copy{}
 	warnSilent(ctx, all.Silent)
 	for _, c := range all.Copies {
 		copies[c.UUID] = append(copies[c.UUID], c)
 	}
-	p := batchPlan{Host: k.Host, Parallel: parallelPerHost * len(all.Answered)}
+	p := bulk.Plan{Host: k.Host, Parallel: parallelPerHost * len(all.Answered)}
 	for uuid, g := range stopped.Guests {
 		p.Moves = append(p.Moves, k.find(ctx, uuid, g, copies[uuid], all.Answered))
 	}
@@ -67,16 +68,16 @@ func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan
 		if rules.Preferred = g.Host; m.To != "" {
 			hosts = slices.DeleteFunc(slices.Clone(survey), func(c *placement.Candidate) bool { return c.Host != m.To })
 		}
-		if m.choose(hosts, i, rules); m.planned() {
+		if m.Choose(hosts, i, rules); m.Planned() {
 			m.Reason = fmt.Sprintf("priority %d; stopped at %s", -m.Stage, g.Time.Local().Format(time.DateTime))
 		}
 		m.Hosts = nil // too many to store
 	}
-	return p.plan()
+	return p.CommandPlan()
 }
 
 // find returns a move with the reason against a start, or else with the only host that qualifies, if there is just one.
-func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies []lookup.Copy, live []string) (m move) {
+func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies []lookup.Copy, live []string) (m bulk.Move) {
 	e, registered := k.Registry.Lookup(uuid)
 	m.UUID, m.Guest, m.Stage, m.Delay = uuid, cmp.Or(e.Name, g.Name), -e.Policy().Priority, e.Policy().Delay
 	switch running := slices.IndexFunc(copies, lookup.Copy.Running); {
@@ -106,11 +107,11 @@ func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies [
 }
 
 // Finish implements deps.Command. The roster keeps the guests that failed, so that a repetition tries them again.
-func (k startup) Finish(ctx context.Context, c command.Command, p batchPlan, _ command.Status) (command.Verdict, error) {
+func (k startup) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Moves) == 0 {
 		return deps.Done("no guest is waiting to be started after a cluster shutdown"), nil
 	}
-	t, err := k.tally(ctx, c, p)
+	t, err := k.Tally(ctx, c, p)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -119,14 +120,14 @@ func (k startup) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 		if m.Reason == deleted {
 			gone = append(gone, m.Guest)
 		}
-		if t.failed[m.Guest] != "" && (m.Reason == deleted || m.Reason == alreadyRunning || len(k.locate(ctx, query(m.Guest, m.UUID)).running()) > 0) {
-			delete(t.failed, m.Guest)
+		if t.Failed[m.Guest] != "" && (m.Reason == deleted || m.Reason == alreadyRunning || len(k.Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0) {
+			delete(t.Failed, m.Guest)
 		}
 	}
-	notes := list("; started ", names(t.moved)) + list("; no longer defined: ", gone)
-	err = k.updateRoster(ctx, c, func(guests map[string]stoppedGuest) {
+	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", gone)
+	err = updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
-			if t.failed[m.Guest] == "" {
+			if t.Failed[m.Guest] == "" {
 				delete(guests, m.UUID)
 			}
 		}
@@ -134,13 +135,13 @@ func (k startup) Finish(ctx context.Context, c command.Command, p batchPlan, _ c
 	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the list of stopped guests was not updated (%v); repeat the command", err)
 	}
-	k.forget(c, p)
-	if len(t.failed) > 0 {
-		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.failures(), notes), ctx.Err()
+	k.Forget(c, p)
+	if len(t.Failed) > 0 {
+		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes), ctx.Err()
 	}
 	return deps.Done("the guests are running again%s", notes), ctx.Err()
 }
 
 func (k startup) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(m move, host string) bool { return host != "" || m.Reason == deleted })
+	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host != "" || m.Reason == deleted })
 }

@@ -13,12 +13,13 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
 
 // stop implements guest.stop. A job asks libvirt, and the command waits until the guest is gone.
-type stop struct{ cluster }
+type stop struct{ locate.Locator }
 
 // stopMargin is how long the request for a stop outlasts its timeout, unless the command withdraws it.
 const stopMargin = time.Minute
@@ -64,20 +65,20 @@ func (k stop) observePower(p *stopPlan) {
 
 // Place implements deps.Command. A stopped guest is handled by a host that defines it.
 func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
-	q := query(a.Guest, "")
-	if here, _ := k.ask(ctx, k.Host, q); here.Running() || a.Guest == "" { //nolint:errcheck // locate asks again
+	q := locate.Query(a.Guest, "")
+	if here, _ := k.Ask(ctx, k.Host, q); here.Running() || a.Guest == "" { //nolint:errcheck // locate asks again
 		return "", nil
 	}
-	w := k.locate(ctx, q)
-	hosts := w.running()
+	w := k.Locate(ctx, q)
+	hosts := w.Running()
 	if len(hosts) > 1 {
 		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host", a.Guest, strings.Join(hosts, " and "))
 	}
-	if len(hosts) == 0 && !w.answers[k.Host].Defined {
-		hosts = w.defined()
+	if len(hosts) == 0 && !w.Answers[k.Host].Defined {
+		hosts = w.Defined()
 	}
 	for _, host := range hosts {
-		if !k.outdated(ctx, host) {
+		if !k.Outdated(ctx, host) {
 			return host, nil
 		}
 	}
@@ -86,7 +87,7 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 
 // Plan implements deps.Command. Its target excludes no other command, so that a stop is never refused for one.
 func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
-	switch err := checkShutdownTimeout(a.Timeout); {
+	switch err := deps.CheckShutdownTimeout(a.Timeout); {
 	case a.Guest == "":
 		return command.Plan{}, deps.BadRequest("no guest is specified")
 	case err != nil:
@@ -123,13 +124,6 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.Host != "", Once: true, Guests: []api.PlannedGuest{row}}, nil
 }
 
-func checkShutdownTimeout(seconds int64) error {
-	if seconds < 0 || seconds > 24*60*60 {
-		return deps.BadRequest("invalid shutdown timeout of %d seconds; specify at most 24 hours", seconds)
-	}
-	return nil
-}
-
 // find depends on other hosts only if the guest does not run on this one.
 func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	i.Guest = name
@@ -139,18 +133,18 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 			return instance{Guest: name, UUID: g.UUID, Host: k.Host}, nil
 		}
 	}
-	w := k.locate(ctx, i.query())
-	switch running := w.running(); {
+	w := k.Locate(ctx, i.query())
+	switch running := w.Running(); {
 	case slices.Contains(running, k.Host):
 		i.Host = k.Host
 		return i, nil
-	case len(running) > 0 && !k.outdated(ctx, running[0]):
+	case len(running) > 0 && !k.Outdated(ctx, running[0]):
 		return i, deps.InUse("guest %s is running on %s, not on %s; repeat the command without --host", name, running[0], k.Host)
 	case len(running) > 0:
 		i.Host = running[0]
 		i.URI, err = k.URI(ctx, i.Host)
 		return i, err
-	case len(w.defined()) == 0 && w.unknown == nil:
+	case len(w.Defined()) == 0 && w.Unknown == nil:
 		return i, unknownGuest(name)
 	}
 	dom, unread := k.Local().Defined(name)
@@ -158,7 +152,7 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 	if dom != nil {
 		i.UUID = dom.UUID
 	}
-	return i, k.checkStopped(ctx, name, w)
+	return i, k.CheckStopped(ctx, name, w)
 }
 
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
@@ -190,7 +184,7 @@ func (k stop) Status(ctx context.Context, c command.Command, p stopPlan) (comman
 	}
 	s, r := deps.JobStatus(ctx, k.Jobs, c.Key)
 	if r.OK() && c.Cancelled == "" && k.Now().Sub(c.Created) < p.Timeout {
-		there, err := k.ask(ctx, p.Host, p.query())
+		there, err := k.Ask(ctx, p.Host, p.query())
 		if p.Deaf && there.Running() {
 			return s, nil
 		}
@@ -215,12 +209,12 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 			return command.Verdict{}, err
 		}
 	}
-	w := k.locate(ctx, p.query())
-	there, answered := w.answers[p.Host]
+	w := k.Locate(ctx, p.query())
+	there, answered := w.Answers[p.Host]
 	if there.Running() && !p.Reboot {
 		tolerate.Log(ctx, "record that a guest keeps running", k.Registry.WithdrawStop(ctx, c.Key, p.UUID)) // the registry repeats it
 	}
-	switch running := w.running(); {
+	switch running := w.Running(); {
 	case there.Running() && p.Obstacle != "" && k.Now().Sub(c.Created) >= p.Timeout:
 		return deps.NotDone("guest %s did not shut down within %s and is still running on %s: %s; power it off with --force",
 			p.Guest, p.Timeout, p.Host, p.Obstacle), nil
@@ -239,10 +233,10 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	case r.OK() && answered:
 		return deps.Done("guest %s was stopped on %s", p.Guest, p.Host), nil
 	}
-	if err := k.checkStopped(ctx, p.Guest, w); err != nil {
+	if err := k.CheckStopped(ctx, p.Guest, w); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.keepStopped(ctx, c, p, k.savedOn(ctx, p.Guest, w), w.defined())
+	return k.keepStopped(ctx, c, p, k.SavedOn(ctx, p.Guest, w), w.Defined())
 }
 
 // keepStopped cancels the automatic restart of a guest that has stopped for another reason, such as a host failure.
@@ -270,14 +264,14 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 		return command.Verdict{}, err
 	}
 	p.Guest = cmp.Or(p.Guest, a.Guest)
-	w := k.locate(ctx, p.query())
-	if running := w.running(); len(running) > 0 {
+	w := k.Locate(ctx, p.query())
+	if running := w.Running(); len(running) > 0 {
 		return deps.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
 	}
 	if k.Registered(p.Guest) {
 		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command", c.Executor, p.Guest), nil
 	}
-	return deps.Done("guest %s is not running", p.Guest), k.checkStopped(ctx, p.Guest, w)
+	return deps.Done("guest %s is not running", p.Guest), k.CheckStopped(ctx, p.Guest, w)
 }
 
 func (stop) Result(_ context.Context, _ command.Command, p stopPlan) any {

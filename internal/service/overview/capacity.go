@@ -9,13 +9,13 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // Capacity answers api.RouteCapacity.
 func (c *Cluster) Capacity(ctx context.Context) []api.HostCapacity {
 	ctx = view.Ensure(ctx)
-	loads, missing := hosting.Loads(ctx, c.Deps)
+	loads, missing := locate.Loads(ctx, c.Deps)
 	warnings, shortfalls := ha.Takeover(ctx, c.Registry, func(ctx context.Context, hosts []string, guests ...placement.Guest) placement.Survey {
 		return c.Deps.Placement().Survey(ctx, c.Deps.Peers, hosts, guests...)
 	})

@@ -1,4 +1,4 @@
-package hosting
+package bulk
 
 import (
 	"os"
@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -20,8 +21,8 @@ func TestMigrationsLeaveWorkersToLibvirt(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(root, "etc/libvirt/virtqemud.conf"), []byte(conf), 0o644))
 		warned := false
 		ctx := api.WithWarnings(t.Context(), func(api.Warning) { warned = true })
-		k := migrations(cluster{deps.Deps{Host: "kvm-a", Resolver: &domain.Resolver{Root: root}}}, nil)
-		p, err := k.newPlan(ctx, "kvm-a", 64, api.MigrationOptions{})
+		k := Migrations(locate.Locator{Deps: deps.Deps{Host: "kvm-a", Resolver: &domain.Resolver{Root: root}}}, nil)
+		p, err := k.NewPlan(ctx, "kvm-a", 64, api.MigrationOptions{})
 		require.NoError(t, err)
 		assert.Equal(t, want, p.Parallel, conf)
 		assert.Equal(t, want < 64, warned, conf)

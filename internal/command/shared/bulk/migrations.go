@@ -1,4 +1,4 @@
-package hosting
+package bulk
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"os"
 	"regexp"
 	"strconv"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -15,6 +14,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 const (
@@ -26,34 +26,35 @@ const (
 	loginsAtOnce = 8
 )
 
-// migrations returns a batch that migrates guests. record, if set, updates the host's mark before the first one.
-func migrations(c cluster, record func(*placement.Mark, batchPlan, time.Time)) batch {
-	k := batch{cluster: c, refused: &sync.Map{}, action: action{
-		noun: "migration", verb: "move", ongoing: "migrating", past: "migrated",
-		request: func(p batchPlan, m move) api.CommandRequest {
+// Migrations returns a batch that migrates guests. record, if set, updates the host's mark before the first one.
+func Migrations(c locate.Locator, record func(*placement.Mark, Plan, time.Time)) Batch {
+	k := New(c, Action{
+		Noun: "migration", Verb: "move", Ongoing: "migrating", Past: "migrated",
+		Request: func(p Plan, m Move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestMigrate, m.From, api.MigrateArgs{
 				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, MigrationOptions: p.MigrationOptions,
 			})
 		},
 		// Parallel migrations can fail merely because they overload a host.
-		retries: func(p batchPlan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
-		burst:   loginsAtOnce,
-	}}
+		Retries: func(p Plan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
+		Burst:   loginsAtOnce,
+	})
 	if record != nil {
-		k.prepare = func(_ context.Context, _ command.Command, p batchPlan) error {
-			return k.updateMark(func(m *placement.Mark) { record(m, p, k.Now()) })
+		k.Prepare = func(_ context.Context, _ command.Command, p Plan) error {
+			return k.UpdateMark(func(m *placement.Mark) { record(m, p, k.Now()) })
 		}
 	}
 	return k
 }
 
-func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.MigrationOptions) (batchPlan, error) {
+// NewPlan validates the options of a batch of migrations, and returns its plan without moves.
+func (k Batch) NewPlan(ctx context.Context, host string, parallel int, each api.MigrationOptions) (Plan, error) {
 	const most = 64
 	switch {
 	case host != k.Host:
-		return batchPlan{}, deps.BadRequest("the command for host %q cannot run on %s; omit --host", host, k.Host)
+		return Plan{}, deps.BadRequest("the command for host %q cannot run on %s; omit --host", host, k.Host)
 	case parallel < 0 || parallel > most:
-		return batchPlan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
+		return Plan{}, deps.BadRequest("invalid number of parallel migrations %d; specify 1 to %d", parallel, most)
 	}
 	parallel = cmp.Or(parallel, api.DefaultParallelMigrations)
 	if workers := maxWorkers(os.DirFS(k.Resolver.Root + "/")); parallel > max(1, workers-spareWorkers) {
@@ -61,7 +62,7 @@ func (k batch) newPlan(ctx context.Context, host string, parallel int, each api.
 		api.Warn(ctx, api.WarnOther, k.Host, "only %d guests migrate at once, because libvirt has %d workers; "+
 			"for more, raise max_workers in libvirtd.conf or virtqemud.conf on all hosts", parallel, workers)
 	}
-	return batchPlan{Host: host, Parallel: parallel, MigrationOptions: each}, deps.CheckMigration(each)
+	return Plan{Host: host, Parallel: parallel, MigrationOptions: each}, deps.CheckMigration(each)
 }
 
 // maxWorkers returns the size of the thread pool of libvirt's daemon. Only the file of the daemon in use is expected to set it.
@@ -76,20 +77,14 @@ func maxWorkers(root fs.FS) int {
 	return 20
 }
 
-func placeOn(host string) (string, error) {
-	if err := api.CheckHostName(host); err != nil {
-		return "", deps.BadRequest("%v", err)
-	}
-	return host, nil
-}
-
-// preview returns why a migration would be refused.
-func (k batch) preview(ctx context.Context, p batchPlan, m move) error {
-	_, err := k.Commands().Preview(ctx, k.request(p, m))
+// Preview returns why a migration would be refused.
+func (k Batch) Preview(ctx context.Context, p Plan, m Move) error {
+	_, err := k.Commands().Preview(ctx, k.Request(p, m))
 	return err
 }
 
-func (k batch) updateMark(change func(*placement.Mark)) error {
+// UpdateMark changes this host's placement mark.
+func (k Batch) UpdateMark(change func(*placement.Mark)) error {
 	file := k.Placement().Mark
 	mark, err := file.Read()
 	if err != nil {
@@ -99,18 +94,19 @@ func (k batch) updateMark(change func(*placement.Mark)) error {
 	return file.Write(mark)
 }
 
-func (k batch) Result(ctx context.Context, c command.Command, p batchPlan) any {
+// Result implements deps.Command.
+func (k Batch) Result(ctx context.Context, c command.Command, p Plan) any {
 	times := map[string]api.MoveResult{}
 	if c.Executor == k.Host {
-		t, err := k.tally(ctx, c, p)
+		t, err := k.Tally(ctx, c, p)
 		tolerate.Log(ctx, "read the times of the migrations", err) // the times are optional
-		for _, m := range t.moved {
+		for _, m := range t.Moved {
 			times[m.UUID] = m.result
 		}
 	}
 	r := api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
 	for _, m := range p.Moves {
-		if m.planned() {
+		if m.Planned() {
 			r.Guests = append(r.Guests, api.MigratedGuest{Guest: m.Guest, From: m.From, To: m.To, Duration: times[m.UUID].Duration, Downtime: times[m.UUID].Downtime})
 		}
 	}

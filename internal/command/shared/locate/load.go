@@ -1,4 +1,4 @@
-package hosting
+package locate
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/parallel"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
@@ -17,32 +18,31 @@ import (
 
 // Peer calls that describe the guests that a host runs.
 var (
-	callLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load", Feature: api.FeatureLifecycle}
-	callLive = api.PeerCall[placement.Guest, liveGuest]{Path: "/v1/peer/placement/live", Feature: api.FeatureLifecycle}
+	CallLoad = api.PeerCall[api.None, placement.Load]{Path: "/v1/peer/placement/load", Feature: api.FeatureLifecycle}
+	callLive = api.PeerCall[placement.Guest, LiveGuest]{Path: "/v1/peer/placement/live", Feature: api.FeatureLifecycle}
 )
 
-// PeerRoutes lists the requests that these commands send to other hosts.
+// PeerRoutes lists the requests with which other hosts ask about the guests that run here.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	k := cluster{d}
+	k := Locator{Deps: d}
 	return []api.PeerRoute{
-		callLoad.Handle(func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
-		callForget.Handle(remove{k}.answerForget),
-		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (liveGuest, error) {
-			return k.examine(ctx, k.Host, g.Name)
+		CallLoad.Handle(func(context.Context, string, struct{}) (placement.Load, error) { return k.load() }),
+		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (LiveGuest, error) {
+			return k.Examine(ctx, k.Host, g.Name)
 		}),
 	}
 }
 
 // Loads asks the live hosts for their memory and their running guests. missing has the error of each that does not answer.
 func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing map[string]error) {
-	k := cluster{d}
-	hosts := slices.Sorted(slices.Values(k.members(ctx).names))
+	k := Locator{Deps: d}
+	hosts := slices.Sorted(slices.Values(k.LiveHosts(ctx).Names))
 	answers, errs := make([]placement.Load, len(hosts)), make([]error, len(hosts))
-	inParallel(len(hosts), func(i int) {
+	parallel.Do(len(hosts), func(i int) {
 		if hosts[i] == k.Host {
 			answers[i], errs[i] = k.load()
 		} else {
-			answers[i], errs[i] = callLoad.Do(ctx, k.Peers, hosts[i], api.None{})
+			answers[i], errs[i] = CallLoad.Do(ctx, k.Peers, hosts[i], api.None{})
 		}
 	})
 	missing = map[string]error{}
@@ -56,14 +56,14 @@ func Loads(ctx context.Context, d deps.Deps) (loads []placement.Load, missing ma
 	return loads, missing
 }
 
-func (k cluster) load() (placement.Load, error) {
+func (k Locator) load() (placement.Load, error) {
 	memory, unread := k.Placement().Memory()
 	snap, err := k.Guests.Observe()
 	l := placement.Load{Memory: memory, Drained: k.Placement().Mark.Drained() || k.GoingDown()}
 	for _, g := range snap.ByUUID {
 		if g.Alive != running.Gone {
-			definition, _ := g.Definition()                       //nolint:errcheck // examine reports the error
-			size, huge, _ := placement.RequiredMemory(definition) //nolint:errcheck // examine reports an invalid definition
+			definition, _ := g.Definition()                       //nolint:errcheck // Examine reports the error
+			size, huge, _ := placement.RequiredMemory(definition) //nolint:errcheck // Examine reports an invalid definition
 			l.Guests = append(l.Guests, placement.Resident{Name: g.Name, UUID: g.UUID, Memory: size, Huge: huge})
 		}
 	}
@@ -71,14 +71,14 @@ func (k cluster) load() (placement.Load, error) {
 	return l, cmp.Or(unread, err)
 }
 
-// liveGuest is a running guest that can migrate. Its definition can contain passwords.
-type liveGuest struct {
+// LiveGuest is a running guest that can migrate. Its definition can contain passwords.
+type LiveGuest struct {
 	placement.Guest
 	Persistent bool `json:"persistent"`
 }
 
-// examine describes a guest that runs on a host, or returns why no other host could receive it.
-func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest, _ error) {
+// Examine describes a guest that runs on a host, or returns why no other host could receive it.
+func (k Locator) Examine(ctx context.Context, host, name string) (live LiveGuest, _ error) {
 	if host != k.Host {
 		return callLive.Do(ctx, k.Peers, host, placement.Guest{Name: name})
 	}
@@ -105,5 +105,5 @@ func (k cluster) examine(ctx context.Context, host, name string) (live liveGuest
 		return live, err
 	}
 	definition, err := g.Definition()
-	return liveGuest{k.Placement().Live(ctx, name, definition), defined != nil}, err
+	return LiveGuest{k.Placement().Live(ctx, name, definition), defined != nil}, err
 }

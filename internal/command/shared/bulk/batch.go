@@ -1,4 +1,5 @@
-package hosting
+// Package bulk applies one action, such as a migration, to several guests.
+package bulk
 
 import (
 	"cmp"
@@ -6,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,37 +15,46 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/parallel"
+	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
-// batch applies an action to several guests, each with a command of its own, which survives failures as any other. An
+// Batch applies an action to several guests, each with a command of its own, which survives failures as any other. An
 // idempotency key ties that command to the batch, so it is submitted only once.
-type batch struct {
-	cluster
-	action
-	// prepare, if set, precedes each round of submissions. It must be repeatable.
-	prepare func(context.Context, command.Command, batchPlan) error
+type Batch struct {
+	locate.Locator
+	Action
+	// Prepare, if set, precedes each round of submissions. It must be repeatable.
+	Prepare func(context.Context, command.Command, Plan) error
 	// refused maps the keys of commands that were not accepted to the reason. A restarted daemon tries them again.
 	refused *sync.Map
 }
 
-// action is what a batch does with each guest.
-type action struct {
-	noun, verb, ongoing, past string
-	request                   func(batchPlan, move) api.CommandRequest
-	// retries reports whether a failure is followed by a second attempt. Unless together is set, those run one at a time.
-	retries  func(batchPlan) bool
-	together bool
-	// burst, if set, limits the submissions of one round.
-	burst int
+// New returns a batch without a preparation.
+func New(c locate.Locator, a Action) Batch {
+	return Batch{Locator: c, Action: a, refused: &sync.Map{}}
 }
 
-type batchPlan struct {
+// Action is what a batch does with each guest.
+type Action struct {
+	Noun, Verb, Ongoing, Past string
+	Request                   func(Plan, Move) api.CommandRequest
+	// Retries reports whether a failure is followed by a second attempt. Unless Together is set, those run one at a time.
+	Retries  func(Plan) bool
+	Together bool
+	// Burst, if set, limits the submissions of one round.
+	Burst int
+}
+
+// Plan is the stored plan of a batch.
+type Plan struct {
 	Host     string `json:"host"`
 	Parallel int    `json:"parallel"`
 	api.MigrationOptions
-	Moves []move `json:"moves"` // sorted by stage
+	Moves []Move `json:"moves"` // sorted by stage
 	// Timeout and Force are those of api.ShutdownArgs.
 	Timeout int64    `json:"timeout,omitempty"`
 	Force   bool     `json:"force,omitempty"`
@@ -53,8 +64,8 @@ type batchPlan struct {
 	Deadline time.Duration `json:"deadline,omitempty"`
 }
 
-// move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.
-type move struct {
+// Move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.
+type Move struct {
 	api.PlannedGuest
 	UUID       string `json:"uuid"`
 	Memory     int64  `json:"memory,omitempty"` // bytes
@@ -67,14 +78,15 @@ type move struct {
 	Stage int   `json:"stage,omitempty"`
 	Delay int64 `json:"delay,omitempty"`
 
-	retry  int            // the number of earlier attempts
+	Retry  int            `json:"-"` // the number of earlier attempts
 	result api.MoveResult // of its migration
 }
 
-func (m move) planned() bool { return m.To != "" || m.Stops }
+// Planned reports whether the batch does anything with the guest.
+func (m Move) Planned() bool { return m.To != "" || m.Stops }
 
-// plan has the host as its target, so that its batches exclude each other.
-func (p batchPlan) plan() (command.Plan, error) {
+// CommandPlan has the host as its target, so that its batches exclude each other.
+func (p Plan) CommandPlan() (command.Plan, error) {
 	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: p, Backend: true, Once: true, Notes: p.Notes}
 	for _, m := range p.Moves {
 		plan.Guests = append(plan.Guests, m.PlannedGuest)
@@ -82,41 +94,28 @@ func (p batchPlan) plan() (command.Plan, error) {
 	return plan, nil
 }
 
-// inParallel calls do with 0 to n-1, a few at a time.
-func inParallel(n int, do func(i int)) {
-	var all sync.WaitGroup
-	places := make(chan struct{}, 8)
-	for i := range n {
-		places <- struct{}{}
-		all.Go(func() {
-			defer func() { <-places }()
-			do(i)
-		})
-	}
-	all.Wait()
-}
-
-func keyOf(c command.Command, m move) string {
+// KeyOf returns the idempotency key of the current attempt at a move.
+func KeyOf(c command.Command, m Move) string {
 	key := "command " + c.Key + " " + m.UUID
-	switch m.retry {
+	switch m.Retry {
 	case 0:
 		return key
 	case 1:
 		return key + " again"
 	}
-	return fmt.Sprint(key, " again ", m.retry)
+	return fmt.Sprint(key, " again ", m.Retry)
 }
 
 // attempt returns the current attempt at a move, and its command. That is absent if the attempt is due.
-func (k batch) attempt(ctx context.Context, c command.Command, p batchPlan, m move) (move, command.Child, error) {
+func (k Batch) attempt(ctx context.Context, c command.Command, p Plan, m Move) (Move, command.Child, error) {
 	children := k.Commands().Children(c)
-	child, err := children.Find(ctx, keyOf(c, m))
-	for err == nil && hasFailed(child) && k.retries(p) {
+	child, err := children.Find(ctx, KeyOf(c, m))
+	for err == nil && hasFailed(child) && k.Retries(p) {
 		next := m
-		next.retry++
+		next.Retry++
 		var following command.Child
-		following, err = children.Find(ctx, keyOf(c, next))
-		isDue := next.retry == 1 && c.Cancelled == ""
+		following, err = children.Find(ctx, KeyOf(c, next))
+		isDue := next.Retry == 1 && c.Cancelled == ""
 		if following.Status == command.ChildAbsent && !isDue {
 			break
 		}
@@ -130,26 +129,27 @@ func hasFailed(child command.Child) bool {
 	return child.Status == command.ChildFailed && child.Cancelled == ""
 }
 
-// tally sorts the moves of a batch by their state.
-type tally struct {
-	waiting  []move // of the current stage
+// Tally sorts the moves of a batch by their state.
+type Tally struct {
+	waiting  []Move // of the current stage
 	later    int    // number of those that wait for their stage
 	active   []command.Child
-	moved    []move
-	failed   map[string]string // reasons by guest name
-	spare    []move            // further attempts at failed moves, for which the batch does not wait
+	Moved    []Move
+	Failed   map[string]string // reasons by guest name
+	spare    []Move            // further attempts at failed moves, for which the batch does not wait
 	progress model.Progress
 }
 
-func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally, error) {
-	t := tally{failed: map[string]string{}}
+// Tally observes the sub-commands of a batch.
+func (k Batch) Tally(ctx context.Context, c command.Command, p Plan) (Tally, error) {
+	t := Tally{Failed: map[string]string{}}
 	var ongoing, staying []string
 	var pause time.Duration
 	held := false
 	for i, m := range p.Moves {
 		held = held || i > 0 && m.Stage != p.Moves[i-1].Stage && (len(t.waiting)+len(t.active) > 0 || pause > 0)
-		if !m.planned() {
-			t.failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
+		if !m.Planned() {
+			t.Failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
 			continue
 		}
 		m, child, err := k.attempt(ctx, c, p, m)
@@ -158,11 +158,11 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 		}
 		t.progress.Total += m.Memory
 		done, found := m.Memory, child.Status != command.ChildAbsent
-		switch refusal, refused := k.refused.Load(keyOf(c, m)); {
+		switch refusal, refused := k.refused.Load(KeyOf(c, m)); {
 		case !found && refused:
-			t.failed[m.Guest] = fmt.Sprint(refusal)
+			t.Failed[m.Guest] = fmt.Sprint(refusal)
 		case !found && c.Cancelled != "":
-			t.failed[m.Guest] = "its " + k.noun + " had not started"
+			t.Failed[m.Guest] = "its " + k.Noun + " had not started"
 		case !found && held:
 			t.later, done = t.later+1, 0
 		case !found:
@@ -173,27 +173,28 @@ func (k batch) tally(ctx context.Context, c command.Command, p batchPlan) (tally
 				done = int64(float64(m.Memory) * float64(sample.Done) / float64(sample.Total))
 			}
 		case child.Status != command.ChildDone:
-			t.failed[m.Guest] = child.Result()
+			t.Failed[m.Guest] = child.Result()
 			if hasFailed(child) && k.Now().Sub(child.Finished) > sparePause {
-				m.retry++
+				m.Retry++
 				t.spare = append(t.spare, m)
 			}
 		default:
 			_ = json.Unmarshal(child.Answer, &m.result) //nolint:errcheck // only its times are used
-			if t.moved = append(t.moved, m); m.Delay > 0 {
+			if t.Moved = append(t.Moved, m); m.Delay > 0 {
 				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
 			}
 		}
 		t.progress.Done += done
 	}
-	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.moved), len(p.Moves), k.past, list(", "+k.ongoing+" ", ongoing), list(", cannot "+k.verb+" ", staying))
+	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.Moved), len(p.Moves), k.Past, List(", "+k.Ongoing+" ", ongoing), List(", cannot "+k.Verb+" ", staying))
 	if pause > 0 && len(t.active) == 0 {
 		t.progress.Phase += ", waiting before the next priority"
 	}
 	return t, nil
 }
 
-func list(prefix string, items []string) string {
+// List joins items after a prefix, or returns "" if there are none.
+func List(prefix string, items []string) string {
 	if len(items) == 0 {
 		return ""
 	}
@@ -201,15 +202,16 @@ func list(prefix string, items []string) string {
 }
 
 // Start implements deps.Command. Tend submits the commands.
-func (k batch) Start(ctx context.Context, c command.Command, p batchPlan) error {
-	if k.prepare == nil {
+func (k Batch) Start(ctx context.Context, c command.Command, p Plan) error {
+	if k.Prepare == nil {
 		return nil
 	}
-	return k.prepare(ctx, c, p)
+	return k.Prepare(ctx, c, p)
 }
 
-func (k batch) Status(ctx context.Context, c command.Command, p batchPlan) (command.Status, error) {
-	t, err := k.tally(ctx, c, p)
+// Status implements deps.Command.
+func (k Batch) Status(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
+	t, err := k.Tally(ctx, c, p)
 	if len(t.waiting)+len(t.active)+t.later == 0 {
 		return command.Status{Where: command.Ended}, err
 	}
@@ -217,8 +219,8 @@ func (k batch) Status(ctx context.Context, c command.Command, p batchPlan) (comm
 }
 
 // Tend implements command.Tender. It fills the free places, and repeats a cancellation that crossed a submission.
-func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	var p batchPlan
+func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) error {
+	var p Plan
 	if err := deps.DecodePlan(c, &p); err != nil {
 		return err
 	}
@@ -229,20 +231,20 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 		_, err := k.Commands().Cancel(ctx, c.ID, api.CancelRequest{}, "migration.shutdown_deadline has passed")
 		return err
 	}
-	t, err := k.tally(ctx, c, p)
+	t, err := k.Tally(ctx, c, p)
 	next, places := k.due(p, t)
-	n := min(len(next), places-len(t.active), cmp.Or(k.burst, places))
+	n := min(len(next), places-len(t.active), cmp.Or(k.Burst, places))
 	if err != nil || n <= 0 {
 		return err
 	}
 	unprepared := k.Start(ctx, c, p) // the daemon may have been killed before Start
-	inParallel(n, func(i int) {
+	parallel.Do(n, func(i int) {
 		m, err := next[i], unprepared
 		if err == nil {
 			err = k.submit(ctx, c, p, m)
 		}
 		if err != nil && ctx.Err() == nil {
-			k.refused.Store(keyOf(c, m), err)
+			k.refused.Store(KeyOf(c, m), err)
 		}
 	})
 	return nil
@@ -252,14 +254,14 @@ func (k batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 const sparePause = 15 * time.Second
 
 // due returns the moves to submit, and how many commands may then run.
-func (k batch) due(p batchPlan, t tally) (_ []move, places int) {
-	if p.Boot != "" && k.retries(p) && len(t.active) > 0 && len(t.waiting) == 0 {
+func (k Batch) due(p Plan, t Tally) (_ []Move, places int) {
+	if p.Boot != "" && k.Retries(p) && len(t.active) > 0 && len(t.waiting) == 0 {
 		// 'host leave' repeats the drain only after its end, which a hung guest can prevent until the deadline.
 		return t.spare, p.Parallel
 	}
-	first := slices.DeleteFunc(slices.Clone(t.waiting), func(m move) bool { return m.retry > 0 })
+	first := slices.DeleteFunc(slices.Clone(t.waiting), func(m Move) bool { return m.Retry > 0 })
 	switch {
-	case k.together:
+	case k.Together:
 		return t.waiting, p.Parallel
 	case len(first) > 0:
 		return first, p.Parallel
@@ -269,55 +271,56 @@ func (k batch) due(p batchPlan, t tally) (_ []move, places int) {
 	return t.waiting, 1
 }
 
-func (k batch) submit(ctx context.Context, c command.Command, p batchPlan, m move) error {
-	req := k.request(p, m)
+func (k Batch) submit(ctx context.Context, c command.Command, p Plan, m Move) error {
+	req := k.Request(p, m)
 	if req.Kind == api.KindGuestMigrate && m.To != k.Host {
 		if hello, err := api.CallHello.Do(ctx, k.Peers, m.To, api.None{}); err == nil && hello.Drained {
 			return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
 		}
 	}
 	if p.Boot != "" {
-		if load, err := callLoad.Do(ctx, k.Peers, m.To, api.None{}); err == nil && load.Drained {
+		if load, err := locate.CallLoad.Do(ctx, k.Peers, m.To, api.None{}); err == nil && load.Drained {
 			return fmt.Errorf("its destination %s is shutting down too", m.To)
 		}
 	}
-	_, err := k.Commands().Children(c).Ensure(ctx, keyOf(c, m), req)
+	_, err := k.Commands().Children(c).Ensure(ctx, KeyOf(c, m), req)
 	return err
 }
 
-func (k batch) Cancel(ctx context.Context, c command.Command) error {
-	var p batchPlan
+// Cancel implements deps.Command.
+func (k Batch) Cancel(ctx context.Context, c command.Command) error {
+	var p Plan
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {
 		return err
 	}
-	t, err := k.tally(ctx, c, p)
+	t, err := k.Tally(ctx, c, p)
 	return errors.Join(err, k.Commands().Children(c).Cancel(ctx, t.active...))
 }
 
-// forget drops the refusals of a batch that has ended.
-func (k batch) forget(c command.Command, p batchPlan) {
+// Forget drops the refusals of a batch that has ended.
+func (k Batch) Forget(c command.Command, p Plan) {
 	for _, m := range p.Moves {
-		k.refused.Delete(keyOf(c, m))
-		m.retry++
-		k.refused.Delete(keyOf(c, m))
+		k.refused.Delete(KeyOf(c, m))
+		m.Retry++
+		k.refused.Delete(KeyOf(c, m))
 	}
 }
 
-// whereNow finds the host of each guest of a batch whose executor has failed; it is "" for a guest that runs nowhere.
-func (k batch) whereNow(ctx context.Context, c command.Command) (moves []move, hosts []string, err error) {
-	var p batchPlan
+// WhereNow finds the host of each guest of a batch whose executor has failed; it is "" for a guest that runs nowhere.
+func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, hosts []string, err error) {
+	var p Plan
 	if len(c.Plan) == 0 || deps.DecodePlan(c, &p) != nil || len(p.Moves) == 0 {
 		return nil, nil, deps.Undetermined("the result can be determined only on %s; check 'virtlvm host list', then run 'virtlvm command resolve'", c.Executor)
 	}
 	for _, m := range p.Moves {
-		w := k.locate(ctx, query(m.Guest, m.UUID))
-		switch running := w.running(); {
+		w := k.Locate(ctx, locate.Query(m.Guest, m.UUID))
+		switch running := w.Running(); {
 		case len(running) > 1:
 			return nil, nil, deps.Undetermined("guest %s is still migrating", m.Guest)
 		case len(running) == 1:
 			hosts = append(hosts, running[0])
-		case w.unknown != nil:
-			return nil, nil, w.unknown
+		case w.Unknown != nil:
+			return nil, nil, w.Unknown
 		default:
 			hosts = append(hosts, "")
 		}
@@ -325,9 +328,9 @@ func (k batch) whereNow(ctx context.Context, c command.Command) (moves []move, h
 	return p.Moves, hosts, nil
 }
 
-// investigate judges a batch whose executor has failed by the host of each guest.
-func (k batch) investigate(ctx context.Context, c command.Command, reached func(m move, host string) bool) (command.Verdict, error) {
-	moves, hosts, err := k.whereNow(ctx, c)
+// InvestigateByHost judges a batch whose executor has failed by the host of each guest.
+func (k Batch) InvestigateByHost(ctx context.Context, c command.Command, reached func(m Move, host string) bool) (command.Verdict, error) {
+	moves, hosts, err := k.WhereNow(ctx, c)
 	var left []string
 	for i, m := range moves {
 		if !reached(m, hosts[i]) {
@@ -335,7 +338,34 @@ func (k batch) investigate(ctx context.Context, c command.Command, reached func(
 		}
 	}
 	if len(left) > 0 {
-		return deps.NotDone("%s failed before these guests were %s: %s; repeat the command", c.Executor, k.past, strings.Join(left, ", ")), err
+		return deps.NotDone("%s failed before these guests were %s: %s; repeat the command", c.Executor, k.Past, strings.Join(left, ", ")), err
 	}
-	return deps.Done("all guests were %s before %s failed", k.past, c.Executor), err
+	return deps.Done("all guests were %s before %s failed", k.Past, c.Executor), err
+}
+
+// Choose selects the destination of the guest with an index in the survey.
+func (m *Move) Choose(survey placement.Survey, index int, rules placement.Rules) {
+	choice := survey.ChooseOrTry(index, rules)
+	survey.Promise(index, choice.Host)
+	rules.Put(choice.Host)
+	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()
+}
+
+// Destinations describes where each guest has moved.
+func (t Tally) Destinations() (all []string) {
+	for _, m := range t.Moved {
+		if all = append(all, m.Guest+" to "+m.To); m.result.Duration > 0 {
+			all[len(all)-1] += " (" + deps.MigrationTimes(m.result) + ")"
+		}
+	}
+	return all
+}
+
+// Failures names each guest that has failed, with the reason.
+func (t Tally) Failures() string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(t.Failed)) {
+		all = append(all, fmt.Sprintf("%s (%s)", name, t.Failed[name]))
+	}
+	return strings.Join(all, ", ")
 }
