@@ -18,7 +18,7 @@ import (
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	guestset "virtlvm/internal/command/guest/set"
-	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/host"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/provision"
@@ -97,7 +97,7 @@ func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	routes := slices.Concat(
 		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
-		locate.PeerRoutes(d), hosting.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
+		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		policies.PeerRoutes(d),
 		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},

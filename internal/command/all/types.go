@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/command/backup"
 	backuppolicies "virtlvm/internal/command/backup/policies"
 	backuprestore "virtlvm/internal/command/backup/restore"
+	"virtlvm/internal/command/cluster"
 	clusterselftest "virtlvm/internal/command/cluster/selftest"
 	clustersite "virtlvm/internal/command/cluster/site"
 	"virtlvm/internal/command/guest"
@@ -18,7 +19,7 @@ import (
 	guestmigrate "virtlvm/internal/command/guest/migrate"
 	guestrename "virtlvm/internal/command/guest/rename"
 	guestset "virtlvm/internal/command/guest/set"
-	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/host"
 	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/snapshot"
@@ -35,6 +36,7 @@ func Types(d deps.Deps) []deps.Type {
 		backuppolicies.RemoteTypes(d),
 		backuppolicies.Types(d),
 		backuprestore.Types(d),
+		cluster.Types(d),
 		clusterselftest.Types(d),
 		clustersite.Types(d),
 		guest.Types(d),
@@ -45,7 +47,7 @@ func Types(d deps.Deps) []deps.Type {
 		guestmigrate.Types(d),
 		guestrename.Types(d),
 		guestset.Types(d),
-		hosting.Types(d),
+		host.Types(d),
 		membership.Types(d),
 		snapshot.Types(d),
 		vg.Types(d),

@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/guest"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
@@ -132,7 +132,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	registry := h.Deps().Registry
 	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
 		stop := command.NewRequest(api.KindGuestStop, h.Host, api.StopArgs{Guest: g.Name, Force: true})
-		_, err = commands.Ensure(hosting.ForRestart(ctx), key, stop)
+		_, err = commands.Ensure(guest.ForRestart(ctx), key, stop)
 	}
 	if err != nil {
 		registry.CancelLeaving(g.UUID, reason)

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/hosting"
+	"virtlvm/internal/command/guest"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -116,7 +116,7 @@ func (r round) stop(ctx context.Context, uuid string, g *departure.Guest) outcom
 	if now, err := k.Guests.Observe(); err != nil || now.Liveness(uuid, g.Name) == running.Gone { // its end is not stored yet
 		return outcome{busy: r.within(r.Stamp, limit)}
 	}
-	ctx = hosting.ForRestart(ctx)
+	ctx = guest.ForRestart(ctx)
 	key, recent := r.key(uuid, "stop"), r.within(r.Stamp, stampLife)
 	if child, err := r.commands.Find(ctx, key); err == nil && child.Status == command.ChildAbsent && recent {
 		if !r.portable(e) {

@@ -1,4 +1,4 @@
-package hosting
+package cluster
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 	"virtlvm/internal/command/shared/locate"
 )
 
-// startup implements cluster.start.
-type startup struct{ bulk.Batch }
+// start implements cluster.start.
+type start struct{ bulk.Batch }
 
 // Reasons for which a guest is not started, and which are not failures.
 const (
@@ -25,8 +25,8 @@ const (
 	deleted        = "it no longer exists"
 )
 
-func newStartup(c locate.Locator) startup {
-	return startup{bulk.New(c, bulk.Action{
+func newStart(c locate.Locator) start {
+	return start{bulk.New(c, bulk.Action{
 		Noun: "start", Verb: "start", Ongoing: "starting", Past: "started",
 		Request: func(_ bulk.Plan, m bulk.Move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
@@ -35,9 +35,9 @@ func newStartup(c locate.Locator) startup {
 	})}
 }
 
-func (startup) Place(context.Context, api.ClusterStartArgs) (string, error) { return "", nil }
+func (start) Place(context.Context, api.ClusterStartArgs) (string, error) { return "", nil }
 
-func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
+func (k start) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan, error) {
 	const parallelPerHost = 8
 	stopped, err := readRoster(ctx, k.Deps)
 	if err != nil {
@@ -77,7 +77,7 @@ func (k startup) Plan(ctx context.Context, _ api.ClusterStartArgs) (command.Plan
 }
 
 // find returns a move with the reason against a start, or else with the only host that qualifies, if there is just one.
-func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies []lookup.Copy, live []string) (m bulk.Move) {
+func (k start) find(ctx context.Context, uuid string, g stoppedGuest, copies []lookup.Copy, live []string) (m bulk.Move) {
 	e, registered := k.Registry.Lookup(uuid)
 	m.UUID, m.Guest, m.Stage, m.Delay = uuid, cmp.Or(e.Name, g.Name), -e.Policy().Priority, e.Policy().Delay
 	switch running := slices.IndexFunc(copies, lookup.Copy.Running); {
@@ -107,7 +107,7 @@ func (k startup) find(ctx context.Context, uuid string, g stoppedGuest, copies [
 }
 
 // Finish implements deps.Command. The roster keeps the guests that failed, so that a repetition tries them again.
-func (k startup) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
+func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Moves) == 0 {
 		return deps.Done("no guest is waiting to be started after a cluster shutdown"), nil
 	}
@@ -142,6 +142,6 @@ func (k startup) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	return deps.Done("the guests are running again%s", notes), ctx.Err()
 }
 
-func (k startup) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.InvestigateByHost(ctx, c, func(m bulk.Move, host string) bool { return host != "" || m.Reason == deleted })
 }

@@ -1,5 +1,5 @@
-// Package hosting implements the commands that decide where guests run, for one guest, a host or the whole cluster.
-package hosting
+// Package host implements the commands "host ...", which take a host out of service, return it, or remove it.
+package host
 
 import (
 	"virtlvm/internal/api"
@@ -12,9 +12,6 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	c := locate.Locator{Deps: d}
 	return []deps.Type{
-		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
 		{
 			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{bulk.Migrations(c, recordDrain)}),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
@@ -25,16 +22,6 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
 		{Name: api.KindHostRemove, Access: deps.Root("remove a host"), Kind: deps.Direct(remove{c}), Recovery: deps.OnlyMetadata},
-
-		{
-			Name: api.KindClusterBalance, Access: deps.Members, Kind: deps.Typed(balance{bulk.Migrations(c, nil)}),
-			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
-		},
-		{
-			Name: api.KindClusterShutdown, Access: deps.Members, Preempts: true, Kind: deps.Typed(newShutdown(c)),
-			Recovery: deps.OnlyRunState,
-		},
-		{Name: api.KindClusterStart, Access: deps.Members, Kind: deps.Typed(newStartup(c)), Recovery: deps.OnlyRunState},
 	}
 }
 

@@ -4,11 +4,16 @@ package guest
 import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
 )
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
+	c := locate.Locator{Deps: d}
 	return []deps.Type{
+		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
+		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Direct(guestAttach{d}), Recovery: deps.OnlyMetadata},
 		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Direct(guestDetach{d}), Recovery: deps.OnlyMetadata},
 	}

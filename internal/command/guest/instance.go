@@ -1,4 +1,4 @@
-package hosting
+package guest
 
 import (
 	"cmp"
