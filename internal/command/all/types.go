@@ -9,8 +9,8 @@ import (
 	backuppolicies "virtlvm/internal/command/backup/policies"
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/cluster"
+	clusterrestore "virtlvm/internal/command/cluster/restore"
 	clusterselftest "virtlvm/internal/command/cluster/selftest"
-	clustersite "virtlvm/internal/command/cluster/site"
 	"virtlvm/internal/command/guest"
 	guestclone "virtlvm/internal/command/guest/clone"
 	guestcreate "virtlvm/internal/command/guest/create"
@@ -37,8 +37,8 @@ func Types(d deps.Deps) []deps.Type {
 		backuppolicies.Types(d),
 		backuprestore.Types(d),
 		cluster.Types(d),
+		clusterrestore.Types(d),
 		clusterselftest.Types(d),
-		clustersite.Types(d),
 		guest.Types(d),
 		guestclone.Types(d),
 		guestcreate.Types(d),

@@ -1,6 +1,6 @@
-// Package site implements cluster.restore. It restores each guest, setting and start with a command of its own, and plans
+// Package restore implements cluster.restore. It restores each guest, setting and start with a command of its own, and plans
 // only what the cluster lacks, so it can be repeated on any host.
-package site
+package restore
 
 import (
 	"context"
