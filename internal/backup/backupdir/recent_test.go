@@ -18,8 +18,8 @@ func TestRecentKeepsTheLatestDirectories(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "dkjihgfecb", strings.Join(dirs, ""))
 
-	for _, text := range []string{"", "{", `{"version":2}`} {
+	for text, advice := range map[string]string{"": "remove it", "{": "remove it", `{"version":2}`: "upgrade virtlvm"} {
 		require.NoError(t, os.WriteFile(string(r), []byte(text), 0o600))
-		require.ErrorContains(t, r.Add("a"), "remove it")
+		require.ErrorContains(t, r.Add("a"), advice)
 	}
 }

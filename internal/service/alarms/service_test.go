@@ -271,6 +271,7 @@ func TestSettings(t *testing.T) {
 	simulate(t, "a file that cannot be written stops nothing", func(t *testing.T, w *world) {
 		w.set("ops")
 		require.NoError(t, os.RemoveAll(w.dir))
+		require.NoError(t, os.WriteFile(w.dir, nil, 0o600))
 		w.raise("b", "backup/daily")
 		time.Sleep(3 * limit)
 		assert.Regexp(t, "^.a: raised backup/daily a: raised settings/a", fmt.Sprint(w.take("ops")))
