@@ -32,7 +32,7 @@ type GuestAdditions struct {
 }
 
 var additionsSection = record.Section[additions]{
-	Name: "backup-additions", What: "backup policies", Version: 1,
+	Name: "backup-additions", What: "backup policies", Version: 1, KeepsUnknown: true,
 	New:   func(record.Record) *additions { return additionsOf(Document{}) },
 	Empty: func(a *additions) bool { return len(a.Policies)+len(a.Guests) == 0 },
 }

@@ -77,7 +77,7 @@ type comparisons struct {
 }
 
 var comparisonsSection = record.Section[comparisons]{
-	Name: "backup-comparisons", What: "backup policies", Version: 1,
+	Name: "backup-comparisons", What: "backup policies", Version: 1, KeepsUnknown: true,
 	New:   func(record.Record) *comparisons { return comparisonsOf(Document{}) },
 	Empty: func(c *comparisons) bool { return len(c.Compared)+len(c.Missed) == 0 },
 }

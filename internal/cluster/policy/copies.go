@@ -40,7 +40,7 @@ type copyPolicy struct {
 }
 
 var copiesSection = record.Section[copies]{
-	Name: "backup-copies", What: "backup policies", Version: 1,
+	Name: "backup-copies", What: "backup policies", Version: 1, KeepsUnknown: true,
 	New:   func(record.Record) *copies { return copiesOf(Document{}) },
 	Empty: func(c *copies) bool { return len(c.Policies)+len(c.Runs)+len(c.Tags) == 0 },
 }

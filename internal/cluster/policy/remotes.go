@@ -104,7 +104,7 @@ type remotes struct {
 }
 
 var remotesSection = record.Section[remotes]{
-	Name: "backup-remotes", What: "backup policies", Version: 1,
+	Name: "backup-remotes", What: "backup policies", Version: 1, KeepsUnknown: true,
 	New:   func(record.Record) *remotes { return remotesOf(Document{}) },
 	Empty: func(r *remotes) bool { return len(r.Remotes)+len(r.Damage) == 0 },
 }

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/disk/chain"
 )
 
@@ -18,6 +20,9 @@ type Section[T any] struct {
 	// Version is the value of its field "version". A document without one is refused if it has unknown fields, which
 	// saving it would drop.
 	Version int
+	// KeepsUnknown makes a change keep the fields that a later release has added; see jsondoc.Rewrite. It suits a document
+	// that is edited, but not one that is replaced as a whole, where such a field would outlive its meaning.
+	KeepsUnknown bool
 	// New returns the document of a record that lacks the section.
 	New func(Record) *T
 	// Empty reports whether a document need not be stored.
@@ -33,34 +38,49 @@ var Snapshots = Section[chain.Tree]{
 
 // Read decodes the section. After an error, it returns an empty document.
 func (s Section[T]) Read(r Record) (*T, error) {
-	doc, data := s.New(r), r.Sections[s.Name]
+	doc := s.New(r)
+	data := r.Sections[s.Name]
 	if data == nil {
 		return doc, nil
 	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	var stored struct{ Version int }
-	var err error
-	if s.Version == 0 {
-		decoder.DisallowUnknownFields()
-	} else if err = json.Unmarshal(data, &stored); err == nil && stored.Version != s.Version {
-		err = fmt.Errorf("format %d", stored.Version)
-	}
-	if err == nil {
-		err = decoder.Decode(doc)
-	}
-	if err != nil {
-		return s.New(r), api.Errorf(api.KindUnsupported,
-			"cannot read the %s in %s (%v); if a newer version of virtlvm has written that record, upgrade this host", s.What, r.Volume.Name(), err)
+	if err := s.decode(data, doc); err != nil {
+		return s.New(r), api.Errorf(api.KindUnsupported, "cannot read the %s in %s: %v", s.What, r.Volume.Name(), err)
 	}
 	return doc, nil
 }
 
-// Put replaces the document, or removes an empty one, at the next Save of any section.
-func (s Section[T]) Put(wr *Writer, doc *T) (err error) {
-	if delete(wr.Sections, s.Name); !s.Empty(doc) {
-		wr.Sections[s.Name], err = json.Marshal(doc)
+func (s Section[T]) decode(data []byte, doc *T) error {
+	if s.Version != 0 {
+		return jsondoc.Decode(data, s.Version, doc)
 	}
-	return err
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(doc); err != nil {
+		return fmt.Errorf("%w; if a newer version of virtlvm has written that record, upgrade this host", err)
+	}
+	return nil
+}
+
+// Put replaces the document, or removes an empty one, at the next Save of any section. It refuses to replace that of a
+// newer release.
+func (s Section[T]) Put(wr *Writer, doc *T) error {
+	previous := wr.Sections[s.Name]
+	if err := jsondoc.CheckVersion(previous, s.Version); errors.Is(err, jsondoc.ErrNewer) {
+		return api.Errorf(api.KindUnsupported, "cannot change the %s in %s: %v", s.What, wr.Volume.Name(), err)
+	}
+	if s.Empty(doc) {
+		delete(wr.Sections, s.Name)
+		return nil
+	}
+	if !s.KeepsUnknown {
+		previous = nil
+	}
+	data, err := jsondoc.Rewrite(previous, doc)
+	if err != nil {
+		return fmt.Errorf("cannot change the %s in %s: %w", s.What, wr.Volume.Name(), err)
+	}
+	wr.Sections[s.Name] = data
+	return nil
 }
 
 // Save stores a document. It removes an empty one, and then a record without sections.
