@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -175,12 +174,4 @@ func (k volumeCompact) Status(ctx context.Context, c command.Command, p compactP
 	}
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil
-}
-
-// markThin tags a qcow2 volume as thin, and replaces its tagged size.
-func markThin(ctx context.Context, d deps.Deps, w activation.Work, v model.Volume, virtual int64) error {
-	add := append(model.ThinTags(virtual), model.TagFormat+deps.FormatQcow2)
-	return d.Engine.Retag(ctx, w, v, add, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-		return !deps.IsThinTag(tag) || slices.Contains(add, tag)
-	}))
 }

@@ -112,14 +112,6 @@ func (k volumeFlatten) selfContained(ctx context.Context, v model.Volume) bool {
 	return err == nil && backing == ""
 }
 
-// giveBack frees the room that the copy into an idle thin volume has not used.
-func (k volumeFlatten) giveBack(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) error {
-	if !v.Thin() || v.Size <= p.Old || !k.Holds(w, v) {
-		return nil
-	}
-	return k.TrimCopy(ctx, w, v, v.Tags)
-}
-
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
 // the chain from deletion.
 func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) (err error) {
