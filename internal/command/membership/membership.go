@@ -6,27 +6,12 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/domain"
 )
-
-// Types declares the command types of this package.
-func Types(d deps.Deps) []deps.Type {
-	b := base{d}
-	return []deps.Type{
-		{Name: api.KindGuestRegister, Access: deps.Members, Kind: deps.Direct(register{b}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestUnregister, Access: deps.Members, Kind: deps.Direct(unregister{b}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestResolve, Access: deps.Members, Kind: deps.Direct(resolve{b}), Recovery: deps.OnlyMetadata},
-		{
-			Name: api.KindGuestResetState, Access: deps.Members, Kind: deps.Direct(reset{b}),
-			Recovery: deps.NoRecovery("it changes no disk, and only discards state that the administrator has given up"),
-		},
-		{Name: api.KindHAEnable, Access: deps.Members, Kind: deps.Direct(enable{b}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindHADisable, Access: deps.Members, Kind: deps.Direct(disable{b}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindHASet, Access: deps.Members, Kind: deps.Direct(settings{d}), Recovery: deps.OnlyMetadata},
-	}
-}
 
 // base is what the commands share. Each does its work in Finish, which can be repeated.
 type base struct{ deps.Deps }
@@ -124,4 +109,25 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 
 func (base) Result(_ context.Context, c command.Command, p plan) any {
 	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
+}
+
+// exclusiveDisks returns the volumes that only one host at a time can write for a guest.
+func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
+	for _, disk := range dom.Disks {
+		if disk.Role != model.RoleWritable {
+			continue
+		}
+		v, ours, err := k.VolumeOf(ctx, dom, disk)
+		if err != nil {
+			return nil, err
+		}
+		if ours && v.LockType == model.LockDLM {
+			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
+				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", v.Name())
+		}
+		if ours && v.LockType == model.LockSanlock {
+			all = append(all, v)
+		}
+	}
+	return all, nil
 }

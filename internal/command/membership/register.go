@@ -3,12 +3,10 @@ package membership
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -108,27 +106,6 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 	return disks, nil
 }
 
-// exclusiveDisks returns the volumes that only one host at a time can write for a guest.
-func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
-	for _, disk := range dom.Disks {
-		if disk.Role != model.RoleWritable {
-			continue
-		}
-		v, ours, err := k.VolumeOf(ctx, dom, disk)
-		if err != nil {
-			return nil, err
-		}
-		if ours && v.LockType == model.LockDLM {
-			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
-				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", v.Name())
-		}
-		if ours && v.LockType == model.LockSanlock {
-			all = append(all, v)
-		}
-	}
-	return all, nil
-}
-
 func (k register) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Disks) == 0 {
 		return deps.Done("guest %s is already registered", p.Guest), nil
@@ -151,125 +128,4 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 
 func (k register) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return registered })
-}
-
-// unregister is guest.unregister.
-type unregister struct{ base }
-
-// Place implements deps.Command. A saved guest stays with its image.
-func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
-	//nolint:errcheck // Plan reports the error
-	if e, _ := k.find(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
-		host := e.Guest.Run.SavedOn()
-		if host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: e.UUID}) == nil {
-			return host, nil
-		}
-	}
-	return k.holder(ctx, a.Guest), nil
-}
-
-func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	e, err := k.find(ctx, a.Guest)
-	if dom, _, missing := k.Local().Find(a.Guest); err != nil && missing == nil {
-		e.Name, e.UUID = dom.Name, dom.UUID
-	}
-	if vg := k.Registry.Stranded(ctx, e.UUID); vg != "" {
-		return plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.encode()
-	}
-	if err == nil && e.Err == nil && e.Guest != nil {
-		if host := e.Guest.Run.SavedOn(); host != "" && host != k.Host {
-			err = deps.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
-				"or first boot it without its saved memory with 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
-		}
-	}
-	if err == nil && e.Err == nil && e.Guest != nil && e.Guest.HA != nil {
-		err = deps.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", e.Name)
-	}
-	if err != nil {
-		return command.Plan{}, err
-	}
-	return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
-}
-
-func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
-		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
-		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error { return k.Registry.Abandon(ctx, p.UUID, vg) })
-	}
-	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
-	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error {
-		err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
-		if deps.IsNotFound(err) { // an earlier attempt has removed the record
-			err = nil
-		}
-		if err != nil {
-			return err
-		}
-		return k.Local().Runs.Mark(p.UUID) // a host that was down may have run it with an older definition
-	})
-}
-
-func (k unregister) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return !registered })
-}
-
-// resolve is guest.resolve.
-type resolve struct{ base }
-
-func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
-	if k.unregistered(ctx, a) {
-		return a.Keep, nil
-	}
-	return k.holder(ctx, a.Guest), nil
-}
-
-func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
-	if k.unregistered(ctx, a) {
-		return k.planCopies(ctx, a)
-	}
-	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
-	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest})
-	if err != nil && !deps.IsNotFound(err) {
-		return command.Plan{}, err
-	}
-	e, p, err := k.readable(ctx, a.Guest)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	choices := append(e.Guest.ConflictHosts(), api.KeepStored)
-	switch _, waiting := e.Volume.HasTagOf(model.TagEdited); {
-	case len(choices) == 1 && !waiting:
-		return k.planStored(ctx, g, p, a.Keep)
-	case a.Keep == api.KeepStored:
-	case slices.Contains(choices, a.Keep):
-		p.Keep = a.Keep
-	case a.Keep == "" || a.Keep != e.Guest.Definition.Host:
-		return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s", e.Name, a.Keep, strings.Join(choices, " or --keep "))
-	}
-	return p.encode()
-}
-
-func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	if p.Record == "" {
-		return k.finishCopies(ctx, c, p)
-	}
-	done := deps.Done("guest %s keeps its stored definition%s", p.Guest, p.Note)
-	if p.Keep != "" {
-		done = deps.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
-	}
-	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
-		if p.Switches {
-			return k.chooseDisks(ctx, c.Key, p)
-		}
-		return k.Registry.Resolve(ctx, p.UUID, p.Keep)
-	})
-}
-
-func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if p := (plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
-		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil
-	}
-	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
-		return registered && len(e.Guest.Conflicts) == 0 && !p.Switches
-	})
 }

@@ -1,0 +1,41 @@
+package membership
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// disable is ha.disable.
+type disable struct{ base }
+
+func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
+	return k.holder(ctx, a.Guest), nil
+}
+
+func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
+	e, p, err := k.readable(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if e.Guest.HA != nil {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", e.Name)
+	}
+	return p.encode()
+}
+
+func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
+		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
+			g.HA, g.Run.Attempts = nil, nil
+			return nil
+		})
+	})
+}
+
+func (k disable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool { return registered && e.Guest.HA == nil })
+}
