@@ -17,10 +17,11 @@ import (
 	guestdeletion "virtlvm/internal/command/guest/deletion"
 	guestimporter "virtlvm/internal/command/guest/importer"
 	guestmigrate "virtlvm/internal/command/guest/migrate"
+	guestregister "virtlvm/internal/command/guest/register"
 	guestrename "virtlvm/internal/command/guest/rename"
 	guestset "virtlvm/internal/command/guest/set"
+	"virtlvm/internal/command/ha"
 	"virtlvm/internal/command/host"
-	"virtlvm/internal/command/membership"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/command/vg"
@@ -45,10 +46,11 @@ func Types(d deps.Deps) []deps.Type {
 		guestdeletion.Types(d),
 		guestimporter.Types(d),
 		guestmigrate.Types(d),
+		guestregister.Types(d),
 		guestrename.Types(d),
 		guestset.Types(d),
+		ha.Types(d),
 		host.Types(d),
-		membership.Types(d),
 		snapshot.Types(d),
 		vg.Types(d),
 		volume.Types(d),

@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"cmp"
@@ -11,12 +11,13 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // register is guest.register.
-type register struct{ base }
+type register struct{ membership.Base }
 
 // Place implements deps.Command. The current copy of the guest is the one to register.
 func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
@@ -27,14 +28,14 @@ func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error)
 }
 
 func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	switch e, err := k.find(ctx, a.Guest); {
+	switch e, err := k.FindRegistered(ctx, a.Guest); {
 	case err == nil && e.Err != nil:
 		return command.Plan{}, e.Err
 	case err == nil:
 		if dom, _, err := k.Local().Find(a.Guest); err == nil && dom.UUID != e.UUID {
 			return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'", a.Guest, e.UUID)
 		}
-		return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
+		return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.Encode()
 	case api.KindOf(err) != api.KindNotFound:
 		return command.Plan{}, err
 	}
@@ -59,9 +60,9 @@ func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot register %s: %v", a.Guest, err)
 	}
-	p := plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
+	p := membership.Plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
 	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
-	return p.encode()
+	return p.Encode()
 }
 
 // eligible returns the exclusive disks of a guest that can be registered from this host.
@@ -72,7 +73,7 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 	case defined == nil || defined.UUID != dom.UUID:
 		return nil, deps.BadRequest("it is transient; give it a definition on %s with 'virsh define'", k.Host)
 	}
-	disks, err := k.exclusiveDisks(ctx, dom)
+	disks, err := k.ExclusiveDisks(ctx, dom)
 	if err != nil {
 		return nil, err
 	}
@@ -106,11 +107,11 @@ func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool
 	return disks, nil
 }
 
-func (k register) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k register) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
 	if len(p.Disks) == 0 {
 		return deps.Done("guest %s is already registered", p.Guest), nil
 	}
-	return k.conclude(ctx, c, "register "+p.Guest, deps.Done("guest %s is registered", p.Guest), func() error {
+	return k.Perform(ctx, c, "register "+p.Guest, deps.Done("guest %s is registered", p.Guest), func() error {
 		w := activation.Work{Key: c.Key, Guest: p.UUID}
 		_, running, err := k.Local().Find(p.Guest)
 		for _, name := range p.Disks {
@@ -127,5 +128,5 @@ func (k register) Finish(ctx context.Context, c command.Command, p plan, _ comma
 }
 
 func (k register) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return registered })
+	return k.InvestigateRecord(ctx, c, func(_ registration.Entry, registered bool, _ membership.Plan) bool { return registered })
 }

@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"context"
@@ -11,16 +11,17 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 )
 
 // resolve is guest.resolve.
-type resolve struct{ base }
+type resolve struct{ membership.Base }
 
 func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
 	if k.unregistered(ctx, a) {
 		return a.Keep, nil
 	}
-	return k.holder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, a.Guest), nil
 }
 
 func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
@@ -32,7 +33,7 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 	if err != nil && !deps.IsNotFound(err) {
 		return command.Plan{}, err
 	}
-	e, p, err := k.readable(ctx, a.Guest)
+	e, p, err := k.FindReadable(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -46,10 +47,10 @@ func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan,
 	case a.Keep == "" || a.Keep != e.Guest.Definition.Host:
 		return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s", e.Name, a.Keep, strings.Join(choices, " or --keep "))
 	}
-	return p.encode()
+	return p.Encode()
 }
 
-func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k resolve) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
 	if p.Record == "" {
 		return k.finishCopies(ctx, c, p)
 	}
@@ -57,7 +58,7 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 	if p.Keep != "" {
 		done = deps.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
 	}
-	return k.conclude(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
+	return k.Perform(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
 		if p.Switches {
 			return k.chooseDisks(ctx, c.Key, p)
 		}
@@ -66,10 +67,10 @@ func (k resolve) Finish(ctx context.Context, c command.Command, p plan, _ comman
 }
 
 func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if p := (plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
+	if p := (membership.Plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
 		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil
 	}
-	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
+	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, p membership.Plan) bool {
 		return registered && len(e.Guest.Conflicts) == 0 && !p.Switches
 	})
 }

@@ -1,4 +1,4 @@
-package membership
+package ha
 
 import (
 	"context"
@@ -7,28 +7,29 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 )
 
 // disable is ha.disable.
-type disable struct{ base }
+type disable struct{ membership.Base }
 
 func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
-	return k.holder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, a.Guest), nil
 }
 
 func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	e, p, err := k.readable(ctx, a.Guest)
+	e, p, err := k.FindReadable(ctx, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if e.Guest.HA != nil {
 		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", e.Name)
 	}
-	return p.encode()
+	return p.Encode()
 }
 
-func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	return k.conclude(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
+func (k disable) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
+	return k.Perform(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
 		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
 			g.HA, g.Run.Attempts = nil, nil
 			return nil
@@ -37,5 +38,7 @@ func (k disable) Finish(ctx context.Context, c command.Command, p plan, _ comman
 }
 
 func (k disable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(e registration.Entry, registered bool, _ plan) bool { return registered && e.Guest.HA == nil })
+	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, _ membership.Plan) bool {
+		return registered && e.Guest.HA == nil
+	})
 }

@@ -1,4 +1,4 @@
-package membership
+package ha
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -28,18 +29,18 @@ const (
 var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 
 // enable is ha.enable.
-type enable struct{ base }
+type enable struct{ membership.Base }
 
 func (k enable) Place(ctx context.Context, a api.HAArgs) (string, error) {
-	return k.holder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, a.Guest), nil
 }
 
 func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
-	e, p, err := k.readable(ctx, a.Guest)
+	e, p, err := k.FindReadable(ctx, a.Guest)
 	if err != nil {
 		// Do not advise a registration that would be refused.
 		if dom, _, missing := k.Local().Find(a.Guest); missing == nil {
-			if _, why := k.exclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
+			if _, why := k.ExclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
 				err = deps.Unsupported("cannot enable automatic restart of %s: %v", a.Guest, why)
 			}
 		}
@@ -62,7 +63,7 @@ func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
 			api.Warn(ctx, api.WarnPlacement, run.Host.Name, "it shares %s with %s; separate them with 'virtlvm cluster balance'", run.Host.Name, strings.Join(others, " and "))
 		}
 	}
-	return p.encode()
+	return p.Encode()
 }
 
 // policy applies the arguments to the current policy.
@@ -97,7 +98,7 @@ func (k enable) checkDisks(ctx context.Context, e registration.Entry) error {
 	if err != nil {
 		return err
 	}
-	if disks, err := k.exclusiveDisks(ctx, dom); err != nil || len(disks) == 0 {
+	if disks, err := k.ExclusiveDisks(ctx, dom); err != nil || len(disks) == 0 {
 		return cmp.Or(err, deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move --to-vg'"))
 	}
 	if disk := k.Registry.LocalDisk(dom); disk != "" {
@@ -126,8 +127,8 @@ func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registr
 	})
 }
 
-func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	return k.conclude(ctx, c, "enable automatic restart of "+p.Guest, k.enabled(ctx, p), func() error {
+func (k enable) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
+	return k.Perform(ctx, c, "enable automatic restart of "+p.Guest, k.enabled(ctx, p), func() error {
 		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
 			if g.HA == nil && !g.Run.Open { // a failure from before is not a reason to start it now
 				g.Run.Wanted = false
@@ -139,7 +140,7 @@ func (k enable) Finish(ctx context.Context, c command.Command, p plan, _ command
 }
 
 // enabled names the outages that the guest is still exposed to.
-func (k enable) enabled(ctx context.Context, p plan) command.Verdict {
+func (k enable) enabled(ctx context.Context, p membership.Plan) command.Verdict {
 	v := deps.Done("guest %s is restarted automatically", p.Guest)
 	e, _ := k.Registry.Lookup(p.UUID)
 	if e.Guest == nil {
@@ -155,7 +156,7 @@ func (k enable) enabled(ctx context.Context, p plan) command.Verdict {
 }
 
 func (k enable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(e registration.Entry, registered bool, p plan) bool {
+	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, p membership.Plan) bool {
 		return registered && reflect.DeepEqual(e.Guest.HA, p.Policy)
 	})
 }

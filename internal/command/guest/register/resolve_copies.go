@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 )
 
 // For a guest that is not registered, guest.resolve runs on the host to keep, and gives its disks to the other hosts.
@@ -14,7 +15,7 @@ import (
 
 // unregistered reports whether a request selects a host's copy of a guest that has no registration.
 func (k resolve) unregistered(ctx context.Context, a api.ResolveEditArgs) bool {
-	_, err := k.find(ctx, a.Guest)
+	_, err := k.FindRegistered(ctx, a.Guest)
 	return api.KindOf(err) == api.KindNotFound && a.Keep != api.KeepStored && api.CheckHostName(a.Keep) == nil
 }
 
@@ -24,7 +25,7 @@ func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command
 		return command.Plan{}, err
 	}
 	kept, _ := g.On(k.Host)
-	p := plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
+	p := membership.Plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
 	if err := k.planSwitches(ctx, g, &p); err != nil {
 		return command.Plan{}, err
 	}
@@ -41,11 +42,11 @@ func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command
 	if g.Copy = kept; len(g.Differences()) > 0 {
 		p.Note += "; before, " + strings.Join(g.Differences(), "; ")
 	}
-	return p.encode()
+	return p.Encode()
 }
 
-func (k resolve) finishCopies(ctx context.Context, c command.Command, p plan) (command.Verdict, error) {
-	return k.conclude(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() error {
+func (k resolve) finishCopies(ctx context.Context, c command.Command, p membership.Plan) (command.Verdict, error) {
+	return k.Perform(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() error {
 		if err := k.chooseDisks(ctx, c.Key, p); err != nil {
 			return err
 		}

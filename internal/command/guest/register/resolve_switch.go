@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"context"
@@ -7,12 +7,13 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 )
 
 // If a guest has stopped while libvirt could switch its disks, guest.resolve also declares the chosen definition current.
 
 // planSwitches adds that decision to a plan, if it is due for this host's definition.
-func (k resolve) planSwitches(ctx context.Context, g lookup.Guest, p *plan) error {
+func (k resolve) planSwitches(ctx context.Context, g lookup.Guest, p *membership.Plan) error {
 	if g.Running() {
 		return nil
 	}
@@ -29,7 +30,7 @@ func (k resolve) planSwitches(ctx context.Context, g lookup.Guest, p *plan) erro
 }
 
 // planStored plans that decision for a registered guest without conflicts. Every host that has answered has the stored definition.
-func (k resolve) planStored(ctx context.Context, g lookup.Guest, p plan, keep string) (command.Plan, error) {
+func (k resolve) planStored(ctx context.Context, g lookup.Guest, p membership.Plan, keep string) (command.Plan, error) {
 	if err := k.planSwitches(ctx, g, &p); err != nil {
 		return command.Plan{}, err
 	}
@@ -43,10 +44,10 @@ func (k resolve) planStored(ctx context.Context, g lookup.Guest, p plan, keep st
 	if err := g.CheckCurrent(); err != nil {
 		return command.Plan{}, err
 	}
-	return p.encode()
+	return p.Encode()
 }
 
-func (k resolve) chooseDisks(ctx context.Context, key string, p plan) error {
+func (k resolve) chooseDisks(ctx context.Context, key string, p membership.Plan) error {
 	if !p.Switches {
 		return nil
 	}

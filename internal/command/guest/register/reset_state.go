@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"context"
@@ -12,13 +12,14 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
 // reset is guest.reset-state.
-type reset struct{ base }
+type reset struct{ membership.Base }
 
 func (k reset) Place(ctx context.Context, a api.ResetStateArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
@@ -28,7 +29,7 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 	if !a.NVRAM && !a.TPM {
 		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", a.Guest)
 	}
-	if e, err := k.find(ctx, a.Guest); err == nil {
+	if e, err := k.FindRegistered(ctx, a.Guest); err == nil {
 		if e.Err != nil {
 			return command.Plan{}, e.Err
 		}
@@ -40,14 +41,14 @@ func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, er
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := plan{Guest: dom.Name, UUID: dom.UUID}
+	p := membership.Plan{Guest: dom.Name, UUID: dom.UUID}
 	if _, _, err = k.checkStopped(ctx, p); err == nil {
 		p.State, err = k.selected(dom, a)
 	}
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
 	}
-	return p.encode()
+	return p.Encode()
 }
 
 // selected returns the names of the state to reset. It refuses state that the guest does not keep in files.
@@ -75,7 +76,7 @@ func (k reset) selected(dom *domain.Domain, a api.ResetStateArgs) (names []strin
 
 // checkStopped fails unless the guest is shut off and not saved. It returns the hosts that answered, and why the others
 // did not.
-func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, missed map[string]string, err error) {
+func (k reset) checkStopped(ctx context.Context, p membership.Plan) (answered []string, missed map[string]string, err error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
 	switch {
 	case err != nil:
@@ -100,7 +101,7 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	if err != nil {
 		return nil, nil, err
 	}
-	disks, unread := k.exclusiveDisks(ctx, dom)
+	disks, unread := k.ExclusiveDisks(ctx, dom)
 	tolerate.Log(ctx, "find the disks of a guest", unread) // without any, that is unknown
 	if len(disks) == 0 {
 		return nil, nil, deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(all.Err().Error()))
@@ -108,9 +109,9 @@ func (k reset) checkStopped(ctx context.Context, p plan) (answered []string, mis
 	return all.Answered, missed, k.UnlessRetained(ctx, disks[0], k.Engine.Free(ctx, activation.Work{Guest: p.UUID}, disks[0], model.RoleWritable))
 }
 
-func (k reset) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k reset) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
 	result := api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
-	v, err := k.conclude(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (err error) {
+	v, err := k.Perform(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (err error) {
 		answered, missed, err := k.checkStopped(ctx, p)
 		if err != nil {
 			return err
@@ -138,6 +139,6 @@ func (k reset) Investigate(_ context.Context, c command.Command) (command.Verdic
 	return deps.NotDone("%s became unavailable, and may not have reset the state on every host; run the command again while the guest is stopped", c.Executor), nil
 }
 
-func (reset) Result(_ context.Context, _ command.Command, p plan) any {
+func (reset) Result(_ context.Context, _ command.Command, p membership.Plan) any {
 	return api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
 }

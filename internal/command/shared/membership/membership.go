@@ -1,5 +1,4 @@
-// Package membership implements the commands that register a guest with the cluster, change its registration and
-// reset its state.
+// Package membership contains what the commands that change the registration of a guest share.
 package membership
 
 import (
@@ -13,11 +12,11 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// base is what the commands share. Each does its work in Finish, which can be repeated.
-type base struct{ deps.Deps }
+// Base is what the commands share. Each does its work in Finish, which can be repeated.
+type Base struct{ deps.Deps }
 
-// plan is the stored plan of all commands.
-type plan struct {
+// Plan is the stored plan of all commands.
+type Plan struct {
 	Guest string `json:"guest"`
 	UUID  string `json:"uuid"`
 	// Record is the record's volume; for a registration, Disks are the volumes to hold.
@@ -34,12 +33,13 @@ type plan struct {
 	Note   string               `json:"note,omitempty"`
 }
 
-func (p plan) encode() (command.Plan, error) {
+// Encode returns the plan of a command whose target is the guest.
+func (p Plan) Encode() (command.Plan, error) {
 	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
 }
 
-// find returns a registered guest, whose record may be unreadable.
-func (k base) find(ctx context.Context, guest string) (registration.Entry, error) {
+// FindRegistered returns a registered guest, whose record may be unreadable.
+func (k Base) FindRegistered(ctx context.Context, guest string) (registration.Entry, error) {
 	k.Registry.Rescan(ctx)
 	if e, ok := k.Registry.Lookup(guest); ok {
 		return e, nil
@@ -53,28 +53,28 @@ func (k base) find(ctx context.Context, guest string) (registration.Entry, error
 	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest)
 }
 
-// readable is find for a command that needs the content of the record.
-func (k base) readable(ctx context.Context, guest string) (registration.Entry, plan, error) {
-	e, err := k.find(ctx, guest)
+// FindReadable is FindRegistered for a command that needs the content of the record.
+func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entry, Plan, error) {
+	e, err := k.FindRegistered(ctx, guest)
 	if err == nil {
 		err = e.Err
 	}
 	if err == nil && e.Guest == nil {
 		err = deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
 	}
-	return e, plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}, err
+	return e, Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}, err
 }
 
-// holder returns the host that has locked the record of a guest, which is the only one that can change it.
-func (k base) holder(ctx context.Context, guest string) string {
+// RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it.
+func (k Base) RecordHolder(ctx context.Context, guest string) string {
 	if e, ok := k.Registry.Lookup(guest); ok {
 		return k.HolderOf(ctx, e.Volume.Name())
 	}
 	return ""
 }
 
-// conclude turns the result of the work into a verdict. what names the work for a failure.
-func (k base) conclude(ctx context.Context, c command.Command, what string, done command.Verdict, work func() error) (command.Verdict, error) {
+// Perform turns the result of the work into a verdict. what names the work for a failure.
+func (k Base) Perform(ctx context.Context, c command.Command, what string, done command.Verdict, work func() error) (command.Verdict, error) {
 	err := work()
 	switch {
 	case deps.Retryable(ctx, err) && c.Cancelled == "":
@@ -85,9 +85,9 @@ func (k base) conclude(ctx context.Context, c command.Command, what string, done
 	return k.Conclude(ctx, c.Key, done)
 }
 
-// investigate judges a command whose executor is lost by the record, which is the same on every host.
-func (k base) investigate(ctx context.Context, c command.Command, reached func(e registration.Entry, registered bool, p plan) bool) (command.Verdict, error) {
-	var p plan
+// InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
+func (k Base) InvestigateRecord(ctx context.Context, c command.Command, reached func(e registration.Entry, registered bool, p Plan) bool) (command.Verdict, error) {
+	var p Plan
 	if len(c.Plan) == 0 {
 		return deps.NeverAcknowledged(c, "'virtlvm guest list --cluster'"), nil
 	}
@@ -97,7 +97,7 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 	if _, err := k.Engine.Lookup(ctx, p.Record); err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
 	}
-	e, err := k.find(ctx, p.UUID)
+	e, err := k.FindRegistered(ctx, p.UUID)
 	if e.Err != nil {
 		return command.Verdict{}, e.Err
 	}
@@ -107,12 +107,13 @@ func (k base) investigate(ctx context.Context, c command.Command, reached func(e
 	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
 }
 
-func (base) Result(_ context.Context, c command.Command, p plan) any {
+// Result implements deps.DirectCommand.
+func (Base) Result(_ context.Context, c command.Command, p Plan) any {
 	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
 }
 
-// exclusiveDisks returns the volumes that only one host at a time can write for a guest.
-func (k base) exclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
+// ExclusiveDisks returns the volumes that only one host at a time can write for a guest.
+func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
 	for _, disk := range dom.Disks {
 		if disk.Role != model.RoleWritable {
 			continue

@@ -1,4 +1,4 @@
-package membership
+package register
 
 import (
 	"context"
@@ -9,31 +9,32 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/membership"
 	"virtlvm/internal/engine/activation"
 )
 
 // unregister is guest.unregister.
-type unregister struct{ base }
+type unregister struct{ membership.Base }
 
 // Place implements deps.Command. A saved guest stays with its image.
 func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
 	//nolint:errcheck // Plan reports the error
-	if e, _ := k.find(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
+	if e, _ := k.FindRegistered(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
 		host := e.Guest.Run.SavedOn()
 		if host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: e.UUID}) == nil {
 			return host, nil
 		}
 	}
-	return k.holder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, a.Guest), nil
 }
 
 func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	e, err := k.find(ctx, a.Guest)
+	e, err := k.FindRegistered(ctx, a.Guest)
 	if dom, _, missing := k.Local().Find(a.Guest); err != nil && missing == nil {
 		e.Name, e.UUID = dom.Name, dom.UUID
 	}
 	if vg := k.Registry.Stranded(ctx, e.UUID); vg != "" {
-		return plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.encode()
+		return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.Encode()
 	}
 	if err == nil && e.Err == nil && e.Guest != nil {
 		if host := e.Guest.Run.SavedOn(); host != "" && host != k.Host {
@@ -47,16 +48,16 @@ func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan,
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.encode()
+	return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.Encode()
 }
 
-func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k unregister) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
 	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
 		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
-		return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error { return k.Registry.Abandon(ctx, p.UUID, vg) })
+		return k.Perform(ctx, c, "unregister "+p.Guest, done, func() error { return k.Registry.Abandon(ctx, p.UUID, vg) })
 	}
 	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
-	return k.conclude(ctx, c, "unregister "+p.Guest, done, func() error {
+	return k.Perform(ctx, c, "unregister "+p.Guest, done, func() error {
 		err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
 		if deps.IsNotFound(err) { // an earlier attempt has removed the record
 			err = nil
@@ -69,5 +70,5 @@ func (k unregister) Finish(ctx context.Context, c command.Command, p plan, _ com
 }
 
 func (k unregister) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.investigate(ctx, c, func(_ registration.Entry, registered bool, _ plan) bool { return !registered })
+	return k.InvestigateRecord(ctx, c, func(_ registration.Entry, registered bool, _ membership.Plan) bool { return !registered })
 }
