@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/backup"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/command/backup/policies"
 	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/guest"
@@ -89,7 +89,7 @@ type urgent struct {
 func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 	var a struct{ Guest, Host string }
 	if json.Unmarshal(args, &a) == nil && (a.Guest+a.Host != "" || k.name == api.KindClusterShutdown) {
-		backup.Yield(ctx, k.deps, backup.Claim{Guest: a.Guest, Host: a.Host, For: k.name})
+		backupcreate.Yield(ctx, k.deps, backupcreate.Claim{Guest: a.Guest, Host: a.Host, For: k.name})
 	}
 }
 
@@ -100,7 +100,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		policies.PeerRoutes(d),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), backup.PeerRoute(d), restore.PeerRoute(d)},
+		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), backupcreate.PeerRoute(d), restore.PeerRoute(d)},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

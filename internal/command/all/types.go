@@ -5,7 +5,7 @@ package all
 import (
 	"slices"
 
-	"virtlvm/internal/command/backup"
+	backupcreate "virtlvm/internal/command/backup/create"
 	backuppolicies "virtlvm/internal/command/backup/policies"
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/cluster"
@@ -28,12 +28,13 @@ import (
 	"virtlvm/internal/command/volume"
 	volumeimporter "virtlvm/internal/command/volume/importer"
 	volumemove "virtlvm/internal/command/volume/move"
+	volumesnapshot "virtlvm/internal/command/volume/snapshot"
 )
 
 // Types returns the declarations of all command types.
 func Types(d deps.Deps) []deps.Type {
 	return slices.Concat(
-		backup.Types(d),
+		backupcreate.Types(d),
 		backuppolicies.RemoteTypes(d),
 		backuppolicies.Types(d),
 		backuprestore.Types(d),
@@ -56,5 +57,6 @@ func Types(d deps.Deps) []deps.Type {
 		volume.Types(d),
 		volumeimporter.Types(d),
 		volumemove.Types(d),
+		volumesnapshot.Types(d),
 	)
 }

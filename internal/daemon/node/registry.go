@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/backup"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/engine/env"
@@ -40,7 +40,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 			return recovery.Guest(ctx, n.Deps(), uuid)
 		},
 		Yield: func(ctx context.Context, guest string) bool {
-			return backup.Yield(ctx, n.Deps(), backup.Claim{Guest: guest, For: api.KindGuestStart})
+			return backupcreate.Yield(ctx, n.Deps(), backupcreate.Claim{Guest: guest, For: api.KindGuestStart})
 		},
 		RequireWatchdog: rule.Check,
 		Reserve:         n.Reserve.Open,
@@ -57,7 +57,8 @@ func (n *Node) newSupervisor() *ha.Supervisor {
 		},
 		MakeRoom: func(ctx context.Context) bool {
 			d := n.Deps() // without a test, a restart must not wait for the journal
-			return deps.RunsBackupTest(d.Guests) && backup.Yield(ctx, d, backup.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
+			return deps.RunsBackupTest(d.Guests) &&
+				backupcreate.Yield(ctx, d, backupcreate.Claim{Host: n.Host, For: "an automatic restart", Tests: true})
 		},
 		Unable: func(ctx context.Context) error {
 			if n.GoingDown() {

@@ -14,7 +14,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/backup"
+	backupcreate "virtlvm/internal/command/backup/create"
 	"virtlvm/internal/engine/health"
 )
 
@@ -44,7 +44,7 @@ func (s submitter) run(ctx context.Context, key, kind string, args any) (command
 	switch {
 	case err != nil:
 		return c, fmt.Errorf("%s on %s: %w", kind, s.host, err)
-	case c.Status != command.ChildDone && strings.HasPrefix(c.Cancelled, backup.Interruption):
+	case c.Status != command.ChildDone && strings.HasPrefix(c.Cancelled, backupcreate.Interruption):
 		return c, errInterrupted
 	case c.Status != command.ChildDone:
 		return c, fmt.Errorf("command %d on %s: %s", c.ID, s.host, c.Result())

@@ -1,4 +1,4 @@
-package backup
+package snapshot
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -90,7 +91,9 @@ func (p snapshotPlan) path(key string) string {
 // copy returns the equivalent copy plan.
 func (p snapshotPlan) copy() deps.CopyPlan {
 	return deps.CopyPlan{
-		CopyArgs: api.CopyArgs{Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template},
+		CopyArgs: api.CopyArgs{
+			Source: p.Volume, Destination: p.To, Format: p.Format, ToFormat: p.ToFormat, Bandwidth: p.Bandwidth, Shared: p.Template,
+		},
 		SourceID: p.SourceID, Size: p.Size, Flatten: true, Tags: p.Tags,
 	}
 }
@@ -222,7 +225,9 @@ func (k volumeSnapshot) planVolume(ctx context.Context, p *snapshotPlan) (comman
 // fits checks the size of a raw target, which QEMU requires to equal that of the disk.
 func (p snapshotPlan) fits(virtual, extent int64) error {
 	if p.running() && p.ToFormat == deps.FormatRaw && deps.RoundUp(virtual, extent) != virtual {
-		return deps.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file", virtual, extent, p.Guest)
+		return deps.BadRequest("the disk size (%d bytes) is not a multiple of the destination's extent size (%d bytes), "+
+			"which a raw snapshot requires while guest %s is running; specify --to-format qcow2 or --to-file",
+			virtual, extent, p.Guest)
 	}
 	return nil
 }
@@ -320,7 +325,7 @@ func (k volumeSnapshot) output(w activation.Work, p snapshotPlan) dest.Dest {
 
 func (k volumeSnapshot) Status(ctx context.Context, c command.Command, p snapshotPlan) (command.Status, error) {
 	if p.running() {
-		return liveStatus(ctx, k.Deps, c, p.UUID), nil
+		return livecopy.Status(ctx, k.Deps, c, p.UUID), nil
 	}
 	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
 	return s, nil

@@ -1,5 +1,6 @@
-// Package backup implements the commands that copy a disk as it is at one instant.
-package backup
+// Package create implements backup.create, which backs up a running or stopped guest to a directory. Yield interrupts its
+// scheduled commands, and the tests of backups, in favour of a guest.
+package create
 
 import (
 	"virtlvm/internal/api"
@@ -13,7 +14,5 @@ func Types(d deps.Deps) []deps.Type {
 			Name: api.KindBackupCreate, Access: deps.Members, Kind: deps.Typed(backupCreate{d}),
 			Recovery: deps.NoRecovery("a backup exists only with its manifest, and a lost dirty bitmap makes the next one full"),
 		},
-		{Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: deps.Typed(volumeSnapshot{d}), Recovery: deps.OnlyCreates},
-		{Name: api.KindVolumeExport, Access: deps.Members, Kind: deps.Typed(volumeExport{volumeSnapshot{d}}), Recovery: deps.OnlyCreates},
 	}
 }

@@ -1,4 +1,4 @@
-package backup
+package create
 
 import (
 	"cmp"
@@ -115,7 +115,9 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 	excluded, err := k.ExcludedDisks(ctx, dom, settings.Guests[uuid])
 	tolerate.Warn(ctx, "determine which disks to leave out", err)
 	if len(excluded) > 0 && !settings.Guests[uuid].ByDisk {
-		api.Warn(ctx, api.WarnProtection, "", "any disk at %s is left out; to tie that to the present disks, run 'virtlvm backup exclude %s %[1]s'", strings.Join(excluded, " "), a.Guest)
+		api.Warn(ctx, api.WarnProtection, "",
+			"any disk at %s is left out; to tie that to the present disks, run 'virtlvm backup exclude %s %[1]s'",
+			strings.Join(excluded, " "), a.Guest)
 	}
 	src, err := k.readSource(ctx, a.Guest, slices.Concat(a.ExcludeDisks, excluded))
 	if len(src.disks) == 0 {
@@ -133,7 +135,8 @@ func (k backupCreate) selectSource(ctx context.Context, a api.BackupCreateArgs, 
 		}
 	}
 	if err == nil && len(src.disks) == 0 && len(src.excluded) > 0 {
-		err = deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; include one, or except the guest from its policy", a.Guest)
+		err = deps.BadRequest("all disks of guest %s are excluded, so there is nothing to back up; "+
+			"include one, or except the guest from its policy", a.Guest)
 	}
 	return src, err
 }
@@ -253,7 +256,8 @@ func (k backupCreate) holdSource(ctx context.Context, w activation.Work, p creat
 // prepareTop checks the top layer of a stopped guest's disk, and extends it if its bitmaps might not fit.
 func (k backupCreate) prepareTop(ctx context.Context, w activation.Work, v model.Volume, d sourceDisk) error {
 	if v.Frozen() {
-		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
+		return deps.InUse("%s is an outdated snapshot layer, but the definition on %s still uses it as disk %s; "+
+			"run 'virtlvm snapshot repair' for the guest", v.Name(), k.Host, d.Target)
 	}
 	if err := deps.CheckCurrent(v); err != nil || d.chain[0].Format != deps.FormatQcow2 {
 		return err

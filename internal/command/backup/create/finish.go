@@ -1,4 +1,4 @@
-package backup
+package create
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/running"
@@ -22,14 +23,14 @@ import (
 
 func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if r.State == job.Running && printed(k.Jobs, c.Key, step.FailedWord) {
+	if r.State == job.Running && livecopy.Printed(k.Jobs, c.Key, step.FailedWord) {
 		r.State, r.Code, r.Ended = job.Exited, 1, k.Now()
 	} else if err != nil {
 		return command.Verdict{}, err
 	}
 	var frozen string
 	if p.Agent {
-		frozen, err = thaw(ctx, k.Deps, c, r, p.UUID, p.Guest)
+		frozen, err = livecopy.Thaw(ctx, k.Deps, c, r, p.UUID, p.Guest)
 	}
 	if err == nil && p.Running && (p.Push || deps.MayHaveWritten(r)) { // for a push, Start defines checkpoints
 		err = k.releaseGuest(ctx, c.Key, p)
@@ -89,7 +90,7 @@ func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan
 	if g := snap.ByUUID[p.UUID]; g.Alive != running.Gone && g.Job.Async == "backup" && bytes.Contains(g.XML, []byte(deps.ScratchPrefix(key))) {
 		return cmp.Or(k.Virt.AbortJob(ctx, p.UUID), deps.Undetermined("the backup job of guest %s is being aborted", p.Guest))
 	}
-	resume(ctx, k.Deps, p.UUID, p.Guest)
+	livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
 	err = k.Virt.ForgetCheckpoints(ctx, p.UUID, storage.BitmapPrefix)
 	if err == nil || deps.Retryable(ctx, err) {
 		return err
@@ -102,7 +103,9 @@ func (k backupCreate) releaseGuest(ctx context.Context, key string, p createPlan
 
 func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (command.Verdict, error) {
 	b := k.repo(p).View(m)
-	parts := []string{fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size))}
+	parts := []string{
+		fmt.Sprintf("created %s backup %s of guest %s in %s on %s (%s)", b.Type, b.ID, p.Guest, p.Dir, m.Host, api.FormatSize(b.Size)),
+	}
 	if m.ID != p.ID {
 		return deps.WithResult(deps.Done("%s had already created backup %s of guest %s for this run%s", m.Host, m.ID, p.Guest, note), b)
 	}
@@ -139,7 +142,8 @@ func (k backupCreate) Investigate(ctx context.Context, c command.Command) (comma
 	if m, err := k.manifest(ctx, p); err == nil {
 		return k.done(p, m, "")
 	}
-	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: check that, then run 'virtlvm command resolve'",
+	return deps.NotYet("%s is unavailable; the backup of guest %s is complete if 'virtlvm backup list' shows it in %s there: "+
+		"check that, then run 'virtlvm command resolve'",
 		c.Executor, p.Guest, p.Dir), nil
 }
 

@@ -1,4 +1,4 @@
-package backup
+package snapshot
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/livecopy"
 	"virtlvm/internal/command/shared/produce"
 )
 
@@ -18,7 +19,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	}
 	frozen := ""
 	if p.Agent {
-		if frozen, err = thaw(ctx, k.Deps, c, r, p.UUID, p.Guest); err != nil {
+		if frozen, err = livecopy.Thaw(ctx, k.Deps, c, r, p.UUID, p.Guest); err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -31,7 +32,7 @@ func (k volumeSnapshot) Finish(ctx context.Context, c command.Command, p snapsho
 	product.Success += ", " + k.how(c.Key, p) + p.Note + frozen
 	if !r.OK() {
 		if p.running() {
-			resume(ctx, k.Deps, p.UUID, p.Guest)
+			livecopy.Resume(ctx, k.Deps, p.UUID, p.Guest)
 		}
 		failure = deps.FailureReason(k.Jobs, c, r, s.Began) + frozen
 	}
@@ -44,18 +45,22 @@ func (k volumeSnapshot) how(key string, p snapshotPlan) string {
 		return "verified"
 	}
 	switch {
-	case wasFrozen(k.Jobs, key):
+	case livecopy.WasFrozen(k.Jobs, key):
 		return fmt.Sprintf("taken while guest %s was running, with its file systems frozen", p.Guest)
 	case p.NoFreeze:
 		return fmt.Sprintf("taken while guest %s was running; freezing is turned off, so the snapshot is crash-consistent", p.Guest)
 	case p.Agent:
-		return fmt.Sprintf("taken while guest %s was running; the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
+		return fmt.Sprintf("taken while guest %s was running; "+
+			"the guest agent could not freeze the file systems, so the snapshot is crash-consistent", p.Guest)
 	}
 	return fmt.Sprintf("taken while guest %s was running; the guest agent is unavailable, so the snapshot is crash-consistent", p.Guest)
 }
 
 func (k volumeSnapshot) product(c command.Command, p snapshotPlan) produce.Product {
-	out := produce.Product{Outputs: []dest.Dest{k.output(p.work(c.Key), p)}, Action: p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume)}
+	out := produce.Product{
+		Outputs: []dest.Dest{k.output(p.work(c.Key), p)},
+		Action:  p.action(), Success: fmt.Sprintf("%s is a snapshot of %s", p.To, p.Volume),
+	}
 	if p.Export {
 		out.Success = fmt.Sprintf("exported %s to %s", p.Volume, p.To)
 	}
@@ -80,5 +85,5 @@ func (k volumeSnapshot) Investigate(ctx context.Context, c command.Command) (com
 }
 
 func (k volumeSnapshot) Result(_ context.Context, c command.Command, p snapshotPlan) any {
-	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: wasFrozen(k.Jobs, c.Key)}
+	return api.SnapshotResult{Volume: p.Volume, To: p.To, Guest: p.Guest, Frozen: livecopy.WasFrozen(k.Jobs, c.Key)}
 }

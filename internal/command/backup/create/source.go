@@ -1,4 +1,4 @@
-package backup
+package create
 
 import (
 	"cmp"
@@ -66,11 +66,16 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		if slices.Contains(exclude, drive.Target) {
 			s.excluded = append(s.excluded, drive.Target)
 			s.omitted = append(s.omitted, api.OmittedDisk{Target: drive.Target, Reason: api.OmittedExcluded})
-		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool { return d.Target == drive.Target && !d.Source.Empty() }) {
-			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
+		} else if drive.Device == "disk" && !slices.ContainsFunc(s.Disks, func(d domain.Disk) bool {
+			return d.Target == drive.Target && !d.Source.Empty()
+		}) {
+			return s, deps.Unsupported("cannot back up guest %s: disk %s is not a file or block device; "+
+				"leave it out with --exclude-disk, or with 'virtlvm backup exclude %[1]s %[2]s'", guest, drive.Target)
 		}
 	}
-	inFile := slices.ContainsFunc(gueststate.Locations(s.Domain, k.Resolver), func(l gueststate.Location) bool { return l.Name == gueststate.NVRAM })
+	inFile := slices.ContainsFunc(gueststate.Locations(s.Domain, k.Resolver), func(l gueststate.Location) bool {
+		return l.Name == gueststate.NVRAM
+	})
 	for _, from := range s.Disks {
 		switch {
 		case slices.Contains(s.excluded, from.Target), from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
@@ -93,7 +98,8 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 
 func (k backupCreate) readDisk(ctx context.Context, s source, from domain.Disk) (d sourceDisk, err error) {
 	if len(from.Unknown) > 0 {
-		return d, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition", strings.Join(from.Unknown, ", "))
+		return d, deps.Unsupported("it has %s, which virtlvm does not recognise; remove that from the definition",
+			strings.Join(from.Unknown, ", "))
 	}
 	chain, err := k.Engine.Chain(ctx, from)
 	if err != nil {
@@ -160,7 +166,8 @@ func checkLayer(l storage.Layer) error {
 	case l.Path == "":
 		return deps.Unsupported("it has a backing image on network storage; flatten it first with 'virsh blockpull'")
 	case l.Encrypted() && (l.Header.Keys.Length == 0 || l.Encryption.UUID+l.Encryption.Usage == ""):
-		return deps.Unsupported("the encryption of %s does not match the definition; declare the image with its secret in the guest's XML", l.Path)
+		return deps.Unsupported("the encryption of %s does not match the definition; "+
+			"declare the image with its secret in the guest's XML", l.Path)
 	}
 	return nil
 }

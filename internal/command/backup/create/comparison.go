@@ -1,4 +1,4 @@
-package backup
+package create
 
 import (
 	"context"

@@ -1,4 +1,6 @@
-package backup
+// Package livecopy has what backup.create, volume.snapshot and volume.export share to copy the disks of a running guest: it
+// reports the progress of libvirt's job, and thaws and resumes the guest if the command's job has not.
+package livecopy
 
 import (
 	"context"
@@ -18,10 +20,10 @@ import (
 // thawTimeout is how long after the end of a job a thaw is retried.
 const thawTimeout = 5 * time.Minute
 
-// thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
+// Thaw thaws a guest that the job could not, because it was killed or libvirt was down. Thawing twice is harmless.
 // After thawTimeout it returns a note for the result instead of an error.
-func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
-	if r.Step == 0 || printed(k.Jobs, c.Key, step.ThawedWord) {
+func Thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uuid, guest string) (note string, err error) {
+	if r.Step == 0 || Printed(k.Jobs, c.Key, step.ThawedWord) {
 		return "", nil
 	}
 	ended := r.Ended
@@ -34,7 +36,7 @@ func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 	}
 	err = k.Virt.Thaw(ctx, uuid)
 	// An agent that cannot freeze also rejects every thaw.
-	mayPass := deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || printed(k.Jobs, c.Key, step.FrozenWord)
+	mayPass := deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable || Printed(k.Jobs, c.Key, step.FrozenWord)
 	if err != nil && mayPass && (ctx.Err() != nil || k.Now().Sub(ended) < thawTimeout) {
 		return "", err
 	}
@@ -45,19 +47,20 @@ func thaw(ctx context.Context, k deps.Deps, c command.Command, r job.Report, uui
 	return note, nil
 }
 
-func wasFrozen(jobs deps.Jobs, key string) bool {
-	return printed(jobs, key, step.FrozenWord) && !printed(jobs, key, step.ExpiredWord)
+// WasFrozen reports whether the guest's file systems were frozen when the job's backup started.
+func WasFrozen(jobs deps.Jobs, key string) bool {
+	return Printed(jobs, key, step.FrozenWord) && !Printed(jobs, key, step.ExpiredWord)
 }
 
-// printed reports whether the job has printed a word on a line of its own.
-func printed(jobs deps.Jobs, key, word string) bool {
+// Printed reports whether the job has printed a word on a line of its own.
+func Printed(jobs deps.Jobs, key, word string) bool {
 	out, _, err := jobs.Output(key)
 	return err == nil && strings.Contains("\n"+out, "\n"+word+"\n")
 }
 
-// resume resumes a guest that a full target or scratch volume has paused: a write fails if QEMU cannot save the old data first.
+// Resume resumes a guest that a full target or scratch volume has paused: a write fails if QEMU cannot save the old data first.
 // A guest whose own disk is full pauses again.
-func resume(ctx context.Context, k deps.Deps, uuid, guest string) {
+func Resume(ctx context.Context, k deps.Deps, uuid, guest string) {
 	if snap, err := k.Guests.Observe(); err == nil && snap.ByUUID[uuid].State != deps.StatePaused {
 		return
 	}

@@ -1,4 +1,4 @@
-package backup
+package snapshot
 
 import (
 	"context"
@@ -22,7 +22,8 @@ func (k volumeExport) Plan(ctx context.Context, a api.ExportArgs) (command.Plan,
 	}
 	if a.ToFormat == "" {
 		if a.ToFormat = imagefile.FormatByName(a.File); deps.CheckFormat(&a.ToFormat, "") != nil {
-			return command.Plan{}, deps.BadRequest("cannot export to %s: the format %s is not supported; use the extension .raw or .qcow2", a.File, a.ToFormat)
+			return command.Plan{}, deps.BadRequest("cannot export to %s: the format %s is not supported; use the extension .raw or .qcow2",
+				a.File, a.ToFormat)
 		}
 	}
 	return k.plan(ctx, snapshotPlan{
