@@ -5,6 +5,7 @@ package all
 import (
 	"slices"
 
+	"virtlvm/internal/command/backup"
 	backupcreate "virtlvm/internal/command/backup/create"
 	backuppolicies "virtlvm/internal/command/backup/policies"
 	backuprestore "virtlvm/internal/command/backup/restore"
@@ -34,6 +35,7 @@ import (
 // Types returns the declarations of all command types.
 func Types(d deps.Deps) []deps.Type {
 	return slices.Concat(
+		backup.Types(d),
 		backupcreate.Types(d),
 		backuppolicies.RemoteTypes(d),
 		backuppolicies.Types(d),

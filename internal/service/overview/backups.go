@@ -8,7 +8,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/backup/restore"
+	"virtlvm/internal/command/backup"
 	"virtlvm/internal/engine/env"
 )
 
@@ -66,7 +66,7 @@ func (c *Cluster) localBackups(ctx context.Context, _ string, q backupsQuery) ([
 
 func (c *Cluster) read(ctx context.Context, q backupsQuery, dirs []string) []api.BackupDirectory {
 	return env.Map(dirs, func(dir string) api.BackupDirectory {
-		backups, err := restore.Browse(command.WithCause(ctx, q.By), c.Deps, dir, q.UUID)
+		backups, err := backup.Browse(command.WithCause(ctx, q.By), c.Deps, dir, q.UUID)
 		return api.BackupDirectory{Host: c.Deps.Host, Dir: dir, Backups: backups, Problem: problem(err)}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -179,13 +180,13 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 
 // selectBackup also returns the name that the backup's guest has now, or had at its latest backup.
 func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Owned, b backupdir.Backup, name string, err error) {
-	all, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	all, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	if err != nil {
 		return r, b, "", err
 	}
 	ids, err := r.IDs(ctx)
 	if len(ids) == 0 {
-		return r, b, "", cmp.Or(err, noBackup(k.Deps, a.Dir, a.Guest, a.Backup))
+		return r, b, "", cmp.Or(err, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup))
 	}
 	id := cmp.Or(a.Backup, ids[len(ids)-1])
 	level := backupdir.Headers

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,38 +10,18 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
-	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
-
-// openRemote returns the remote of a request that names one in place of a directory.
-func openRemote(ctx context.Context, d deps.Deps, dir string, from api.FromRemote) (rclone.Remote, error) {
-	if dir != "" {
-		return rclone.Remote{}, deps.BadRequest("specify either a backup directory or a remote")
-	}
-	return d.Remotes().Open(ctx, from.Remote)
-}
-
-// selection identifies a guest in a remote. It need not exist, and may be empty.
-func selection(ctx context.Context, d deps.Deps, guest string) offsite.Selection {
-	if guest == "" {
-		return offsite.Selection{}
-	}
-	g, err := d.Lookup().Resolve(ctx, guest)
-	if err != nil && !deps.IsNotFound(err) { // a recovery must not depend on the cluster
-		api.Warn(ctx, api.WarnNotChecked, "", "the backups of %s are selected by name alone: %v", guest, err)
-	}
-	return offsite.Selection{Name: guest, UUID: g.UUID}
-}
 
 // outline describes the selected backup of a remote in a directory. It also returns the name that its guest has now, or had
 // at its latest backup.
 func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRestoreArgs, dir string) (backupdir.Entry, string, error) {
 	var e backupdir.Entry
-	selected := selection(ctx, k.Deps, a.Guest)
+	selected := backups.Selection(ctx, k.Deps, a.Guest)
 	guests, err := r.Find(ctx, selected, a.Backup)
 	switch {
 	case err != nil:
@@ -89,7 +68,7 @@ func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (_ co
 	if a.Start {
 		return command.Plan{}, deps.BadRequest("a guest cannot run from a remote; omit --start")
 	}
-	remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -132,12 +111,12 @@ func (k restorer) reportOrigin(ctx context.Context, key string, o offsite.Origin
 	out, _, err := k.Jobs.Output(key)
 	tolerate.Log(ctx, "read the output of a restore", err) // the next upload finds the mark
 	var found offsite.OriginError
-	if reported := decodeLastLine(out, &found) == nil && found.Damage != ""; !reported {
+	if reported := backups.DecodeLastLine(out, &found) == nil && found.Damage != ""; !reported {
 		return
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
-		warnStatus(ctx, err)
+		backups.WarnStatus(ctx, err)
 		return
 	}
 	if stored.CopiedTo(o.Remote.Path)[o.UUID()] == "" {
@@ -145,26 +124,6 @@ func (k restorer) reportOrigin(ctx context.Context, key string, o offsite.Origin
 	}
 	damage := policy.CopyDamage{Text: found.Damage, Found: k.Now().UTC(), Unmarked: found.Unmarked}
 	if _, err := k.UpdatePolicies(ctx, key, func(d policy.Document) { d.SetCopyDamage(o.UUID(), o.Remote.Path, damage) }); err != nil {
-		warnStatus(ctx, err)
+		backups.WarnStatus(ctx, err)
 	}
-}
-
-// listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.
-func listRemote(ctx context.Context, d deps.Deps, path string, s offsite.Selection) (all []api.Backup, err error) {
-	remote := d.Remotes().At(path)
-	remote.Versions = true
-	err = offsite.With(ctx, remote, func(r offsite.Remote) error {
-		guests, err := r.Find(ctx, s, "")
-		for _, g := range guests {
-			catalog := r.Catalog(ctx, g)
-			for _, e := range catalog {
-				view := e.View(cmp.Or(catalog.Name(), g.Label))
-				view.UUID = g.UUID
-				view.Created = e.Time()
-				all = append(all, view)
-			}
-		}
-		return cmp.Or(err, ctx.Err())
-	})
-	return all, err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -18,6 +19,17 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
+
+func (p plan) originTags(now time.Time) []string {
+	if p.New {
+		return nil
+	}
+	tag := model.TagRestored
+	if len(p.Old) == 0 {
+		tag = model.TagRecovered
+	}
+	return []string{fmt.Sprintf("%s%s/%d", tag, p.Backup, now.UnixNano())}
+}
 
 func (k restorer) Product(c command.Command, p plan) produce.Product {
 	out := produce.Product{

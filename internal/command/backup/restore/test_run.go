@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -79,7 +80,7 @@ func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (comm
 
 func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s command.Status) (command.Verdict, error) {
 	var seen step.BootResult
-	failure, err := jobResult(ctx, k.Deps, c, s, &seen)
+	failure, err := backups.JobResult(ctx, k.Deps, c, s, &seen)
 	if err == nil {
 		err = k.cleanUp(ctx, c, p)
 	}
@@ -121,7 +122,7 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, v com
 		t := policy.Test{
 			BootTest: result, Guest: p.Original.Guest, UUID: p.Original.UUID, Host: k.Host, Dir: filepath.Dir(p.Dir), Failure: failure, Later: later,
 		}
-		updateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetTest(t) })
+		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetTest(t) })
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/backup/restore"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -31,7 +32,7 @@ type planner struct {
 	present lookup.Answers
 	stored  policy.Document
 	space   map[string]int64          // the most that the guests so far need in each VG, in bytes
-	origins map[string]restore.Origin // of the present guests, by UUID
+	origins map[string]backups.Origin // of the present guests, by UUID
 	plan    plan
 	out     command.Plan
 }

@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command/backup/restore"
+	"virtlvm/internal/command/shared/backups"
 )
 
 // observe reads what the cluster has.
@@ -27,9 +27,9 @@ func (p *planner) observe(ctx context.Context) (err error) {
 			}
 		}
 	}
-	p.origins = map[string]restore.Origin{}
+	p.origins = map[string]backups.Origin{}
 	for uuid := range images {
-		if p.origins[uuid], err = restore.OriginOf(ctx, p.Deps, api.SortedSet(images[uuid])); err != nil {
+		if p.origins[uuid], err = backups.OriginOf(ctx, p.Deps, api.SortedSet(images[uuid])); err != nil {
 			api.Warn(ctx, api.WarnNotChecked, "", "it is unknown from which backup guest %s was restored: %v", uuid, err)
 		}
 	}

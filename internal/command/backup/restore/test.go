@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -97,7 +98,7 @@ func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupd
 		}
 		latest := ""
 		for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
-			if _, r, err := locate(ctx, k.Deps, dir, a.Guest, a.Backup); err == nil {
+			if _, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup); err == nil {
 				ids, failure := r.IDs(ctx)
 				tolerate.Warn(ctx, "list the backups", failure)
 				if len(ids) > 0 && ids[len(ids)-1] > latest {
@@ -106,7 +107,8 @@ func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupd
 			}
 		}
 		if a.Dir == "" {
-			return backupdir.Owned{}, backupdir.Backup{}, "", cmp.Or(err, unread, deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest))
+			return backupdir.Owned{}, backupdir.Backup{}, "", cmp.Or(err, unread,
+				deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest))
 		}
 	}
 	return restorer(k).selectBackup(ctx, api.BackupRestoreArgs{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, Name: api.TestGuestPrefix})
@@ -140,7 +142,9 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 		if err != nil {
 			return err
 		}
-		p.Disks = append(p.Disks, disk{ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2}})
+		p.Disks = append(p.Disks, disk{
+			ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2},
+		})
 	}
 	return nil
 }

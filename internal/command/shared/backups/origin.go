@@ -1,8 +1,7 @@
-package restore
+package backups
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -20,17 +19,6 @@ type Origin struct {
 	At     time.Time
 	// Recovered means that the cluster lacked the guest until then.
 	Recovered bool
-}
-
-func (p plan) originTags(now time.Time) []string {
-	if p.New {
-		return nil
-	}
-	tag := model.TagRestored
-	if len(p.Old) == 0 {
-		tag = model.TagRecovered
-	}
-	return []string{fmt.Sprintf("%s%s/%d", tag, p.Backup, now.UnixNano())}
 }
 
 // OriginOf returns the latest origin among some images of a guest.

@@ -1,4 +1,4 @@
-package restore
+package backup
 
 import (
 	"cmp"
@@ -12,18 +12,21 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/san/lvm"
 )
 
+// pruner implements backup.prune.
 type pruner struct {
 	directoryCommand[api.BackupPruneArgs]
 }
 
 func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, error) {
 	if a.Keep < 0 || a.Keep > 0 && a.Last != 0 {
-		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last", a.Keep)
+		return command.Plan{}, deps.BadRequest("invalid number of backups to keep: %d; specify at least 1, with either --keep or --keep-last",
+			a.Keep)
 	}
 	if a.Last = cmp.Or(a.Last, a.Keep); a.Retention == (api.Retention{}) {
 		return command.Plan{}, deps.BadRequest("no backup would be kept; specify at least 1 for --keep-last or another rule")
@@ -35,14 +38,18 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
-	r, err := only(k.Deps, found.Preferred(), a.Dir, a.Guest, "")
+	r, err := backups.Only(k.Deps, found.Preferred(), a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
 	}
 	if found.UUID != "" && r.UUID != "" && r.UUID != found.UUID {
-		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s", r.Path, a.Guest, r.UUID)
+		return command.Plan{}, deps.BadRequest("the backups in %s belong to an earlier guest named %s; to prune them, specify its UUID %s",
+			r.Path, a.Guest, r.UUID)
 	}
-	keep := backupdir.Retention{Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge, UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks}
+	keep := backupdir.Retention{
+		Retention: a.Retention, TimeZone: a.TimeZone, NoMerge: a.NoMerge,
+		UUID: r.UUID, Policy: a.Policy, Since: a.Since, Disks: found.Disks,
+	}
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if keep.Copies = copiesOf(stored, r); err != nil { // freeing space comes first
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that wait for their upload may be removed: %v", err)
@@ -56,9 +63,13 @@ func (k pruner) Plan(ctx context.Context, a api.BackupPruneArgs) (command.Plan, 
 	return out, err
 }
 
-func (k directoryCommand[A]) planRemoval(ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64) (command.Plan, error) {
+func (k directoryCommand[A]) planRemoval(
+	ctx context.Context, r backupdir.Owned, guest string, keep backupdir.Retention, bandwidth int64,
+) (command.Plan, error) {
 	keep.Released = k.releasedPins(ctx, r.Repo)
-	out, err := directoryPlan{Dirs: []string{r.Path}, UUID: r.UUID, Deleted: keep.Delete, Step: step.PruneBackupsStep(r.Repo, keep, bandwidth)}.encode(r.Path, guest)
+	out, err := directoryPlan{
+		Dirs: []string{r.Path}, UUID: r.UUID, Deleted: keep.Delete, Step: step.PruneBackupsStep(r.Repo, keep, bandwidth),
+	}.encode(r.Path, guest)
 	if err == nil {
 		out.Backups, err = r.PlanPrune(ctx, keep)
 	}
@@ -91,9 +102,11 @@ func (k pruner) Finish(ctx context.Context, c command.Command, p directoryPlan, 
 	return k.finishRemoval(ctx, c, p, s, "pruning")
 }
 
-func (k directoryCommand[A]) finishRemoval(ctx context.Context, c command.Command, p directoryPlan, s command.Status, action string) (command.Verdict, error) {
+func (k directoryCommand[A]) finishRemoval(
+	ctx context.Context, c command.Command, p directoryPlan, s command.Status, action string,
+) (command.Verdict, error) {
 	var result api.BackupPruneResult
-	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
 	if k.reportDamage(ctx, c, p, result.Removed == 0); failure != "" || err != nil {
 		return deps.NotDone("%s is incomplete: %s", action, failure), err
 	}

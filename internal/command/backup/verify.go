@@ -1,4 +1,4 @@
-package restore
+package backup
 
 import (
 	"cmp"
@@ -8,10 +8,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 )
 
+// verifier implements backup.verify.
 type verifier struct {
 	directoryCommand[api.BackupVerifyArgs]
 }
@@ -24,7 +26,7 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
-	found, err := containing(ctx, repos, a.Backup)
+	found, err := backups.Containing(ctx, repos, a.Backup)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -33,19 +35,19 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 		dirs = append(dirs, r.Path)
 	}
 	if len(dirs) == 0 {
-		return command.Plan{}, noBackup(k.Deps, a.Dir, a.Guest, a.Backup)
+		return command.Plan{}, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup)
 	}
 	return directoryPlan{Dirs: dirs, Step: step.VerifyBackupsStep(dirs, a.Backup, a.Bandwidth)}.encode(a.Dir, a.Guest)
 }
 
 // planRemote selects the current files, so that it also finds those that were hidden in a versioned bucket.
 func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
-	remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
 		return command.Plan{}, err
 	}
 	remote.Bandwidth = a.Bandwidth
-	s := step.VerifyCopies{Remote: remote, Guest: selection(ctx, k.Deps, a.Guest), ID: a.Backup}
+	s := step.VerifyCopies{Remote: remote, Guest: backups.Selection(ctx, k.Deps, a.Guest), ID: a.Backup}
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that have vanished are not noticed: %v", err)
@@ -61,7 +63,7 @@ func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (comma
 
 func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result step.CopyReport
-	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
 	k.reportCopies(ctx, c, p.Remote, result)
 	if k.reportDamage(ctx, c, p, failure != ""); failure != "" || err != nil {
 		return deps.NotDone("verification failed: %s", failure), err
@@ -77,7 +79,7 @@ func (k verifier) reportCopies(ctx context.Context, c command.Command, remote st
 	if len(report.Damaged) == 0 {
 		return
 	}
-	updateStatus(ctx, k.Deps, c, func(d policy.Document) {
+	backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) {
 		for uuid := range d.Guests {
 			if text, found := report.Damage(uuid); found {
 				d.SetCopyDamage(uuid, remote, policy.CopyDamage{

@@ -1,4 +1,4 @@
-package restore
+package backup
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -21,7 +22,7 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 	if a.Backup == "" {
 		return command.Plan{}, deps.BadRequest("specify the ID of a backup; see 'virtlvm backup list'")
 	}
-	_, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	_, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
 	ids := []string{a.Backup}
 	if err == nil && a.Dependents {
 		ids, err = r.WithDependents(ctx, a.Backup)
@@ -38,7 +39,8 @@ func (k deleter) Plan(ctx context.Context, a api.BackupDeleteArgs) (command.Plan
 		}
 	}
 	if maps.DeleteFunc(remains, func(_ string, kept bool) bool { return kept }); len(remains) > 0 {
-		api.Warn(ctx, api.WarnProtection, "", "%s has no other backup of %s of guest %s", a.Dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
+		api.Warn(ctx, api.WarnProtection, "", "%s has no other backup of %s of guest %s",
+			a.Dir, strings.Join(slices.Sorted(maps.Keys(remains)), " or "), a.Guest)
 	}
 	return out, err
 }

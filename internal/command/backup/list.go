@@ -1,4 +1,4 @@
-package restore
+package backup
 
 import (
 	"cmp"
@@ -8,21 +8,24 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
+// lister implements backup.list.
 type lister struct {
 	directoryCommand[api.BackupListArgs]
 }
 
 func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, error) {
 	if a.Remote != "" {
-		remote, err := openRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+		remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
 		if err != nil {
 			return command.Plan{}, err
 		}
-		return directoryPlan{Remote: remote.Path, Selected: selection(ctx, k.Deps, a.Guest)}.encode(remote.Path, a.Guest)
+		return directoryPlan{Remote: remote.Path, Selected: backups.Selection(ctx, k.Deps, a.Guest)}.encode(remote.Path, a.Guest)
 	}
 	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
 	if err != nil {
@@ -93,5 +96,25 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 			break
 		}
 	}
+	return all, err
+}
+
+// listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.
+func listRemote(ctx context.Context, d deps.Deps, path string, s offsite.Selection) (all []api.Backup, err error) {
+	remote := d.Remotes().At(path)
+	remote.Versions = true
+	err = offsite.With(ctx, remote, func(r offsite.Remote) error {
+		guests, err := r.Find(ctx, s, "")
+		for _, g := range guests {
+			catalog := r.Catalog(ctx, g)
+			for _, e := range catalog {
+				view := e.View(cmp.Or(catalog.Name(), g.Label))
+				view.UUID = g.UUID
+				view.Created = e.Time()
+				all = append(all, view)
+			}
+		}
+		return cmp.Or(err, ctx.Err())
+	})
 	return all, err
 }

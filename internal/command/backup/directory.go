@@ -1,17 +1,15 @@
-package restore
+package backup
 
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"path/filepath"
-	"strings"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -66,31 +64,12 @@ func (directoryCommand[A]) Investigate(_ context.Context, c command.Command) (co
 // Result implements deps.Command. Finish has attached the result.
 func (directoryCommand[A]) Result(context.Context, command.Command, directoryPlan) any { return nil }
 
-// jobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
-func jobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	out, _, unread := k.Jobs.Output(c.Key)
-	invalid := decodeLastLine(out, into)
-	switch {
-	case err != nil || !r.OK():
-		return deps.FailureReason(k.Jobs, c, r, s.Began), err
-	case invalid != nil:
-		return "the output of the job was lost; repeat the command", unread
-	}
-	return "", unread
-}
-
-func decodeLastLine(out string, into any) error {
-	out = strings.TrimSpace(out)
-	return json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into)
-}
-
 // reportDamage makes the status of the policies agree with what a command has found out or removed.
 // One that has failed does not clear an error.
 func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command, p directoryPlan, failed bool) {
 	known, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
-		warnStatus(ctx, err)
+		backups.WarnStatus(ctx, err)
 		return
 	}
 	for i := 0; i < len(p.Dirs) && len(known.Policies) > 0; i++ {
@@ -110,18 +89,7 @@ func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command
 			return d.SetDamage(cmp.Or(p.UUID, owner.UUID), owner.Guest, filepath.Dir(r.Path), damage, p.Deleted)
 		}
 		if set(known) {
-			updateStatus(ctx, k.Deps, c, func(d policy.Document) { set(d) })
+			backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { set(d) })
 		}
 	}
-}
-
-// updateStatus changes what 'backup status' shows.
-func updateStatus(ctx context.Context, k deps.Deps, c command.Command, change func(policy.Document)) {
-	if _, err := k.UpdatePolicies(ctx, c.Key, change); err != nil {
-		warnStatus(ctx, err)
-	}
-}
-
-func warnStatus(ctx context.Context, err error) {
-	api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
 }

@@ -1,4 +1,4 @@
-package restore
+package backup
 
 import (
 	"cmp"
@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/backup/offsite"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 )
@@ -31,7 +32,7 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	if err := k.Remotes().CheckMounted(ctx, remote.Path); err != nil {
 		return command.Plan{}, err
 	}
-	all, r, err := locate(ctx, k.Deps, a.Dir, a.Guest, "")
+	all, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
 	} else if r.UUID == "" {
@@ -46,7 +47,7 @@ func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, e
 	if all.UUID == r.UUID {
 		s.Disks = all.Disks
 	}
-	origin, err := OriginOf(ctx, k.Deps, s.Disks)
+	origin, err := backups.OriginOf(ctx, k.Deps, s.Disks)
 	if err != nil {
 		api.Warn(ctx, api.WarnNotChecked, "", "it is unknown whether a restore has brought guest %s here: %v", a.Guest, err)
 	}
@@ -126,11 +127,11 @@ func rulesOf(p api.BackupPolicy) backupdir.Rules {
 
 func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result api.BackupCopyResult
-	failure, err := jobResult(ctx, k.Deps, c, s, &result)
+	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
 	if result.Damage != "" {
 		api.Warn(ctx, api.WarnProtection, "", "%s", result.Damage)
 		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
-		updateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
+		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
 	}
 	if failure != "" || err != nil {
 		k.reportDamage(ctx, c, p, true)

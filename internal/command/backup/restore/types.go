@@ -1,0 +1,26 @@
+// Package restore implements backup.restore, and backup.test, which restores a backup to a transient guest. A restore runs on the
+// host that the user selects, because only that host is known to have the directory.
+package restore
+
+import (
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/produce"
+)
+
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindBackupTest, Access: deps.Root("test a backup, because that runs its guest definition"),
+			Kind:     deps.Typed(tester{d}),
+			Recovery: deps.NoRecovery("its guest is transient, and the daemons remove its scratch volumes"),
+		},
+		{
+			Name:     api.KindBackupRestore,
+			Access:   deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
+			Kind:     produce.Kind(d, restorer{d}),
+			Recovery: deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
+		},
+	}
+}

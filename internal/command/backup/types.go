@@ -1,0 +1,35 @@
+// Package backup implements the commands that access only a backup directory or a remote: list, verify, prune, delete and copy.
+// They run on the host that the user selects, because only that host is known to have the directory.
+package backup
+
+import (
+	"virtlvm/internal/api"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Types declares the command types of this package.
+func Types(d deps.Deps) []deps.Type {
+	return []deps.Type{
+		{
+			Name: api.KindBackupList, Access: deps.Members, Kind: deps.Typed(lister{directoryCommand[api.BackupListArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupVerify, Access: deps.Members, Kind: deps.Typed(verifier{directoryCommand[api.BackupVerifyArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupPrune, Access: deps.Members, Kind: deps.Typed(pruner{directoryCommand[api.BackupPruneArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupDelete, Access: deps.Members, Kind: deps.Typed(deleter{directoryCommand[api.BackupDeleteArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupCopy, Access: deps.Root("copy backups to a remote, because that needs its credentials"),
+			Kind:     deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
+			Recovery: deps.OnlyBackups,
+		},
+	}
+}

@@ -1,0 +1,69 @@
+// Package backups has what the commands share that use existing backups. It finds backups in a directory or a remote, reads the
+// results of jobs, reports them to the status of the policies, and tells which restore has created a volume.
+package backups
+
+import (
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// NoBackup returns the error for a directory that lacks a backup. guest and id may be empty.
+func NoBackup(d deps.Deps, dir, guest, id string) error {
+	what := "backup"
+	if id != "" {
+		what += " " + id
+	}
+	if guest != "" {
+		what += " of guest " + guest
+	}
+	return api.NewError(api.KindNotFound, dir+" on "+d.Host+" contains no "+what+"; see 'virtlvm backup list'")
+}
+
+// Containing returns the subdirectories that have a backup, or the preferred ones that have any if id is empty.
+func Containing(ctx context.Context, b deps.Backups, id string) (found []backupdir.Owned, _ error) {
+	candidates := b.All()
+	if id == "" {
+		candidates = b.Preferred()
+	}
+	for _, r := range candidates {
+		ids, err := r.IDs(ctx)
+		if err != nil {
+			return nil, deps.Refusal(err)
+		}
+		if len(ids) > 0 && id == "" || slices.Contains(ids, id) {
+			found = append(found, r)
+		}
+	}
+	return found, nil
+}
+
+// Only returns the subdirectory that a request selects, unless that is ambiguous.
+func Only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdir.Owned, error) {
+	switch {
+	case guest == "":
+		return backupdir.Owned{}, deps.BadRequest("specify a guest")
+	case len(found) == 0:
+		return backupdir.Owned{}, NoBackup(d, dir, guest, id)
+	case len(found) > 1 && id == "":
+		return backupdir.Owned{}, deps.BadRequest("%s contains the backups of several guests that were named %s; "+
+			"specify the UUID of one (%s or %s)",
+			dir, guest, found[0].UUID, found[1].UUID)
+	}
+	return found[0], nil
+}
+
+// Locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.
+func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.Backups, r backupdir.Owned, err error) {
+	if all, err = d.BackupRoots().BackupDirs(ctx, dir, guest); err != nil {
+		return all, r, err
+	}
+	found, err := Containing(ctx, all, id)
+	if err == nil {
+		r, err = Only(d, found, dir, guest, id)
+	}
+	return all, r, err
+}

@@ -1,0 +1,44 @@
+package backups
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/policy"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// JobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
+func JobResult(ctx context.Context, k deps.Deps, c command.Command, s command.Status, into any) (failure string, _ error) {
+	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+	out, _, unread := k.Jobs.Output(c.Key)
+	invalid := DecodeLastLine(out, into)
+	switch {
+	case err != nil || !r.OK():
+		return deps.FailureReason(k.Jobs, c, r, s.Began), err
+	case invalid != nil:
+		return "the output of the job was lost; repeat the command", unread
+	}
+	return "", unread
+}
+
+// DecodeLastLine decodes the JSON in the last line of a job's output.
+func DecodeLastLine(out string, into any) error {
+	out = strings.TrimSpace(out)
+	return json.Unmarshal([]byte(out[strings.LastIndexAny(out, "\r\n")+1:]), into)
+}
+
+// UpdateStatus changes what 'backup status' shows.
+func UpdateStatus(ctx context.Context, k deps.Deps, c command.Command, change func(policy.Document)) {
+	if _, err := k.UpdatePolicies(ctx, c.Key, change); err != nil {
+		WarnStatus(ctx, err)
+	}
+}
+
+// WarnStatus warns that 'backup status' lacks the result of the command.
+func WarnStatus(ctx context.Context, err error) {
+	api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
+}
