@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/backup/policies"
+	backupremote "virtlvm/internal/command/backup/remote"
 	"virtlvm/test/backupfixture"
 )
 
@@ -76,7 +76,7 @@ func TestOffsiteConfigurationIsTried(t *testing.T) {
 		warnings := func(config string) []string {
 			_, err := s.a.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: config})
 			require.NoError(t, err)
-			return policies.CheckConfig(ctx, s.a.Node().Deps())
+			return backupremote.CheckConfig(ctx, s.a.Node().Deps())
 		}
 		assert.Empty(t, warnings(config))
 		s.must(api.KindBackupRemoteAccept, api.BackupRemoteAcceptArgs{Remote: "far:"})

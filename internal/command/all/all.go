@@ -12,13 +12,14 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	backupcreate "virtlvm/internal/command/backup/create"
-	"virtlvm/internal/command/backup/policies"
+	backuppolicy "virtlvm/internal/command/backup/policy"
 	"virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/guest"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
 	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/command/host"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
 	"virtlvm/internal/command/shared/provision"
@@ -99,8 +100,8 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		d.Placement().PeerRoutes(), d.Updater().PeerRoutes(),
 		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
-		policies.PeerRoutes(d),
-		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), backupcreate.PeerRoute(d), restore.PeerRoute(d)},
+		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), backups.PeerRoute(d), restore.PeerRoute(d)},
+		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d)},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

@@ -7,7 +7,8 @@ import (
 
 	"virtlvm/internal/command/backup"
 	backupcreate "virtlvm/internal/command/backup/create"
-	backuppolicies "virtlvm/internal/command/backup/policies"
+	backuppolicy "virtlvm/internal/command/backup/policy"
+	backupremote "virtlvm/internal/command/backup/remote"
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/cluster"
 	clusterrestore "virtlvm/internal/command/cluster/restore"
@@ -37,8 +38,8 @@ func Types(d deps.Deps) []deps.Type {
 	return slices.Concat(
 		backup.Types(d),
 		backupcreate.Types(d),
-		backuppolicies.RemoteTypes(d),
-		backuppolicies.Types(d),
+		backuppolicy.Types(d),
+		backupremote.Types(d),
 		backuprestore.Types(d),
 		cluster.Types(d),
 		clusterrestore.Types(d),

@@ -1,10 +1,14 @@
 // Package backup implements the commands that access only a backup directory or a remote: list, verify, prune, delete and copy.
 // They run on the host that the user selects, because only that host is known to have the directory.
+//
+// It also implements backup.exclude, which leaves disks out of all backups of a guest. The other verbs have packages below this
+// one, except that test is in restore, and that status is a query in service/autobackup.
 package backup
 
 import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/policyedit"
 )
 
 // Types declares the command types of this package.
@@ -30,6 +34,11 @@ func Types(d deps.Deps) []deps.Type {
 			Name: api.KindBackupCopy, Access: deps.Root("copy backups to a remote, because that needs its credentials"),
 			Kind:     deps.Typed(copier{directoryCommand[api.BackupCopyArgs]{d}}),
 			Recovery: deps.OnlyBackups,
+		},
+		{
+			Name: api.KindBackupExclude, Access: deps.Members,
+			Kind:     deps.Direct(excluder{policyedit.Editor[api.BackupExcludeArgs, excludePlan]{Deps: d}}),
+			Recovery: deps.OnlyMetadata,
 		},
 	}
 }

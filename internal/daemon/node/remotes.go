@@ -5,7 +5,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/command/backup/policies"
+	backupremote "virtlvm/internal/command/backup/remote"
 	"virtlvm/internal/service/alarms"
 )
 
@@ -18,7 +18,7 @@ type checkingNotifier struct {
 func (c checkingNotifier) SetRemotes(ctx context.Context, q api.BackupRemotesRequest) (api.Replication, error) {
 	r, err := c.Service.SetRemotes(ctx, q)
 	if err == nil && q.Config != "" {
-		r.Warnings = policies.CheckConfig(view.Ensure(ctx), c.node.Deps())
+		r.Warnings = backupremote.CheckConfig(view.Ensure(ctx), c.node.Deps())
 	}
 	return r, err
 }

@@ -1,4 +1,4 @@
-package policies
+package policy
 
 import (
 	"cmp"
@@ -17,11 +17,12 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/policyedit"
 )
 
 // setter implements backup.policy-set.
 type setter struct {
-	editor[api.BackupPolicySetArgs, setPlan]
+	policyedit.Editor[api.BackupPolicySetArgs, setPlan]
 }
 
 type setPlan struct {
@@ -32,19 +33,22 @@ type setPlan struct {
 	Identify bool `json:"identify,omitempty"`
 }
 
-func (p setPlan) apply(d policy.Document) error {
-	if now := asJSON(d.Policies[p.New.Name]); now != asJSON(p.Old) && now != asJSON(p.New) {
+// Apply implements policyedit.Edit.
+func (p setPlan) Apply(d policy.Document) error {
+	if now := policyedit.AsJSON(d.Policies[p.New.Name]); now != policyedit.AsJSON(p.Old) && now != policyedit.AsJSON(p.New) {
 		return deps.InUse("policy %s was changed after the command was submitted; repeat the command", p.New.Name)
 	}
 	d.Set(p.New)
 	return nil
 }
 
-func (p setPlan) summary() string {
+// Summary implements policyedit.Edit.
+func (p setPlan) Summary() string {
 	return fmt.Sprintf("backup policy %s is set; next run: %s", p.New.Name, p.Next)
 }
 
-func (p setPlan) result() any { return p.New }
+// Result implements policyedit.Edit.
+func (p setPlan) Result() any { return p.New }
 
 var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
 
@@ -96,13 +100,13 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 			return command.Plan{}, err
 		}
 	}
-	k.warnUnprotected(ctx, d, p)
-	return encode(p, a.Name)
+	k.WarnUnprotected(ctx, d, p)
+	return policyedit.Encode(p, a.Name)
 }
 
 // timing is what decides when a guest is due.
 func timing(p api.BackupPolicy) string {
-	return asJSON([]any{p.Guests, p.Tags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
+	return policyedit.AsJSON([]any{p.Guests, p.Tags, p.Except, p.Schedule, p.Verify, cmp.Or(p.Test, api.Never), p.TimeZone})
 }
 
 // resuming adds the schedules that a policy had before cluster.restore, and has its directory checked.
@@ -120,7 +124,9 @@ func resuming(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicySe
 // merged applies the arguments, except for the directory, to a policy or to the defaults.
 func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, error) {
 	if p.Name == "" {
-		p = api.BackupPolicy{Name: a.Name, Guests: []string{"*"}, Schedule: "daily", Verify: "monthly", TimeZone: calendar.LocalZone(), Parallel: 2}
+		p = api.BackupPolicy{
+			Name: a.Name, Guests: []string{"*"}, Schedule: "daily", Verify: "monthly", TimeZone: calendar.LocalZone(), Parallel: 2,
+		}
 	}
 	schedule, zone := calendar.Split(cmp.Or(a.Schedule, p.Schedule))
 	verify, verifyZone := calendar.Split(cmp.Or(a.Verify, p.Verify))
@@ -137,7 +143,9 @@ func merged(p api.BackupPolicy, a api.BackupPolicySetArgs) (api.BackupPolicy, er
 		p.Guests, p.Tags = append([]string{}, a.Guests...), api.SortedSet(a.Tags)
 	}
 	p.Except = *cmp.Or(a.Except, &p.Except)
-	for setting, value := range map[*int]*int{&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel} {
+	for setting, value := range map[*int]*int{
+		&p.Last: a.Last, &p.Daily: a.Daily, &p.Weekly: a.Weekly, &p.Monthly: a.Monthly, &p.Yearly: a.Yearly, &p.Parallel: a.Parallel,
+	} {
 		*setting = *cmp.Or(value, setting)
 	}
 	return p, nil
@@ -184,7 +192,8 @@ func (k setter) planDirectory(ctx context.Context, p *setPlan, dir string) (err 
 		_, _, err = k.BackupRoots().BackupMount(ctx, dir, p.Old.Mount)
 	}
 	if p.New.Mount == "" {
-		api.Warn(ctx, api.WarnOther, k.Host, "%s is on the root file system of %s; if it should be a share, mount that and repeat the command", dir, k.Host)
+		api.Warn(ctx, api.WarnOther, k.Host, "%s is on the root file system of %s; "+
+			"if it should be a share, mount that and repeat the command", dir, k.Host)
 	}
 	return err
 }

@@ -1,15 +1,14 @@
-package policies
+package policy
 
 import (
 	"cmp"
 	"context"
-	"maps"
-	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -63,7 +62,7 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, name string, d polic
 	} else {
 		p.Identify = len(d.Remotes[remote.Path].IDs) == 0
 	}
-	tryElsewhere(ctx, k.Deps, remote.Path)
+	backups.TryElsewhere(ctx, k.Deps, remote.Path)
 	return nil
 }
 
@@ -73,29 +72,8 @@ func (k setter) Finish(ctx context.Context, c command.Command, p setPlan, s comm
 		if _, err := k.IdentifyRemote(ctx, c.Key, p.New.CopyTo); err != nil {
 			api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
 		} else {
-			tryElsewhere(ctx, k.Deps, p.New.CopyTo)
+			backups.TryElsewhere(ctx, k.Deps, p.New.CopyTo)
 		}
 	}
-	return k.editor.Finish(ctx, c, p, s)
-}
-
-// tryElsewhere warns about the other hosts that do not see the cluster's remote.
-func tryElsewhere(ctx context.Context, d deps.Deps, remote string) {
-	problems := d.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, d.Peers, host, remote) })
-	for _, host := range slices.Sorted(maps.Keys(problems)) {
-		if api.Outdated(problems[host]) {
-			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, whose prunes do not wait for uploads; upgrade it", host)
-		} else {
-			api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, problems[host])
-		}
-	}
-}
-
-// callTry has a host read a remote.
-var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Feature: api.FeatureOffsite}
-
-func tryRoute(d deps.Deps) api.PeerRoute {
-	return callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
-		return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote) // only root sets a policy
-	})
+	return k.Editor.Finish(ctx, c, p, s)
 }

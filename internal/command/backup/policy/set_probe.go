@@ -1,4 +1,4 @@
-package policies
+package policy
 
 import (
 	"context"
@@ -22,11 +22,8 @@ type probe struct {
 	Mount string `json:"mount,omitempty"`
 }
 
-// PeerRoutes answers the host that sets a policy.
-func PeerRoutes(d deps.Deps) []api.PeerRoute { return []api.PeerRoute{probeRoute(d), tryRoute(d)} }
-
-// probeRoute answers with the problem, or with "".
-func probeRoute(d deps.Deps) api.PeerRoute {
+// PeerRoute answers the host that sets a policy with the problem of its directory, or with "".
+func PeerRoute(d deps.Deps) api.PeerRoute {
 	return callProbe.Handle(func(ctx context.Context, _ string, p probe) (string, error) {
 		return p.run(command.WithRoot(ctx, true), d), nil // only root sets a policy
 	})
@@ -62,7 +59,8 @@ func (k setter) tryEverywhere(ctx context.Context, p api.BackupPolicy) error {
 	for _, host := range slices.Sorted(maps.Keys(problems)) {
 		switch err := problems[host]; {
 		case api.Outdated(err):
-			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which ignores --test and --bandwidth, and prunes all backups of a guest in the directory; upgrade it", host)
+			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, which ignores --test and --bandwidth, "+
+				"and prunes all backups of a guest in the directory; upgrade it", host)
 		case api.KindOf(err) == api.KindBadRequest:
 			api.Warn(ctx, api.WarnProtection, host, "backups on %s will fail: %v", host, err)
 		default:

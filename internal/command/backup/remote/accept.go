@@ -1,4 +1,4 @@
-package policies
+package remote
 
 import (
 	"cmp"
@@ -12,16 +12,9 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
-
-// RemoteTypes declares the command types for remotes.
-func RemoteTypes(d deps.Deps) []deps.Type {
-	return []deps.Type{{
-		Name: api.KindBackupRemoteAccept, Access: deps.Root("accept a remote, because that needs its credentials"),
-		Kind: deps.Direct(accepter{d}), Recovery: deps.OnlyBackups,
-	}}
-}
 
 // accepter implements backup.remote-accept. It does its work in Finish, which can be repeated.
 type accepter struct{ deps.Deps }
@@ -112,7 +105,7 @@ func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (taken in
 	if err != nil {
 		return 0, err
 	}
-	tryElsewhere(ctx, k.Deps, p.Remote)
+	backups.TryElsewhere(ctx, k.Deps, p.Remote)
 	if !p.TakeOver {
 		return 0, nil
 	}

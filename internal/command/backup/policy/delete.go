@@ -1,4 +1,4 @@
-package policies
+package policy
 
 import (
 	"cmp"
@@ -8,25 +8,29 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/policyedit"
 )
 
 // deleter implements backup.policy-delete.
 type deleter struct {
-	editor[api.BackupPolicyDeleteArgs, deletePlan]
+	policyedit.Editor[api.BackupPolicyDeleteArgs, deletePlan]
 }
 
 type deletePlan struct{ api.BackupPolicy }
 
-func (p deletePlan) apply(d policy.Document) error {
+// Apply implements policyedit.Edit.
+func (p deletePlan) Apply(d policy.Document) error {
 	d.Delete(p.Name)
 	return nil
 }
 
-func (p deletePlan) summary() string {
+// Summary implements policyedit.Edit.
+func (p deletePlan) Summary() string {
 	return fmt.Sprintf("backup policy %s is deleted; its backups remain in %s", p.Name, p.Dir)
 }
 
-func (p deletePlan) result() any { return p.BackupPolicy }
+// Result implements policyedit.Edit.
+func (p deletePlan) Result() any { return p.BackupPolicy }
 
 func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (command.Plan, error) {
 	d, err := k.Policies().Read(ctx)
@@ -34,6 +38,6 @@ func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (comman
 	if !found {
 		return command.Plan{}, cmp.Or(err, api.NoBackupPolicy(a.Name))
 	}
-	k.warnUnprotected(ctx, d, deletePlan{p})
-	return encode(deletePlan{p}, a.Name)
+	k.WarnUnprotected(ctx, d, deletePlan{p})
+	return policyedit.Encode(deletePlan{p}, a.Name)
 }

@@ -1,4 +1,4 @@
-package policies
+package remote
 
 import (
 	"cmp"

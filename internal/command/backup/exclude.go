@@ -1,4 +1,4 @@
-package policies
+package backup
 
 import (
 	"cmp"
@@ -13,13 +13,14 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/policyedit"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // excluder implements backup.exclude.
 type excluder struct {
-	editor[api.BackupExcludeArgs, excludePlan]
+	policyedit.Editor[api.BackupExcludeArgs, excludePlan]
 }
 
 type excludePlan struct {
@@ -34,7 +35,8 @@ type excludePlan struct {
 	Untag []command.Target `json:"untag,omitempty"`
 }
 
-func (p excludePlan) apply(d policy.Document) error {
+// Apply implements policyedit.Edit.
+func (p excludePlan) Apply(d policy.Document) error {
 	g := d.Guests[p.UUID]
 	g.Name, g.Host, g.Excluded = p.Guest, cmp.Or(g.Host, p.Host), p.Excluded
 	g.ByDisk, g.Sources = p.ByDisk, p.Sources
@@ -42,11 +44,13 @@ func (p excludePlan) apply(d policy.Document) error {
 	return nil
 }
 
-func (p excludePlan) summary() string {
+// Summary implements policyedit.Edit.
+func (p excludePlan) Summary() string {
 	return fmt.Sprintf("backups of guest %s leave out %s", p.Guest, cmp.Or(strings.Join(p.Excluded, ", "), "no disk"))
 }
 
-func (p excludePlan) result() any { return p.BackupExcludeResult }
+// Result implements policyedit.Edit.
+func (p excludePlan) Result() any { return p.BackupExcludeResult }
 
 func (k excluder) Place(ctx context.Context, a api.BackupExcludeArgs) (string, error) {
 	return k.HostOf(ctx, a.Guest)
@@ -106,7 +110,7 @@ func (k excluder) Plan(ctx context.Context, a api.BackupExcludeArgs) (command.Pl
 	if p.Guest, p.ByDisk = g.Name, len(p.Excluded) > 0; !a.Undo {
 		api.Warn(ctx, api.WarnProtection, "", "no future backup of guest %s contains %s", g.Name, strings.Join(a.Disks, " or "))
 	}
-	return encode(p, g.Name)
+	return policyedit.Encode(p, g.Name)
 }
 
 // set excludes or includes a disk. The tag goes on its lowest volume, which all its snapshots share.
@@ -140,5 +144,5 @@ func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, 
 			return deps.NotDone("cannot tag %s: %v; repeat the command", t.Name, err), nil
 		}
 	}
-	return k.editor.Finish(ctx, c, p, s)
+	return k.Editor.Finish(ctx, c, p, s)
 }

@@ -1,0 +1,33 @@
+package backups
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// TryElsewhere warns about the other hosts that do not see the cluster's remote.
+func TryElsewhere(ctx context.Context, d deps.Deps, remote string) {
+	problems := d.Updater().Each(ctx, func(host string) error { return callTry.Send(ctx, d.Peers, host, remote) })
+	for _, host := range slices.Sorted(maps.Keys(problems)) {
+		if api.Outdated(problems[host]) {
+			api.Warn(ctx, api.WarnOutdated, host, "%s runs an older release, whose prunes do not wait for uploads; upgrade it", host)
+		} else {
+			api.Warn(ctx, api.WarnProtection, host, "uploads on %s may fail: %v", host, problems[host])
+		}
+	}
+}
+
+// callTry has a host read a remote.
+var callTry = api.PeerCall[string, api.None]{Path: "/v1/peer/backup/remote", Feature: api.FeatureOffsite}
+
+// PeerRoute answers the TryElsewhere of another host.
+func PeerRoute(d deps.Deps) api.PeerRoute {
+	return callTry.Handle(func(ctx context.Context, _, remote string) (api.None, error) {
+		return api.None{}, d.CheckRemote(command.WithRoot(ctx, true), remote) // only root sets a policy
+	})
+}
