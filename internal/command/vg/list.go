@@ -13,7 +13,7 @@ import (
 	"virtlvm/internal/san/lun"
 )
 
-// Lister answers api.RouteVolumeGroups.
+// Lister answers api.RouteVolumeGroups, for 'vg list' and 'vg show'.
 func Lister(d deps.Deps) func(context.Context) ([]api.VolumeGroup, error) { return newSAN(d).list }
 
 func (s san) list(ctx context.Context) ([]api.VolumeGroup, error) {

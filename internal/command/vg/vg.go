@@ -22,11 +22,11 @@ func Types(d deps.Deps) []deps.Type {
 	atomic := deps.NoRecovery("LVM commits each change of a volume group atomically, and no data moves")
 	return []deps.Type{
 		{
-			Name: api.KindVGCreate, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, true}),
+			Name: api.KindVGCreate, Access: root, Kind: deps.Typed(newCreator(s)),
 			Recovery: atomic,
 		},
 		{
-			Name: api.KindVGExtend, Access: root, Kind: deps.Typed(adder{change[api.VGDeviceArgs]{s}, false}),
+			Name: api.KindVGExtend, Access: root, Kind: deps.Typed(newExtender(s)),
 			Recovery: atomic,
 		},
 		{

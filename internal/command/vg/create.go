@@ -23,6 +23,11 @@ type adder struct {
 	create bool
 }
 
+// newCreator returns the implementation of vg.create.
+func newCreator(s san) adder {
+	return adder{change: change[api.VGDeviceArgs]{s}, create: true}
+}
+
 func (k adder) hosts(ctx context.Context, p plan) (cluster, error) {
 	if k.create {
 		return k.hostsOf(ctx, "")
