@@ -5,20 +5,6 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// DefaultMemory is the memory of a new guest, in bytes, unless it is specified.
-const DefaultMemory = 1 << 30
-
-// OSWindows is the value of --os for Windows.
-const OSWindows = "windows"
-
-// CheckOS refuses an unknown value of --os.
-func CheckOS(os string) error {
-	if os != "" && os != "linux" && os != OSWindows {
-		return deps.BadRequest("unknown operating system %q; specify linux or windows", os)
-	}
-	return nil
-}
-
 // Spec is what every command asks of a new guest.
 type Spec struct {
 	Name, VG     string // VG is optional
@@ -33,6 +19,20 @@ type Spec struct {
 	Windows    bool
 	UUID       string   // optional
 	Tags       []string // sorted
+}
+
+// DefaultMemory is the memory of a new guest, in bytes, unless it is specified.
+const DefaultMemory = 1 << 30
+
+// OSWindows is the value of --os for Windows.
+const OSWindows = "windows"
+
+// CheckOS refuses an unknown value of --os.
+func CheckOS(os string) error {
+	if os != "" && os != "linux" && os != OSWindows {
+		return deps.BadRequest("unknown operating system %q; specify linux or windows", os)
+	}
+	return nil
 }
 
 // CheckSize refuses an impossible size of memory, in bytes, or number of CPUs.
