@@ -7,7 +7,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -25,97 +24,130 @@ type copier struct {
 }
 
 func (k copier) Plan(ctx context.Context, a api.BackupCopyArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
 	remote, err := k.Remotes().Open(ctx, a.Remote)
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+	if err != nil {
 		return command.Plan{}, err
 	}
 	if err := k.Remotes().CheckMounted(ctx, remote.Path); err != nil {
 		return command.Plan{}, err
 	}
-	all, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, "")
+	remote.Bandwidth = a.Bandwidth
+
+	guest, repo, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, "")
 	if err != nil {
 		return command.Plan{}, err
-	} else if r.UUID == "" {
-		return command.Plan{}, deps.BadRequest("%s has no readable backup; see 'virtlvm backup list'", r.Path)
+	}
+	if repo.UUID == "" {
+		return command.Plan{}, deps.BadRequest("%s has no readable backup; see 'virtlvm backup list'", repo.Path)
 	}
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	remote.Bandwidth = a.Bandwidth
-	s := step.CopyBackups{Dir: r.Path, Settings: offsite.Settings{Remote: remote, UUID: r.UUID, Since: k.Now(), NewChain: a.NewChain}}
-	if all.UUID == r.UUID {
-		s.Disks = all.Disks
+
+	settings := offsite.Settings{Remote: remote, UUID: repo.UUID, Since: k.Now(), NewChain: a.NewChain}
+	if guest.UUID == repo.UUID {
+		settings.Disks = guest.Disks
 	}
-	origin, err := backups.OriginOf(ctx, k.Deps, s.Disks)
-	if err != nil {
-		api.Warn(ctx, api.WarnNotChecked, "", "it is unknown whether a restore has brought guest %s here: %v", a.Guest, err)
-	}
-	s.Recovered = origin.Recovered || err != nil
-	if !applyPolicies(&s.Settings, stored, r) { // otherwise 'backup policy set' has warned
+	settings.Recovered = k.mayBeRecovered(ctx, a.Guest, settings.Disks)
+
+	usedByPolicy := applyPolicies(&settings, stored, repo)
+	if !usedByPolicy { // otherwise 'backup policy set' has warned
 		k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	}
-	s.ChainDays = cmp.Or(s.ChainDays, api.DefaultChainDays)
-	return directoryPlan{Dirs: []string{r.Path}, UUID: r.UUID, Remote: remote.Path, Copy: &s}.encode(a.Dir, a.Guest)
+	settings.ChainDays = cmp.Or(settings.ChainDays, api.DefaultChainDays)
+
+	upload := &step.CopyBackups{Dir: repo.Path, Settings: settings}
+	return directoryPlan{Dirs: []string{repo.Path}, UUID: repo.UUID, Remote: remote.Path, Copy: upload}.encode(a.Dir, a.Guest)
 }
 
-// applyPolicies reports whether any policy of a guest uses the remote. The backups of the directory's other policies are
-// uploaded too, and then follow their own rules.
-func applyPolicies(s *offsite.Settings, stored policy.Document, r backupdir.Owned) (used bool) {
+// mayBeRecovered reports whether a restore has brought a guest with these disks to a cluster that lacked it. If that cannot be
+// determined, it warns and assumes so.
+func (k copier) mayBeRecovered(ctx context.Context, guest string, disks []string) bool {
+	origin, err := backups.OriginOf(ctx, k.Deps, disks)
+	if err != nil {
+		api.Warn(ctx, api.WarnNotChecked, "", "it is unknown whether a restore has brought guest %s here: %v", guest, err)
+		return true
+	}
+	return origin.Recovered
+}
+
+// applyPolicies completes the settings of an upload from the guest's policies, and reports whether any of them uses the remote.
+// If none does, the settings stay as they are. The backups of the directory's other policies are uploaded too, and then follow
+// their own rules.
+func applyPolicies(settings *offsite.Settings, stored policy.Document, repo backupdir.Owned) bool {
 	var keep []backupdir.Rules
-	runs := stored.Tracked(r.UUID, r.Guest).Runs
+	usesRemote := false
+
+	runs := stored.Tracked(repo.UUID, repo.Guest).Runs
 	for _, name := range slices.Sorted(maps.Keys(runs)) {
 		p := stored.Policies[name]
-		copies := p.CopyTo == s.Remote.Path
-		if copies || p.Dir == filepath.Dir(r.Path) && p.Retention != (api.Retention{}) {
-			keep = append(keep, rulesOf(p))
-		}
-		if !copies {
+		if p.CopyTo != settings.Remote.Path {
+			prunesDirectory := p.Dir == filepath.Dir(repo.Path) && p.Retention != (api.Retention{})
+			if prunesDirectory {
+				keep = append(keep, rulesOf(p))
+			}
 			continue
 		}
-		used = true
-		s.ChainDays = max(s.ChainDays, p.ChainDays)
-		s.Since = slices.MinFunc([]time.Time{s.Since, p.CopySince}, time.Time.Compare)
+
+		usesRemote = true
+		keep = append(keep, rulesOf(p))
+		settings.ChainDays = max(settings.ChainDays, p.ChainDays)
+		if p.CopySince.Before(settings.Since) {
+			settings.Since = p.CopySince
+		}
 		if id := runs[name].Copied; id != "" {
-			s.Copied = append(s.Copied, id)
+			settings.Copied = append(settings.Copied, id)
 		}
 	}
-	if used {
-		s.Keep = keep
+
+	if usesRemote {
+		settings.Keep = keep
 	}
-	return used
+	return usesRemote
 }
 
-func (k copier) Start(ctx context.Context, c command.Command, p directoryPlan) (err error) {
-	if p.Copy != nil {
-		if p.Copy.Identity, err = k.IdentifyRemote(ctx, c.Key, p.Remote); err != nil {
-			return err
-		}
-		if err := k.respectAliases(ctx, &p.Copy.Settings); err != nil {
-			return err
-		}
-		p.Step = p.Copy.Step()
+// Start implements deps.Command. It adds the identity of the remote to the planned upload.
+func (k copier) Start(ctx context.Context, c command.Command, p directoryPlan) error {
+	if p.Copy == nil { // the plan has the complete step
+		return k.directoryCommand.Start(ctx, c, p)
 	}
+
+	identity, err := k.IdentifyRemote(ctx, c.Key, p.Remote)
+	if err != nil {
+		return err
+	}
+	p.Copy.Identity = identity
+	if err := k.respectAliases(ctx, &p.Copy.Settings); err != nil {
+		return err
+	}
+
+	p.Step = p.Copy.Step()
 	return k.directoryCommand.Start(ctx, c, p)
 }
 
 // respectAliases adds the rules of the policies that reach the same remote by another path. Their chains belong to this
 // cluster too, and would otherwise expire by the wrong rules.
-func (k copier) respectAliases(ctx context.Context, s *offsite.Settings) error {
-	if len(s.Keep) == 0 { // nothing expires
+func (k copier) respectAliases(ctx context.Context, settings *offsite.Settings) error {
+	if len(settings.Keep) == 0 { // nothing expires
 		return nil
 	}
 	stored, err := k.Policies().Read(ctx)
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(stored.Guests[s.UUID].Runs)) {
+
+	identifiesRemote := func(id string) bool { return slices.Contains(settings.IDs, id) }
+	for _, name := range slices.Sorted(maps.Keys(stored.Guests[settings.UUID].Runs)) {
 		p := stored.Policies[name]
-		sameRemote := slices.ContainsFunc(stored.Remotes[p.CopyTo].IDs, func(id string) bool { return slices.Contains(s.IDs, id) })
-		if sameRemote && p.CopyTo != s.Remote.Path {
+		sameRemote := slices.ContainsFunc(stored.Remotes[p.CopyTo].IDs, identifiesRemote)
+		if sameRemote && p.CopyTo != settings.Remote.Path {
 			api.Warn(ctx, api.WarnOther, "", "policy %s copies the guest to the same remote as %s, which costs full uploads; "+
 				"give one policy another path in the remote", name, p.CopyTo)
-			s.Keep = append(s.Keep, rulesOf(p))
+			settings.Keep = append(settings.Keep, rulesOf(p))
 		}
 	}
 	return nil
@@ -128,7 +160,8 @@ func rulesOf(p api.BackupPolicy) backupdir.Rules {
 func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result api.BackupCopyResult
 	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
-	if result.Damage != "" {
+
+	if result.Damage != "" { // a job that has failed reports it too
 		api.Warn(ctx, api.WarnProtection, "", "%s", result.Damage)
 		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
 		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
@@ -137,22 +170,26 @@ func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, 
 		k.reportDamage(ctx, c, p, true)
 		return deps.NotDone("the copy is incomplete: %s", failure), err
 	}
-	v := deps.Done("%s has backup %s; backups uploaded: %d (%s)", p.Remote, result.Latest, len(result.Copied), api.FormatSize(result.Bytes))
+
+	verdict := deps.Done("%s has backup %s; backups uploaded: %d (%s)",
+		p.Remote, result.Latest, len(result.Copied), api.FormatSize(result.Bytes))
 	if result.Expired > 0 {
-		v.Reason += fmt.Sprint("; expired chains removed: ", result.Expired)
+		verdict.Reason += fmt.Sprint("; expired chains removed: ", result.Expired)
 	}
 	for _, note := range result.Notes {
-		v.Reason += "; " + note
+		verdict.Reason += "; " + note
 	}
-	return deps.WithResult(v, result)
+	return deps.WithResult(verdict, result)
 }
 
 // copiesOf returns the off-site copies for which the backups in a guest's directory must wait.
-func copiesOf(d policy.Document, r backupdir.Owned) (all []backupdir.Copy) {
-	for _, name := range slices.Sorted(maps.Keys(d.Tracked(r.UUID, r.Guest).Runs)) {
-		if p := d.Policies[name]; p.CopyTo != "" && p.Dir == filepath.Dir(r.Path) {
-			all = append(all, backupdir.Copy{Remote: p.CopyTo, Since: p.CopySince})
+func copiesOf(stored policy.Document, repo backupdir.Owned) []backupdir.Copy {
+	var copies []backupdir.Copy
+	for _, name := range slices.Sorted(maps.Keys(stored.Tracked(repo.UUID, repo.Guest).Runs)) {
+		p := stored.Policies[name]
+		if p.CopyTo != "" && p.Dir == filepath.Dir(repo.Path) {
+			copies = append(copies, backupdir.Copy{Remote: p.CopyTo, Since: p.CopySince})
 		}
 	}
-	return all
+	return copies
 }

@@ -44,9 +44,10 @@ func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, 
 		limited, cancel := context.WithTimeout(ctx, 15*time.Minute)
 		defer cancel()
 		found, err := listRemote(limited, k.Deps, p.Remote, p.Selected)
-		if list.Backups = append(list.Backups, found...); err != nil {
+		if err != nil {
 			return deps.NotDone("%v", err), ctx.Err()
 		}
+		list.Backups = append(list.Backups, found...)
 	}
 	for _, dir := range p.Dirs {
 		r := backupdir.Repo{FS: k.Files, Path: dir}
@@ -100,21 +101,26 @@ func Browse(ctx context.Context, d deps.Deps, dir, uuid string) (all []api.Backu
 }
 
 // listRemote lists what a restore can use, including the files that were deleted in a versioned bucket.
-func listRemote(ctx context.Context, d deps.Deps, path string, s offsite.Selection) (all []api.Backup, err error) {
+func listRemote(ctx context.Context, d deps.Deps, path string, selected offsite.Selection) ([]api.Backup, error) {
 	remote := d.Remotes().At(path)
 	remote.Versions = true
-	err = offsite.With(ctx, remote, func(r offsite.Remote) error {
-		guests, err := r.Find(ctx, s, "")
-		for _, g := range guests {
-			catalog := r.Catalog(ctx, g)
-			for _, e := range catalog {
-				view := e.View(cmp.Or(catalog.Name(), g.Label))
-				view.UUID = g.UUID
-				view.Created = e.Time()
+
+	var all []api.Backup
+	err := offsite.With(ctx, remote, func(r offsite.Remote) error {
+		guests, err := r.Find(ctx, selected, "")
+		for _, guest := range guests {
+			catalog := r.Catalog(ctx, guest)
+			for _, entry := range catalog {
+				view := entry.View(cmp.Or(catalog.Name(), guest.Label))
+				view.UUID = guest.UUID
+				view.Created = entry.Time()
 				all = append(all, view)
 			}
 		}
-		return cmp.Or(err, ctx.Err())
+		if err != nil {
+			return err
+		}
+		return ctx.Err()
 	})
 	return all, err
 }

@@ -42,30 +42,38 @@ func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Pla
 
 // planRemote selects the current files, so that it also finds those that were hidden in a versioned bucket.
 func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
 	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+	if err != nil {
 		return command.Plan{}, err
 	}
 	remote.Bandwidth = a.Bandwidth
-	s := step.VerifyCopies{Remote: remote, Guest: backups.Selection(ctx, k.Deps, a.Guest), ID: a.Backup}
+	verify := step.VerifyCopies{Remote: remote, Guest: backups.Selection(ctx, k.Deps, a.Guest), ID: a.Backup}
+
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
 		api.Warn(ctx, api.WarnNotChecked, "", "backups that have vanished are not noticed: %v", err)
 	}
-	s.Identity = deps.IdentityOf(stored, remote.Path)
-	s.Expected = stored.CopiedTo(remote.Path)
-	maps.DeleteFunc(s.Expected, func(uuid, id string) bool {
-		otherGuest := a.Guest != "" && uuid != cmp.Or(s.Guest.UUID, a.Guest)
-		return otherGuest || a.Backup != "" && id != a.Backup
+	verify.Identity = deps.IdentityOf(stored, remote.Path)
+	verify.Expected = stored.CopiedTo(remote.Path)
+	maps.DeleteFunc(verify.Expected, func(uuid, id string) bool {
+		otherGuest := a.Guest != "" && uuid != cmp.Or(verify.Guest.UUID, a.Guest)
+		otherBackup := a.Backup != "" && id != a.Backup
+		return otherGuest || otherBackup
 	})
-	return directoryPlan{Remote: remote.Path, Step: s.Step()}.encode(remote.Path, a.Guest)
+
+	return directoryPlan{Remote: remote.Path, Step: verify.Step()}.encode(remote.Path, a.Guest)
 }
 
 func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan, s command.Status) (command.Verdict, error) {
 	var result step.CopyReport
 	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
 	k.reportCopies(ctx, c, p.Remote, result)
-	if k.reportDamage(ctx, c, p, failure != ""); failure != "" || err != nil {
+	k.reportDamage(ctx, c, p, failure != "")
+
+	if failure != "" || err != nil {
 		return deps.NotDone("verification failed: %s", failure), err
 	}
 	return deps.WithResult(deps.Done("all checksums match; backups verified: %d", result.Verified), result.BackupVerifyResult)
