@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -12,34 +11,61 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
+// maxChainDays is the largest value of --chain-days.
+const maxChainDays = 3650
+
 // planCopy applies the arguments for the off-site copy.
-func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetArgs, d policy.Document) error {
-	c := &p.New.PolicyCopy
-	c.CopyBandwidth, c.ChainDays = *cmp.Or(a.CopyBandwidth, &c.CopyBandwidth), *cmp.Or(a.ChainDays, &c.ChainDays)
+func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetArgs, stored policy.Document) error {
+	if a.CopyBandwidth != nil {
+		p.New.CopyBandwidth = *a.CopyBandwidth
+	}
+	if a.ChainDays != nil {
+		p.New.ChainDays = *a.ChainDays
+		if p.New.ChainDays < 1 || p.New.ChainDays > maxChainDays {
+			return deps.BadRequest("invalid age of %d days for a chain; specify 1 to %d", p.New.ChainDays, maxChainDays)
+		}
+	}
+
 	switch {
-	case a.ChainDays != nil && (c.ChainDays < 1 || c.ChainDays > 3650):
-		return deps.BadRequest("invalid age of %d days for a chain; specify 1 to 3650", c.ChainDays)
-	case a.CopyTo != nil && *a.CopyTo == "":
-		if *c = (api.PolicyCopy{}); p.Old.CopyTo != "" {
+	case a.CopyTo == nil:
+		tunesCopy := a.CopyBandwidth != nil || a.ChainDays != nil
+		if tunesCopy && p.New.CopyTo == "" {
+			return deps.BadRequest("policy %s has no off-site copy; specify --copy-to", a.Name)
+		}
+	case *a.CopyTo == "":
+		p.New.PolicyCopy = api.PolicyCopy{}
+		if p.Old.CopyTo != "" {
 			api.Warn(ctx, api.WarnProtection, "", "its backups are no longer copied to %s, and the copies there no longer expire", p.Old.CopyTo)
 		}
-	case a.CopyTo != nil:
-		if err := k.planRemote(ctx, p, *a.CopyTo, d); err != nil {
+	default:
+		if err := k.planRemote(ctx, p, *a.CopyTo, stored); err != nil {
 			return err
 		}
-	case c.CopyTo == "" && (a.CopyBandwidth != nil || a.ChainDays != nil):
-		return deps.BadRequest("policy %s has no off-site copy; specify --copy-to", a.Name)
 	}
-	for _, other := range d.Policies {
-		if c.CopyTo != "" && other.Name != a.Name && other.CopyTo == c.CopyTo && other.Dir != p.New.Dir {
-			return deps.BadRequest("policy %s copies the directory %s to %s; specify another path in the remote", other.Name, other.Dir, c.CopyTo)
+
+	if err := checkRemoteNotShared(stored, a.Name, p.New); err != nil {
+		return err
+	}
+	return deps.CheckBandwidth(p.New.CopyBandwidth)
+}
+
+// checkRemoteNotShared fails if another policy than the named one copies another directory to the path of the wanted policy.
+func checkRemoteNotShared(stored policy.Document, name string, wanted api.BackupPolicy) error {
+	if wanted.CopyTo == "" {
+		return nil
+	}
+	for _, other := range stored.Policies {
+		sharesRemote := other.Name != name && other.CopyTo == wanted.CopyTo
+		if sharesRemote && other.Dir != wanted.Dir {
+			return deps.BadRequest("policy %s copies the directory %s to %s; specify another path in the remote",
+				other.Name, other.Dir, wanted.CopyTo)
 		}
 	}
-	return deps.CheckBandwidth(c.CopyBandwidth)
+	return nil
 }
 
 // planRemote accepts a remote that is down, because uploads wait for it.
-func (k setter) planRemote(ctx context.Context, p *setPlan, name string, d policy.Document) error {
+func (k setter) planRemote(ctx context.Context, p *setPlan, name string, stored policy.Document) error {
 	remote, err := k.Remotes().Open(ctx, name)
 	if err != nil {
 		return err
@@ -47,20 +73,26 @@ func (k setter) planRemote(ctx context.Context, p *setPlan, name string, d polic
 	if strings.HasPrefix(remote.Path+"/", p.New.Dir+"/") {
 		return deps.BadRequest("%s is in the backup directory itself; specify another remote", remote.Path)
 	}
-	if p.New.CopyTo = remote.Path; p.New.CopyTo != p.Old.CopyTo {
+
+	p.New.CopyTo = remote.Path
+	if p.New.CopyTo != p.Old.CopyTo {
 		p.New.CopySince = k.Now().UTC()
 	}
+
 	k.Remotes().WarnUnencrypted(ctx, remote.Path)
 	if p.Old.Resume != nil {
 		api.Warn(ctx, api.WarnOther, "", "the chains of the previous cluster in %s do not expire; if that cluster is gone for good, run "+
 			"'virtlvm backup remote accept %[1]s --take-over'", remote.Path)
 	}
-	if err := k.CheckRemote(ctx, remote.Path); api.KindOf(err) == api.KindUnsupported {
-		return err
-	} else if err != nil {
-		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, err)
+
+	problem := k.CheckRemote(ctx, remote.Path)
+	if api.KindOf(problem) == api.KindUnsupported {
+		return problem
+	}
+	if problem != nil {
+		api.Warn(ctx, api.WarnProtection, k.Host, "uploads on %s will fail: %v", k.Host, problem)
 	} else {
-		p.Identify = len(d.Remotes[remote.Path].IDs) == 0
+		p.Identify = len(stored.Remotes[remote.Path].IDs) == 0
 	}
 	backups.TryElsewhere(ctx, k.Deps, remote.Path)
 	return nil

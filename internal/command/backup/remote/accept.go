@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -34,32 +33,61 @@ func (k accepter) Plan(ctx context.Context, a api.BackupRemoteAcceptArgs) (comma
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if _, known := stored.Remotes[a.Remote]; !known || !a.Undo { // the configuration may no longer have it
+
+	// A remote that the cluster knows can be forgotten even if the configuration no longer has it.
+	_, known := stored.Remotes[a.Remote]
+	forgetsKnown := a.Undo && known
+	if !forgetsKnown {
 		remote, err := k.Remotes().Open(ctx, a.Remote)
 		if err != nil {
 			return command.Plan{}, err
 		}
 		a.Remote = remote.Path
 	}
-	for _, p := range stored.Policies {
-		if a.Undo && p.CopyTo == a.Remote {
-			return command.Plan{}, deps.InUse("policy %s copies to %s; end that first with --copy-to ''", p.Name, a.Remote)
-		}
-	}
-	p := acceptPlan{BackupRemoteAcceptArgs: a}
-	if a.TakeOver {
-		all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
-		if err := cmp.Or(err, all.Err()); err != nil {
+	if a.Undo {
+		if err := checkUnused(stored, a.Remote); err != nil {
 			return command.Plan{}, err
 		}
-		for _, c := range all.Copies {
-			p.Guests = append(p.Guests, c.UUID)
+	}
+
+	plan := acceptPlan{BackupRemoteAcceptArgs: a}
+	if a.TakeOver {
+		plan.Guests, err = k.clusterGuests(ctx)
+		if err != nil {
+			return command.Plan{}, err
 		}
-		p.Guests = api.SortedSet(p.Guests)
 		api.Warn(ctx, api.WarnProtection, "", "the policies of this cluster will expire what other clusters have uploaded of its guests")
 	}
+
 	target := deps.GuestTarget("backup remote "+a.Remote, a.Remote)
-	return command.Plan{Targets: []command.Target{target}, Record: p, Notes: []string{p.summary()}, Once: true}, nil
+	return command.Plan{Targets: []command.Target{target}, Record: plan, Notes: []string{plan.summary()}, Once: true}, nil
+}
+
+// checkUnused fails if a policy copies to a remote.
+func checkUnused(stored policy.Document, remote string) error {
+	for _, p := range stored.Policies {
+		if p.CopyTo == remote {
+			return deps.InUse("policy %s copies to %s; end that first with --copy-to ''", p.Name, remote)
+		}
+	}
+	return nil
+}
+
+// clusterGuests returns the sorted UUIDs of the guests on all hosts.
+func (k accepter) clusterGuests(ctx context.Context) ([]string, error) {
+	all, err := k.Lookup().Everywhere(ctx, lookup.Query{})
+	if err != nil {
+		return nil, err
+	}
+	if err := all.Err(); err != nil {
+		return nil, err
+	}
+
+	var uuids []string
+	for _, guest := range all.Copies {
+		uuids = append(uuids, guest.UUID)
+	}
+	return api.SortedSet(uuids), nil
 }
 
 func (p acceptPlan) summary() string {
@@ -77,42 +105,63 @@ func (k accepter) Finish(ctx context.Context, c command.Command, p acceptPlan, _
 	if err != nil {
 		return k.Conclude(ctx, c.Key, deps.NotDone("%v; repeat the command", err))
 	}
-	v := deps.Done("%s", p.summary())
+
+	verdict := deps.Done("%s", p.summary())
 	if p.TakeOver {
-		v.Reason += fmt.Sprint("; chains taken over: ", taken)
+		verdict.Reason += fmt.Sprint("; chains taken over: ", taken)
 	}
-	if v, err = deps.WithResult(v, api.BackupRemoteAcceptResult{Remote: p.Remote, TakenOver: taken}); err != nil {
-		return v, err
+	verdict, err = deps.WithResult(verdict, api.BackupRemoteAcceptResult{Remote: p.Remote, TakenOver: taken})
+	if err != nil {
+		return verdict, err
 	}
-	return k.Conclude(ctx, c.Key, v)
+	return k.Conclude(ctx, c.Key, verdict)
 }
 
-func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (taken int, _ error) {
+// apply carries out a plan, and returns the number of chains that it has taken over.
+func (k accepter) apply(ctx context.Context, key string, p acceptPlan) (int, error) {
 	if p.Undo {
 		_, err := k.UpdatePolicies(ctx, key, func(d policy.Document) { delete(d.Remotes, p.Remote) })
 		return 0, err
 	}
-	id, err := k.Remotes().Identify(ctx, p.Remote, nil)
-	if err != nil {
-		return 0, err
-	}
-	stored, err := k.UpdatePolicies(ctx, key, func(d policy.Document) {
-		if !slices.Contains(d.Remotes[p.Remote].IDs, id) {
-			d.Accept(p.Remote, id, offsite.NewID())
-			d.CopyAgain(p.Remote, k.Now().UTC())
-		}
-	})
+
+	stored, err := k.accept(ctx, key, p.Remote)
 	if err != nil {
 		return 0, err
 	}
 	backups.TryElsewhere(ctx, k.Deps, p.Remote)
+
 	if !p.TakeOver {
 		return 0, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
+	return k.takeOver(ctx, p, stored.Remotes[p.Remote].Cluster)
+}
+
+// accept records the ID of the remote that this host sees at a path, and returns the updated document. If the ID is new, all
+// uploads to that path become due.
+func (k accepter) accept(ctx context.Context, key, remote string) (policy.Document, error) {
+	id, err := k.Remotes().Identify(ctx, remote, nil)
+	if err != nil {
+		return policy.Document{}, err
+	}
+	return k.UpdatePolicies(ctx, key, func(d policy.Document) {
+		if !slices.Contains(d.Remotes[remote].IDs, id) {
+			d.Accept(remote, id, offsite.NewID())
+			d.CopyAgain(remote, k.Now().UTC())
+		}
+	})
+}
+
+// takeOverTimeout bounds claiming the chains in a remote.
+const takeOverTimeout = 15 * time.Minute
+
+// takeOver makes the cluster with an ID the owner of all chains of the planned guests, and returns how many it has claimed.
+func (k accepter) takeOver(ctx context.Context, p acceptPlan, cluster string) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, takeOverTimeout)
 	defer cancel()
-	err = offsite.With(ctx, k.Remotes().At(p.Remote), func(r offsite.Remote) (err error) {
-		taken, err = r.TakeOver(ctx, stored.Remotes[p.Remote].Cluster, p.Guests)
+
+	var taken int
+	err := offsite.With(ctx, k.Remotes().At(p.Remote), func(r offsite.Remote) (err error) {
+		taken, err = r.TakeOver(ctx, cluster, p.Guests)
 		return err
 	})
 	return taken, err
