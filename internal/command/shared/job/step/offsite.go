@@ -29,10 +29,16 @@ func (s *CopyBackups) Step() []string { return commandLine("copy-backups", s) }
 func (s *CopyBackups) run(ctx context.Context, h Host) error {
 	h.useShare(0)
 	flattener := diskbackup.Job{Files: h.Files, Libvirt: h.Libvirt, Progress: h.Stdout}
-	u := offsite.Upload{Settings: s.Settings, Repo: backupdir.Repo{FS: h.Files, Path: s.Dir}, Flatten: flattener.Flatten, Progress: h.Stdout}
-	return offsite.With(ctx, s.Remote, func(r offsite.Remote) error {
-		u.To = r
-		result, err := u.Run(ctx)
+
+	return offsite.With(ctx, s.Remote, func(remote offsite.Remote) error {
+		upload := offsite.Upload{
+			Settings: s.Settings,
+			Repo:     backupdir.Repo{FS: h.Files, Path: s.Dir},
+			To:       remote,
+			Flatten:  flattener.Flatten,
+			Progress: h.Stdout,
+		}
+		result, err := upload.Run(ctx)
 		return errors.Join(err, json.NewEncoder(h.Stdout).Encode(result))
 	})
 }
@@ -53,17 +59,36 @@ type VerifyCopies struct {
 // CopyReport is the output of VerifyCopies. Only the end of a job's output is kept, so it is brief about many guests.
 type CopyReport struct {
 	api.BackupVerifyResult
-	// Damaged has offsite.Findings.Urgent by the end of each guest's UUID. All but the first few texts are empty.
-	Damaged  map[string]string `json:"damaged,omitempty"`
-	Unmarked bool              `json:"unmarked,omitempty"`
-	Note     string            `json:"note,omitempty"`
+	// Damaged describes the damage that needs an upload (offsite.Findings.Urgent) or the loss of each guest's copy, by the end of
+	// the guest's UUID. All but the first few texts are empty.
+	Damaged map[string]string `json:"damaged,omitempty"`
+	// Unmarked means that the remote does not record some of the damage, so an upload would not notice it.
+	Unmarked bool `json:"unmarked,omitempty"`
+	// Note is the first note of the findings.
+	Note string `json:"note,omitempty"`
 	// Unrecognized tells why the remote is not the expected one, which explains all of Damaged.
 	Unrecognized string `json:"unrecognized,omitempty"`
 }
 
+// endOf returns the last group of a UUID.
 func endOf(uuid string) string { return uuid[strings.LastIndex(uuid, "-")+1:] }
 
-func (r *CopyReport) add(uuid, damage string) {
+// addFindings adds the result of verifying the backups of one guest.
+func (r *CopyReport) addFindings(uuid string, found offsite.Findings) {
+	r.Verified += found.Verified
+	if found.Urgent != "" {
+		r.addDamage(uuid, found.Urgent)
+	}
+	if found.Unmarked {
+		r.Unmarked = true
+	}
+	if r.Note == "" {
+		r.Note = cmp.Or(found.Notes...)
+	}
+}
+
+// addDamage records that the copy of a guest is damaged. It keeps the description only for the first few guests.
+func (r *CopyReport) addDamage(uuid, damage string) {
 	const mostTexts = 5
 	if len(r.Damaged) >= mostTexts {
 		damage = ""
@@ -88,42 +113,50 @@ func (s *VerifyCopies) run(ctx context.Context, h Host) error {
 	})
 }
 
-func (s *VerifyCopies) verify(ctx context.Context, h Host, r offsite.Remote, report *CopyReport) error {
-	guests, err := r.Find(ctx, s.Guest, s.ID)
+// verify checks the selected backups, and fills the report. It fails unless it has verified a backup and found no problem.
+func (s *VerifyCopies) verify(ctx context.Context, h Host, remote offsite.Remote, report *CopyReport) error {
+	guests, err := remote.Find(ctx, s.Guest, s.ID)
 	if err != nil {
 		return err
 	}
+
 	var problems []string
 	lost := maps.Clone(s.Expected)
-	for _, g := range guests {
-		found, unread := r.Verify(ctx, g, s.ID, h.Stdout)
-		report.Verified += found.Verified
+	for _, guest := range guests {
+		found, err := remote.Verify(ctx, guest, s.ID, h.Stdout)
+		report.addFindings(guest.UUID, found)
 		problems = append(problems, found.Damage...)
-		if unread != nil {
-			problems = append(problems, unread.Error())
+		if err != nil {
+			problems = append(problems, err.Error())
 		}
-		if found.Urgent != "" {
-			report.add(g.UUID, found.Urgent)
-		}
-		report.Unmarked = report.Unmarked || found.Unmarked
-		report.Note = cmp.Or(report.Note, cmp.Or(found.Notes...))
-		if slices.ContainsFunc(g.Listed(), func(e backupdir.Entry) bool { return e.ID >= lost[g.UUID] }) {
-			delete(lost, g.UUID)
+
+		expectedOrLater := func(entry backupdir.Entry) bool { return entry.ID >= lost[guest.UUID] }
+		if slices.ContainsFunc(guest.Listed(), expectedOrLater) {
+			delete(lost, guest.UUID)
 		}
 	}
+
 	for _, uuid := range slices.Sorted(maps.Keys(lost)) {
-		damage := offsite.Lost(r.Path, lost[uuid])
-		report.add(uuid, damage)
+		damage := offsite.Lost(remote.Path, lost[uuid])
+		report.addDamage(uuid, damage)
 		problems = append(problems, damage)
 	}
+
 	if len(report.Damaged) > 0 {
-		if err := r.Check(ctx, s.Identity); err != nil {
+		if err := remote.Check(ctx, s.Identity); err != nil {
 			report.Unrecognized = err.Error()
 		}
 	}
+
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return s.failure(report, problems)
+}
+
+// failure returns why a completed verification has failed, or nil.
+func (s *VerifyCopies) failure(report *CopyReport, problems []string) error {
 	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
 	case report.Unrecognized != "":
 		return errors.New(report.Unrecognized)
 	case len(problems) > 0:
