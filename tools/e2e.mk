@@ -39,7 +39,7 @@ e2e-quick: setup
 # libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
 .PHONY: e2e-modular
 e2e-modular: setup
-	PROFILE=container MODULAR=all test/e2e/run.sh platform migrate rows shapes
+	PROFILE=container MODULAR=all test/e2e/run.sh platform migrate handoff shapes
 	PROFILE=container MODULAR=all E2E_RUN=lost_reply test/e2e/run.sh loss
 	PROFILE=container MODULAR=kvm-a test/e2e/run.sh platform migrate
 
@@ -49,7 +49,7 @@ e2e-emulated: setup
 	test/e2e/run.sh smoke
 	test/e2e/run.sh setup
 	test/e2e/run.sh readme
-	E2E_REST=1 test/e2e/run.sh migrate rows locks volumes adopt thin regression reboot times conformance
+	E2E_REST=1 test/e2e/run.sh migrate handoff locks volumes adopt thin regression reboot times conformance
 	E2E_REST=1 test/e2e/run.sh storage stock
 	E2E_RUN=lost_reply test/e2e/run.sh loss
 	E2E_RUN=selftest test/e2e/run.sh platform

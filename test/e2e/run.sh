@@ -2,7 +2,7 @@
 # run.sh [SUITE|NAME...] - runs end-to-end suites ("smoke" by default) on emulated or container hosts.
 # A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
-# Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, rows,
+# Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
 # conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases; paths, hardware, dlm, rhel and selinux,
 # which need their profiles; and setup, readme, ha and linux, which must each run alone.
 # ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
@@ -38,7 +38,7 @@ export E2E_NAMES=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | rows | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | handoff | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     releases) tests+=${tests:+|}Releases ;;
     hardware) tests+=${tests:+|}Hardware minutes=$((minutes + 30)) ;;

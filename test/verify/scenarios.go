@@ -32,7 +32,7 @@ func platforms() []platform {
 	return []platform{
 		{"trixie", "SUITE=trixie", "."},
 		{"bookworm", "SUITE=bookworm", "."},
-		{"modular", "MODULAR=all", "^Test(Platform|Migrate|Rows|Shapes)/|/lost_reply"},
+		{"modular", "MODULAR=all", "^Test(Platform|Migrate|Handoff|Shapes)/|/lost_reply"},
 		{"mixed", "MODULAR=kvm-a", "^Test(Platform|Migrate)/"},
 		{"releases", "BOOKWORM=kvm-a", "^TestReleases/"},
 	}

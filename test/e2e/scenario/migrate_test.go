@@ -16,17 +16,16 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// TestMigrate is live migration on exclusively held volumes, typed as ever. Scenarios are
-// named after the rows of docs/development/testing.md.
+// TestMigrate covers live migration with virsh on exclusively held volumes, and its common failures.
 func TestMigrate(t *testing.T) {
 	defer withoutSecond(t)
 	run(t,
-		scenario{"row_a", rowA, true},
-		scenario{"row_b", rowB, true},
-		scenario{"row_c", rowC, true},
-		scenario{"row_d", rowD, true},
-		scenario{"row_k", rowK, true},
-		scenario{"row_l", rowL, true},
+		scenario{"there_and_back", migrateThereAndBack, true},
+		scenario{"refused_by_source", migrateRefusedBySource, true},
+		scenario{"destination_cannot_start", migrateDestinationCannotStart, true},
+		scenario{"aborted_during_transfer", migrateAbortedDuringTransfer, true},
+		scenario{"mixed_disks", migrateMixedDisks, true},
+		scenario{"repeated_hook_calls", migrateRepeatedHookCalls, true},
 		scenario{"own_keys", ownKeys, true},
 		scenario{"saved_and_run_elsewhere", savedAndRunElsewhere, true},
 	)
@@ -43,8 +42,8 @@ func (e *env) migrate(from, to *cluster.Host, guest string, options ...string) c
 	return r
 }
 
-// rowA: nothing goes wrong, there and back again.
-func rowA(e *env) {
+// migrateThereAndBack: nothing goes wrong, there and back again.
+func migrateThereAndBack(e *env) {
 	v := e.one
 	e.define(disk("vm1", v), e.a, e.b)
 	e.start(e.a, "vm1")
@@ -129,9 +128,9 @@ func (e *env) recorded(v cluster.Volume, do func()) (leases []cluster.Lease) {
 	return leases
 }
 
-// rowB: the source refuses, with our reason, and keeps the guest: where its volumes would be copied onto
+// migrateRefusedBySource: the source refuses, with our reason, and keeps the guest: where its volumes would be copied onto
 // themselves, and where LVM cannot share one, of which `virtlvm guests` warns.
-func rowB(e *env) {
+func migrateRefusedBySource(e *env) {
 	guest, v := e.running()
 	refused := func(why string, options ...string) {
 		r := e.migrate(e.a, e.b, guest, options...)
@@ -158,8 +157,8 @@ func rowB(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// rowC: QEMU cannot start on the destination, where a disk of no concern to us is missing.
-func rowC(e *env) {
+// migrateDestinationCannotStart: QEMU cannot start on the destination, where a disk of no concern to us is missing.
+func migrateDestinationCannotStart(e *env) {
 	v := e.one
 	e.must(e.a, "truncate -s 1M /srv/here-only.img")
 	defer e.must(e.a, "rm -f /srv/here-only.img")
@@ -173,8 +172,8 @@ func rowC(e *env) {
 	e.over(e.a, "vm1", v)
 }
 
-// rowD: aborted while memory moves; then the destination's QEMU is killed.
-func rowD(e *env) {
+// migrateAbortedDuringTransfer: aborted while memory moves; then the destination's QEMU is killed.
+func migrateAbortedDuringTransfer(e *env) {
 	guest, v := e.running()
 	r := e.whileMoving(e.a, e.b, guest, func(undo func()) {
 		e.must(e.a, "virsh -q domjobabort vm1")
@@ -190,9 +189,9 @@ func rowD(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// rowK: a disk that the guest writes all the while, and beside it a qcow2 chain, a shareable disk, one in
+// migrateMixedDisks: a disk that the guest writes all the while, and beside it a qcow2 chain, a shareable disk, one in
 // another volume group, one that was plugged in while the guest ran, and one that is none of our business.
-func rowK(e *env) {
+func migrateMixedDisks(e *env) {
 	e.second()
 	for _, h := range e.hosts {
 		require.NoError(e, h.WriteFile(e.ctx, "/srv/none.img", make([]byte, 1<<20)))
@@ -248,9 +247,9 @@ func (e *env) held(guest string, v cluster.Volume) error {
 	return fmt.Errorf("%s is not held for %s: %+v", v.Full(), guest, guests)
 }
 
-// rowL: hook calls that come twice, or that nobody should make, under a running guest, also
+// migrateRepeatedHookCalls: hook calls that come twice, or that nobody should make, under a running guest, also
 // after it has changed hosts. (What lay in the spool: release_while_masked.)
-func rowL(e *env) {
+func migrateRepeatedHookCalls(e *env) {
 	guest, v := e.running()
 	call := func(h *cluster.Host, op, sub, extra string) {
 		e.must(h, "virsh -q dumpxml vm1 | /etc/libvirt/hooks/qemu vm1 "+op+" "+sub+" "+extra)

@@ -13,22 +13,21 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// TestRows are the rows of docs/development/testing.md that TestMigrate leaves out because they are
-// rarer, or take longer.
-func TestRows(t *testing.T) {
+// TestHandoff covers the failures and variants of a live migration that are rarer, or take longer, than those of TestMigrate.
+func TestHandoff(t *testing.T) {
 	run(t,
-		scenario{"row_b2_b3", rowB2, true},
-		scenario{"row_e", rowE, true},
-		scenario{"row_f", rowF, true},
-		scenario{"row_g", rowG, true},
-		scenario{"row_h", rowH, true},
-		scenario{"row_i", rowI, true},
-		scenario{"row_j", rowJ, true},
-		scenario{"row_m", rowM, true},
+		scenario{"aborted_after_hook", migrateAbortedAfterHook, true},
+		scenario{"daemon_killed", migrateDaemonKilled, true},
+		scenario{"peers_unreachable", migratePeersUnreachable, true},
+		scenario{"destination_host_fails", migrateDestinationHostFails, true},
+		scenario{"source_host_fails_after_switchover", migrateSourceHostFailsAfterSwitchover, true},
+		scenario{"both_directions", migrateBothDirections, true},
+		scenario{"virsh_options", migrateVirshOptions, true},
+		scenario{"libvirt_restarts", migrateLibvirtRestarts, true},
 		scenario{"stale_source", staleSource, true},
-		scenario{"row_o", rowO, true},
+		scenario{"source_host_fails_during_transfer", migrateSourceHostFailsDuringTransfer, true},
 	)
-	kernel.run(t, scenario{"row_j_postcopy", rowJPostCopy, true}) // QEMU's user needs userfaultfd
+	kernel.run(t, scenario{"post_copy", migratePostCopy, true}) // QEMU's user needs userfaultfd
 }
 
 // running defines vm1 on both hosts and starts it on A.
@@ -133,9 +132,9 @@ func (e *env) neighbour(h *cluster.Host, script string) (undo func()) {
 	}
 }
 
-// rowB2: libvirt gives up after our `migrate` has said yes, without another hook; then, and
+// migrateAbortedAfterHook: libvirt gives up after our `migrate` has said yes, without another hook; then, and
 // at that moment, a plain start on the destination.
-func rowB2(e *env) {
+func migrateAbortedAfterHook(e *env) {
 	guest, v := e.running()
 	undo := e.neighbour(e.b, `[ "$2" != migrate ] || { while [ -e /run/held-up ]; do sleep 1; done; echo "the neighbour says no" >&2; exit 1; }`)
 	defer undo()
@@ -161,9 +160,9 @@ func rowB2(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// rowE: the daemon of either side is killed while the destination's hook asks it, and while memory moves. The
+// migrateDaemonKilled: the daemon of either side is killed while the destination's hook asks it, and while memory moves. The
 // migration goes on.
-func rowE(e *env) {
+func migrateDaemonKilled(e *env) {
 	guest, v := e.running()
 	from, to := e.a, e.b
 	for _, victim := range []*cluster.Host{e.a, e.b} {
@@ -200,9 +199,9 @@ func rowE(e *env) {
 	e.over(from, guest, v)
 }
 
-// rowF: the hosts' daemons cannot reach each other. A migration is refused before anything
+// migratePeersUnreachable: the hosts' daemons cannot reach each other. A migration is refused before anything
 // moves; one that moves already ends well by itself.
-func rowF(e *env) {
+func migratePeersUnreachable(e *env) {
 	guest, v := e.running()
 	cut := func(h *cluster.Host) {
 		e.must(h, "mv /usr/bin/ssh /usr/bin/ssh.away; pkill -f '[v]irtlvm relay' || true")
@@ -228,9 +227,9 @@ func rowF(e *env) {
 	e.over(e.b, guest, v)
 }
 
-// rowG: the destination's host dies while memory moves. libvirt would wait until TCP gives up, a quarter of an
+// migrateDestinationHostFails: the destination's host dies while memory moves. libvirt would wait until TCP gives up, a quarter of an
 // hour later; nobody types anything.
-func rowG(e *env) {
+func migrateDestinationHostFails(e *env) {
 	guest, v := e.running()
 	killed := time.Now()
 	r := e.whileMoving(e.a, e.b, guest, func(func()) {
@@ -244,8 +243,8 @@ func rowG(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// rowH: the source's host dies when the guest runs on the destination already.
-func rowH(e *env) {
+// migrateSourceHostFailsAfterSwitchover: the source's host dies when the guest runs on the destination already.
+func migrateSourceHostFailsAfterSwitchover(e *env) {
 	guest, v := e.running()
 	undo := e.neighbour(e.a, `[ "$2" != stopped ] || sleep 300`)
 	defer undo()
@@ -269,8 +268,8 @@ func rowH(e *env) {
 	e.boot(e.a)
 }
 
-// rowI: three guests at once, in both directions, and straight back again.
-func rowI(e *env) {
+// migrateBothDirections: three guests at once, in both directions, and straight back again.
+func migrateBothDirections(e *env) {
 	e.define(disk("vm1", e.one), e.a, e.b)
 	e.define(disk("vm2", e.two), e.a, e.b)
 	e.define(cluster.Guest{Name: "chain", Disks: []cluster.Disk{{Source: e.top.Path(), Format: "qcow2"}}}, e.a, e.b)
@@ -337,8 +336,8 @@ func (e *env) wakeOnOldQEMU(h *cluster.Host, guest string) {
 	}
 }
 
-// rowJPostCopy: the CPUs switch before the memory has moved.
-func rowJPostCopy(e *env) {
+// migratePostCopy: the CPUs switch before the memory has moved.
+func migratePostCopy(e *env) {
 	guest, v := e.running()
 	// A small guest can converge before virsh reacts to the end of the first pass, so this prolongs that pass and switches during it.
 	e.must(e.a, "virsh qemu-monitor-command vm1 --hmp migrate_set_parameter zero-page-detection none") // ignored before QEMU 9
@@ -348,8 +347,8 @@ func rowJPostCopy(e *env) {
 	e.over(e.b, guest, v)
 }
 
-// rowJ: the ways in which a migration can be asked for.
-func rowJ(e *env) {
+// migrateVirshOptions: the ways in which a migration can be asked for.
+func migrateVirshOptions(e *env) {
 	guest, v := e.running()
 	from, to := e.a, e.b
 	for _, options := range []string{"--p2p", "--p2p --tunnelled", "--persistent --undefinesource", "--suspend"} {
@@ -386,8 +385,8 @@ func rowJ(e *env) {
 	e.over(to, "renamed", v)
 }
 
-// rowM: libvirtd is restarted on either side, while memory moves and afterwards.
-func rowM(e *env) {
+// migrateLibvirtRestarts: libvirtd is restarted on either side, while memory moves and afterwards.
+func migrateLibvirtRestarts(e *env) {
 	guest, v := e.running()
 	for _, victim := range []*cluster.Host{e.a, e.b} {
 		r := e.whileMoving(e.a, e.b, guest, func(undo func()) {
@@ -404,8 +403,8 @@ func rowM(e *env) {
 	e.over(e.b, guest, v)
 }
 
-// rowO: the source's host dies while memory moves: nothing stays behind on the destination.
-func rowO(e *env) {
+// migrateSourceHostFailsDuringTransfer: the source's host dies while memory moves: nothing stays behind on the destination.
+func migrateSourceHostFailsDuringTransfer(e *env) {
 	guest, v := e.running()
 	killed := time.Now()
 	e.whileMoving(e.a, e.b, guest, func(func()) {
