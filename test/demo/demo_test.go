@@ -121,7 +121,8 @@ func TestDemo(t *testing.T) {
 			assert.Equal(t, 0, s.code, "%s%s", s.out, s.err)
 			assert.Empty(t, s.err)
 			assert.Contains(t, s.out, "demo: all steps passed")
-			assert.Equal(t, 16, strings.Count(s.out, "    | VOLUME "), "the lock table after each step")
+			assert.NotContains(t, s.out, "check/", "no check raises an alarm")
+			assert.Equal(t, 17, strings.Count(s.out, "    | VOLUME "), "the lock table after each step")
 			assert.Equal(t, 3, strings.Count(s.out, "    | performing     vg_san/vm1: kvm-a sh, kvm-b sh\n"), "and on the way")
 			for line := range strings.Lines(s.out) {
 				assert.LessOrEqual(t, len(line), 100, line)

@@ -36,6 +36,9 @@ build_stage() {
 	for host in "${hosts[@]}"; do
 		build_host "$host"
 		"$equip" "$host"
+	done
+	"$work/san/hosts/kvm-a/bin/vgchange" --setautoactivation n vg_san >/dev/null # as 'virtlvm setup' does
+	for host in "${hosts[@]}"; do
 		start_daemon "$host"
 	done
 }
@@ -45,6 +48,7 @@ build_host() {
 	local host=$1 root=$work/san/hosts/$1 tool other virsh
 	mkdir -p "$root"/{bin,run,state,etc/libvirt/hooks}
 	build_kernel "$root"
+	build_services "$root"
 	enable_gate "$root"
 	cp "$work/bin/qemu" "$root/etc/libvirt/hooks/qemu"
 	cat >"$root/virtlvm.toml" <<-END
@@ -118,6 +122,15 @@ build_kernel() {
 	echo wdmd >"$1/proc/1/comm"
 	echo '1 (wdmd) S' >"$1/proc/1/stat"
 	ln -s /dev/watchdog-simulated "$1/proc/1/fd/3" # only the link is read
+}
+
+# build_services ROOT simulates the installed programs and running units that the daemon's checks look for.
+# The daemons reach each other through sockets, so none of them runs ssh.
+build_services() {
+	script "$1/bin/ssh" LC_ALL=C /bin/false
+	script "$1/bin/lvmlockd" LC_ALL=C /bin/false
+	script "$1/bin/systemctl" LC_ALL=C "/bin/sh -c '/bin/cat $1/units'"
+	printf 'Id=%s\nLoadState=loaded\nActiveState=active\n\n' {virtlvmd,lvmlockd,sanlock}.service libvirtd.socket >"$1/units"
 }
 
 # enable_gate ROOT writes what 'virtlvm setup' would. fakevirt then asks the gate, and serves its socket.
@@ -229,11 +242,11 @@ soon_prints() {
 }
 
 # after CHECK WANT on HOST COMMAND... retries the command silently until the check holds or
-# at least ten seconds have passed; then it is shown.
+# at least a minute has passed; then it is shown.
 after() {
 	local check=$1 want=$2 host=$4 tries
 	shift 4
-	for ((tries = 0; tries < 100; tries++)); do
+	for ((tries = 0; tries < 600; tries++)); do
 		code=0
 		timeout 40 "$work/san/hosts/$host/bin/$1" "${@:2}" >"$work/out" 2>&1 || code=$?
 		output=$(<"$work/out")

@@ -22,10 +22,6 @@ equip_host() {
 		while [[ \$1 == -* ]]; do shift; done
 		PATH='$root/bin' exec "\$@"
 	END
-	script "$root/bin/ssh" LC_ALL=C /bin/false
-	script "$root/bin/lvmlockd" LC_ALL=C /bin/false
-	script "$root/bin/systemctl" LC_ALL=C "/bin/sh -c '/bin/cat $root/units'"
-	printf 'Id=%s\nLoadState=loaded\nActiveState=active\n\n' {virtlvmd,lvmlockd,sanlock}.service libvirtd.socket >"$root/units"
 	script "$root/bin/lsblk" LC_ALL=C "/bin/sh -c '/bin/cat $root/disks'"
 	echo '{"blockdevices": [{"name": "/dev/vdb", "kname": "/dev/vdb", "type": "disk", "size": 68719476736}]}' >"$root/disks"
 	disk=$root/sys/class/block/vdb/device
@@ -36,7 +32,6 @@ equip_host() {
 	echo running >"$disk/state"
 	printf 'MemTotal: 67108864 kB\nMemAvailable: 41943040 kB\n' >"$root/proc/meminfo"
 	chmod +x "$root"/bin/*
-	[ "$1" != kvm-a ] || "$root/bin/vgchange" --setautoactivation n vg_san >/dev/null
 }
 
 virtlvm() { "$b/bin/virtlvm" "$@"; }
