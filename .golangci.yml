@@ -33,6 +33,8 @@ linters:
         - G104 # unchecked errors: errcheck, which knows which may be
         - G204 # running programs is the job; all go through internal/base/run
         - G304 # paths come from the configuration and from libvirt, read as root
+    lll:
+      line-length: 140 # only for new lines; see check-lines in tools/make/check.mk
     nolintlint:
       require-explanation: true
       require-specific: true

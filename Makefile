@@ -207,11 +207,15 @@ check-format: setup
 .PHONY: format
 format: setup
 	$(TOOL) gofumpt -w cmd hooks internal packaging sql test
-	tools/check-lines.sh --prune
 
+# Older lines may be longer, until they change. The linter compares with this commit.
+LONG_LINES_UNTIL := 870903b4
 .PHONY: check-lines
-check-lines:
-	@tools/check-lines.sh
+check-lines: LLL = run --enable-only lll --new-from-rev $(LONG_LINES_UNTIL)
+check-lines: setup
+	@if git cat-file -e $(LONG_LINES_UNTIL) 2>/dev/null; then \
+		lint=$$($(TOOL) -n golangci-lint) && $$lint $(LLL) && cd $(PROVIDER) && CGO_ENABLED=0 $$lint $(LLL); \
+	else echo "check-lines: skipped: the git history is not available"; fi
 
 .PHONY: check-lint
 check-lint: setup
