@@ -290,7 +290,7 @@ func TestEveryUnitIsPackaged(t *testing.T) {
 		require.NoError(t, err)
 		return string(data)
 	}
-	config, makefile := read("../nfpm.yaml"), read("../Makefile")
+	config, makefile := read("../nfpm.yaml"), read("../tools/make/package.mk")
 	units, err := filepath.Glob("../systemd/*")
 	require.NoError(t, err)
 	require.Greater(t, len(units), 3)
@@ -300,7 +300,7 @@ func TestEveryUnitIsPackaged(t *testing.T) {
 			unit += "/" + filepath.Base(drop[0])
 		}
 		assert.Contains(t, config, "src: systemd/"+unit+",", "nfpm.yaml")
-		assert.Contains(t, makefile, "systemd/"+unit, "Makefile")
+		assert.Contains(t, makefile, "systemd/"+unit, "package.mk")
 		if strings.HasPrefix(unit, "virtlvmd") {
 			for _, script := range []string{"deb/postinst", "deb/prerm", "deb/postrm", "rpm/post", "rpm/preun"} {
 				assert.Contains(t, read(script), unit, script)

@@ -1,0 +1,85 @@
+# Tests and benchmarks that need no real host. See docs/development/testing.md.
+
+# The parts run in parallel, because they spend much of their time waiting.
+.PHONY: test test-tools
+test: test-tools
+	@$(MAKE) --no-print-directory -j2 test-cluster test-units test-provider
+test-tools: setup
+	@tools/need.sh qemu-img:qemu-utils qemu-io:qemu-utils qemu-storage-daemon:qemu-system-common systemd-analyze:systemd
+	@tools/need.sh libnbd.so.0:libnbd0 rclone:rclone spin:spin
+
+# go vet runs in make check. Without the GORACE setting, every program that a test runs sleeps for a second at exit.
+# Many tests wait for timers, so more run at once than there are processors.
+GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
+.PHONY: test-cluster test-units test-provider test-programs test-race
+SWEEPS ?= sample
+test-cluster:
+	$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
+test-units:
+	$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
+test-provider:
+	cd $(PROVIDER) && CGO_ENABLED=0 $(GOTEST) .
+test-programs:
+	$(GOTEST) ./test/demo ./packaging
+# The simulated hosts run the whole daemon, so only the unit tests of the most concurrent packages are repeated.
+test-race:
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster -sweeps.skip -rapid.seed=1
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./internal/base/... ./internal/command ./internal/daemon ./internal/peer/...
+
+# ONLY=REGEX selects tests. SINCE=COMMIT also accepts the results of that commit and of later ones.
+.PHONY: verify verify-failed verify-list
+verify verify-failed: test-tools e2e-tools
+verify verify-failed verify-list: setup
+	@$(GO) build -o $(BUILD)/verify ./test/verify
+	@exec $(BUILD)/verify -only '$(value ONLY)' -since '$(SINCE)' $(or $(word 2,$(subst -, ,$@)),run)
+
+# Runs SCHEDULES schedules with two hosts and as many with more hosts, then a quarter as many
+# with claims, without the gate and with long-running commands, and HA_SCHEDULES with automatic restart. To replay a failure, use
+# make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
+SCHEDULES ?= 1000
+HA_SCHEDULES ?= $(SCHEDULES)
+SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster $(SIMFLAGS)
+.PHONY: sim
+sim: setup
+	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
+	$(SIM) -run '^Test(SimClaims|SimWithoutGate|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
+	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
+
+# SEQUENCES sequences from SEED on, in SHARDS processes. REPLAY=SEQUENCE runs one that a failure has printed.
+SEQUENCES ?= 1000
+SHARDS ?= $(shell nproc)
+.PHONY: admin hostile
+admin: export ADMIN_TEST = TestAdministrator
+hostile: export ADMIN_TEST = TestHostileDay
+admin hostile: test-tools
+	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster
+	@tools/admin.sh '$(abspath $(BUILD))/admin' '$(or $(SEED),1)' '$(SEQUENCES)' '$(SHARDS)' '$(REPLAY)' $(SIMFLAGS)
+
+# KIND=REGEX selects command types. Each runs on up to VARIANTS different guests.
+VARIANTS ?= 3
+.PHONY: powercuts
+powercuts: test-tools
+	$(GOTEST) -count=1 ./test/cluster -run '^TestPowerCuts$$/$(KIND)' -cuts.variants $(VARIANTS)
+
+# FUZZ=REGEX selects tests. make test runs only their seeds.
+FUZZTIME ?= 2m
+.PHONY: fuzz
+fuzz: setup
+	tools/fuzz.sh '$(GO)' '$(FUZZTIME)' '$(FUZZ)'
+
+# Takes about 20 minutes, because each mutant is a separate build.
+.PHONY: mutants
+mutants: setup
+	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster -mutants 200
+
+# BENCHFLAGS=-short runs fewer rounds, and -only=PART runs one part.
+# Without xmllint, the baseline bash hook parses XML with sed.
+.PHONY: bench
+bench: setup
+	@tools/need.sh xmllint:libxml2-utils || true
+	@$(GO) run ./test/bench $(BENCHFLAGS)
+
+# Needs 3 GiB in TMPDIR, on a file system with sparse files of 10 TiB.
+.PHONY: bench-io
+bench-io: test-tools
+	$(GO) test -vet=off -timeout 30m -run '^$$' -bench . -benchtime 1x ./test/benchio
