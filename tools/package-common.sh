@@ -7,7 +7,8 @@ cd "$(dirname "$0")/.." || exit
 
 PKG_VERSION=$(tools/package-version.sh "$version")
 if [ -z "${MAINTAINER:-}" ]; then
-	MAINTAINER="${DEBFULLNAME:-virtlvm packagers} <${DEBEMAIL:-virtlvm@example.org}>"
+	# The package formats require an address. Nobody can mistake the default for a real one.
+	MAINTAINER="${DEBFULLNAME:-Unofficial build} <${DEBEMAIL:-no-contact@invalid}>"
 fi
 if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
 	SOURCE_DATE_EPOCH=$(date --utc --file "changelog/$(<VERSION)/DATE" +%s)
@@ -23,7 +24,9 @@ package() {
 	"${nfpm[@]}" --packager deb --target "$base.deb" >/dev/null
 	"${nfpm[@]}" --packager rpm --target "$base.rpm" >/dev/null
 	if command -v "$lintian" >/dev/null; then
-		"$lintian" --no-cfg --allow-root --fail-on error,warning --tag-display-limit 0 "$base.deb"
+		local options=(--no-cfg --allow-root --fail-on "error,warning" --tag-display-limit 0)
+		[[ $MAINTAINER != *@invalid\> ]] || options+=(--suppress-tags "bogus-mail-host,bogus-mail-host-in-debian-changelog")
+		"$lintian" "${options[@]}" "$base.deb"
 		echo "packages: $lintian found no errors and no warnings"
 	else
 		echo "packages: not checked: lintian is not installed"
