@@ -28,6 +28,7 @@ LDFLAGS := -s -w -X virtlvm/internal/base/version.Version=$(VERSION) -X virtlvm/
 # With the same flags, the programs, the tests and the linters share the build cache, also between checkouts.
 export GOFLAGS += -trimpath -buildvcs=false
 GOBUILD := $(GO) build -ldflags '$(LDFLAGS)'
+SAY := $(CURDIR)/tools/announce.sh
 PROVIDER := cmd/terraform-provider-virtlvm
 
 # The tools are pinned in tools/go.mod and built from source: nothing is installed.
@@ -39,17 +40,19 @@ help:
 
 .PHONY: build
 build: setup
-	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/hook/qemu ./hooks/qemu
-	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm ./cmd/virtlvm
-	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm-gate ./cmd/virtlvm-gate
-	CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/virtlvmd ./cmd/virtlvmd
+	@$(SAY) "building the hook" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/hook/qemu ./hooks/qemu
+	@$(SAY) "building the CLI" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm ./cmd/virtlvm
+	@$(SAY) "building the gate" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm-gate ./cmd/virtlvm-gate
+	@$(SAY) "building the daemon; SQLite takes a few minutes the first time" \
+		env CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/virtlvmd ./cmd/virtlvmd
 
 # Report missing prerequisites before they cause an obscure build failure.
 .PHONY: setup
 setup:
 	@tools/check-go.sh '$(GO)'
 	@command -v gcc >/dev/null || { echo "gcc is required to build SQLite for the daemon; run: apt-get install gcc libc6-dev" >&2; exit 1; }
-	@$(GO) mod download || { echo "cannot download the Go modules; check the network and GOPROXY ($$($(GO) env GOPROXY))" >&2; exit 1; }
+	@GOPROXY=off $(GO) mod download 2>/dev/null || $(SAY) "downloading the Go modules" $(GO) mod download || \
+		{ echo "cannot download the Go modules; check the network and GOPROXY ($$($(GO) env GOPROXY))" >&2; exit 1; }
 
 # The lock lets two demos build at the same time.
 .PHONY: demo
@@ -62,8 +65,8 @@ demo:
 # The fake libvirt, QEMU, LVM and sanlock that the demo uses.
 .PHONY: fakes
 fakes: setup
-	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/sanfake ./test/san/sanfake
-	CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/fakevirt ./test/fakevirt/fakevirt
+	@$(SAY) "building the simulated SAN" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/sanfake ./test/san/sanfake
+	@$(SAY) "building the simulated libvirt" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/fakevirt ./test/fakevirt/fakevirt
 
 .PHONY: docs
 docs: setup

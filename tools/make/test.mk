@@ -14,11 +14,13 @@ GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
 .PHONY: test-cluster test-units test-provider test-programs test-race
 SWEEPS ?= sample
 test-cluster:
-	$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
+	@$(SAY) "building and running the tests on simulated hosts, which take several minutes" \
+		$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
 test-units:
-	$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
+	@$(SAY) "building and running the unit tests" \
+		$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
 test-provider:
-	cd $(PROVIDER) && CGO_ENABLED=0 $(GOTEST) .
+	@cd $(PROVIDER) && $(SAY) "building and running the tests of the provider" env CGO_ENABLED=0 $(GOTEST) .
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
 # The simulated hosts run the whole daemon, so only the unit tests of the most concurrent packages are repeated.
