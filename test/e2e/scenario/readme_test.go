@@ -22,7 +22,9 @@ func TestReadme(t *testing.T) {
 func readme(e *env) {
 	page, err := os.ReadFile("../../README.md")
 	require.NoError(e, err)
-	text := strings.NewReplacer("/dev/mapper/mpatha", e.c.Profile.Device(1), "virtlvm_*", "virtlvm").Replace(string(page))
+	_, section, found := strings.Cut(string(page), "## From an empty LUN")
+	require.True(e, found, "the README has no section with the set-up")
+	text := strings.NewReplacer("/dev/mapper/mpatha", e.c.Profile.Device(1), "virtlvm_*", "virtlvm").Replace(section)
 	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(text, 2)
 	typed := func(h *cluster.Host, commands string) {
 		e.step(h, "echo y | script -qec "+cluster.Quote("set -e\n"+commands)+" /dev/null")
