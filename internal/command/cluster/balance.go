@@ -118,7 +118,8 @@ func (k balance) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	api.WarnAll(ctx, api.WarnPlacement, p.Notes)
 	switch {
 	case len(t.Failed) > 0:
-		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command", t.Failures(), bulk.List("; migrated ", t.Destinations())), nil
+		return deps.NotDone("these guests were not migrated: %s%s; correct the cause and repeat the command",
+			t.Failures(), bulk.List("; migrated ", t.Destinations())), nil
 	case len(t.Moved) == 0:
 		return deps.Done("no migration would improve the balance"), nil
 	}

@@ -137,13 +137,15 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 	}
 	k.Forget(c, p)
 	if len(left.Failed) > 0 {
-		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s", left.Failures(), next), ctx.Err()
+		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s",
+			left.Failures(), next), ctx.Err()
 	}
 	forced := slices.DeleteFunc(t.Moved, func(m bulk.Move) bool { return m.Retry == 0 })
 	if len(forced) > 0 {
 		api.Warn(ctx, api.WarnOther, "", "these guests did not shut down, and may need a file system check%s", bulk.List(": ", names(forced)))
 	}
-	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s", bulk.List("; stopped ", names(p.Moves)), bulk.List("; powered off by force: ", names(forced)), next), ctx.Err()
+	return deps.Done("no guest is running, and the hosts can be powered off%s%s; %s",
+		bulk.List("; stopped ", names(p.Moves)), bulk.List("; powered off by force: ", names(forced)), next), ctx.Err()
 }
 
 func names(moves []bulk.Move) (all []string) {
@@ -156,7 +158,8 @@ func names(moves []bulk.Move) (all []string) {
 func (k shutdown) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	moves, silent := k.active(ctx)
 	if len(moves)+len(silent) > 0 {
-		return deps.NotDone("%s failed during the shutdown%s; repeat the command", c.Executor, bulk.List(", and these guests are not stopped: ", names(moves))), nil
+		return deps.NotDone("%s failed during the shutdown%s; repeat the command",
+			c.Executor, bulk.List(", and these guests are not stopped: ", names(moves))), nil
 	}
 	return deps.Done("no guest is running"), nil
 }

@@ -99,7 +99,9 @@ func (k start) find(ctx context.Context, uuid string, g stoppedGuest, copies []l
 			return m
 		}
 		m.Guest, m.To = current.Name, current.Host
-		if _, defined := current.On(g.Host); defined && current.Stale(g.Host) == "" && !slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.Saved }) {
+		_, defined := current.On(g.Host)
+		saved := slices.ContainsFunc(copies, func(c lookup.Copy) bool { return c.Saved })
+		if defined && current.Stale(g.Host) == "" && !saved {
 			m.To = g.Host
 		}
 	}
@@ -120,7 +122,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		if m.Reason == deleted {
 			gone = append(gone, m.Guest)
 		}
-		if t.Failed[m.Guest] != "" && (m.Reason == deleted || m.Reason == alreadyRunning || len(k.Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0) {
+		if t.Failed[m.Guest] != "" && k.needsNoStart(ctx, m) {
 			delete(t.Failed, m.Guest)
 		}
 	}
@@ -140,6 +142,14 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes), ctx.Err()
 	}
 	return deps.Done("the guests are running again%s", notes), ctx.Err()
+}
+
+// needsNoStart reports whether a guest is deleted or running.
+func (k start) needsNoStart(ctx context.Context, m bulk.Move) bool {
+	if m.Reason == deleted || m.Reason == alreadyRunning {
+		return true
+	}
+	return len(k.Locate(ctx, locate.Query(m.Guest, m.UUID)).Running()) > 0
 }
 
 func (k start) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {

@@ -85,7 +85,9 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 	for _, change := range k.Local().DiskChanges()[g.Name] {
 		api.Warn(ctx, api.WarnLiveOnly, "", "the reboot applies the disks of the definition: %s", change)
 	}
-	out.Targets, out.Guests[0].To, out.Guests[0].Reason = []command.Target{rebootTarget(g.UUID, g.Name)}, k.Host, out.Guests[0].Reason+", and started again"
+	out.Targets = []command.Target{rebootTarget(g.UUID, g.Name)}
+	out.Guests[0].To = k.Host
+	out.Guests[0].Reason += ", and started again"
 	out.Record = rebootPlan{a, g.UUID}
 	return out, nil
 }
@@ -152,7 +154,8 @@ func (k reboot) Cancel(ctx context.Context, c command.Command) error {
 }
 
 func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ command.Status) (command.Verdict, error) {
-	v, end := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show'", k.Host, p.Guest), registration.EndRebootFailed
+	v := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show'", k.Host, p.Guest)
+	end := registration.EndRebootFailed
 	if !c.Rebooted {
 		v = k.advance(ctx, c, p)
 	}

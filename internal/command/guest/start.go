@@ -170,17 +170,22 @@ const discardAdvice = "to boot it without its saved memory, add --discard-saved"
 func checkResumable(a api.StartArgs, saved []string, w locate.Whereabouts) error {
 	switch _, answered := w.Answers[saved[0]]; {
 	case len(saved) > 1:
-		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s", a.Guest, strings.Join(saved, " and "), discardAdvice)
+		return deps.InUse("guest %s has managed-save images on %s; remove the outdated ones with 'virsh managedsave-remove' or, %s",
+			a.Guest, strings.Join(saved, " and "), discardAdvice)
 	case !answered:
-		return deps.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s", a.Guest, saved[0], discardAdvice)
+		return deps.InUse("guest %s has a managed-save image on %s, which does not respond; wait for that host or, %s",
+			a.Guest, saved[0], discardAdvice)
 	case a.On != "" && a.On != saved[0]:
-		return deps.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s", a.Guest, a.On, saved[0], discardAdvice)
+		return deps.Unsupported("cannot start guest %s on %s: the guest has a managed-save image on %s; omit --on or, %s",
+			a.Guest, a.On, saved[0], discardAdvice)
 	}
 	return nil
 }
 
 // narrow rules out the hosts on which the guest would lose state, and returns its UUID.
-func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Survey, w locate.Whereabouts, saved []string) (uuid string, err error) {
+func (k start) narrow(
+	ctx context.Context, a api.StartArgs, survey placement.Survey, w locate.Whereabouts, saved []string,
+) (uuid string, err error) {
 	stateful := false
 	for _, c := range survey {
 		fit := &c.Fits[0]
@@ -208,7 +213,8 @@ func (k start) narrow(ctx context.Context, a api.StartArgs, survey placement.Sur
 	case g.Disputed():
 		return "", g.CheckCertain()
 	case stateful && (g.Origin == lookup.OriginDefinition || len(g.Unchecked()) > 0):
-		return "", deps.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; select the host on which it last ran with --on", a.Guest)
+		return "", deps.BadRequest("guest %s may have different NVRAM or TPM state on several hosts; "+
+			"select the host on which it last ran with --on", a.Guest)
 	}
 	for _, c := range survey {
 		if why := g.Stale(c.Host); why != "" {

@@ -72,7 +72,8 @@ func (k stop) Place(ctx context.Context, a api.StopArgs) (string, error) {
 	w := k.Locate(ctx, q)
 	hosts := w.Running()
 	if len(hosts) > 1 {
-		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host", a.Guest, strings.Join(hosts, " and "))
+		return "", deps.BadRequest("a guest named %s is running on %s; select one of the hosts with --host",
+			a.Guest, strings.Join(hosts, " and "))
 	}
 	if len(hosts) == 0 && !w.Answers[k.Host].Defined {
 		hosts = w.Defined()
@@ -100,7 +101,8 @@ func (k stop) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) {
 		return command.Plan{}, err
 	}
 	if _, notID := strconv.Atoi(i.Guest); notID == nil && i.UUID == "" && i.Host != "" {
-		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID", i.Guest, i.Host)
+		return command.Plan{}, deps.Unsupported("virsh would take the name of guest %s for an ID; stop it with virsh on %s, by its UUID",
+			i.Guest, i.Host)
 	}
 	p := stopPlan{instance: i, Force: a.Force, Timeout: time.Duration(cmp.Or(a.Timeout, api.DefaultShutdownTimeout)) * time.Second}
 	_, rebooting := rebootOf(ctx)
@@ -225,7 +227,8 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	case there.Running() && (c.Cancelled != "" || p.Force):
 		return deps.NotDone("guest %s is still running on %s, but may yet stop", p.Guest, p.Host), nil
 	case there.Running():
-		return deps.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force", p.Guest, p.Timeout, p.Host), nil
+		return deps.NotDone("guest %s did not shut down within %s and is still running on %s; wait, or power it off with --force",
+			p.Guest, p.Timeout, p.Host), nil
 	case len(running) > 0:
 		return deps.NotDone("guest %s is now running on %s; repeat the command", p.Guest, running[0]), nil
 	case r.OK() && answered && p.Force:
@@ -243,7 +246,8 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 func (k stop) keepStopped(ctx context.Context, c command.Command, p stopPlan, saved, hosts []string) (command.Verdict, error) {
 	v := deps.Done("guest %s is not running", p.Guest)
 	if len(saved) > 0 {
-		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") + ", from which it resumes unless you start it with --discard-saved"
+		v.Reason += "; it keeps its managed-save image on " + strings.Join(saved, " and ") +
+			", from which it resumes unless you start it with --discard-saved"
 	}
 	if p.UUID != "" && !p.Reboot {
 		k.Lookup().Settle(ctx, p.UUID, hosts)
@@ -269,7 +273,8 @@ func (k stop) Investigate(ctx context.Context, c command.Command) (command.Verdi
 		return deps.NotDone("guest %s is running on %s; repeat the command", p.Guest, running[0]), nil
 	}
 	if k.Registered(p.Guest) {
-		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command", c.Executor, p.Guest), nil
+		return deps.NotDone("%s failed while stopping guest %s, which may be restarted automatically; repeat the command",
+			c.Executor, p.Guest), nil
 	}
 	return deps.Done("guest %s is not running", p.Guest), k.CheckStopped(ctx, p.Guest, w)
 }

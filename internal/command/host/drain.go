@@ -201,7 +201,8 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	}
 	k.warnSaved(ctx)
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
+		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+
+			"stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
 			p.Host, t.Failures(), bulk.List("; migrated ", moved)), nil
 	}
 	return deps.Done("%s is drained%s", p.Host, cmp.Or(bulk.List("; migrated ", moved), "; no guest was running")), nil
@@ -226,7 +227,8 @@ func (k drain) warnSaved(ctx context.Context) {
 		}
 	}
 	if len(names) > 0 {
-		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore': %s", strings.Join(names, ", "))
+		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore': %s",
+			strings.Join(names, ", "))
 	}
 }
 

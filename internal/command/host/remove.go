@@ -47,11 +47,13 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot remove host %s: %v", a.Host, err)
 	}
-	notes := []string{fmt.Sprintf("%s is marked as removed in %s, and the other hosts delete its peer keys", a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
+	notes := []string{fmt.Sprintf("%s is marked as removed in %s, and the other hosts delete its peer keys",
+		a.Host, strings.Join(slices.Sorted(maps.Keys(vgs)), ", "))}
 	for _, e := range restricted {
 		hosts := without(e.Policy().Hosts, a.Host)
 		if notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", "))); len(hosts) == 1 {
-			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; see 'virtlvm ha enable --hosts'", e.Name, hosts[0])
+			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; "+
+				"see 'virtlvm ha enable --hosts'", e.Name, hosts[0])
 		}
 	}
 	k.warnStranded(ctx, a.Host)
@@ -81,11 +83,13 @@ func (k remove) lockspacesOf(ctx context.Context, host string) (map[string]lease
 	case err != nil:
 		return nil, api.NewError(api.KindLocking, "it cannot be determined whether it is down: "+api.OneLine(err.Error()))
 	case all[host] == nil:
-		return nil, api.NewError(api.KindNotFound, "it is in no lockspace; see 'virtlvm host list', or delete it from virtlvm.toml if only that names it")
+		return nil, api.NewError(api.KindNotFound,
+			"it is in no lockspace; see 'virtlvm host list', or delete it from virtlvm.toml if only that names it")
 	}
 	for vg, h := range all[host] {
 		if h.State != model.HostDead {
-			return nil, deps.InUse("its state in the lockspace of %s is %s; drain it, power it off, and wait until 'virtlvm host list' shows it as dead", vg, h.State)
+			return nil, deps.InUse("its state in the lockspace of %s is %s; "+
+				"drain it, power it off, and wait until 'virtlvm host list' shows it as dead", vg, h.State)
 		}
 	}
 	return all[host], nil
@@ -112,7 +116,8 @@ func (k remove) restricted(ctx context.Context, host string) (guests []registrat
 			api.Warn(ctx, api.WarnNotChecked, "", "the allowed hosts of guest %s cannot be determined: %v", cmp.Or(e.Name, e.UUID), e.Err)
 		case !slices.Contains(hosts, host):
 		case len(hosts) == 1:
-			return nil, deps.InUse("it is the only allowed host of guest %s; run 'virtlvm ha enable %[1]s --hosts LIST' or 'virtlvm ha disable %[1]s' first", e.Name)
+			return nil, deps.InUse("it is the only allowed host of guest %s; "+
+				"run 'virtlvm ha enable %[1]s --hosts LIST' or 'virtlvm ha disable %[1]s' first", e.Name)
 		default:
 			guests = append(guests, e)
 		}
@@ -124,10 +129,12 @@ func (k remove) restricted(ctx context.Context, host string) (guests []registrat
 func (k remove) warnStranded(ctx context.Context, host string) {
 	for _, e := range k.Registry.Entries() {
 		if e.Guest != nil && e.Guest.Run.SavedOn() == host {
-			api.Warn(ctx, api.WarnState, host, "guest %s has a managed-save image on %s; to boot it instead, run 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
+			api.Warn(ctx, api.WarnState, host, "guest %s has a managed-save image on %s; "+
+				"to boot it instead, run 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
 		}
 		if e.Volume.HasTag(model.TagEdited + host) {
-			api.Warn(ctx, api.WarnState, host, "guest %s has an edit that only %s has; to give it up, run 'virtlvm guest resolve %[1]s --keep stored'", e.Name, host)
+			api.Warn(ctx, api.WarnState, host, "guest %s has an edit that only %s has; "+
+				"to give it up, run 'virtlvm guest resolve %[1]s --keep stored'", e.Name, host)
 		}
 	}
 }
@@ -185,7 +192,8 @@ func (k remove) tellAll(ctx context.Context, p api.HostRemoveArgs) {
 		return callForget.Send(ctx, k.Peers, host, p)
 	}) {
 		if api.Outdated(err) {
-			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which still lists %s and keeps its keys; upgrade it, and repeat the command", live[i], p.Host)
+			api.Warn(ctx, api.WarnOutdated, live[i], "%s runs an older release, which still lists %s and keeps its keys; "+
+				"upgrade it, and repeat the command", live[i], p.Host)
 		} else if err != nil {
 			api.Warn(ctx, api.WarnNotUpdated, live[i], "on %s: %s; then repeat the command", live[i], api.OneLine(err.Error()))
 		}

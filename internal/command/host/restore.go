@@ -140,9 +140,11 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	}); err != nil {
 		return deps.NotDone("cannot restore %s: %v", p.Host, err), nil
 	}
-	notes := bulk.List("; migrated ", moved) + bulk.List("; no longer running: ", excused[notRunning]) + bulk.List("; kept apart from their groups: ", excused[keptApart])
+	notes := bulk.List("; migrated ", moved) + bulk.List("; no longer running: ", excused[notRunning]) +
+		bulk.List("; kept apart from their groups: ", excused[keptApart])
 	if len(t.Failed) > 0 {
-		return deps.NotDone("%s is in service, but these guests did not return: %s%s; leave them where they are, or correct the cause and repeat the command", p.Host, t.Failures(), notes), nil
+		return deps.NotDone("%s is in service, but these guests did not return: %s%s; "+
+			"leave them where they are, or correct the cause and repeat the command", p.Host, t.Failures(), notes), nil
 	}
 	return deps.Done("%s is in service%s", p.Host, notes), nil
 }

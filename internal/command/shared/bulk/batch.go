@@ -87,7 +87,8 @@ func (m Move) Planned() bool { return m.To != "" || m.Stops }
 
 // CommandPlan has the host as its target, so that its batches exclude each other.
 func (p Plan) CommandPlan() (command.Plan, error) {
-	plan := command.Plan{Targets: []command.Target{deps.GuestTarget("host "+p.Host, p.Host)}, Record: p, Backend: true, Once: true, Notes: p.Notes}
+	target := deps.GuestTarget("host "+p.Host, p.Host)
+	plan := command.Plan{Targets: []command.Target{target}, Record: p, Backend: true, Once: true, Notes: p.Notes}
 	for _, m := range p.Moves {
 		plan.Guests = append(plan.Guests, m.PlannedGuest)
 	}
@@ -186,7 +187,8 @@ func (k Batch) Tally(ctx context.Context, c command.Command, p Plan) (Tally, err
 		}
 		t.progress.Done += done
 	}
-	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.Moved), len(p.Moves), k.Past, List(", "+k.Ongoing+" ", ongoing), List(", cannot "+k.Verb+" ", staying))
+	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.Moved), len(p.Moves), k.Past,
+		List(", "+k.Ongoing+" ", ongoing), List(", cannot "+k.Verb+" ", staying))
 	if pause > 0 && len(t.active) == 0 {
 		t.progress.Phase += ", waiting before the next priority"
 	}
@@ -310,7 +312,8 @@ func (k Batch) Forget(c command.Command, p Plan) {
 func (k Batch) WhereNow(ctx context.Context, c command.Command) (moves []Move, hosts []string, err error) {
 	var p Plan
 	if len(c.Plan) == 0 || deps.DecodePlan(c, &p) != nil || len(p.Moves) == 0 {
-		return nil, nil, deps.Undetermined("the result can be determined only on %s; check 'virtlvm host list', then run 'virtlvm command resolve'", c.Executor)
+		return nil, nil, deps.Undetermined("the result can be determined only on %s; "+
+			"check 'virtlvm host list', then run 'virtlvm command resolve'", c.Executor)
 	}
 	for _, m := range p.Moves {
 		w := k.Locate(ctx, locate.Query(m.Guest, m.UUID))

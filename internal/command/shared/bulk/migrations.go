@@ -107,7 +107,9 @@ func (k Batch) Result(ctx context.Context, c command.Command, p Plan) any {
 	r := api.HostResult{Host: p.Host, Guests: []api.MigratedGuest{}}
 	for _, m := range p.Moves {
 		if m.Planned() {
-			r.Guests = append(r.Guests, api.MigratedGuest{Guest: m.Guest, From: m.From, To: m.To, Duration: times[m.UUID].Duration, Downtime: times[m.UUID].Downtime})
+			r.Guests = append(r.Guests, api.MigratedGuest{
+				Guest: m.Guest, From: m.From, To: m.To, Duration: times[m.UUID].Duration, Downtime: times[m.UUID].Downtime,
+			})
 		}
 	}
 	return r
