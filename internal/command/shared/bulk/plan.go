@@ -1,0 +1,64 @@
+package bulk
+
+import (
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Plan is the stored plan of a batch.
+type Plan struct {
+	Host     string `json:"host"`
+	Parallel int    `json:"parallel"`
+	api.MigrationOptions
+	Moves []Move `json:"moves"` // sorted by stage
+	// Timeout and Force are those of api.ShutdownArgs.
+	Timeout int64    `json:"timeout,omitempty"`
+	Force   bool     `json:"force,omitempty"`
+	Notes   []string `json:"notes,omitempty"`
+	// Boot is the ID of the boot that a drain is ending, within the Deadline.
+	Boot     string        `json:"boot,omitempty"`
+	Deadline time.Duration `json:"deadline,omitempty"`
+}
+
+// Move is one guest of a batch. Unless it has a destination or stops, it stays as it is, for the stated reason.
+type Move struct {
+	api.PlannedGuest
+	UUID       string `json:"uuid"`
+	Memory     int64  `json:"memory,omitempty"` // bytes
+	Persistent bool   `json:"persistent,omitempty"`
+	// Temporary: a drain creates the definition on the destination, and a restore removes it again.
+	Temporary bool `json:"temporary,omitempty"`
+	Undefine  bool `json:"undefine,omitempty"`
+	Stops     bool `json:"stops,omitempty"`
+	// A stage begins when those before it have ended, and the Delay in seconds after each of their guests has passed.
+	Stage int   `json:"stage,omitempty"`
+	Delay int64 `json:"delay,omitempty"`
+
+	Retry  int            `json:"-"` // the number of earlier attempts
+	result api.MoveResult // of its migration
+}
+
+// Planned reports whether the batch does anything with the guest.
+func (m Move) Planned() bool { return m.To != "" || m.Stops }
+
+// Choose selects the destination of the guest with an index in the survey.
+func (m *Move) Choose(survey placement.Survey, index int, rules placement.Rules) {
+	choice := survey.ChooseOrTry(index, rules)
+	survey.Promise(index, choice.Host)
+	rules.Put(choice.Host)
+	m.To, m.Hosts, m.Reason = choice.Host, choice.Hosts, choice.Reason()
+}
+
+// CommandPlan has the host as its target, so that its batches exclude each other.
+func (p Plan) CommandPlan() (command.Plan, error) {
+	target := deps.GuestTarget("host "+p.Host, p.Host)
+	plan := command.Plan{Targets: []command.Target{target}, Record: p, Backend: true, Once: true, Notes: p.Notes}
+	for _, m := range p.Moves {
+		plan.Guests = append(plan.Guests, m.PlannedGuest)
+	}
+	return plan, nil
+}
