@@ -114,7 +114,7 @@ func (k balance) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.Forget(c, p)
+	k.Forget(c)
 	api.WarnAll(ctx, api.WarnPlacement, p.Notes)
 	switch {
 	case len(t.Failed) > 0:

@@ -135,7 +135,7 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 	for host, err := range silent {
 		left.Failed["those of "+host] = api.OneLine(err.Error())
 	}
-	k.Forget(c, p)
+	k.Forget(c)
 	if len(left.Failed) > 0 {
 		return deps.NotDone("these guests may still be running: %s; repeat the command before you power off the hosts; %s",
 			left.Failures(), next), ctx.Err()

@@ -137,7 +137,7 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	if err != nil {
 		api.Warn(ctx, api.WarnOther, "", "the list of stopped guests was not updated (%v); repeat the command", err)
 	}
-	k.Forget(c, p)
+	k.Forget(c)
 	if len(t.Failed) > 0 {
 		return deps.NotDone("these guests were not started: %s%s; correct the cause and repeat the command", t.Failures(), notes), ctx.Err()
 	}

@@ -188,7 +188,7 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.Forget(c, p)
+	k.Forget(c)
 	if err := k.Start(ctx, c, p); err != nil {
 		return deps.NotDone("cannot drain %s: %v", p.Host, err), nil
 	}

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/schedule"
 )
 
 const (
@@ -141,11 +142,11 @@ func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
 }
 
 func startKey(c command.Command, g evacuee, again bool) string {
-	m := bulk.Move{UUID: g.UUID}
+	key := bulk.GuestKey(c, g.UUID)
 	if again {
-		m.Retry++
+		return schedule.AttemptKey(key, 1)
 	}
-	return bulk.KeyOf(c, m)
+	return key
 }
 
 // startAgain tries the planned host, and then any. A refusal is repeated, because the volumes may still be locked.

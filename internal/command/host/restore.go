@@ -119,7 +119,7 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.Forget(c, p)
+	k.Forget(c)
 	var moved []string
 	excused := map[string][]string{}
 	for _, m := range t.Moved {

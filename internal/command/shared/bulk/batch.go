@@ -2,12 +2,8 @@
 package bulk
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -15,6 +11,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/schedule"
 )
 
 // Batch applies an action to several guests, each with a command of its own, which survives failures as any other. An
@@ -23,20 +20,21 @@ type Batch struct {
 	locate.Locator
 	Action
 	// Prepare, if set, precedes each round of submissions. It must be repeatable.
-	Prepare func(context.Context, command.Command, Plan) error
-	// refused maps the keys of commands that were not accepted to the reason. A restarted daemon tries them again.
-	refused *sync.Map
+	Prepare   func(context.Context, command.Command, Plan) error
+	scheduler *schedule.Scheduler
 }
 
 // New returns a batch without a preparation.
-func New(c locate.Locator, a Action) Batch {
-	return Batch{Locator: c, Action: a, refused: &sync.Map{}}
+func New(locator locate.Locator, action Action) Batch {
+	return Batch{Locator: locator, Action: action, scheduler: schedule.New(locator.Deps)}
 }
 
 // Action is what a batch does with each guest.
 type Action struct {
 	Noun, Verb, Ongoing, Past string
 	Request                   func(Plan, Move) api.CommandRequest
+	// Check, if set, precedes each submission. Its error is the reason why the guest has failed.
+	Check func(context.Context, Plan, Move) error
 	// Retries reports whether a failure is followed by a second attempt. Unless Together is set, those run one at a time.
 	Retries  func(Plan) bool
 	Together bool
@@ -44,39 +42,53 @@ type Action struct {
 	Burst int
 }
 
-// KeyOf returns the idempotency key of the current attempt at a move.
-func KeyOf(c command.Command, m Move) string {
-	key := "command " + c.Key + " " + m.UUID
-	switch m.Retry {
-	case 0:
-		return key
-	case 1:
-		return key + " again"
-	}
-	return fmt.Sprint(key, " again ", m.Retry)
+// GuestKey returns the idempotency key of a command's first sub-command for a guest.
+func GuestKey(c command.Command, uuid string) string {
+	return "command " + c.Key + " " + uuid
 }
 
-// attempt returns the current attempt at a move, and its command. That is absent if the attempt is due.
-func (k Batch) attempt(ctx context.Context, c command.Command, p Plan, m Move) (Move, command.Child, error) {
-	children := k.Commands().Children(c)
-	child, err := children.Find(ctx, KeyOf(c, m))
-	for err == nil && hasFailed(child) && k.Retries(p) {
-		next := m
-		next.Retry++
-		var following command.Child
-		following, err = children.Find(ctx, KeyOf(c, next))
-		isDue := next.Retry == 1 && c.Cancelled == ""
-		if following.Status == command.ChildAbsent && !isDue {
-			break
+// tasks returns a task for each move, in the same order. Each waits for those of the earlier stages.
+func (k Batch) tasks(c command.Command, p Plan) []schedule.Task {
+	var tasks []schedule.Task
+	var earlier, earlierStages []int
+	for i, move := range p.Moves {
+		if i > 0 && move.Stage != p.Moves[i-1].Stage {
+			earlierStages = earlier
 		}
-		m = next
-		child = following
+
+		task := k.task(c, p, move)
+		task.After = earlierStages
+		tasks = append(tasks, task)
+		earlier = append(earlier, i)
 	}
-	return m, child, err
+	return tasks
 }
 
-func hasFailed(child command.Child) bool {
-	return child.Status == command.ChildFailed && child.Cancelled == ""
+func (k Batch) task(c command.Command, p Plan, move Move) schedule.Task {
+	if !move.Planned() {
+		return schedule.Task{Omitted: true}
+	}
+
+	task := schedule.Task{
+		Key: GuestKey(c, move.UUID),
+		Request: func(retry int) api.CommandRequest {
+			attempt := move
+			attempt.Retry = retry
+			return k.Request(p, attempt)
+		},
+		Pause:   time.Duration(move.Delay) * time.Second,
+		Retries: k.Retries(p),
+		Pool:    "guests",
+		Weight:  move.Memory,
+	}
+	if k.Check != nil {
+		task.Check = func(ctx context.Context) error { return k.Check(ctx, p, move) }
+	}
+	return task
+}
+
+func (k Batch) observe(ctx context.Context, c command.Command, p Plan) (schedule.Report, error) {
+	return k.scheduler.Observe(ctx, c, k.tasks(c, p))
 }
 
 // Start implements deps.Command. Tend submits the commands.
@@ -89,11 +101,11 @@ func (k Batch) Start(ctx context.Context, c command.Command, p Plan) error {
 
 // Status implements deps.Command.
 func (k Batch) Status(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
-	t, err := k.Tally(ctx, c, p)
-	if len(t.waiting)+len(t.active)+t.later == 0 {
-		return command.Status{Where: command.Ended}, err
+	report, err := k.observe(ctx, c, p)
+	if err != nil {
+		return command.Status{}, err
 	}
-	return command.Status{Where: command.Running, Progress: t.progress}, err
+	return report.Status(k.phase(p, report)), nil
 }
 
 // Tend implements command.Tender. It fills the free places, and repeats a cancellation that crossed a submission.
@@ -105,64 +117,45 @@ func (k Batch) Tend(ctx context.Context, c command.Command, _ command.Status) er
 	if c.Cancelled != "" {
 		return k.Cancel(ctx, c)
 	}
-	if p.Boot != "" && (p.Boot != k.BootID || k.Now().Sub(c.Created) > p.Deadline) {
-		_, err := k.Commands().Cancel(ctx, c.ID, api.CancelRequest{}, "migration.shutdown_deadline has passed")
+	if p.atShutdown() && k.shutdownIsOver(c, p) {
+		return k.giveUp(ctx, c)
+	}
+
+	report, err := k.observe(ctx, c, p)
+	if err != nil {
 		return err
 	}
-	t, err := k.Tally(ctx, c, p)
-	next, places := k.due(p, t)
-	n := min(len(next), places-len(t.active), cmp.Or(k.Burst, places))
-	if err != nil || n <= 0 {
-		return err
+	due := k.due(p, report)
+	if k.Burst > 0 && len(due) > k.Burst {
+		due = due[:k.Burst]
 	}
-	unprepared := k.Start(ctx, c, p) // the daemon may have been killed before Start
-	parallel.Do(n, func(i int) {
-		m, err := next[i], unprepared
-		if err == nil {
-			err = k.submit(ctx, c, p, m)
-		}
-		if err != nil && ctx.Err() == nil {
-			k.refused.Store(KeyOf(c, m), err)
-		}
-	})
+	if len(due) == 0 {
+		return nil
+	}
+
+	if unprepared := k.Start(ctx, c, p); unprepared != nil { // the daemon may have been killed before Start
+		k.scheduler.Refuse(ctx, c, unprepared, due...)
+	} else {
+		k.scheduler.Submit(ctx, c, due, parallel.Few)
+	}
 	return nil
 }
 
-// sparePause separates the attempts at a move during a shutdown.
-const sparePause = 15 * time.Second
+// due returns the attempts to submit now. Unless the action is Together, first attempts take precedence, and a second one runs alone.
+func (k Batch) due(p Plan, report schedule.Report) []schedule.Attempt {
+	ready := report.In(schedule.Ready)
+	if k.Together {
+		return report.Fit(ready, p.Parallel)
+	}
 
-// due returns the moves to submit, and how many commands may then run.
-func (k Batch) due(p Plan, t Tally) (_ []Move, places int) {
-	if p.Boot != "" && k.Retries(p) && len(t.active) > 0 && len(t.waiting) == 0 {
-		// 'host leave' repeats the drain only after its end, which a hung guest can prevent until the deadline.
-		return t.spare, p.Parallel
+	first := slices.DeleteFunc(slices.Clone(ready), func(a schedule.Attempt) bool { return a.Retry > 0 })
+	if len(first) > 0 {
+		return report.Fit(first, p.Parallel)
 	}
-	first := slices.DeleteFunc(slices.Clone(t.waiting), func(m Move) bool { return m.Retry > 0 })
-	switch {
-	case k.Together:
-		return t.waiting, p.Parallel
-	case len(first) > 0:
-		return first, p.Parallel
-	case p.Boot != "":
-		return t.waiting, p.Parallel
+	if p.atShutdown() {
+		return retriesAtShutdown(p, report, k.Now())
 	}
-	return t.waiting, 1
-}
-
-func (k Batch) submit(ctx context.Context, c command.Command, p Plan, m Move) error {
-	req := k.Request(p, m)
-	if req.Kind == api.KindGuestMigrate && m.To != k.Host {
-		if hello, err := api.CallHello.Do(ctx, k.Peers, m.To, api.None{}); err == nil && hello.Drained {
-			return fmt.Errorf("its destination %s has been drained meanwhile", m.To)
-		}
-	}
-	if p.Boot != "" {
-		if load, err := locate.CallLoad.Do(ctx, k.Peers, m.To, api.None{}); err == nil && load.Drained {
-			return fmt.Errorf("its destination %s is shutting down too", m.To)
-		}
-	}
-	_, err := k.Commands().Children(c).Ensure(ctx, KeyOf(c, m), req)
-	return err
+	return report.Fit(ready, 1)
 }
 
 // Cancel implements deps.Command.
@@ -171,15 +164,10 @@ func (k Batch) Cancel(ctx context.Context, c command.Command) error {
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {
 		return err
 	}
-	t, err := k.Tally(ctx, c, p)
-	return errors.Join(err, k.Commands().Children(c).Cancel(ctx, t.active...))
+	return k.scheduler.Cancel(ctx, c, k.tasks(c, p))
 }
 
 // Forget drops the refusals of a batch that has ended.
-func (k Batch) Forget(c command.Command, p Plan) {
-	for _, m := range p.Moves {
-		k.refused.Delete(KeyOf(c, m))
-		m.Retry++
-		k.refused.Delete(KeyOf(c, m))
-	}
+func (k Batch) Forget(c command.Command) {
+	k.scheduler.Forget(c)
 }

@@ -3,6 +3,7 @@ package bulk
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io/fs"
 	"os"
 	"regexp"
@@ -35,6 +36,7 @@ func Migrations(c locate.Locator, record func(*placement.Mark, Plan, time.Time))
 				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, MigrationOptions: p.MigrationOptions,
 			})
 		},
+		Check: func(ctx context.Context, p Plan, m Move) error { return checkDestination(ctx, c.Deps, p, m.To) },
 		// Parallel migrations can fail merely because they overload a host.
 		Retries: func(p Plan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
 		Burst:   loginsAtOnce,
@@ -45,6 +47,21 @@ func Migrations(c locate.Locator, record func(*placement.Mark, Plan, time.Time))
 		}
 	}
 	return k
+}
+
+// checkDestination refuses a destination that has left the placement since the plan was made. One that does not answer is left to
+// the migration.
+func checkDestination(ctx context.Context, d deps.Deps, p Plan, destination string) error {
+	if destination != d.Host {
+		hello, err := api.CallHello.Do(ctx, d.Peers, destination, api.None{})
+		if err == nil && hello.Drained {
+			return fmt.Errorf("its destination %s has been drained meanwhile", destination)
+		}
+	}
+	if p.atShutdown() {
+		return checkStaysUp(ctx, d.Peers, destination)
+	}
+	return nil
 }
 
 // NewPlan validates the options of a batch of migrations, and returns its plan without moves.

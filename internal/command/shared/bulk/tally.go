@@ -7,84 +7,72 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/schedule"
 )
 
-// Tally sorts the moves of a batch by their state.
+// Tally is the result of a batch, by guest.
 type Tally struct {
-	waiting  []Move // of the current stage
-	later    int    // number of those that wait for their stage
-	active   []command.Child
-	Moved    []Move
-	Failed   map[string]string // reasons by guest name
-	spare    []Move            // further attempts at failed moves, for which the batch does not wait
-	progress model.Progress
+	Moved  []Move
+	Failed map[string]string // reasons by guest name
 }
 
-// Tally observes the sub-commands of a batch.
+// Tally observes the sub-commands of a batch. With an error, it has the guests that it could observe.
 func (k Batch) Tally(ctx context.Context, c command.Command, p Plan) (Tally, error) {
+	report, err := k.observe(ctx, c, p)
+	return k.tally(p, report), err
+}
+
+func (k Batch) tally(p Plan, report schedule.Report) Tally {
 	t := Tally{Failed: map[string]string{}}
-	var ongoing, staying []string
-	var pause time.Duration
-	held := false
-	for i, m := range p.Moves {
-		held = held || i > 0 && m.Stage != p.Moves[i-1].Stage && (len(t.waiting)+len(t.active) > 0 || pause > 0)
-		if !m.Planned() {
-			t.Failed[m.Guest], staying = m.Reason, append(staying, m.Guest)
-			continue
+	for i, attempt := range report {
+		move := p.Moves[i]
+		switch attempt.State {
+		case schedule.Waiting, schedule.Ready, schedule.Running:
+		case schedule.Done:
+			move.Retry = attempt.Retry
+			_ = json.Unmarshal(attempt.Child.Answer, &move.result) //nolint:errcheck // only its times are used
+			t.Moved = append(t.Moved, move)
+		case schedule.Skipped:
+			t.Failed[move.Guest] = move.Reason
+		case schedule.Cancelled:
+			t.Failed[move.Guest] = "its " + k.Noun + " had not started"
+		case schedule.Failed, schedule.Unknown, schedule.Refused:
+			t.Failed[move.Guest] = attempt.Reason
 		}
-		m, child, err := k.attempt(ctx, c, p, m)
-		if err != nil {
-			return t, err
-		}
-		t.progress.Total += m.Memory
-		done, found := m.Memory, child.Status != command.ChildAbsent
-		switch refusal, refused := k.refused.Load(KeyOf(c, m)); {
-		case !found && refused:
-			t.Failed[m.Guest] = fmt.Sprint(refusal)
-		case !found && c.Cancelled != "":
-			t.Failed[m.Guest] = "its " + k.Noun + " had not started"
-		case !found && held:
-			t.later, done = t.later+1, 0
-		case !found:
-			t.waiting, done = append(t.waiting, m), 0
-		case child.Status == command.ChildRunning:
-			t.active, ongoing, done = append(t.active, child), append(ongoing, m.Guest), 0
-			if sample := child.Progress; sample != nil && sample.Total > 0 {
-				done = int64(float64(m.Memory) * float64(sample.Done) / float64(sample.Total))
-			}
-		case child.Status != command.ChildDone:
-			t.Failed[m.Guest] = child.Result()
-			if hasFailed(child) && k.Now().Sub(child.Finished) > sparePause {
-				m.Retry++
-				t.spare = append(t.spare, m)
-			}
-		default:
-			_ = json.Unmarshal(child.Answer, &m.result) //nolint:errcheck // only its times are used
-			if t.Moved = append(t.Moved, m); m.Delay > 0 {
-				pause = max(pause, time.Duration(m.Delay)*time.Second-k.Now().Sub(child.Finished))
-			}
-		}
-		t.progress.Done += done
 	}
-	t.progress.Phase = fmt.Sprintf("%d of %d guests %s%s%s", len(t.Moved), len(p.Moves), k.Past,
-		List(", "+k.Ongoing+" ", ongoing), List(", cannot "+k.Verb+" ", staying))
-	if pause > 0 && len(t.active) == 0 {
-		t.progress.Phase += ", waiting before the next priority"
+	return t
+}
+
+// phase describes the progress of a batch.
+func (k Batch) phase(p Plan, report schedule.Report) string {
+	guests := map[schedule.State][]string{}
+	for i, attempt := range report {
+		guests[attempt.State] = append(guests[attempt.State], p.Moves[i].Guest)
 	}
-	return t, nil
+
+	phase := fmt.Sprintf("%d of %d guests %s", len(guests[schedule.Done]), len(p.Moves), k.Past)
+	phase += List(", "+k.Ongoing+" ", guests[schedule.Running])
+	phase += List(", cannot "+k.Verb+" ", guests[schedule.Skipped])
+
+	pausing := slices.ContainsFunc(report, func(a schedule.Attempt) bool { return a.Pausing })
+	if pausing && len(guests[schedule.Running]) == 0 {
+		phase += ", waiting before the next priority"
+	}
+	return phase
 }
 
 // Destinations describes where each guest has moved.
-func (t Tally) Destinations() (all []string) {
+func (t Tally) Destinations() []string {
+	var all []string
 	for _, m := range t.Moved {
-		if all = append(all, m.Guest+" to "+m.To); m.result.Duration > 0 {
-			all[len(all)-1] += " (" + deps.MigrationTimes(m.result) + ")"
+		text := m.Guest + " to " + m.To
+		if m.result.Duration > 0 {
+			text += " (" + deps.MigrationTimes(m.result) + ")"
 		}
+		all = append(all, text)
 	}
 	return all
 }
