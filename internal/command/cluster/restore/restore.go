@@ -8,12 +8,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/schedule"
 	"virtlvm/internal/engine/activation"
 )
 
@@ -21,15 +21,14 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{{
 		Name: api.KindClusterRestore, Access: deps.Root("restore guests, because their definitions can grant access to any file on a host"),
-		Kind:     deps.Typed(restorer{d, &sync.Map{}}),
+		Kind:     deps.Typed(restorer{d, schedule.New(d)}),
 		Recovery: deps.RecoveredAs(api.KindBackupRestore),
 	}}
 }
 
 type restorer struct {
 	deps.Deps
-	// refused maps the keys of commands that were not accepted to the reason. A restarted daemon tries them again.
-	refused *sync.Map
+	scheduler *schedule.Scheduler
 }
 
 // plan is the stored plan.
@@ -62,10 +61,11 @@ type task struct {
 func (restorer) Place(context.Context, api.ClusterRestoreArgs) (string, error) { return "", nil }
 
 func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
-	t, err := k.tally(ctx, c, p)
+	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
 	if err != nil {
 		return command.Verdict{}, err
 	}
+	t := tallyOf(p, report)
 	result, failed := api.ClusterRestoreResult{Restored: t.restored, Existing: p.Existing, Started: t.started}, t.failed
 	switch result.Policies, err = k.addPolicies(ctx, c, p.Policies); {
 	case deps.Retryable(ctx, err) && (c.Cancelled == "" || ctx.Err() != nil):
@@ -76,9 +76,7 @@ func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	for _, guest := range slices.Sorted(maps.Keys(p.Impossible)) {
 		failed = append(failed, fmt.Sprintf("%s (%s)", guest, p.Impossible[guest]))
 	}
-	for i := range p.Tasks {
-		k.refused.Delete(keyOf(c, i))
-	}
+	k.scheduler.Forget(c)
 	summary := fmt.Sprintf("guests restored: %d, started: %d, already present: %d", len(t.restored), len(t.started), len(p.Existing))
 	result.Guests = t.settle(p.Guests)
 	summary += describeAccounts(result.Guests)

@@ -2,21 +2,21 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 	"time"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/env"
+	"virtlvm/internal/command/shared/schedule"
 )
 
-func keyOf(c command.Command, task int) string { return fmt.Sprintf("command %s task %d", c.Key, task) }
+// requestsAtOnce limits the submissions that are under way at the same time.
+const requestsAtOnce = 64
+
+func (t task) restores() bool { return t.Request.Kind == api.KindBackupRestore }
+func (t task) starts() bool   { return t.Request.Kind == api.KindGuestStart }
 
 // naming makes the warnings of a task name its guest instead of the UUID, once.
 func (t task) naming(ctx context.Context) context.Context {
@@ -29,95 +29,77 @@ func (t task) naming(ctx context.Context) context.Context {
 	})
 }
 
-// tally sorts the tasks by their state.
-type tally struct {
-	ready             []int // indexes
-	open              int   // number of those that have not ended
-	active            []command.Child
-	restored, started []string          // guests
-	failed            []string          // each with its reason
-	lost              map[string]string // why the restore of a guest has failed
-	progress          model.Progress
+// scheduled translates the stored tasks for the scheduler, in the same order.
+func (p plan) scheduled(c command.Command) []schedule.Task {
+	var tasks []schedule.Task
+	for i, stored := range p.Tasks {
+		task := schedule.Task{
+			Key:               fmt.Sprintf("command %s task %d", c.Key, i),
+			Request:           func(int) api.CommandRequest { return stored.Request },
+			Context:           stored.naming,
+			After:             p.aheadOf(i),
+			Pause:             time.Duration(stored.Delay) * time.Second,
+			PauseAfterFailure: true,
+			Weight:            stored.Bytes,
+		}
+		if stored.restores() {
+			task.Pool = "restores on " + stored.Request.Executor
+		}
+		p.linkToGuest(&task, i)
+		tasks = append(tasks, task)
+	}
+	return tasks
 }
 
-func (k restorer) tally(ctx context.Context, c command.Command, p plan) (t tally, _ error) {
-	var previous command.ChildState // of the same guest; ChildRunning also for one that waits
-	var lost bool                   // the guest's restore has failed
-	holding := math.MinInt          // the highest priority that keeps lower ones from starting
-	allocating := false             // an earlier task may still take space
-	t.lost = map[string]string{}
-	for i, task := range p.Tasks {
-		if i == 0 || task.Guest != p.Tasks[i-1].Guest {
-			previous, lost = command.ChildDone, false
-		}
-		child, err := k.Commands().Children(c).Find(task.naming(ctx), keyOf(c, i))
-		if err != nil {
-			return t, err
-		}
-		starts, reason := task.Request.Kind == api.KindGuestStart, child.Result()
-		if refusal, refused := k.refused.Load(keyOf(c, i)); child.Status == command.ChildAbsent {
-			switch child.Status = command.ChildFailed; {
-			case refused:
-				reason = fmt.Sprint(refusal)
-			case lost || task.Follows && previous == command.ChildFailed: // that has been reported
-			case c.Cancelled != "":
-				reason = "it had not begun"
-			case task.Queued && allocating:
-				child.Status = command.ChildRunning
-			default:
-				if child.Status = command.ChildRunning; previous != command.ChildRunning && (!starts || task.Priority >= holding) {
-					t.ready = append(t.ready, i)
-				}
-			}
-		}
-		t.add(task, child, reason)
-		if starts && (child.Status == command.ChildRunning || k.Now().Sub(child.Finished) < time.Duration(task.Delay)*time.Second) {
-			holding = max(holding, task.Priority)
-		}
-		previous = child.Status
-		allocating = allocating || !starts && child.Status == command.ChildRunning
-		lost = lost || task.Request.Kind == api.KindBackupRestore && child.Status != command.ChildRunning && child.Status != command.ChildDone
+// aheadOf returns the earlier tasks, of any guest, for which a task waits: for a start, the starts with a higher priority, and for
+// a queued restore, those that may take space.
+func (p plan) aheadOf(index int) []int {
+	task := p.Tasks[index]
+	if !task.starts() && !task.Queued {
+		return nil
 	}
-	t.progress.Phase = fmt.Sprintf("guests restored: %d, started: %d", len(t.restored), len(t.started))
-	return t, nil
+
+	var ahead []int
+	for i, earlier := range p.Tasks[:index] {
+		startsFirst := task.starts() && earlier.starts() && earlier.Priority > task.Priority
+		allocatesFirst := task.Queued && !earlier.starts()
+		if startsFirst || allocatesFirst {
+			ahead = append(ahead, i)
+		}
+	}
+	return ahead
 }
 
-// add counts a task. One that waits is running, but has no command yet.
-func (t *tally) add(task task, child command.Child, reason string) {
-	t.progress.Total += task.Bytes
-	done := task.Bytes
-	switch kind := task.Request.Kind; {
-	case child.Status == command.ChildRunning:
-		if t.open, done = t.open+1, 0; child.ID != 0 {
-			t.active = append(t.active, child)
-		}
-		if sample := child.Progress; sample != nil && sample.Total > 0 {
-			done = int64(float64(task.Bytes) * float64(sample.Done) / float64(sample.Total))
-		}
-	case child.Status != command.ChildDone:
-		if kind == api.KindBackupRestore {
-			t.lost[task.Guest] = reason
-		}
-		if reason != "" {
-			t.failed = append(t.failed, fmt.Sprintf("%s of %s (%s)", kind, task.Guest, reason))
-		}
-	case kind == api.KindBackupRestore:
-		t.restored = append(t.restored, task.Guest)
-	case kind == api.KindGuestStart:
-		t.started = append(t.started, task.Guest)
+// linkToGuest makes a task wait for the previous task of its guest, and depend on the guest's restore.
+func (p plan) linkToGuest(task *schedule.Task, index int) {
+	stored := p.Tasks[index]
+	previous := index - 1
+	if previous < 0 || p.Tasks[previous].Guest != stored.Guest {
+		return
 	}
-	t.progress.Done += done
+
+	if stored.Follows {
+		task.Follows = []int{previous}
+	} else {
+		task.After = append(task.After, previous)
+	}
+
+	for i := previous; i >= 0 && p.Tasks[i].Guest == stored.Guest; i-- {
+		if p.Tasks[i].restores() {
+			task.Needs = append(task.Needs, i)
+		}
+	}
 }
 
 // Start implements deps.Command. Tend submits the commands.
 func (restorer) Start(context.Context, command.Command, plan) error { return nil }
 
 func (k restorer) Status(ctx context.Context, c command.Command, p plan) (command.Status, error) {
-	t, err := k.tally(ctx, c, p)
-	if t.open == 0 {
-		return command.Status{Where: command.Ended}, err
+	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
+	if err != nil {
+		return command.Status{}, err
 	}
-	return command.Status{Where: command.Running, Progress: t.progress}, err
+	return report.Status(tallyOf(p, report).phase()), nil
 }
 
 // Tend implements command.Tender. It fills the free places, and repeats a cancellation that crossed a submission.
@@ -129,30 +111,13 @@ func (k restorer) Tend(ctx context.Context, c command.Command, _ command.Status)
 	if err := deps.DecodePlan(c, &p); err != nil {
 		return err
 	}
-	t, err := k.tally(ctx, c, p)
+
+	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
 	if err != nil {
 		return err
 	}
-	busy := map[string]int{}
-	for _, child := range t.active {
-		if child.Kind == api.KindBackupRestore {
-			busy[child.Executor]++
-		}
-	}
-	next := slices.DeleteFunc(t.ready, func(i int) bool {
-		q := p.Tasks[i].Request
-		if q.Kind == api.KindBackupRestore {
-			busy[q.Executor]++
-		}
-		return q.Kind == api.KindBackupRestore && busy[q.Executor] > p.Parallel
-	})
-	env.Map(next, func(i int) error {
-		_, err := k.Commands().Children(c).Ensure(p.Tasks[i].naming(ctx), keyOf(c, i), p.Tasks[i].Request)
-		if err != nil && ctx.Err() == nil {
-			k.refused.Store(keyOf(c, i), err)
-		}
-		return nil
-	})
+	due := report.Fit(report.In(schedule.Ready), p.Parallel)
+	k.scheduler.Submit(ctx, c, due, requestsAtOnce)
 	return nil
 }
 
@@ -161,6 +126,5 @@ func (k restorer) Cancel(ctx context.Context, c command.Command) error {
 	if err := deps.DecodeKnownPlan(c, &p); err != nil {
 		return err
 	}
-	t, err := k.tally(ctx, c, p)
-	return errors.Join(err, k.Commands().Children(c).Cancel(ctx, t.active...))
+	return k.scheduler.Cancel(ctx, c, p.scheduled(c))
 }
