@@ -136,26 +136,43 @@ func (r Children) Await(ctx context.Context, child Child, timeout time.Duration)
 }
 
 // Follow submits a sub-command, or passes on the cancellation of its parent, and then waits for a while.
-func (r Children) Follow(ctx context.Context, parent Command, key string, req api.CommandRequest) (child Child, err error) {
-	if parent.Cancelled == "" {
-		child, err = r.Ensure(ctx, key, req)
-	} else if child, err = r.Find(ctx, key); err == nil {
-		err = r.Cancel(ctx, child)
+func (r Children) Follow(ctx context.Context, parent Command, key string, req api.CommandRequest) (Child, error) {
+	child, err := r.ensureOrCancel(ctx, parent, key, req)
+	if err != nil {
+		return child, err
 	}
-	if err != nil || child.Status == ChildAbsent {
-		return child, cmp.Or(err, errors.New("it was cancelled before it began"))
+	if child.Status == ChildAbsent {
+		return child, errors.New("it was cancelled before it began")
 	}
+
 	defer api.WaitingFor(ctx, fmt.Sprintf("command %d (%s)", child.ID, child.Kind))()
 	return r.Await(ctx, child, 30*time.Second)
 }
 
+// ensureOrCancel returns the sub-command even if it could not be cancelled.
+func (r Children) ensureOrCancel(ctx context.Context, parent Command, key string, req api.CommandRequest) (Child, error) {
+	if parent.Cancelled == "" {
+		return r.Ensure(ctx, key, req)
+	}
+
+	child, err := r.Find(ctx, key)
+	if err != nil {
+		return child, err
+	}
+	return child, r.Cancel(ctx, child)
+}
+
 // Cancel cancels the sub-commands that are running.
-func (r Children) Cancel(ctx context.Context, children ...Child) (failed error) {
+func (r Children) Cancel(ctx context.Context, children ...Child) error {
+	var failed error
 	for _, child := range children {
 		if child.Status != ChildRunning || child.Cancelled != "" {
 			continue
 		}
-		if _, err := r.Commands.Cancel(ctx, child.ID, api.CancelRequest{}, r.Cause); api.KindOf(err) != api.KindBadRequest { // it has ended, or is being reconciled
+
+		_, err := r.Commands.Cancel(ctx, child.ID, api.CancelRequest{}, r.Cause)
+		tooLate := api.KindOf(err) == api.KindBadRequest // it has ended, or is being reconciled
+		if !tooLate {
 			failed = errors.Join(failed, err)
 		}
 	}
