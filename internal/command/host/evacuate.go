@@ -149,7 +149,8 @@ func startKey(c command.Command, g evacuee, again bool) string {
 	return key
 }
 
-// startAgain tries the planned host, and then any. A refusal is repeated, because the volumes may still be locked.
+// startAgain tries the planned host, and then any. It repeats a refused start in each round, which schedule.Scheduler would not:
+// a host records the end of a run before it releases the volumes, and a start is refused while a silent host still locks them.
 func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) {
 	if !k.unattended(ctx, g) {
 		return
