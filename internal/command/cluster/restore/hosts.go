@@ -10,7 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/placement"
-	"virtlvm/internal/command/backup/restore"
+	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -19,7 +19,7 @@ import (
 // hosts distributes the restores, and names what no backup can bring to a guest's host.
 type hosts struct {
 	deps.Deps
-	all      []restore.Readiness
+	all      []backuprestore.Readiness
 	promised map[string]int64 // memory by host, in bytes
 }
 
@@ -31,7 +31,7 @@ type outside struct {
 }
 
 func outsideOf(g saved) (o outside) {
-	o.secrets, o.devices = restore.SecretsOf(g.Manifest), bytes.Contains(g.definition, []byte("<hostdev "))
+	o.secrets, o.devices = backuprestore.SecretsOf(g.Manifest), bytes.Contains(g.definition, []byte("<hostdev "))
 	dom, err := domain.Parse(g.definition)
 	if err != nil {
 		return o // its restore reports that
@@ -50,7 +50,7 @@ func outsideOf(g saved) (o outside) {
 }
 
 func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *hosts {
-	n := restore.Needs{Remote: from.remote.Remote}
+	n := backuprestore.Needs{Remote: from.remote.Remote}
 	for _, g := range guests {
 		o := outsideOf(g)
 		for _, m := range o.media {
@@ -78,12 +78,12 @@ func survey(ctx context.Context, d deps.Deps, from source, guests []saved) *host
 
 // choose selects the host that lacks the least for a guest, and then the one with the smallest share of its memory promised.
 func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (host, problem string) {
-	o, keys := outsideOf(g), restore.SecretsOf(g.Manifest)
+	o, keys := outsideOf(g), backuprestore.SecretsOf(g.Manifest)
 	memory, _, err := placement.RequiredMemory(g.definition)
 	if err != nil {
 		api.Warn(ctx, api.WarnPlacement, "", "guest %s is placed regardless of its memory: %v", g.name, err)
 	}
-	var best restore.Readiness
+	var best backuprestore.Readiness
 	var bestRank []float64
 	problem = "no host can read its backup"
 	for _, r := range h.all {
@@ -115,14 +115,14 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 	return best.Host, ""
 }
 
-func missingNetworks(r restore.Readiness, g saved, mapped map[string]string) []string {
+func missingNetworks(r backuprestore.Readiness, g saved, mapped map[string]string) []string {
 	return slices.DeleteFunc(derive.Networks(g.definition), func(name string) bool {
 		return name == "" || mapped[name] != "" || slices.Contains(r.Networks, name)
 	})
 }
 
 // lacks lists what a guest does not get on a host.
-func (h *hosts) lacks(ctx context.Context, r restore.Readiness, g saved, mapped map[string]string) (all []string) {
+func (h *hosts) lacks(ctx context.Context, r backuprestore.Readiness, g saved, mapped map[string]string) (all []string) {
 	o := outsideOf(g)
 	for _, name := range missingNetworks(r, g, mapped) {
 		all = append(all, "network "+name+" (see --map-network)")

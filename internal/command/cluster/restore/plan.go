@@ -15,7 +15,7 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/backup/restore"
+	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain/derive"
@@ -52,7 +52,7 @@ func (k restorer) checkArgs(ctx context.Context, a api.ClusterRestoreArgs) error
 			return err
 		}
 	}
-	_, err := restore.Connections(ctx, k.Deps, a.Networks, slices.Sorted(maps.Keys(a.Networks)))
+	_, err := backuprestore.Connections(ctx, k.Deps, a.Networks, slices.Sorted(maps.Keys(a.Networks)))
 	return cmp.Or(err, deps.CheckBandwidth(a.Bandwidth), policy.CheckPatterns(slices.Concat(a.Guests, a.Except)))
 }
 
@@ -157,7 +157,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 	}
 	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", []volume{}
 	for _, d := range g.Disks {
-		if vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, restore.PresentVG(ctx, p.Deps, nil, g.Manifest, d.Target)); vg == "" {
+		if vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, nil, g.Manifest, d.Target)); vg == "" {
 			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg", d.Target, d.Source)
 		}
 		t.Bytes += d.VirtualSize
@@ -170,7 +170,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 		need = append(need, volume{vg: p.excludedVG(d, vg), size: d.VirtualSize, thin: d.Thin})
 	}
 	t.Queued = !p.reserve(ctx, need)
-	restore.SettingsOf(ctx, p.Deps, g.Manifest) // for its warnings
+	backuprestore.SettingsOf(ctx, p.Deps, g.Manifest) // for its warnings
 	t.Request = command.NewRequest(api.KindBackupRestore, host, a)
 	p.plan.Tasks = append(p.plan.Tasks, t)
 	p.addExcluded(ctx, g, vg, nil)
@@ -181,12 +181,12 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 // complete adds what an interrupted restore has left undone, and reports whether there is any. It leaves a guest alone that
 // runs, or whose volumes no restore has created.
 func (p *planner) complete(ctx context.Context, g saved, copies []lookup.Copy) bool {
-	i := slices.IndexFunc(copies[0].Disks, func(d lookup.Disk) bool { return restore.Created(d.Top()) })
+	i := slices.IndexFunc(copies[0].Disks, func(d lookup.Disk) bool { return backuprestore.Created(d.Top()) })
 	if i < 0 || slices.ContainsFunc(copies, lookup.Copy.Running) {
 		return false
 	}
 	g.name = copies[0].Name
-	before, s := len(p.plan.Tasks), restore.SettingsOf(ctx, p.Deps, g.Manifest)
+	before, s := len(p.plan.Tasks), backuprestore.SettingsOf(ctx, p.Deps, g.Manifest)
 	e, registered := p.Registry.Lookup(g.UUID)
 	own, err := p.Records().Read(ctx, g.UUID, "")
 	if err != nil && !errors.Is(err, record.ErrNone) {
