@@ -5,7 +5,7 @@ export LC_ALL=C # the order of the entries
 shopt -s nullglob
 cd "$(dirname "$0")/../changelog"
 
-declare -A titles=([security]=Security [feature]=Features [change]=Changes [fix]=Fixes)
+declare -A titles=([safety]="Fixes for data loss" [security]=Security [feature]=Features [change]=Changes [fix]=Fixes)
 
 # item FILE prints an entry as a list item. Outside code spans, it escapes what Markdown would take for markup.
 item() {
@@ -26,7 +26,8 @@ while IFS= read -r release; do
 	date=$(<"$release/DATE")
 	[[ $release != *-dev ]] || date="in development"
 	printf '\n## %s (%s)\n' "${release%-g*}" "$date"
-	for kind in security feature change fix; do
+	[ ! -e "$release/NOTES" ] || printf '\n%s\n' "$(<"$release/NOTES")"
+	for kind in safety security feature change fix; do
 		entries=("$release/$kind"-*)
 		[ "${#entries[@]}" -gt 0 ] || continue
 		printf '\n### %s\n\n' "${titles[$kind]}"
