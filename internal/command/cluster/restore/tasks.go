@@ -79,7 +79,7 @@ func (p plan) linkToGuest(task *schedule.Task, index int) {
 	}
 
 	if stored.Follows {
-		task.Follows = []int{previous}
+		task.Needs = append(task.Needs, previous)
 	} else {
 		task.After = append(task.After, previous)
 	}

@@ -16,12 +16,12 @@ func TestWhatTasksWaitFor(t *testing.T) {
 	attach := api.CommandRequest{Kind: api.KindGuestAttach}
 	start := api.CommandRequest{Kind: api.KindGuestStart}
 	rows := []struct {
-		stored                task
-		after, needs, follows []int
+		stored       task
+		after, needs []int
 	}{
 		0: {stored: task{Guest: "db", Request: restore}},
 		1: {stored: task{Guest: "db", Request: create}, after: []int{0}, needs: []int{0}},
-		2: {stored: task{Guest: "db", Request: attach, Follows: true}, needs: []int{0}, follows: []int{1}},
+		2: {stored: task{Guest: "db", Request: attach, Follows: true}, needs: []int{1, 0}},
 		3: {stored: task{Guest: "db", Request: start, Priority: 5}, after: []int{2}, needs: []int{0}},
 		4: {stored: task{Guest: "present", Request: start, Priority: 5}},
 		5: {stored: task{Guest: "web", Request: restore, Queued: true}, after: []int{0, 1, 2}},
@@ -36,7 +36,6 @@ func TestWhatTasksWaitFor(t *testing.T) {
 		assert.Equal(t, fmt.Sprint("command kvm-a-7 task ", i), task.Key, "earlier releases have stored this key")
 		assert.Equal(t, rows[i].after, task.After, i)
 		assert.Equal(t, rows[i].needs, task.Needs, i)
-		assert.Equal(t, rows[i].follows, task.Follows, i)
 		assert.Equal(t, rows[i].stored.restores(), task.Pool != "", "only restores are limited")
 	}
 }

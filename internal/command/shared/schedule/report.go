@@ -59,12 +59,11 @@ func (r Report) Status(phase string) command.Status {
 // rulesOut reports whether a task must be skipped because of how the tasks that it depends on have ended.
 func (r Report) rulesOut(task Task) bool {
 	unsuccessful := func(i int) bool { return r[i].State.Ended() && r[i].State != Done }
-	certainlyUnsuccessful := func(i int) bool { return unsuccessful(i) && r[i].State != Unknown }
-	return slices.ContainsFunc(task.Needs, unsuccessful) || slices.ContainsFunc(task.Follows, certainlyUnsuccessful)
+	return slices.ContainsFunc(task.Needs, unsuccessful)
 }
 
 // holdsBack reports whether a task must still wait for another.
 func (r Report) holdsBack(task Task) bool {
 	pending := func(i int) bool { return !r[i].State.Ended() || r[i].Pausing }
-	return slices.ContainsFunc(task.After, pending) || slices.ContainsFunc(task.Needs, pending) || slices.ContainsFunc(task.Follows, pending)
+	return slices.ContainsFunc(task.After, pending) || slices.ContainsFunc(task.Needs, pending)
 }

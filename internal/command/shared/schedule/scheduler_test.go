@@ -111,7 +111,6 @@ func states(report Report) []State {
 func TestWaiting(t *testing.T) {
 	after := Task{After: []int{0}}
 	needs := Task{Needs: []int{0}}
-	follows := Task{Follows: []int{0}}
 	for name, test := range map[string]struct {
 		first  Task
 		rows   rows
@@ -131,12 +130,7 @@ func TestWaiting(t *testing.T) {
 		"needs a success":         {Task{}, rows{"a": done}, needs, []State{Done, Ready}},
 		"needs a failure":         {Task{}, rows{"a": failed}, needs, []State{Failed, Skipped}},
 		"needs an unknown result": {Task{}, rows{"a": unknown}, needs, []State{Unknown, Skipped}},
-
-		"follows one that runs":     {Task{}, rows{"a": running}, follows, []State{Running, Waiting}},
-		"follows a success":         {Task{}, rows{"a": done}, follows, []State{Done, Ready}},
-		"follows a failure":         {Task{}, rows{"a": failed}, follows, []State{Failed, Skipped}},
-		"follows a skipped one":     {Task{Omitted: true}, nil, follows, []State{Skipped, Skipped}},
-		"follows an unknown result": {Task{}, rows{"a": unknown}, follows, []State{Unknown, Ready}},
+		"needs a skipped one":     {Task{Omitted: true}, nil, needs, []State{Skipped, Skipped}},
 
 		"during a pause":           {Task{Pause: time.Minute}, rows{"a": done}, after, []State{Done, Waiting}},
 		"at the end of a pause":    {Task{Pause: 10 * time.Second}, rows{"a": done}, after, []State{Done, Ready}},

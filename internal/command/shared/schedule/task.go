@@ -35,8 +35,6 @@ type Task struct {
 	After []int
 	// Needs lists the tasks that must have succeeded. If one ends in another way, this task is skipped.
 	Needs []int
-	// Follows is like Needs, but also accepts a result that is unknown.
-	Follows []int
 
 	// Pause is how long the tasks that wait for this one keep waiting after its success, or after any end with PauseAfterFailure.
 	Pause             time.Duration
