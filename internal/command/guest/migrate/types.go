@@ -1,4 +1,8 @@
-// Package migrate implements guest migrate, which moves a guest to another host that uses the same disks.
+// Package migrate implements the command guest.migrate, which moves a guest to another host that has access to the same
+// disks. The type Migration describes the live migration of a running guest, and offline.go the cold migration of a stopped one.
+//
+// The command guest.move uses this package when it changes only a guest's host. Package withvolumes builds on it for a
+// destination that lacks some of the disks.
 package migrate
 
 import (
@@ -11,15 +15,20 @@ import (
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
-			Name: api.KindGuestMigrate, Access: deps.Members, Preempts: true, Kind: deps.Typed(Migration{d}),
+			Name:     api.KindGuestMigrate,
+			Access:   deps.Members,
+			Preempts: true,
+			Kind:     deps.Typed(Migration{d}),
 			Recovery: deps.NoRecovery("both hosts use the same disks, and the handoff decides which of them may write"),
 		},
 	}
 }
 
-// The calls of the source of a migration: store its NVRAM and TPM state; undefine it after a failure.
+// The calls that the source of a migration makes for a guest with NVRAM or TPM state.
 var (
-	callState    = api.PeerCall[stateRequest, stateAnswer]{Path: "/v1/peer/guest/state", Feature: api.FeatureThin}
+	// callState has the destination store the state.
+	callState = api.PeerCall[stateRequest, stateAnswer]{Path: "/v1/peer/guest/state", Feature: api.FeatureThin}
+	// callWithdraw has the destination undefine the guest after a failure.
 	callWithdraw = api.PeerCall[stateRequest, api.None]{Path: "/v1/peer/guest/withdraw", Feature: api.FeatureThin}
 )
 

@@ -37,14 +37,20 @@ func TestOnlyRootMigratesOutsideTheCluster(t *testing.T) {
 	} {
 		a := api.MigrateArgs{To: "kvm-b", URI: uri}
 		assert.NoError(t, k.authorizeURI(root, a), uri)
-		if err := k.authorizeURI(t.Context(), a); forAll {
+		err := k.authorizeURI(t.Context(), a)
+		if forAll {
 			assert.NoError(t, err, uri)
 		} else {
 			assert.Equal(t, api.KindForbidden, api.KindOf(err), uri)
 		}
 	}
 	assert.Error(t, k.authorizeURI(t.Context(), api.MigrateArgs{To: "elsewhere", URI: "qemu+ssh://elsewhere/system"}))
-	for _, uri := range []string{"qemu+ssh://a@elsewhere@kvm-b/system", "qemu+ssh://kvm-b/system#x", "qemu+ssh://kvm-b/system?", "qemu+ssh://kvm-b/%73ystem"} {
+	for _, uri := range []string{
+		"qemu+ssh://a@elsewhere@kvm-b/system",
+		"qemu+ssh://kvm-b/system#x",
+		"qemu+ssh://kvm-b/system?",
+		"qemu+ssh://kvm-b/%73ystem",
+	} {
 		assert.Error(t, k.authorizeURI(root, api.MigrateArgs{To: "kvm-b", URI: uri}), uri)
 	}
 }
