@@ -12,15 +12,20 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// place is the state of the guest on one host.
-type place struct {
+// presence is the state of the guest on one host.
+type presence struct {
 	api.GuestAnswer
-	migrating bool // libvirt on this host has a migration job
+	// migrating is set if libvirt has a migration job for the guest. It is known only for this host.
+	migrating bool
 }
 
-// as reports whether the guest is in its expected state: running, or paused if it was paused before.
-func (g place) as(p MigrationPlan) bool {
-	return g.Present && (g.Runs || p.Paused && g.State == deps.StatePaused) && !g.migrating
+// isSettled reports whether the guest is in its expected state: running, or paused if it was paused before.
+func (g presence) isSettled(plan MigrationPlan) bool {
+	if !g.Present || g.migrating {
+		return false
+	}
+	stillPaused := plan.Paused && g.State == deps.StatePaused
+	return g.Runs || stillPaused
 }
 
 // query names the guest to other hosts.
@@ -31,117 +36,149 @@ func (p MigrationPlan) query() api.GuestQuery {
 	return api.GuestQuery{UUID: p.UUID}
 }
 
-// Judge locates the guest on the source or the destination, or else on any host.
-func (k Migration) Judge(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
-	from, fromErr := k.ask(ctx, p.From, p.query())
-	to, toErr := k.ask(ctx, p.To, p.query())
+// Judge determines the outcome of a live migration. It locates the guest on the source or the destination, or else on any host.
+func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdict, error) {
+	source, sourceErr := k.presenceOn(ctx, plan.From, plan.query())
+	destination, destinationErr := k.presenceOn(ctx, plan.To, plan.query())
+
+	if sourceErr != nil {
+		return k.judgeByAllHosts(ctx, plan)
+	}
+	if source.migrating {
+		return deps.NotYet("libvirt is still migrating %s", plan.Guest), nil
+	}
+	if destinationErr != nil {
+		return k.judgeWithoutDestination(ctx, plan, source)
+	}
+
 	switch {
-	case fromErr == nil && from.migrating:
-		return deps.NotYet("libvirt is still migrating %s", p.Guest), nil
-	case fromErr == nil && toErr == nil && from.Present && to.Present:
-		return deps.NotYet("%s has a QEMU process on both %s (%s) and %s (%s)", p.Guest, p.From, from.State, p.To, to.State), nil
-	case fromErr == nil && toErr == nil && to.as(p):
-		return deps.Done("%s is running on %s", p.Guest, p.To), nil
-	case fromErr == nil && toErr == nil && from.as(p):
-		return deps.NotDone("%s is still on %s", p.Guest, p.From), nil
-	case fromErr == nil && from.as(p) && k.exclusive(ctx, p):
-		// The destination is unreachable, but the exclusive locks rule it out.
-		return deps.NotDone("%s is still on %s, which holds its volumes exclusively", p.Guest, p.From), nil
-	case fromErr == nil && from.Present:
-		return deps.NotYet("%s is %s on %s", p.Guest, from.State, p.From), nil
-	case fromErr == nil && toErr == nil && to.Present:
-		return deps.NotYet("%s is %s on %s", p.Guest, to.State, p.To), nil
+	case source.Present && destination.Present:
+		return deps.NotYet("%s has a QEMU process on both %s (%s) and %s (%s)",
+			plan.Guest, plan.From, source.State, plan.To, destination.State), nil
+	case destination.isSettled(plan):
+		return deps.Done("%s is running on %s", plan.Guest, plan.To), nil
+	case source.isSettled(plan):
+		return deps.NotDone("%s is still on %s", plan.Guest, plan.From), nil
+	case source.Present:
+		return deps.NotYet("%s is %s on %s", plan.Guest, source.State, plan.From), nil
+	case destination.Present:
+		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To), nil
 	}
-	return k.search(ctx, p)
+	return k.judgeByAllHosts(ctx, plan)
 }
 
-// ask queries the state of the guest on one host.
-func (k Migration) ask(ctx context.Context, host string, q api.GuestQuery) (place, error) {
+// judgeWithoutDestination is for a destination that has not answered. Exclusive locks on the source rule it out.
+func (k Migration) judgeWithoutDestination(ctx context.Context, plan MigrationPlan, source presence) (command.Verdict, error) {
+	if source.isSettled(plan) && k.sourceHoldsExclusively(ctx, plan) {
+		return deps.NotDone("%s is still on %s, which holds its volumes exclusively", plan.Guest, plan.From), nil
+	}
+	if source.Present {
+		return deps.NotYet("%s is %s on %s", plan.Guest, source.State, plan.From), nil
+	}
+	return k.judgeByAllHosts(ctx, plan)
+}
+
+// presenceOn queries the state of the guest on one host.
+func (k Migration) presenceOn(ctx context.Context, host string, query api.GuestQuery) (presence, error) {
 	if host == k.Host {
-		return k.here(q)
+		return k.presenceHere(query)
 	}
-	there, err := api.CallGuest.Do(ctx, k.Peers, host, q)
-	return place{GuestAnswer: there}, err
+	there, err := api.CallGuest.Do(ctx, k.Peers, host, query)
+	return presence{GuestAnswer: there}, err
 }
 
-func (k Migration) here(q api.GuestQuery) (place, error) {
-	snap, err := k.Guests.Observe()
+// presenceHere reads the state of the guest from libvirt's status files.
+func (k Migration) presenceHere(query api.GuestQuery) (presence, error) {
+	snapshot, err := k.Guests.Observe()
 	if err != nil {
-		return place{}, err
+		return presence{}, err
 	}
-	for uuid, g := range snap.ByUUID {
-		if q.UUID == "" && g.Name == q.Name {
-			q.UUID = uuid
+	for uuid, guest := range snapshot.ByUUID {
+		if query.UUID == "" && guest.Name == query.Name {
+			query.UUID = uuid
 		}
 	}
-	g, listed := snap.ByUUID[q.UUID]
-	switch snap.Liveness(q.UUID, q.Name) {
-	case running.Gone:
-		return place{GuestAnswer: api.GuestAnswer{State: "gone"}}, nil
-	case running.Alive:
-		if listed {
-			return place{api.GuestAnswer{Present: true, State: g.State, Runs: g.State == deps.StateRunning}, g.Job.Async == deps.JobOut || g.Job.Async == deps.JobIn}, nil
-		}
-	case running.Unknown:
+
+	liveness := snapshot.Liveness(query.UUID, query.Name)
+	if liveness == running.Gone {
+		return presence{GuestAnswer: api.GuestAnswer{State: "gone"}}, nil
 	}
-	return place{}, deps.Undetermined("cannot determine whether the guest is running on %s", k.Host)
+	guest, listed := snapshot.ByUUID[query.UUID]
+	if liveness != running.Alive || !listed {
+		return presence{}, deps.Undetermined("cannot determine whether the guest is running on %s", k.Host)
+	}
+
+	return presence{
+		GuestAnswer: api.GuestAnswer{Present: true, State: guest.State, Runs: guest.State == deps.StateRunning},
+		migrating:   guest.Job.Async == deps.JobOut || guest.Job.Async == deps.JobIn,
+	}, nil
 }
 
-// exclusive reports whether this host is the source and holds all writable volumes of the guest exclusively.
-func (k Migration) exclusive(ctx context.Context, p MigrationPlan) bool {
-	if p.From != k.Host {
+// sourceHoldsExclusively reports whether this host is the source and holds all writable volumes of the guest
+// exclusively. It is false for a guest without such a volume.
+func (k Migration) sourceHoldsExclusively(ctx context.Context, plan MigrationPlan) bool {
+	if plan.From != k.Host {
 		return false
 	}
-	all := 0
-	for _, h := range k.Engine.HoldsBy(p.UUID) {
-		if h.Mode != model.ModeEX {
+
+	holdsAny := false
+	for _, hold := range k.Engine.HoldsBy(plan.UUID) {
+		if hold.Mode != model.ModeEX {
 			continue
 		}
-		a, err := k.Engine.StateOf(ctx, deps.VolumeOf(h))
-		if err != nil || h.Phase != model.PhaseHeld || !a.Is(model.ModeEX) {
+		state, err := k.Engine.StateOf(ctx, deps.VolumeOf(hold))
+		if err != nil {
 			return false
 		}
-		all++
+		if hold.Phase != model.PhaseHeld || !state.Is(model.ModeEX) {
+			return false
+		}
+		holdsAny = true
 	}
-	return all > 0
+	return holdsAny
 }
 
-// search queries every live host. It includes the source and the destination unless they are known to be powered off,
-// because liveness is unknown without lvmlockd. An unreachable host may be running the guest, and so may a member of
-// an unreadable lockspace.
-func (k Migration) search(ctx context.Context, p MigrationPlan) (command.Verdict, error) {
-	live, unread := k.Engine.LiveHosts(ctx, p.VGs...)
-	if unread != nil && len(live) == 0 {
-		return command.Verdict{}, deps.Undetermined("cannot determine which hosts are alive: %v", unread)
+// judgeByAllHosts queries every live host. It includes the source and the destination unless they are known to be
+// powered off, because liveness is unknown without lvmlockd. An unreachable host may be running the guest, and so may a
+// member of an unreadable lockspace.
+func (k Migration) judgeByAllHosts(ctx context.Context, plan MigrationPlan) (command.Verdict, error) {
+	hosts, listErr := k.Engine.LiveHosts(ctx, plan.VGs...)
+	if listErr != nil && len(hosts) == 0 {
+		return command.Verdict{}, deps.Undetermined("cannot determine which hosts are alive: %v", listErr)
 	}
-	for _, host := range []string{p.From, p.To} {
-		if !slices.Contains(live, host) && !k.Engine.Off(ctx, host) {
-			live = append(live, host)
+	for _, host := range []string{plan.From, plan.To} {
+		if !slices.Contains(hosts, host) && !k.Engine.Off(ctx, host) {
+			hosts = append(hosts, host)
 		}
 	}
-	found, at := "", place{}
-	for _, host := range live {
-		g, err := k.ask(ctx, host, p.query())
+
+	var foundOn string
+	var found presence
+	for _, host := range hosts {
+		guest, err := k.presenceOn(ctx, host, plan.query())
 		if err != nil {
-			return deps.NotYet("%s may be up, but did not report whether %s is running there: %v", host, p.Guest, err), nil
+			return deps.NotYet("%s may be up, but did not report whether %s is running there: %v", host, plan.Guest, err), nil
 		}
-		if !g.Present {
+		if !guest.Present {
 			continue
 		}
-		if found != "" {
-			return deps.NotYet("%s has a QEMU process on both %s and %s", p.Guest, found, host), nil
+		if foundOn != "" {
+			return deps.NotYet("%s has a QEMU process on both %s and %s", plan.Guest, foundOn, host), nil
 		}
-		found, at = host, g
+		foundOn = host
+		found = guest
 	}
+
 	switch {
-	case found == "" && unread != nil:
-		return deps.NotYet("%s is not running on %s, but the list of hosts is incomplete: %v", p.Guest, strings.Join(live, ", "), unread), nil
-	case found == "":
-		return deps.NotDone("%s has stopped: it is not running on any host", p.Guest), nil
-	case !at.as(p):
-		return deps.NotYet("%s is %s on %s", p.Guest, at.State, found), nil
-	case found == p.To:
-		return deps.Done("%s is running on %s", p.Guest, p.To), nil
+	case foundOn == "" && listErr != nil:
+		return deps.NotYet("%s is not running on %s, but the list of hosts is incomplete: %v",
+			plan.Guest, strings.Join(hosts, ", "), listErr), nil
+	case foundOn == "":
+		return deps.NotDone("%s has stopped: it is not running on any host", plan.Guest), nil
+	case !found.isSettled(plan):
+		return deps.NotYet("%s is %s on %s", plan.Guest, found.State, foundOn), nil
+	case foundOn == plan.To:
+		return deps.Done("%s is running on %s", plan.Guest, plan.To), nil
 	}
-	return deps.NotDone("%s is running on %s", p.Guest, found), nil
+	return deps.NotDone("%s is running on %s", plan.Guest, foundOn), nil
 }
