@@ -20,90 +20,125 @@ func Prerequisites(d deps.Deps) prereq.Host {
 }
 
 // checkPrerequisites answers prereq.Call.
-func (k Migration) checkPrerequisites(ctx context.Context, _ string, q prereq.Query) (prereq.Answer, error) {
-	return Prerequisites(k.Deps).Check(ctx, q), nil
+func (k Migration) checkPrerequisites(ctx context.Context, _ string, query prereq.Query) (prereq.Answer, error) {
+	return Prerequisites(k.Deps).Check(ctx, query), nil
 }
 
 // preflight refuses a migration that would lose something or leave the guest unable to start. It records in the
 // plan which state travels, and describes that for --plan. guest is the running guest, or the stopped one's definition.
-func (k Migration) preflight(ctx context.Context, p *MigrationPlan, guest *domain.Domain) (rows []api.PlannedVolume, err error) {
-	c := &prereq.Collector{Host: Prerequisites(k.Deps), Live: !p.Offline, VGs: slices.Clone(p.VGs), Copied: p.Copied}
-	if err = k.collect(ctx, c, p, guest); err == nil {
-		rows, err = k.negotiate(ctx, c, p, guest)
+func (k Migration) preflight(ctx context.Context, plan *MigrationPlan, guest *domain.Domain) ([]api.PlannedVolume, error) {
+	collector := &prereq.Collector{Host: Prerequisites(k.Deps), Live: !plan.Offline, VGs: slices.Clone(plan.VGs), Copied: plan.Copied}
+	if err := k.collectNeeds(ctx, collector, plan, guest); err != nil {
+		return nil, plan.refusal(err)
 	}
-	if err == nil {
-		err = k.checkThin(ctx, p.To, guest)
+	stateRows, err := k.negotiate(ctx, collector, plan, guest)
+	if err != nil {
+		return nil, plan.refusal(err)
 	}
-	if err == nil && !p.Offline {
-		err = k.checkCPU(ctx, p)
+
+	if err := k.checkThin(ctx, plan.To, guest); err != nil {
+		return nil, plan.refusal(err)
 	}
-	if err == nil {
-		return rows, nil
+	if !plan.Offline {
+		if err := k.checkCPU(ctx, plan); err != nil {
+			return nil, plan.refusal(err)
+		}
 	}
+	return stateRows, nil
+}
+
+// refusal turns the error of a preflight check into that of the command. An error without a kind counts as unsupported.
+func (p MigrationPlan) refusal(err error) error {
 	kind := api.KindOf(err)
 	if kind == api.KindInternal {
 		kind = api.KindUnsupported
 	}
-	return nil, api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
+	return api.NewError(kind, api.OneLine(fmt.Sprintf("cannot migrate %s to %s: %v", p.Guest, p.To, err)))
 }
 
-func (k Migration) checkCPU(ctx context.Context, p *MigrationPlan) error {
-	g, err := k.Local().Running(p.Guest)
+// checkCPU fails if the destination cannot take over the CPU of the running guest.
+func (k Migration) checkCPU(ctx context.Context, plan *MigrationPlan) error {
+	guest, err := k.Local().Running(plan.Guest)
 	if err != nil {
 		return err
 	}
-	definition, err := g.Definition()
+	definition, err := guest.Definition()
 	if err != nil {
 		return err
 	}
-	return k.Placement().CheckLiveCPU(ctx, k.Peers, p.To, definition)
+	return k.Placement().CheckLiveCPU(ctx, k.Peers, plan.To, definition)
 }
 
-func (k Migration) collect(ctx context.Context, c *prereq.Collector, p *MigrationPlan, guest *domain.Domain) error {
-	defined, err := k.Local().Defined(p.Guest)
+// collectNeeds gathers what the guest needs on the destination: for its running instance, if it has one, and for its
+// definition, if that travels. It first checks that the guest can leave without losing metadata.
+func (k Migration) collectNeeds(ctx context.Context, collector *prereq.Collector, plan *MigrationPlan, guest *domain.Domain) error {
+	defined, err := k.Local().Defined(plan.Guest)
 	if err != nil {
 		return err
 	}
-	if p.UndefineSource || defined == nil {
-		if err := k.checkMetadata(p.Guest); err != nil {
+	transient := defined == nil
+	if plan.UndefineSource || transient {
+		if err := k.checkMetadata(plan.Guest); err != nil {
 			return err
 		}
 	}
-	if !p.Offline {
-		if g, err := k.Local().Running(p.Guest); err == nil {
-			c.Interfaces(g.XML)
-		}
-		if err := c.Storage(ctx, guest); err != nil || !p.Persistent || defined == nil {
-			return err
-		}
-		guest = defined // libvirt copies the definition without checking it
+
+	if plan.Offline {
+		return k.collectDefinitionNeeds(ctx, collector, plan, guest)
 	}
-	if guest.Err != nil {
-		return guest.Err
+
+	if running, err := k.Local().Running(plan.Guest); err == nil {
+		collector.Interfaces(running.XML)
 	}
-	var text []byte
-	if text, p.Definition, err = k.definitionText(p.Guest); err != nil {
+	if err := collector.Storage(ctx, guest); err != nil {
 		return err
 	}
-	if err := c.Connections(text); err != nil {
-		return err
+	if !plan.Persistent || transient {
+		return nil
 	}
-	return c.Storage(ctx, guest)
+	// libvirt copies the definition without checking it.
+	return k.collectDefinitionNeeds(ctx, collector, plan, defined)
 }
 
-func (k Migration) definitionText(guest string) (text []byte, digest string, err error) {
+// collectDefinitionNeeds gathers the networks and the storage of a definition, and records its checksum in the plan.
+func (k Migration) collectDefinitionNeeds(
+	ctx context.Context, collector *prereq.Collector, plan *MigrationPlan, defined *domain.Domain,
+) error {
+	if defined.Err != nil {
+		return defined.Err
+	}
+	text, digest, err := k.readDefinition(plan.Guest)
+	if err != nil {
+		return err
+	}
+	plan.Definition = digest
+
+	if err := collector.Connections(text); err != nil {
+		return err
+	}
+	return collector.Storage(ctx, defined)
+}
+
+// readDefinition returns the XML of a guest's definition on this host, and its checksum.
+func (k Migration) readDefinition(guest string) (text []byte, digest string, err error) {
 	text, err = os.ReadFile(filepath.Join(k.Dirs.Definitions, guest+".xml"))
-	return text, fmt.Sprintf("%x", sha256.Sum256(text)), err
+	if err != nil {
+		return nil, "", err
+	}
+	return text, fmt.Sprintf("%x", sha256.Sum256(text)), nil
 }
 
 // checkMetadata fails if libvirt would discard snapshot or checkpoint metadata together with the guest.
 func (k Migration) checkMetadata(guest string) error {
 	for _, kind := range []string{"snapshot", "checkpoint"} {
-		switch n, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, kind), guest); {
-		case err != nil:
+		count, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, kind), guest)
+		if err != nil {
 			return err
-		case n > 0:
-			return fmt.Errorf("libvirt would discard the metadata of %d %[2]s(s); save it with 'virsh %[2]s-dumpxml', remove it with 'virsh %[2]s-delete --metadata', and restore it after the migration with 'virsh %[2]s-create --redefine'", n, kind)
+		}
+		if count > 0 {
+			return fmt.Errorf("libvirt would discard the metadata of %d %[2]s(s); save it with 'virsh %[2]s-dumpxml', "+
+				"remove it with 'virsh %[2]s-delete --metadata', and restore it after the migration with 'virsh %[2]s-create --redefine'",
+				count, kind)
 		}
 	}
 	return nil

@@ -14,88 +14,140 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// stateOf lists the state files that a guest has or would create.
+// stateOf lists the state files that a guest has or would create. A file that the definition only implies counts if it exists.
 func (k Migration) stateOf(guest *domain.Domain) []gueststate.Location {
-	return slices.DeleteFunc(gueststate.Locations(guest, k.Resolver), func(l gueststate.Location) bool {
-		if !l.Implicit {
+	return slices.DeleteFunc(gueststate.Locations(guest, k.Resolver), func(location gueststate.Location) bool {
+		if !location.Implicit {
 			return false
 		}
-		_, err := os.Lstat(k.Resolver.Root + l.Path)
+		_, err := os.Lstat(k.Resolver.Root + location.Path)
 		return err != nil
 	})
 }
 
-// copies reports whether virtlvm, rather than QEMU, has to copy a piece of state. QEMU transfers the NVRAM of a
+// mustCopy reports whether virtlvm, rather than QEMU, has to copy a piece of state. QEMU transfers the NVRAM of a
 // paused guest, but writes it to the file only if the guest is resumed.
-func (p MigrationPlan) copies(l gueststate.Location) bool {
-	return p.Offline || p.Paused && (p.Persistent || p.Defined) && l.Name == gueststate.NVRAM && !l.Implicit
+func (p MigrationPlan) mustCopy(location gueststate.Location) bool {
+	if p.Offline {
+		return true
+	}
+	isNVRAMFile := location.Name == gueststate.NVRAM && !location.Implicit
+	return p.Paused && p.endsUpDefined() && isNVRAMFile
 }
 
-// negotiate presents the needs to the destination and decides which state travels.
-func (k Migration) negotiate(ctx context.Context, c *prereq.Collector, p *MigrationPlan, guest *domain.Domain) (rows []api.PlannedVolume, err error) {
-	state, bundle, unreadable := k.stateOf(guest), gueststate.Bundle{}, map[string]error{}
-	for _, l := range state {
-		if !p.copies(l) {
+// endsUpDefined reports whether the destination has a definition of the guest after the migration.
+func (p MigrationPlan) endsUpDefined() bool { return p.Persistent || p.Defined }
+
+// stateFindings is what both hosts have found out about the state that virtlvm has to copy.
+type stateFindings struct {
+	items      gueststate.Bundle // as they are on the source
+	readErrors map[string]error  // by the name of the item
+	shared     []string          // paths at which both hosts see the same state
+	outdated   bool              // the destination's release can neither check nor receive state
+}
+
+// negotiate presents the collected needs to the destination, together with those of the guest's state, and decides
+// which state travels. It records that in the plan, and returns the rows for --plan.
+func (k Migration) negotiate(
+	ctx context.Context, collector *prereq.Collector, plan *MigrationPlan, guest *domain.Domain,
+) ([]api.PlannedVolume, error) {
+	locations := k.stateOf(guest)
+	findings := stateFindings{items: gueststate.Bundle{}, readErrors: map[string]error{}}
+	for _, location := range locations {
+		if !plan.mustCopy(location) {
 			continue
 		}
-		// Shared state need not be readable, and is not with root_squash.
-		bundle[l.Name], unreadable[l.Name] = gueststate.Capture(k.Resolver.Root + l.Path)
-		if err := c.State(l, bundle[l.Name]); err != nil {
+		// An error matters only if the state is not shared. Shared state need not be readable, and is not with root_squash.
+		item, readErr := gueststate.Capture(k.Resolver.Root + location.Path)
+		findings.items[location.Name] = item
+		findings.readErrors[location.Name] = readErr
+		if err := collector.State(location, item); err != nil {
 			return nil, err
 		}
 	}
-	answer, outdated, err := k.present(ctx, p, c.Needs)
+
+	answer, outdated, err := k.presentNeeds(ctx, plan, collector.Needs)
 	if err != nil {
 		return nil, err
 	}
-	p.Stateful = len(state) > 0 || len(guest.TPMs) > 0
-	for _, l := range state {
-		item := bundle[l.Name]
-		row := api.PlannedVolume{Volume: l.Path, Guest: p.Guest, Disk: l.Name, Tier: api.TierFull, To: p.To}
-		switch {
-		case !p.copies(l), outdated && !p.Offline:
-			warning := p.liveWarning(l)
-			row.Reason, p.Warnings = "QEMU transfers this state with the guest's memory"+warning, p.Warnings+warning
-		case slices.Contains(answer.Shared, l.Path):
-			row.Tier, row.Reason = api.TierStays, "both hosts share this state"
-		case unreadable[l.Name] != nil:
-			return nil, unreadable[l.Name]
-		case !item.Exists():
-			row.Tier, row.Reason = api.TierStays, "the guest has not created this state yet"
-			p.State = append(p.State, l)
-		case outdated:
-			return nil, fmt.Errorf("virtlvm on %s is too old to receive the %s state in %s; upgrade it first", p.To, l.Name, l.Path)
-		default:
-			row.Bytes, row.Reason = item.Size, "this state is copied and verified"
-			p.State = append(p.State, l)
+	findings.shared = answer.Shared
+	findings.outdated = outdated
+
+	plan.Stateful = len(locations) > 0 || len(guest.TPMs) > 0
+	var rows []api.PlannedVolume
+	for _, location := range locations {
+		row, err := planState(plan, location, findings)
+		if err != nil {
+			return nil, err
 		}
 		rows = append(rows, row)
 	}
 	return rows, nil
 }
 
-// liveWarning describes how state that QEMU has transferred can still be lost, or returns "".
-func (p MigrationPlan) liveWarning(l gueststate.Location) string {
+// planState decides how one piece of state reaches the destination. It records that in the plan, and returns the row for --plan.
+func planState(plan *MigrationPlan, location gueststate.Location, findings stateFindings) (api.PlannedVolume, error) {
+	item := findings.items[location.Name]
+	row := api.PlannedVolume{Volume: location.Path, Guest: plan.Guest, Disk: location.Name, Tier: api.TierFull, To: plan.To}
+	onlyQEMUCanCopy := findings.outdated && !plan.Offline
+
 	switch {
-	case l.Name == gueststate.TPM && !p.Persistent && !p.Defined && !l.Persistent:
+	case !plan.mustCopy(location) || onlyQEMUCanCopy:
+		warning := plan.liveWarning(location)
+		row.Reason = "QEMU transfers this state with the guest's memory" + warning
+		plan.Warnings += warning
+
+	case slices.Contains(findings.shared, location.Path):
+		row.Tier = api.TierStays
+		row.Reason = "both hosts share this state"
+
+	case findings.readErrors[location.Name] != nil:
+		return api.PlannedVolume{}, findings.readErrors[location.Name]
+
+	case !item.Exists():
+		row.Tier = api.TierStays
+		row.Reason = "the guest has not created this state yet"
+		plan.State = append(plan.State, location) // it is copied if it exists by then
+
+	case findings.outdated:
+		return api.PlannedVolume{}, fmt.Errorf("virtlvm on %s is too old to receive the %s state in %s; upgrade it first",
+			plan.To, location.Name, location.Path)
+
+	default:
+		row.Bytes = item.Size
+		row.Reason = "this state is copied and verified"
+		plan.State = append(plan.State, location)
+	}
+	return row, nil
+}
+
+// liveWarning describes how state that QEMU has transferred can still be lost, or returns "".
+func (p MigrationPlan) liveWarning(location gueststate.Location) string {
+	deletedWithGuest := location.Name == gueststate.TPM && !location.Persistent
+	if deletedWithGuest && !p.endsUpDefined() {
 		return fmt.Sprintf("; warning: the guest is not defined on %s, so libvirt deletes its current TPM state if it stops there, "+
 			"and only a running virtlvmd keeps a copy", p.To)
-	case p.copies(l):
+	}
+	if p.mustCopy(location) {
 		return fmt.Sprintf("; warning: the NVRAM file on %s is out of date until the guest is resumed", p.To)
 	}
 	return ""
 }
 
-// present has the destination check the needs. It is outdated if its release cannot do so.
-func (k Migration) present(ctx context.Context, p *MigrationPlan, needs []prereq.Need) (a prereq.Answer, outdated bool, err error) {
+// presentNeeds has the destination check the needs. The destination is outdated if its release cannot do so.
+func (k Migration) presentNeeds(
+	ctx context.Context, plan *MigrationPlan, needs []prereq.Need,
+) (answer prereq.Answer, outdated bool, err error) {
 	if len(needs) == 0 {
-		return a, false, nil
+		return prereq.Answer{}, false, nil
 	}
-	switch a, err = prereq.Call.Do(ctx, k.Peers, p.To, prereq.Query{UUID: p.UUID, Needs: needs}); {
-	case api.Outdated(err):
-		return a, true, nil
-	case len(a.Problems) > 0:
-		err = errors.New("on " + p.To + ", " + strings.Join(a.Problems, "; also, "))
+
+	answer, err = prereq.Call.Do(ctx, k.Peers, plan.To, prereq.Query{UUID: plan.UUID, Needs: needs})
+	if api.Outdated(err) {
+		return answer, true, nil
 	}
-	return a, false, err
+	if len(answer.Problems) > 0 {
+		return answer, false, errors.New("on " + plan.To + ", " + strings.Join(answer.Problems, "; also, "))
+	}
+	return answer, false, err
 }

@@ -79,7 +79,7 @@ func (k Migration) moveState(ctx context.Context, c command.Command, p Migration
 
 // checkSource fails if the guest has been started, saved or redefined on this host since the plan.
 func (k Migration) checkSource(p MigrationPlan) error {
-	_, digest, err := k.definitionText(p.Guest)
+	_, digest, err := k.readDefinition(p.Guest)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // undefined before a crash
 	} else if err != nil {
