@@ -19,99 +19,142 @@ import (
 // throttle at every second pass. It therefore begins at 1%, so that the guest feels it only after the last downtime step.
 const (
 	initialDowntime = 300 * time.Millisecond // QEMU's default
-	downtimeSteps   = 3
-	fullThrottle    = 99 // percent
-	// A migration is aborted after this many passes without progress at full throttle, or in a row.
-	throttledPasses, stalledPasses = 5, 40
-	silenceLimit                   = 150 * time.Second
+	downtimeSteps   = 3                      // from initialDowntime to the limit
+	fullThrottle    = 99                     // percent
+)
+
+// A migration is aborted when it reaches one of these limits.
+const (
+	throttledPasses = 5                 // passes without progress at full throttle
+	stalledPasses   = 40                // passes without progress in a row
+	silenceLimit    = 150 * time.Second // time in which no data was transferred
 )
 
 // convergence follows the progress of one migration. It is kept in a file, so that a restarted daemon continues.
 type convergence struct {
 	Version   int           `json:"version"`
-	Pass      int64         `json:"pass"`
-	Best      time.Duration `json:"best"` // the lowest expected downtime
-	Stalled   int           `json:"stalled"`
-	Throttled int           `json:"throttled"`
-	Step      int           `json:"step"`
-	Throttle  int64         `json:"throttle"`
-	Sent      int64         `json:"sent"`
-	SentAt    time.Duration `json:"sent_at"` // since the start
-	Aborted   string        `json:"aborted,omitempty"`
+	Pass      int64         `json:"pass"`              // the latest pass over the memory that was evaluated
+	Best      time.Duration `json:"best"`              // the lowest expected downtime
+	Stalled   int           `json:"stalled"`           // passes since Best last improved
+	Throttled int           `json:"throttled"`         // those of them at full throttle
+	Step      int           `json:"step"`              // how often the allowed downtime was raised
+	Throttle  int64         `json:"throttle"`          // the highest so far, in percent
+	Sent      int64         `json:"sent"`              // bytes
+	SentAt    time.Duration `json:"sent_at"`           // when Sent last changed, since the start
+	Aborted   string        `json:"aborted,omitempty"` // why the migration must be stopped
 }
 
-// observe adds the statistics of a running migration.
-func (s *convergence) observe(j rpc.Job, limit time.Duration) {
-	if j.Done != s.Sent || j.Done == 0 { // the hooks have their own deadlines
-		s.Sent, s.SentAt = j.Done, j.Elapsed
-	} else if j.Elapsed-s.SentAt >= silenceLimit {
-		s.Aborted = fmt.Sprintf("no data was transferred for %s; check the network and the destination", config.Short(silenceLimit))
+// observe adds the statistics of a running migration. limit is the longest downtime that the guest may get.
+func (c *convergence) observe(stats rpc.Job, limit time.Duration) {
+	c.observeTransfer(stats)
+	c.Throttle = max(c.Throttle, stats.Throttle)
+
+	isNewPass := stats.Iteration > max(c.Pass, 1) // the first pass sends all memory, and does not count
+	if isNewPass {
+		c.observePass(stats, limit)
 	}
-	if s.Throttle = max(s.Throttle, j.Throttle); j.Iteration <= max(s.Pass, 1) {
+}
+
+// observeTransfer aborts a migration whose data has stopped flowing.
+func (c *convergence) observeTransfer(stats rpc.Job) {
+	notBegun := stats.Done == 0 // the hooks have their own deadlines
+	if notBegun || stats.Done != c.Sent {
+		c.Sent = stats.Done
+		c.SentAt = stats.Elapsed
 		return
 	}
-	first := s.Pass == 0
-	if s.Pass = j.Iteration; first || j.Downtime < s.Best/20*19 {
-		s.Best, s.Stalled, s.Throttled = j.Downtime, 0, 0
+	if stats.Elapsed-c.SentAt >= silenceLimit {
+		c.Aborted = fmt.Sprintf("no data was transferred for %s; check the network and the destination", config.Short(silenceLimit))
+	}
+}
+
+// observePass evaluates a new pass. One without progress takes the next downtime step, and too many abort the migration.
+func (c *convergence) observePass(stats rpc.Job, limit time.Duration) {
+	isFirst := c.Pass == 0
+	c.Pass = stats.Iteration
+
+	hasImproved := stats.Downtime < c.Best/20*19 // by more than 5%
+	if isFirst || hasImproved {
+		c.Best = stats.Downtime
+		c.Stalled = 0
+		c.Throttled = 0
 		return
 	}
-	s.Stalled, s.Step = s.Stalled+1, min(s.Step+1, downtimeSteps)
-	if j.Throttle >= fullThrottle {
-		s.Throttled++
+
+	c.Stalled++
+	c.Step = min(c.Step+1, downtimeSteps)
+	if stats.Throttle >= fullThrottle {
+		c.Throttled++
 	}
-	if s.Throttled >= throttledPasses || s.Stalled >= stalledPasses {
-		s.Aborted = fmt.Sprintf("the guest changes memory too fast: after %d passes and %d%% throttling it needs a pause of about %s, but the limit is %s; raise --max-downtime or the bandwidth",
-			j.Iteration, s.Throttle, j.Downtime, limit)
+	if c.Throttled >= throttledPasses || c.Stalled >= stalledPasses {
+		c.Aborted = fmt.Sprintf("the guest changes memory too fast: after %d passes and %d%% throttling it needs a pause of about %s, "+
+			"but the limit is %s; raise --max-downtime or the bandwidth", stats.Iteration, c.Throttle, stats.Downtime, limit)
 	}
 }
 
 // downtime returns the pause that the guest is allowed now. Each step is twice as large as the one before.
-func (s *convergence) downtime(limit time.Duration) time.Duration {
-	return min(limit, initialDowntime+(limit-initialDowntime)*(1<<s.Step-1)/(1<<downtimeSteps-1))
+func (c *convergence) downtime(limit time.Duration) time.Duration {
+	// The steps have 1, 2, 4, ... parts of the way to the limit.
+	const allParts = 1<<downtimeSteps - 1
+	partsTaken := time.Duration(1<<c.Step - 1)
+	return min(limit, initialDowntime+(limit-initialDowntime)*partsTaken/allParts)
 }
 
-func (k Migration) maxDowntime(p MigrationPlan) time.Duration {
-	return cmp.Or(time.Duration(p.MaxDowntime)*time.Millisecond, k.MigrationSettings().MaxDowntime)
+// maxDowntime returns the limit of the command, or else the configured one.
+func (k Migration) maxDowntime(plan MigrationPlan) time.Duration {
+	return cmp.Or(time.Duration(plan.MaxDowntime)*time.Millisecond, k.MigrationSettings().MaxDowntime)
 }
 
 const convergenceFile = "convergence.json"
 
-func (k Migration) convergence(c command.Command) convergence {
-	s := convergence{Version: 1}
-	text, _ := os.ReadFile(k.JobFile(c.Key, convergenceFile)) //nolint:errcheck // it is absent at first
-	_ = json.Unmarshal(text, &s)                              //nolint:errcheck // without it, the steps begin again
-	return s
+func (k Migration) loadConvergence(cmd command.Command) convergence {
+	state := convergence{Version: 1}
+	text, _ := os.ReadFile(k.JobFile(cmd.Key, convergenceFile)) //nolint:errcheck // it is absent at first
+	_ = json.Unmarshal(text, &state)                            //nolint:errcheck // without it, the steps begin again
+	return state
+}
+
+func (k Migration) saveConvergence(cmd command.Command, state convergence) error {
+	text, _ := json.Marshal(state) // numbers and a string
+	return os.WriteFile(k.JobFile(cmd.Key, convergenceFile), text, 0o600)
 }
 
 // Tend implements command.Tender.
-func (k Migration) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	var p MigrationPlan
-	if err := deps.DecodePlan(c, &p); err != nil {
+func (k Migration) Tend(ctx context.Context, cmd command.Command, _ command.Status) error {
+	var plan MigrationPlan
+	if err := deps.DecodePlan(cmd, &plan); err != nil {
 		return err
 	}
-	return k.Converge(ctx, c, p)
+	return k.Converge(ctx, cmd, plan)
 }
 
 // Converge raises the downtime of a running migration that has stalled, and aborts one that cannot complete.
-func (k Migration) Converge(ctx context.Context, c command.Command, p MigrationPlan) (err error) {
-	if p.Offline {
+func (k Migration) Converge(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+	if plan.Offline {
 		return nil
 	}
-	j, _ := k.Virt.JobStats(ctx, p.UUID) //nolint:errcheck // libvirt does not respond during a hook
-	if !j.Active || j.Backup || j.Elapsed == 0 {
+	stats, _ := k.Virt.JobStats(ctx, plan.UUID) //nolint:errcheck // libvirt does not respond during a hook
+	isMigrating := stats.Active && !stats.Backup && stats.Elapsed != 0
+	if !isMigrating {
 		return nil
 	}
-	s, limit := k.convergence(c), k.maxDowntime(p)
-	step := s.Step
-	if s.observe(j, limit); s.Step > step {
-		if err = k.Virt.SetMaxDowntime(ctx, p.UUID, s.downtime(limit)); err != nil {
-			s.Step = step
+
+	state := k.loadConvergence(cmd)
+	limit := k.maxDowntime(plan)
+	previousStep := state.Step
+	state.observe(stats, limit)
+
+	// No error may keep the state from being saved, or the job from being stopped.
+	var downtimeErr error
+	if state.Step > previousStep {
+		downtimeErr = k.Virt.SetMaxDowntime(ctx, plan.UUID, state.downtime(limit))
+		if downtimeErr != nil {
+			state.Step = previousStep // the next stalled pass tries again
 		}
 	}
-	text, _ := json.Marshal(s) // numbers and a string
-	err = errors.Join(err, os.WriteFile(k.JobFile(c.Key, convergenceFile), text, 0o600))
-	if s.Aborted != "" {
-		err = errors.Join(err, k.Jobs.Stop(ctx, c.Key))
+	err := errors.Join(downtimeErr, k.saveConvergence(cmd, state))
+	if state.Aborted != "" {
+		return errors.Join(err, k.Jobs.Stop(ctx, cmd.Key))
 	}
 	return err
 }

@@ -27,7 +27,9 @@ func TestStalledMigrationGetsMoreDowntimeAndIsThenAborted(t *testing.T) {
 
 func TestProgressingMigrationIsLeftAlone(t *testing.T) {
 	var s convergence
-	for pass, pause := int64(1), time.Hour; pause > initialDowntime; pass, pause = pass+1, pause*9/10 {
+	pass := int64(0)
+	for pause := time.Hour; pause > initialDowntime; pause = pause * 9 / 10 {
+		pass++
 		s.observe(rpc.Job{Done: pass, Iteration: pass, Downtime: pause, Elapsed: time.Duration(pass) * time.Hour}, time.Second)
 	}
 	assert.Zero(t, s.Step)

@@ -109,7 +109,7 @@ func (k Migration) Finish(ctx context.Context, c command.Command, p MigrationPla
 			return deps.Done("%s was migrated to %s, but is no longer running there", p.Guest, p.To), nil
 		}
 		why := deps.FailureReason(k.Jobs, c, r, s.Began)
-		if aborted := k.convergence(c).Aborted; aborted != "" {
+		if aborted := k.loadConvergence(c).Aborted; aborted != "" {
 			why = "the migration was aborted because " + aborted
 		}
 		v.Reason += ": " + why

@@ -13,23 +13,28 @@ import (
 // source may no longer know the guest.
 var callTimes = api.PeerCall[api.GuestQuery, api.MoveResult]{Path: "/v1/peer/migration/times", Feature: api.FeatureConvergence}
 
-func (k Migration) answerTimes(ctx context.Context, _ string, q api.GuestQuery) (api.MoveResult, error) {
-	j, err := k.Virt.CompletedJob(ctx, q.UUID)
-	if !j.Completed || j.Backup {
+// answerTimes answers callTimes. The times are zero unless the guest's last job was a migration that has completed.
+func (k Migration) answerTimes(ctx context.Context, _ string, query api.GuestQuery) (api.MoveResult, error) {
+	stats, err := k.Virt.CompletedJob(ctx, query.UUID)
+	if !stats.Completed || stats.Backup {
 		return api.MoveResult{}, err
 	}
-	return api.MoveResult{Duration: j.Elapsed.Milliseconds(), Downtime: j.Downtime.Milliseconds()}, nil
+	return api.MoveResult{Duration: stats.Elapsed.Milliseconds(), Downtime: stats.Downtime.Milliseconds()}, nil
 }
 
-// withTimes completes the verdict on a successful live migration.
-func (k Migration) withTimes(ctx context.Context, c command.Command, p MigrationPlan, v command.Verdict) (command.Verdict, error) {
-	r, err := callTimes.Do(ctx, k.Peers, p.To, p.query())
-	if err == nil && r.Duration > 0 {
-		v.Reason += "; the migration took " + deps.MigrationTimes(r)
+// withTimes completes the verdict on a successful live migration. The times are omitted if the destination does not report them.
+func (k Migration) withTimes(
+	ctx context.Context, cmd command.Command, plan MigrationPlan, verdict command.Verdict,
+) (command.Verdict, error) {
+	result, err := callTimes.Do(ctx, k.Peers, plan.To, plan.query())
+	if err == nil && result.Duration > 0 {
+		verdict.Reason += "; the migration took " + deps.MigrationTimes(result)
 	}
-	if throttle := k.convergence(c).Throttle; throttle > 1 {
-		v.Reason += fmt.Sprintf("; the guest was throttled by up to %d%%", throttle)
+	if throttle := k.loadConvergence(cmd).Throttle; throttle > 1 {
+		verdict.Reason += fmt.Sprintf("; the guest was throttled by up to %d%%", throttle)
 	}
-	r.Guest, r.Host = p.Guest, p.To
-	return deps.WithResult(v, r)
+
+	result.Guest = plan.Guest
+	result.Host = plan.To
+	return deps.WithResult(verdict, result)
 }
