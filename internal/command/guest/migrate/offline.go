@@ -14,56 +14,117 @@ import (
 	"virtlvm/internal/command/shared/job"
 )
 
-// holdersBut lists the holders of a volume other than host.
-func holdersBut(lock api.Lock, host string) []string {
-	var all []string
-	for _, h := range lock.Hosts {
-		if h.Mode != string(model.ModeOff) && h.Host != host {
-			all = append(all, h.Host)
-		}
+// A cold migration moves the definition of a stopped guest, its NVRAM and TPM state, and the locks that a host has
+// retained for it. The disks stay where they are.
+//
+// Steps:
+//
+//  1. Start runs 'virsh migrate --offline' in a job, which copies the definition. With --undefine-source, virsh also
+//     undefines the source, unless the plan is Stateful: it would delete the TPM state.
+//  2. If the plan is Stateful, Finish sends the state, which the destination stores and verifies.
+//  3. If the plan is Stateful and has --undefine-source, Finish undefines the source, provided that the guest was not
+//     started or redefined there. It sends any state that has changed since step 2, and only then deletes the source's copy.
+//  4. Finish makes the destination's copy of the guest the current one. A failure is only a warning.
+//  5. Finish transfers the locks. A lock that cannot be transferred is only mentioned in the result.
+//
+// Commit point: the removal of the source's definition, in step 1 or 3. Until then the source keeps the guest with all
+// its state, and a failure in step 2 or 3 withdraws a definition that step 1 has created. If the state cannot be sent
+// afterwards, the command fails and names the source's state files, which remain. Without --undefine-source, the source
+// gives nothing up, and the command has succeeded once the destination has the definition and the state.
+//
+// After a crash: the job outlives the daemon. The source calls Finish again when its daemon or host returns, and steps 2
+// to 5 can be repeated: the destination keeps a receipt, so it never overwrites state that the guest has changed there.
+// If virsh did not report success, definitionHasMoved decides between those steps and a failure, which leaves the guest
+// on the source. While the source host is down, an origin on another host calls investigateOffline, which changes nothing.
+
+func (k Migration) startOffline(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+	if err := k.checkStateIsPlanned(plan); err != nil {
+		return err
 	}
-	return all
+	k.Registry.MovingState(plan.UUID)
+	return k.startJob(ctx, cmd, plan, offlineCommandLine(plan))
 }
 
-// offlineStep is the command line, see virsh(1).
-func offlineStep(p MigrationPlan) []string {
+// offlineCommandLine returns the virsh command that copies the definition; see virsh(1).
+func offlineCommandLine(plan MigrationPlan) []string {
 	argv := []string{"virsh", "-c", "qemu:///system", "migrate", "--offline", "--persistent"}
-	if p.UndefineSource && !p.Stateful {
+	if plan.UndefineSource && !plan.Stateful {
 		argv = append(argv, "--undefinesource")
 	}
-	return append(argv, p.UUID, p.URI)
+	return append(argv, plan.UUID, plan.URI)
 }
 
 // finishOffline checks the definitions on both hosts unless virsh reported success, then moves the state and the
-// locks.
-func (k Migration) finishOffline(ctx context.Context, c command.Command, p MigrationPlan, r job.Report, began error) (command.Verdict, error) {
-	arrived, notes := r.OK(), ""
-	var err error
-	if !arrived {
-		arrived, err = k.isDefined(ctx, p)
-	}
-	if arrived && p.Stateful { // a cancellation is too late now, unless the destination does not respond
-		notes, err = k.moveState(ctx, c, p)
-		if err != nil && ctx.Err() == nil && (c.Cancelled != "" || !deps.Retryable(ctx, err)) {
-			return deps.NotDone("cannot migrate %s to %s: %v%s%s", p.Guest, p.To, err, notes, k.withdraw(ctx, c, p)), nil
+// locks. startErr is the error of Start, if it is known.
+func (k Migration) finishOffline(
+	ctx context.Context, cmd command.Command, plan MigrationPlan, report job.Report, startErr error,
+) (command.Verdict, error) {
+	if !report.OK() {
+		moved, err := k.definitionHasMoved(ctx, plan)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if !moved {
+			why := deps.FailureReason(k.Jobs, cmd, report, startErr)
+			return deps.NotDone("cannot migrate %s to %s: %s", plan.Guest, plan.To, why), nil
 		}
 	}
-	switch {
-	case err != nil:
-		return command.Verdict{}, err
-	case !arrived:
-		return deps.NotDone("cannot migrate %s to %s: %s", p.Guest, p.To, deps.FailureReason(k.Jobs, c, r, began)), nil
+
+	var notes string
+	if plan.Stateful {
+		var err error
+		notes, err = k.moveState(ctx, cmd, plan)
+		if err != nil {
+			if shouldRetryState(ctx, cmd, err) {
+				return command.Verdict{}, err
+			}
+			notes += k.withdraw(ctx, cmd, plan)
+			return deps.NotDone("cannot migrate %s to %s: %v%s", plan.Guest, plan.To, err, notes), nil
+		}
 	}
+
 	// The copies are equal now, so this matters only for later edits.
-	unclaimed := k.Updater().Send(ctx, p.To, definition.Change{Guest: p.Guest, UUID: p.UUID, Claim: true})
-	tolerate.Warn(ctx, "make "+p.To+" the host of guest "+p.Guest, unclaimed)
-	return k.transferLocks(ctx, c, p, notes)
+	claimErr := k.Updater().Send(ctx, plan.To, definition.Change{Guest: plan.Guest, UUID: plan.UUID, Claim: true})
+	tolerate.Warn(ctx, "make "+plan.To+" the host of guest "+plan.Guest, claimErr)
+
+	return k.transferLocks(ctx, cmd, plan, notes)
 }
 
-// transferLocks hands the guest's retained locks to the destination and reports the result.
-func (k Migration) transferLocks(ctx context.Context, c command.Command, p MigrationPlan, notes string) (command.Verdict, error) {
-	var moved []string
-	for _, volume := range p.Volumes {
+// shouldRetryState reports whether moveState is to be repeated after an error. A cancellation is too late once the
+// definition has arrived, and only ends the wait for a destination that does not respond.
+func shouldRetryState(ctx context.Context, cmd command.Command, err error) bool {
+	if ctx.Err() != nil { // the daemon is stopping
+		return true
+	}
+	return cmd.Cancelled == "" && deps.Retryable(ctx, err)
+}
+
+// definitionHasMoved reports whether the definition has certainly moved although virsh did not report success.
+func (k Migration) definitionHasMoved(ctx context.Context, plan MigrationPlan) (bool, error) {
+	there, err := api.CallGuest.Do(ctx, k.Peers, plan.To, api.GuestQuery{UUID: plan.UUID})
+	if err != nil {
+		return false, err
+	}
+	if plan.Stateful { // virsh never undefines the guest here, so the only evidence is a definition that is new there
+		return there.Defined && !plan.Defined, nil
+	}
+
+	definitions, err := k.Definitions()
+	if err != nil {
+		return false, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+	}
+	for _, dom := range definitions {
+		if dom.UUID == plan.UUID {
+			return false, nil // the guest can start here as before, whatever is there
+		}
+	}
+	return there.Defined, nil
+}
+
+// transferLocks hands the guest's retained locks to the destination and returns the verdict, which ends with the notes.
+func (k Migration) transferLocks(ctx context.Context, cmd command.Command, plan MigrationPlan, notes string) (command.Verdict, error) {
+	var transferred []string
+	for _, volume := range plan.Volumes {
 		lock, err := k.Locks.Show(ctx, volume)
 		if err != nil {
 			return command.Verdict{}, err
@@ -71,73 +132,93 @@ func (k Migration) transferLocks(ctx context.Context, c command.Command, p Migra
 		if lock.Known == api.KnownUnknown || lock.Converting {
 			return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
 		}
-		if len(holdersBut(lock, p.To)) == 0 {
-			if len(holdersBut(lock, "")) > 0 {
-				moved = append(moved, volume) // before a crash
+
+		others := holdersExcept(lock, plan.To)
+		if len(others) == 0 {
+			if isHeld(lock) { // by the destination, since before a crash
+				transferred = append(transferred, volume)
 			}
 			continue
 		}
-		err = k.TransferLock(ctx, c, volume, p.To)
-		switch {
-		case err == nil:
-			moved = append(moved, volume)
-		case api.KindOf(err) == api.KindUnknown:
-			return command.Verdict{}, err
-		default:
-			notes += fmt.Sprintf("; the lock of %s remains on %s: %v", volume, strings.Join(holdersBut(lock, p.To), ", "), err)
+
+		if err := k.TransferLock(ctx, cmd, volume, plan.To); err != nil {
+			if api.KindOf(err) == api.KindUnknown {
+				return command.Verdict{}, err
+			}
+			notes += fmt.Sprintf("; the lock of %s remains on %s: %v", volume, strings.Join(others, ", "), err)
+			continue
 		}
+		transferred = append(transferred, volume)
 	}
-	text := fmt.Sprintf("guest %s is defined on %s", p.Guest, p.To)
-	if p.UndefineSource {
-		text += ", and no longer on " + p.From
+
+	text := fmt.Sprintf("guest %s is defined on %s", plan.Guest, plan.To)
+	if plan.UndefineSource {
+		text += ", and no longer on " + plan.From
 	}
-	if len(moved) > 0 {
-		text += "; the lock of " + strings.Join(moved, ", ") + " was transferred"
+	if len(transferred) > 0 {
+		text += "; the lock of " + strings.Join(transferred, ", ") + " was transferred"
 	}
 	return deps.Done("%s%s", text, notes), nil
 }
 
-// isDefined reports whether the definition has certainly moved although virsh did not report success.
-func (k Migration) isDefined(ctx context.Context, p MigrationPlan) (bool, error) {
-	there, err := api.CallGuest.Do(ctx, k.Peers, p.To, api.GuestQuery{UUID: p.UUID})
+// holdersExcept lists the holders of a lock other than host.
+func holdersExcept(lock api.Lock, host string) []string {
+	var holders []string
+	for _, holder := range lock.Hosts {
+		if holder.Mode != string(model.ModeOff) && holder.Host != host {
+			holders = append(holders, holder.Host)
+		}
+	}
+	return holders
+}
+
+// isHeld reports whether any named host holds a lock.
+func isHeld(lock api.Lock) bool { return len(holdersExcept(lock, "")) > 0 }
+
+// investigateOffline accepts a definition on the destination as success only if there was none before.
+func (k Migration) investigateOffline(ctx context.Context, cmd command.Command, plan MigrationPlan) (command.Verdict, error) {
+	if plan.To == k.Host {
+		defined, err := k.isDefinedHere(plan)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		return verdictWithoutSource(cmd, plan, defined), nil
+	}
+
+	there, err := api.CallGuest.Do(ctx, k.Peers, plan.To, plan.query())
+	if err != nil {
+		return deps.NotYet("cannot ask %s whether %s is defined there: %v", plan.To, plan.Guest, err), nil
+	}
+	return verdictWithoutSource(cmd, plan, there.Defined), nil
+}
+
+// isDefinedHere reports whether this host has the guest. If the plan has no UUID, the name suffices.
+func (k Migration) isDefinedHere(plan MigrationPlan) (bool, error) {
+	dom, _, err := k.Local().Find(plan.Guest)
+	if deps.IsNotFound(err) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}
-	if p.Stateful { // virsh never undefines it here
-		return there.Defined && !p.Defined, nil
-	}
-	all, err := k.Definitions()
-	if err != nil {
-		return false, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
-	}
-	for _, d := range all {
-		if d.UUID == p.UUID {
-			return false, nil // the guest can start here as before, whatever is there
-		}
-	}
-	return there.Defined, nil
+	return plan.UUID == "" || dom.UUID == plan.UUID, nil
 }
 
-// investigateOffline accepts a definition on the destination as success only if there was none before.
-func (k Migration) investigateOffline(ctx context.Context, c command.Command, p MigrationPlan) (command.Verdict, error) {
-	var there api.GuestAnswer
-	var err error
-	if p.To == k.Host {
-		dom, _, err := k.Local().Find(p.Guest)
-		if err != nil && !deps.IsNotFound(err) {
-			return command.Verdict{}, err
-		}
-		there.Defined = err == nil && (p.UUID == "" || dom.UUID == p.UUID)
-	} else if there, err = api.CallGuest.Do(ctx, k.Peers, p.To, p.query()); err != nil {
-		return deps.NotYet("cannot ask %s whether %s is defined there: %v", p.To, p.Guest, err), nil
-	}
+// verdictWithoutSource judges a cold migration by whether the destination has a definition of the guest.
+func verdictWithoutSource(cmd command.Command, plan MigrationPlan, definedThere bool) command.Verdict {
+	source := cmd.Executor
+	mayBeOlder := plan.Defined || len(cmd.Plan) == 0
+
 	switch {
-	case there.Defined && (p.Defined || len(c.Plan) == 0):
-		return deps.NotYet("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: compare it with the one on %s, then run 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
-	case there.Defined && len(p.State) > 0:
-		return deps.NotYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: wait for %s, or check the state and run 'virtlvm command resolve'", c.Executor, p.Guest, p.To, c.Executor), nil
-	case there.Defined:
-		return deps.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", p.Guest, p.To, c.Executor), nil
+	case !definedThere:
+		return deps.NotDone("cannot migrate %s to %s: %s is unavailable, and the guest is not defined on %s",
+			plan.Guest, plan.To, source, plan.To)
+	case mayBeOlder:
+		return deps.NotYet("%s is unavailable; guest %s is defined on %s, but that definition may be an older one: "+
+			"compare it with the one on %s, then run 'virtlvm command resolve'", source, plan.Guest, plan.To, source)
+	case len(plan.State) > 0:
+		return deps.NotYet("%s is down; guest %s is defined on %s, but its TPM or NVRAM state may not have arrived: "+
+			"wait for %s, or check the state and run 'virtlvm command resolve'", source, plan.Guest, plan.To, source)
 	}
-	return deps.NotDone("cannot migrate %s to %s: %s is unavailable, and the guest is not defined on %s", p.Guest, p.To, c.Executor, p.To), nil
+	return deps.Done("guest %s is defined on %s; %s is unavailable, and its locks expire if it is down", plan.Guest, plan.To, source)
 }

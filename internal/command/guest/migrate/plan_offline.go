@@ -66,7 +66,7 @@ func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Pl
 		if err != nil {
 			return command.Plan{}, err
 		}
-		if len(holdersBut(lock, "")) == 0 {
+		if len(holdersExcept(lock, "")) == 0 {
 			reason = "shared volume group; the lock is free and is acquired when the guest starts"
 		}
 		p.Volumes = append(p.Volumes, v.Name())

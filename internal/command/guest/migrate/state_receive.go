@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
@@ -30,6 +32,14 @@ type stateAnswer struct {
 	Replaced []string `json:"replaced,omitempty"`
 }
 
+// note tells the administrator where the destination host keeps the state that was replaced, or returns "".
+func (a stateAnswer) note(host string) string {
+	if len(a.Replaced) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; different state that was already on %s is kept there as %s", host, strings.Join(a.Replaced, ", "))
+}
+
 // stateReceiver is the destination's side of a state transfer.
 type stateReceiver struct {
 	deps.Deps
@@ -49,92 +59,108 @@ func CheckCommandKey(key string) error {
 // delivery is one request's view of a guest on the destination.
 type delivery struct {
 	guest       *domain.Domain
-	all         []*domain.Domain
+	definitions []*domain.Domain // of all guests on this host
 	locations   []gueststate.Location
-	receipt     gueststate.Receipt
+	receipt     gueststate.Receipt // what the request's migration has delivered so far
 	receiptFile string
 }
 
-// with calls do with exclusive access to the state of a defined guest.
-func (r *stateReceiver) with(q stateRequest, do func(delivery) error) (err error) {
-	if err := CheckCommandKey(q.Command); err != nil {
-		return err
+// withDelivery calls handle with exclusive access to the state of a defined guest.
+func withDelivery[Answer any](r *stateReceiver, request stateRequest, handle func(delivery) (Answer, error)) (Answer, error) {
+	var none Answer
+	if err := CheckCommandKey(request.Command); err != nil {
+		return none, err
 	}
-	var d delivery
-	if d.all, err = r.Definitions(); err != nil {
-		return err
+
+	definitions, err := r.Definitions()
+	if err != nil {
+		return none, err
 	}
-	i := slices.IndexFunc(d.all, func(g *domain.Domain) bool { return g.Err == nil && g.UUID == q.UUID })
+	i := slices.IndexFunc(definitions, func(dom *domain.Domain) bool { return dom.Err == nil && dom.UUID == request.UUID })
 	if i < 0 {
-		return deps.BadRequest("guest %s is not defined", q.UUID)
+		return none, deps.BadRequest("guest %s is not defined", request.UUID)
 	}
-	entry, _ := r.guests.LoadOrStore(q.UUID, &sync.Mutex{})
-	mu := entry.(*sync.Mutex)
-	if !mu.TryLock() {
-		return deps.Undetermined("the state of guest %s is still being written", d.all[i].Name)
+	guest := definitions[i]
+
+	entry, _ := r.guests.LoadOrStore(request.UUID, &sync.Mutex{})
+	mutex := entry.(*sync.Mutex)
+	if !mutex.TryLock() {
+		return none, deps.Undetermined("the state of guest %s is still being written", guest.Name)
 	}
-	defer mu.Unlock()
-	d.guest, d.locations = d.all[i], gueststate.Locations(d.all[i], r.Resolver)
-	d.receiptFile = filepath.Join(r.Dirs.Receipts, q.UUID+".json")
-	if d.receipt, err = gueststate.ReadReceipt(d.receiptFile, q.Command); err != nil {
-		return err
+	defer mutex.Unlock()
+
+	locations := gueststate.Locations(guest, r.Resolver)
+	receiptFile := filepath.Join(r.Dirs.Receipts, request.UUID+".json")
+	receipt, err := gueststate.ReadReceipt(receiptFile, request.Command)
+	if err != nil {
+		return none, err
 	}
-	return do(d)
+	return handle(delivery{guest: guest, definitions: definitions, locations: locations, receipt: receipt, receiptFile: receiptFile})
 }
 
 // receive answers callState.
-func (r *stateReceiver) receive(ctx context.Context, _ string, q stateRequest) (a stateAnswer, err error) {
-	err = r.with(q, func(d delivery) error {
-		err := r.store(ctx, d, q)
-		for _, l := range d.locations {
-			path := r.Resolver.Root + l.Path
-			a.Replaced = append(a.Replaced, gueststate.Replaced(path, q.Command)...)
-			if r.unchanged(d, l) && gueststate.Local(path) {
-				a.Independent = append(a.Independent, l.Name)
-			}
-		}
+func (r *stateReceiver) receive(ctx context.Context, _ string, request stateRequest) (stateAnswer, error) {
+	return withDelivery(r, request, func(target delivery) (stateAnswer, error) {
+		err := r.store(ctx, target, request)
+		answer := r.describe(target, request.Command) // a failed attempt may have replaced state too
 		if err != nil && !deps.Retryable(ctx, err) {
-			return deps.Unsupported("%v%s", err, a.note(r.Host))
+			return answer, deps.Unsupported("%v%s", err, answer.note(r.Host))
 		}
-		return err
+		return answer, err
 	})
-	return a, err
 }
 
-// store writes the items that this migration has not delivered yet.
-func (r *stateReceiver) store(ctx context.Context, d delivery, q stateRequest) error {
-	pending := map[string]gueststate.Item{}
-	for name, item := range q.Bundle {
-		i := slices.IndexFunc(d.locations, func(l gueststate.Location) bool { return l.Name == name })
+// store writes the items that this migration has not delivered yet, and adds them to the receipt.
+func (r *stateReceiver) store(ctx context.Context, target delivery, request stateRequest) error {
+	pending := map[string]gueststate.Item{} // by path
+	for name, item := range request.Bundle {
+		i := slices.IndexFunc(target.locations, func(location gueststate.Location) bool { return location.Name == name })
 		if i < 0 || !item.Exists() {
-			return fmt.Errorf("the definition of guest %s has no file for %q state", d.guest.Name, name)
+			return fmt.Errorf("the definition of guest %s has no file for %q state", target.guest.Name, name)
 		}
-		path := d.locations[i].Path
-		if other := gueststate.OtherUser(path, q.UUID, d.all, r.Resolver); other != "" {
+		path := target.locations[i].Path
+		if other := gueststate.OtherUser(path, request.UUID, target.definitions, r.Resolver); other != "" {
 			return fmt.Errorf("guest %s also uses %s", other, path)
 		}
-		if d.receipt.Digests[name] != item.Digest {
-			pending[path], d.receipt.Digests[name] = item, item.Digest
+		if target.receipt.Digests[name] != item.Digest {
+			pending[path] = item
+			target.receipt.Digests[name] = item.Digest // the caller shares this map
 		}
 	}
 	if len(pending) == 0 {
 		return nil
 	}
-	if err := r.stopped(ctx, d.guest); err != nil {
+
+	if err := r.checkStopped(ctx, target.guest); err != nil {
 		return err
 	}
 	for path, item := range pending {
-		if err := gueststate.Restore(r.Resolver.Root+path, item, q.Command); err != nil {
+		if err := gueststate.Restore(r.Resolver.Root+path, item, request.Command); err != nil {
 			return err
 		}
 	}
-	if err := r.stopped(ctx, d.guest); err != nil { // it may have opened the previous files
+	// A guest that was started meanwhile may have opened the previous files.
+	if err := r.checkStopped(ctx, target.guest); err != nil {
 		return err
 	}
-	return d.receipt.Write(d.receiptFile)
+	return target.receipt.Write(target.receiptFile)
 }
 
-func (r *stateReceiver) stopped(ctx context.Context, guest *domain.Domain) error {
+// describe reports what the migration with a key has done to the guest's state on this host.
+func (r *stateReceiver) describe(target delivery, key string) stateAnswer {
+	var answer stateAnswer
+	for _, location := range target.locations {
+		path := r.Resolver.Root + location.Path
+		answer.Replaced = append(answer.Replaced, gueststate.Replaced(path, key)...)
+		if r.isUnchanged(target, location) && gueststate.Local(path) {
+			answer.Independent = append(answer.Independent, location.Name)
+		}
+	}
+	return answer
+}
+
+// checkStopped fails if the guest is running on this host, or has a managed-save image here.
+func (r *stateReceiver) checkStopped(ctx context.Context, guest *domain.Domain) error {
 	active, err := r.Virt.Active(ctx, guest.UUID)
 	if active || guest.Saved {
 		return deps.InUse("guest %s was started before its state arrived; stop it and repeat the command", guest.Name)
@@ -142,25 +168,26 @@ func (r *stateReceiver) stopped(ctx context.Context, guest *domain.Domain) error
 	return err
 }
 
-// unchanged reports whether a location still contains what was delivered.
-func (r *stateReceiver) unchanged(d delivery, l gueststate.Location) bool {
-	digest, delivered := d.receipt.Digests[l.Name]
+// isUnchanged reports whether a location still contains what was delivered.
+func (r *stateReceiver) isUnchanged(target delivery, location gueststate.Location) bool {
+	digest, delivered := target.receipt.Digests[location.Name]
 	if !delivered {
 		return false
 	}
-	item, err := gueststate.Capture(r.Resolver.Root + l.Path)
+	item, err := gueststate.Capture(r.Resolver.Root + location.Path)
 	return err == nil && item.Digest == digest
 }
 
 // withdraw answers callWithdraw. It removes the definition that a failed migration has created, so that
 // the guest cannot be started with missing or outdated state. No state is deleted.
-func (r *stateReceiver) withdraw(ctx context.Context, _ string, q stateRequest) (struct{}, error) {
-	return struct{}{}, r.with(q, func(d delivery) error {
-		for _, l := range d.locations {
-			if d.receipt.Digests[l.Name] != "" && !r.unchanged(d, l) {
-				return deps.InUse("the guest has changed its %s state there", l.Name)
+func (r *stateReceiver) withdraw(ctx context.Context, _ string, request stateRequest) (api.None, error) {
+	return withDelivery(r, request, func(target delivery) (api.None, error) {
+		for _, location := range target.locations {
+			delivered := target.receipt.Digests[location.Name] != ""
+			if delivered && !r.isUnchanged(target, location) {
+				return api.None{}, deps.InUse("the guest has changed its %s state there", location.Name)
 			}
 		}
-		return r.Virt.Undefine(ctx, q.UUID)
+		return api.None{}, r.Virt.Undefine(ctx, request.UUID)
 	})
 }

@@ -13,169 +13,199 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-func (a stateAnswer) note(host string) string {
-	if len(a.Replaced) == 0 {
-		return ""
+// checkStateIsPlanned fails if a stopped guest has state that its plan does not cover. The plan may come from a release
+// that ignored state, and virsh would delete it.
+func (k Migration) checkStateIsPlanned(plan MigrationPlan) error {
+	if plan.Stateful {
+		return nil
 	}
-	return fmt.Sprintf("; different state that was already on %s is kept there as %s", host, strings.Join(a.Replaced, ", "))
+	guest, _, err := k.Local().Find(plan.Guest)
+	if err == nil && k.hasState(guest) {
+		return deps.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", plan.Guest)
+	}
+	return nil
 }
 
-// sendState copies the state that exists now to the destination. It can be repeated.
-func (k Migration) sendState(ctx context.Context, c command.Command, p MigrationPlan) (sent gueststate.Bundle, a stateAnswer, err error) {
-	sent = gueststate.Bundle{}
-	for _, l := range p.State {
-		item, err := gueststate.Capture(k.Resolver.Root + l.Path)
+func (k Migration) hasState(guest *domain.Domain) bool {
+	return len(guest.TPMs) > 0 || len(k.stateOf(guest)) > 0
+}
+
+// sendState copies the state that exists now to the destination, and returns what it has sent. It can be repeated.
+func (k Migration) sendState(ctx context.Context, cmd command.Command, plan MigrationPlan) (gueststate.Bundle, stateAnswer, error) {
+	bundle := gueststate.Bundle{}
+	for _, location := range plan.State {
+		item, err := gueststate.Capture(k.Resolver.Root + location.Path)
 		if err != nil {
-			return nil, a, err
+			return nil, stateAnswer{}, err
 		}
 		if item.Exists() {
-			sent[l.Name] = item
+			bundle[location.Name] = item
 		}
 	}
-	a, err = callState.Do(ctx, k.Peers, p.To, stateRequest{p.UUID, c.Key, sent})
-	if api.Outdated(err) && len(sent) == 0 {
-		err = nil // an older release, which has nothing to receive
+
+	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key, Bundle: bundle})
+	if api.Outdated(err) && len(bundle) == 0 {
+		return bundle, answer, nil // an older release, which has nothing to receive
 	}
-	return sent, a, err
+	return bundle, answer, err
 }
 
 // moveState completes a cold migration once the destination has the definition: it copies the state, undefines the
-// source, and only then deletes the source's copy. It can be repeated after a crash at any point.
-func (k Migration) moveState(ctx context.Context, c command.Command, p MigrationPlan) (note string, err error) {
-	if err := k.checkSource(p); err != nil {
+// source, and only then deletes the source's copy. It can be repeated after a crash at any point. The note is for the
+// result, and can accompany an error.
+func (k Migration) moveState(ctx context.Context, cmd command.Command, plan MigrationPlan) (note string, err error) {
+	if err := k.checkSource(plan); err != nil {
 		return "", err
 	}
-	_, answer, err := k.sendState(ctx, c, p)
+	_, answer, err := k.sendState(ctx, cmd, plan)
 	if err != nil {
 		return "", err
 	}
-	if err = k.checkSource(p); err == nil && p.UndefineSource {
-		err = k.Virt.Undefine(ctx, p.UUID)
+
+	if err := k.checkSource(plan); err != nil {
+		return answer.note(plan.To), err
 	}
-	if err != nil {
-		return answer.note(p.To), err
+	if plan.UndefineSource {
+		if err := k.Virt.Undefine(ctx, plan.UUID); err != nil {
+			return answer.note(plan.To), err
+		}
 	}
+
 	// The guest may have been started and stopped since the first copy.
-	sent, answer, err := k.sendState(ctx, c, p)
+	sent, answer, err := k.sendState(ctx, cmd, plan)
 	if err != nil {
 		return "", err
 	}
 	if len(sent) > 0 {
-		note = fmt.Sprintf("; its %s state was copied and verified", strings.Join(slices.Sorted(maps.Keys(sent)), " and "))
+		names := slices.Sorted(maps.Keys(sent))
+		note = fmt.Sprintf("; its %s state was copied and verified", strings.Join(names, " and "))
 	}
-	for _, l := range p.State {
-		if !p.UndefineSource || !sent[l.Name].Exists() {
+
+	for _, location := range plan.State {
+		if !plan.UndefineSource || !sent[location.Name].Exists() {
 			continue
 		}
-		if err := k.removeState(p, l, answer); err != nil {
-			note += fmt.Sprintf("; %s remains on %s: %v", l.Path, p.From, err)
+		if err := k.removeState(plan, location, answer); err != nil {
+			note += fmt.Sprintf("; %s remains on %s: %v", location.Path, plan.From, err)
 		}
 	}
-	return note + answer.note(p.To), nil
+	return note + answer.note(plan.To), nil
 }
 
-// checkSource fails if the guest has been started, saved or redefined on this host since the plan.
-func (k Migration) checkSource(p MigrationPlan) error {
-	_, digest, err := k.readDefinition(p.Guest)
+// checkSource fails if the guest has been started, saved or redefined on this host since the plan, or if undefining it
+// would now discard metadata.
+func (k Migration) checkSource(plan MigrationPlan) error {
+	_, digest, err := k.readDefinition(plan.Guest)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // undefined before a crash
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	switch guest, running, err := k.Local().Find(p.Guest); {
-	case err != nil:
+	guest, running, err := k.Local().Find(plan.Guest)
+	if err != nil {
 		return err
-	case running || guest.Saved:
-		return deps.InUse("it was started on %s during the migration", p.From)
-	case digest != p.Definition:
-		return deps.InUse("its definition on %s was changed during the migration; repeat the command", p.From)
-	case p.UndefineSource:
-		return k.checkMetadata(p.Guest)
+	}
+
+	if running || guest.Saved {
+		return deps.InUse("it was started on %s during the migration", plan.From)
+	}
+	if digest != plan.Definition {
+		return deps.InUse("its definition on %s was changed during the migration; repeat the command", plan.From)
+	}
+	if plan.UndefineSource {
+		return k.checkMetadata(plan.Guest)
 	}
 	return nil
 }
 
 // removeState deletes the source's copy of some state, or says why it must remain.
-func (k Migration) removeState(p MigrationPlan, l gueststate.Location, a stateAnswer) error {
-	all, err := k.Definitions()
-	switch other := gueststate.OtherUser(l.Path, "", all, k.Resolver); {
-	case err != nil:
+func (k Migration) removeState(plan MigrationPlan, location gueststate.Location, answer stateAnswer) error {
+	definitions, err := k.Definitions()
+	if err != nil {
 		return err
-	case other != "":
-		return fmt.Errorf("guest %s uses it", other)
-	case l.Persistent:
-		return errors.New("the definition sets persistent_state")
-	case !slices.Contains(a.Independent, l.Name), !gueststate.Local(k.Resolver.Root + l.Path):
-		return fmt.Errorf("it may be on shared storage, or the guest has already changed it on %s", p.To)
 	}
-	return gueststate.Remove(k.Resolver.Root + l.Path)
+	if other := gueststate.OtherUser(location.Path, "", definitions, k.Resolver); other != "" {
+		return fmt.Errorf("guest %s uses it", other)
+	}
+	if location.Persistent {
+		return errors.New("the definition sets persistent_state")
+	}
+
+	path := k.Resolver.Root + location.Path
+	destinationHasOwnCopy := slices.Contains(answer.Independent, location.Name) && gueststate.Local(path)
+	if !destinationHasOwnCopy {
+		return fmt.Errorf("it may be on shared storage, or the guest has already changed it on %s", plan.To)
+	}
+	return gueststate.Remove(path)
 }
 
 // withdraw removes the definition that a failed migration has created on the destination, provided that the source
 // still has the guest. It returns a note on what remains.
-func (k Migration) withdraw(ctx context.Context, c command.Command, p MigrationPlan) string {
-	if _, _, err := k.Local().Find(p.Guest); err != nil {
-		note := fmt.Sprintf("; the guest may be defined on %s only", p.To)
-		for _, l := range p.State {
-			note += fmt.Sprintf("; check %s on %s for newer state", l.Path, p.From)
+func (k Migration) withdraw(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+	if _, _, err := k.Local().Find(plan.Guest); err != nil {
+		note := fmt.Sprintf("; the guest may be defined on %s only", plan.To)
+		for _, location := range plan.State {
+			note += fmt.Sprintf("; check %s on %s for newer state", location.Path, plan.From)
 		}
 		return note
 	}
-	note := fmt.Sprintf("; the guest and its state remain on %s", p.From)
-	if p.Defined {
+
+	note := fmt.Sprintf("; the guest and its state remain on %s", plan.From)
+	if plan.Defined { // the definition there is older than the migration
 		return note
 	}
-	err := callWithdraw.Send(ctx, k.Peers, p.To, stateRequest{UUID: p.UUID, Command: c.Key})
-	if err != nil && api.KindOf(err) != api.KindBadRequest { // a bad request: it is not defined there
-		note += fmt.Sprintf("; it may also be defined on %s, with different state (%v)", p.To, err)
+
+	err := callWithdraw.Send(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
+	notDefinedThere := api.KindOf(err) == api.KindBadRequest
+	if err != nil && !notDefinedThere {
+		note += fmt.Sprintf("; it may also be defined on %s, with different state (%v)", plan.To, err)
 	}
 	return note
 }
 
-// prepareState runs before the migration's job is started.
-func (k Migration) prepareState(ctx context.Context, c command.Command, p MigrationPlan) error {
-	if p.Offline && !p.Stateful {
-		// The plan may come from a release that ignored state, and virsh would delete it.
-		guest, _, err := k.Local().Find(p.Guest)
-		if err == nil && (len(guest.TPMs) > 0 || len(k.stateOf(guest)) > 0) {
-			return deps.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", p.Guest)
-		}
-	}
-	if p.Offline {
-		k.Registry.MovingState(p.UUID)
-	}
-	if p.Offline || len(p.State) == 0 {
+// sendStateAhead copies the state that QEMU would not write, before the job of a live migration is started.
+func (k Migration) sendStateAhead(ctx context.Context, cmd command.Command, plan MigrationPlan) error {
+	if len(plan.State) == 0 {
 		return nil
 	}
-	if !p.Defined { // the destination accepts state only for a defined guest
-		argv := offlineStep(p)
+
+	if !plan.Defined { // the destination accepts state only for a defined guest
+		argv := offlineCommandLine(plan)
 		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
 			return err
 		}
 	}
-	_, _, err := k.sendState(ctx, c, p)
+	_, _, err := k.sendState(ctx, cmd, plan)
 	return err
 }
 
-// liveStateNote concludes the state handling of a live migration and returns what the result must mention.
-func (k Migration) liveStateNote(ctx context.Context, c command.Command, p MigrationPlan, outcome command.Outcome) (note string) {
+// concludeLiveState issues the plan's warnings after a successful live migration, and withdraws the definition of
+// sendStateAhead after a failed one. It returns what the result must mention.
+func (k Migration) concludeLiveState(ctx context.Context, cmd command.Command, plan MigrationPlan, outcome command.Outcome) string {
 	if outcome == command.Done {
-		_, warnings := api.SplitWarnings(p.Warnings, nil) // the format of the stored plan
-		for _, w := range warnings {
-			api.Warn(ctx, api.WarnState, p.To, "%s", w.Message)
+		_, warnings := api.SplitWarnings(plan.Warnings, nil) // the stored plan has them in one string
+		for _, warning := range warnings {
+			api.Warn(ctx, api.WarnState, plan.To, "%s", warning.Message)
 		}
 	}
-	if len(p.State) == 0 || outcome == command.NotYet {
-		return note
+	if len(plan.State) == 0 || outcome == command.NotYet {
+		return ""
 	}
-	if a, err := callState.Do(ctx, k.Peers, p.To, stateRequest{UUID: p.UUID, Command: c.Key}); err == nil {
-		note += a.note(p.To)
+
+	// A request without a bundle stores nothing, and only asks which state was replaced.
+	var note string
+	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
+	if err == nil {
+		note = answer.note(plan.To)
 	}
+
 	if outcome == command.NotDone {
-		note += k.withdraw(ctx, c, p)
+		note += k.withdraw(ctx, cmd, plan)
 	}
 	return note
 }

@@ -9,34 +9,53 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// finishedXML returns the options of 'virsh migrate' for a guest whose own XML the destination would refuse; see derive.Unfit.
-func (k Migration) finishedXML(ctx context.Context, p MigrationPlan) (options []string, _ error) {
+// correctedXMLOptions returns the options of 'virsh migrate' that supply corrected XML for a guest whose own XML the
+// destination would refuse; see derive.Unfit. Other guests need none.
+func (k Migration) correctedXMLOptions(ctx context.Context, plan MigrationPlan) ([]string, error) {
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
-	if g, _ := k.Local().Running(p.Guest); !derive.Unfit(g.XML) {
+	guest, _ := k.Local().Running(plan.Guest)
+	if !derive.Unfit(guest.XML) {
 		return nil, nil
 	}
-	add := func(option string, where rpc.Where) error {
-		doc, err := k.Virt.Migratable(ctx, p.UUID, where)
-		if err == nil {
-			doc, err = k.Updater().Finish(ctx, doc)
-		}
-		if err == nil {
-			err = os.MkdirAll(k.xmlDir(p), 0o700)
-		}
-		if err != nil {
-			return err
-		}
-		file := filepath.Join(k.xmlDir(p), string(where)+".xml")
-		options = append(options, option, file)
-		return os.WriteFile(file, doc, 0o600)
+
+	liveFile, err := k.writeCorrectedXML(ctx, plan, rpc.InGuest)
+	if err != nil {
+		return nil, err
 	}
-	err := add("--xml", rpc.InGuest)
-	if err == nil && p.Persistent { // otherwise libvirt would define the guest as it is running
-		err = add("--persistent-xml", rpc.InDefinition)
+	if !plan.Persistent {
+		return []string{"--xml", liveFile}, nil
 	}
-	return options, err
+
+	// Without the second file, libvirt would define the guest as it is running.
+	definitionFile, err := k.writeCorrectedXML(ctx, plan, rpc.InDefinition)
+	if err != nil {
+		return nil, err
+	}
+	return []string{"--xml", liveFile, "--persistent-xml", definitionFile}, nil
 }
 
-func (k Migration) xmlDir(p MigrationPlan) string {
-	return filepath.Join(k.Dirs.Receipts, "xml-"+p.UUID)
+// writeCorrectedXML saves the corrected XML of the running guest or of its definition, and returns the path of the file.
+func (k Migration) writeCorrectedXML(ctx context.Context, plan MigrationPlan, where rpc.Where) (string, error) {
+	document, err := k.Virt.Migratable(ctx, plan.UUID, where)
+	if err != nil {
+		return "", err
+	}
+	document, err = k.Updater().Finish(ctx, document)
+	if err != nil {
+		return "", err
+	}
+
+	if err := os.MkdirAll(k.xmlDir(plan), 0o700); err != nil {
+		return "", err
+	}
+	file := filepath.Join(k.xmlDir(plan), string(where)+".xml")
+	if err := os.WriteFile(file, document, 0o600); err != nil {
+		return "", err
+	}
+	return file, nil
+}
+
+// xmlDir returns the directory for the corrected XML of a guest.
+func (k Migration) xmlDir(plan MigrationPlan) string {
+	return filepath.Join(k.Dirs.Receipts, "xml-"+plan.UUID)
 }
