@@ -37,116 +37,158 @@ type MigrationPlan struct {
 	Copied []string `json:"copied,omitempty"`
 	// Transport contains the options of 'virsh migrate' for the data connections.
 	Transport []string `json:"transport,omitempty"`
-	// Options are further options of 'virsh migrate'.
+	// Options are further options of 'virsh migrate'. They are not stored; a caller sets them just before Start.
 	Options []string `json:"-"`
 }
 
 // Plan implements deps.Command.
-func (k Migration) Plan(ctx context.Context, a api.MigrateArgs) (command.Plan, error) {
-	return k.PlanWithout(ctx, a, nil)
+func (k Migration) Plan(ctx context.Context, args api.MigrateArgs) (command.Plan, error) {
+	return k.PlanWithout(ctx, args, nil)
 }
 
 // PlanWithout plans a migration whose destination need not have the images at the copied paths.
-func (k Migration) PlanWithout(ctx context.Context, a api.MigrateArgs, copied []string) (command.Plan, error) {
-	p := MigrationPlan{From: k.Host, MigrateArgs: a, Copied: copied}
-	if err := api.CheckHostName(p.To); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
-	}
-	if err := deps.CheckMigration(p.MigrationOptions); err != nil {
+func (k Migration) PlanWithout(ctx context.Context, args api.MigrateArgs, copied []string) (command.Plan, error) {
+	if err := k.checkArgs(ctx, args); err != nil {
 		return command.Plan{}, err
 	}
-	if err := k.authorizeURI(ctx, a); err != nil {
+	if err := CheckDeparture(ctx, k.Deps, args.Guest, args.To, ""); err != nil {
 		return command.Plan{}, err
 	}
-	if p.UndefineSource && !p.Persistent && !p.Offline {
-		return command.Plan{}, deps.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", p.Guest)
+
+	plan := MigrationPlan{From: k.Host, MigrateArgs: args, Copied: copied}
+	if plan.Offline {
+		return k.planOffline(ctx, plan)
 	}
-	if err := CheckDeparture(ctx, k.Deps, p.Guest, p.To, ""); err != nil {
-		return command.Plan{}, err
+	return k.planLive(ctx, plan)
+}
+
+func (k Migration) checkArgs(ctx context.Context, args api.MigrateArgs) error {
+	if err := api.CheckHostName(args.To); err != nil {
+		return deps.BadRequest("%v", err)
 	}
-	if p.Offline {
-		return k.planOffline(ctx, p)
+	if err := deps.CheckMigration(args.MigrationOptions); err != nil {
+		return err
 	}
-	g, err := k.Local().Running(p.Guest)
-	if err != nil {
-		return command.Plan{}, err
+	if err := k.authorizeURI(ctx, args); err != nil {
+		return err
 	}
-	p.UUID, p.Paused = g.UUID, g.State == deps.StatePaused
-	if err := k.Engine.Shareable(ctx, p.UUID); err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s live: %v", p.Guest, err)
+
+	copiesDefinition := args.Persistent || args.Offline
+	if args.UndefineSource && !copiesDefinition {
+		return deps.BadRequest("--undefine-source without --persistent would leave no definition of %s anywhere", args.Guest)
 	}
-	if err := k.destinationFree(ctx, &p); err != nil {
-		return command.Plan{}, err
-	}
-	if p.URI == "" {
-		if p.URI, err = k.URI(ctx, p.To); err != nil {
-			return command.Plan{}, err
-		}
-	}
-	for _, h := range k.Engine.HoldsBy(p.UUID) {
-		if vg, _, _ := strings.Cut(h.Name, "/"); !slices.Contains(p.VGs, vg) {
-			p.VGs = append(p.VGs, vg)
-		}
-	}
-	dom, err := domain.ParseStatus(g.XML)
-	if err != nil {
-		return command.Plan{}, deps.Undetermined("cannot read the disks of guest %s: %v", p.Guest, err)
-	}
-	state, err := k.preflight(ctx, &p, dom)
-	if err == nil {
-		p.Transport, err = k.transport(ctx, p)
-	}
-	if err != nil {
-		return command.Plan{}, err
-	}
-	return command.Plan{
-		Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p, Backend: true, Volumes: append(k.goWith(p), state...),
-	}, nil
+	return nil
 }
 
 // CheckDeparture refuses a guest whose host is unknown, and one that is to move to the executor. advice follows the message
 // that the guest is already there.
-func CheckDeparture(ctx context.Context, d deps.Deps, guest, to, advice string) error {
-	g, err := d.Lookup().Resolve(ctx, guest)
-	if err == nil {
-		err = g.CheckLocated()
-	}
-	if err != nil || to != d.Host {
+func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) error {
+	guest, err := d.Lookup().Resolve(ctx, name)
+	if err != nil {
 		return err
 	}
-	if err := g.CheckCurrent(); err != nil {
+	if err := guest.CheckLocated(); err != nil {
 		return err
 	}
-	if _, defined := g.On(to); !defined || g.Saved && g.Host != to {
-		return deps.InUse("guest %s is on %s, %s; run the command there, or omit --host", guest, g.Host, g.Origin)
+	if to != d.Host {
+		return nil
 	}
-	return deps.BadRequest("guest %s is already on %s%s", guest, to, advice)
+
+	// The destination is this host. What follows only selects the most helpful refusal.
+	if err := guest.CheckCurrent(); err != nil {
+		return err
+	}
+	_, definedHere := guest.On(to)
+	savedElsewhere := guest.Saved && guest.Host != to
+	if !definedHere || savedElsewhere {
+		return deps.InUse("guest %s is on %s, %s; run the command there, or omit --host", name, guest.Host, guest.Origin)
+	}
+	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
 }
 
-// goWith lists the volumes that are handed over with a running guest.
-func (k Migration) goWith(p MigrationPlan) []api.PlannedVolume {
-	var all []api.PlannedVolume
-	for _, h := range k.Engine.HoldsBy(p.UUID) {
-		all = append(all, api.PlannedVolume{
-			Volume: h.Name, Guest: p.Guest, Tier: api.TierTransfer, To: p.To,
+// planLive plans the migration of a running or paused guest.
+func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Plan, error) {
+	guest, err := k.Local().Running(plan.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan.UUID = guest.UUID
+	plan.Paused = guest.State == deps.StatePaused
+	if err := k.Engine.Shareable(ctx, plan.UUID); err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s live: %v", plan.Guest, err)
+	}
+
+	plan.Defined, err = k.checkDestination(ctx, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan.URI, err = k.destinationURI(ctx, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan.VGs = k.heldVGs(plan.UUID)
+
+	dom, err := domain.ParseStatus(guest.XML)
+	if err != nil {
+		return command.Plan{}, deps.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
+	}
+	stateRows, err := k.preflight(ctx, &plan, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan.Transport, err = k.transportOptions(ctx, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	return command.Plan{
+		Targets: []command.Target{deps.GuestTarget(plan.UUID, plan.Guest)},
+		Record:  plan,
+		Backend: true,
+		Volumes: append(k.handoffRows(plan), stateRows...),
+	}, nil
+}
+
+// heldVGs lists the VGs in which a guest holds volumes on this host.
+func (k Migration) heldVGs(uuid string) []string {
+	var vgs []string
+	for _, hold := range k.Engine.HoldsBy(uuid) {
+		vg, _, _ := strings.Cut(hold.Name, "/")
+		if !slices.Contains(vgs, vg) {
+			vgs = append(vgs, vg)
+		}
+	}
+	return vgs
+}
+
+// handoffRows describes, for --plan, the volumes that are handed over with a running guest.
+func (k Migration) handoffRows(plan MigrationPlan) []api.PlannedVolume {
+	var rows []api.PlannedVolume
+	for _, hold := range k.Engine.HoldsBy(plan.UUID) {
+		rows = append(rows, api.PlannedVolume{
+			Volume: hold.Name,
+			Guest:  plan.Guest,
+			Tier:   api.TierTransfer,
+			To:     plan.To,
 			Reason: "shared volume group; the lock is handed over during the live migration",
 		})
 	}
-	return all
+	return rows
 }
 
-// destinationFree checks that the destination is reachable and has no other instance of the guest.
-func (k Migration) destinationFree(ctx context.Context, p *MigrationPlan) error {
-	there, err := api.CallGuest.Do(ctx, k.Peers, p.To, api.GuestQuery{UUID: p.UUID})
+// checkDestination checks that the destination is reachable and has no other instance of the guest. It reports whether
+// the guest is already defined there.
+func (k Migration) checkDestination(ctx context.Context, plan MigrationPlan) (defined bool, err error) {
+	there, err := api.CallGuest.Do(ctx, k.Peers, plan.To, api.GuestQuery{UUID: plan.UUID})
 	if err != nil {
-		return api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", p.Guest, p.To, err)
+		return false, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", plan.Guest, plan.To, err)
 	}
 	if there.Present {
-		return deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", p.Guest, p.To, there.State)
+		return false, deps.InUse("guest %s already has a QEMU process on %s (%s); stop it first", plan.Guest, plan.To, there.State)
 	}
 	if there.Saved {
-		return deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; run 'virsh managedsave-remove %s' on %s first", p.Guest, p.To, p.Guest, p.To)
+		return false, deps.InUse("guest %s has an outdated managed-save image on %s, which its next start would restore; "+
+			"run 'virsh managedsave-remove %s' on %s first", plan.Guest, plan.To, plan.Guest, plan.To)
 	}
-	p.Defined = there.Defined
-	return nil
+	return there.Defined, nil
 }

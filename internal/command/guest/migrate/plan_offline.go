@@ -7,76 +7,122 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // planOffline plans a cold migration, which moves the definition and any retained locks. A free volume needs no lock
 // until the guest starts.
-func (k Migration) planOffline(ctx context.Context, p MigrationPlan) (command.Plan, error) {
-	g, err := k.Lookup().Resolve(ctx, p.Guest)
-	if err == nil {
-		err = g.CheckCurrent()
-	}
+func (k Migration) planOffline(ctx context.Context, plan MigrationPlan) (command.Plan, error) {
+	guest, err := k.Lookup().Resolve(ctx, plan.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	dom, running, err := k.Local().Find(p.Guest)
+	if err := guest.CheckCurrent(); err != nil {
+		return command.Plan{}, err
+	}
+	dom, err := k.stoppedGuest(plan)
 	if err != nil {
 		return command.Plan{}, err
 	}
+	plan.UUID = dom.UUID
+	plan.Persistent = true
+
+	plan.Defined, err = k.checkDestination(ctx, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := guest.CheckNotSaved(); err != nil {
+		return command.Plan{}, err
+	}
+	stateRows, err := k.preflight(ctx, &plan, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	targets, lockRows, err := k.planLockTransfers(ctx, &plan, dom)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan.URI, err = k.destinationURI(ctx, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: append(lockRows, stateRows...)}, nil
+}
+
+// stoppedGuest returns the guest's definition on this host, or the reason why it cannot be migrated cold.
+func (k Migration) stoppedGuest(plan MigrationPlan) (*domain.Domain, error) {
+	dom, running, err := k.Local().Find(plan.Guest)
+	if err != nil {
+		return nil, err
+	}
+
 	switch {
 	case running:
-		return command.Plan{}, deps.InUse("guest %s is running on %s; shut it down, or omit --offline", p.Guest, k.Host)
+		return nil, deps.InUse("guest %s is running on %s; shut it down, or omit --offline", plan.Guest, k.Host)
 	case k.Registered(dom.UUID):
-		return command.Plan{}, deps.BadRequest("guest %s is registered, so %s already has its definition and state; run 'virtlvm guest start %[1]s --on %[2]s', or unregister it first", p.Guest, p.To)
+		return nil, deps.BadRequest("guest %s is registered, so %s already has its definition and state; "+
+			"run 'virtlvm guest start %[1]s --on %[2]s', or unregister it first", plan.Guest, plan.To)
 	case dom.Err != nil:
-		return command.Plan{}, deps.Unsupported("cannot migrate %s: %v", p.Guest, dom.Err)
+		return nil, deps.Unsupported("cannot migrate %s: %v", plan.Guest, dom.Err)
 	case dom.Saved:
-		return command.Plan{}, deps.SavedImage(p.Guest, "its disks")
-	case p.AutoConverge:
-		return command.Plan{}, deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", p.Guest)
+		return nil, deps.SavedImage(plan.Guest, "its disks")
+	case plan.AutoConverge:
+		return nil, deps.BadRequest("guest %s is shut off; --auto-converge applies only to live migration", plan.Guest)
 	}
-	p.UUID, p.Persistent = dom.UUID, true
-	if err := k.destinationFree(ctx, &p); err != nil {
-		return command.Plan{}, err
-	}
-	if err := g.CheckNotSaved(); err != nil {
-		return command.Plan{}, err
-	}
-	state, err := k.preflight(ctx, &p, dom)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	targets := []command.Target{deps.GuestTarget(p.UUID, p.Guest)}
-	var volumes []api.PlannedVolume
+	return dom, nil
+}
+
+// planLockTransfers records in the plan the volumes that the guest locks exclusively. It returns the targets of the command,
+// which are the guest and those volumes, and the volumes' rows for --plan.
+func (k Migration) planLockTransfers(
+	ctx context.Context, plan *MigrationPlan, dom *domain.Domain,
+) ([]command.Target, []api.PlannedVolume, error) {
+	targets := []command.Target{deps.GuestTarget(plan.UUID, plan.Guest)}
+	var rows []api.PlannedVolume
 	for _, disk := range dom.Disks {
-		v, ours, err := k.VolumeOf(ctx, dom, disk)
-		switch {
-		case err != nil && disk.Source.Optional:
+		volume, managed, err := k.VolumeOf(ctx, dom, disk)
+		if err != nil {
+			if disk.Source.Optional {
+				continue
+			}
+			return nil, nil, err
+		}
+		sharedByNature := disk.Role.Mode() != model.ModeEX || volume.HasTag(model.TagShared)
+		if !managed || sharedByNature {
 			continue
-		case err != nil:
-			return command.Plan{}, err
-		case !ours, disk.Role.Mode() != model.ModeEX, v.HasTag(model.TagShared):
-			continue // shared by its nature
 		}
-		lock, err := k.Locks.Show(ctx, v.Name())
+
+		reason, err := k.transferReason(ctx, volume, plan.To)
 		if err != nil {
-			return command.Plan{}, err
+			return nil, nil, err
 		}
-		reason, err := deps.TransferReason(lock, p.To)
-		if err != nil {
-			return command.Plan{}, err
-		}
-		if len(holdersExcept(lock, "")) == 0 {
-			reason = "shared volume group; the lock is free and is acquired when the guest starts"
-		}
-		p.Volumes = append(p.Volumes, v.Name())
-		targets = append(targets, deps.VolumeTarget(v, false))
-		volumes = append(volumes, api.PlannedVolume{Volume: v.Name(), Guest: p.Guest, Disk: disk.Target, Tier: api.TierTransfer, To: p.To, Reason: reason})
+		plan.Volumes = append(plan.Volumes, volume.Name())
+		targets = append(targets, deps.VolumeTarget(volume, false))
+		rows = append(rows, api.PlannedVolume{
+			Volume: volume.Name(),
+			Guest:  plan.Guest,
+			Disk:   disk.Target,
+			Tier:   api.TierTransfer,
+			To:     plan.To,
+			Reason: reason,
+		})
 	}
-	if p.URI == "" {
-		if p.URI, err = k.URI(ctx, p.To); err != nil {
-			return command.Plan{}, err
-		}
+	return targets, rows, nil
+}
+
+// transferReason describes, for --plan, what happens to the lock of a volume. It fails if the lock cannot be transferred.
+func (k Migration) transferReason(ctx context.Context, volume model.Volume, to string) (string, error) {
+	lock, err := k.Locks.Show(ctx, volume.Name())
+	if err != nil {
+		return "", err
 	}
-	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: append(volumes, state...)}, nil
+	reason, err := deps.TransferReason(lock, to)
+	if err != nil {
+		return "", err
+	}
+	if !isHeld(lock) {
+		return "shared volume group; the lock is free and is acquired when the guest starts", nil
+	}
+	return reason, nil
 }

@@ -15,38 +15,52 @@ import (
 // callTransport answers a prereq.Transport with the address on which QEMU is to listen.
 var callTransport = api.PeerCall[prereq.Transport, netip.Addr]{Path: "/v1/peer/migration/transport", Feature: api.FeatureConvergence}
 
-func (k Migration) answerTransport(_ context.Context, _ string, t prereq.Transport) (netip.Addr, error) {
-	address, err := t.Check(os.DirFS(k.Resolver.Root+"/"), k.Host, k.Now())
+// answerTransport answers callTransport.
+func (k Migration) answerTransport(_ context.Context, _ string, transport prereq.Transport) (netip.Addr, error) {
+	return k.checkTransportHere(transport)
+}
+
+// checkTransportHere fails if this host cannot use a transport. It returns this host's address in the migration network, if
+// the transport names one.
+func (k Migration) checkTransportHere(transport prereq.Transport) (netip.Addr, error) {
+	address, err := transport.Check(os.DirFS(k.Resolver.Root+"/"), k.Host, k.Now())
 	if err != nil {
 		return address, deps.Unsupported("%v", err)
 	}
 	return address, nil
 }
 
-// transport returns the options of virsh for the configured data connections. It never falls back to another network or
-// to plain text.
-func (k Migration) transport(ctx context.Context, p MigrationPlan) (options []string, _ error) {
-	s := k.MigrationSettings()
-	if s.Connections > 1 {
-		options = []string{"--parallel", "--parallel-connections", strconv.Itoa(s.Connections)}
+// checkTransport checks a transport on this host and then on the destination, whose address it returns.
+func (k Migration) checkTransport(ctx context.Context, to string, transport prereq.Transport) (netip.Addr, error) {
+	if _, err := k.checkTransportHere(transport); err != nil {
+		return netip.Addr{}, err
 	}
-	if !s.TLS && !s.Network.IsValid() {
+	return callTransport.Do(ctx, k.Peers, to, transport)
+}
+
+// transportOptions returns the options of virsh for the configured data connections. It never falls back to another
+// network or to plain text.
+func (k Migration) transportOptions(ctx context.Context, plan MigrationPlan) ([]string, error) {
+	settings := k.MigrationSettings()
+	var options []string
+	if settings.Connections > 1 {
+		options = []string{"--parallel", "--parallel-connections", strconv.Itoa(settings.Connections)}
+	}
+	if !settings.TLS && !settings.Network.IsValid() {
 		return options, nil
 	}
-	t := prereq.Transport{Network: s.Network, TLS: s.TLS}
-	address, err := k.answerTransport(ctx, "", t)
-	if err == nil {
-		address, err = callTransport.Do(ctx, k.Peers, p.To, t)
-	}
+
+	address, err := k.checkTransport(ctx, plan.To, prereq.Transport{Network: settings.Network, TLS: settings.TLS})
 	if err != nil {
-		return nil, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", p.Guest, p.To, err)
+		return nil, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", plan.Guest, plan.To, err)
 	}
+
 	if address.IsValid() {
-		host := strings.TrimSuffix(netip.AddrPortFrom(address, 0).String(), ":0")
+		host := strings.TrimSuffix(netip.AddrPortFrom(address, 0).String(), ":0") // puts an IPv6 address in brackets
 		options = append(options, "--migrateuri", "tcp://"+host, "--listen-address", address.String())
 	}
-	if s.TLS {
-		options = append(options, "--tls", "--tls-destination", p.To)
+	if settings.TLS {
+		options = append(options, "--tls", "--tls-destination", plan.To)
 	}
 	return options, nil
 }
