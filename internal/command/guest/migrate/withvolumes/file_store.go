@@ -15,75 +15,91 @@ type fileStore struct {
 	request
 }
 
+// part returns the temporary file that receives the data until the copy is sealed.
 func (s fileStore) part() hostfile.File { return s.Copy.File.Part(s.Key) }
 
+// marker returns the target whose temporary file marks the copy as incomplete. It never gets its final name.
 func (s fileStore) marker() hostfile.Target {
-	t := s.Copy.File
-	t.Path += ".incomplete"
-	return t
+	marker := s.Copy.File
+	marker.Path += ".incomplete"
+	return marker
 }
 
-// ensure creates a temporary file unless an earlier request has done so.
-func (s fileStore) ensure(ctx context.Context, t hostfile.Target, size int64) error {
-	f, err := s.Files.StatResolved(ctx, t.Part(s.Key).Path)
+// ensurePart creates the temporary file of a target unless an earlier request has done so.
+func (s fileStore) ensurePart(ctx context.Context, target hostfile.Target, size int64) error {
+	file, err := s.Files.StatResolved(ctx, target.Part(s.Key).Path)
 	if deps.IsNotFound(err) {
-		return s.Files.Create(ctx, t, s.Key, size, nil)
+		return s.Files.Create(ctx, target, s.Key, size, nil)
 	}
-	if err == nil && f.Size < size {
-		return deps.BadRequest("%s is truncated; repeat the command", f.Path)
+	if err != nil {
+		return err
 	}
-	return err
+	if file.Size < size {
+		return deps.BadRequest("%s is truncated; repeat the command", file.Path)
+	}
+	return nil
 }
 
 func (s fileStore) open(ctx context.Context) error {
-	switch {
-	case s.Copy.Exists || !s.Create:
+	if s.Copy.Exists || !s.Create {
 		return nil
-	case s.Copy.Mirrored && s.Copy.Format != deps.FormatRaw:
-		return s.ensure(ctx, s.Copy.File, 0)
 	}
-	return s.ensure(ctx, s.Copy.File, s.Copy.Size)
+
+	growsAsFilled := s.Copy.Mirrored && s.Copy.Format != deps.FormatRaw
+	if growsAsFilled {
+		return s.ensurePart(ctx, s.Copy.File, 0)
+	}
+	return s.ensurePart(ctx, s.Copy.File, s.Copy.Size)
 }
 
-func (s fileStore) read(ctx context.Context, offset, length int64) (_ []byte, err error) {
-	f := s.part()
-	if s.Copy.Exists {
-		if f, err = s.Files.StatResolved(ctx, s.Copy.File.Path); err != nil {
-			return nil, err
-		}
+func (s fileStore) read(ctx context.Context, offset, length int64) ([]byte, error) {
+	if !s.Copy.Exists {
+		return s.Files.Read(ctx, s.part(), offset, length)
 	}
-	return s.Files.Read(ctx, f, offset, length)
+
+	template, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
+	if err != nil {
+		return nil, err
+	}
+	return s.Files.Read(ctx, template, offset, length)
 }
 
 func (s fileStore) write(ctx context.Context, offset int64, data []byte) error {
 	return s.Files.Write(ctx, s.Copy.File, s.Key, offset, data)
 }
 
+// seal gives the file its final name. A disk gets its marker first.
 func (s fileStore) seal(ctx context.Context) error {
 	if !s.Copy.Template {
-		if err := s.ensure(ctx, s.marker(), 0); err != nil {
+		if err := s.ensurePart(ctx, s.marker(), 0); err != nil {
 			return err
 		}
 	}
 	return s.Files.Commit(ctx, s.Copy.File, s.Key)
 }
 
-// modified counts a file that cannot be examined as modified.
+// modified compares the file's modification time with its marker's. A file that cannot be examined counts as modified.
 func (s fileStore) modified(ctx context.Context) (bool, error) {
-	f, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
-	marker, unmarked := s.Files.StatResolved(ctx, s.marker().Part(s.Key).Path)
-	return err != nil || unmarked != nil || f.Modified > marker.Modified, nil
+	file, fileErr := s.Files.StatResolved(ctx, s.Copy.File.Path)
+	marker, markerErr := s.Files.StatResolved(ctx, s.marker().Part(s.Key).Path)
+	cannotTell := fileErr != nil || markerErr != nil
+	return cannotTell || file.Modified > marker.Modified, nil
 }
 
+// commit removes the marker.
 func (s fileStore) commit(ctx context.Context) error { return s.Files.Discard(ctx, s.marker(), s.Key) }
 
 func (s fileStore) discard(ctx context.Context) (string, error) {
 	if s.Copy.Template {
-		if _, err := s.Files.StatResolved(ctx, s.Copy.File.Path); !deps.IsNotFound(err) {
-			return keptTemplate(s.Copy), s.Files.Remove(ctx, s.part())
+		_, err := s.Files.StatResolved(ctx, s.Copy.File.Path)
+		mayBeSealed := !deps.IsNotFound(err)
+		if mayBeSealed {
+			return keptTemplateNote(s.Copy), s.Files.Remove(ctx, s.part())
 		}
 	}
-	if note, err := (dest.File{Deps: s.Deps, Key: s.Key, Target: s.Copy.File}).Discard(ctx); note != "" || err != nil {
+
+	note, err := dest.File{Deps: s.Deps, Key: s.Key, Target: s.Copy.File}.Discard(ctx)
+	if err != nil || note != "" { // the file may remain, so its marker must too
 		return note, err
 	}
 	return dest.File{Deps: s.Deps, Key: s.Key, Target: s.marker()}.Discard(ctx)

@@ -1,7 +1,6 @@
 package withvolumes
 
 import (
-	"cmp"
 	"context"
 	"path/filepath"
 
@@ -10,17 +9,14 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// sees reports which of the source's images this host has.
-func (r *receiver) sees(ctx context.Context, _ string, q prereq.Query) (seen []bool, _ error) {
-	for _, n := range q.Needs {
-		same, err := migrate.Prerequisites(r.Deps).Sees(ctx, n)
-		if same && n.Type == prereq.Image && !n.File.Block && n.File.Modified == 0 {
-			same, err = r.openElsewhere(ctx, n.Name)
-		}
+// sees answers callSees. It reports which of the source's images this host has.
+func (r *receiver) sees(ctx context.Context, _ string, query prereq.Query) ([]bool, error) {
+	var seen []bool
+	for _, need := range query.Needs {
+		same, err := r.seesImage(ctx, need)
 		if err != nil {
 			return nil, err
 		}
@@ -29,112 +25,169 @@ func (r *receiver) sees(ctx context.Context, _ string, q prereq.Query) (seen []b
 	return seen, nil
 }
 
-// openElsewhere reports whether QEMU's lock is visible on a file that a guest is writing. Its modification time cannot
+// seesImage reports whether this host has the very volume or file that a need describes.
+func (r *receiver) seesImage(ctx context.Context, need prereq.Need) (bool, error) {
+	same, err := migrate.Prerequisites(r.Deps).Sees(ctx, need)
+	if err != nil {
+		return false, err
+	}
+
+	isChangingFile := need.Type == prereq.Image && !need.File.Block && need.File.Modified == 0
+	if same && isChangingFile {
+		return r.isOpenElsewhere(ctx, need.Name)
+	}
+	return same, nil
+}
+
+// isOpenElsewhere reports whether QEMU's lock is visible on a file that a guest is writing. Its modification time cannot
 // be compared, and a replicated file system has the same inode numbers.
-func (r *receiver) openElsewhere(ctx context.Context, path string) (bool, error) {
-	f, err := r.Files.Stat(ctx, path)
+func (r *receiver) isOpenElsewhere(ctx context.Context, path string) (bool, error) {
+	file, err := r.Files.Stat(ctx, path)
 	if err != nil {
 		return false, deps.BadRequest("%v", err)
 	}
-	if err = r.Files.Unlocked(ctx, f); deps.Retryable(ctx, err) {
-		return false, err
+
+	lockErr := r.Files.Unlocked(ctx, file)
+	if deps.Retryable(ctx, lockErr) {
+		return false, lockErr
 	}
-	return err != nil, nil
+	return lockErr != nil, nil
 }
 
-// place checks that the copies can be created, and completes their descriptions. It changes nothing.
-func (r *receiver) place(ctx context.Context, _ string, q placement) ([]replica, error) {
-	place := r.placeFiles
-	if q.VG != "" {
-		place = r.placeVolumes
+// place answers callPlace. It checks that the copies can be created, and completes their descriptions. It changes nothing.
+func (r *receiver) place(ctx context.Context, _ string, wanted placement) ([]replica, error) {
+	placeCopies := r.placeFiles
+	if wanted.VG != "" {
+		placeCopies = r.placeVolumes
 	}
-	if err := place(command.WithRoot(ctx, q.ByRoot), q); err != nil {
+	if err := placeCopies(command.WithRoot(ctx, wanted.ByRoot), wanted); err != nil {
 		return nil, err
 	}
-	defined, err := r.Definitions()
-	for _, dom := range defined {
-		for _, c := range q.Copies {
-			if !c.Template && refersTo(dom, c) {
-				return nil, deps.InUse("the definition of guest %s already refers to %s and could start from the incomplete copy; undefine it on %s, or specify another destination", dom.Name, c.name(), r.Host)
+
+	definitions, err := r.Definitions()
+	for _, dom := range definitions {
+		for _, replica := range wanted.Copies {
+			if !replica.Template && refersTo(dom, replica) {
+				return nil, deps.InUse("the definition of guest %s already refers to %s and could start from the incomplete copy; "+
+					"undefine it on %s, or specify another destination", dom.Name, replica.name(), r.Host)
 			}
 		}
 	}
-	return q.Copies, err
+	return wanted.Copies, err
 }
 
-func (r *receiver) placeVolumes(ctx context.Context, q placement) error {
-	extent, free, err := r.Engine.ExtentSize(ctx, q.VG)
+// placeVolumes completes the copies in place, and checks that the VG has room for all of them.
+func (r *receiver) placeVolumes(ctx context.Context, wanted placement) error {
+	extentSize, free, err := r.Engine.ExtentSize(ctx, wanted.VG)
 	if err != nil {
 		return err
 	}
-	var need int64
-	for i := range q.Copies {
-		c := &q.Copies[i]
-		if err := r.placeVolume(ctx, c, extent); err != nil {
+
+	var needed int64
+	for i := range wanted.Copies {
+		replica := &wanted.Copies[i]
+		if err := r.placeVolume(ctx, replica, extentSize); err != nil {
 			return err
 		}
-		need += c.Space
+		needed += replica.Space
 	}
-	if need > free {
-		return r.Sizer().NoRoom(ctx, q.VG, need, free)
-	}
-	return nil
-}
-
-func (r *receiver) placeVolume(ctx context.Context, c *replica, extent int64) error {
-	switch v, err := r.Engine.Lookup(ctx, c.Volume); {
-	case err == nil && c.Template && v.Template():
-		reuse(c, v.Size)
-		return deps.CheckCurrent(v)
-	case err == nil:
-		return cmp.Or(deps.CheckComplete(v), deps.Taken(v, "specify another volume group"))
-	case !deps.IsNotFound(err):
-		return err
-	}
-	if deps.IsThin(c.Tags) && !c.Template {
-		var err error
-		c.Length = deps.RoundUp(c.Space, chunkSize)
-		c.Space, err = r.Sizer().ThinSize(ctx, deps.VGOf(c.Volume), model.Volume{Tags: c.Tags}.TaggedSize(), c.Length)
-		return err
-	}
-	c.Space = deps.RoundUp(c.Space, extent)
-	c.Length = min(c.Space, deps.RoundUp(c.Size, chunkSize)) // a qcow2 file can end within its last cluster
-	if c.Template || c.Format == deps.FormatRaw {
-		c.Length = c.Space
-	}
-	if c.Mirrored && c.growth() > 0 {
-		return deps.BadRequest("QEMU needs a destination of the same size, but %s would be %d bytes larger to fill its last extent; extend the disk by that amount with 'virsh blockresize', or shut down the guest", c.Volume, c.growth())
+	if needed > free {
+		return r.Sizer().NoRoom(ctx, wanted.VG, needed, free)
 	}
 	return nil
 }
 
-func (r *receiver) placeFiles(ctx context.Context, q placement) error {
-	if len(q.Copies) == 0 { // still report a mistyped directory
-		_, err := r.UserFiles().PlanFile(ctx, filepath.Join(q.Dir, ".virtlvm"), 0, true)
+// placeVolume plans a new volume for a copy. A volume that already has its name is accepted only if both are templates.
+func (r *receiver) placeVolume(ctx context.Context, replica *replica, extentSize int64) error {
+	existing, err := r.Engine.Lookup(ctx, replica.Volume)
+	if deps.IsNotFound(err) {
+		return r.sizeNewVolume(ctx, replica, extentSize)
+	}
+	if err != nil {
 		return err
 	}
-	var need int64
-	for i := range q.Copies {
-		c := &q.Copies[i]
-		t, err := r.UserFiles().PlanFile(ctx, c.File.Path, need+c.Space, true)
-		if c.Template && api.KindOf(err) == api.KindInUse {
-			var f hostfile.File
-			f, err = r.UserFiles().SourceFile(ctx, c.File.Path)
-			t.Path = f.Path
-			reuse(c, f.Size)
-		}
+
+	if replica.Template && existing.Template() {
+		reuse(replica, existing.Size)
+		return deps.CheckCurrent(existing)
+	}
+	if err := deps.CheckComplete(existing); err != nil {
+		return err
+	}
+	return deps.Taken(existing, "specify another volume group")
+}
+
+// sizeNewVolume sets the size of the volume for a copy, and the number of bytes to send to it.
+func (r *receiver) sizeNewVolume(ctx context.Context, replica *replica, extentSize int64) error {
+	if deps.IsThin(replica.Tags) && !replica.Template {
+		replica.Length = deps.RoundUp(replica.Space, chunkSize)
+		virtualSize := model.Volume{Tags: replica.Tags}.TaggedSize()
+		space, err := r.Sizer().ThinSize(ctx, deps.VGOf(replica.Volume), virtualSize, replica.Length)
 		if err != nil {
 			return err
 		}
-		c.File, need = t, need+c.Space
+		replica.Space = space
+		return nil
+	}
+
+	replica.Space = deps.RoundUp(replica.Space, extentSize)
+	if replica.Template || replica.Format == deps.FormatRaw {
+		replica.Length = replica.Space
+	} else {
+		replica.Length = min(replica.Space, deps.RoundUp(replica.Size, chunkSize)) // a qcow2 file can end within its last cluster
+	}
+
+	if replica.Mirrored && replica.growth() > 0 {
+		return deps.BadRequest("QEMU needs a destination of the same size, but %s would be %d bytes larger to fill its last extent; "+
+			"extend the disk by that amount with 'virsh blockresize', or shut down the guest", replica.Volume, replica.growth())
 	}
 	return nil
 }
 
-// reuse plans the comparison with an existing template. A guest sees all of a raw one.
-func reuse(r *replica, size int64) {
-	if r.Exists, r.Space = true, 0; r.Format == deps.FormatRaw {
-		r.Length = max(r.Size, size)
+// placeFiles completes the copies in place, and checks that the directory has room for all of them.
+func (r *receiver) placeFiles(ctx context.Context, wanted placement) error {
+	if len(wanted.Copies) == 0 { // still report a mistyped directory
+		_, err := r.UserFiles().PlanFile(ctx, filepath.Join(wanted.Dir, ".virtlvm"), 0, true)
+		return err
+	}
+
+	var reserved int64
+	for i := range wanted.Copies {
+		replica := &wanted.Copies[i]
+		if err := r.placeFile(ctx, replica, reserved); err != nil {
+			return err
+		}
+		reserved += replica.Space
+	}
+	return nil
+}
+
+// placeFile plans the file for a copy, given the bytes that are reserved for the earlier ones. A file that already has
+// its name is accepted only for a template.
+func (r *receiver) placeFile(ctx context.Context, replica *replica, reserved int64) error {
+	target, err := r.UserFiles().PlanFile(ctx, replica.File.Path, reserved+replica.Space, true)
+	nameIsTaken := api.KindOf(err) == api.KindInUse
+	if replica.Template && nameIsTaken {
+		existing, err := r.UserFiles().SourceFile(ctx, replica.File.Path)
+		if err != nil {
+			return err
+		}
+		target.Path = existing.Path
+		reuse(replica, existing.Size)
+	} else if err != nil {
+		return err
+	}
+
+	replica.File = target
+	return nil
+}
+
+// reuse plans the comparison with an existing template of a size. A guest sees all of a raw one.
+func reuse(replica *replica, size int64) {
+	replica.Exists = true
+	replica.Space = 0
+	if replica.Format == deps.FormatRaw {
+		replica.Length = max(replica.Size, size)
 	}
 }
 

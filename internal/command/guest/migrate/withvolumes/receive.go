@@ -26,183 +26,237 @@ type receiver struct {
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	r := &receiver{Deps: d}
 	return []api.PeerRoute{
-		callSees.Handle(r.sees), callPlace.Handle(r.place),
-		r.action(callOpen, r.open), r.action(callWrite, r.write), r.action(callSeal, r.seal),
-		r.action(callExpect, r.expect), r.action(callCommit, r.commit),
-		serve(r, callUsage, r.usage), serve(r, callDiscard, r.discard),
+		callSees.Handle(r.sees),
+		callPlace.Handle(r.place),
+		serveAction(r, callOpen, r.open),
+		serveAction(r, callWrite, r.write),
+		serveAction(r, callSeal, r.seal),
+		serveAction(r, callExpect, r.expect),
+		serveAction(r, callCommit, r.commit),
+		serve(r, callUsage, r.usage),
+		serve(r, callDiscard, r.discard),
 	}
 }
 
-// serve runs the requests of a command one at a time, except for writes.
-func serve[A any](r *receiver, call api.PeerCall[request, A], do func(context.Context, request) (A, error)) api.PeerRoute {
-	return call.Handle(func(ctx context.Context, _ string, q request) (none A, _ error) {
-		if err := migrate.CheckCommandKey(q.Key); err != nil {
+// serve binds a call to its handler. The requests of a command run one at a time, except for writes.
+func serve[Answer any](
+	r *receiver, call api.PeerCall[request, Answer], handle func(context.Context, request) (Answer, error),
+) api.PeerRoute {
+	return call.Handle(func(ctx context.Context, _ string, req request) (Answer, error) {
+		var none Answer
+		if err := migrate.CheckCommandKey(req.Key); err != nil {
 			return none, err
 		}
-		entry, _ := r.commands.LoadOrStore(q.Key, &sync.RWMutex{})
-		mu := entry.(*sync.RWMutex)
-		lock, unlock := mu.TryLock, mu.Unlock
-		if call.Path == callWrite.Path {
-			lock, unlock = mu.TryRLock, mu.RUnlock
-		}
-		if !lock() {
-			return none, deps.Undetermined("an earlier request of command %s is still in progress", q.Key)
+
+		shared := call.Path == callWrite.Path
+		unlock, locked := r.tryLock(req.Key, shared)
+		if !locked {
+			return none, deps.Undetermined("an earlier request of command %s is still in progress", req.Key)
 		}
 		defer unlock()
+
 		// Erasing a discarded copy can take longer than the source waits.
-		return do(context.WithoutCancel(ctx), q)
+		return handle(context.WithoutCancel(ctx), req)
 	})
 }
 
-func (r *receiver) action(call api.PeerCall[request, api.None], do func(context.Context, request) error) api.PeerRoute {
-	return serve(r, call, func(ctx context.Context, q request) (struct{}, error) { return struct{}{}, do(ctx, q) })
+// serveAction binds a call without an answer to its handler, under the same rules as serve.
+func serveAction(r *receiver, call api.PeerCall[request, api.None], handle func(context.Context, request) error) api.PeerRoute {
+	return serve(r, call, func(ctx context.Context, req request) (api.None, error) {
+		return api.None{}, handle(ctx, req)
+	})
+}
+
+// tryLock locks the mutex of the command with a key, without waiting. The caller calls unlock only if it has succeeded.
+func (r *receiver) tryLock(key string, shared bool) (unlock func(), locked bool) {
+	entry, _ := r.commands.LoadOrStore(key, &sync.RWMutex{})
+	mutex := entry.(*sync.RWMutex)
+	if shared {
+		return mutex.RUnlock, mutex.TryRLock()
+	}
+	return mutex.Unlock, mutex.TryLock()
 }
 
 // store is where a copy is kept: a volume or a file.
 type store interface {
 	// open prepares for read and write, and creates the copy if the request says so.
 	open(ctx context.Context) error
+	// read returns a range of the copy, or of the existing template that takes its place.
 	read(ctx context.Context, offset, length int64) ([]byte, error)
+	// write stores data and flushes it.
 	write(ctx context.Context, offset int64, data []byte) error
 	// seal completes a template, and readies a disk for the migration.
 	seal(ctx context.Context) error
 	// modified reports whether a stopped guest's disk may have been written since it was sealed.
 	modified(ctx context.Context) (bool, error)
+	// commit marks a disk as complete.
 	commit(ctx context.Context) error
 	// discard removes the copy, unless it is a complete template, which another guest may be using.
 	discard(ctx context.Context) (note string, err error)
 }
 
-func (r *receiver) storeOf(q request, c replica) store {
-	if q.Copy = c; c.Volume != "" {
-		return volumeStore{r.Deps, q}
+// storeOf returns the store of one copy, on behalf of the request's command.
+func (r *receiver) storeOf(req request, replica replica) store {
+	req.Copy = replica
+	if replica.Volume != "" {
+		return volumeStore{r.Deps, req}
 	}
-	return fileStore{r.Deps, q}
+	return fileStore{r.Deps, req}
 }
 
-func (r *receiver) open(ctx context.Context, q request) error { return r.storeOf(q, q.Copy).open(ctx) }
+// open answers callOpen.
+func (r *receiver) open(ctx context.Context, req request) error {
+	return r.storeOf(req, req.Copy).open(ctx)
+}
 
-func (r *receiver) seal(ctx context.Context, q request) error {
-	if !q.Copy.Exists {
-		if err := r.storeOf(q, q.Copy).seal(ctx); err != nil {
+// seal answers callSeal. It also releases what the command holds on this host.
+func (r *receiver) seal(ctx context.Context, req request) error {
+	if !req.Copy.Exists {
+		if err := r.storeOf(req, req.Copy).seal(ctx); err != nil {
 			return err
 		}
 	}
-	_, err := deps.ReleaseHolds(ctx, r.Engine, q.Key)
+	_, err := deps.ReleaseHolds(ctx, r.Engine, req.Key)
 	return err
 }
 
-// write stores a chunk and reads it back, or compares it with an existing template.
-func (r *receiver) write(ctx context.Context, q request) error {
-	s, c := r.storeOf(q, q.Copy), q.Chunk
-	if c.Length <= 0 || c.Length > chunkSize || int64(len(c.Data)) > c.Length {
-		return deps.BadRequest("invalid chunk length %d", c.Length)
+// write answers callWrite. It stores a chunk and reads it back, or compares it with an existing template.
+func (r *receiver) write(ctx context.Context, req request) error {
+	chunk := req.Chunk
+	if chunk.Length <= 0 || chunk.Length > chunkSize || int64(len(chunk.Data)) > chunk.Length {
+		return deps.BadRequest("invalid chunk length %d", chunk.Length)
 	}
-	if !q.Copy.Exists {
-		if err := s.write(ctx, c.Offset, padded(c.Data, c.Length)); err != nil {
+
+	store := r.storeOf(req, req.Copy)
+	if !req.Copy.Exists {
+		if err := store.write(ctx, chunk.Offset, padded(chunk.Data, chunk.Length)); err != nil {
 			return err
 		}
 	}
-	switch data, err := s.read(ctx, c.Offset, c.Length); {
-	case err != nil || bytes.Equal(checksum(padded(data, c.Length)), c.Sum):
+
+	stored, err := store.read(ctx, chunk.Offset, chunk.Length)
+	if err != nil {
 		return err
-	case q.Copy.Exists:
-		return deps.InUse("%s already exists and differs from the guest's image of that name; specify another destination", q.Copy.name())
 	}
-	return fmt.Errorf("the verification of %s failed at offset %d; check the storage", q.Copy.name(), c.Offset)
+	if bytes.Equal(checksum(padded(stored, chunk.Length)), chunk.Sum) {
+		return nil
+	}
+	if req.Copy.Exists {
+		return deps.InUse("%s already exists and differs from the guest's image of that name; specify another destination", req.Copy.name())
+	}
+	return fmt.Errorf("the verification of %s failed at offset %d; check the storage", req.Copy.name(), chunk.Offset)
 }
 
-// expect lets the hooks admit the live migration.
-func (r *receiver) expect(_ context.Context, q request) error {
-	a := migration.Arrival{Command: q.Key, From: q.Grantor, Replaced: q.Replaced}
-	for _, c := range q.Copies {
-		if c.Template {
-			a.Templates = append(a.Templates, c.path())
+// expect answers callExpect. It lets the hooks admit the live migration.
+func (r *receiver) expect(_ context.Context, req request) error {
+	arrival := migration.Arrival{Command: req.Key, From: req.Grantor, Replaced: req.Replaced}
+	for _, replica := range req.Copies {
+		if replica.Template {
+			arrival.Templates = append(arrival.Templates, replica.path())
 		} else {
-			a.Disks = append(a.Disks, c.path())
+			arrival.Disks = append(arrival.Disks, replica.path())
 		}
 	}
-	r.Engine.ExpectArrival(q.UUID, a)
+	r.Engine.ExpectArrival(req.UUID, arrival)
 	return nil
 }
 
-func refersTo(dom *domain.Domain, c replica) bool {
-	return dom != nil && slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return d.Source.Path == c.path() })
+// refersTo reports whether a copy is the top image of a disk of a guest, which may be nil.
+func refersTo(dom *domain.Domain, replica replica) bool {
+	return dom != nil && slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool { return disk.Source.Path == replica.path() })
 }
 
-// usage reports what the guest has done with the copies. In a live migration, libvirt defines the guest after the
-// disks are complete and before it resumes.
-func (r *receiver) usage(ctx context.Context, q request) (u usage, _ error) {
-	for _, c := range q.Copies {
-		current, running, err := r.Local().Find(q.Guest)
+// usage answers callUsage. It reports what the guest has done with the copies. In a live migration, libvirt defines the
+// guest after the disks are complete and before it resumes. With an error, it returns what it has found so far.
+func (r *receiver) usage(ctx context.Context, req request) (usage, error) {
+	var found usage
+	for _, replica := range req.Copies {
+		current, running, err := r.Local().Find(req.Guest)
 		if err != nil && !deps.IsNotFound(err) {
-			return u, err
+			return found, err
 		}
-		defined, err := r.Local().Defined(q.Guest)
+		defined, err := r.Local().Defined(req.Guest)
 		if err != nil {
-			return u, err
+			return found, err
 		}
-		if c.Template {
+		if replica.Template {
 			continue
 		}
-		held := slices.ContainsFunc(r.Engine.HoldsBy(q.UUID), func(h model.Hold) bool { return h.Name == c.Volume })
-		u.Running = u.Running || held || running && refersTo(current, c)
-		if !refersTo(defined, c) {
+
+		isHeld := slices.ContainsFunc(r.Engine.HoldsBy(req.UUID), func(hold model.Hold) bool { return hold.Name == replica.Volume })
+		isOpen := running && refersTo(current, replica)
+		if isHeld || isOpen {
+			found.Running = true
+		}
+
+		if !refersTo(defined, replica) {
 			continue
 		}
-		u.Defined = true
-		if u.Written {
+		found.Defined = true
+
+		if found.Written {
 			continue
 		}
-		if u.Written, err = r.mayHaveWritten(ctx, q, c); err != nil {
-			return u, err
+		found.Written, err = r.mayHaveWritten(ctx, req, replica)
+		if err != nil {
+			return found, err
 		}
 	}
-	return u, nil
+	return found, nil
 }
 
-// mayHaveWritten is for a copy to which the guest's definition refers.
-func (r *receiver) mayHaveWritten(ctx context.Context, q request, c replica) (bool, error) {
-	if !c.Mirrored {
-		return r.storeOf(q, c).modified(ctx)
+// mayHaveWritten reports whether the guest may have run with a copy to which its definition refers.
+func (r *receiver) mayHaveWritten(ctx context.Context, req request, replica replica) (bool, error) {
+	if !replica.Mirrored {
+		return r.storeOf(req, replica).modified(ctx)
 	}
-	never, err := r.Engine.NeverResumed(q.UUID)
-	return !never, err
+	neverResumed, err := r.Engine.NeverResumed(req.UUID)
+	return !neverResumed, err // true if the gate cannot be read
 }
 
-func (r *receiver) commit(ctx context.Context, q request) error {
-	r.Engine.ForgetArrival(q.UUID)
-	for _, c := range q.Copies {
-		if c.Template {
+// commit answers callCommit. The templates were completed when they were sealed.
+func (r *receiver) commit(ctx context.Context, req request) error {
+	r.Engine.ForgetArrival(req.UUID)
+	for _, replica := range req.Copies {
+		if replica.Template {
 			continue
 		}
-		if err := r.storeOf(q, c).commit(ctx); err != nil {
+		if err := r.storeOf(req, replica).commit(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// discard removes the copies and a definition that refers to them. It returns a note on what remains.
-func (r *receiver) discard(ctx context.Context, q request) (notes string, _ error) {
-	r.Engine.ForgetArrival(q.UUID)
-	u, err := r.usage(ctx, q)
-	if u.Running || u.Written {
-		return "", deps.Undetermined("guest %s is using the copies", q.Guest)
-	}
-	if err == nil && u.Defined {
-		err = r.Virt.Undefine(ctx, q.UUID)
-	}
-	for _, c := range slices.Backward(q.Copies) {
-		if err == nil && !c.Exists {
-			var note string
-			note, err = r.storeOf(q, c).discard(ctx)
-			notes += note
-		}
+// discard answers callDiscard. It removes the copies and a definition that refers to them, and returns a note on what remains.
+func (r *receiver) discard(ctx context.Context, req request) (string, error) {
+	r.Engine.ForgetArrival(req.UUID)
+
+	found, err := r.usage(ctx, req)
+	if found.Running || found.Written { // a partial answer suffices for this refusal
+		return "", deps.Undetermined("guest %s is using the copies", req.Guest)
 	}
 	if err != nil {
 		return "", err
 	}
-	note, err := deps.ReleaseHolds(ctx, r.Engine, q.Key)
+	if found.Defined {
+		if err := r.Virt.Undefine(ctx, req.UUID); err != nil {
+			return "", err
+		}
+	}
+
+	var notes string
+	for _, replica := range slices.Backward(req.Copies) { // the disks before their templates
+		if replica.Exists {
+			continue
+		}
+		note, err := r.storeOf(req, replica).discard(ctx)
+		if err != nil {
+			return "", err
+		}
+		notes += note
+	}
+
+	note, err := deps.ReleaseHolds(ctx, r.Engine, req.Key)
 	return notes + note, err
 }

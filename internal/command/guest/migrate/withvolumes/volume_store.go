@@ -1,7 +1,6 @@
 package withvolumes
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,109 +20,133 @@ type volumeStore struct {
 	request
 }
 
-func (s volumeStore) volume(tags ...string) dest.Volume {
-	v := dest.NewVolume(s.Deps, s.work(), s.Copy.Volume, append(tags, s.Copy.Tags...)...)
-	v.Properties, v.KeepSize = s.Copy.Properties, true // the guest may be running on it
-	v.Drop = []string{tagArriving + s.Key}
-	return v
+// destination returns the copy as a new volume of the command, which gets the extra tags besides those of the plan.
+func (s volumeStore) destination(extraTags ...string) dest.Volume {
+	volume := dest.NewVolume(s.Deps, s.work(), s.Copy.Volume, append(extraTags, s.Copy.Tags...)...)
+	volume.Properties = s.Copy.Properties
+	volume.KeepSize = true // the guest may be running on it
+	volume.Drop = []string{tagArriving + s.Key}
+	return volume
 }
 
 // device returns the path of the volume while the command holds it.
 func (s volumeStore) device() (string, error) {
-	for _, h := range s.Engine.HoldsBy(s.work().Owner()) {
-		if h.Name == s.Copy.Volume && h.Phase == model.PhaseHeld {
-			return device(s.Deps, h.Volume), nil
+	for _, hold := range s.Engine.HoldsBy(s.work().Owner()) {
+		if hold.Name == s.Copy.Volume && hold.Phase == model.PhaseHeld {
+			return device(s.Deps, hold.Volume), nil
 		}
 	}
 	return "", deps.Undetermined("command %s no longer holds %s", s.Key, s.Copy.Volume)
 }
 
-// own returns the volume if the command created it.
-func (s volumeStore) own(ctx context.Context) (v model.Volume, complete bool, err error) {
-	state, v, err := s.volume().State(ctx)
-	if err == nil && state == dest.Absent {
-		err = api.NewError(api.KindNotFound, s.Copy.Volume+" was removed or replaced during the copy")
+// own returns the volume if the command created it, and an error of the kind "not found" otherwise.
+func (s volumeStore) own(ctx context.Context) (volume model.Volume, complete bool, err error) {
+	state, volume, err := s.destination().State(ctx)
+	if err != nil {
+		return volume, false, err
 	}
-	return v, err == nil && state != dest.Incomplete, err
+	if state == dest.Absent {
+		return volume, false, api.NewError(api.KindNotFound, s.Copy.Volume+" was removed or replaced during the copy")
+	}
+	return volume, state != dest.Incomplete, nil
 }
 
 func (s volumeStore) open(ctx context.Context) error {
 	if _, err := s.device(); err == nil {
-		return nil
+		return nil // the command still holds it
 	}
 	if s.Copy.Exists {
 		_, err := s.Engine.Acquire(ctx, s.work(), s.Copy.Volume, model.RoleBacking)
 		return err
 	}
-	if !s.Create {
+
+	if !s.Create { // a new volume would lack what has already been sent
 		if _, _, err := s.own(ctx); err != nil {
 			return err
 		}
 	}
 	// An existing volume is accepted only if it is this command's and incomplete.
-	_, err := s.volume().Create(ctx, dest.Spec{Format: s.Copy.Format, Size: s.Copy.Space})
+	_, err := s.destination().Create(ctx, dest.Spec{Format: s.Copy.Format, Size: s.Copy.Space})
 	return err
 }
 
-// access calls do with the device. An error is retryable if the hold has ended meanwhile.
-func (s volumeStore) access(do func(path string) error) error {
+func (s volumeStore) read(ctx context.Context, offset, length int64) ([]byte, error) {
 	path, err := s.device()
-	if err == nil {
-		err = do(path)
+	if err != nil {
+		return nil, s.accessError(err)
 	}
-	if _, lost := s.device(); err != nil {
-		return cmp.Or(lost, fmt.Errorf("cannot access %s: %w", s.Copy.Volume, err))
+	data, err := storage.Read(ctx, path, storage.Range{Offset: offset, Length: length})
+	if err != nil {
+		return nil, s.accessError(err)
+	}
+	return data, nil
+}
+
+func (s volumeStore) write(_ context.Context, offset int64, data []byte) error {
+	path, err := s.device()
+	if err != nil {
+		return s.accessError(err)
+	}
+	if err := writeAndFlush(path, offset, data); err != nil {
+		return s.accessError(err)
 	}
 	return nil
 }
 
-func (s volumeStore) read(ctx context.Context, offset, length int64) (data []byte, err error) {
-	err = s.access(func(path string) (err error) {
-		data, err = storage.Read(ctx, path, storage.Range{Offset: offset, Length: length})
+func writeAndFlush(path string, offset int64, data []byte) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
 		return err
-	})
-	return data, err
+	}
+	_, err = file.WriteAt(data, offset)
+	return errors.Join(err, file.Sync(), file.Close())
 }
 
-func (s volumeStore) write(_ context.Context, offset int64, data []byte) error {
-	return s.access(func(path string) error {
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		_, err = f.WriteAt(data, offset)
-		return errors.Join(err, f.Sync(), f.Close())
-	})
+// accessError describes a failed read or write. The result is retryable if the hold has ended meanwhile.
+func (s volumeStore) accessError(err error) error {
+	if _, holdErr := s.device(); holdErr != nil {
+		return holdErr
+	}
+	return fmt.Errorf("cannot access %s: %w", s.Copy.Volume, err)
 }
 
 func (s volumeStore) seal(ctx context.Context) error {
-	v, _, err := s.own(ctx)
+	volume, _, err := s.own(ctx)
 	if err != nil {
 		return err
 	}
 	if s.Copy.Template {
-		lost, err := s.volume(model.TagShared).Commit(ctx)
-		if lost != "" {
-			return deps.InUse("%s", lost)
-		}
+		return s.commitTemplate(ctx)
+	}
+
+	// The volume gets its final tags now, so that a recovery can complete it without knowing them.
+	add := append([]string{tagArriving + s.Key}, s.Copy.Tags...)
+	if err := s.Engine.Retag(ctx, s.work(), volume, add, nil); err != nil {
 		return err
 	}
-	// A recovery can complete the volume without knowing its tags.
-	if err := s.Engine.Retag(ctx, s.work(), v, append([]string{tagArriving + s.Key}, s.Copy.Tags...), nil); err != nil {
-		return err
-	}
+
 	// libvirt requires the device to exist before it calls the prepare hook.
-	if err = s.open(ctx); err == nil {
-		s.Engine.RetainVolume(ctx, s.work(), v)
+	if err := s.open(ctx); err != nil {
+		return err
+	}
+	s.Engine.RetainVolume(ctx, s.work(), volume)
+	return nil
+}
+
+// commitTemplate marks the volume as a complete template.
+func (s volumeStore) commitTemplate(ctx context.Context) error {
+	lost, err := s.destination(model.TagShared).Commit(ctx)
+	if lost != "" {
+		return deps.InUse("%s", lost)
 	}
 	return err
 }
 
 // modified relies on the hook, which starts no guest from an incomplete volume.
-func (s volumeStore) modified(ctx context.Context) (bool, error) { return s.complete(ctx) }
+func (s volumeStore) modified(ctx context.Context) (bool, error) { return s.isComplete(ctx) }
 
-// complete reports whether the volume exists and has been committed.
-func (s volumeStore) complete(ctx context.Context) (bool, error) {
+// isComplete reports whether the volume exists and has been committed.
+func (s volumeStore) isComplete(ctx context.Context) (bool, error) {
 	_, complete, err := s.own(ctx)
 	if deps.IsNotFound(err) {
 		return false, nil
@@ -132,21 +155,21 @@ func (s volumeStore) complete(ctx context.Context) (bool, error) {
 }
 
 func (s volumeStore) commit(ctx context.Context) error {
-	_, err := s.volume().Commit(ctx) // the disk may have been moved or deleted since
+	_, err := s.destination().Commit(ctx) // the disk may have been moved or deleted since
 	return err
 }
 
 func (s volumeStore) discard(ctx context.Context) (string, error) {
-	complete, err := s.complete(ctx)
+	complete, err := s.isComplete(ctx)
 	if err != nil {
 		return "", err
 	}
 	if complete && s.Copy.Template {
-		return keptTemplate(s.Copy), nil
+		return keptTemplateNote(s.Copy), nil
 	}
-	return s.volume().Discard(ctx)
+	return s.destination().Discard(ctx)
 }
 
-func keptTemplate(c replica) string {
-	return "; the template " + c.name() + " is kept for the next attempt"
+func keptTemplateNote(template replica) string {
+	return "; the template " + template.name() + " is kept for the next attempt"
 }
