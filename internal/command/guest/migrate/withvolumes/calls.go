@@ -17,25 +17,34 @@ import (
 
 // The peer calls, in the order of their use. Every request can be repeated.
 var (
-	callSees    = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees", Feature: api.FeatureThin}
-	callPlace   = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place", Feature: api.FeatureThin}
-	callOpen    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open", Feature: api.FeatureThin}
-	callWrite   = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write", Feature: api.FeatureThin}
-	callSeal    = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal", Feature: api.FeatureThin}
-	callExpect  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect", Feature: api.FeatureThin}
-	callUsage   = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage", Feature: api.FeatureThin}
-	callCommit  = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit", Feature: api.FeatureThin}
+	// callSees asks which of the guest's images the destination has.
+	callSees = api.PeerCall[prereq.Query, []bool]{Path: "/v1/peer/copy/sees", Feature: api.FeatureThin}
+	// callPlace has the destination check the planned copies and complete their descriptions.
+	callPlace = api.PeerCall[placement, []replica]{Path: "/v1/peer/copy/place", Feature: api.FeatureThin}
+	// callOpen prepares a copy for writing, and creates it if the request says so.
+	callOpen = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/open", Feature: api.FeatureThin}
+	// callWrite stores and verifies one chunk of a copy.
+	callWrite = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/write", Feature: api.FeatureThin}
+	// callSeal ends the transfer of a copy.
+	callSeal = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/seal", Feature: api.FeatureThin}
+	// callExpect announces the live migration to the destination's hooks.
+	callExpect = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/expect", Feature: api.FeatureThin}
+	// callUsage asks what the guest has done with the copies.
+	callUsage = api.PeerCall[request, usage]{Path: "/v1/peer/copy/usage", Feature: api.FeatureThin}
+	// callCommit marks the copies of the disks as complete.
+	callCommit = api.PeerCall[request, api.None]{Path: "/v1/peer/copy/commit", Feature: api.FeatureThin}
+	// callDiscard removes the copies, and answers with a note on what remains.
 	callDiscard = api.PeerCall[request, string]{Path: "/v1/peer/copy/discard", Feature: api.FeatureThin}
 )
 
-// replica is an image on the destination.
+// replica is the copy of an image on the destination.
 type replica struct {
 	// Either Volume ("vg/lv") or File is set.
 	Volume string          `json:"volume,omitempty"`
 	File   hostfile.Target `json:"file,omitzero"`
 	Format string          `json:"format"`
 	Tags   []string        `json:"tags,omitempty"`
-	// Properties of the source, which the volume gets once it is complete.
+	// Properties are those of the source, which the volume gets once it is complete.
 	Properties model.Properties `json:"properties,omitzero"`
 
 	Size   int64 `json:"size"`   // of the source, bytes
@@ -49,8 +58,10 @@ type replica struct {
 	Exists bool `json:"exists,omitempty"`
 }
 
+// name returns the name of the volume, or else the path of the file.
 func (r replica) name() string { return cmp.Or(r.Volume, r.File.Path) }
 
+// path returns the path of the copy in the guest's XML.
 func (r replica) path() string { return cmp.Or(r.File.Path, deps.Device(r.Volume)) }
 
 // placement is the request of callPlace.
@@ -67,7 +78,7 @@ type request struct {
 	Guest string `json:"guest,omitempty"`
 	UUID  string `json:"uuid,omitempty"`
 
-	// Copies and Replaced describe the whole migration.
+	// Copies and Replaced describe the whole migration. Replaced are the sources that are managed volumes.
 	Copies   []replica        `json:"copies,omitempty"`
 	Replaced []model.VolumeID `json:"replaced,omitempty"`
 	// Grantor names the source in callExpect, if the guest has an exclusive lock there.
@@ -79,9 +90,9 @@ type request struct {
 	Chunk  chunk   `json:"chunk,omitzero"`
 }
 
-func (q request) work() activation.Work { return activation.Work{Key: q.Key} }
+func (r request) work() activation.Work { return activation.Work{Key: r.Key} }
 
-// chunkSize is that of the largest qcow2 cluster, so the first chunk contains the whole header.
+// chunkSize is the size of the largest qcow2 cluster, so the first chunk contains the whole header.
 const chunkSize = 2 << 20
 
 // chunk is a range of an image.
@@ -97,6 +108,7 @@ func checksum(data []byte) []byte {
 	return sum[:]
 }
 
+// padded appends zeros to data until it has the given length.
 func padded(data []byte, length int64) []byte {
 	return append(data, make([]byte, length-int64(len(data)))...)
 }
@@ -115,18 +127,26 @@ type usage struct {
 }
 
 // request describes the whole migration to the destination.
-func (p Plan) request(c command.Command) request {
-	q := request{Key: c.Key, Guest: p.Guest, UUID: p.UUID}
-	for _, im := range p.Images {
-		q.Copies = append(q.Copies, im.Copy)
-		if im.managed() {
-			q.Replaced = append(q.Replaced, im.ID)
+func (p Plan) request(cmd command.Command) request {
+	req := request{Key: cmd.Key, Guest: p.Guest, UUID: p.UUID, Copies: p.copies()}
+	for _, img := range p.Images {
+		if img.managed() {
+			req.Replaced = append(req.Replaced, img.ID)
 		}
 	}
-	return q
+	return req
 }
 
-// peers limits each call to a minute.
+// copies returns the copy of each image.
+func (p Plan) copies() []replica {
+	var copies []replica
+	for _, img := range p.Images {
+		copies = append(copies, img.Copy)
+	}
+	return copies
+}
+
+// peers returns a caller that limits each call to a minute.
 func (k Mover) peers() api.Caller {
 	return api.CallerFunc(func(ctx context.Context, host, route string, in, out any) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)

@@ -55,7 +55,7 @@ func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.
 		return v, err
 	}
 	// A guest that libvirt has left on this host need not wait for a destination that may never return.
-	if at.exhausted(ctx, silence, k.Now()) && !job.OK() && (!ran || k.stayed(p)) {
+	if at.recordAttempt(ctx, silence, k.Now()) && !job.OK() && (!ran || k.stayed(p)) {
 		return deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)",
 			p.Guest, p.To, at.Failure, p.From, p.leftovers(), silence), k.unmarkLeaving(ctx, c, p)
 	}

@@ -14,35 +14,48 @@ import (
 
 // growCopies extends each qcow2 volume that QEMU fills by as much as its source has grown since the plan. The
 // destination cannot monitor the copies, because libvirt answers no queries about an incoming guest.
-func (k Mover) growCopies(ctx context.Context, c command.Command, p Plan) error {
-	for _, im := range p.Images {
-		if !im.Copy.Mirrored || im.Copy.Volume == "" || im.Copy.Format != deps.FormatQcow2 {
+func (k Mover) growCopies(ctx context.Context, cmd command.Command, plan Plan) error {
+	for _, img := range plan.Images {
+		canFillUp := img.Copy.Mirrored && img.Copy.Volume != "" && img.Copy.Format == deps.FormatQcow2
+		if !canFillUp {
 			continue
 		}
-		grown := deviceSize(device(k.Deps, im.ID)) - im.Copy.Size
-		if step := im.Copy.Space - im.Copy.Length; deps.IsThin(im.Copy.Tags) { // the source may be a file or a thick volume
-			written, unread := k.Virt.Written(ctx, p.UUID, im.Disk)
-			tolerate.Log(ctx, "determine how much a guest has written", unread) // 0 once the guest has left
-			grown = max(grown, deps.RoundUp(written-im.Copy.Length, step))
-		}
+		grown := k.sourceGrowth(ctx, plan, img)
 		if grown <= 0 {
 			continue
 		}
-		q := api.ExtendRequest{Command: c.Key, Volume: im.Copy.Volume, Size: im.Copy.Space + grown}
-		if err := api.CallExtend.Send(ctx, k.peers(), p.To, q); err != nil && api.KindOf(err) != api.KindBusy {
-			return fmt.Errorf("cannot extend %s: %w", im.Copy.Volume, err)
+
+		extension := api.ExtendRequest{Command: cmd.Key, Volume: img.Copy.Volume, Size: img.Copy.Space + grown}
+		err := api.CallExtend.Send(ctx, k.peers(), plan.To, extension)
+		if err != nil && api.KindOf(err) != api.KindBusy {
+			return fmt.Errorf("cannot extend %s: %w", img.Copy.Volume, err)
 		}
 	}
 	return nil
 }
 
-// deviceSize returns 0 once the migration has released the device.
+// sourceGrowth returns the number of bytes by which a source has grown since the plan. It can be negative.
+func (k Mover) sourceGrowth(ctx context.Context, plan Plan, img image) int64 {
+	grown := deviceSize(device(k.Deps, img.ID)) - img.Copy.Size
+	if !deps.IsThin(img.Copy.Tags) {
+		return grown
+	}
+
+	// The source of a thin copy may be a file or a thick volume, in which the image grows although no device does.
+	written, err := k.Virt.Written(ctx, plan.UUID, img.Disk)
+	tolerate.Log(ctx, "determine how much a guest has written", err) // 0 once the guest has left
+	headroom := img.Copy.Space - img.Copy.Length
+	return max(grown, deps.RoundUp(written-img.Copy.Length, headroom))
+}
+
+// deviceSize returns the size of a device in bytes, or 0 once the migration has released it.
 func deviceSize(path string) int64 {
-	f, err := os.Open(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return 0
 	}
-	defer func() { _ = f.Close() }()
-	size, _ := f.Seek(0, io.SeekEnd) //nolint:errcheck // the copy then grows by what the guest has written
+	defer func() { _ = file.Close() }()
+
+	size, _ := file.Seek(0, io.SeekEnd) //nolint:errcheck // the copy then grows by what the guest has written
 	return size
 }

@@ -16,100 +16,143 @@ import (
 )
 
 // launch starts the migration once the destination has all images.
-func (k Mover) launch(ctx context.Context, c command.Command, p Plan) error {
-	if err := k.checkSources(ctx, c, p); err != nil {
+func (k Mover) launch(ctx context.Context, cmd command.Command, plan Plan) error {
+	if err := k.checkSources(ctx, cmd, plan); err != nil {
 		return err
 	}
-	definition, live := k.workspace(c).file("definition.xml"), k.workspace(c).file("live.xml")
-	if err := k.writeXML(ctx, p, rpc.InDefinition, definition); err != nil {
-		return err
-	}
-	if p.Offline {
-		p.Options = []string{"--xml", definition}
-		return k.startMigration(ctx, c, p)
-	}
-	if err := k.writeXML(ctx, p, rpc.InGuest, live); err != nil {
-		return err
-	}
-	p.Options = []string{"--xml", live, "--persistent-xml", definition}
-	var targets []string
-	for _, im := range p.disks() {
-		targets = append(targets, im.Disk)
-	}
-	if len(targets) > 0 { // only the top images: the destination has their backing chains
-		p.Options = append(p.Options, "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
-	}
-	if err := k.growCopies(ctx, c, p); err != nil {
-		return err
-	}
-	q := p.request(c)
-	if slices.ContainsFunc(k.Engine.HoldsBy(p.UUID), func(h model.Hold) bool { return h.Mode == model.ModeEX }) {
-		q.Grantor = k.Host
-	}
-	if err := callExpect.Send(ctx, k.peers(), p.To, q); err != nil {
-		return err
-	}
-	return k.startMigration(ctx, c, p)
-}
-
-func (k Mover) startMigration(ctx context.Context, c command.Command, p Plan) error {
-	if err := k.markLeaving(ctx, c, p); err != nil {
-		return err
-	}
-	return k.migration().Start(ctx, c, p.MigrationPlan)
-}
-
-// writeXML saves the guest's XML with the paths of the copies. Each disk that QEMU copies must lead to its new image.
-func (k Mover) writeXML(ctx context.Context, p Plan, where rpc.Where, file string) error {
-	doc, err := k.Virt.Migratable(ctx, p.UUID, where)
-	if err == nil { // the copies have the formats of their sources
-		doc, err = k.Updater().Finish(ctx, doc)
-	}
+	options, err := k.prepareOptions(ctx, cmd, plan)
 	if err != nil {
 		return err
 	}
-	if doc, err = k.relocate(p, doc); err != nil {
-		return err
-	}
-	dom, err := domain.Parse(doc)
-	if err != nil {
-		return err
-	}
-	for _, im := range p.disks() {
-		relocated := func(d domain.Disk) bool { return d.Target == im.Disk && d.Source.Path == im.Copy.path() }
-		if (p.Offline || where == rpc.InGuest) && !slices.ContainsFunc(dom.Disks, relocated) {
-			return deps.InUse("disk %s was changed after the command was submitted; repeat the command", im.Disk)
+	plan.Options = options
+
+	if !plan.Offline {
+		if err := k.growCopies(ctx, cmd, plan); err != nil {
+			return err
 		}
-	}
-	if where == rpc.InGuest && len(p.disks()) > 0 {
-		if doc, err = k.withSafeThreads(ctx, p, doc); err != nil {
+		if err := k.announce(ctx, cmd, plan); err != nil {
 			return err
 		}
 	}
-	return os.WriteFile(file, doc, 0o600)
+
+	if err := k.markLeaving(ctx, cmd, plan); err != nil {
+		return err
+	}
+	return k.migration().Start(ctx, cmd, plan.MigrationPlan)
+}
+
+// prepareOptions writes the guest's XML for the destination, and returns the options of 'virsh migrate' that name it and
+// the disks to copy.
+func (k Mover) prepareOptions(ctx context.Context, cmd command.Command, plan Plan) ([]string, error) {
+	definitionFile := k.workspace(cmd).file("definition.xml")
+	if err := k.writeXML(ctx, plan, rpc.InDefinition, definitionFile); err != nil {
+		return nil, err
+	}
+	if plan.Offline {
+		return []string{"--xml", definitionFile}, nil
+	}
+
+	liveFile := k.workspace(cmd).file("live.xml")
+	if err := k.writeXML(ctx, plan, rpc.InGuest, liveFile); err != nil {
+		return nil, err
+	}
+	options := []string{"--xml", liveFile, "--persistent-xml", definitionFile}
+
+	var targets []string
+	for _, img := range plan.disks() {
+		targets = append(targets, img.Disk)
+	}
+	if len(targets) > 0 { // only the top images: the destination has their backing chains
+		options = append(options, "--copy-storage-inc", "--migrate-disks", strings.Join(targets, ","))
+	}
+	return options, nil
+}
+
+// announce has the destination expect the live migration.
+func (k Mover) announce(ctx context.Context, cmd command.Command, plan Plan) error {
+	req := plan.request(cmd)
+	isExclusive := func(hold model.Hold) bool { return hold.Mode == model.ModeEX }
+	if slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isExclusive) {
+		req.Grantor = k.Host
+	}
+	return callExpect.Send(ctx, k.peers(), plan.To, req)
+}
+
+// writeXML saves the XML of the running guest or of its definition, with the paths of the copies.
+func (k Mover) writeXML(ctx context.Context, plan Plan, where rpc.Where, file string) error {
+	document, err := k.Virt.Migratable(ctx, plan.UUID, where)
+	if err != nil {
+		return err
+	}
+	document, err = k.Updater().Finish(ctx, document) // the copies have the formats of their sources
+	if err != nil {
+		return err
+	}
+	document, err = k.relocate(plan, document)
+	if err != nil {
+		return err
+	}
+
+	dom, err := domain.Parse(document)
+	if err != nil {
+		return err
+	}
+	// The definition of a running guest may have other disks than those that were planned.
+	if plan.Offline || where == rpc.InGuest {
+		if err := checkRelocated(plan, dom); err != nil {
+			return err
+		}
+	}
+
+	if where == rpc.InGuest && len(plan.disks()) > 0 {
+		document, err = k.withSafeThreads(ctx, plan, document)
+		if err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(file, document, 0o600)
+}
+
+// checkRelocated fails unless each disk that is copied leads to its new image.
+func checkRelocated(plan Plan, dom *domain.Domain) error {
+	for _, img := range plan.disks() {
+		usesCopy := func(disk domain.Disk) bool { return disk.Target == img.Disk && disk.Source.Path == img.Copy.path() }
+		if !slices.ContainsFunc(dom.Disks, usesCopy) {
+			return deps.InUse("disk %s was changed after the command was submitted; repeat the command", img.Disk)
+		}
+	}
+	return nil
 }
 
 // relocate replaces the paths of the sources in a guest's XML with those of their copies.
-func (k Mover) relocate(p Plan, doc []byte) ([]byte, error) {
-	return rpc.Relocate(doc, func(s rpc.DiskSource) string {
-		return p.newPath(k.pathOf(domain.Source{Path: s.Path, Pool: s.Pool, Volume: s.Volume}))
+func (k Mover) relocate(plan Plan, document []byte) ([]byte, error) {
+	return rpc.Relocate(document, func(source rpc.DiskSource) string {
+		return plan.newPath(k.pathOf(domain.Source{Path: source.Path, Pool: source.Pool, Volume: source.Volume}))
 	})
 }
 
 // withSafeThreads returns the live XML for a destination whose NBD server receives the disks. A SCSI disk belongs to its I/O
 // thread from the start, but a virtio disk only once the guest runs, when that server has stopped.
-func (k Mover) withSafeThreads(ctx context.Context, p Plan, doc []byte) ([]byte, error) {
-	without, threaded, err := derive.WithoutSCSIThreads(doc)
-	if err != nil || !threaded || k.Placement().AskHardware(ctx, k.Peers, []string{p.To}, nil)[0].Offers.ThreadSafeNBD() {
-		return doc, err
+func (k Mover) withSafeThreads(ctx context.Context, plan Plan, document []byte) ([]byte, error) {
+	withoutThreads, hasThreads, err := derive.WithoutSCSIThreads(document)
+	if err != nil {
+		return nil, err
 	}
-	api.Warn(ctx, api.WarnPending, p.To, "on %s, the SCSI controllers of guest %s have no I/O thread until it is restarted, "+
-		"because QEMU before 9.0 can crash when it receives their disks", p.To, p.Guest)
-	return without, nil
+	if !hasThreads {
+		return document, nil
+	}
+
+	destination := k.Placement().AskHardware(ctx, k.Peers, []string{plan.To}, nil)[0]
+	if destination.Offers.ThreadSafeNBD() {
+		return document, nil
+	}
+	api.Warn(ctx, api.WarnPending, plan.To, "on %s, the SCSI controllers of guest %s have no I/O thread until it is restarted, "+
+		"because QEMU before 9.0 can crash when it receives their disks", plan.To, plan.Guest)
+	return withoutThreads, nil
 }
 
 // pathOf returns the path of an image, or "" if it has none on this host.
-func (k Mover) pathOf(s domain.Source) string {
-	s, _ = k.Resolver.Locate(s) //nolint:errcheck // the path is then empty
-	return s.Path
+func (k Mover) pathOf(source domain.Source) string {
+	located, _ := k.Resolver.Locate(source) //nolint:errcheck // the path is then empty
+	return located.Path
 }

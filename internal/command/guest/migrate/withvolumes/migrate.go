@@ -1,8 +1,11 @@
-// Package withvolumes moves a guest to another host together with the images that the host cannot access.
+// Package withvolumes migrates a guest to another host together with the images that the host cannot access. It is the part
+// of the command guest.move for --to-host with --to-vg or --to-dir, and leaves the migration itself to package migrate.
 //
 // The source first sends everything that does not change over the peer connection: templates, the disks of a stopped
 // guest, and empty images for those of a running guest. An ordinary migration with the new paths follows, in which
 // QEMU fills the empty images. The copies remain marked as incomplete until the source no longer has the guest.
+//
+// The type Mover describes the protocol, and recover.go what another host does if the source fails.
 package withvolumes
 
 import (
@@ -27,7 +30,35 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Mover implements guest.move for a destination host with a volume group or directory.
+// Mover implements guest.move for a destination host with a volume group or directory. It runs on the source host.
+// A "source" is also an image that is copied, and its "copy" is the volume or file on the destination.
+//
+// Steps:
+//
+//  1. Start acquires the source volumes that this host sends itself, and builds an empty image for each disk that QEMU
+//     will fill.
+//  2. Advance sends the images a part at a time (send.go), and notes its progress in a checkpoint. The destination reads
+//     every chunk back. A template is complete once it has been sent; the copy of a disk remains marked as incomplete.
+//  3. Advance checks the sources again, announces a live migration to the destination, and tags the guarded sources as
+//     superseded and leaving (sources.go). It then starts the migration with the paths of the copies (launch.go).
+//  4. While the job runs, Advance checks that the destination responds, and extends the copies that QEMU fills.
+//  5. Finish determines whether the guest has arrived with the copies (finish.go).
+//  6. If it has, commit removes any definition that is left here, retires the sources, has the destination mark the
+//     copies as complete, and removes the command's key from the sources. If it has not, rollBack has the destination
+//     discard the copies, and then makes the sources usable again.
+//
+// Commit point: the guest's arrival with the copies. That is libvirt's switchover for a running guest, and the removal
+// of the source's definition for a stopped one. The first source that is retired records the decision, and rollBack then
+// commits instead. If the guest may have used both sets of disks, neither is removed, and the administrator chooses.
+//
+// After a crash: a restarted daemon on the source continues at its checkpoint or with the running job, and repeats steps
+// 5 and 6. Without a checkpoint or a job, the command fails and is rolled back. The destination keeps no record, and
+// the source repeats its requests. After a silence longer than patience, the command fails and names the copies that
+// remain there, unless the guest may have arrived.
+//
+// If the source host fails before step 3, the sources are unchanged and the guest can start from them. From step 3 on,
+// no host starts it from a guarded source until Recover or the returning source has decided. A source that is not guarded,
+// such as a file, lacks this protection. Only the source removes the copies of a failed migration.
 type Mover struct {
 	deps.Deps
 	Rules Rules
@@ -37,18 +68,18 @@ type Mover struct {
 type Rules interface {
 	// Destination names the volume or file for an image, avoiding the taken names if possible. The name of a
 	// template does not depend on the guest, so that the next guest finds it.
-	Destination(a api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string
+	Destination(args api.GuestMoveArgs, disk string, source storage.Volume, template bool, taken []string) string
 	// FileUses lists the guests that depend on a file. The error says why the list may be incomplete.
-	FileUses(ctx context.Context, f hostfile.File, written bool) ([]api.VolumeUse, error)
+	FileUses(ctx context.Context, file hostfile.File, written bool) ([]api.VolumeUse, error)
 	// SupersedeFile renames a source and returns its new path.
-	SupersedeFile(ctx context.Context, f hostfile.File, key string) (string, error)
+	SupersedeFile(ctx context.Context, file hostfile.File, key string) (string, error)
 }
 
 // Plan is the stored plan.
 type Plan struct {
 	migrate.MigrationPlan
 	Images []image `json:"images,omitempty"` // templates first
-	// Shared lists the disks that are handed over.
+	// Shared lists the disks that both hosts can access. They are handed over instead of copied.
 	Shared []string `json:"shared,omitempty"`
 }
 
@@ -66,20 +97,27 @@ type image struct {
 	Guarded bool `json:"guarded,omitempty"`
 }
 
-func (im image) managed() bool { return im.ID != model.VolumeID{} }
+// managed reports whether the source is a managed volume.
+func (img image) managed() bool { return img.ID != model.VolumeID{} }
 
-func (im image) name() string { return cmp.Or(im.Layer.Volume, im.Layer.Path) }
+// name returns the name of the source volume, or else the path of the source.
+func (img image) name() string { return cmp.Or(img.Layer.Volume, img.Layer.Path) }
 
 // disks returns the images that the guest writes.
 func (p Plan) disks() []image {
-	return slices.DeleteFunc(slices.Clone(p.Images), func(im image) bool { return im.Copy.Template })
+	return slices.DeleteFunc(slices.Clone(p.Images), func(img image) bool { return img.Copy.Template })
+}
+
+// templates returns the images that the guest only reads.
+func (p Plan) templates() []image {
+	return slices.DeleteFunc(slices.Clone(p.Images), func(img image) bool { return !img.Copy.Template })
 }
 
 // newPath returns the path of an image's copy, or "" if it is not copied.
 func (p Plan) newPath(path string) string {
-	for _, im := range p.Images {
-		if im.Layer.Path == path {
-			return im.Copy.path()
+	for _, img := range p.Images {
+		if img.Layer.Path == path {
+			return img.Copy.path()
 		}
 	}
 	return ""
@@ -87,138 +125,176 @@ func (p Plan) newPath(path string) string {
 
 func (k Mover) migration() migrate.Migration { return migrate.Migration{Deps: k.Deps} }
 
-// Start acquires the sources and builds the empty images. Tend does the rest.
-func (k Mover) Start(ctx context.Context, c command.Command, p Plan) error {
-	w := k.workspace(c)
-	if err := os.MkdirAll(string(w), 0o700); err != nil {
+// Start acquires the sources and builds the empty images. Advance does the rest.
+func (k Mover) Start(ctx context.Context, cmd command.Command, plan Plan) error {
+	workspace := k.workspace(cmd)
+	if err := os.MkdirAll(string(workspace), 0o700); err != nil {
 		return err
 	}
-	for i, im := range p.Images {
+
+	for i, img := range plan.Images {
+		isRegularFile := img.File.Device == 0
 		var err error
 		switch {
-		case im.Copy.Mirrored:
-			err = k.createEmpty(ctx, im, w.emptyImage(i))
-		case im.managed():
-			err = k.acquire(ctx, c, im)
-		case im.File.Device == 0 && p.Offline: // padding would hide a truncation
-			err = imagefile.Image{File: im.File, Format: im.Layer.Format}.Check(ctx, k.Files)
+		case img.Copy.Mirrored:
+			err = k.createEmpty(ctx, img, workspace.emptyImage(i))
+		case img.managed():
+			err = k.acquire(ctx, cmd, img)
+		case isRegularFile && plan.Offline: // padding would hide a truncation
+			err = imagefile.Image{File: img.File, Format: img.Layer.Format}.Check(ctx, k.Files)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return w.save(checkpoint{})
+
+	// Status takes the first checkpoint as proof that Start has succeeded.
+	return workspace.save(checkpoint{})
 }
 
-func (k Mover) createEmpty(ctx context.Context, im image, path string) error {
+// createEmpty builds, at a local path, the image that QEMU will fill on the destination.
+func (k Mover) createEmpty(ctx context.Context, img image, path string) error {
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		return err
 	}
-	return k.CreateTarget(ctx, storage.Volume{Image: im.Layer, Backing: im.Below}, path, im.Layer.Format, true)
+	return k.CreateTarget(ctx, storage.Volume{Image: img.Layer, Backing: img.Below}, path, img.Layer.Format, true)
 }
 
-func (k Mover) acquire(ctx context.Context, c command.Command, im image) error {
+// acquire locks a source volume for the command, and checks that it is still the one that was planned.
+func (k Mover) acquire(ctx context.Context, cmd command.Command, img image) error {
 	role := model.RoleWritable
-	if im.Copy.Template {
+	if img.Copy.Template {
 		role = model.RoleBacking
 	}
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, im.Layer.Volume, role)
-	if err == nil && (v.Size != im.Copy.Size || im.Copy.Length < v.Size && k.Sizer().ImageEnd(ctx, v) > im.Copy.Length) {
-		return deps.InUse("%s was resized or written after the command was submitted; repeat the command", v.Name())
-	}
+	volume, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, img.Layer.Volume, role)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(deps.Unreplaced(v, im.ID), deps.CheckCurrent(v))
+
+	if volume.Size != img.Copy.Size || k.endsBeyond(ctx, volume, img.Copy.Length) {
+		return deps.InUse("%s was resized or written after the command was submitted; repeat the command", volume.Name())
+	}
+	if err := deps.Unreplaced(volume, img.ID); err != nil {
+		return err
+	}
+	return deps.CheckCurrent(volume)
+}
+
+// endsBeyond reports whether the image on a volume is longer than length bytes.
+func (k Mover) endsBeyond(ctx context.Context, volume model.Volume, length int64) bool {
+	return length < volume.Size && k.Sizer().ImageEnd(ctx, volume) > length
 }
 
 // launched reports whether the migration's job may have been started.
-func (k Mover) launched(ctx context.Context, c command.Command) bool {
-	r, err := k.Jobs.Status(ctx, c.Key)
-	return err != nil || r.Why != job.Missing
+func (k Mover) launched(ctx context.Context, cmd command.Command) bool {
+	report, err := k.Jobs.Status(ctx, cmd.Key)
+	return err != nil || report.Why != job.Missing
 }
 
 // Status implements deps.Command.
-func (k Mover) Status(ctx context.Context, c command.Command, p Plan) (command.Status, error) {
-	if k.launched(ctx, c) {
-		return k.migration().Status(ctx, c, p.MigrationPlan)
+func (k Mover) Status(ctx context.Context, cmd command.Command, plan Plan) (command.Status, error) {
+	if k.launched(ctx, cmd) {
+		return k.migration().Status(ctx, cmd, plan.MigrationPlan)
 	}
-	at, found := k.workspace(c).load()
-	if !found || at.Failure != "" || c.Cancelled != "" {
+
+	progress, found := k.workspace(cmd).load()
+	hasFailed := !found || progress.Failure != ""
+	if hasFailed || cmd.Cancelled != "" {
 		return command.Status{Where: command.Gone}, nil
 	}
-	s := command.Status{Where: command.Running, Busy: at.Silent.IsZero(), Progress: model.Progress{Phase: "copying"}}
-	for i, im := range p.Images {
-		if im.Copy.Mirrored {
+	return command.Status{Where: command.Running, Busy: progress.Silent.IsZero(), Progress: plan.copyProgress(progress)}, nil
+}
+
+// copyProgress counts the bytes of the images that this host sends, without the empty ones.
+func (p Plan) copyProgress(reached checkpoint) model.Progress {
+	progress := model.Progress{Phase: "copying"}
+	for i, img := range p.Images {
+		if img.Copy.Mirrored {
 			continue
 		}
-		s.Progress.Total += im.Copy.Length
-		if i < at.Image {
-			s.Progress.Done += im.Copy.Length
-		} else if i == at.Image {
-			s.Progress.Done += at.Offset
+		progress.Total += img.Copy.Length
+		if i < reached.Image {
+			progress.Done += img.Copy.Length
+		} else if i == reached.Image {
+			progress.Done += reached.Offset
 		}
 	}
-	return s, nil
+	return progress
 }
 
 // Advance takes a running command one step further: it sends a part of an image, starts the migration, or checks that
-// the destination still responds.
-func (k Mover) Advance(ctx context.Context, c command.Command, p Plan) (err error) {
-	w := k.workspace(c)
-	at, _ := w.load()
-	before, launched := at, k.launched(ctx, c)
+// the destination still responds. The error of such a step goes into the checkpoint, where Status and Finish find it.
+func (k Mover) Advance(ctx context.Context, cmd command.Command, plan Plan) error {
+	workspace := k.workspace(cmd)
+	progress, _ := workspace.load()
+	before := progress
+	launched := k.launched(ctx, cmd)
+
+	var stepErr error
 	switch {
 	case launched:
-		if err := k.migration().Converge(ctx, c, p.MigrationPlan); err != nil {
-			k.Log.Warn("cannot adjust a migration", "guest", p.Guest, "err", err)
-		}
-		if err = k.probe(ctx, c, p); err == nil {
-			// The next step retries, and QEMU fails the migration if a copy fills up.
-			tolerate.Log(ctx, "extend the copies of a migration", k.growCopies(ctx, c, p))
-		}
-	case at.Image < len(p.Images):
-		err = k.send(ctx, c, p, &at)
+		stepErr = k.tendMigration(ctx, cmd, plan)
+	case progress.Image < len(plan.Images):
+		stepErr = k.send(ctx, cmd, plan, &progress)
 	default:
-		err = k.launch(ctx, c, p)
+		stepErr = k.launch(ctx, cmd, plan)
 	}
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the next daemon repeats the step
 	}
-	if at.exhausted(ctx, err, k.Now()) {
-		at.Failure = err.Error()
+
+	failedForGood := progress.recordAttempt(ctx, stepErr, k.Now())
+	if failedForGood {
+		progress.Failure = stepErr.Error()
 	}
-	if at == before {
+	if progress == before {
 		return nil
 	}
-	if launched && at.Failure != "" { // libvirt would wait for TCP to time out
-		return errors.Join(w.save(at), k.Jobs.Stop(ctx, c.Key))
+
+	saveErr := workspace.save(progress)
+	if launched && progress.Failure != "" { // libvirt would wait for TCP to time out
+		return errors.Join(saveErr, k.Jobs.Stop(ctx, cmd.Key))
 	}
-	if err := w.save(at); err != nil { // without a checkpoint, the command fails
-		return errors.Join(err, os.Remove(w.checkpoint()))
+	if saveErr != nil { // without a checkpoint, the command fails
+		return errors.Join(saveErr, os.Remove(workspace.checkpoint()))
 	}
+	return nil
+}
+
+// tendMigration looks after the running job. It fails only if the destination is unreachable.
+func (k Mover) tendMigration(ctx context.Context, cmd command.Command, plan Plan) error {
+	if err := k.migration().Converge(ctx, cmd, plan.MigrationPlan); err != nil {
+		k.Log.Warn("cannot adjust a migration", "guest", plan.Guest, "err", err)
+	}
+	if err := k.probe(ctx, cmd, plan); err != nil {
+		return err
+	}
+	// The next step retries, and QEMU fails the migration if a copy fills up.
+	tolerate.Log(ctx, "extend the copies of a migration", k.growCopies(ctx, cmd, plan))
 	return nil
 }
 
 // probe fails if the destination is unreachable.
-func (k Mover) probe(ctx context.Context, c command.Command, p Plan) error {
+func (k Mover) probe(ctx context.Context, cmd command.Command, plan Plan) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := callUsage.Send(ctx, k.Peers, p.To, request{Key: c.Key}); deps.Retryable(ctx, err) {
+
+	err := callUsage.Send(ctx, k.Peers, plan.To, request{Key: cmd.Key})
+	if deps.Retryable(ctx, err) {
 		return err
 	}
-	return nil
+	return nil // even a refusal is a response
 }
 
 // Result implements deps.Command.
-func (Mover) Result(_ context.Context, _ command.Command, p Plan) any { return p.result(nil) }
+func (Mover) Result(_ context.Context, _ command.Command, plan Plan) any { return plan.result(nil) }
 
 // result adds the disks to the answer of the migration, which is optional.
 func (p Plan) result(migration json.RawMessage) api.MoveResult {
-	r := api.MoveResult{Guest: p.Guest, Host: p.To}
-	_ = json.Unmarshal(migration, &r) //nolint:errcheck // only the statistics depend on it
-	for _, im := range p.disks() {
-		r.Disks = append(r.Disks, api.MovedDisk{From: im.name(), To: im.Copy.name(), Target: im.Disk, Format: im.Layer.Format})
+	result := api.MoveResult{Guest: p.Guest, Host: p.To}
+	_ = json.Unmarshal(migration, &result) //nolint:errcheck // only the statistics depend on it
+	for _, img := range p.disks() {
+		result.Disks = append(result.Disks, api.MovedDisk{From: img.name(), To: img.Copy.name(), Target: img.Disk, Format: img.Layer.Format})
 	}
-	return r
+	return result
 }

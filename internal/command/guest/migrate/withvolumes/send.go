@@ -25,129 +25,197 @@ const streams = 4
 // reader returns a range of an image as the destination is to store it.
 type reader func(offset, length int64) ([]byte, error)
 
-// send continues the current image for about a second.
-func (k Mover) send(ctx context.Context, c command.Command, p Plan, at *checkpoint) error {
-	if err := k.checkSources(ctx, c, p); err != nil {
+// send continues the current image for about a second, or seals it once all of it has been sent. It updates the
+// checkpoint with what the destination has confirmed, even if it then fails.
+func (k Mover) send(ctx context.Context, cmd command.Command, plan Plan, progress *checkpoint) error {
+	if err := k.checkSources(ctx, cmd, plan); err != nil {
 		return err
 	}
-	im := p.Images[at.Image]
-	q := request{Key: c.Key, Copy: im.Copy, Create: !at.Created}
-	read := k.readerOf(ctx, im)
-	if im.Copy.Mirrored {
-		empty, err := os.ReadFile(k.workspace(c).emptyImage(at.Image))
+
+	img := plan.Images[progress.Image]
+	req := request{Key: cmd.Key, Copy: img.Copy, Create: !progress.Created}
+	read := k.sourceReader(ctx, img)
+	if img.Copy.Mirrored { // QEMU sends the data later
+		empty, err := readEmptyImage(k.workspace(cmd).emptyImage(progress.Image), img.Layer.Format)
 		if err != nil {
 			return err
 		}
-		// The file can end within its last table, and a volume contains old data from there on.
-		q.Copy.Length = deps.RoundUp(int64(len(empty)), deps.Mebibyte)
-		if im.Layer.Format == deps.FormatRaw {
-			q.Copy.Length = int64(len(empty))
-		}
-		empty = padded(empty, q.Copy.Length)
+		req.Copy.Length = int64(len(empty))
 		read = func(offset, length int64) ([]byte, error) { return empty[offset:][:length], nil }
 	}
-	if at.Created && at.Offset >= q.Copy.Length {
-		err := callSeal.Send(ctx, k.peers(), p.To, q)
-		if err == nil {
-			*at = checkpoint{Image: at.Image + 1}
+
+	if progress.Created && progress.Offset >= req.Copy.Length {
+		if err := callSeal.Send(ctx, k.peers(), plan.To, req); err != nil {
+			return err
 		}
+		*progress = checkpoint{Image: progress.Image + 1}
+		return nil
+	}
+
+	if err := callOpen.Send(ctx, k.peers(), plan.To, req); err != nil {
 		return err
 	}
-	err := callOpen.Send(ctx, k.peers(), p.To, q)
-	at.Created = at.Created || err == nil
-	for began := k.Now(); err == nil && at.Offset < q.Copy.Length && k.Now().Sub(began) < time.Second; {
-		err = k.sendBatch(ctx, p, q, read, at)
+	progress.Created = true
+
+	began := k.Now()
+	for progress.Offset < req.Copy.Length && k.Now().Sub(began) < time.Second {
+		if err := k.sendBatch(ctx, plan, req, read, progress); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
-func (k Mover) readerOf(ctx context.Context, im image) reader {
-	return func(offset, length int64) (data []byte, err error) {
-		stored := min(length, im.Copy.Size-offset)
-		switch {
-		case stored <= 0:
-		case im.managed():
-			data, err = storage.Read(ctx, device(k.Deps, im.ID), storage.Range{Offset: offset, Length: stored})
-		default:
-			data, err = k.Files.Read(ctx, im.File, offset, stored)
+// readEmptyImage returns the bytes to send for a disk that QEMU will fill.
+func readEmptyImage(path, format string) ([]byte, error) {
+	empty, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if format == deps.FormatRaw {
+		return empty, nil
+	}
+	// The file can end within its last table, and a volume contains old data from there on.
+	return padded(empty, deps.RoundUp(int64(len(empty)), deps.Mebibyte)), nil
+}
+
+// sourceReader returns a reader that pads the source with zeros, and gives an overlay the path that its backing image has
+// on the destination.
+func (k Mover) sourceReader(ctx context.Context, img image) reader {
+	hasBackingPath := len(img.Below) > 0 && img.Below[0].Path != ""
+	return func(offset, length int64) ([]byte, error) {
+		data, err := k.readSource(ctx, img, offset, length)
+		if err != nil {
+			return nil, err
 		}
-		if err == nil && int64(len(data)) < stored {
-			err = fmt.Errorf("cannot read %s: %w", im.name(), io.ErrUnexpectedEOF)
+		if offset == 0 && hasBackingPath {
+			if err := storage.SetBacking(data, img.Below[0].Path); err != nil {
+				return nil, err
+			}
 		}
-		if err == nil && offset == 0 && len(im.Below) > 0 && im.Below[0].Path != "" {
-			err = storage.SetBacking(data, im.Below[0].Path)
-		}
-		return padded(data, length), err
+		return padded(data, length), nil
 	}
 }
 
-// sendBatch sends the next chunks concurrently, and then waits as long as the bandwidth limit requires.
-func (k Mover) sendBatch(ctx context.Context, p Plan, q request, read reader, at *checkpoint) error {
-	errs := make([]error, streams)
-	if p.Bandwidth > 0 {
-		errs = errs[:min(streams, 1+p.Bandwidth*deps.Mebibyte/chunkSize)]
+// readSource returns the part of a range that lies within the source.
+func (k Mover) readSource(ctx context.Context, img image, offset, length int64) ([]byte, error) {
+	length = min(length, img.Copy.Size-offset)
+	if length <= 0 {
+		return nil, nil
 	}
-	var all sync.WaitGroup
-	var sent atomic.Int64
-	began, next := k.Now(), at.Offset
-	for i := 0; i < len(errs) && next < q.Copy.Length; i++ {
-		part := q
-		part.Chunk = chunk{Offset: next, Length: min(chunkSize, q.Copy.Length-next)}
-		next += part.Chunk.Length
-		all.Go(func() {
-			errs[i] = k.sendChunk(ctx, p.To, &part, read)
-			sent.Add(int64(len(part.Chunk.Data)))
+
+	var data []byte
+	var err error
+	if img.managed() {
+		data, err = storage.Read(ctx, device(k.Deps, img.ID), storage.Range{Offset: offset, Length: length})
+	} else {
+		data, err = k.Files.Read(ctx, img.File, offset, length)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if int64(len(data)) < length {
+		return nil, fmt.Errorf("cannot read %s: %w", img.name(), io.ErrUnexpectedEOF)
+	}
+	return data, nil
+}
+
+// sendBatch sends the next chunks concurrently, and then waits as long as the bandwidth limit requires. The checkpoint
+// advances only if all of them have arrived.
+func (k Mover) sendBatch(ctx context.Context, plan Plan, req request, read reader, progress *checkpoint) error {
+	isLimited := plan.Bandwidth > 0
+	bytesPerSecond := plan.Bandwidth * deps.Mebibyte
+	batchSize := int64(streams)
+	if isLimited {
+		batchSize = min(streams, 1+bytesPerSecond/chunkSize)
+	}
+
+	errs := make([]error, batchSize)
+	var senders sync.WaitGroup
+	var bytesSent atomic.Int64
+	began := k.Now()
+	offset := progress.Offset
+	for i := 0; i < len(errs) && offset < req.Copy.Length; i++ {
+		part := req
+		part.Chunk = chunk{Offset: offset, Length: min(chunkSize, req.Copy.Length-offset)}
+		offset += part.Chunk.Length
+		senders.Go(func() {
+			errs[i] = k.sendChunk(ctx, plan.To, &part, read)
+			bytesSent.Add(int64(len(part.Chunk.Data)))
 		})
 	}
-	all.Wait()
-	if err := cmp.Or(errs...); err != nil {
+	senders.Wait()
+	if err := cmp.Or(errs...); err != nil { // the first one
 		return err
 	}
-	if at.Offset = next; p.Bandwidth > 0 {
-		wait.Sleep(ctx, time.Duration(sent.Load()*int64(time.Second)/(p.Bandwidth*deps.Mebibyte))-k.Now().Sub(began))
+	progress.Offset = offset
+
+	if isLimited {
+		due := time.Duration(bytesSent.Load() * int64(time.Second) / bytesPerSecond)
+		wait.Sleep(ctx, due-k.Now().Sub(began))
 	}
 	return ctx.Err()
 }
 
-func (k Mover) sendChunk(ctx context.Context, host string, q *request, read reader) error {
-	data, err := read(q.Chunk.Offset, q.Chunk.Length)
-	switch {
-	case err != nil:
+// sendChunk reads the request's chunk, fills in its data and checksum, and sends it. Zeros, and a chunk that is only
+// compared, are sent without data.
+func (k Mover) sendChunk(ctx context.Context, host string, req *request, read reader) error {
+	data, err := read(req.Chunk.Offset, req.Chunk.Length)
+	if err != nil {
 		return err
-	case q.Copy.Exists:
-	case bytes.Count(data, []byte{0}) < len(data):
-		q.Chunk.Data = data
-	case q.Copy.Volume == "" && !q.Copy.Mirrored:
-		return nil // the file remains sparse
 	}
-	q.Chunk.Sum = checksum(data)
-	return callWrite.Send(ctx, k.peers(), host, *q)
+
+	if !req.Copy.Exists {
+		onlyZeros := bytes.Count(data, []byte{0}) == len(data)
+		isSparseFile := req.Copy.Volume == "" && !req.Copy.Mirrored
+		if onlyZeros && isSparseFile {
+			return nil // the file remains sparse
+		}
+		if !onlyZeros {
+			req.Chunk.Data = data
+		}
+	}
+
+	req.Chunk.Sum = checksum(data)
+	return callWrite.Send(ctx, k.peers(), host, *req)
 }
 
 // checkSources fails if an image that this host sends may have changed since the plan.
-func (k Mover) checkSources(ctx context.Context, c command.Command, p Plan) error {
-	switch _, running, err := k.Local().Find(p.Guest); {
-	case err != nil:
+func (k Mover) checkSources(ctx context.Context, cmd command.Command, plan Plan) error {
+	_, running, err := k.Local().Find(plan.Guest)
+	if err != nil {
 		return err
-	case running == p.Offline:
+	}
+	wasRunning := !plan.Offline
+	if running != wasRunning {
 		return deps.InUse("the guest was started or stopped during the copy; repeat the command")
 	}
-	for _, im := range p.Images {
-		switch {
-		case im.Copy.Mirrored:
-		case !im.managed():
-			if err := k.Files.Unchanged(ctx, im.File); err != nil {
+
+	for _, img := range plan.Images {
+		if img.Copy.Mirrored {
+			continue
+		}
+		if !img.managed() {
+			if err := k.checkSourceFile(ctx, img); err != nil {
 				return err
 			}
-			if im.Copy.Template {
-				continue
-			}
-			if err := k.Files.Unlocked(ctx, im.File); err != nil {
-				return err
-			}
-		case !k.Holds(activation.Work{Key: c.Key}, model.Volume{ID: im.ID}):
-			return deps.InUse("the lock of %s was lost during the copy; repeat the command", im.name())
+			continue
+		}
+		if !k.Holds(activation.Work{Key: cmd.Key}, model.Volume{ID: img.ID}) {
+			return deps.InUse("the lock of %s was lost during the copy; repeat the command", img.name())
 		}
 	}
 	return nil
+}
+
+// checkSourceFile fails if a source file has changed since the plan, or is in use. Other guests may use a template.
+func (k Mover) checkSourceFile(ctx context.Context, img image) error {
+	if err := k.Files.Unchanged(ctx, img.File); err != nil {
+		return err
+	}
+	if img.Copy.Template {
+		return nil
+	}
+	return k.Files.Unlocked(ctx, img.File)
 }

@@ -21,49 +21,63 @@ type checkpoint struct {
 	Created bool  `json:"created"` // its copy exists
 	Offset  int64 `json:"offset"`  // bytes that the destination has flushed and verified
 	// Silent is when the current series of timeouts began.
-	Silent  time.Time `json:"silent,omitzero"`
-	Failure string    `json:"failure,omitempty"`
+	Silent time.Time `json:"silent,omitzero"`
+	// Failure is why the command has failed for good.
+	Failure string `json:"failure,omitempty"`
 }
 
-// exhausted records the result of an attempt, and reports whether it has failed for good.
-func (at *checkpoint) exhausted(ctx context.Context, err error, now time.Time) bool {
+// recordAttempt records the result of an attempt, and reports whether it has failed for good: with an error that is not
+// retryable, or with one that has lasted longer than patience.
+func (c *checkpoint) recordAttempt(ctx context.Context, err error, now time.Time) (failedForGood bool) {
 	if !deps.Retryable(ctx, err) {
-		at.Silent = time.Time{}
+		c.Silent = time.Time{}
 		return err != nil
 	}
-	if at.Silent.IsZero() {
-		at.Silent = now
+
+	if c.Silent.IsZero() {
+		c.Silent = now
 	}
-	return now.Sub(at.Silent) >= patience
+	return now.Sub(c.Silent) >= patience
 }
 
 // workspace is a command's private directory on the source.
 type workspace string
 
-func (k Mover) workspace(c command.Command) workspace {
-	return workspace(filepath.Join(k.Dirs.Receipts, "migrate-"+c.Key))
+func (k Mover) workspace(cmd command.Command) workspace {
+	return workspace(filepath.Join(k.Dirs.Receipts, "migrate-"+cmd.Key))
 }
 
+// file returns the path of a file in the workspace.
 func (w workspace) file(name string) string { return filepath.Join(string(w), name) }
-func (w workspace) checkpoint() string      { return w.file("checkpoint.json") }
-func (w workspace) emptyImage(i int) string { return w.file(fmt.Sprint("empty-", i)) }
 
-func (w workspace) load() (at checkpoint, found bool) {
+// checkpoint returns the path of the checkpoint.
+func (w workspace) checkpoint() string { return w.file("checkpoint.json") }
+
+// emptyImage returns the path of the empty image for an index in Plan.Images.
+func (w workspace) emptyImage(index int) string { return w.file(fmt.Sprint("empty-", index)) }
+
+// load reads the checkpoint. One that is unreadable or invalid counts as not found.
+func (w workspace) load() (progress checkpoint, found bool) {
 	data, err := os.ReadFile(w.checkpoint())
-	found = err == nil && json.Unmarshal(data, &at) == nil
-	return at, found
+	if err != nil {
+		return checkpoint{}, false
+	}
+	err = json.Unmarshal(data, &progress)
+	return progress, err == nil
 }
 
-// save does not flush: after a power failure, an older checkpoint repeats work and a lost one fails the command.
-func (w workspace) save(at checkpoint) error {
-	data, err := json.Marshal(at)
-	if err == nil {
-		err = os.MkdirAll(string(w), 0o700)
-	}
-	if err == nil {
-		err = os.WriteFile(w.file("next"), data, 0o600)
-	}
+// save replaces the checkpoint. It does not flush: after a power failure, an older checkpoint repeats work and a lost one
+// fails the command.
+func (w workspace) save(progress checkpoint) error {
+	data, err := json.Marshal(progress)
 	if err != nil {
+		return err
+	}
+
+	if err := os.MkdirAll(string(w), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(w.file("next"), data, 0o600); err != nil {
 		return err
 	}
 	return os.Rename(w.file("next"), w.checkpoint())
