@@ -19,80 +19,140 @@ import (
 type planner struct {
 	Mover
 	args api.GuestMoveArgs
-	dom  *domain.Domain
+	dom  *domain.Domain // the running guest, or the stopped one's definition
 	live bool
 	plan Plan
 	// unmatched are the values of --disk that no disk has matched yet.
 	unmatched []string
 }
 
+var errIncompleteAnswer = errors.New("the destination's answer is incomplete; compare 'virtlvm version' on both hosts")
+
 // Plan implements deps.Command.
-func (k Mover) Plan(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
-	if err := k.checkArgs(a); err != nil {
+func (k Mover) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
+	if err := checkArgs(args); err != nil {
 		return command.Plan{}, err
 	}
-	if err := migrate.CheckDeparture(ctx, k.Deps, a.Guest, a.ToHost, "; omit --to-host to move only its disks"); err != nil {
+	if err := k.checkGuest(ctx, args); err != nil {
 		return command.Plan{}, err
 	}
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err == nil {
-		err = cmp.Or(g.CheckCurrent(), g.CheckNotSaved())
-	}
+	dom, live, err := k.Local().Find(args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	dom, live, err := k.Local().Find(a.Guest)
-	if err != nil {
-		return command.Plan{}, err
+
+	planner := &planner{Mover: k, args: args, dom: dom, live: live, unmatched: slices.Clone(args.Disks)}
+	if err := deps.Refusal(planner.planCopies(ctx)); err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", args.Guest, args.ToHost, err)
 	}
-	pl := &planner{Mover: k, args: a, dom: dom, live: live, unmatched: slices.Clone(a.Disks)}
-	if err := deps.Refusal(pl.images(ctx)); err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot migrate %s to %s: %v", a.Guest, a.ToHost, err)
-	}
-	return pl.complete(ctx)
+	return planner.planMigration(ctx)
 }
 
-func (k Mover) checkArgs(a api.GuestMoveArgs) error {
-	switch err := api.CheckHostName(a.ToHost); {
-	case err != nil:
+func checkArgs(args api.GuestMoveArgs) error {
+	if err := api.CheckHostName(args.ToHost); err != nil {
 		return deps.BadRequest("%v", err)
-	case a.ToVG != "" && a.ToDir != "":
+	}
+	switch {
+	case args.ToVG != "" && args.ToDir != "":
 		return deps.BadRequest("--to-vg and --to-dir cannot be used together")
-	case a.ToDir != "" && !filepath.IsAbs(a.ToDir):
-		return deps.BadRequest("invalid directory %q; specify an absolute path on %s", a.ToDir, a.ToHost)
-	case a.Format != "":
+	case args.ToDir != "" && !filepath.IsAbs(args.ToDir):
+		return deps.BadRequest("invalid directory %q; specify an absolute path on %s", args.ToDir, args.ToHost)
+	case args.Format != "":
 		return deps.BadRequest("--to-format cannot be used with --to-host; convert the disks in a separate move")
 	}
 	return nil
 }
 
-// images decides which images are copied, and where to.
-func (pl *planner) images(ctx context.Context) error {
-	if _, err := pl.seen(ctx, nil); err != nil {
+// checkGuest fails unless this host has the current copy of the guest, and the guest can leave it.
+func (k Mover) checkGuest(ctx context.Context, args api.GuestMoveArgs) error {
+	if err := migrate.CheckDeparture(ctx, k.Deps, args.Guest, args.ToHost, "; omit --to-host to move only its disks"); err != nil {
 		return err
 	}
+	guest, err := k.Lookup().Resolve(ctx, args.Guest)
+	if err != nil {
+		return err
+	}
+	if err := guest.CheckCurrent(); err != nil {
+		return err
+	}
+	return guest.CheckNotSaved()
+}
+
+// planCopies decides which images are copied, and where to.
+func (pl *planner) planCopies(ctx context.Context) error {
+	if err := pl.checkDestination(ctx); err != nil {
+		return err
+	}
+
 	for _, disk := range pl.dom.Disks {
-		if err := pl.disk(ctx, disk); err != nil {
+		if err := pl.planDisk(ctx, disk); err != nil {
 			return api.Errorf(api.KindOf(err), "disk %s: %v", disk.Target, err)
 		}
 	}
 	if len(pl.unmatched) > 0 {
 		return deps.BadRequest("it has no disk %s", pl.unmatched[0])
 	}
-	disks := pl.plan.disks()
-	pl.plan.Images = append(slices.DeleteFunc(pl.plan.Images, func(im image) bool { return !im.Copy.Template }), disks...)
+	pl.plan.Images = append(pl.plan.templates(), pl.plan.disks()...)
+
 	if err := pl.place(ctx); err != nil {
 		return err
 	}
 	return pl.checkDefinition(ctx)
 }
 
+// checkDestination fails if the destination is unknown, unreachable or too old, before any disk is blamed for that.
+func (pl *planner) checkDestination(ctx context.Context) error {
+	if _, err := pl.URI(ctx, pl.args.ToHost); err != nil { // reports an unknown host
+		return err
+	}
+	_, err := pl.askSeen(ctx, nil)
+	return err
+}
+
+// askSeen asks the destination which images it has. The answer has one element for each need.
+func (pl *planner) askSeen(ctx context.Context, needs []prereq.Need) ([]bool, error) {
+	seen, err := callSees.Do(ctx, pl.peers(), pl.args.ToHost, prereq.Query{Needs: needs})
+	if err != nil {
+		return nil, err
+	}
+	if len(seen) != len(needs) {
+		return nil, errIncompleteAnswer
+	}
+	return seen, nil
+}
+
+// place has the destination check the copies, and links each overlay to the copy of its backing image.
+func (pl *planner) place(ctx context.Context) error {
+	wanted := placement{VG: pl.args.ToVG, Dir: pl.args.ToDir, ByRoot: command.ByRoot(ctx), Copies: pl.plan.copies()}
+	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, wanted)
+	if err != nil {
+		return err
+	}
+	if len(placed) != len(wanted.Copies) {
+		return errIncompleteAnswer
+	}
+	for i := range placed {
+		pl.plan.Images[i].Copy = placed[i]
+	}
+
+	for _, img := range pl.plan.Images {
+		for i, backing := range img.Below {
+			img.Below[i].Path = cmp.Or(pl.plan.newPath(backing.Path), backing.Path)
+		}
+	}
+	return nil
+}
+
 // checkDefinition refuses the copies if libvirt would not accept a definition with their paths.
 func (pl *planner) checkDefinition(ctx context.Context) error {
 	dom, err := pl.Local().Definition(pl.dom.Name, pl.dom.UUID)
-	if dom == nil { // the destination's libvirt checks a transient guest before it accepts the migration
+	if err != nil {
 		return err
 	}
+	if dom == nil { // the destination's libvirt checks a transient guest before it accepts the migration
+		return nil
+	}
+
 	before, err := pl.Local().Document(dom.Name)
 	if err != nil {
 		return err
@@ -107,79 +167,67 @@ func (pl *planner) checkDefinition(ctx context.Context) error {
 	return nil
 }
 
-// place has the destination check the copies, and links each overlay to the copy of its backing image.
-func (pl *planner) place(ctx context.Context) error {
-	q := placement{VG: pl.args.ToVG, Dir: pl.args.ToDir, ByRoot: command.ByRoot(ctx), Copies: pl.plan.request(command.Command{}).Copies}
-	placed, err := callPlace.Do(ctx, pl.peers(), pl.args.ToHost, q)
-	if err != nil {
-		return err
+// planMigration adds the migration of everything that is not copied, and returns the plan of the whole command.
+func (pl *planner) planMigration(ctx context.Context) (command.Plan, error) {
+	plan := &pl.plan
+	var copiedPaths []string
+	for _, img := range plan.Images {
+		copiedPaths = append(copiedPaths, img.Layer.Path)
 	}
-	if len(placed) != len(q.Copies) {
-		return errAnswer
-	}
-	for i := range placed {
-		pl.plan.Images[i].Copy = placed[i]
-	}
-	for _, im := range pl.plan.Images {
-		for i, l := range im.Below {
-			im.Below[i].Path = cmp.Or(pl.plan.newPath(l.Path), l.Path)
-		}
-	}
-	return nil
-}
 
-var errAnswer = errors.New("the destination's answer is incomplete; compare 'virtlvm version' on both hosts")
-
-// seen asks the destination which images it has.
-func (pl *planner) seen(ctx context.Context, needs []prereq.Need) (seen []bool, err error) {
-	if len(needs) == 0 { // reports an unknown host
-		if _, err := pl.URI(ctx, pl.args.ToHost); err != nil {
-			return nil, err
-		}
+	options := pl.args.MigrationOptions
+	options.AutoConverge = options.AutoConverge && pl.live
+	args := api.MigrateArgs{
+		Guest:            pl.args.Guest,
+		To:               pl.args.ToHost,
+		Persistent:       true,
+		UndefineSource:   true,
+		Offline:          !pl.live,
+		MigrationOptions: options,
 	}
-	seen, err = callSees.Do(ctx, pl.peers(), pl.args.ToHost, prereq.Query{Needs: needs})
-	if err == nil && len(seen) != len(needs) {
-		err = errAnswer
-	}
-	return seen, err
-}
-
-// complete adds the migration of everything that is not copied.
-func (pl *planner) complete(ctx context.Context) (command.Plan, error) {
-	p, a := &pl.plan, pl.args
-	var paths []string
-	for _, im := range p.Images {
-		paths = append(paths, im.Layer.Path)
-	}
-	a.AutoConverge = a.AutoConverge && pl.live
-	out, err := pl.migration().PlanWithout(ctx, api.MigrateArgs{
-		Guest: a.Guest, To: a.ToHost, Persistent: true, UndefineSource: true, Offline: !pl.live, MigrationOptions: a.MigrationOptions,
-	}, paths)
+	whole, err := pl.migration().PlanWithout(ctx, args, copiedPaths)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.MigrationPlan = out.Record.(migrate.MigrationPlan)
-	p.Stateful = p.Stateful || p.Offline // so that virsh does not undefine the guest before the last checks
-	for _, im := range p.Images {
-		p.Volumes = slices.DeleteFunc(p.Volumes, func(name string) bool { return name == im.name() })
-		out.Volumes = append(slices.DeleteFunc(out.Volumes, func(v api.PlannedVolume) bool { return v.Volume == im.name() }), p.row(im))
-		if im.managed() && !slices.ContainsFunc(out.Targets, func(t command.Target) bool { return t.Volume == im.ID }) {
-			out.Targets = append(out.Targets, command.Target{Volume: im.ID, Name: im.name(), Shared: im.Copy.Template})
+	plan.MigrationPlan = whole.Record.(migrate.MigrationPlan)
+	if plan.Offline {
+		plan.Stateful = true // so that virsh does not undefine the guest before the last checks
+	}
+
+	for _, img := range plan.Images {
+		// The image is copied, so its lock is not handed over.
+		plan.Volumes = slices.DeleteFunc(plan.Volumes, func(name string) bool { return name == img.name() })
+		whole.Volumes = slices.DeleteFunc(whole.Volumes, func(row api.PlannedVolume) bool { return row.Volume == img.name() })
+		whole.Volumes = append(whole.Volumes, plan.row(img))
+
+		isTarget := slices.ContainsFunc(whole.Targets, func(target command.Target) bool { return target.Volume == img.ID })
+		if img.managed() && !isTarget {
+			whole.Targets = append(whole.Targets, command.Target{Volume: img.ID, Name: img.name(), Shared: img.Copy.Template})
 		}
 	}
-	out.Once = true
-	out.Record = p
-	return out, nil
+	whole.Once = true
+	whole.Record = plan
+	return whole, nil
 }
 
-func (p Plan) row(im image) api.PlannedVolume {
-	row := api.PlannedVolume{Volume: im.name(), Guest: p.Guest, Disk: im.Disk, Tier: api.TierFull, To: im.Copy.name(), Bytes: im.Copy.Size}
+// row describes the copy of an image for --plan.
+func (p Plan) row(img image) api.PlannedVolume {
+	row := api.PlannedVolume{
+		Volume: img.name(),
+		Guest:  p.Guest,
+		Disk:   img.Disk,
+		Tier:   api.TierFull,
+		To:     img.Copy.name(),
+		Bytes:  img.Copy.Size,
+	}
 	switch {
-	case im.Copy.Exists:
-		row.Tier, row.Bytes, row.Reason = api.TierLightweight, 0, p.To+" has a template of that name, which is compared and reused"
-	case im.Copy.Template:
+	case img.Copy.Exists:
+		row.Tier = api.TierLightweight
+		row.Bytes = 0
+		row.Reason = p.To + " has a template of that name, which is compared and reused"
+	case img.Copy.Template:
 		row.Reason = "read-only image; it is copied to " + p.To + " once, and the source remains usable"
-	case im.Copy.Mirrored:
+	case img.Copy.Mirrored:
 		row.Reason = "QEMU copies the disk to " + p.To + " during the live migration"
 	default:
 		row.Reason = "the disk is copied to " + p.To + " and verified"

@@ -16,106 +16,161 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// disk adds the images of a disk down to the last one that the destination lacks. An overlay stores the path of its
+// planDisk adds the images of a disk down to the last one that the destination lacks. An overlay stores the path of its
 // backing image, so it is copied whenever that is.
-func (pl *planner) disk(ctx context.Context, disk domain.Disk) error {
-	if !disk.Drive() || disk.Source.Optional && disk.Role == model.RoleReadOnly {
+func (pl *planner) planDisk(ctx context.Context, disk domain.Disk) error {
+	isOptionalMedium := disk.Source.Optional && disk.Role == model.RoleReadOnly
+	if !disk.Drive() || isOptionalMedium {
 		return nil
 	}
-	chain, unreadable := pl.Engine.Chain(ctx, disk)
+
+	chain, chainErr := pl.Engine.Chain(ctx, disk) // an incomplete chain matters only if something is copied
 	volumes, needs, err := pl.identify(ctx, disk, chain)
-	if err != nil || len(needs) == 0 {
-		return err
-	}
-	seen, err := pl.seen(ctx, needs)
 	if err != nil {
 		return err
 	}
-	if pl.selected(disk, chain[0]) {
+	if len(needs) == 0 {
+		return nil
+	}
+
+	seen, err := pl.askSeen(ctx, needs)
+	if err != nil {
+		return err
+	}
+	if pl.matchSelection(disk, chain[0]) {
 		seen[0] = false
 	}
-	if !slices.Contains(seen, false) {
+	toCopy := layersToCopy(seen)
+	if toCopy == 0 {
 		pl.plan.Shared = append(pl.plan.Shared, disk.Target)
 		return nil
 	}
-	if unreadable != nil {
-		return deps.BadRequest("%v; check the image and its declared format", unreadable)
+	if chainErr != nil {
+		return deps.BadRequest("%v; check the image and its declared format", chainErr)
 	}
-	for i := 0; err == nil && slices.Contains(seen[i:], false); i++ {
+
+	for depth := range toCopy {
 		var tags []string
-		if backing, linked := volumes[i].HasTagOf(model.TagBacking); linked && !slices.Contains(seen[i+1:], false) {
+		backing, hasBackingTag := volumes[depth].HasTagOf(model.TagBacking)
+		if hasBackingTag && depth == toCopy-1 {
 			tags = []string{model.TagBacking + backing} // the backing volume stays where it is
 		}
-		err = pl.add(ctx, disk, storage.Volume{Volume: volumes[i], Image: chain[i], Backing: chain[i+1:]}, !written(disk, i), tags)
+
+		source := storage.Volume{Volume: volumes[depth], Image: chain[depth], Backing: chain[depth+1:]}
+		template := !isWritten(disk, depth)
+		if err := pl.addImage(ctx, disk, source, template, tags); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
-func written(disk domain.Disk, depth int) bool { return depth == 0 && disk.Role != model.RoleReadOnly }
+// layersToCopy counts the layers of a chain from the top down to the last one that the destination does not see.
+func layersToCopy(seen []bool) int {
+	count := len(seen)
+	for count > 0 && seen[count-1] {
+		count--
+	}
+	return count
+}
 
-// selected reports whether --disk asks for a copy even if both hosts have access.
-func (pl *planner) selected(disk domain.Disk, top storage.Layer) bool {
-	matches := func(s string) bool { return s == disk.Target || s == cmp.Or(top.Volume, top.Path) }
+// isWritten reports whether the guest writes the layer of a disk at a depth.
+func isWritten(disk domain.Disk, depth int) bool {
+	return depth == 0 && disk.Role != model.RoleReadOnly
+}
+
+// matchSelection reports whether --disk asks for a copy even if both hosts have access. It removes the values that
+// match the disk from unmatched.
+func (pl *planner) matchSelection(disk domain.Disk, top storage.Layer) bool {
+	matches := func(value string) bool { return value == disk.Target || value == cmp.Or(top.Volume, top.Path) }
 	pl.unmatched = slices.DeleteFunc(pl.unmatched, matches)
 	return slices.ContainsFunc(pl.args.Disks, matches)
 }
 
-// identify describes the layers above the first network image. The volume of a layer is zero unless it is managed.
-func (pl *planner) identify(ctx context.Context, disk domain.Disk, chain []storage.Layer) (volumes []model.Volume, needs []prereq.Need, _ error) {
-	for i, l := range chain {
-		if l.Path == "" {
+// identify describes the layers above the first network image, and enters the names of managed volumes in the chain. The
+// volume of a layer is zero unless it is managed.
+func (pl *planner) identify(ctx context.Context, disk domain.Disk, chain []storage.Layer) ([]model.Volume, []prereq.Need, error) {
+	var volumes []model.Volume
+	var needs []prereq.Need
+	for depth, layer := range chain {
+		if layer.Path == "" {
 			break
 		}
-		v, managed, err := pl.VolumeOf(ctx, pl.dom, domain.Disk{Target: disk.Target, Source: domain.Source{Path: l.Path}})
-		need := prereq.Need{Type: prereq.Volume, Name: v.Name(), VolumeID: v.ID.DMUUID()}
-		if managed {
-			chain[i].Volume = v.Name()
-		} else if v = (model.Volume{}); err == nil {
-			need, err = migrate.Prerequisites(pl.Deps).Identify(disk, l.Path, written(disk, i), pl.live)
-		}
+
+		volume, managed, err := pl.VolumeOf(ctx, pl.dom, domain.Disk{Target: disk.Target, Source: domain.Source{Path: layer.Path}})
 		if err != nil {
 			return nil, nil, err
 		}
-		volumes, needs = append(volumes, v), append(needs, need)
+		if managed {
+			chain[depth].Volume = volume.Name()
+			volumes = append(volumes, volume)
+			needs = append(needs, prereq.Need{Type: prereq.Volume, Name: volume.Name(), VolumeID: volume.ID.DMUUID()})
+			continue
+		}
+
+		need, err := migrate.Prerequisites(pl.Deps).Identify(disk, layer.Path, isWritten(disk, depth), pl.live)
+		if err != nil {
+			return nil, nil, err
+		}
+		volumes = append(volumes, model.Volume{})
+		needs = append(needs, need)
 	}
 	return volumes, needs, nil
 }
 
-// add plans the copy of one image, which gets the given tags besides those of its format.
-func (pl *planner) add(ctx context.Context, disk domain.Disk, src storage.Volume, template bool, tags []string) (err error) {
-	im := image{Disk: disk.Target, Layer: src.Image, Below: slices.Clone(src.Backing[:min(1, len(src.Backing))]), ID: src.ID}
-	if !im.managed() {
-		if im.File, err = pl.Files.Stat(ctx, im.Layer.Path); err != nil {
+// addImage plans the copy of one image, which gets the given tags besides those of its format.
+func (pl *planner) addImage(ctx context.Context, disk domain.Disk, source storage.Volume, template bool, tags []string) error {
+	directBacking := source.Backing[:min(1, len(source.Backing))]
+	img := image{Disk: disk.Target, Layer: source.Image, Below: slices.Clone(directBacking), ID: source.ID}
+	if !img.managed() {
+		file, err := pl.Files.Stat(ctx, img.Layer.Path)
+		if err != nil {
 			return err
 		}
-		src.Size = im.File.Size
+		img.File = file
+		source.Size = file.Size
 	}
-	im.Copy = replica{Format: im.Layer.Format, Tags: append(tags, im.Layer.Tags()...), Size: src.Size, Length: src.Size, Template: template, Mirrored: pl.live && !template}
-	if err := copyable(disk); err != nil {
+	img.Copy = replica{
+		Format:   img.Layer.Format,
+		Tags:     append(tags, img.Layer.Tags()...),
+		Size:     source.Size,
+		Length:   source.Size,
+		Template: template,
+		Mirrored: pl.live && !template,
+	}
+
+	if err := checkCopyable(disk); err != nil {
 		return err
 	}
-	if err := pl.check(ctx, im, src); err != nil {
+	if err := pl.checkImage(ctx, img, source); err != nil {
 		return err
 	}
-	var taken []string
+
+	var takenNames []string
 	for _, other := range pl.plan.Images {
 		switch {
-		case other.Layer.Path != im.Layer.Path:
-			taken = append(taken, other.Copy.name())
+		case other.Layer.Path != img.Layer.Path:
+			takenNames = append(takenNames, other.Copy.name())
 		case template && other.Copy.Template:
-			return nil
+			return nil // both disks use the same copy
 		default:
-			return deps.Unsupported("disk %s also uses %s; detach one of the disks", other.Disk, im.name())
+			return deps.Unsupported("disk %s also uses %s; detach one of the disks", other.Disk, img.name())
 		}
 	}
+
 	runsUncommitted := pl.live || pl.args.ToDir != "" // no hook refuses an incomplete file
-	im.Guarded = runsUncommitted && !template && im.managed() && src.HasLock()
-	err = pl.reserve(ctx, &im, src, taken)
-	pl.plan.Images = append(pl.plan.Images, im)
-	return err
+	isLockedVolume := img.managed() && source.HasLock()
+	img.Guarded = runsUncommitted && !template && isLockedVolume
+
+	if err := pl.reserve(ctx, &img, source, takenNames); err != nil {
+		return err
+	}
+	pl.plan.Images = append(pl.plan.Images, img)
+	return nil
 }
 
-func copyable(disk domain.Disk) error {
+// checkCopyable refuses a disk whose definition rules out a copy.
+func checkCopyable(disk domain.Disk) error {
 	switch {
 	case len(disk.Unknown) > 0:
 		return deps.Unsupported("virtlvm does not recognise %s; remove it from the definition", strings.Join(disk.Unknown, ", "))
@@ -125,72 +180,124 @@ func copyable(disk domain.Disk) error {
 	return nil
 }
 
-// check refuses a copy that would lose a property of the image, or take a disk away from another guest.
-func (pl *planner) check(ctx context.Context, im image, src storage.Volume) error {
-	op := storage.Move
-	switch {
-	case im.Copy.Template:
-		op = storage.Copy
-	case pl.live:
-		op = storage.MoveLive
+// checkImage refuses a copy that would lose a property of the image, or take a disk away from another guest.
+func (pl *planner) checkImage(ctx context.Context, img image, source storage.Volume) error {
+	if img.managed() {
+		source = pl.Engine.Describe(ctx, source.Volume, img.Layer.Format)
+	} else if !img.Copy.Template {
+		source.Uses, source.Incomplete = pl.Rules.FileUses(ctx, img.File, pl.live)
 	}
-	if im.managed() {
-		src = pl.Engine.Describe(ctx, src.Volume, im.Layer.Format)
-	} else if !im.Copy.Template {
-		src.Uses, src.Incomplete = pl.Rules.FileUses(ctx, im.File, pl.live)
-	}
-	for _, u := range src.Uses {
-		if !im.Copy.Template && u.Part == api.PartDisk && (u.Guest != pl.dom.Name || u.Running && u.Host != pl.Host) {
-			return deps.InUse("%s %s; detach it there first", im.name(), storage.Describe(u))
+
+	if !img.Copy.Template {
+		if i := slices.IndexFunc(source.Uses, pl.isDiskOfAnother); i >= 0 {
+			return deps.InUse("%s %s; detach it there first", img.name(), storage.Describe(source.Uses[i]))
 		}
 	}
-	return cmp.Or(deps.CheckCurrent(src.Volume), src.Check(op))
+	if err := deps.CheckCurrent(source.Volume); err != nil {
+		return err
+	}
+
+	switch {
+	case img.Copy.Template:
+		return source.Check(storage.Copy)
+	case pl.live:
+		return source.Check(storage.MoveLive)
+	}
+	return source.Check(storage.Move)
+}
+
+// isDiskOfAnother reports whether an image is used as a disk by another guest, or by one of this name that runs elsewhere.
+func (pl *planner) isDiskOfAnother(use api.VolumeUse) bool {
+	if use.Part != api.PartDisk {
+		return false
+	}
+	runsElsewhere := use.Running && use.Host != pl.Host
+	return use.Guest != pl.dom.Name || runsElsewhere
 }
 
 // reserve names the copy of an image and determines the space that it needs.
-func (pl *planner) reserve(ctx context.Context, im *image, src storage.Volume, taken []string) (err error) {
-	c, name := &im.Copy, pl.Rules.Destination(pl.args, im.Disk, src, im.Copy.Template, taken)
-	switch {
-	case slices.Contains(taken, name):
-		return deps.BadRequest("%s and another image would both become %s; rename one of them", im.name(), name)
-	case c.Size == 0:
-		return deps.BadRequest("%s is empty; check the image", im.name())
-	case pl.args.ToDir != "":
-		c.File.Path, c.Space = filepath.Clean(name), cmp.Or(im.File.Allocated, c.Size)
+func (pl *planner) reserve(ctx context.Context, img *image, source storage.Volume, takenNames []string) error {
+	name := pl.Rules.Destination(pl.args, img.Disk, source, img.Copy.Template, takenNames)
+	if slices.Contains(takenNames, name) {
+		return deps.BadRequest("%s and another image would both become %s; rename one of them", img.name(), name)
+	}
+	if img.Copy.Size == 0 {
+		return deps.BadRequest("%s is empty; check the image", img.name())
+	}
+
+	if pl.args.ToDir != "" {
+		img.Copy.File.Path = filepath.Clean(name)
+		img.Copy.Space = cmp.Or(img.File.Allocated, img.Copy.Size)
 		return nil
 	}
-	inherited, err := deps.SuccessorTags(ctx, pl.Deps, src.Volume)
+
+	img.Copy.Volume = name
+	if err := pl.inherit(ctx, &img.Copy, source); err != nil {
+		return err
+	}
+	if _, _, err := deps.SplitName(name); err != nil {
+		return err
+	}
+	return pl.sizeVolume(ctx, img, source)
+}
+
+// inherit gives a copy on a volume the tags and properties of its source, and makes it thin if the source is or --thin asks for it.
+func (pl *planner) inherit(ctx context.Context, replica *replica, source storage.Volume) error {
+	inherited, err := deps.SuccessorTags(ctx, pl.Deps, source.Volume)
 	if err != nil {
 		return err
 	}
-	if c.Template { // the original remains in use
+	if replica.Template { // the original remains in use
 		inherited = slices.DeleteFunc(inherited, model.IsDiskTag)
 	}
-	c.Volume, c.Space, c.Tags = name, c.Size, append(c.Tags, inherited...)
-	if c.Properties, err = pl.Engine.Properties(ctx, src.Volume); err != nil {
+	replica.Tags = append(replica.Tags, inherited...)
+
+	replica.Properties, err = pl.Engine.Properties(ctx, source.Volume)
+	if err != nil {
 		return err
 	}
-	if src.Thin() || pl.args.Thin && !c.Template {
-		c.Tags = deps.WithThin(c.Tags, src.VirtualSize())
+
+	becomesThin := pl.args.Thin && !replica.Template
+	if source.Thin() || becomesThin {
+		replica.Tags = deps.WithThin(replica.Tags, source.VirtualSize())
 	}
-	switch _, _, err = deps.SplitName(name); {
-	case err != nil, c.Template:
-	case deps.IsThin(c.Tags): // the destination adds the headroom
-		from := deps.ThinSource{Volume: src, File: im.File, Bytewise: !c.Mirrored}
-		if c.Mirrored {
-			from.UUID, from.Target = pl.dom.UUID, im.Disk
-		}
-		if c.Space, err = pl.Sizer().CopySize(ctx, from); c.Mirrored && src.Thin() {
-			c.Space = max(c.Space, c.Size) // see growCopies
-		}
-		if !src.Thin() && c.Space > src.VirtualSize()/2 {
-			api.Warn(ctx, api.WarnOther, "", "%s also gets the preallocated space of %s; run 'virtlvm volume compact' when the guest is shut off",
-				name, im.name())
-		}
-	case pl.args.Thin:
-		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, and convert the disk in a separate move", im.name())
-	case !im.managed():
-		c.Space, err = pl.Sizer().FileVolumeSize(ctx, src, c.Format, 0)
+	return nil
+}
+
+// sizeVolume determines the space that a copy on a volume needs.
+func (pl *planner) sizeVolume(ctx context.Context, img *image, source storage.Volume) error {
+	var err error
+	switch {
+	case img.Copy.Template:
+		img.Copy.Space = img.Copy.Size
+	case deps.IsThin(img.Copy.Tags):
+		img.Copy.Space, err = pl.thinSpace(ctx, *img, source)
+	case pl.args.Thin: // only a qcow2 image gets the tags of a thin volume
+		err = deps.Unsupported("%s is raw, and a move to another host cannot convert it; omit --thin, "+
+			"and convert the disk in a separate move", img.name())
+	case img.managed():
+		img.Copy.Space = img.Copy.Size
+	default:
+		img.Copy.Space, err = pl.Sizer().FileVolumeSize(ctx, source, img.Copy.Format, 0)
 	}
 	return err
+}
+
+// thinSpace returns the space that the thin copy of a disk needs at first. The destination adds the headroom.
+func (pl *planner) thinSpace(ctx context.Context, img image, source storage.Volume) (int64, error) {
+	from := deps.ThinSource{Volume: source, File: img.File, Bytewise: !img.Copy.Mirrored}
+	if img.Copy.Mirrored {
+		from.UUID = pl.dom.UUID
+		from.Target = img.Disk
+	}
+	space, err := pl.Sizer().CopySize(ctx, from)
+
+	if img.Copy.Mirrored && source.Thin() {
+		space = max(space, img.Copy.Size) // growCopies only adds what the source gains from now on
+	}
+	if !source.Thin() && space > source.VirtualSize()/2 {
+		api.Warn(ctx, api.WarnOther, "", "%s also gets the preallocated space of %s; run 'virtlvm volume compact' when the guest is shut off",
+			img.Copy.Volume, img.name())
+	}
+	return space, err
 }
