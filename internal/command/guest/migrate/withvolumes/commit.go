@@ -14,69 +14,83 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// commit marks the sources as superseded, and then the copies as complete.
-func (k Mover) commit(ctx context.Context, c command.Command, p Plan, v command.Verdict) (command.Verdict, error) {
-	if err := k.checkFiles(ctx, p); err != nil {
-		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: to keep the disks on %[4]s, define it there again%s", p.Guest, p.To, err, p.From, p.leftovers()), nil
+// commit marks the sources as superseded, and then the copies as complete. It fails the command instead, and keeps both
+// sets of disks, if a source has come back into use. It can be repeated.
+func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, verdict command.Verdict) (command.Verdict, error) {
+	if err := k.checkFiles(ctx, plan); err != nil {
+		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: "+
+			"to keep the disks on %[4]s, define it there again%s", plan.Guest, plan.To, err, plan.From, plan.leftovers()), nil
 	}
-	tags, err := k.readSources(ctx, c, p)
+	sources, err := k.readSources(ctx, cmd, plan)
 	if err != nil {
-		return v, err
+		return verdict, err
 	}
-	if len(tags.usable) > 0 {
+	if len(sources.usable) > 0 {
 		return deps.NotDone("guest %s reached %s, but %s has since been put back into use%s",
-			p.Guest, p.To, tags.usable[0].Name(), p.leftovers()), nil
+			plan.Guest, plan.To, sources.usable[0].Name(), plan.leftovers()), nil
 	}
-	if err := k.undefine(ctx, p); err != nil {
-		return v, err
+
+	if err := k.undefine(ctx, plan); err != nil {
+		return verdict, err
 	}
-	for _, im := range p.Images {
-		switch {
-		case im.Copy.Exists:
-			v.Reason += fmt.Sprintf("; %s is identical to %s and was reused", im.Copy.name(), im.name())
-		case im.Copy.Template:
-			v.Reason += fmt.Sprintf("; %s was copied to %s", im.name(), im.Copy.name())
-		default:
-			note, err := k.supersede(ctx, c, p, im)
-			mustMark := im.Guarded && err != nil && !deps.IsNotFound(err)
-			if mustMark || deps.Retryable(ctx, err) && im.managed() {
-				return v, err
-			} else if err != nil {
-				note = fmt.Sprintf("%s, which is outdated but could not be marked (%v)", im.name(), err)
-			}
-			v.Reason += fmt.Sprintf("; disk %s is now %s, and its source remains on %s as %s", im.Disk, im.Copy.name(), p.From, note)
-			if by := im.Copy.growth(); by > 0 {
-				v.Reason += fmt.Sprintf("; the disk grew by %s to a whole number of extents", api.FormatSize(by))
-			}
+	for _, img := range plan.Images {
+		note, err := k.commitImage(ctx, cmd, plan, img)
+		if err != nil {
+			return verdict, err
 		}
+		verdict.Reason += note
 	}
-	if len(p.Shared) > 0 {
-		v.Reason += "; not copied because both hosts have access: " + strings.Join(p.Shared, ", ")
+	if len(plan.Shared) > 0 {
+		verdict.Reason += "; not copied because both hosts have access: " + strings.Join(plan.Shared, ", ")
 	}
-	if err := callCommit.Send(ctx, k.peers(), p.To, p.request(c)); err != nil {
-		return v, err
+
+	if err := callCommit.Send(ctx, k.peers(), plan.To, plan.request(cmd)); err != nil {
+		return verdict, err
 	}
-	if err := k.unmarkRetired(ctx, c, p); err != nil {
-		return v, err
+	if err := k.unmarkRetired(ctx, cmd, plan); err != nil {
+		return verdict, err
 	}
-	return deps.WithResult(v, p.result(v.Answer))
+	return deps.WithResult(verdict, plan.result(verdict.Answer))
+}
+
+// commitImage supersedes the source of a disk, and leaves that of a template alone. It returns a note for the result.
+func (k Mover) commitImage(ctx context.Context, cmd command.Command, plan Plan, img image) (string, error) {
+	if img.Copy.Exists {
+		return fmt.Sprintf("; %s is identical to %s and was reused", img.Copy.name(), img.name()), nil
+	}
+	if img.Copy.Template {
+		return fmt.Sprintf("; %s was copied to %s", img.name(), img.Copy.name()), nil
+	}
+
+	remains, err := k.supersede(ctx, cmd, plan, img)
+	if err != nil {
+		mustBeMarked := img.Guarded && !deps.IsNotFound(err)
+		worthRetrying := img.managed() && deps.Retryable(ctx, err)
+		if mustBeMarked || worthRetrying {
+			return "", err
+		}
+		remains = fmt.Sprintf("%s, which is outdated but could not be marked (%v)", img.name(), err)
+	}
+
+	note := fmt.Sprintf("; disk %s is now %s, and its source remains on %s as %s", img.Disk, img.Copy.name(), plan.From, remains)
+	if growth := img.Copy.growth(); growth > 0 {
+		note += fmt.Sprintf("; the disk grew by %s to a whole number of extents", api.FormatSize(growth))
+	}
+	return note, nil
 }
 
 // checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from
-// it until the guest is undefined.
-func (k Mover) checkFiles(ctx context.Context, p Plan) error {
-	for _, im := range p.disks() {
-		if im.Copy.Mirrored || im.managed() {
+// it until the guest is undefined. A file that cannot be examined now passes.
+func (k Mover) checkFiles(ctx context.Context, plan Plan) error {
+	for _, img := range plan.disks() {
+		if img.Copy.Mirrored || img.managed() {
 			continue
 		}
-		if now, err := k.Files.StatResolved(ctx, im.File.Path); err != nil || now.Inode != im.File.Inode {
+		current, err := k.Files.StatResolved(ctx, img.File.Path)
+		if err != nil || current.Inode != img.File.Inode {
 			continue // already superseded, or unavailable
 		}
-		err := k.Files.Unchanged(ctx, im.File)
-		if err == nil {
-			err = k.Files.Unlocked(ctx, im.File)
-		}
-		if err != nil && !deps.Retryable(ctx, err) {
+		if err := k.checkSourceFile(ctx, img); err != nil && !deps.Retryable(ctx, err) {
 			return err
 		}
 	}
@@ -84,21 +98,32 @@ func (k Mover) checkFiles(ctx context.Context, p Plan) error {
 }
 
 // undefine removes the definition with the old disks, which an interrupted virsh leaves behind.
-func (k Mover) undefine(ctx context.Context, p Plan) error {
-	dom, err := k.Local().Defined(p.Guest)
-	if dom == nil || dom.UUID != p.UUID || !slices.ContainsFunc(dom.Disks, func(d domain.Disk) bool { return p.newPath(k.pathOf(d.Source)) != "" }) {
+func (k Mover) undefine(ctx context.Context, plan Plan) error {
+	dom, err := k.Local().Defined(plan.Guest)
+	if err != nil {
 		return err
 	}
-	return k.Virt.Undefine(ctx, p.UUID)
+	if dom == nil || dom.UUID != plan.UUID {
+		return nil
+	}
+
+	wasCopied := func(disk domain.Disk) bool { return plan.newPath(k.pathOf(disk.Source)) != "" }
+	if !slices.ContainsFunc(dom.Disks, wasCopied) {
+		return nil
+	}
+	return k.Virt.Undefine(ctx, plan.UUID)
 }
 
 // supersede marks a source so that no guest starts from it, and describes what remains.
-func (k Mover) supersede(ctx context.Context, c command.Command, p Plan, im image) (string, error) {
-	switch {
-	case im.managed():
-		return im.name() + ", tagged " + model.TagSuperseded, retireSource(ctx, k.Deps, p.leaving(c), p.UUID, im.source())
-	case im.File.Device != 0:
+func (k Mover) supersede(ctx context.Context, cmd command.Command, plan Plan, img image) (string, error) {
+	if img.managed() {
+		if err := retireSource(ctx, k.Deps, plan.leaving(cmd), plan.UUID, img.source()); err != nil {
+			return "", err
+		}
+		return img.name() + ", tagged " + model.TagSuperseded, nil
+	}
+	if img.File.Device != 0 {
 		return "", errors.New("virtlvm does not manage that device")
 	}
-	return k.Rules.SupersedeFile(ctx, im.File, c.Key)
+	return k.Rules.SupersedeFile(ctx, img.File, cmd.Key)
 }

@@ -6,102 +6,176 @@ import (
 	"encoding/json"
 	"os"
 	"slices"
+	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
 )
 
 // Finish implements deps.Command.
-func (k Mover) Finish(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
-	v, err := k.settle(ctx, c, p, s)
-	if err != nil || v.Outcome == command.NotYet {
-		return v, err
+func (k Mover) Finish(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
+	verdict, err := k.settle(ctx, cmd, plan, status)
+	if err != nil {
+		return verdict, err
 	}
-	if v, err = k.Conclude(ctx, c.Key, v); err != nil {
-		return v, err
+	if verdict.Outcome == command.NotYet {
+		return verdict, nil
 	}
-	return v, os.RemoveAll(string(k.workspace(c)))
+
+	verdict, err = k.Conclude(ctx, cmd.Key, verdict)
+	if err != nil {
+		return verdict, err
+	}
+	return verdict, os.RemoveAll(string(k.workspace(cmd)))
 }
 
 // settle decides which set of disks is the guest's, and disposes of the other.
-func (k Mover) settle(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
-	job, err := deps.JobResult(ctx, k.Jobs, c.Key)
+func (k Mover) settle(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
+	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	at, _ := k.workspace(c).load()
-	at.Failure = cmp.Or(at.Failure, deps.FailureReason(k.Jobs, c, job, s.Began))
-	v, err := deps.NotDone("cannot migrate %s to %s: %s", p.Guest, p.To, at.Failure), error(nil)
-	ran := job.OK() || deps.MayHaveWritten(job)
-	if ran {
-		v, err = k.judge(ctx, c, p, s)
+	progress, _ := k.workspace(cmd).load()
+	progress.Failure = cmp.Or(progress.Failure, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+
+	// An error of judge is returned last: if the destination is gone for good, the command must still be able to give up.
+	verdict := deps.NotDone("cannot migrate %s to %s: %s", plan.Guest, plan.To, progress.Failure)
+	var judgeErr error
+	if mayHaveMigrated(report) {
+		verdict, judgeErr = k.judge(ctx, cmd, plan, status)
 	}
-	arrived := err == nil && v.Outcome == command.Done
-	if arrived && (job.OK() || p.Offline || len(p.disks()) == 0) {
-		return k.commit(ctx, c, p, v)
+
+	// If the job of a live migration has failed, the guest may have reached the destination by other means, with its old disks.
+	arrived := judgeErr == nil && verdict.Outcome == command.Done
+	arrivalIsProof := report.OK() || plan.Offline || len(plan.disks()) == 0
+	if arrived && arrivalIsProof {
+		return k.commit(ctx, cmd, plan, verdict)
 	}
-	there, silence := callUsage.Do(ctx, k.peers(), p.To, p.request(c))
-	if arrived && silence == nil {
+
+	there, err := callUsage.Do(ctx, k.peers(), plan.To, plan.request(cmd))
+	if err != nil {
+		return k.retryOrGiveUp(ctx, cmd, plan, report, progress, verdict, err)
+	}
+	if arrived {
 		if there.Running || there.Defined {
-			return k.commit(ctx, c, p, v)
+			return k.commit(ctx, cmd, plan, verdict)
 		}
-		v = deps.NotDone("the migration of %s was interrupted, and it is running on %s without the copies", p.Guest, p.To)
+		verdict = deps.NotDone("the migration of %s was interrupted, and it is running on %s without the copies", plan.Guest, plan.To)
 	}
-	if silence == nil && err == nil && v.Outcome == command.NotDone {
-		v, silence = k.rollBack(ctx, c, p, v, there)
+
+	if judgeErr == nil && verdict.Outcome == command.NotDone {
+		verdict, err = k.rollBack(ctx, cmd, plan, verdict, there)
+		if err != nil {
+			return k.retryOrGiveUp(ctx, cmd, plan, report, progress, verdict, err)
+		}
 	}
-	if job.OK() && silence == nil {
-		return v, err
+
+	if !report.OK() { // a repetition needs the reason of the failure, and must wait for the destination anew
+		progress.Silent = time.Time{}
+		if err := k.workspace(cmd).save(progress); err != nil {
+			return verdict, err
+		}
 	}
-	// A guest that libvirt has left on this host need not wait for a destination that may never return.
-	if at.recordAttempt(ctx, silence, k.Now()) && !job.OK() && (!ran || k.stayed(p)) {
-		return deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)",
-			p.Guest, p.To, at.Failure, p.From, p.leftovers(), silence), k.unmarkLeaving(ctx, c, p)
-	}
-	return v, cmp.Or(k.workspace(c).save(at), silence, err)
+	return verdict, judgeErr
 }
 
-// judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
-func (k Mover) judge(ctx context.Context, c command.Command, p Plan, s command.Status) (command.Verdict, error) {
-	if _, _, err := k.Local().Find(p.Guest); p.Offline && !deps.IsNotFound(err) {
-		if err := k.checkSources(ctx, c, p); deps.Retryable(ctx, err) {
-			return command.Verdict{}, err
-		} else if err != nil {
-			return deps.NotDone("cannot migrate %s to %s: %v", p.Guest, p.To, err), nil
-		}
+// mayHaveMigrated reports whether virsh has run, or may have.
+func mayHaveMigrated(report job.Report) bool {
+	return report.OK() || deps.MayHaveWritten(report)
+}
+
+// retryOrGiveUp handles an error, cause, of the query of the destination or of the rollback. Usually it returns that
+// error, so that Finish is repeated. But a guest that libvirt has left on this host need not wait for a destination that
+// may never return: it gets its sources back, and the copies are left behind.
+func (k Mover) retryOrGiveUp(
+	ctx context.Context, cmd command.Command, plan Plan, report job.Report, progress checkpoint, verdict command.Verdict, cause error,
+) (command.Verdict, error) {
+	failedForGood := progress.recordAttempt(ctx, cause, k.Now())
+	if failedForGood && k.neverLeft(plan, report) {
+		verdict = deps.NotDone("cannot migrate %s to %s: %s; the guest keeps its disks on %s%s (%v)",
+			plan.Guest, plan.To, progress.Failure, plan.From, plan.leftovers(), cause)
+		return verdict, k.unmarkLeaving(ctx, cmd, plan)
 	}
-	return k.migration().Finish(ctx, c, p.MigrationPlan, s)
+
+	if err := k.workspace(cmd).save(progress); err != nil {
+		return verdict, err
+	}
+	return verdict, cause
+}
+
+// neverLeft reports whether this host can tell, without the destination, that the migration has failed.
+func (k Mover) neverLeft(plan Plan, report job.Report) bool {
+	if report.OK() {
+		return false
+	}
+	return !mayHaveMigrated(report) || k.stayed(plan)
 }
 
 // stayed reports whether the guest is on this host in the state that it had before.
-func (k Mover) stayed(p Plan) bool {
-	if p.Offline {
-		_, _, err := k.Local().Find(p.Guest)
+func (k Mover) stayed(plan Plan) bool {
+	if plan.Offline {
+		_, _, err := k.Local().Find(plan.Guest)
 		return err == nil
 	}
-	g, err := k.Local().Running(p.Guest)
-	undecided := slices.ContainsFunc(k.Engine.HoldsBy(p.UUID), func(h model.Hold) bool { return h.Phase == model.PhaseLent })
-	return err == nil && !undecided && (p.Paused || g.State == deps.StateRunning)
+
+	guest, err := k.Local().Running(plan.Guest)
+	if err != nil {
+		return false
+	}
+	isLent := func(hold model.Hold) bool { return hold.Phase == model.PhaseLent }
+	if slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), isLent) { // the handoff is undecided
+		return false
+	}
+	return plan.Paused || guest.State == deps.StateRunning
+}
+
+// judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
+func (k Mover) judge(ctx context.Context, cmd command.Command, plan Plan, status command.Status) (command.Verdict, error) {
+	_, _, findErr := k.Local().Find(plan.Guest)
+	hasLeft := deps.IsNotFound(findErr)
+	if plan.Offline && !hasLeft {
+		err := k.checkSources(ctx, cmd, plan)
+		if deps.Retryable(ctx, err) {
+			return command.Verdict{}, err
+		}
+		if err != nil {
+			return deps.NotDone("cannot migrate %s to %s: %v", plan.Guest, plan.To, err), nil
+		}
+	}
+	return k.migration().Finish(ctx, cmd, plan.MigrationPlan, status)
 }
 
 // Investigate implements deps.Command. Only the source can complete a migration whose guest has arrived.
-func (k Mover) Investigate(ctx context.Context, c command.Command, p Plan) (_ command.Verdict, err error) {
-	var there usage
-	if p.To == k.Host {
-		there, err = (&receiver{Deps: k.Deps}).usage(ctx, p.request(c))
-	} else {
-		there, err = callUsage.Do(ctx, k.peers(), p.To, p.request(c))
+func (k Mover) Investigate(ctx context.Context, cmd command.Command, plan Plan) (command.Verdict, error) {
+	waitForSource := deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; "+
+		"wait for that host, or check the guest and run 'virtlvm command resolve'", plan.Guest, plan.To, plan.From)
+	there, err := k.askUsage(ctx, cmd, plan)
+	if err != nil {
+		return waitForSource, err
 	}
-	if err != nil || there.Defined || there.Running {
-		return deps.NotYet("guest %s has reached %s, but its copies there remain marked as incomplete until %s finishes the command; wait for that host, or check the guest and run 'virtlvm command resolve'", p.Guest, p.To, p.From), err
+	if there.Defined || there.Running {
+		return waitForSource, nil
 	}
-	if c.Plan, err = json.Marshal(p.MigrationPlan); err != nil {
+
+	// The guest does not use the copies, so the command is judged as a plain migration.
+	cmd.Plan, err = json.Marshal(plan.MigrationPlan)
+	if err != nil {
 		return command.Verdict{}, err
 	}
-	v, err := k.migration().Investigate(ctx, c)
-	if v.Outcome == command.NotDone {
-		v.Reason += p.leftovers()
+	verdict, err := k.migration().Investigate(ctx, cmd)
+	if verdict.Outcome == command.NotDone {
+		verdict.Reason += plan.leftovers()
 	}
-	return v, err
+	return verdict, err
+}
+
+// askUsage asks the destination, which may be this host, what the guest has done with the copies.
+func (k Mover) askUsage(ctx context.Context, cmd command.Command, plan Plan) (usage, error) {
+	if plan.To == k.Host {
+		here := &receiver{Deps: k.Deps}
+		return here.usage(ctx, plan.request(cmd))
+	}
+	return callUsage.Do(ctx, k.peers(), plan.To, plan.request(cmd))
 }

@@ -6,76 +6,132 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
-// rollBack removes the copies after a failure, unless they may contain the guest's latest data.
-func (k Mover) rollBack(ctx context.Context, c command.Command, p Plan, v command.Verdict, there usage) (command.Verdict, error) {
-	tags, err := k.readSources(ctx, c, p)
-	if err != nil {
-		return v, err
-	}
-	dom, _, err := k.Local().Find(p.Guest)
-	gone := deps.IsNotFound(err)
-	if err != nil && !gone {
-		return v, err
+// aftermath is what a migration that was judged a failure has left of the guest.
+type aftermath int
+
+const (
+	// copiesChosen means that the copies are the guest's disks after all.
+	copiesChosen aftermath = iota + 1
+	// guestGone means that this host no longer has the guest, and the destination does not define it with the copies.
+	guestGone
+	// mayHaveRunOnBoth means that this host has the guest, which may also have written the copies.
+	mayHaveRunOnBoth
+	// copiesInUse means that a QEMU process or a hold of the guest remains on the destination.
+	copiesInUse
+	// copiesUnused means that this host has the guest, and the destination has not run it with the copies.
+	copiesUnused
+)
+
+// aftermathOf combines the tags of the sources, the guest on this host, and the destination's answer.
+func (k Mover) aftermathOf(plan Plan, sources sourceTags, there usage) (aftermath, error) {
+	dom, _, err := k.Local().Find(plan.Guest)
+	goneHere := deps.IsNotFound(err)
+	if err != nil && !goneHere {
+		return 0, err
 	}
 	// The record of a registered guest brings the destination's definition here.
-	followed := slices.ContainsFunc(p.disks(), func(im image) bool { return refersTo(dom, im.Copy) })
+	usesCopiesHere := slices.ContainsFunc(plan.disks(), func(img image) bool { return refersTo(dom, img.Copy) })
+	gaveUpSources := goneHere || usesCopiesHere
+
 	switch {
-	case len(tags.retired) > 0, there.Defined && (gone || followed):
-		return k.commit(ctx, c, p, deps.Done("guest %s is defined on %s with the copies of its disks", p.Guest, p.To))
-	case gone: // a start decides about the sources
-		v.Reason += p.leftovers()
-		return v, nil
+	case len(sources.retired) > 0: // an earlier attempt or a recovery has decided
+		return copiesChosen, nil
+	case there.Defined && gaveUpSources:
+		return copiesChosen, nil
+	case goneHere:
+		return guestGone, nil
 	case there.Written:
-		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks "+
-			"you do not want (unregister it first, if it is registered), and the command will finish", p.Guest, p.From, p.To), nil
+		return mayHaveRunOnBoth, nil
 	case there.Running:
-		return deps.NotYet("guest %s still uses the incomplete copies on %s", p.Guest, p.To), nil
+		return copiesInUse, nil
 	}
-	if len(tags.leaving) > 0 && !k.stayed(p) {
-		if err := k.checkNotMovedOn(ctx, p); err != nil {
-			return v, err
+	return copiesUnused, nil
+}
+
+// rollBack removes the copies after a failure, unless they may contain the guest's latest data.
+func (k Mover) rollBack(
+	ctx context.Context, cmd command.Command, plan Plan, failure command.Verdict, there usage,
+) (command.Verdict, error) {
+	sources, err := k.readSources(ctx, cmd, plan)
+	if err != nil {
+		return failure, err
+	}
+	state, err := k.aftermathOf(plan, sources, there)
+	if err != nil {
+		return failure, err
+	}
+
+	switch state {
+	case copiesChosen:
+		return k.commit(ctx, cmd, plan, deps.Done("guest %s is defined on %s with the copies of its disks", plan.Guest, plan.To))
+	case guestGone: // a start decides about the sources
+		failure.Reason += plan.leftovers()
+		return failure, nil
+	case mayHaveRunOnBoth:
+		return deps.NotYet("guest %s may have run on both %s and %s, each with its own disks; stop and undefine it on the host whose disks "+
+			"you do not want (unregister it first, if it is registered), and the command will finish", plan.Guest, plan.From, plan.To), nil
+	case copiesInUse:
+		return deps.NotYet("guest %s still uses the incomplete copies on %s", plan.Guest, plan.To), nil
+	case copiesUnused:
+		return k.discardCopies(ctx, cmd, plan, failure, sources.leaving)
+	}
+	return failure, fmt.Errorf("cannot roll back the migration of %s: unknown state %d", plan.Guest, state)
+}
+
+// discardCopies has the destination remove the copies, and then makes the leaving sources the guest's disks again.
+func (k Mover) discardCopies(
+	ctx context.Context, cmd command.Command, plan Plan, failure command.Verdict, leaving []model.Volume,
+) (command.Verdict, error) {
+	if len(leaving) > 0 && !k.stayed(plan) {
+		if err := k.checkNotMovedOn(ctx, plan); err != nil {
+			return failure, err
 		}
 	}
-	note, err := callDiscard.Do(ctx, k.peers(), p.To, p.request(c))
+
+	note, err := callDiscard.Do(ctx, k.peers(), plan.To, plan.request(cmd))
 	if err != nil {
-		return v, err
+		return failure, err
 	}
-	v.Reason += "; the guest keeps its disks on " + p.From + note
-	return v, keepSources(ctx, k.Deps, p.leaving(c), tags.leaving)
+	failure.Reason += "; the guest keeps its disks on " + plan.From + note
+	return failure, keepSources(ctx, k.Deps, plan.leaving(cmd), leaving)
 }
 
 // checkNotMovedOn fails if a third host has the guest with the copies, as it may after a long absence of this one.
-func (k Mover) checkNotMovedOn(ctx context.Context, p Plan) error {
-	all, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: p.UUID})
+// It also fails if a host does not answer.
+func (k Mover) checkNotMovedOn(ctx context.Context, plan Plan) error {
+	answers, err := k.Lookup().Everywhere(ctx, lookup.Query{UUID: plan.UUID})
 	if err != nil {
 		return err
 	}
-	copied := func(d lookup.Disk) bool {
-		return slices.ContainsFunc(p.disks(), func(im image) bool { return slices.Contains(d.Layers, im.Copy.name()) })
+
+	usesCopy := func(disk lookup.Disk) bool {
+		return slices.ContainsFunc(plan.disks(), func(img image) bool { return slices.Contains(disk.Layers, img.Copy.name()) })
 	}
-	for _, c := range all.Copies {
-		if slices.ContainsFunc(c.Disks, copied) {
-			return deps.InUse("guest %s uses the copies on %s; undefine it on %s, and the command will finish", p.Guest, c.Host, p.From)
+	for _, guest := range answers.Copies {
+		if slices.ContainsFunc(guest.Disks, usesCopy) {
+			return deps.InUse("guest %s uses the copies on %s; undefine it on %s, and the command will finish", plan.Guest, guest.Host, plan.From)
 		}
 	}
-	return all.Err()
+	return answers.Err()
 }
 
-// leftovers names the copies that a failed command has not removed.
+// leftovers returns a note that names the copies that a failed command has not removed, or "".
 func (p Plan) leftovers() string {
 	var names []string
-	for _, im := range p.Images {
-		if !im.Copy.Exists {
-			names = append(names, im.Copy.name())
+	for _, img := range p.Images {
+		if !img.Copy.Exists {
+			names = append(names, img.Copy.name())
 		}
 	}
 	if len(names) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; copies that are marked as incomplete may remain on %s: %s; delete them there unless the guest uses them", p.To, strings.Join(names, ", "))
+	return fmt.Sprintf("; copies that are marked as incomplete may remain on %s: %s; delete them there unless the guest uses them",
+		p.To, strings.Join(names, ", "))
 }

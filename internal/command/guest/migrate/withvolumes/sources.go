@@ -11,90 +11,103 @@ import (
 
 // The tags of a source volume tell every host how far its migration has come:
 //
-//	superseded, leaving=...   the guest may have run on the copy
-//	superseded, pivot=KEY     the copy is the guest's disk, but may still be marked as incomplete
+//	superseded, leaving=...   it is leaving: the guest may have run on the copy
+//	superseded, pivot=KEY     it is retired: the copy is the guest's disk, but may still be marked as incomplete
 //	superseded                the command has ended
 //
 // Nothing reports a switchover in time, so the first state begins before the migration does.
 
-func (p Plan) leaving(c command.Command) model.Leaving {
-	return model.Leaving{Command: c.Key, From: p.From, To: p.To}
+// leaving returns the content of the tag that marks the command's sources as leaving.
+func (p Plan) leaving(cmd command.Command) model.Leaving {
+	return model.Leaving{Command: cmd.Key, From: p.From, To: p.To}
 }
 
-func (im image) source() model.Volume {
-	return deps.VolumeOf(model.Hold{Volume: im.ID, Name: im.Layer.Volume})
+// source returns the volume of a managed image, without its size or tags.
+func (img image) source() model.Volume {
+	return deps.VolumeOf(model.Hold{Volume: img.ID, Name: img.Layer.Volume})
 }
 
 // markLeaving keeps all hosts from starting the guest from the guarded sources.
-func (k Mover) markLeaving(ctx context.Context, c command.Command, p Plan) error {
+func (k Mover) markLeaving(ctx context.Context, cmd command.Command, plan Plan) error {
+	work := activation.Work{Key: cmd.Key}
 	var guarded []model.Volume
-	for _, im := range p.Images {
-		if !im.Guarded {
+	for _, img := range plan.Images {
+		if !img.Guarded {
 			continue
 		}
-		guarded = append(guarded, im.source())
-		if len(im.Layer.Tags()) > 0 {
-			deps.RecordFormat(ctx, k.Deps, activation.Work{Key: c.Key}, im.Layer.Volume)
+		guarded = append(guarded, img.source())
+		if len(img.Layer.Tags()) > 0 {
+			deps.RecordFormat(ctx, k.Deps, work, img.Layer.Volume)
 		}
 	}
-	return k.Engine.RetagAll(ctx, activation.Work{Key: c.Key}, guarded, []string{model.TagSuperseded, p.leaving(c).Tag()}, nil)
+
+	add := []string{model.TagSuperseded, plan.leaving(cmd).Tag()}
+	return k.Engine.RetagAll(ctx, work, guarded, add, nil)
 }
 
-// keepSources makes volumes the guest's disks again.
-func keepSources(ctx context.Context, d deps.Deps, l model.Leaving, sources []model.Volume) error {
-	return d.Engine.RetagAll(ctx, activation.Work{Key: l.Command}, sources, nil, []string{model.TagSuperseded, l.Tag()})
+// keepSources makes leaving volumes the guest's disks again.
+func keepSources(ctx context.Context, d deps.Deps, leaving model.Leaving, sources []model.Volume) error {
+	remove := []string{model.TagSuperseded, leaving.Tag()}
+	return d.Engine.RetagAll(ctx, activation.Work{Key: leaving.Command}, sources, nil, remove)
 }
 
-// retireSource decides for the copy of a volume.
-func retireSource(ctx context.Context, d deps.Deps, l model.Leaving, uuid string, source model.Volume) error {
-	add := []string{model.TagSuperseded, model.TagLeftover + uuid, model.TagPivot + l.Command}
-	return d.Engine.Retag(ctx, activation.Work{Key: l.Command}, source, add, []string{l.Tag()})
+// retireSource decides for the copy of a volume. The source becomes a leftover of the guest with the UUID.
+func retireSource(ctx context.Context, d deps.Deps, leaving model.Leaving, uuid string, source model.Volume) error {
+	add := []string{model.TagSuperseded, model.TagLeftover + uuid, model.TagPivot + leaving.Command}
+	remove := []string{leaving.Tag()}
+	return d.Engine.Retag(ctx, activation.Work{Key: leaving.Command}, source, add, remove)
 }
 
 // sourceTags sorts the source volumes by their tags.
 type sourceTags struct {
-	leaving, retired []model.Volume
+	leaving []model.Volume
+	retired []model.Volume
 	// usable are guarded, but not superseded. After the launch, this means that a recovery or an administrator has chosen them.
 	usable []model.Volume
 }
 
-func (k Mover) readSources(ctx context.Context, c command.Command, p Plan) (sourceTags, error) {
-	var tags sourceTags
-	for _, im := range p.disks() {
-		if !im.managed() {
+// readSources reads the tags of the volumes that are the sources of the guest's disks.
+func (k Mover) readSources(ctx context.Context, cmd command.Command, plan Plan) (sourceTags, error) {
+	var sources sourceTags
+	for _, img := range plan.disks() {
+		if !img.managed() {
 			continue
 		}
-		v, err := k.Engine.Lookup(ctx, im.Layer.Volume)
+		volume, err := k.Engine.Lookup(ctx, img.Layer.Volume)
 		if err != nil && !deps.IsNotFound(err) {
-			return tags, err
+			return sources, err
 		}
+		if volume.ID != img.ID { // deleted, or replaced by another volume
+			continue
+		}
+
 		switch {
-		case v.ID != im.ID:
-		case v.HasTag(p.leaving(c).Tag()):
-			tags.leaving = append(tags.leaving, v)
-		case v.HasTag(model.TagPivot + c.Key):
-			tags.retired = append(tags.retired, v)
-		case im.Guarded && !v.HasTag(model.TagSuperseded):
-			tags.usable = append(tags.usable, v)
+		case volume.HasTag(plan.leaving(cmd).Tag()):
+			sources.leaving = append(sources.leaving, volume)
+		case volume.HasTag(model.TagPivot + cmd.Key):
+			sources.retired = append(sources.retired, volume)
+		case img.Guarded && !volume.HasTag(model.TagSuperseded):
+			sources.usable = append(sources.usable, volume)
 		}
 	}
-	return tags, nil
+	return sources, nil
 }
 
 // unmarkLeaving undoes markLeaving.
-func (k Mover) unmarkLeaving(ctx context.Context, c command.Command, p Plan) error {
-	tags, err := k.readSources(ctx, c, p)
+func (k Mover) unmarkLeaving(ctx context.Context, cmd command.Command, plan Plan) error {
+	sources, err := k.readSources(ctx, cmd, plan)
 	if err != nil {
 		return err
 	}
-	return keepSources(ctx, k.Deps, p.leaving(c), tags.leaving)
+	return keepSources(ctx, k.Deps, plan.leaving(cmd), sources.leaving)
 }
 
 // unmarkRetired removes the command's key from the sources once their copies are complete.
-func (k Mover) unmarkRetired(ctx context.Context, c command.Command, p Plan) error {
-	tags, err := k.readSources(ctx, c, p)
+func (k Mover) unmarkRetired(ctx context.Context, cmd command.Command, plan Plan) error {
+	sources, err := k.readSources(ctx, cmd, plan)
 	if err != nil {
 		return err
 	}
-	return k.Engine.RetagAll(ctx, activation.Work{Key: c.Key}, tags.retired, nil, []string{model.TagPivot + c.Key})
+	remove := []string{model.TagPivot + cmd.Key}
+	return k.Engine.RetagAll(ctx, activation.Work{Key: cmd.Key}, sources.retired, nil, remove)
 }
