@@ -11,16 +11,36 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
+// A recovery decides a migration that its source host cannot finish. It runs on the host that is about to start the guest,
+// and has no plan, which only the source has. It relies on the tags of the volumes (sources.go) and on the definitions.
+//
+// Steps:
+//
+//  1. Find the sources by their tags, lock them exclusively, and read the tags again.
+//  2. If this host's definition has a leaving source, decide for the sources: check that none is retired and that no
+//     host may have run the guest with other disks, and then remove the tags that keep it from starting.
+//  3. If it has a copy instead, decide for the copies: retire the sources, and then mark the copies as complete. This is
+//     refused if no source is visible from this host.
+//  4. Release the locks.
+//
+// Commit point: the first change to the tags of a source, in step 2 or 3.
+//
+// After a crash: before that point nothing has changed. Afterwards, the remaining tags still keep the guest from
+// starting, and its next start repeats the recovery. When the source host returns, its Finish reads the decision from the
+// sources: it commits if one is retired, and refuses to if one is usable again.
+
 // tagArriving + KEY marks an incomplete volume that is ready for that command's migration.
 const tagArriving = "virtlvm.arriving="
 
 // Interrupted returns the key of the migration that keeps guests from starting with a volume, or "".
-func Interrupted(v model.Volume) string {
-	if l, leaving := v.Leaving(); leaving {
-		return l.Command
+func Interrupted(volume model.Volume) string {
+	if leaving, isLeaving := volume.Leaving(); isLeaving {
+		return leaving.Command
 	}
-	key, _ := v.HasTagOf(tagArriving)
-	if !v.HasTag(model.TagIncomplete+key) || v.IncompleteByOther(key) {
+
+	key, _ := volume.HasTagOf(tagArriving)
+	awaitsOnlyCommit := volume.HasTag(model.TagIncomplete+key) && !volume.IncompleteByOther(key)
+	if !awaitsOnlyCommit {
 		return ""
 	}
 	return key
@@ -30,19 +50,19 @@ func Interrupted(v model.Volume) string {
 func Recover(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
 	r := recovery{Deps: d, uuid: uuid, work: activation.Work{Key: Interrupted(disk)}}
 	err := r.run(ctx, disk)
-	_, unreleased := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, r.work.Key)
-	return errors.Join(err, unreleased)
+	_, releaseErr := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, r.work.Key)
+	return errors.Join(err, releaseErr)
 }
 
-// recovery decides a migration without its plan, which only the source has.
+// recovery is one attempt to decide a migration.
 type recovery struct {
 	deps.Deps
-	uuid string
-	work activation.Work
+	uuid string          // of the guest
+	work activation.Work // has the key of the interrupted command
 }
 
 func (r recovery) run(ctx context.Context, disk model.Volume) error {
-	sources, _, err := r.volumes(ctx)
+	sources, _, err := r.findVolumes(ctx)
 	if err != nil {
 		return err
 	}
@@ -50,12 +70,14 @@ func (r recovery) run(ctx context.Context, disk model.Volume) error {
 	if err := r.Engine.AcquireAll(ctx, r.work, sources); err != nil {
 		return err
 	}
-	sources, copies, err := r.volumes(ctx)
+	// The tags may have changed before the volumes were locked.
+	sources, copies, err := r.findVolumes(ctx)
 	if err != nil {
 		return err
 	}
-	if l, leaving := disk.Leaving(); leaving {
-		return r.undo(ctx, l, sources)
+
+	if leaving, isSource := disk.Leaving(); isSource {
+		return r.undo(ctx, leaving, sources)
 	}
 	if len(sources) == 0 {
 		return deps.InUse("nothing on this host's storage shows that the source of %s is outdated; wait for the command or, if the guest "+
@@ -64,82 +86,100 @@ func (r recovery) run(ctx context.Context, disk model.Volume) error {
 	return r.complete(ctx, sources, copies)
 }
 
-// volumes finds the migration's volumes by their tags.
-func (r recovery) volumes(ctx context.Context) (sources, copies []model.Volume, _ error) {
-	all, err := r.Engine.ManagedVolumes(ctx)
-	for _, v := range all {
-		l, _ := v.Leaving()
+// findVolumes finds the migration's volumes by their tags.
+func (r recovery) findVolumes(ctx context.Context) (sources, copies []model.Volume, err error) {
+	volumes, err := r.Engine.ManagedVolumes(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	for _, volume := range volumes {
+		leaving, _ := volume.Leaving()
+		isLeaving := leaving.Command == r.work.Key
+		isRetired := volume.HasTag(model.TagSuperseded) && volume.HasTag(model.TagPivot+r.work.Key)
 		switch {
-		case l.Command == r.work.Key, v.HasTag(model.TagSuperseded) && v.HasTag(model.TagPivot+r.work.Key):
-			sources = append(sources, v)
-		case Interrupted(v) == r.work.Key:
-			copies = append(copies, v)
+		case isLeaving || isRetired:
+			sources = append(sources, volume)
+		case Interrupted(volume) == r.work.Key:
+			copies = append(copies, volume)
 		}
 	}
-	return sources, copies, err
+	return sources, copies, nil
 }
 
 // complete decides for the copies. libvirt puts them into a definition only once they are filled.
 func (r recovery) complete(ctx context.Context, sources, copies []model.Volume) error {
-	for _, v := range sources {
-		l, leaving := v.Leaving()
-		if !leaving {
+	for _, source := range sources {
+		leaving, isLeaving := source.Leaving()
+		if !isLeaving { // already retired
 			continue
 		}
-		if err := retireSource(ctx, r.Deps, l, r.uuid, v); err != nil {
+		if err := retireSource(ctx, r.Deps, leaving, r.uuid, source); err != nil {
 			return err
 		}
 	}
-	return r.Engine.RetagAll(ctx, r.work, copies, nil, []string{model.TagIncomplete + r.work.Key, tagArriving + r.work.Key})
+
+	remove := []string{model.TagIncomplete + r.work.Key, tagArriving + r.work.Key}
+	return r.Engine.RetagAll(ctx, r.work, copies, nil, remove)
 }
 
 // undo decides for the sources. The command removes the copies when its host returns.
-func (r recovery) undo(ctx context.Context, l model.Leaving, sources []model.Volume) error {
-	if slices.ContainsFunc(sources, func(v model.Volume) bool { return !v.HasTag(l.Tag()) }) {
-		return deps.InUse("the guest has moved to %s; start it there", l.To)
+func (r recovery) undo(ctx context.Context, leaving model.Leaving, sources []model.Volume) error {
+	isRetired := func(source model.Volume) bool { return !source.HasTag(leaving.Tag()) }
+	if slices.ContainsFunc(sources, isRetired) {
+		return deps.InUse("the guest has moved to %s; start it there", leaving.To)
 	}
-	copies, err := r.guestCopies(ctx, l)
+
+	// libvirt defines the guest with its new disks before it lets it run. It may have moved on since.
+	instances, err := r.findGuest(ctx, leaving)
 	if err != nil {
 		return err
 	}
-	// libvirt defines the guest with its new disks before it lets it run. It may have moved on since.
-	for _, c := range copies {
-		if c.Running() {
-			return deps.InUse("the guest has a QEMU process on %s", c.Host)
+	for _, guest := range instances {
+		if guest.Running() {
+			return deps.InUse("the guest has a QEMU process on %s", guest.Host)
 		}
-		if c.Defined && !writesAll(c, sources) {
-			return deps.InUse("the guest has other disks on %s, which may be newer; start it there, or undefine it there to give them up", c.Host)
+		if guest.Defined && !writesAll(guest, sources) {
+			return deps.InUse("the guest has other disks on %s, which may be newer; start it there, or undefine it there to give them up",
+				guest.Host)
 		}
 	}
-	return keepSources(ctx, r.Deps, l, sources)
+	return keepSources(ctx, r.Deps, leaving, sources)
 }
 
-// guestCopies asks every host but a failed source about the guest.
-func (r recovery) guestCopies(ctx context.Context, l model.Leaving) ([]lookup.Copy, error) {
-	q := lookup.Query{UUID: r.uuid}
-	all, err := r.Lookup().Everywhere(ctx, q)
+// findGuest returns the guest as each host has it. Every host must answer, except the source, which may have failed.
+func (r recovery) findGuest(ctx context.Context, leaving model.Leaving) ([]lookup.Copy, error) {
+	query := lookup.Query{UUID: r.uuid}
+	answers, err := r.Lookup().Everywhere(ctx, query)
 	if err != nil {
 		return nil, err
 	}
-	delete(all.Silent, l.From)
-	if err := all.Err(); err != nil {
+
+	delete(answers.Silent, leaving.From)
+	if err := answers.Err(); err != nil {
 		return nil, err
 	}
-	for _, host := range all.Down {
-		if host != l.From {
+	for _, host := range answers.Down {
+		if host != leaving.From {
 			return nil, deps.InUse("%s is down, and the guest may have run there with newer disks", host)
 		}
 	}
-	if slices.Contains(all.Answered, l.To) {
-		return all.Copies, nil
+	if slices.Contains(answers.Answered, leaving.To) {
+		return answers.Copies, nil
 	}
-	there, err := r.Lookup().Ask(ctx, l.To, q) // it shares no storage with this host
-	return append(all.Copies, there...), err
+
+	// The destination was not asked, because it shares no storage with this host.
+	there, err := r.Lookup().Ask(ctx, leaving.To, query)
+	if err != nil {
+		return nil, err
+	}
+	return append(answers.Copies, there...), nil
 }
 
-func writesAll(c lookup.Copy, volumes []model.Volume) bool {
-	for _, v := range volumes {
-		if !slices.ContainsFunc(c.Disks, func(d lookup.Disk) bool { return d.Top() == v.Name() }) {
+// writesAll reports whether each of the volumes is the top image of one of the guest's disks.
+func writesAll(guest lookup.Copy, volumes []model.Volume) bool {
+	for _, volume := range volumes {
+		if !slices.ContainsFunc(guest.Disks, func(disk lookup.Disk) bool { return disk.Top() == volume.Name() }) {
 			return false
 		}
 	}
