@@ -44,6 +44,7 @@ func Types(d deps.Deps) []deps.Type {
 		cluster.Types(d),
 		clusterrestore.Types(d),
 		clusterselftest.Types(d),
+		guest.MoveTypes(d),
 		guest.Types(d),
 		guestclone.Types(d),
 		guestcreate.Types(d),

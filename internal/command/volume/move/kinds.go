@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command/guest/migrate/withvolumes"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
@@ -20,15 +20,11 @@ func Types(d deps.Deps) []deps.Type {
 			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(relocator{mover{d}}),
 			Recovery: deps.RecoveredAs(api.KindVolumeMove),
 		},
-		{
-			Name: api.KindGuestMove, Access: deps.Members, Kind: deps.Typed(guestMove{mover{d}}),
-			Recovery: deps.Recovery{
-				Interrupted: withvolumes.Interrupted, Volume: withvolumes.Recover,
-				As: []string{api.KindVolumeMove, api.KindGuestMigrate},
-			},
-		},
 	}
 }
+
+// GuestKind returns the implementation of guest.move, which package guest declares.
+func GuestKind(d deps.Deps) command.Kind { return deps.Typed(guestMove{mover{d}}) }
 
 // The calls of a move.
 var (
