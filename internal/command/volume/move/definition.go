@@ -62,3 +62,10 @@ func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.
 	}
 	return "", err
 }
+
+func diskSource(s domain.Source) rpc.DiskSource {
+	if s.Pool != "" {
+		return rpc.DiskSource{Pool: s.Pool, Volume: s.Volume}
+	}
+	return rpc.DiskSource{Path: s.Path}
+}

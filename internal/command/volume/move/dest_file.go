@@ -6,7 +6,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 )
@@ -73,23 +72,4 @@ func (k mover) secureFiles(ctx context.Context, key string, d moveDisk) error {
 		}
 	}
 	return k.sourceFile(key, d).withdraw(ctx)
-}
-
-// investigateFile judges a move to a file whose executor is unavailable. Only a source volume holds evidence.
-func (k mover) investigateFile(ctx context.Context, c command.Command, d moveDisk) (command.Verdict, error) {
-	if d.fromFile() {
-		return undetermined(c, d), nil
-	}
-	src, err := k.source(ctx, c.Key, d)
-	if err != nil || !src.exists || src.superseded {
-		return undetermined(c, d), err
-	}
-	if err := k.LeftByExecutor(ctx, c, src.Volume); err != nil {
-		return deps.NotYet("the copy may still be running: %v", err), nil
-	}
-	return deps.NotDone("cannot move %s to %s: %s became unavailable before the guest switched; remove the incomplete %s or %s", d.Volume, d.Dest, c.Executor, d.Dest, d.Target.Part(c.Key).Path), nil
-}
-
-func undetermined(c command.Command, d moveDisk) command.Verdict {
-	return deps.NotYet("%s is unavailable, so it cannot be determined whether %s or %s has the current data; wait for that host, or check both and run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest)
 }

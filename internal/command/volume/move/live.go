@@ -78,28 +78,6 @@ func (k mover) grow(ctx context.Context, p movePlan, d moveDisk, size int64) err
 	return k.Virt.BlockResize(ctx, p.UUID, d.target(), size)
 }
 
-// newSize returns the size of a destination volume. Unless it is thin or converted, it is that of the source volume.
-func (k mover) newSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
-	extent, _, err := k.Engine.ExtentSize(ctx, deps.VGOf(d.Dest))
-	size, virtual := d.Size, content.VirtualSize()
-	switch {
-	case err != nil:
-		return 0, err
-	case deps.IsThin(d.Tags):
-		return k.thinSize(ctx, running, d, content)
-	case d.fromFile():
-		return k.Sizer().FileVolumeSize(ctx, content, d.ToFormat, extent)
-	case d.Format == d.ToFormat:
-	case d.ToFormat == deps.FormatQcow2:
-		return k.Sizer().VolumeSize(ctx, deps.FormatQcow2, virtual, extent)
-	case extent <= 0 || virtual%extent != 0:
-		return 0, deps.BadRequest("the size of the disk on %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so a raw volume would change it; resize the disk first", d.Volume, virtual, deps.VGOf(d.Dest), extent)
-	default:
-		size = virtual
-	}
-	return deps.RoundUp(size, extent), nil
-}
-
 // abort cancels the active block copies.
 func (k mover) abort(ctx context.Context, p movePlan) error {
 	for _, d := range p.Disks {

@@ -63,14 +63,6 @@ func (k mover) finishRunning(ctx context.Context, c command.Command, p movePlan,
 	return k.settleDisks(ctx, c, p, disks, s)
 }
 
-func names(disks []moveDisk) string {
-	all := make([]string, 0, len(disks))
-	for _, d := range disks {
-		all = append(all, d.Volume)
-	}
-	return strings.Join(all, ", ")
-}
-
 // settleDisks pivots the synchronized disks, then completes or rolls back each disk.
 func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, disks []observedDisk, s command.Status) (command.Verdict, error) {
 	var moved, notes []string
@@ -118,14 +110,6 @@ func (k mover) settleDisks(ctx context.Context, c command.Command, p movePlan, d
 		notes = append(notes, "; however, "+strings.Join(moved, "; ")+defined.notes)
 	}
 	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s", fromTo(failed), why, p.Guest, names(failed), strings.Join(notes, "")), nil
-}
-
-func fromTo(disks []moveDisk) string {
-	all := make([]string, 0, len(disks))
-	for _, d := range disks {
-		all = append(all, d.Volume+" to "+d.Dest)
-	}
-	return strings.Join(all, ", ")
 }
 
 // onDest reports whether a disk without a block copy is on its destination. If not, why is the reason, or "" if the
@@ -228,35 +212,4 @@ func (k mover) rollBack(ctx context.Context, w activation.Work, d observedDisk) 
 		return "", err
 	}
 	return k.output(w, d.moveDisk).Discard(ctx)
-}
-
-// investigate judges one disk from its tags.
-func (k mover) investigate(ctx context.Context, c command.Command, p movePlan, d moveDisk) (command.Verdict, error) {
-	if d.toFile() {
-		return k.investigateFile(ctx, c, d)
-	}
-	dst, err := k.dest(ctx, c.Key, d)
-	switch {
-	case err != nil:
-		return command.Verdict{}, err
-	case !dst.created:
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", d.Volume, d.Dest, c.Executor), nil
-	case !p.running():
-		return k.investigateOffline(ctx, c, p, d, dst)
-	case !dst.incomplete:
-		return deps.Done("disk %s of guest %s is on %s", d.target(), p.Guest, d.Dest), nil
-	case !dst.pivot:
-		if err := k.LeftByExecutor(ctx, c, dst.Volume); err != nil {
-			return deps.NotYet("the copy may still be running: %v", err), nil
-		}
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
-	}
-	intended, err := k.intended(ctx, c.Key, p)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if intended {
-		return awaitingStart(c, p), nil
-	}
-	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", c.Executor, d.Volume, d.Dest), nil
 }

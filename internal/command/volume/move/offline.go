@@ -1,239 +1,102 @@
 package move
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"path/filepath"
-	"slices"
-	"strings"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/disk/imagefile"
+	"virtlvm/internal/disk/qemuimg"
+	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
 )
 
-// offlineDisk is a disk with the current state of its ends.
-type offlineDisk struct {
-	moveDisk
-	src sourceState
-	dst destState
+// copyOf returns the copy plan of a disk: byte for byte unless the image is converted or rewritten.
+func (p movePlan) copyOf(d moveDisk) deps.CopyPlan {
+	from, to := d.Format, d.ToFormat
+	if from == to && !d.Rewrite {
+		from, to = deps.FormatRaw, deps.FormatRaw
+	}
+	return deps.CopyPlan{
+		CopyArgs: api.CopyArgs{Source: d.Volume, Destination: d.Dest, Format: from, ToFormat: to, Bandwidth: p.Bandwidth},
+		SourceID: d.SourceID, Size: d.Size,
+	}
 }
 
-// finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
-// guest can start from it afterwards, so the move must be completed. Until then, the command must have held all
-// volumes exclusively without interruption. model.TagPivot distinguishes this move from another that tagged the source.
-func (k mover) finishOffline(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	var disks []offlineDisk
-	decided := false
-	for _, d := range p.Disks {
-		o := offlineDisk{moveDisk: d}
-		if o.dst, err = k.dest(ctx, c.Key, d); err != nil {
-			return command.Verdict{}, err
-		}
-		if o.src, err = k.source(ctx, c.Key, d); err != nil && (!d.fromFile() || r.OK()) { // a failed job commits nothing
-			return command.Verdict{}, err
-		}
-		if d.toFile() && o.src.committed && !o.dst.exists {
-			return d.missing(), nil
-		}
-		decided = decided || o.decided()
-		disks = append(disks, o)
-	}
-	if decided {
-		return k.followDecided(ctx, c, p, disks)
-	}
-	reason := ""
-	switch {
-	case !r.OK(), c.Cancelled != "":
-		reason = deps.FailureReason(k.Jobs, c, r, s.Began)
-	default:
-		if reason, err = k.prepareCommit(ctx, c.Key, p, disks); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	if reason != "" {
-		return k.abortOffline(ctx, c, p, disks, reason)
-	}
-	return k.commitOffline(ctx, c, p, disks)
-}
-
-// decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
-// reused or deleted.
-func (o offlineDisk) decided() bool {
-	if !o.dst.copied() {
-		return false
-	}
-	return !o.dst.incomplete || o.src.committed
-}
-
-// missing is the verdict for a committed move whose destination file cannot be found.
-func (d moveDisk) missing() command.Verdict {
-	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'", d.Dest, d.Volume)
-}
-
-// kept returns the note for a verified copy whose move may have been committed. The evidence is lost if the operator
-// has since deleted or overwritten the source.
-func (d moveDisk) kept() string {
-	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
-}
-
-// prepareCommit secures the disks and stores the intent, or returns why the move must be aborted.
-func (k mover) prepareCommit(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
-	if reason, err = k.secure(ctx, key, p, disks); reason != "" || err != nil {
-		return reason, err
-	}
-	if _, err = k.intend(ctx, p.work(key), p); err != nil && !deps.Retryable(ctx, err) {
-		return err.Error(), nil
-	}
-	return "", err
-}
-
-// secure returns a reason if a source or its copy may have been modified since the copy.
-func (k mover) secure(ctx context.Context, key string, p movePlan, disks []offlineDisk) (reason string, err error) {
-	for n, d := range disks {
-		for i, name := range []string{d.Volume, d.Dest} {
-			if filepath.IsAbs(name) {
-				continue
-			}
-			v := []model.Volume{d.src.Volume, d.dst.Volume}[i]
-			if v.ID == (model.VolumeID{}) {
-				return name + " was removed or replaced", nil
-			}
-			alone, err := k.HeldExclusively(ctx, p.work(key), v)
-			if err != nil {
-				return "", err
-			}
-			if !alone {
-				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
-			}
-		}
-		if err := k.TrimCopy(ctx, p.work(key), d.dst.Volume, d.Tags); err != nil {
-			return "", err
-		}
-		if err := k.secureFiles(ctx, key, d.moveDisk); err != nil {
-			return err.Error(), ctx.Err()
-		}
-		if d.toFile() && !d.dst.exists { // it has just got its name
-			disks[n].dst = destState{exists: true, created: true, incomplete: true}
-		}
-	}
-	return "", nil
-}
-
-// followDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
-func (k mover) followDecided(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
-	// A copy becomes complete only after all sources are superseded; some may have been deleted since.
-	all := slices.ContainsFunc(disks, func(o offlineDisk) bool {
-		return o.dst.copied() && !o.dst.incomplete
-	})
-	var rest []offlineDisk
-	for _, o := range disks {
-		if o.toFile() && !o.dst.exists {
-			return o.missing(), nil
-		}
-		if !o.decided() && (!all || o.src.exists) {
-			rest = append(rest, o)
-		}
-	}
-	reason, err := k.secure(ctx, c.Key, p, rest)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if reason != "" {
-		return deps.NotYet("only some of the disks have moved, and %s; check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
-	}
-	return k.commitOffline(ctx, c, p, disks)
-}
-
-// commitOffline marks all copies as verified, supersedes all sources, and then completes each copy and updates the
-// definitions.
-func (k mover) commitOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk) (command.Verdict, error) {
+// startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence,
+// after the given steps.
+func (k mover) startOffline(ctx context.Context, c command.Command, p movePlan, copies []job.Step) error {
 	w := p.work(c.Key)
-	for _, d := range disks {
-		if !d.dst.incomplete {
-			continue // gone, or complete already
+	var rebases []job.Step
+	for _, d := range p.Disks {
+		content, err := k.acquireSource(ctx, w, p, &d)
+		if err != nil {
+			return err
 		}
-		if err := k.markPivot(ctx, w, d.moveDisk, d.dst); err != nil {
-			return command.Verdict{}, err
+		steps, to, err := k.prepareCopy(ctx, w, p.copyOf(d), d, content)
+		if err != nil {
+			return err
 		}
-	}
-	for _, d := range disks {
-		if !d.dst.incomplete {
-			continue // its source may be in use again
-		}
-		if err := k.supersede(ctx, w, d.moveDisk, model.TagPivot+c.Key); err != nil {
-			return command.Verdict{}, err
-		}
-	}
-	var moved []string
-	var defined redefinition
-	for _, d := range disks {
-		if err := k.markComplete(ctx, w, p, d.moveDisk, d.dst, &defined); err != nil {
-			return command.Verdict{}, err
-		}
-		if err := k.retagSource(ctx, w, d.moveDisk, nil, []string{model.TagPivot + c.Key}); err != nil {
-			return command.Verdict{}, err
-		}
-		text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
-		for _, u := range d.Users {
-			text += fmt.Sprintf(", and is disk %s of guest %s", u.Target, u.Guest)
-		}
-		moved = append(moved, text+"; "+d.leftover(c.Key, "is tagged"))
-	}
-	return defined.verdict(strings.Join(moved, "; ")), nil
-}
-
-// abortOffline removes the unverified copies.
-func (k mover) abortOffline(ctx context.Context, c command.Command, p movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
-	notes := ""
-	for _, d := range disks {
 		if d.fromFile() {
-			notes += k.sourceFile(c.Key, d.moveDisk).restore(ctx)
+			copies = append(copies, job.Step{Argv: step.CheckStep(imagefile.Image{File: d.File, Format: d.Format})})
 		}
-		if d.dst.copied() && (!d.dst.incomplete || d.src.committed || !k.Holds(p.work(c.Key), d.src.Volume)) { // otherwise the source is intact
-			notes += d.kept()
-			continue
+		copies = append(copies, steps...)
+		if d.Rebase {
+			below := content.Backing[0]
+			rebase := []string{"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", cmp.Or(content.Image.Header.BackingFormat, below.Format), "-b", below.Path, to.Path()}
+			rebases = append(rebases, step.WithFiles(job.Steps("", rebase), to.File)...)
 		}
-		note, err := k.output(p.work(c.Key), d.moveDisk).Discard(ctx)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		notes += note
 	}
-	return deps.NotDone("cannot move %s: %s%s", fromTo(p.Disks), reason, notes), nil
+	return deps.StartJob(ctx, k.Jobs, c.Key, "move "+fromTo(p.Disks), append(copies, rebases...))
 }
 
-// investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
-func (k mover) investigateOffline(ctx context.Context, c command.Command, p movePlan, d moveDisk, dst destState) (command.Verdict, error) {
-	if d.fromFile() && dst.incomplete && dst.pivot {
-		return undetermined(c, d), nil // the file may exist only on the executor
+// acquireSource locks a source volume, and repeats the checks of the plan.
+func (k mover) acquireSource(ctx context.Context, w activation.Work, p movePlan, d *moveDisk) (storage.Volume, error) {
+	if d.fromFile() {
+		return k.reopenFile(ctx, p, d)
 	}
-	src, err := k.source(ctx, c.Key, d)
+	src, err := k.Engine.Acquire(ctx, w, d.Volume, model.RoleWritable)
 	if err != nil {
-		return command.Verdict{}, err
+		return storage.Volume{}, err
 	}
-	if (offlineDisk{d, src, dst}).decided() {
-		intended, err := k.intended(ctx, c.Key, p)
-		if err != nil {
-			return command.Verdict{}, err
+	if src.ID != d.SourceID || src.Size != d.Size {
+		return storage.Volume{}, deps.InUse("%s was replaced or resized after the command was submitted; repeat the command", d.Volume)
+	}
+	if err := movableVolume(src); err != nil {
+		return storage.Volume{}, err
+	}
+	return k.movable(ctx, p, d, src)
+}
+
+// prepareCopy creates the destination of a disk. It also returns the steps that fill it.
+func (k mover) prepareCopy(ctx context.Context, w activation.Work, plan deps.CopyPlan, d moveDisk, content storage.Volume) (steps []job.Step, to dest.Target, err error) {
+	volumes, virtual := []model.Volume{content.Volume}, content.VirtualSize()
+	if d.fromFile() {
+		volumes, plan.Chain, content.Image.Path = nil, d.File.Ref(), d.File.Ref()
+	}
+	if plan.Bytewise() {
+		virtual = d.Size
+	} else if content.Image.Header.Backing != "" { // overridden by the definition
+		plan.Chain = qemuimg.ChainName(content.Image, nil)
+	}
+	if deps.IsThin(d.Tags) {
+		if plan.Options = content.Image.Header.Options; plan.Bytewise() && !d.fromFile() {
+			virtual = k.Sizer().ImageEnd(ctx, content.Volume)
+			plan.Chain = deps.Head(d.Volume, virtual)
 		}
-		if dst.incomplete && intended {
-			return awaitingStart(c, p), nil
-		}
-		if dst.incomplete {
-			return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; until then, %s has the same data for 'virtlvm volume copy'", c.Executor, d.Dest, d.Volume), nil
-		}
-		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", d.Dest, d.Volume, c.Executor), nil
 	}
-	if err := k.LeftByExecutor(ctx, c, dst.Volume); err != nil {
-		return deps.NotYet("the copy may still be running: %v", err), nil
+	var copied int64
+	if d.fromFile() && plan.ToFormat == deps.FormatRaw {
+		copied = virtual
 	}
-	if dst.copied() {
-		return deps.NotDone("cannot move %s to %s: %s is unavailable%s", d.Volume, d.Dest, c.Executor, d.kept()), nil
+	if to, err = k.create(ctx, w, d, content, copied); !d.toFile() {
+		volumes = append(volumes, to.Volume)
 	}
-	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", d.Volume, d.Dest, c.Executor, d.Dest, d.Dest), nil
+	return append(job.Steps("", step.SameStep(volumes...)), to.Fill(plan.Copy(), virtual, d.File)...), to, err
 }

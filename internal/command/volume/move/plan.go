@@ -1,10 +1,13 @@
 package move
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -208,28 +211,66 @@ func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src
 	return nil
 }
 
-// destRoom estimates the size of the destination. A conversion to raw may need less.
-func (k mover) destRoom(ctx context.Context, p movePlan, d moveDisk, content storage.Volume, extent int64) (int64, error) {
-	if deps.IsThin(d.Tags) {
-		return k.thinSize(ctx, p.UUID, d, content)
+// movableVolume refuses an incomplete, superseded or shared volume.
+func movableVolume(v model.Volume) error {
+	if err := deps.CheckComplete(v); err != nil {
+		return err
 	}
-	if d.fromFile() {
-		return k.Sizer().FileVolumeSize(ctx, content, d.ToFormat, extent)
+	switch {
+	case v.HasTag(model.TagSuperseded):
+		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", v.Name(), model.TagSuperseded)
+	case v.Template():
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared)
 	}
-	if d.Format == deps.FormatRaw && d.ToFormat == deps.FormatQcow2 {
-		return k.Sizer().VolumeSize(ctx, deps.FormatQcow2, d.Size, extent)
-	}
-	if content.Thin() {
-		return deps.RoundUp(content.VirtualSize(), extent), nil
-	}
-	return deps.RoundUp(d.Size, extent), nil
+	return nil
 }
 
-// thinSize returns the size of a thin destination. running is the UUID of the running guest, if any.
-func (k mover) thinSize(ctx context.Context, running string, d moveDisk, content storage.Volume) (int64, error) {
-	s := deps.ThinSource{Volume: content, File: d.File, UUID: running, Target: d.target(), Bytewise: running == "" && d.Format == d.ToFormat && !d.Rewrite}
-	if d.Sparse {
-		s.UUID = ""
+// full builds the plan of a full move. stays lists the disks that do not move.
+func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
+	if p.running() {
+		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+p.Guest, "shut it down first"); err != nil {
+			return command.Plan{}, err
+		}
 	}
-	return k.Sizer().ThinCopySize(ctx, deps.VGOf(d.Dest), s)
+	var targets []command.Target
+	volumes := stays
+	need := int64(0)
+	for _, d := range p.Disks {
+		targets = append(targets, d.targets()...)
+		volumes = append(volumes, api.PlannedVolume{
+			Volume: d.Volume, Guest: p.Guest, Disk: d.target(), Tier: p.Tier, To: d.Dest, Bytes: d.Size, Reason: p.reason(d),
+		})
+		need += d.room
+		k.warnLocal(ctx, d)
+	}
+	if r := p.Relocation; r != nil {
+		targets, volumes, need = append(targets, r.targets(p)...), append(volumes, r.describe()...), need+r.room(toVG)
+	}
+	if toVG != "" && (len(p.Disks) > 1 || p.Relocation != nil) {
+		_, free, err := k.Engine.ExtentSize(ctx, toVG)
+		if err != nil || need > free {
+			return command.Plan{}, cmp.Or(err, k.Sizer().NoRoom(ctx, toVG, need, free))
+		}
+	}
+	for _, u := range p.users() {
+		targets, p.Owner = append(targets, deps.GuestTarget(u.UUID, u.Guest)), cmp.Or(p.Owner, deps.User(u))
+	}
+	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: volumes}, nil
+}
+
+func (p movePlan) reason(d moveDisk) string {
+	how := "the guest is shut off: qemu-img copies and verifies the data"
+	switch {
+	case p.running():
+		how = fmt.Sprintf("guest %s is running: libvirt mirrors the disk and then pivots", p.Guest)
+	case len(d.Users) == 0:
+		how = "no guest on this host uses the volume: qemu-img copies and verifies the data"
+	}
+	if d.Format != d.ToFormat {
+		how += fmt.Sprintf(", from %s to %s", d.Format, d.ToFormat)
+	}
+	if d.fromFile() || d.toFile() {
+		return how + d.Note
+	}
+	return "another volume group; " + how + d.Note
 }

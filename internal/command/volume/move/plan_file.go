@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/gueststate"
 )
 
 // longestFileName leaves room in a source's name for suffixSuperseded and a key.
@@ -116,14 +117,6 @@ func (k mover) planDestFile(ctx context.Context, p movePlan, d *moveDisk, conten
 	return err
 }
 
-// growth is what the disk of a source file gains on a volume of the given size.
-func (d moveDisk) growth(content storage.Volume, size int64) int64 {
-	if !d.fromFile() || d.toFile() || d.ToFormat != deps.FormatRaw {
-		return 0
-	}
-	return size - content.Image.Header.Keys.Length - content.VirtualSize()
-}
-
 // fileNote describes what an administrator might not expect of a move from or to a file.
 func (d moveDisk) fileNote(content storage.Volume) (note string) {
 	if by := d.growth(content, d.room); by > 0 {
@@ -134,4 +127,13 @@ func (d moveDisk) fileNote(content storage.Volume) (note string) {
 			d.Dest, content.Backing[0].Path)
 	}
 	return note
+}
+
+// warnLocal warns if a disk of a guest with automatic restart moves to a file that other hosts cannot access.
+func (k mover) warnLocal(ctx context.Context, d moveDisk) {
+	for _, u := range d.Users {
+		if e, _ := k.Registry.Lookup(u.UUID); d.toFile() && e.Guest != nil && e.Guest.HA != nil && gueststate.Local(filepath.Dir(k.Resolver.Root+d.Dest)) {
+			api.Warn(ctx, api.WarnProtection, k.Host, "%s is on local storage, so no other host can restart guest %s", d.Dest, u.Guest)
+		}
+	}
 }

@@ -7,13 +7,11 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
-	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/rpc"
-	"virtlvm/internal/libvirt/running"
 )
 
 // Recover is the deps.IntentRecovery of a move. The copies of a switch that it undoes remain until the executor removes them.
@@ -148,28 +146,4 @@ func (k mover) intended(ctx context.Context, key string, p movePlan) (bool, erro
 	}
 	intent, err := record.Intents.Read(rec)
 	return intent.Command == key, err
-}
-
-// recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.
-func (k mover) recoverOwn(ctx context.Context, key string, p movePlan) error {
-	now, err := k.Guests.Observe()
-	if err != nil || p.Owner.UUID == "" || now.Liveness(p.Owner.UUID, p.Owner.Guest) != running.Gone ||
-		!p.running() && slices.Contains(k.Engine.Holding(), key) {
-		return err
-	}
-	if intended, err := k.intended(ctx, key, p); !intended {
-		return err
-	}
-	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
-		g, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID})
-		tolerate.Log(ctx, "find a guest", unread)
-		if g.Running() { // the intent is obsolete
-			return nil
-		}
-	}
-	return err
-}
-
-func awaitingStart(c command.Command, p movePlan) command.Verdict {
-	return deps.NotYet("%s became unavailable while the disks were switched; 'virtlvm guest start %s' or an automatic restart completes or undoes the move", c.Executor, p.Owner.Guest)
 }

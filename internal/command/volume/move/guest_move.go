@@ -170,3 +170,17 @@ func (k guestMove) Result(ctx context.Context, c command.Command, p guestMovePla
 	}
 	return k.mover.Result(ctx, c, p.movePlan)
 }
+
+func (k guestMove) Tend(ctx context.Context, c command.Command, _ command.Status) error {
+	var p guestMovePlan
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return err
+	}
+	if p.Migration != nil {
+		return migrate.Migration(k.mover).Converge(ctx, c, *p.Migration)
+	}
+	if p.WithVolumes == nil {
+		return nil
+	}
+	return k.withVolumes().Advance(ctx, c, *p.WithVolumes)
+}

@@ -13,56 +13,6 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// planTransfer plans the transfer of a volume's lock to another host.
-func (k mover) planTransfer(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
-	if err := api.CheckHostName(p.ToHost); err != nil {
-		return command.Plan{}, deps.BadRequest("%v", err)
-	}
-	lock, err := k.Locks.Show(ctx, src.Name())
-	if err != nil {
-		return command.Plan{}, err
-	}
-	reason, err := deps.TransferReason(lock, p.ToHost)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	p.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
-	return command.Plan{
-		Targets: []command.Target{deps.VolumeTarget(src, false)}, Record: p,
-		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: p.Tier, To: p.ToHost, Reason: reason}},
-	}, nil
-}
-
-// transferred determines the outcome of a transfer from the lease.
-func (k mover) transferred(ctx context.Context, p movePlan, began error) (command.Verdict, error) {
-	volume := p.Disks[0].Volume
-	lock, err := k.Locks.Show(ctx, volume)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if lock.Known == api.KnownUnknown || lock.Converting {
-		return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
-	}
-	var others []string
-	for _, h := range lock.Hosts {
-		switch {
-		case h.Mode == string(model.ModeOff):
-		case h.Host == p.ToHost && h.Mode == string(model.ModeEX):
-			return deps.Done("the lock of %s is on %s", volume, p.ToHost), nil
-		default:
-			others = append(others, h.Host)
-		}
-	}
-	has := "the lock is free"
-	if len(others) > 0 {
-		has = strings.Join(others, ", ") + " holds it"
-	}
-	if began != nil {
-		return deps.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, p.ToHost, began, has), nil
-	}
-	return deps.NotDone("the lock of %s is not on %s: %s", volume, p.ToHost, has), nil
-}
-
 // poolVG is the volume group behind a storage pool of libvirt.
 func (k mover) poolVG(pool string) (string, error) {
 	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"})

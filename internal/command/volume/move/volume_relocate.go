@@ -148,16 +148,3 @@ func (k relocator) Investigate(ctx context.Context, c command.Command) (command.
 	}
 	return k.mover.Investigate(ctx, c)
 }
-
-// investigateImages judges a relocation without disks. Whatever it has left, the next one continues.
-func (k mover) investigateImages(ctx context.Context, c command.Command, p movePlan) (command.Verdict, error) {
-	last := p.Relocation.Record
-	if last == "" {
-		last = p.Relocation.Images[len(p.Relocation.Images)-1].Volume
-	}
-	v, err := k.Engine.Lookup(ctx, last)
-	if deps.IsNotFound(err) || v.HasTag(model.TagSuperseded) && p.Relocation.Record == "" {
-		return deps.Done("%s has moved", last), nil
-	}
-	return deps.NotDone("%s became unavailable before %s had moved; repeat the command", c.Executor, last), err
-}

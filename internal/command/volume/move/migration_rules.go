@@ -6,10 +6,7 @@ import (
 	"path/filepath"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/guest/migrate"
 	"virtlvm/internal/command/guest/migrate/withvolumes"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
 )
@@ -17,20 +14,6 @@ import (
 // withVolumes returns the migration that also copies disks.
 func (k mover) withVolumes() withvolumes.Mover {
 	return withvolumes.Mover{Deps: k.Deps, Rules: diskRules{k}}
-}
-
-func (k guestMove) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	var p guestMovePlan
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return err
-	}
-	if p.Migration != nil {
-		return migrate.Migration(k.mover).Converge(ctx, c, *p.Migration)
-	}
-	if p.WithVolumes == nil {
-		return nil
-	}
-	return k.withVolumes().Advance(ctx, c, *p.WithVolumes)
 }
 
 // diskRules implements withvolumes.Rules.

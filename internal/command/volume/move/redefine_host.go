@@ -2,29 +2,56 @@ package move
 
 import (
 	"context"
+	"fmt"
 	"path/filepath"
+	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/rpc"
 )
 
-// redefineRequest describes a completed move to the hosts that may define its guest.
-func (k mover) redefineRequest(ctx context.Context, key string, d moveDisk) api.RedefineFileRequest {
-	from := api.LentVolume{VGUUID: d.SourceID.VG, LVUUID: d.SourceID.LV, Name: d.Volume}
-	req := api.RedefineFileRequest{RedefineRequest: api.RedefineRequest{From: from, To: d.Dest, Format: d.ToFormat}, Key: key, Inode: d.File.Inode}
-	if d.fromFile() {
-		req.Guest = d.Users[0].UUID
+// redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
+// Registered guests follow the executor's definition instead.
+func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
+	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
+		return api.RedefineAnswer{}, err
 	}
-	if d.toFile() {
-		f, err := k.Files.StatResolved(ctx, d.Dest)
-		tolerate.Warn(ctx, "identify the new file for the other hosts", err)
-		req.ToInode = f.Inode
+	return k.redefineHere(ctx, req, k.Registered, lazy.Value(func() error { return k.verifyMove(ctx, req) }))
+}
+
+func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (a api.RedefineAnswer, err error) {
+	all, err := k.Definitions()
+	if err != nil {
+		return a, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
-	return req
+	for _, dom := range slices.DeleteFunc(all, func(dom *domain.Domain) bool { return skip(dom.UUID) }) {
+		for _, disk := range dom.Disks {
+			at, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
+			if at {
+				if err = verify(); err == nil {
+					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), rpc.DiskSource{Path: pathOf(req.To), Format: req.Format})
+				}
+			}
+			arrived := err == nil && (at || k.locate(disk.Source) == pathOf(req.To)) // by a pivot, or in an earlier attempt
+			if arrived {
+				err = k.Updater().Refinish(ctx, dom, req.To)
+			}
+			switch {
+			case (at || arrived) && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
+				return a, err
+			case err != nil:
+				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
+			case at:
+				a.Updated = append(a.Updated, dom.Name)
+			}
+		}
+	}
+	return a, nil
 }
 
 // hasMoved reports whether a disk of a definition is the source of a move. An equal path means the same disk only

@@ -4,13 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/libvirt/gueststate"
 )
 
 // A migration that copies disks switches them inside QEMU, where no record can follow. A guest with automatic restart is
@@ -68,13 +66,4 @@ func (k guestMove) finishStages(ctx context.Context, c command.Command, p guestM
 		result.Disks = append(moved, result.Disks...)
 	}
 	return deps.WithResult(deps.Done("%s", strings.Join(results, "; ")), result)
-}
-
-// warnLocal warns if a disk of a guest with automatic restart moves to a file that other hosts cannot access.
-func (k mover) warnLocal(ctx context.Context, d moveDisk) {
-	for _, u := range d.Users {
-		if e, _ := k.Registry.Lookup(u.UUID); d.toFile() && e.Guest != nil && e.Guest.HA != nil && gueststate.Local(filepath.Dir(k.Resolver.Root+d.Dest)) {
-			api.Warn(ctx, api.WarnProtection, k.Host, "%s is on local storage, so no other host can restart guest %s", d.Dest, u.Guest)
-		}
-	}
 }

@@ -2,12 +2,16 @@ package move
 
 import (
 	"context"
+	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
 )
 
 // libvirt changes the executor's definition at a pivot. If that host fails then, another can start the guest on the source. A
@@ -97,4 +101,24 @@ func (k mover) checkNoLaterRun(ctx context.Context, p movePlan, d moveDisk) erro
 	}
 	return deps.Undetermined("guest %s has run on %s since, so %s may be newer than %s, which its definition on %s has; "+
 		"correct that definition with 'virsh edit', then run 'virtlvm command resolve'", p.Guest, host, d.Volume, d.Dest, k.Host)
+}
+
+// recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.
+func (k mover) recoverOwn(ctx context.Context, key string, p movePlan) error {
+	now, err := k.Guests.Observe()
+	if err != nil || p.Owner.UUID == "" || now.Liveness(p.Owner.UUID, p.Owner.Guest) != running.Gone ||
+		!p.running() && slices.Contains(k.Engine.Holding(), key) {
+		return err
+	}
+	if intended, err := k.intended(ctx, key, p); !intended {
+		return err
+	}
+	if err = k.Intents().TakeOver(ctx, p.Owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
+		g, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: p.Owner.UUID})
+		tolerate.Log(ctx, "find a guest", unread)
+		if g.Running() { // the intent is obsolete
+			return nil
+		}
+	}
+	return err
 }
