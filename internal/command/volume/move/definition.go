@@ -14,51 +14,51 @@ import (
 )
 
 // definedAt returns the location and source of a disk in the guest's definition on this host, or noGuest.
-func (k mover) definedAt(d moveDisk, u diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
+func (k mover) definedAt(disk moveDisk, user diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
 	all, err := k.Definitions()
 	if err != nil {
-		return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", u.Guest, err)
+		return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, err)
 	}
 	for _, dom := range all {
-		if dom.Err != nil && dom.Name == u.Guest {
-			return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", u.Guest, dom.Err)
+		if dom.Err != nil && dom.Name == user.Guest {
+			return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, dom.Err)
 		}
-		if dom.UUID == u.UUID {
-			see, s, err := k.observeDisk(dom, d, u.Target, destID)
-			return see.disk, s, err
+		if dom.UUID == user.UUID {
+			see, s, err := k.observeDisk(dom, disk, user.Target, destID)
+			return see.location, s, err
 		}
 	}
 	return noGuest, s, nil
 }
 
 // checkDefinitions refuses a move of a disk if libvirt would not accept the definition that results.
-func (k mover) checkDefinitions(ctx context.Context, d moveDisk) error {
-	for _, u := range d.Users {
-		at, from, err := k.definedAt(d, u, model.VolumeID{})
+func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
+	for _, user := range disk.Users {
+		at, from, err := k.definedAt(disk, user, model.VolumeID{})
 		if err != nil || at != onSource { // the guest is transient, or the disk is not in its definition
 			continue
 		}
-		before, err := k.Local().Document(u.Guest)
+		before, err := k.Local().Document(user.Guest)
 		if err != nil {
 			return err
 		}
 		if derive.Unlabelled(before) {
 			api.Warn(ctx, api.WarnOther, "", "the <seclabel> of guest %s forbids relabelling, so QEMU cannot open %s until you grant it access",
-				u.Guest, d.Dest)
+				user.Guest, disk.Dest)
 		}
-		after := rpc.ReplaceSources(before, u.Target, diskSource(from), rpc.DiskSource{Path: pathOf(d.Dest), Format: d.ToFormat})
+		after := rpc.ReplaceSources(before, user.Target, diskSource(from), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
 		if err := k.Updater().Check(ctx, before, after); err != nil {
-			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", u.Target, u.Guest, d.ToFormat, d.Dest, err)
+			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
 		}
 	}
 	return nil
 }
 
-// rewrite changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
-func (k mover) rewrite(ctx context.Context, d moveDisk, u diskUser, from domain.Source, to rpc.DiskSource) (note string, err error) {
-	err = k.Virt.RedefineDisk(ctx, u.UUID, u.Target, diskSource(from), to)
+// redefineDisk changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
+func (k mover) redefineDisk(ctx context.Context, disk moveDisk, user diskUser, from domain.Source, to rpc.DiskSource) (note string, err error) {
+	err = k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(from), to)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Kind == api.KindInUse {
-		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", u.Guest, d.Volume, u.Guest, err), nil
+		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", user.Guest, disk.Volume, user.Guest, err), nil
 	}
 	return "", err
 }

@@ -12,17 +12,17 @@ import (
 
 // destFileState derives for a file what the tags of a volume record. The file exists once it has its final name. It
 // may be current once the source is superseded or the guest refers to it, and is complete when both are true.
-func (k mover) destFileState(ctx context.Context, key string, d moveDisk) (destState, error) {
-	exists, unreachable := k.Files.Committed(ctx, d.Target, key)
-	marked := k.Files.MarkedUsed(d.Target, key)
+func (k mover) destFileState(ctx context.Context, key string, disk moveDisk) (destState, error) {
+	exists, unreachable := k.Files.Committed(ctx, disk.Target, key)
+	marked := k.Files.MarkedUsed(disk.Target, key)
 	if !exists && unreachable == nil {
 		return destState{incomplete: marked, pivot: marked}, nil
 	}
-	src, err := k.source(ctx, key, d)
+	src, err := k.observeSource(ctx, key, disk)
 	if err != nil {
 		return destState{}, err
 	}
-	used, err := k.usesDest(d)
+	used, err := k.usesDest(disk)
 	outdated := src.superseded || !src.exists
 	switch {
 	case err != nil:
@@ -34,42 +34,42 @@ func (k mover) destFileState(ctx context.Context, key string, d moveDisk) (destS
 }
 
 // usesDest reports whether the running guest, or else its definition, has the disk on the destination file.
-func (k mover) usesDest(d moveDisk) (bool, error) {
-	u := d.Users[0]
-	at, err := k.observe(movePlan{Guest: u.Guest, UUID: u.UUID}, d, model.VolumeID{})
-	if err == nil && at.disk == noGuest {
-		at.disk, _, err = k.definedAt(d, u, model.VolumeID{})
+func (k mover) usesDest(disk moveDisk) (bool, error) {
+	user := disk.Users[0]
+	at, err := k.observeLive(movePlan{Guest: user.Guest, UUID: user.UUID}, disk, model.VolumeID{})
+	if err == nil && at.location == noGuest {
+		at.location, _, err = k.definedAt(disk, user, model.VolumeID{})
 	}
-	return at.disk == onDest, err
+	return at.location == onDest, err
 }
 
 // createMirrorFile creates the target of a block copy. The guest will keep its path, so it gets its final name at once.
-func (k mover) createMirrorFile(ctx context.Context, key string, d moveDisk, src storage.Volume) error {
-	if exists, err := k.Files.Committed(ctx, d.Target, key); exists || err != nil {
+func (k mover) createMirrorFile(ctx context.Context, key string, disk moveDisk, src storage.Volume) error {
+	if exists, err := k.Files.Committed(ctx, disk.Target, key); exists || err != nil {
 		return err
 	}
-	if err := k.CreateFileTarget(ctx, src, d.Target, key, d.ToFormat, true); err != nil {
+	if err := k.CreateFileTarget(ctx, src, disk.Target, key, disk.ToFormat, true); err != nil {
 		return err
 	}
-	return k.Files.Commit(ctx, d.Target, key)
+	return k.Files.Commit(ctx, disk.Target, key)
 }
 
 // secureFiles does for files what the command's locks do for volumes during an offline move.
-func (k mover) secureFiles(ctx context.Context, key string, d moveDisk) error {
-	if d.toFile() {
-		if err := k.Files.Commit(ctx, d.Target, key); err != nil {
+func (k mover) secureFiles(ctx context.Context, key string, disk moveDisk) error {
+	if disk.toFile() {
+		if err := k.Files.Commit(ctx, disk.Target, key); err != nil {
 			return err
 		}
 	}
-	if !d.fromFile() {
+	if !disk.fromFile() {
 		return nil
 	}
-	uses, unread := k.fileUses(ctx, d.File, false)
+	uses, unread := k.fileUses(ctx, disk.File, false)
 	tolerate.Log(ctx, "check all hosts for users of a file", unread) // withdraw detects a guest on an unreachable host
-	for _, u := range uses {
-		if u.Running || u.Saved || u.Part != api.PartDisk {
-			return deps.InUse("%s came into use during the copy: it %s; repeat the command", d.Volume, storage.Describe(u))
+	for _, use := range uses {
+		if use.Running || use.Saved || use.Part != api.PartDisk {
+			return deps.InUse("%s came into use during the copy: it %s; repeat the command", disk.Volume, storage.Describe(use))
 		}
 	}
-	return k.sourceFile(key, d).withdraw(ctx)
+	return k.sourceFile(key, disk).withdraw(ctx)
 }

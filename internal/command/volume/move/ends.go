@@ -65,24 +65,24 @@ type sourceState struct {
 	committed    bool // superseded by the commit of this offline move
 }
 
-func (k mover) source(ctx context.Context, key string, d moveDisk) (sourceState, error) {
-	if d.fromFile() {
-		return k.sourceFile(key, d).state(ctx)
+func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (sourceState, error) {
+	if disk.fromFile() {
+		return k.sourceFile(key, disk).state(ctx)
 	}
-	v, err := k.Engine.Lookup(ctx, d.Volume)
-	if deps.IsNotFound(err) || err == nil && v.ID != d.SourceID {
+	volume, err := k.Engine.Lookup(ctx, disk.Volume)
+	if deps.IsNotFound(err) || err == nil && volume.ID != disk.SourceID {
 		return sourceState{}, nil
 	}
-	superseded := v.HasTag(model.TagSuperseded)
-	return sourceState{v, err == nil, superseded, superseded && v.HasTag(model.TagPivot+key)}, err
+	superseded := volume.HasTag(model.TagSuperseded)
+	return sourceState{volume, err == nil, superseded, superseded && volume.HasTag(model.TagPivot+key)}, err
 }
 
 // supersede prevents guests from starting from the source. A volume gets any further tags in the same step.
-func (k mover) supersede(ctx context.Context, w activation.Work, d moveDisk, more ...string) error {
-	if d.fromFile() {
-		return k.sourceFile(w.Key, d).supersede(ctx)
+func (k mover) supersede(ctx context.Context, work activation.Work, disk moveDisk, more ...string) error {
+	if disk.fromFile() {
+		return k.sourceFile(work.Key, disk).supersede(ctx)
 	}
-	return k.retagSource(ctx, w, d, append(d.outdatedTags(), more...), nil)
+	return k.retagSource(ctx, work, disk, append(disk.outdatedTags(), more...), nil)
 }
 
 // outdatedTags are those of a source volume after the move.
@@ -91,18 +91,18 @@ func (d moveDisk) outdatedTags() []string {
 }
 
 // retagSource does nothing unless the source is a volume that still exists.
-func (k mover) retagSource(ctx context.Context, w activation.Work, d moveDisk, add, del []string) error {
-	if d.fromFile() {
+func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveDisk, add, del []string) error {
+	if disk.fromFile() {
 		return nil
 	}
-	src, err := k.source(ctx, w.Key, d)
+	src, err := k.observeSource(ctx, work.Key, disk)
 	if err != nil || !src.exists {
 		return err
 	}
 	if slices.Contains(add, model.TagSuperseded) { // no definition will state its format
-		add = slices.Concat(add, deps.MissingFormatTags(src.Volume, d.sourceTags()))
+		add = slices.Concat(add, deps.MissingFormatTags(src.Volume, disk.sourceTags()))
 	}
-	return k.Engine.Retag(ctx, w, src.Volume, add, del)
+	return k.Engine.Retag(ctx, work, src.Volume, add, del)
 }
 
 // sourceTags include the format and encryption of the source.
@@ -113,8 +113,8 @@ func (d moveDisk) sourceTags() []string {
 	return storage.Layer{Image: api.Image{Format: d.Format}}.Tags()
 }
 
-// leftover describes the source after a move. tagged is the wording for a volume.
-func (d moveDisk) leftover(key, tagged string) string {
+// leftoverNote describes the source after a move. tagged is the wording for a volume.
+func (d moveDisk) leftoverNote(key, tagged string) string {
 	text := fmt.Sprintf("%s %s %s", d.Volume, tagged, model.TagSuperseded)
 	if d.fromFile() {
 		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
@@ -131,70 +131,70 @@ type destState struct {
 	pivot        bool // see model.TagPivot
 }
 
-// copied reports whether an offline move has verified the destination and may have switched to it.
-func (s destState) copied() bool { return s.created && (s.pivot || !s.incomplete) }
+// verified reports whether an offline move has verified the destination and may have switched to it.
+func (s destState) verified() bool { return s.created && (s.pivot || !s.incomplete) }
 
-func (k mover) dest(ctx context.Context, key string, d moveDisk) (destState, error) {
-	if d.toFile() {
-		return k.destFileState(ctx, key, d)
+func (k mover) observeDest(ctx context.Context, key string, disk moveDisk) (destState, error) {
+	if disk.toFile() {
+		return k.destFileState(ctx, key, disk)
 	}
-	v, err := k.Engine.Lookup(ctx, d.Dest)
+	volume, err := k.Engine.Lookup(ctx, disk.Dest)
 	if deps.IsNotFound(err) {
 		return destState{}, nil
 	}
-	return destState{v, err == nil, v.HasTag(model.TagCommand + key), v.HasTag(model.TagIncomplete + key), v.HasTag(model.TagPivot + key)}, err
+	return destState{volume, err == nil, volume.HasTag(model.TagCommand + key), volume.HasTag(model.TagIncomplete + key), volume.HasTag(model.TagPivot + key)}, err
 }
 
 // output returns the destination of a disk. A move commits it by its own protocol; see markComplete and secureFiles.
-func (k mover) output(w activation.Work, d moveDisk) dest.Dest {
-	if d.toFile() {
-		return dest.File{Deps: k.Deps, Key: w.Key, Target: d.Target}
+func (k mover) output(work activation.Work, disk moveDisk) dest.Dest {
+	if disk.toFile() {
+		return dest.File{Deps: k.Deps, Key: work.Key, Target: disk.Target}
 	}
-	return dest.Volume{Deps: k.Deps, Work: w, Name: d.Dest, Properties: d.Properties, Drop: []string{model.TagPivot + w.Key}, Guest: cmp.Or(d.Users...).UUID}
+	return dest.Volume{Deps: k.Deps, Work: work, Name: disk.Dest, Properties: disk.Properties, Drop: []string{model.TagPivot + work.Key}, Guest: cmp.Or(disk.Users...).UUID}
 }
 
-// create creates the destination of a disk; see dest.Spec for copied.
-func (k mover) create(ctx context.Context, w activation.Work, d moveDisk, content storage.Volume, copied int64) (_ dest.Target, err error) {
-	spec := dest.Spec{Copied: copied, Tags: d.Tags}
-	if d.Chain != nil {
-		spec.Tags = k.withBackingTag(ctx, d.Tags, d.Chain[1].Path)
+// createDest creates the destination of a disk; see dest.Spec for copied.
+func (k mover) createDest(ctx context.Context, work activation.Work, disk moveDisk, content storage.Volume, copied int64) (_ dest.Target, err error) {
+	spec := dest.Spec{Copied: copied, Tags: disk.Tags}
+	if disk.Chain != nil {
+		spec.Tags = k.withBackingTag(ctx, disk.Tags, disk.Chain[1].Path)
 	}
-	if !d.toFile() {
-		if spec.Size, err = k.newSize(ctx, w.Guest, d, content); err != nil {
+	if !disk.toFile() {
+		if spec.Size, err = k.newSize(ctx, work.Guest, disk, content); err != nil {
 			return dest.Target{}, err
 		}
 	}
-	return k.output(w, d).Create(ctx, spec)
+	return k.output(work, disk).Create(ctx, spec)
 }
 
 // markPivot records that the guest is about to switch. A file needs that only if its source is superseded afterwards.
-func (k mover) markPivot(ctx context.Context, w activation.Work, d moveDisk, dst destState) error {
-	if d.toFile() && d.fromFile() && w.Guest != "" {
-		return k.Files.MarkUsed(d.Target, w.Key)
+func (k mover) markPivot(ctx context.Context, work activation.Work, disk moveDisk, dst destState) error {
+	if disk.toFile() && disk.fromFile() && work.Guest != "" {
+		return k.Files.MarkUsed(disk.Target, work.Key)
 	}
-	if d.toFile() {
+	if disk.toFile() {
 		return nil
 	}
-	return k.Engine.Retag(ctx, w, dst.Volume, []string{model.TagPivot + w.Key}, nil)
+	return k.Engine.Retag(ctx, work, dst.Volume, []string{model.TagPivot + work.Key}, nil)
 }
 
 // markComplete ends the move of a disk whose source is superseded. It commits the destination last, so that the guest
 // cannot start until its snapshots and definitions are up to date.
-func (k mover) markComplete(ctx context.Context, w activation.Work, p movePlan, d moveDisk, dst destState, defined *redefinition) error {
-	if !dst.incomplete && !d.toFile() && p.Owner.UUID != "" && k.Registered(p.Owner.UUID) { // the guest may have changed since
+func (k mover) markComplete(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, dst destState, defined *redefinition) error {
+	if !dst.incomplete && !disk.toFile() && plan.Owner.UUID != "" && k.Registered(plan.Owner.UUID) { // the guest may have changed since
 		return nil
 	}
-	if p.Relocation != nil && dst.incomplete {
-		if err := k.adoptCopies(ctx, w, p, d, dst.Volume); err != nil {
+	if plan.Relocation != nil && dst.incomplete {
+		if err := k.adoptCopies(ctx, work, plan, disk, dst.Volume); err != nil {
 			return err
 		}
 	}
-	err := k.redefineAll(ctx, w.Key, d, defined)
-	if err == nil && d.Chain != nil {
-		err = k.redefineChain(ctx, d)
+	err := k.redefineAll(ctx, work.Key, disk, defined)
+	if err == nil && disk.Chain != nil {
+		err = k.redefineChain(ctx, disk)
 	}
-	if err == nil && !d.toFile() && dst.exists {
-		_, err = k.output(w, d).Commit(ctx) // the guest has switched, whatever became of the volume since
+	if err == nil && !disk.toFile() && dst.exists {
+		_, err = k.output(work, disk).Commit(ctx) // the guest has switched, whatever became of the volume since
 	}
 	return err
 }

@@ -39,69 +39,69 @@ func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domai
 	return dom, running, err
 }
 
-// toStorage plans a move of disks within this host.
-func (k guestMove) toStorage(ctx context.Context, a api.GuestMoveArgs) (command.Plan, error) {
-	dom, running, err := k.movableGuest(ctx, a.Guest)
+// planToStorage plans a move of disks within this host.
+func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
+	dom, running, err := k.movableGuest(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	to, err := k.destinationOf(ctx, a)
+	to, err := k.destinationOf(ctx, args)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	disks, err := k.disksOf(ctx, dom, a.Disks)
+	disks, err := k.disksOf(ctx, dom, args.Disks)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := movePlan{Thin: a.Thin, Tier: api.TierFull, Bandwidth: a.Bandwidth}
-	images, err := k.companions(ctx, &p, a, dom, disks)
+	plan := movePlan{Thin: args.Thin, Tier: api.TierFull, Bandwidth: args.Bandwidth}
+	images, err := k.planCompanions(ctx, &plan, args, dom, disks)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if running && p.Relocation != nil {
-		p.Guest, p.UUID = dom.Name, dom.UUID
+	if running && plan.Relocation != nil {
+		plan.Guest, plan.UUID = dom.Name, dom.UUID
 	}
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
-		why := k.whyStays(ctx, disk, to, len(a.Disks) > 0)
+		why := k.whyStays(ctx, disk, to, len(args.Disks) > 0)
 		if why == unselectedFile {
-			p.Left = append(p.Left, fmt.Sprintf("%s (%s)", disk.Target, disk.name))
+			plan.Left = append(plan.Left, fmt.Sprintf("%s (%s)", disk.Target, disk.name))
 		}
 		if why != "" {
 			stays = append(stays, api.PlannedVolume{Volume: disk.name, Guest: dom.Name, Disk: disk.Target, Tier: api.TierStays, Reason: why})
 			continue
 		}
 		if running && disk.inFile() { // for a volume, its lock identifies the guest
-			p.Guest, p.UUID = dom.Name, dom.UUID
+			plan.Guest, plan.UUID = dom.Name, dom.UUID
 		}
-		if err := k.planDisk(ctx, &p, images.disk(disk, a.Format), disk, to); err != nil {
+		if err := k.planDisk(ctx, &plan, images.newDisk(disk, args.Format), disk, to); err != nil {
 			return command.Plan{}, err
 		}
-		if p.running() != running {
-			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", a.Guest)
+		if plan.running() != running {
+			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", args.Guest)
 		}
 	}
-	if len(p.Disks) == 0 && p.Relocation.empty() {
+	if len(plan.Disks) == 0 && plan.Relocation.empty() {
 		movable := "managed volume"
 		if to.dir != "" {
 			movable += " or file"
 		}
-		return command.Plan{}, deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s", a.Guest, cmp.Or(a.ToVG, a.ToDir), movable, p.leftNote())
+		return command.Plan{}, deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s", args.Guest, cmp.Or(args.ToVG, args.ToDir), movable, plan.leftNote())
 	}
-	return k.full(ctx, p, a.ToVG, stays)
+	return k.assemblePlan(ctx, plan, args.ToVG, stays)
 }
 
-func (k guestMove) destinationOf(ctx context.Context, a api.GuestMoveArgs) (to destination, err error) {
-	to = destination{vg: a.ToVG, name: a.Name}
+func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (to destination, err error) {
+	to = destination{vg: args.ToVG, name: args.Name}
 	switch {
-	case a.Name != "" && (len(a.Disks) != 1 || strings.Contains(a.Name, "/")):
+	case args.Name != "" && (len(args.Disks) != 1 || strings.Contains(args.Name, "/")):
 		return to, deps.BadRequest("--name requires exactly one --disk, and a name without a slash")
-	case a.ToDir == "":
+	case args.ToDir == "":
 		return to, nil
-	case !filepath.IsAbs(a.ToDir):
-		return to, deps.BadRequest("invalid directory %q; specify an absolute path", a.ToDir)
+	case !filepath.IsAbs(args.ToDir):
+		return to, deps.BadRequest("invalid directory %q; specify an absolute path", args.ToDir)
 	}
-	to.dir, err = k.Files.Resolve(ctx, a.ToDir+"/")
+	to.dir, err = k.Files.Resolve(ctx, args.ToDir+"/")
 	return to, deps.Refusal(err)
 }
 
@@ -109,13 +109,13 @@ func (k guestMove) destinationOf(ctx context.Context, a api.GuestMoveArgs) (to d
 func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) (disks []guestDisk, err error) {
 	unmatched := slices.Clone(asked)
 	for _, disk := range dom.Disks {
-		v, managed, err := k.VolumeOf(ctx, dom, disk)
+		volume, managed, err := k.VolumeOf(ctx, dom, disk)
 		if err != nil {
 			return nil, err
 		}
 		d := guestDisk{Disk: disk, name: k.locate(disk.Source)}
 		if managed {
-			d.name, d.volume = v.Name(), v
+			d.name, d.volume = volume.Name(), volume
 		}
 		wanted := func(s string) bool { return s == disk.Target || filepath.Clean(s) == d.name }
 		d.named, unmatched = slices.ContainsFunc(asked, wanted), slices.DeleteFunc(unmatched, wanted)
@@ -135,39 +135,39 @@ func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) 
 const unselectedFile = "a file; select it with --disk to move it"
 
 // whyStays returns "" for a disk that moves.
-func (k guestMove) whyStays(ctx context.Context, d guestDisk, to destination, selective bool) string {
+func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination, selective bool) string {
 	switch {
-	case selective && !d.named:
+	case selective && !disk.named:
 		return "not selected with --disk"
-	case to.vg != "" && d.volume.VG == to.vg:
+	case to.vg != "" && disk.volume.VG == to.vg:
 		return "already in that volume group"
-	case !d.named && !d.Drive():
+	case !disk.named && !disk.Drive():
 		return "not a disk"
-	case !d.named && d.Role != model.RoleWritable:
-		return fmt.Sprintf("it is %s", d.Role)
-	case !d.named && d.inFile() && to.vg != "":
+	case !disk.named && disk.Role != model.RoleWritable:
+		return fmt.Sprintf("it is %s", disk.Role)
+	case !disk.named && disk.inFile() && to.vg != "":
 		return unselectedFile
-	case d.inFile() && to.dir != "":
-		if path, err := k.Files.Resolve(ctx, d.name); err == nil && filepath.Dir(path) == to.dir {
+	case disk.inFile() && to.dir != "":
+		if path, err := k.Files.Resolve(ctx, disk.name); err == nil && filepath.Dir(path) == to.dir {
 			return "already in that directory"
 		}
 	}
 	return ""
 }
 
-func (k mover) planDisk(ctx context.Context, p *movePlan, d moveDisk, disk guestDisk, to destination) error {
+func (k mover) planDisk(ctx context.Context, plan *movePlan, d moveDisk, disk guestDisk, to destination) error {
 	switch {
 	case to.dir != "" && disk.Device == "lun":
 		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", disk.Target, disk.name)
 	case disk.inFile() && disk.Transient:
 		return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", disk.Target, disk.name)
 	case disk.inFile():
-		return deps.Refusal(k.planFile(ctx, p, &d, disk.Disk, to))
+		return deps.Refusal(k.planFileSource(ctx, plan, &d, disk.Disk, to))
 	}
-	if err := movableVolume(disk.volume); err != nil {
+	if err := checkMovable(disk.volume); err != nil {
 		return err
 	}
-	return k.planFull(ctx, p, &d, disk.volume, to)
+	return k.planVolumeSource(ctx, plan, &d, disk.volume, to)
 }
 
 // leftNote names the file disks that --to-vg has not moved.

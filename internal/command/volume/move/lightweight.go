@@ -26,56 +26,56 @@ func (k mover) poolVG(pool string) (string, error) {
 }
 
 // planLightweight plans a move between two storage pools of the same VG, which changes only definitions.
-func (k mover) planLightweight(ctx context.Context, p movePlan, src model.Volume) (command.Plan, error) {
-	if p.ToHost != "" {
+func (k mover) planLightweight(ctx context.Context, plan movePlan, src model.Volume) (command.Plan, error) {
+	if plan.ToHost != "" {
 		return command.Plan{}, deps.BadRequest("--to-pool and --to-host cannot be used together; run two moves")
 	}
-	d := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
-	if err := k.planUsers(p, &d, k.Engine.Describe(ctx, src, "")); err != nil {
+	disk := moveDisk{Volume: src.Name(), SourceID: src.ID, Size: src.Size}
+	if err := k.planUsers(plan, &disk, k.Engine.Describe(ctx, src, "")); err != nil {
 		return command.Plan{}, err
 	}
-	if len(d.Users) == 0 {
+	if len(disk.Users) == 0 {
 		return command.Plan{}, deps.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
 	}
-	p.Disks = []moveDisk{d}
+	plan.Disks = []moveDisk{disk}
 	targets := []command.Target{deps.VolumeTarget(src, true)}
 	var volumes []api.PlannedVolume
-	for _, u := range d.Users {
-		targets = append(targets, deps.GuestTarget(u.UUID, u.Guest))
+	for _, user := range disk.Users {
+		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 		volumes = append(volumes, api.PlannedVolume{
-			Volume: src.Name(), Guest: u.Guest, Disk: u.Target, Tier: p.Tier, To: p.ToPool,
-			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", p.ToPool, src.VG),
+			Volume: src.Name(), Guest: user.Guest, Disk: user.Target, Tier: plan.Tier, To: plan.ToPool,
+			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", plan.ToPool, src.VG),
 		})
 	}
-	return command.Plan{Targets: targets, Record: p, Volumes: volumes}, nil
+	return command.Plan{Targets: targets, Record: plan, Volumes: volumes}, nil
 }
 
-// rename changes the name in the definitions.
-func (k mover) rename(ctx context.Context, c command.Command, p movePlan) (command.Verdict, error) {
-	d := p.Disks[0]
-	to := rpc.DiskSource{Pool: p.ToPool, Volume: d.Volume[len(deps.VGOf(d.Volume))+1:]}
+// finishLightweight changes the name in the definitions.
+func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan movePlan) (command.Verdict, error) {
+	disk := plan.Disks[0]
+	to := rpc.DiskSource{Pool: plan.ToPool, Volume: disk.Volume[len(deps.VGOf(disk.Volume))+1:]}
 	var texts []string
-	for _, u := range d.Users {
-		at, from, err := k.definedAt(d, u, model.VolumeID{})
+	for _, user := range disk.Users {
+		at, from, err := k.definedAt(disk, user, model.VolumeID{})
 		switch {
 		case err != nil:
 			return command.Verdict{}, err
 		case at != onSource:
-			return deps.NotDone("disk %s of guest %s is no longer on %s", u.Target, u.Guest, d.Volume), nil
+			return deps.NotDone("disk %s of guest %s is no longer on %s", user.Target, user.Guest, disk.Volume), nil
 		case from.Pool != to.Pool || from.Volume != to.Volume:
-			if c.Cancelled != "" {
-				return deps.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", u.Target, u.Guest, c.Cancelled), nil
+			if cmd.Cancelled != "" {
+				return deps.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", user.Target, user.Guest, cmd.Cancelled), nil
 			}
-			note, err := k.rewrite(ctx, d, u, from, to)
+			note, err := k.redefineDisk(ctx, disk, user, from, to)
 			if err != nil {
 				return command.Verdict{}, err
 			}
 			if note != "" {
-				return deps.NotDone("cannot rename disk %s of guest %s: %s", u.Target, u.Guest, strings.TrimPrefix(note, "; ")), nil
+				return deps.NotDone("cannot rename disk %s of guest %s: %s", user.Target, user.Guest, strings.TrimPrefix(note, "; ")), nil
 			}
 		}
-		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", u.Target, u.Guest, to.Volume, p.ToPool))
-		if err := k.SpreadDrive(ctx, u.Guest, u.UUID, u.Target, d.Volume); err != nil {
+		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", user.Target, user.Guest, to.Volume, plan.ToPool))
+		if err := k.SpreadDrive(ctx, user.Guest, user.UUID, user.Target, disk.Volume); err != nil {
 			return command.Verdict{}, err
 		}
 	}

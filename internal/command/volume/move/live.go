@@ -10,85 +10,85 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// startRunning creates the destinations and starts the block copies that are not running yet.
-func (k mover) startRunning(ctx context.Context, c command.Command, p movePlan) (err error) {
-	sources := make([]storage.Volume, len(p.Disks)) // all are checked before the first copy begins
-	for i, d := range p.Disks {
-		if sources[i], err = k.reopen(ctx, p, &d); err != nil {
+// startLive creates the destinations and starts the block copies that are not running yet.
+func (k mover) startLive(ctx context.Context, cmd command.Command, plan movePlan) (err error) {
+	sources := make([]storage.Volume, len(plan.Disks)) // all are checked before the first copy begins
+	for i, disk := range plan.Disks {
+		if sources[i], err = k.recheckSource(ctx, plan, &disk); err != nil {
 			return err
 		}
 	}
-	for i, d := range p.Disks {
-		if err := k.startMirror(ctx, c.Key, p, d, sources[i]); err != nil {
+	for i, disk := range plan.Disks {
+		if err := k.startMirror(ctx, cmd.Key, plan, disk, sources[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// reopen repeats the checks of the plan.
-func (k mover) reopen(ctx context.Context, p movePlan, d *moveDisk) (storage.Volume, error) {
-	if d.fromFile() {
-		return k.reopenFile(ctx, p, d)
+// recheckSource repeats the checks of the plan.
+func (k mover) recheckSource(ctx context.Context, plan movePlan, disk *moveDisk) (storage.Volume, error) {
+	if disk.fromFile() {
+		return k.recheckFile(ctx, plan, disk)
 	}
-	src, err := deps.LookupPlanned(ctx, k.Engine, d.Volume, d.SourceID)
+	src, err := deps.LookupPlanned(ctx, k.Engine, disk.Volume, disk.SourceID)
 	if err != nil {
 		return storage.Volume{}, err
 	}
-	return k.movable(ctx, p, d, src)
+	return k.describeMovable(ctx, plan, disk, src)
 }
 
-func (k mover) startMirror(ctx context.Context, key string, p movePlan, d moveDisk, src storage.Volume) (err error) {
+func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk moveDisk, src storage.Volume) (err error) {
 	var dst dest.Target
-	if !d.toFile() {
-		if dst, err = k.create(ctx, p.work(key), d, src, 0); err != nil {
+	if !disk.toFile() {
+		if dst, err = k.createDest(ctx, plan.work(key), disk, src, 0); err != nil {
 			return err
 		}
 	}
-	if at, err := k.observe(p, d, dst.Volume.ID); err != nil || at.disk != onSource || at.mirror {
+	if at, err := k.observeLive(plan, disk, dst.Volume.ID); err != nil || at.location != onSource || at.mirroring {
 		return err
 	}
-	if err := k.ActivatePaused(ctx, p.UUID); err != nil {
+	if err := k.ActivatePaused(ctx, plan.UUID); err != nil {
 		return err
 	}
 	var backing []string
-	for i := 1; i < len(d.Chain) && i <= len(src.Backing); i++ {
-		backing, src.Backing[i-1].Path = append(backing, d.Chain[i].Path), d.Chain[i].Path
+	for i := 1; i < len(disk.Chain) && i <= len(src.Backing); i++ {
+		backing, src.Backing[i-1].Path = append(backing, disk.Chain[i].Path), disk.Chain[i].Path
 	}
-	if d.toFile() {
-		err = k.createMirrorFile(ctx, key, d, src)
+	if disk.toFile() {
+		err = k.createMirrorFile(ctx, key, disk, src)
 	} else {
-		err = k.CreateTarget(ctx, src, deps.Device(d.Dest), d.ToFormat, true)
+		err = k.CreateTarget(ctx, src, deps.Device(disk.Dest), disk.ToFormat, true)
 	}
-	if by := d.growth(src, dst.Volume.Size); err == nil && by > 0 {
-		err = k.grow(ctx, p, d, src.VirtualSize()+by)
+	if by := disk.growth(src, dst.Volume.Size); err == nil && by > 0 {
+		err = k.growDisk(ctx, plan, disk, src.VirtualSize()+by)
 	}
 	if err != nil {
 		return err
 	}
-	defer k.Engine.ExpectImage(p.UUID, pathOf(d.Dest))()
-	return k.Virt.BlockCopy(ctx, p.UUID, d.target(), pathOf(d.Dest), d.ToFormat, p.Bandwidth*deps.Mebibyte, backing...)
+	defer k.Engine.ExpectImage(plan.UUID, pathOf(disk.Dest))()
+	return k.Virt.BlockCopy(ctx, plan.UUID, disk.target(), pathOf(disk.Dest), disk.ToFormat, plan.Bandwidth*deps.Mebibyte, backing...)
 }
 
-// grow extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.
-func (k mover) grow(ctx context.Context, p movePlan, d moveDisk, size int64) error {
-	if now, err := k.Virt.Capacity(ctx, p.UUID, d.target()); err != nil || now >= size {
+// growDisk extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.
+func (k mover) growDisk(ctx context.Context, plan movePlan, disk moveDisk, size int64) error {
+	if now, err := k.Virt.Capacity(ctx, plan.UUID, disk.target()); err != nil || now >= size {
 		return err
 	}
-	return k.Virt.BlockResize(ctx, p.UUID, d.target(), size)
+	return k.Virt.BlockResize(ctx, plan.UUID, disk.target(), size)
 }
 
-// abort cancels the active block copies.
-func (k mover) abort(ctx context.Context, p movePlan) error {
-	for _, d := range p.Disks {
-		at, err := k.observe(p, d, model.VolumeID{})
+// abortMirrors cancels the active block copies.
+func (k mover) abortMirrors(ctx context.Context, plan movePlan) error {
+	for _, disk := range plan.Disks {
+		at, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
 			return err
 		}
-		if !at.mirror {
+		if !at.mirroring {
 			continue
 		}
-		if err := k.Virt.AbortBlockJob(ctx, p.UUID, d.target()); err != nil {
+		if err := k.Virt.AbortBlockJob(ctx, plan.UUID, disk.target()); err != nil {
 			return err
 		}
 	}

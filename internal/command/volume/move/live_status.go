@@ -24,29 +24,29 @@ const (
 
 // diskStatus of the disk in libvirt's status file.
 type diskStatus struct {
-	disk          diskAt
-	mirror, ready bool // a block copy to the destination is active; it is synchronized
-	foreign       bool // another block job is active
+	location                diskAt
+	mirroring, synchronized bool // a block copy to the destination is active; it is synchronized
+	foreignJob              bool // another block job is active
 }
 
-// observe reads the state of a disk from the status file.
-func (k mover) observe(p movePlan, d moveDisk, destID model.VolumeID) (diskStatus, error) {
+// observeLive reads the state of a disk from the status file.
+func (k mover) observeLive(plan movePlan, disk moveDisk, destID model.VolumeID) (diskStatus, error) {
 	snap, err := k.Guests.Observe()
 	if err != nil {
-		return diskStatus{}, deps.Undetermined("cannot determine the state of guest %s: %v", p.Guest, err)
+		return diskStatus{}, deps.Undetermined("cannot determine the state of guest %s: %v", plan.Guest, err)
 	}
-	switch snap.Liveness(p.UUID, p.Guest) {
+	switch snap.Liveness(plan.UUID, plan.Guest) {
 	case running.Gone:
-		return diskStatus{disk: noGuest}, nil
+		return diskStatus{location: noGuest}, nil
 	case running.Unknown:
-		return diskStatus{}, deps.Undetermined("cannot determine whether guest %s is running on %s", p.Guest, k.Host)
+		return diskStatus{}, deps.Undetermined("cannot determine whether guest %s is running on %s", plan.Guest, k.Host)
 	case running.Alive:
 	}
-	dom, err := domain.ParseStatus(snap.ByUUID[p.UUID].XML)
+	dom, err := domain.ParseStatus(snap.ByUUID[plan.UUID].XML)
 	if err != nil {
-		return diskStatus{}, deps.Undetermined("cannot read the disks of guest %s: %v", p.Guest, err)
+		return diskStatus{}, deps.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
 	}
-	s, _, err := k.observeDisk(dom, d, d.target(), destID)
+	s, _, err := k.observeDisk(dom, disk, disk.target(), destID)
 	return s, err
 }
 
@@ -55,7 +55,7 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 		if disk.Target != target {
 			continue
 		}
-		s := diskStatus{disk: onOther}
+		s := diskStatus{location: onOther}
 		for at, v := range map[diskAt]struct {
 			name string
 			id   model.VolumeID
@@ -65,7 +65,7 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 				return diskStatus{}, disk.Source, err
 			}
 			if is {
-				s.disk = at
+				s.location = at
 			}
 		}
 		if disk.Mirror != nil {
@@ -73,29 +73,29 @@ func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID
 			if err != nil {
 				return diskStatus{}, disk.Source, err
 			}
-			s.mirror, s.foreign, s.ready = is, !is, is && disk.MirrorReady
+			s.mirroring, s.foreignJob, s.synchronized = is, !is, is && disk.MirrorReady
 		}
 		return s, disk.Source, nil
 	}
-	return diskStatus{disk: noDisk}, domain.Source{}, nil
+	return diskStatus{location: noDisk}, domain.Source{}, nil
 }
 
 // liveStatus reports synchronized copies as ended. It is called often, so it compares names and does not query LVM.
-func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
+func (k mover) liveStatus(ctx context.Context, plan movePlan) command.Status {
 	total := model.Progress{Phase: "pivoting"}
 	copying, mirrors, gone := false, false, true
 	where := onSource
-	for _, d := range p.Disks {
-		at, err := k.observe(p, d, model.VolumeID{})
+	for _, disk := range plan.Disks {
+		at, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
 			return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
 		}
-		gone = gone && (at.disk == noGuest || at.disk == noDisk)
-		where, mirrors = at.disk, mirrors || at.mirror
-		done, end := d.Size, d.Size
-		if at.mirror && !at.ready {
+		gone = gone && (at.location == noGuest || at.location == noDisk)
+		where, mirrors = at.location, mirrors || at.mirroring
+		done, end := disk.Size, disk.Size
+		if at.mirroring && !at.synchronized {
 			copying, done = true, 0
-			if j, err := k.Virt.BlockJob(ctx, p.UUID, d.target()); err == nil && j.Found {
+			if j, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target()); err == nil && j.Found {
 				done, end = j.Done, j.End
 			}
 		}
@@ -104,7 +104,7 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	switch {
 	case gone:
 		return command.Status{Where: command.Gone, Reason: string(where)}
-	case copying && !k.broken(p):
+	case copying && !k.anyMirrorFailed(plan):
 		total.Phase = "copying"
 		return command.Status{Where: command.Running, Progress: total}
 	case mirrors:
@@ -113,10 +113,10 @@ func (k mover) liveStatus(ctx context.Context, p movePlan) command.Status {
 	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(where)}
 }
 
-// broken reports whether a block copy has failed, which makes the others useless.
-func (k mover) broken(p movePlan) bool {
-	for _, d := range p.Disks {
-		if at, err := k.observe(p, d, model.VolumeID{}); err == nil && at.disk == onSource && !at.mirror {
+// anyMirrorFailed reports whether a block copy has failed, which makes the others useless.
+func (k mover) anyMirrorFailed(plan movePlan) bool {
+	for _, disk := range plan.Disks {
+		if at, err := k.observeLive(plan, disk, model.VolumeID{}); err == nil && at.location == onSource && !at.mirroring {
 			return true
 		}
 	}

@@ -19,16 +19,16 @@ func (k mover) withVolumes() withvolumes.Mover {
 // diskRules implements withvolumes.Rules.
 type diskRules struct{ mover }
 
-func (diskRules) Destination(a api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string {
+func (diskRules) Destination(args api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string {
 	if template { // in place of GUEST-TARGET
-		a.Guest, disk = "image", fmt.Sprintf("%.48s", imageExtension.ReplaceAllString(filepath.Base(src.Name()), ""))
+		args.Guest, disk = "image", fmt.Sprintf("%.48s", imageExtension.ReplaceAllString(filepath.Base(src.Name()), ""))
 	}
-	var p movePlan
+	var plan movePlan
 	for _, name := range taken {
-		p.Disks = append(p.Disks, moveDisk{Dest: name})
+		plan.Disks = append(plan.Disks, moveDisk{Dest: name})
 	}
-	return destination{vg: a.ToVG, dir: a.ToDir}.of(p, moveDisk{
-		Volume: src.Name(), Format: src.Image.Format, ToFormat: src.Image.Format, Users: []diskUser{{Guest: a.Guest, Target: disk}},
+	return destination{vg: args.ToVG, dir: args.ToDir}.nameFor(plan, moveDisk{
+		Volume: src.Name(), Format: src.Image.Format, ToFormat: src.Image.Format, Users: []diskUser{{Guest: args.Guest, Target: disk}},
 	})
 }
 

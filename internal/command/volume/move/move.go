@@ -19,99 +19,99 @@ import (
 // A transfer moves only the lock. A lightweight move changes only the definition.
 type mover struct{ deps.Deps }
 
-func (k mover) Start(ctx context.Context, c command.Command, p movePlan) error {
+func (k mover) Start(ctx context.Context, cmd command.Command, plan movePlan) error {
 	switch {
-	case p.Tier == api.TierTransfer:
-		return k.TransferLock(ctx, c, p.Disks[0].Volume, p.ToHost)
-	case p.Tier == api.TierLightweight:
+	case plan.Tier == api.TierTransfer:
+		return k.TransferLock(ctx, cmd, plan.Disks[0].Volume, plan.ToHost)
+	case plan.Tier == api.TierLightweight:
 		return nil // Finish does it all
-	case p.Relocation != nil:
-		return k.startRelocation(ctx, c, p)
-	case p.running():
-		return k.startRunning(ctx, c, p)
+	case plan.Relocation != nil:
+		return k.startRelocation(ctx, cmd, plan)
+	case plan.running():
+		return k.startLive(ctx, cmd, plan)
 	}
-	return k.startOffline(ctx, c, p, nil)
+	return k.startOffline(ctx, cmd, plan, nil)
 }
 
-func (k mover) Status(ctx context.Context, c command.Command, p movePlan) (command.Status, error) {
+func (k mover) Status(ctx context.Context, cmd command.Command, plan movePlan) (command.Status, error) {
 	switch {
-	case p.Tier != api.TierFull:
+	case plan.Tier != api.TierFull:
 		return command.Status{Where: command.Ended}, nil
-	case p.Relocation != nil:
-		return k.relocationStatus(ctx, c, p), nil
-	case p.running():
-		return k.liveStatus(ctx, p), nil
+	case plan.Relocation != nil:
+		return k.relocationStatus(ctx, cmd, plan), nil
+	case plan.running():
+		return k.liveStatus(ctx, plan), nil
 	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
+	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
+	return status, nil
 }
 
-func (k mover) Finish(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
-	switch err := k.recoverAfterReturn(ctx, c, p); {
+func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
+	switch err := k.recoverAfterReturn(ctx, cmd, plan); {
 	case err != nil:
 		return command.Verdict{}, err
-	case p.Tier == api.TierTransfer:
-		return k.transferred(ctx, p, s.Began)
-	case p.Tier == api.TierLightweight:
-		return k.rename(ctx, c, p)
-	case p.Relocation != nil:
-		return k.finishRelocation(ctx, c, p, s)
+	case plan.Tier == api.TierTransfer:
+		return k.judgeTransfer(ctx, plan, status.Began)
+	case plan.Tier == api.TierLightweight:
+		return k.finishLightweight(ctx, cmd, plan)
+	case plan.Relocation != nil:
+		return k.finishRelocation(ctx, cmd, plan, status)
 	}
-	v, err := k.finishDisks(ctx, c, p, s)
-	if err != nil || v.Outcome == command.NotYet {
-		return v, err
+	verdict, err := k.finishDisks(ctx, cmd, plan, status)
+	if err != nil || verdict.Outcome == command.NotYet {
+		return verdict, err
 	}
-	v, err = k.Conclude(ctx, c.Key, v)
-	for _, d := range p.Disks {
-		if err == nil && v.Outcome == command.Done && d.ToFormat == deps.FormatQcow2 && (d.Format != d.ToFormat || d.fromFile()) {
-			k.FitCache(ctx, d.Dest)
+	verdict, err = k.Conclude(ctx, cmd.Key, verdict)
+	for _, disk := range plan.Disks {
+		if err == nil && verdict.Outcome == command.Done && disk.ToFormat == deps.FormatQcow2 && (disk.Format != disk.ToFormat || disk.fromFile()) {
+			k.FitCache(ctx, disk.Dest)
 		}
 	}
-	return v, err
+	return verdict, err
 }
 
 // finishDisks commits or aborts a full move, but keeps the command's holds.
-func (k mover) finishDisks(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
+func (k mover) finishDisks(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
 	finish := k.finishOffline
-	if p.running() {
-		finish = k.finishRunning
+	if plan.running() {
+		finish = k.finishLive
 	}
-	v, err := finish(ctx, c, p, s)
-	if err != nil || v.Outcome == command.NotYet {
-		return v, err
+	verdict, err := finish(ctx, cmd, plan, status)
+	if err != nil || verdict.Outcome == command.NotYet {
+		return verdict, err
 	}
-	return v, k.Intents().EndIntent(ctx, p.work(c.Key), p.Owner.UUID)
+	return verdict, k.Intents().EndIntent(ctx, plan.work(cmd.Key), plan.Owner.UUID)
 }
 
 // Cancel implements deps.Command. A copy that is not there any more needs no end.
-func (k mover) Cancel(ctx context.Context, c command.Command) error {
-	var p movePlan
-	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+func (k mover) Cancel(ctx context.Context, cmd command.Command) error {
+	var plan movePlan
+	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
 		return err
 	}
 	switch {
-	case p.Tier != api.TierFull:
+	case plan.Tier != api.TierFull:
 		return nil // it takes only seconds
-	case p.running() && p.Relocation != nil:
-		return errors.Join(k.abort(ctx, p), k.Jobs.Stop(ctx, c.Key))
-	case p.running():
-		return k.abort(ctx, p)
+	case plan.running() && plan.Relocation != nil:
+		return errors.Join(k.abortMirrors(ctx, plan), k.Jobs.Stop(ctx, cmd.Key))
+	case plan.running():
+		return k.abortMirrors(ctx, plan)
 	}
-	return k.Jobs.Stop(ctx, c.Key)
+	return k.Jobs.Stop(ctx, cmd.Key)
 }
 
-func (mover) Result(_ context.Context, _ command.Command, p movePlan) any {
-	r := api.MoveResult{Host: p.ToHost}
-	if users := p.users(); len(users) == 1 {
+func (mover) Result(_ context.Context, _ command.Command, plan movePlan) any {
+	r := api.MoveResult{Host: plan.ToHost}
+	if users := plan.users(); len(users) == 1 {
 		r.Guest = users[0].Guest
 	}
-	for _, d := range p.Disks {
-		if d.Dest != "" {
-			r.Disks = append(r.Disks, api.MovedDisk{From: d.Volume, To: d.Dest, Target: d.target(), Format: d.ToFormat})
+	for _, disk := range plan.Disks {
+		if disk.Dest != "" {
+			r.Disks = append(r.Disks, api.MovedDisk{From: disk.Volume, To: disk.Dest, Target: disk.target(), Format: disk.ToFormat})
 		}
 	}
-	for _, im := range cmp.Or(p.Relocation, &relocation{}).Images {
-		r.Disks = append(r.Disks, api.MovedDisk{From: im.Volume, To: im.Dest, Format: im.Format})
+	for _, img := range cmp.Or(plan.Relocation, &relocation{}).Images {
+		r.Disks = append(r.Disks, api.MovedDisk{From: img.Volume, To: img.Dest, Format: img.Format})
 	}
 	return r
 }

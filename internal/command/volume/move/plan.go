@@ -13,63 +13,63 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// planFull checks that a volume can be copied and adds it to the plan.
-func (k mover) planFull(ctx context.Context, p *movePlan, d *moveDisk, src model.Volume, to destination) error {
-	if err := k.planHolder(ctx, p, src); err != nil {
+// planVolumeSource checks that a volume can be copied and adds it to the plan.
+func (k mover) planVolumeSource(ctx context.Context, plan *movePlan, disk *moveDisk, src model.Volume, to destination) error {
+	if err := k.planHolder(ctx, plan, src); err != nil {
 		return err
 	}
-	content, err := k.movable(ctx, *p, d, src)
+	content, err := k.describeMovable(ctx, *plan, disk, src)
 	if err != nil {
 		return err
 	}
-	return k.planCopy(ctx, p, d, content, to)
+	return k.planCopy(ctx, plan, disk, content, to)
 }
 
 // planCopy checks the guests and the destination of a movable source and adds it to the plan.
-func (k mover) planCopy(ctx context.Context, p *movePlan, d *moveDisk, content storage.Volume, to destination) error {
-	if d.Tags = content.ContentTags(); d.Format != d.ToFormat {
-		d.Tags = storage.Layer{Image: api.Image{Format: d.ToFormat}}.Tags()
+func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, content storage.Volume, to destination) error {
+	if disk.Tags = content.ContentTags(); disk.Format != disk.ToFormat {
+		disk.Tags = storage.Layer{Image: api.Image{Format: disk.ToFormat}}.Tags()
 	}
-	if p.Thin && !content.Volume.Thin() {
-		d.Tags, d.Rewrite = deps.WithThin(d.Tags, content.VirtualSize()), !p.running() && deps.Convertible(content, false) == nil
+	if plan.Thin && !content.Volume.Thin() {
+		disk.Tags, disk.Rewrite = deps.WithThin(disk.Tags, content.VirtualSize()), !plan.running() && deps.Convertible(content, false) == nil
 	}
 	inherited, err := k.successorTags(ctx, content.Volume)
 	if err != nil {
 		return err
 	}
-	d.Tags = append(d.Tags, inherited...)
-	if p.Relocation != nil && !d.fromFile() {
-		d.Tags = append(d.Tags, model.TagCopyOf+d.SourceID.LV)
+	disk.Tags = append(disk.Tags, inherited...)
+	if plan.Relocation != nil && !disk.fromFile() {
+		disk.Tags = append(disk.Tags, model.TagCopyOf+disk.SourceID.LV)
 	}
 	if to.dir == "" {
-		d.Properties, err = k.Engine.Properties(ctx, content.Volume)
+		disk.Properties, err = k.Engine.Properties(ctx, content.Volume)
 	}
 	if err == nil {
-		err = k.planUsers(*p, d, content)
+		err = k.planUsers(*plan, disk, content)
 	}
 	switch {
 	case err != nil:
-	case len(d.Users) == 0 && (d.fromFile() || to.dir != ""):
-		err = deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", d.Volume, k.Host)
+	case len(disk.Users) == 0 && (disk.fromFile() || to.dir != ""):
+		err = deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", disk.Volume, k.Host)
 	case to.dir != "":
-		err = k.planDestFile(ctx, *p, d, content, to.of(*p, *d))
+		err = k.planDestFile(ctx, *plan, disk, content, to.nameFor(*plan, *disk))
 	default:
-		err = k.planDestination(ctx, *p, d, content, to.of(*p, *d))
+		err = k.planDestVolume(ctx, *plan, disk, content, to.nameFor(*plan, *disk))
 	}
 	if err == nil {
-		err = k.checkDefinitions(ctx, *d)
+		err = k.checkDefinitions(ctx, *disk)
 	}
 	if err != nil {
 		return err
 	}
-	d.Note = d.fileNote(content) + p.thinNote(*d, content)
-	for _, other := range p.Disks {
-		if other.Dest == d.Dest {
-			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, d.Volume, d.Dest)
+	disk.Note = disk.fileNote(content) + plan.thinNote(*disk, content)
+	for _, other := range plan.Disks {
+		if other.Dest == disk.Dest {
+			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, disk.Volume, disk.Dest)
 		}
 	}
-	p.Disks = append(p.Disks, *d)
-	return k.redefinable(ctx, content, to.vg)
+	plan.Disks = append(plan.Disks, *disk)
+	return k.checkRedefinable(ctx, content, to.vg)
 }
 
 // successorTags reads a volume again, because movable hides that it is a snapshot layer. A file has no tags.
@@ -77,75 +77,75 @@ func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, e
 	if src.ID.LV == "" {
 		return nil, nil
 	}
-	v, err := k.Engine.Lookup(ctx, src.Name())
+	volume, err := k.Engine.Lookup(ctx, src.Name())
 	if err != nil {
 		return nil, err
 	}
-	return deps.SuccessorTags(ctx, k.Deps, v)
+	return deps.SuccessorTags(ctx, k.Deps, volume)
 }
 
 // thinNote explains why --thin saves less than the guest's data would allow.
-func (p movePlan) thinNote(d moveDisk, content storage.Volume) string {
+func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 	const remedy = ": run 'virtlvm volume compact' when the guest is shut off"
 	switch {
-	case !p.Thin, content.Thin(), !p.running() && (d.Rewrite || d.Format != d.ToFormat):
-	case d.Format == deps.FormatRaw && !d.fromFile():
+	case !p.Thin, content.Thin(), !p.running() && (disk.Rewrite || disk.Format != disk.ToFormat):
+	case disk.Format == deps.FormatRaw && !disk.fromFile():
 		return "; QEMU copies every block of a raw volume" + remedy
-	case d.room > content.VirtualSize()/2:
+	case disk.room > content.VirtualSize()/2:
 		return "; the copy also contains preallocated space" + remedy
 	}
 	return ""
 }
 
 // planHolder finds the guest that runs with the volume, if there is one.
-func (k mover) planHolder(ctx context.Context, p *movePlan, src model.Volume) error {
+func (k mover) planHolder(ctx context.Context, plan *movePlan, src model.Volume) error {
 	var owner *model.Hold
-	for _, h := range k.Engine.HoldsOf(src.ID) {
-		if h.Owner == model.OwnerRetained {
+	for _, hold := range k.Engine.HoldsOf(src.ID) {
+		if hold.Owner == model.OwnerRetained {
 			continue // gives way
 		}
-		if !model.IsGuest(h.Owner) || owner != nil || h.Phase != model.PhaseHeld {
-			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest", src.Name(), k.Host, h.Subject())
+		if !model.IsGuest(hold.Owner) || owner != nil || hold.Phase != model.PhaseHeld {
+			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest", src.Name(), k.Host, hold.Subject())
 		}
-		owner = &h
+		owner = &hold
 	}
 	if owner == nil {
 		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
 	}
 	g, err := k.Local().Running(owner.Guest)
-	p.Guest, p.UUID = g.Name, g.UUID
+	plan.Guest, plan.UUID = g.Name, g.UUID
 	return err
 }
 
-// movable describes the source and completes the disk's formats, or refuses a move that would lose something.
-func (k mover) movable(ctx context.Context, p movePlan, d *moveDisk, src model.Volume) (storage.Volume, error) {
+// describeMovable describes the source and completes the disk's formats, or refuses a move that would lose something.
+func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDisk, src model.Volume) (storage.Volume, error) {
 	op := storage.Move | storage.Relocate
-	if p.running() {
+	if plan.running() {
 		op = storage.MoveLive
 	}
-	if r := p.Relocation; r != nil { // it takes care of the snapshots
-		src.Tags = withoutTags(src.Tags, model.TagLayer+r.UUID)
+	if reloc := plan.Relocation; reloc != nil { // it takes care of the snapshots
+		src.Tags = withoutTags(src.Tags, model.TagLayer+reloc.UUID)
 	}
-	if d.Chain != nil {
+	if disk.Chain != nil {
 		op &^= storage.Relocate
 	}
-	content, err := k.Describe(ctx, src, d.Format, op)
+	content, err := k.Describe(ctx, src, disk.Format, op)
 	if err != nil {
 		return content, err
 	}
-	return content, k.convertible(ctx, p, d, content)
+	return content, k.settleFormats(ctx, plan, disk, content)
 }
 
-// convertible completes the disk's formats, or refuses a conversion that would lose something.
-func (k mover) convertible(ctx context.Context, p movePlan, d *moveDisk, content storage.Volume) (err error) {
-	d.Format = content.Image.Format
-	if err := deps.CheckFormat(&d.ToFormat, d.Format); err != nil || d.Format == d.ToFormat && !d.Rewrite {
+// settleFormats completes the disk's formats, or refuses a conversion that would lose something.
+func (k mover) settleFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) (err error) {
+	disk.Format = content.Image.Format
+	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil || disk.Format == disk.ToFormat && !disk.Rewrite {
 		return err
 	}
-	if err := deps.Convertible(content, false); err != nil || !p.running() || d.Format == deps.FormatRaw {
+	if err := deps.Convertible(content, false); err != nil || !plan.running() || disk.Format == deps.FormatRaw {
 		return err
 	}
-	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, p.UUID); err != nil {
+	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, plan.UUID); err != nil {
 		return err
 	}
 	content.Bitmaps = nil // only the checkpoints count
@@ -153,37 +153,37 @@ func (k mover) convertible(ctx context.Context, p movePlan, d *moveDisk, content
 }
 
 // planUsers records the running guest, or else the guests that are defined on this host with the volume.
-func (k mover) planUsers(p movePlan, d *moveDisk, src storage.Volume) error {
-	for _, u := range src.Uses {
+func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) error {
+	for _, use := range src.Uses {
 		switch {
-		case u.Part != api.PartDisk || u.Host != k.Host || u.Running != p.running():
-		case u.Saved:
-			return deps.SavedImage(u.Guest, src.Name())
-		case u.Role != string(model.RoleWritable):
-			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", u.Target, u.Guest, src.Name(), u.Role)
+		case use.Part != api.PartDisk || use.Host != k.Host || use.Running != plan.running():
+		case use.Saved:
+			return deps.SavedImage(use.Guest, src.Name())
+		case use.Role != string(model.RoleWritable):
+			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)
 		default:
-			d.Users = append(d.Users, diskUser{Guest: u.Guest, UUID: u.UUID, Target: u.Target})
+			disk.Users = append(disk.Users, diskUser{Guest: use.Guest, UUID: use.UUID, Target: use.Target})
 		}
 	}
-	if !p.running() {
+	if !plan.running() {
 		return nil
 	}
-	_, err := deps.RunningUse(src, p.Guest)
+	_, err := deps.RunningUse(src, plan.Guest)
 	return err
 }
 
-// planDestination checks the volume to be created.
-func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src storage.Volume, name string) error {
-	if toVG := deps.VGOf(name); toVG == src.VG && p.Relocation == nil {
+// planDestVolume checks the volume to be created.
+func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk, src storage.Volume, name string) error {
+	if toVG := deps.VGOf(name); toVG == src.VG && plan.Relocation == nil {
 		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
 	}
 	vg, lv, err := deps.SplitName(name)
 	if err != nil {
 		return err
 	}
-	d.Dest = vg + "/" + lv
+	disk.Dest = vg + "/" + lv
 	rename := "--disk and --name"
-	if !d.fromFile() {
+	if !disk.fromFile() {
 		rename = "'virtlvm volume move --name'"
 		if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
 			return err // the source could not be tagged after the copy
@@ -193,84 +193,84 @@ func (k mover) planDestination(ctx context.Context, p movePlan, d *moveDisk, src
 	if err != nil {
 		return err
 	}
-	d.room, err = k.destRoom(ctx, p, *d, src, extent)
+	disk.room, err = k.destRoom(ctx, plan, *disk, src, extent)
 	switch {
 	case err != nil:
 		return err
-	case !d.fromFile() && d.ToFormat == deps.FormatRaw && d.Format == deps.FormatRaw && (extent <= 0 || src.Size%extent != 0):
+	case !disk.fromFile() && disk.ToFormat == deps.FormatRaw && disk.Format == deps.FormatRaw && (extent <= 0 || src.Size%extent != 0):
 		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
-	case d.room > free:
-		return k.Sizer().NoRoom(ctx, vg, d.room, free)
+	case disk.room > free:
+		return k.Sizer().NoRoom(ctx, vg, disk.room, free)
 	}
-	switch v, err := k.Engine.Lookup(ctx, d.Dest); {
+	switch volume, err := k.Engine.Lookup(ctx, disk.Dest); {
 	case err == nil:
-		return deps.Taken(v, "specify another name with "+rename)
+		return deps.Taken(volume, "specify another name with "+rename)
 	case !deps.IsNotFound(err):
 		return err
 	}
 	return nil
 }
 
-// movableVolume refuses an incomplete, superseded or shared volume.
-func movableVolume(v model.Volume) error {
-	if err := deps.CheckComplete(v); err != nil {
+// checkMovable refuses an incomplete, superseded or shared volume.
+func checkMovable(volume model.Volume) error {
+	if err := deps.CheckComplete(volume); err != nil {
 		return err
 	}
 	switch {
-	case v.HasTag(model.TagSuperseded):
-		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", v.Name(), model.TagSuperseded)
-	case v.Template():
-		return api.Errorf(api.KindUnsupported, "%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", v.Name(), model.TagShared)
+	case volume.HasTag(model.TagSuperseded):
+		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", volume.Name(), model.TagSuperseded)
+	case volume.Template():
+		return api.Errorf(api.KindUnsupported, "%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", volume.Name(), model.TagShared)
 	}
 	return nil
 }
 
-// full builds the plan of a full move. stays lists the disks that do not move.
-func (k mover) full(ctx context.Context, p movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
-	if p.running() {
-		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+p.Guest, "shut it down first"); err != nil {
+// assemblePlan builds the plan of a full move. stays lists the disks that do not move.
+func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
+	if plan.running() {
+		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+plan.Guest, "shut it down first"); err != nil {
 			return command.Plan{}, err
 		}
 	}
 	var targets []command.Target
 	volumes := stays
 	need := int64(0)
-	for _, d := range p.Disks {
-		targets = append(targets, d.targets()...)
+	for _, disk := range plan.Disks {
+		targets = append(targets, disk.targets()...)
 		volumes = append(volumes, api.PlannedVolume{
-			Volume: d.Volume, Guest: p.Guest, Disk: d.target(), Tier: p.Tier, To: d.Dest, Bytes: d.Size, Reason: p.reason(d),
+			Volume: disk.Volume, Guest: plan.Guest, Disk: disk.target(), Tier: plan.Tier, To: disk.Dest, Bytes: disk.Size, Reason: plan.reason(disk),
 		})
-		need += d.room
-		k.warnLocal(ctx, d)
+		need += disk.room
+		k.warnLocal(ctx, disk)
 	}
-	if r := p.Relocation; r != nil {
-		targets, volumes, need = append(targets, r.targets(p)...), append(volumes, r.describe()...), need+r.room(toVG)
+	if reloc := plan.Relocation; reloc != nil {
+		targets, volumes, need = append(targets, reloc.targets(plan)...), append(volumes, reloc.describe()...), need+reloc.room(toVG)
 	}
-	if toVG != "" && (len(p.Disks) > 1 || p.Relocation != nil) {
+	if toVG != "" && (len(plan.Disks) > 1 || plan.Relocation != nil) {
 		_, free, err := k.Engine.ExtentSize(ctx, toVG)
 		if err != nil || need > free {
 			return command.Plan{}, cmp.Or(err, k.Sizer().NoRoom(ctx, toVG, need, free))
 		}
 	}
-	for _, u := range p.users() {
-		targets, p.Owner = append(targets, deps.GuestTarget(u.UUID, u.Guest)), cmp.Or(p.Owner, deps.User(u))
+	for _, user := range plan.users() {
+		targets, plan.Owner = append(targets, deps.GuestTarget(user.UUID, user.Guest)), cmp.Or(plan.Owner, deps.User(user))
 	}
-	return command.Plan{Targets: targets, Record: p, Backend: true, Volumes: volumes}, nil
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes}, nil
 }
 
-func (p movePlan) reason(d moveDisk) string {
+func (p movePlan) reason(disk moveDisk) string {
 	how := "the guest is shut off: qemu-img copies and verifies the data"
 	switch {
 	case p.running():
 		how = fmt.Sprintf("guest %s is running: libvirt mirrors the disk and then pivots", p.Guest)
-	case len(d.Users) == 0:
+	case len(disk.Users) == 0:
 		how = "no guest on this host uses the volume: qemu-img copies and verifies the data"
 	}
-	if d.Format != d.ToFormat {
-		how += fmt.Sprintf(", from %s to %s", d.Format, d.ToFormat)
+	if disk.Format != disk.ToFormat {
+		how += fmt.Sprintf(", from %s to %s", disk.Format, disk.ToFormat)
 	}
-	if d.fromFile() || d.toFile() {
-		return how + d.Note
+	if disk.fromFile() || disk.toFile() {
+		return how + disk.Note
 	}
-	return "another volume group; " + how + d.Note
+	return "another volume group; " + how + disk.Note
 }

@@ -24,32 +24,32 @@ type redefinition struct {
 }
 
 // redefineAll updates the definitions on every host after a disk has moved.
-func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redefinition) error {
-	if reused, err := k.reused(ctx, key, d); reused || err != nil {
+func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, r *redefinition) error {
+	if reused, err := k.sourceReused(ctx, key, disk); reused || err != nil {
 		return err
 	}
-	req := k.redefineRequest(ctx, key, d)
-	a, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
+	req := k.redefineRequest(ctx, key, disk)
+	answer, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
 	if err != nil {
 		return err
 	}
-	r.fail(a.Failed)
-	if err := k.publish(ctx, a.Updated, d.Users); err != nil {
+	r.fail(answer.Failed)
+	if err := k.publishDefinitions(ctx, answer.Updated, disk.Users); err != nil {
 		return err
 	}
-	registered := len(d.Users) == 1 && k.Registered(d.Users[0].UUID)
+	registered := len(disk.Users) == 1 && k.Registered(disk.Users[0].UUID)
 	var mu sync.Mutex
 	answers := map[string]api.RedefineAnswer{}
 	missed := k.Updater().Each(ctx, func(host string) (err error) {
-		var a api.RedefineAnswer
-		if d.fromFile() || d.toFile() {
-			a, err = callRedefineFile.Do(ctx, k.Peers, host, req)
+		var answer api.RedefineAnswer
+		if disk.fromFile() || disk.toFile() {
+			answer, err = callRedefineFile.Do(ctx, k.Peers, host, req)
 		} else {
-			a, err = callRedefine.Do(ctx, k.Peers, host, req.RedefineRequest)
+			answer, err = callRedefine.Do(ctx, k.Peers, host, req.RedefineRequest)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		answers[host] = a
+		answers[host] = answer
 		return err
 	})
 	if registered { // publish has reported them
@@ -57,26 +57,26 @@ func (k mover) redefineAll(ctx context.Context, key string, d moveDisk, r *redef
 	}
 	for _, host := range slices.Sorted(maps.Keys(missed)) {
 		api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
-			host, api.OneLine(missed[host].Error()), d.Volume, pathOf(d.Dest), k.Host)
+			host, api.OneLine(missed[host].Error()), disk.Volume, pathOf(disk.Dest), k.Host)
 	}
 	for _, host := range slices.Sorted(maps.Keys(answers)) {
 		if updated := answers[host].Updated; len(updated) > 0 {
-			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", d.Dest, strings.Join(updated, ", "), host)
+			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(updated, ", "), host)
 		}
 		r.fail(answers[host].Failed)
 	}
-	return cmp.Or(k.declare(ctx, d), ctx.Err())
+	return cmp.Or(k.declareBacking(ctx, disk), ctx.Err())
 }
 
-// declare adds the backing chain of a file that has become a volume, whose header AppArmor's helper cannot read. A host
+// declareBacking adds the backing chain of a file that has become a volume, whose header AppArmor's helper cannot read. A host
 // that misses it still has a correct definition.
-func (k mover) declare(ctx context.Context, d moveDisk) error {
-	if d.Declare == nil || d.toFile() {
+func (k mover) declareBacking(ctx context.Context, disk moveDisk) error {
+	if disk.Declare == nil || disk.toFile() {
 		return nil
 	}
-	v, err := k.Engine.Lookup(ctx, d.Dest)
+	volume, err := k.Engine.Lookup(ctx, disk.Dest)
 	if err == nil {
-		_, err = k.Redeclare(ctx, v, d.Declare[1:])
+		_, err = k.Redeclare(ctx, volume, disk.Declare[1:])
 	}
 	if deps.IsNotFound(err) {
 		return nil
@@ -84,10 +84,10 @@ func (k mover) declare(ctx context.Context, d moveDisk) error {
 	return err
 }
 
-// publish stores the changed definitions of registered guests, which the other hosts then follow.
-func (k mover) publish(ctx context.Context, updated []string, users []diskUser) error {
-	for _, u := range users {
-		updated = append(updated, u.Guest)
+// publishDefinitions stores the changed definitions of registered guests, which the other hosts then follow.
+func (k mover) publishDefinitions(ctx context.Context, updated []string, users []diskUser) error {
+	for _, user := range users {
+		updated = append(updated, user.Guest)
 	}
 	slices.Sort(updated)
 	for _, name := range slices.Compact(updated) {
@@ -100,17 +100,17 @@ func (k mover) publish(ctx context.Context, updated []string, users []diskUser) 
 	return ctx.Err()
 }
 
-// reused reports whether the source is in use again, as it may be after a long interruption.
-func (k mover) reused(ctx context.Context, key string, d moveDisk) (bool, error) {
-	if d.fromFile() {
-		src, err := k.source(ctx, key, d)
+// sourceReused reports whether the source is in use again, as it may be after a long interruption.
+func (k mover) sourceReused(ctx context.Context, key string, disk moveDisk) (bool, error) {
+	if disk.fromFile() {
+		src, err := k.observeSource(ctx, key, disk)
 		return src.exists && !src.superseded, err
 	}
-	src, err := k.Engine.Lookup(ctx, d.Volume)
+	src, err := k.Engine.Lookup(ctx, disk.Volume)
 	if deps.IsNotFound(err) {
 		return false, nil
 	}
-	return src.ID != d.SourceID || !src.HasTag(model.TagSuperseded), err
+	return src.ID != disk.SourceID || !src.HasTag(model.TagSuperseded), err
 }
 
 func (r *redefinition) fail(messages []string) {
@@ -127,33 +127,33 @@ func (r *redefinition) verdict(moved string) command.Verdict {
 	return deps.Done("%s%s", moved, r.notes)
 }
 
-// redefinable refuses a move that a definition on another host could not follow.
-func (k mover) redefinable(ctx context.Context, src storage.Volume, toVG string) error {
+// checkRedefinable refuses a move that a definition on another host could not follow.
+func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG string) error {
 	hosts, err := k.Engine.Hosts(ctx)
 	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
-	for _, u := range src.Uses {
+	for _, use := range src.Uses {
 		_, known := hosts[k.Host][toVG]
-		_, member := hosts[u.Host][toVG]
+		_, member := hosts[use.Host][toVG]
 		switch {
-		case u.Part != api.PartDisk || u.Host == k.Host:
-		case u.UUID == "":
-			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there", src.Name(), storage.Describe(u))
+		case use.Part != api.PartDisk || use.Host == k.Host:
+		case use.UUID == "":
+			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there", src.Name(), storage.Describe(use))
 		case known && !member:
-			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there", src.Name(), storage.Describe(u), toVG, toVG)
+			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there", src.Name(), storage.Describe(use), toVG, toVG)
 		}
 	}
 	return nil
 }
 
 // redefineRequest describes a completed move to the hosts that may define its guest.
-func (k mover) redefineRequest(ctx context.Context, key string, d moveDisk) api.RedefineFileRequest {
-	from := api.LentVolume{VGUUID: d.SourceID.VG, LVUUID: d.SourceID.LV, Name: d.Volume}
-	req := api.RedefineFileRequest{RedefineRequest: api.RedefineRequest{From: from, To: d.Dest, Format: d.ToFormat}, Key: key, Inode: d.File.Inode}
-	if d.fromFile() {
-		req.Guest = d.Users[0].UUID
+func (k mover) redefineRequest(ctx context.Context, key string, disk moveDisk) api.RedefineFileRequest {
+	from := api.LentVolume{VGUUID: disk.SourceID.VG, LVUUID: disk.SourceID.LV, Name: disk.Volume}
+	req := api.RedefineFileRequest{RedefineRequest: api.RedefineRequest{From: from, To: disk.Dest, Format: disk.ToFormat}, Key: key, Inode: disk.File.Inode}
+	if disk.fromFile() {
+		req.Guest = disk.Users[0].UUID
 	}
-	if d.toFile() {
-		f, err := k.Files.StatResolved(ctx, d.Dest)
+	if disk.toFile() {
+		f, err := k.Files.StatResolved(ctx, disk.Dest)
 		tolerate.Warn(ctx, "identify the new file for the other hosts", err)
 		req.ToInode = f.Inode
 	}

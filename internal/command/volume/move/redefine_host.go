@@ -15,19 +15,19 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// redefine points every definition on this host that uses the source of a move at its destination. Peers call it.
+// answerRedefine points every definition on this host that uses the source of a move at its destination. Peers call it.
 // Registered guests follow the executor's definition instead.
-func (k mover) redefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
+func (k mover) answerRedefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
 	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
 	return k.redefineHere(ctx, req, k.Registered, lazy.Value(func() error { return k.verifyMove(ctx, req) }))
 }
 
-func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (a api.RedefineAnswer, err error) {
+func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (answer api.RedefineAnswer, err error) {
 	all, err := k.Definitions()
 	if err != nil {
-		return a, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
+		return answer, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
 	for _, dom := range slices.DeleteFunc(all, func(dom *domain.Domain) bool { return skip(dom.UUID) }) {
 		for _, disk := range dom.Disks {
@@ -43,15 +43,15 @@ func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, sk
 			}
 			switch {
 			case (at || arrived) && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
-				return a, err
+				return answer, err
 			case err != nil:
-				a.Failed = append(a.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
+				answer.Failed = append(answer.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
 			case at:
-				a.Updated = append(a.Updated, dom.Name)
+				answer.Updated = append(answer.Updated, dom.Name)
 			}
 		}
 	}
-	return a, nil
+	return answer, nil
 }
 
 // hasMoved reports whether a disk of a definition is the source of a move. An equal path means the same disk only

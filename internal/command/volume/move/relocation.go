@@ -44,20 +44,20 @@ type image struct {
 
 func (r *relocation) empty() bool { return r == nil || len(r.Images) == 0 && r.Record == "" }
 
-func (r *relocation) targets(p movePlan) (all []command.Target) {
-	if r.UUID != "" && len(p.Disks) == 0 {
+func (r *relocation) targets(plan movePlan) (all []command.Target) {
+	if r.UUID != "" && len(plan.Disks) == 0 {
 		all = append(all, deps.GuestTarget(r.UUID, r.Guest))
 	}
-	for _, im := range r.Images {
-		all = append(all, command.Target{Volume: im.ID, Name: im.Volume, Shared: im.Role == model.RoleBacking}, deps.PlannedTarget(im.Dest))
+	for _, img := range r.Images {
+		all = append(all, command.Target{Volume: img.ID, Name: img.Volume, Shared: img.Role == model.RoleBacking}, deps.PlannedTarget(img.Dest))
 	}
 	return all
 }
 
 func (r *relocation) describe() (all []api.PlannedVolume) {
-	for _, im := range r.Images {
-		v := api.PlannedVolume{Volume: im.Volume, Guest: r.Guest, Tier: api.TierFull, To: im.Dest, Bytes: im.Size, Reason: "qemu-img copies and verifies it"}
-		if im.Copied {
+	for _, img := range r.Images {
+		v := api.PlannedVolume{Volume: img.Volume, Guest: r.Guest, Tier: api.TierFull, To: img.Dest, Bytes: img.Size, Reason: "qemu-img copies and verifies it"}
+		if img.Copied {
 			v.Tier, v.Bytes, v.Reason = api.TierLightweight, 0, "its copy exists, and is verified"
 		}
 		all = append(all, v)
@@ -70,20 +70,20 @@ func (r *relocation) describe() (all []api.PlannedVolume) {
 
 // room returns the space that the images need in a VG.
 func (r *relocation) room(vg string) (need int64) {
-	for _, im := range r.Images {
-		if !im.Copied && deps.VGOf(im.Dest) == vg {
-			need += im.Size
+	for _, img := range r.Images {
+		if !img.Copied && deps.VGOf(img.Dest) == vg {
+			need += img.Size
 		}
 	}
 	return need
 }
 
-// family returns the images that pass a test, together with those that they are based on.
-func (r *relocation) family(selected func(image) bool) (all []image) {
+// withAncestors returns the images that pass a test, together with those that they are based on.
+func (r *relocation) withAncestors(selected func(image) bool) (all []image) {
 	needed := map[string]bool{}
-	for _, im := range slices.Backward(r.Images) {
-		if selected(im) || needed[deps.Device(im.Dest)] {
-			all, needed[im.Backing] = slices.Insert(all, 0, im), true
+	for _, img := range slices.Backward(r.Images) {
+		if selected(img) || needed[deps.Device(img.Dest)] {
+			all, needed[img.Backing] = slices.Insert(all, 0, img), true
 		}
 	}
 	return all

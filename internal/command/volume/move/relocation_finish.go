@@ -22,71 +22,71 @@ import (
 )
 
 // finishRelocation lets the disks switch once the images are ready. Each disk takes its images along; see adoptCopies.
-func (k mover) finishRelocation(ctx context.Context, c command.Command, p movePlan, s command.Status) (command.Verdict, error) {
-	w, r := p.work(c.Key), p.Relocation
-	if c.Rebooted && r.UUID == "" { // hand over the definitions that were changed here, before the next move changes them elsewhere
+func (k mover) finishRelocation(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
+	work, reloc := plan.work(cmd.Key), plan.Relocation
+	if cmd.Rebooted && reloc.UUID == "" { // hand over the definitions that were changed here, before the next move changes them elsewhere
 		k.Registry.Rescan(ctx)
 		for _, e := range k.Registry.Entries() {
 			tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, e.UUID)) // the registry reports and repeats a failure
 		}
 	}
-	failure, err := k.linkCopies(ctx, c, p, s)
+	failure, err := k.linkCopies(ctx, cmd, plan, status)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	v := command.Verdict{Outcome: command.Done}
-	if len(p.Disks) > 0 {
-		c.Aborted, c.Cancelled = c.Cancelled == "", cmp.Or(c.Cancelled, failure) // this aborts the disks, unless they have begun to switch
-		if v, err = k.finishDisks(ctx, c, p, s); err != nil || v.Outcome == command.NotYet {
-			return v, err
+	verdict := command.Verdict{Outcome: command.Done}
+	if len(plan.Disks) > 0 {
+		cmd.Aborted, cmd.Cancelled = cmd.Cancelled == "", cmp.Or(cmd.Cancelled, failure) // this aborts the disks, unless they have begun to switch
+		if verdict, err = k.finishDisks(ctx, cmd, plan, status); err != nil || verdict.Outcome == command.NotYet {
+			return verdict, err
 		}
 	}
-	if v.Outcome == command.Done {
-		note, err := k.finishRest(ctx, w, p, failure)
+	if verdict.Outcome == command.Done {
+		note, err := k.finishRest(ctx, work, plan, failure)
 		if deps.Retryable(ctx, err) {
 			return command.Verdict{}, err
 		} else if err != nil {
-			v.Outcome, note = command.NotDone, "; the move is incomplete: "+err.Error()
+			verdict.Outcome, note = command.NotDone, "; the move is incomplete: "+err.Error()
 		}
-		v.Reason = strings.TrimPrefix(v.Reason+note, "; ")
+		verdict.Reason = strings.TrimPrefix(verdict.Reason+note, "; ")
 	}
-	for _, im := range slices.Backward(r.Images) {
-		out := dest.NewVolume(k.Deps, w, im.Dest)
+	for _, img := range slices.Backward(reloc.Images) {
+		out := dest.NewVolume(k.Deps, work, img.Dest)
 		state, _, err := out.State(ctx)
 		var note string
 		if state == dest.Incomplete {
 			note, err = out.Discard(ctx)
 		}
-		if v.Reason += note; err != nil {
+		if verdict.Reason += note; err != nil {
 			return command.Verdict{}, err
 		}
 	}
-	return k.Conclude(ctx, c.Key, v)
+	return k.Conclude(ctx, cmd.Key, verdict)
 }
 
 // linkCopies gives the verified copies their new backing images, or returns why they cannot be used.
-func (k mover) linkCopies(ctx context.Context, c command.Command, p movePlan, s command.Status) (failure string, _ error) {
-	if p.hasJob() {
-		if r, err := deps.JobResult(ctx, k.Jobs, c.Key); err != nil || !r.OK() {
-			return deps.FailureReason(k.Jobs, c, r, s.Began), err
+func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (failure string, _ error) {
+	if plan.hasJob() {
+		if report, err := deps.JobResult(ctx, k.Jobs, cmd.Key); err != nil || !report.OK() {
+			return deps.FailureReason(k.Jobs, cmd, report, status.Began), err
 		}
 	}
-	w, copies := p.work(c.Key), slices.Clone(p.Relocation.Images)
-	for _, d := range p.Disks {
-		if d.Chain != nil && !p.running() {
-			copies = append(copies, image{Volume: d.Volume, ID: d.SourceID, Dest: d.Dest, Backing: d.Chain[1].Path})
+	work, copies := plan.work(cmd.Key), slices.Clone(plan.Relocation.Images)
+	for _, disk := range plan.Disks {
+		if disk.Chain != nil && !plan.running() {
+			copies = append(copies, image{Volume: disk.Volume, ID: disk.SourceID, Dest: disk.Dest, Backing: disk.Chain[1].Path})
 		}
 	}
-	for _, im := range copies {
-		state, v, err := dest.NewVolume(k.Deps, w, im.Dest).State(ctx)
+	for _, img := range copies {
+		state, volume, err := dest.NewVolume(k.Deps, work, img.Dest).State(ctx)
 		switch {
 		case err != nil:
 			return "", err
-		case !k.Holds(w, model.Volume{ID: im.ID}), !im.Copied && !k.Holds(w, v):
-			return "the command has lost its lock on " + im.Volume + " or its copy; repeat it", nil
-		case state == dest.Incomplete && im.Backing != "":
-			if err := storage.RewriteBacking(ctx, k.Resolver.Root+deps.Device(im.Dest), im.Backing); err != nil {
-				return fmt.Sprintf("cannot set the backing image of %s: %v", im.Dest, err), ctx.Err()
+		case !k.Holds(work, model.Volume{ID: img.ID}), !img.Copied && !k.Holds(work, volume):
+			return "the command has lost its lock on " + img.Volume + " or its copy; repeat it", nil
+		case state == dest.Incomplete && img.Backing != "":
+			if err := storage.RewriteBacking(ctx, k.Resolver.Root+deps.Device(img.Dest), img.Backing); err != nil {
+				return fmt.Sprintf("cannot set the backing image of %s: %v", img.Dest, err), ctx.Err()
 			}
 		}
 	}
@@ -94,38 +94,38 @@ func (k mover) linkCopies(ctx context.Context, c command.Command, p movePlan, s 
 }
 
 // carries reports whether an image switches together with a disk.
-func (d moveDisk) carries(im image) bool { return d.needs(im) || d.Root != "" && im.Root == d.Root }
+func (d moveDisk) carries(img image) bool { return d.needs(img) || d.Root != "" && img.Root == d.Root }
 
 // adoptCopies completes the images of a disk that has switched to top, and updates the snapshots.
-func (k mover) adoptCopies(ctx context.Context, w activation.Work, p movePlan, d moveDisk, top model.Volume) error {
-	r, layer := p.Relocation, []string{model.TagLayer + p.Relocation.UUID}
-	if d.Root != "" {
-		if err := k.Engine.Retag(ctx, w, top, layer, nil); err != nil {
+func (k mover) adoptCopies(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, top model.Volume) error {
+	reloc, layer := plan.Relocation, []string{model.TagLayer + plan.Relocation.UUID}
+	if disk.Root != "" {
+		if err := k.Engine.Retag(ctx, work, top, layer, nil); err != nil {
 			return err
 		}
 	}
-	if err := k.adopt(ctx, w, r, r.family(d.carries), map[string]model.Volume{pathOf(d.Volume): top}); err != nil {
+	if err := k.adoptImages(ctx, work, reloc, reloc.withAncestors(disk.carries), map[string]model.Volume{pathOf(disk.Volume): top}); err != nil {
 		return err
 	}
-	return k.retagSource(ctx, w, d, nil, layer)
+	return k.retagSource(ctx, work, disk, nil, layer)
 }
 
-// adopt commits the copies of images, and puts them and the given ones into the guest's snapshots.
-func (k mover) adopt(ctx context.Context, w activation.Work, r *relocation, images []image, copies map[string]model.Volume) (err error) {
-	for _, im := range images {
-		if copies[deps.Device(im.Volume)], err = k.commitImage(ctx, w, r.UUID, im); err != nil {
+// adoptImages commits the copies of images, and puts them and the given ones into the guest's snapshots.
+func (k mover) adoptImages(ctx context.Context, work activation.Work, reloc *relocation, images []image, copies map[string]model.Volume) (err error) {
+	for _, img := range images {
+		if copies[deps.Device(img.Volume)], err = k.commitImage(ctx, work, reloc.UUID, img); err != nil {
 			return err
 		}
 	}
-	if r.UUID == "" {
+	if reloc.UUID == "" {
 		return nil
 	}
-	if err := k.updateTree(ctx, w, r.UUID, copies); err != nil {
+	if err := k.updateTree(ctx, work, reloc.UUID, copies); err != nil {
 		return err
 	}
-	for _, im := range images {
-		if im.Root != "" {
-			retired := k.retireLayer(ctx, w, r.UUID, im)
+	for _, img := range images {
+		if img.Root != "" {
+			retired := k.retireLayer(ctx, work, reloc.UUID, img)
 			err = cmp.Or(err, retired)
 		}
 	}
@@ -133,13 +133,13 @@ func (k mover) adopt(ctx context.Context, w activation.Work, r *relocation, imag
 }
 
 // commitImage gives a copy the tags and properties of its original.
-func (k mover) commitImage(ctx context.Context, w activation.Work, guest string, im image) (model.Volume, error) {
-	out := dest.Volume{Deps: k.Deps, Work: w, Name: im.Dest, KeepSize: true, Guest: guest}
+func (k mover) commitImage(ctx context.Context, work activation.Work, guest string, img image) (model.Volume, error) {
+	out := dest.Volume{Deps: k.Deps, Work: work, Name: img.Dest, KeepSize: true, Guest: guest}
 	if state, _, err := out.State(ctx); err != nil || state != dest.Incomplete {
-		v, unread := k.Engine.Lookup(ctx, im.Dest)
-		return v, cmp.Or(err, unread)
+		volume, unread := k.Engine.Lookup(ctx, img.Dest)
+		return volume, cmp.Or(err, unread)
 	}
-	src, err := k.Engine.Lookup(ctx, im.Volume)
+	src, err := k.Engine.Lookup(ctx, img.Volume)
 	if err == nil {
 		out.Properties, err = k.Engine.Properties(ctx, src)
 	}
@@ -151,12 +151,12 @@ func (k mover) commitImage(ctx context.Context, w activation.Work, guest string,
 		out.Tags = model.WithDisk(withoutTags(src.Tags, model.TagCommand, model.TagCopyOf, model.TagBacking, model.TagPivot), disk)
 		_, err = out.Commit(ctx)
 	}
-	v, unread := k.Engine.Lookup(ctx, im.Dest)
-	return v, cmp.Or(err, unread)
+	volume, unread := k.Engine.Lookup(ctx, img.Dest)
+	return volume, cmp.Or(err, unread)
 }
 
-func (k mover) updateTree(ctx context.Context, w activation.Work, uuid string, copies map[string]model.Volume) error {
-	wr, err := k.Records().Open(ctx, w, uuid, "", "")
+func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string, copies map[string]model.Volume) error {
+	wr, err := k.Records().Open(ctx, work, uuid, "", "")
 	if errors.Is(err, record.ErrNone) || err == nil && wr.Sections[record.Snapshots.Name] == nil {
 		return nil
 	} else if err != nil {
@@ -169,69 +169,69 @@ func (k mover) updateTree(ctx context.Context, w activation.Work, uuid string, c
 }
 
 // retireLayer supersedes the original of a snapshot layer, unless another guest is based on it.
-func (k mover) retireLayer(ctx context.Context, w activation.Work, uuid string, im image) error {
-	src, err := k.source(ctx, w.Key, moveDisk{Volume: im.Volume, SourceID: im.ID})
+func (k mover) retireLayer(ctx context.Context, work activation.Work, uuid string, img image) error {
+	src, err := k.observeSource(ctx, work.Key, moveDisk{Volume: img.Volume, SourceID: img.ID})
 	if err != nil || !src.HasTag(model.TagLayer+uuid) {
 		return err
 	}
 	content := k.Engine.Describe(ctx, src.Volume, "")
-	if content.Incomplete != nil || slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return u.UUID != uuid }) {
-		return k.Engine.Retag(ctx, w, src.Volume, nil, []string{model.TagLayer + uuid})
+	if content.Incomplete != nil || slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.UUID != uuid }) {
+		return k.Engine.Retag(ctx, work, src.Volume, nil, []string{model.TagLayer + uuid})
 	}
-	return k.retire(ctx, w, src.Volume)
+	return k.retire(ctx, work, src.Volume)
 }
 
 // retire leaves an original that no guest can start from, and that can be deleted.
-func (k mover) retire(ctx context.Context, w activation.Work, v model.Volume) error {
+func (k mover) retire(ctx context.Context, work activation.Work, volume model.Volume) error {
 	add, del := []string{model.TagSuperseded}, model.FrozenTags()
-	if uuid, tagged := v.HasTagOf(model.TagLayer); tagged {
+	if uuid, tagged := volume.HasTagOf(model.TagLayer); tagged {
 		add, del = append(add, model.TagLeftover+uuid), append(del, model.TagLayer+uuid)
 	}
-	return k.Engine.Retag(ctx, w, v, add, del)
+	return k.Engine.Retag(ctx, work, volume, add, del)
 }
 
 // redefineChain replaces the backing images that the definitions may declare.
-func (k mover) redefineChain(ctx context.Context, d moveDisk) (failed error) {
-	images := slices.Clone(d.Chain)
-	images[0].Path = pathOf(d.Dest)
-	for _, u := range d.Users { // redefineAll has reported the hosts that do not answer
-		err := k.Updater().Apply(api.WithWarnings(ctx, func(api.Warning) {}), definition.Change{Guest: u.Guest, UUID: u.UUID, Disks: map[string][]api.Image{u.Target: images}, SameTop: true})
+func (k mover) redefineChain(ctx context.Context, disk moveDisk) (failed error) {
+	images := slices.Clone(disk.Chain)
+	images[0].Path = pathOf(disk.Dest)
+	for _, user := range disk.Users { // redefineAll has reported the hosts that do not answer
+		err := k.Updater().Apply(api.WithWarnings(ctx, func(api.Warning) {}), definition.Change{Guest: user.Guest, UUID: user.UUID, Disks: map[string][]api.Image{user.Target: images}, SameTop: true})
 		failed = cmp.Or(failed, err)
 	}
 	return failed
 }
 
 // finishRest switches the images that no disk has taken along, and moves the record.
-func (k mover) finishRest(ctx context.Context, w activation.Work, p movePlan, failure string) (note string, err error) {
-	r := p.Relocation
-	rest := r.family(func(im image) bool {
-		return r.UUID == "" || im.Root != "" && !slices.ContainsFunc(p.Disks, func(d moveDisk) bool { return d.carries(im) })
+func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePlan, failure string) (note string, err error) {
+	reloc := plan.Relocation
+	rest := reloc.withAncestors(func(img image) bool {
+		return reloc.UUID == "" || img.Root != "" && !slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.carries(img) })
 	})
 	switch {
 	case len(rest) == 0:
 	case failure != "":
 		return "", errors.New(failure)
-	case r.UUID == "":
-		note, err = k.replaceVolume(ctx, w, r)
+	case reloc.UUID == "":
+		note, err = k.replaceVolume(ctx, work, reloc)
 	default:
-		err = k.adopt(ctx, w, r, rest, map[string]model.Volume{})
+		err = k.adoptImages(ctx, work, reloc, rest, map[string]model.Volume{})
 	}
-	for _, im := range r.Images {
-		note += fmt.Sprintf("; %s is a verified copy of %s", im.Dest, im.Volume)
-		if im.Root == "" && r.UUID != "" {
+	for _, img := range reloc.Images {
+		note += fmt.Sprintf("; %s is a verified copy of %s", img.Dest, img.Volume)
+		if img.Root == "" && reloc.UUID != "" {
 			note += deps.KeptBase
-		} else if im.Root != "" {
+		} else if img.Root != "" {
 			note += ", which remains until you delete it"
 		}
 	}
-	if err != nil || r.Record == "" {
+	if err != nil || reloc.Record == "" {
 		return note, err
 	}
-	if _, err := k.Engine.Lookup(ctx, r.Record); deps.IsNotFound(err) { // its removal is the last step
+	if _, err := k.Engine.Lookup(ctx, reloc.Record); deps.IsNotFound(err) { // its removal is the last step
 		return note, nil
 	}
-	if len(k.Engine.HoldsBy(r.UUID)) > 0 {
-		w.Guest = r.UUID
+	if len(k.Engine.HoldsBy(reloc.UUID)) > 0 {
+		work.Guest = reloc.UUID
 	}
-	return note + "; the record is in " + r.RecordVG, k.Registry.MoveRecord(ctx, w, r.UUID, r.RecordVG)
+	return note + "; the record is in " + reloc.RecordVG, k.Registry.MoveRecord(ctx, work, reloc.UUID, reloc.RecordVG)
 }

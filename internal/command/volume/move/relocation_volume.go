@@ -12,59 +12,59 @@ import (
 )
 
 // replaceVolume switches to the copy of a volume that is no guest's own disk, such as a template or a medium.
-func (k mover) replaceVolume(ctx context.Context, w activation.Work, r *relocation) (note string, _ error) {
-	im, copies := r.Images[len(r.Images)-1], map[string]model.Volume{}
-	src, err := k.Engine.Lookup(ctx, im.Volume)
+func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *relocation) (note string, _ error) {
+	img, copies := reloc.Images[len(reloc.Images)-1], map[string]model.Volume{}
+	src, err := k.Engine.Lookup(ctx, img.Volume)
 	if err != nil {
 		return "", err
 	}
-	content, err := k.replaceable(ctx, src)
+	content, err := k.describeReplaceable(ctx, src)
 	if err == nil {
-		err = k.adopt(ctx, w, r, r.Images, copies)
+		err = k.adoptImages(ctx, work, reloc, reloc.Images, copies)
 	}
 	if err == nil {
-		err = k.retire(ctx, w, src)
+		err = k.retire(ctx, work, src)
 	}
-	if err != nil || len(content.Uses) == 0 || copies[deps.Device(im.Volume)].HasTag(model.TagSuperseded) {
+	if err != nil || len(content.Uses) == 0 || copies[deps.Device(img.Volume)].HasTag(model.TagSuperseded) {
 		return "", err
 	}
 	var defined redefinition
-	if len(r.Backing) > 0 { // first, because a repetition finds the guests by the source
-		if _, err = k.Redeclare(ctx, src, r.Backing); err != nil {
+	if len(reloc.Backing) > 0 { // first, because a repetition finds the guests by the source
+		if _, err = k.Redeclare(ctx, src, reloc.Backing); err != nil {
 			return "", err
 		}
 	}
-	if err := k.redefineAll(ctx, w.Key, moveDisk{Volume: im.Volume, SourceID: im.ID, Dest: im.Dest, Format: im.Format, ToFormat: im.Format}, &defined); err != nil {
+	if err := k.redefineAll(ctx, work.Key, moveDisk{Volume: img.Volume, SourceID: img.ID, Dest: img.Dest, Format: img.Format, ToFormat: img.Format}, &defined); err != nil {
 		return "", err
 	}
-	for _, u := range content.Uses {
-		if u.Host != k.Host {
+	for _, use := range content.Uses {
+		if use.Host != k.Host {
 			continue
 		}
-		if err := k.followVolume(ctx, activation.Work{Key: w.Key, Guest: u.UUID}, u, im, copies[deps.Device(im.Volume)]); err != nil {
-			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", u.Guest, im.Volume, err)
+		if err := k.followVolume(ctx, activation.Work{Key: work.Key, Guest: use.UUID}, use, img, copies[deps.Device(img.Volume)]); err != nil {
+			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", use.Guest, img.Volume, err)
 		}
 	}
 	return defined.notes, ctx.Err()
 }
 
 // followVolume updates a guest's snapshots, or the medium in its drive. QEMU cannot exchange any other read-only disk.
-func (k mover) followVolume(ctx context.Context, w activation.Work, u api.VolumeUse, im image, to model.Volume) error {
-	if !u.Running {
-		return k.updateTree(ctx, w, u.UUID, map[string]model.Volume{deps.Device(im.Volume): to})
+func (k mover) followVolume(ctx context.Context, work activation.Work, use api.VolumeUse, img image, to model.Volume) error {
+	if !use.Running {
+		return k.updateTree(ctx, work, use.UUID, map[string]model.Volume{deps.Device(img.Volume): to})
 	}
-	drive, err := k.Virt.Drive(ctx, u.UUID, u.Target, rpc.InGuest)
+	drive, err := k.Virt.Drive(ctx, use.UUID, use.Target, rpc.InGuest)
 	if err == nil {
-		err = k.Engine.ReleaseHolds(ctx, w.Key) // the guest cannot share them
-	}
-	if err == nil {
-		_, err = k.Engine.Acquire(ctx, w, im.Dest, model.RoleReadOnly)
+		err = k.Engine.ReleaseHolds(ctx, work.Key) // the guest cannot share them
 	}
 	if err == nil {
-		err = k.Virt.UpdateDrive(ctx, u.UUID, strings.Replace(drive, deps.Device(im.Volume), deps.Device(im.Dest), 1), rpc.InGuest)
+		_, err = k.Engine.Acquire(ctx, work, img.Dest, model.RoleReadOnly)
+	}
+	if err == nil {
+		err = k.Virt.UpdateDrive(ctx, use.UUID, strings.Replace(drive, deps.Device(img.Volume), deps.Device(img.Dest), 1), rpc.InGuest)
 	}
 	if err != nil {
 		return err
 	}
-	return k.Engine.Settle(ctx, u.UUID)
+	return k.Engine.Settle(ctx, use.UUID)
 }

@@ -21,7 +21,9 @@ type sourceFile struct {
 	key string
 }
 
-func (k mover) sourceFile(key string, d moveDisk) sourceFile { return sourceFile{d.File, k.Files, key} }
+func (k mover) sourceFile(key string, disk moveDisk) sourceFile {
+	return sourceFile{disk.File, k.Files, key}
+}
 
 func (f sourceFile) suffix(ctx context.Context) (suffix string, found bool, err error) {
 	return f.fs.Suffix(ctx, f.File, suffixSuperseded+f.key, suffixMoving+f.key, "")
@@ -41,8 +43,8 @@ func (f sourceFile) rename(ctx context.Context, to string) (found bool, err erro
 	return true, f.fs.Rename(ctx, f.Path+from, f.Path+to)
 }
 
-// idle returns an error if the file has been written since planning, or is open.
-func (f sourceFile) idle(ctx context.Context, suffix string) error {
+// checkIdle returns an error if the file has been written since planning, or is open.
+func (f sourceFile) checkIdle(ctx context.Context, suffix string) error {
 	f.Path += suffix
 	if err := f.fs.Unlocked(ctx, f.File); err != nil {
 		return err
@@ -54,7 +56,7 @@ func (f sourceFile) idle(ctx context.Context, suffix string) error {
 func (f sourceFile) withdraw(ctx context.Context) error {
 	suffix, _, err := f.suffix(ctx)
 	if err == nil {
-		err = f.idle(ctx, suffix)
+		err = f.checkIdle(ctx, suffix)
 	}
 	if err != nil || suffix != "" {
 		return err
@@ -62,7 +64,7 @@ func (f sourceFile) withdraw(ctx context.Context) error {
 	if _, err := f.rename(ctx, suffixMoving+f.key); err != nil {
 		return err
 	}
-	return f.idle(ctx, suffixMoving+f.key)
+	return f.checkIdle(ctx, suffixMoving+f.key)
 }
 
 func (f sourceFile) supersede(ctx context.Context) error {

@@ -87,29 +87,29 @@ func (d moveDisk) target() string {
 func (p movePlan) users() []diskUser {
 	seen := map[string]bool{}
 	var all []diskUser
-	for _, d := range p.Disks {
-		for _, u := range d.Users {
-			if !seen[u.UUID] {
-				all = append(all, u)
+	for _, disk := range p.Disks {
+		for _, user := range disk.Users {
+			if !seen[user.UUID] {
+				all = append(all, user)
 			}
-			seen[u.UUID] = true
+			seen[user.UUID] = true
 		}
 	}
 	return all
 }
 
-func names(disks []moveDisk) string {
+func sourceNames(disks []moveDisk) string {
 	all := make([]string, 0, len(disks))
-	for _, d := range disks {
-		all = append(all, d.Volume)
+	for _, disk := range disks {
+		all = append(all, disk.Volume)
 	}
 	return strings.Join(all, ", ")
 }
 
 func fromTo(disks []moveDisk) string {
 	all := make([]string, 0, len(disks))
-	for _, d := range disks {
-		all = append(all, d.Volume+" to "+d.Dest)
+	for _, disk := range disks {
+		all = append(all, disk.Volume+" to "+disk.Dest)
 	}
 	return strings.Join(all, ", ")
 }

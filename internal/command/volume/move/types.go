@@ -17,7 +17,7 @@ func Types(d deps.Deps) []deps.Type {
 			Recovery: deps.Recovery{Intent: Recover},
 		},
 		{
-			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(relocator{mover{d}}),
+			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(volumeRelocate{mover{d}}),
 			Recovery: deps.RecoveredAs(api.KindVolumeMove),
 		},
 	}
@@ -37,9 +37,9 @@ var (
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{
 		callRedefine.Handle(func(ctx context.Context, peer string, q api.RedefineRequest) (api.RedefineAnswer, error) {
-			return mover{d}.redefine(ctx, peer, api.RedefineFileRequest{RedefineRequest: q})
+			return mover{d}.answerRedefine(ctx, peer, api.RedefineFileRequest{RedefineRequest: q})
 		}),
-		callRedefineFile.Handle(mover{d}.redefine),
+		callRedefineFile.Handle(mover{d}.answerRedefine),
 		callFileUses.Handle(mover{d}.answerFileUses),
 	}
 }

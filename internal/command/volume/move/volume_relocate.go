@@ -16,43 +16,43 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// relocator implements volume.relocate.
-type relocator struct{ mover }
+// volumeRelocate implements volume.relocate.
+type volumeRelocate struct{ mover }
 
-func (k relocator) Place(ctx context.Context, a api.RelocateArgs) (string, error) {
-	if a.Guest != "" {
-		return k.HostOf(ctx, a.Guest)
+func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (string, error) {
+	if args.Guest != "" {
+		return k.HostOf(ctx, args.Guest)
 	}
-	return k.HomeOf(ctx, a.Volume), nil
+	return k.HomeOf(ctx, args.Volume), nil
 }
 
-func (k relocator) Plan(ctx context.Context, a api.RelocateArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
-	selected := func(v model.Volume) string {
-		if v.VG == a.FromVG || slices.Contains(a.Volumes, v.Name()) {
-			return cmp.Or(a.ToVG, v.VG)
+	selected := func(volume model.Volume) string {
+		if volume.VG == args.FromVG || slices.Contains(args.Volumes, volume.Name()) {
+			return cmp.Or(args.ToVG, volume.VG)
 		}
 		return ""
 	}
-	p, plan := movePlan{Tier: api.TierFull, Bandwidth: a.Bandwidth, Thin: a.Compact}, k.planVolume
-	if a.Guest != "" {
+	p, plan := movePlan{Tier: api.TierFull, Bandwidth: args.Bandwidth, Thin: args.Compact}, k.planVolume
+	if args.Guest != "" {
 		plan = k.planGuest
 	}
-	if err := plan(ctx, &p, a, selected); err != nil {
+	if err := plan(ctx, &p, args, selected); err != nil {
 		return command.Plan{}, err
 	}
 	if len(p.Disks) == 0 && p.Relocation.empty() {
-		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; check its definitions with 'virtlvm status'", cmp.Or(a.Guest, a.Volume))
+		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; check its definitions with 'virtlvm status'", cmp.Or(args.Guest, args.Volume))
 	}
-	out, err := k.full(ctx, p, a.ToVG, nil)
+	out, err := k.assemblePlan(ctx, p, args.ToVG, nil)
 	out.Once = true
 	return out, err
 }
 
-func (k relocator) planGuest(ctx context.Context, p *movePlan, a api.RelocateArgs, selected func(model.Volume) string) error {
-	dom, running, err := k.movableGuest(ctx, a.Guest)
+func (k volumeRelocate) planGuest(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected func(model.Volume) string) error {
+	dom, running, err := k.movableGuest(ctx, args.Guest)
 	if err != nil {
 		return err
 	}
@@ -60,24 +60,24 @@ func (k relocator) planGuest(ctx context.Context, p *movePlan, a api.RelocateArg
 	if err != nil {
 		return err
 	}
-	s, _, err := k.imagesOf(ctx, dom)
+	s, _, err := k.newRelocationPlanner(ctx, dom)
 	if err != nil {
 		return err
 	}
-	if s.selected, p.Relocation = selected, s.relocation; running {
-		p.Guest, p.UUID = dom.Name, dom.UUID
+	if s.selected, plan.Relocation = selected, s.relocation; running {
+		plan.Guest, plan.UUID = dom.Name, dom.UUID
 	}
-	disks := slices.DeleteFunc(slices.Clone(all), func(d guestDisk) bool { return d.inFile() || !d.Drive() || d.Role != model.RoleWritable })
+	disks := slices.DeleteFunc(slices.Clone(all), func(disk guestDisk) bool { return disk.inFile() || !disk.Drive() || disk.Role != model.RoleWritable })
 	if err := s.addGuest(ctx, disks, all); err != nil {
 		return err
 	}
 	for _, from := range disks {
-		d, vg := s.disk(from, ""), selected(from.volume)
-		if d.Sparse = a.Compact; vg == "" && len(s.family(d.needs)) == 0 {
+		disk, vg := s.newDisk(from, ""), selected(from.volume)
+		if disk.Sparse = args.Compact; vg == "" && len(s.withAncestors(disk.needs)) == 0 {
 			continue
 		}
 		vg = cmp.Or(vg, from.volume.VG)
-		if err := k.planDisk(ctx, p, d, from, destination{vg: vg, name: path.Base(from.volume.CopyName(vg))}); err != nil {
+		if err := k.planDisk(ctx, plan, disk, from, destination{vg: vg, name: path.Base(from.volume.CopyName(vg))}); err != nil {
 			return err
 		}
 	}
@@ -85,49 +85,49 @@ func (k relocator) planGuest(ctx context.Context, p *movePlan, a api.RelocateArg
 }
 
 // needs reports whether an image is the new backing image of a disk.
-func (d moveDisk) needs(im image) bool {
-	return d.Chain != nil && d.Chain[1].Path == deps.Device(im.Dest)
+func (d moveDisk) needs(img image) bool {
+	return d.Chain != nil && d.Chain[1].Path == deps.Device(img.Dest)
 }
 
-func (k relocator) planVolume(ctx context.Context, p *movePlan, a api.RelocateArgs, selected func(model.Volume) string) error {
-	v, err := k.Engine.Lookup(ctx, a.Volume)
+func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected func(model.Volume) string) error {
+	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return err
 	}
-	if uuid, isRecord := v.HasTagOf(model.TagRecord); isRecord {
-		p.Relocation = &relocation{Guest: v.Name(), UUID: uuid, Record: v.Name(), RecordVG: a.ToVG}
-		return k.checkRecordVG(ctx, v, a.ToVG)
+	if uuid, isRecord := volume.HasTagOf(model.TagRecord); isRecord {
+		plan.Relocation = &relocation{Guest: volume.Name(), UUID: uuid, Record: volume.Name(), RecordVG: args.ToVG}
+		return k.checkRecordVG(ctx, volume, args.ToVG)
 	}
-	content, err := k.replaceable(ctx, v)
+	content, err := k.describeReplaceable(ctx, volume)
 	if err != nil {
 		return err
 	}
-	s := imageSet{mover: k.mover, relocation: &relocation{}, tree: chain.New("", ""), selected: selected}
-	p.Relocation = s.relocation
+	s := relocationPlanner{mover: k.mover, relocation: &relocation{}, tree: chain.New("", ""), selected: selected}
+	plan.Relocation = s.relocation
 	images, moved, err := s.addChain(ctx, content.Layers())
 	if err != nil || !moved {
 		return err
 	}
-	if slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 }) {
+	if slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 }) {
 		s.Backing = images[1:]
 	}
 	// Only guests that read it may keep running.
 	subject := &s.Images[len(s.Images)-1]
-	if !slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return u.Running }) {
+	if !slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.Running }) {
 		subject.Role = model.RoleMirror
 	}
-	return k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, subject.Role))
+	return k.UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Work{}, volume, subject.Role))
 }
 
-// replaceable describes a volume that a copy can replace without a block job.
-func (k mover) replaceable(ctx context.Context, v model.Volume) (storage.Volume, error) {
-	content := k.Engine.Describe(ctx, v, "")
+// describeReplaceable describes a volume that a copy can replace without a block job.
+func (k mover) describeReplaceable(ctx context.Context, volume model.Volume) (storage.Volume, error) {
+	content := k.Engine.Describe(ctx, volume, "")
 	if !content.InSnapshots() {
-		content.Tags = withoutTags(v.Tags, model.TagLayer, model.TagFrozen)
+		content.Tags = withoutTags(volume.Tags, model.TagLayer, model.TagFrozen)
 	}
-	for _, u := range content.Uses {
-		if u.Part == api.PartDisk && (u.Role == string(model.RoleWritable) || u.Running && u.Role != string(model.RoleReadOnly)) && !v.Retired() {
-			return content, deps.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests", v.Name(), storage.Describe(u))
+	for _, use := range content.Uses {
+		if use.Part == api.PartDisk && (use.Role == string(model.RoleWritable) || use.Running && use.Role != string(model.RoleReadOnly)) && !volume.Retired() {
+			return content, deps.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests", volume.Name(), storage.Describe(use))
 		}
 	}
 	return content, content.Check(storage.Move)
@@ -142,9 +142,9 @@ func (k mover) checkRecordVG(ctx context.Context, rec model.Volume, vg string) e
 	return k.CheckAllFollow(ctx, rec.VG, vg)
 }
 
-func (k relocator) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm volume list'"), nil
+func (k volumeRelocate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	if len(cmd.Plan) == 0 {
+		return deps.NeverAcknowledged(cmd, "'virtlvm volume list'"), nil
 	}
-	return k.mover.Investigate(ctx, c)
+	return k.mover.Investigate(ctx, cmd)
 }
