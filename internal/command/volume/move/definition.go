@@ -13,30 +13,32 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// definedAt returns the location and source of a disk in the guest's definition on this host, or noGuest.
-func (k mover) definedAt(disk moveDisk, user diskUser, destID model.VolumeID) (at diskAt, s domain.Source, err error) {
-	all, err := k.Definitions()
+// definedAt returns the location and the <source> of a disk in a guest's definition on this host. The location is
+// noGuest if the guest is not defined here.
+func (k mover) definedAt(disk moveDisk, user diskUser, destID model.VolumeID) (diskAt, domain.Source, error) {
+	definitions, err := k.Definitions()
 	if err != nil {
-		return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, err)
+		return "", domain.Source{}, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, err)
 	}
-	for _, dom := range all {
+
+	for _, dom := range definitions {
 		if dom.Err != nil && dom.Name == user.Guest {
-			return "", s, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, dom.Err)
+			return "", domain.Source{}, deps.Undetermined("cannot read the definition of guest %s: %v", user.Guest, dom.Err)
 		}
 		if dom.UUID == user.UUID {
-			see, s, err := k.observeDisk(dom, disk, user.Target, destID)
-			return see.location, s, err
+			status, source, err := k.observeDisk(dom, disk, user.Target, destID)
+			return status.location, source, err
 		}
 	}
-	return noGuest, s, nil
+	return noGuest, domain.Source{}, nil
 }
 
 // checkDefinitions refuses a move of a disk if libvirt would not accept the definition that results.
 func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 	for _, user := range disk.Users {
-		at, from, err := k.definedAt(disk, user, model.VolumeID{})
-		if err != nil || at != onSource { // the guest is transient, or the disk is not in its definition
-			continue
+		defined, current, err := k.definedAt(disk, user, model.VolumeID{})
+		if err != nil || defined != onSource {
+			continue // the guest is transient, or the disk is not in its definition
 		}
 		before, err := k.Local().Document(user.Guest)
 		if err != nil {
@@ -46,7 +48,8 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 			api.Warn(ctx, api.WarnOther, "", "the <seclabel> of guest %s forbids relabelling, so QEMU cannot open %s until you grant it access",
 				user.Guest, disk.Dest)
 		}
-		after := rpc.ReplaceSources(before, user.Target, diskSource(from), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
+
+		after := rpc.ReplaceSources(before, user.Target, diskSource(current), rpc.DiskSource{Path: pathOf(disk.Dest), Format: disk.ToFormat})
 		if err := k.Updater().Check(ctx, before, after); err != nil {
 			return deps.Unsupported("disk %s of guest %s cannot become the %s image %s: %v", user.Target, user.Guest, disk.ToFormat, disk.Dest, err)
 		}
@@ -54,18 +57,22 @@ func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 	return nil
 }
 
-// redefineDisk changes a disk in the guest's definition. If libvirt refuses, the note asks the operator to do so.
-func (k mover) redefineDisk(ctx context.Context, disk moveDisk, user diskUser, from domain.Source, to rpc.DiskSource) (note string, err error) {
+// redefineDisk changes a disk in the guest's definition. If libvirt refuses, the note asks the administrator to do so.
+func (k mover) redefineDisk(
+	ctx context.Context, disk moveDisk, user diskUser, from domain.Source, to rpc.DiskSource,
+) (note string, err error) {
 	err = k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(from), to)
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Kind == api.KindInUse {
-		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)", user.Guest, disk.Volume, user.Guest, err), nil
+		return fmt.Sprintf("; the definition of guest %s still refers to %s: change it with 'virsh edit %s' (%v)",
+			user.Guest, disk.Volume, user.Guest, err), nil
 	}
 	return "", err
 }
 
-func diskSource(s domain.Source) rpc.DiskSource {
-	if s.Pool != "" {
-		return rpc.DiskSource{Pool: s.Pool, Volume: s.Volume}
+// diskSource converts the <source> of a definition to the form in which a redefinition matches it.
+func diskSource(source domain.Source) rpc.DiskSource {
+	if source.Pool != "" {
+		return rpc.DiskSource{Pool: source.Pool, Volume: source.Volume}
 	}
-	return rpc.DiskSource{Path: s.Path}
+	return rpc.DiskSource{Path: source.Path}
 }

@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -17,12 +16,14 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Each end of a move is a volume ("vg/lv") or a file (an absolute path). A volume records the progress of the move in
-// its tags; for files, see sourcefile.go and destfile.go.
+// The two ends of a move are its source and its destination. Each is a volume ("vg/lv") or a file (an absolute path).
+// A volume records the progress of the move in its tags; for files, see source_file.go and dest_file.go.
 
 func (d moveDisk) fromFile() bool { return filepath.IsAbs(d.Volume) }
 
 func (d moveDisk) toFile() bool { return filepath.IsAbs(d.Dest) }
+
+func (d moveDisk) involvesFile() bool { return d.fromFile() || d.toFile() }
 
 // pathOf returns the path by which a guest refers to an end.
 func pathOf(end string) string {
@@ -32,7 +33,7 @@ func pathOf(end string) string {
 	return deps.Device(end)
 }
 
-// targets keep other commands away from both ends.
+// targets returns the command targets that keep other commands away from both ends.
 func (d moveDisk) targets() []command.Target {
 	source := command.Target{Volume: d.SourceID, Name: d.Volume}
 	if d.fromFile() {
@@ -41,57 +42,75 @@ func (d moveDisk) targets() []command.Target {
 	return []command.Target{source, deps.PlannedTarget(d.Dest)}
 }
 
-// isAt reports whether the source of a guest's disk is the given end.
-func (k mover) isAt(s domain.Source, end string, id model.VolumeID) (bool, error) {
+// isAt reports whether the <source> of a guest's disk refers to the given end.
+func (k mover) isAt(source domain.Source, end string, id model.VolumeID) (bool, error) {
 	if !filepath.IsAbs(end) {
-		return k.IsAt(s, end, id)
+		return k.IsAt(source, end, id)
 	}
-	return k.locate(s) == end, nil
+	return k.locate(source) == end, nil
 }
 
-// locate returns the path of a source, or "" if it has none, as in an undefined pool.
-func (k mover) locate(s domain.Source) string {
-	if s, _ = k.Resolver.Locate(s); s.Path == "" { //nolint:errcheck // the path is then empty
+// locate returns the path of a <source>, or "" if it has none, as in an undefined pool.
+func (k mover) locate(source domain.Source) string {
+	located, _ := k.Resolver.Locate(source) //nolint:errcheck // the path is then empty
+	if located.Path == "" {
 		return ""
 	}
-	return filepath.Clean(s.Path)
+	return filepath.Clean(located.Path)
 }
 
 // sourceState is the current state of a source.
 type sourceState struct {
-	model.Volume // zero for a file
-	exists       bool
+	model.Volume      // zero for a file
+	exists       bool // false if another volume or file has taken its name
 	superseded   bool // no guest can start from it
 	committed    bool // superseded by the commit of this offline move
 }
 
+// usable reports whether the source exists and is not marked as outdated.
+func (s sourceState) usable() bool { return s.exists && !s.superseded }
+
+// observeSource reads the state of a disk's source, from the point of view of the command with the given key.
 func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (sourceState, error) {
 	if disk.fromFile() {
 		return k.sourceFile(key, disk).state(ctx)
 	}
+
 	volume, err := k.Engine.Lookup(ctx, disk.Volume)
-	if deps.IsNotFound(err) || err == nil && volume.ID != disk.SourceID {
+	if deps.IsNotFound(err) {
 		return sourceState{}, nil
 	}
+	if err != nil {
+		return sourceState{}, err
+	}
+	if volume.ID != disk.SourceID {
+		return sourceState{}, nil
+	}
+
 	superseded := volume.HasTag(model.TagSuperseded)
-	return sourceState{volume, err == nil, superseded, superseded && volume.HasTag(model.TagPivot+key)}, err
+	return sourceState{
+		Volume:     volume,
+		exists:     true,
+		superseded: superseded,
+		committed:  superseded && volume.HasTag(model.TagPivot+key),
+	}, nil
 }
 
-// supersede prevents guests from starting from the source. A volume gets any further tags in the same step.
-func (k mover) supersede(ctx context.Context, work activation.Work, disk moveDisk, more ...string) error {
+// supersede prevents guests from starting from the source. A volume gets moreTags in the same step.
+func (k mover) supersede(ctx context.Context, work activation.Work, disk moveDisk, moreTags ...string) error {
 	if disk.fromFile() {
 		return k.sourceFile(work.Key, disk).supersede(ctx)
 	}
-	return k.retagSource(ctx, work, disk, append(disk.outdatedTags(), more...), nil)
+	return k.retagSource(ctx, work, disk, append(disk.outdatedTags(), moreTags...), nil)
 }
 
-// outdatedTags are those of a source volume after the move.
+// outdatedTags returns the tags that mark a source volume as outdated, and as a leftover of its guest.
 func (d moveDisk) outdatedTags() []string {
-	return append([]string{model.TagSuperseded}, model.LeftoverTags(cmp.Or(d.Users...).UUID)...)
+	return append([]string{model.TagSuperseded}, model.LeftoverTags(d.guestUUID())...)
 }
 
-// retagSource does nothing unless the source is a volume that still exists.
-func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveDisk, add, del []string) error {
+// retagSource adds and removes tags. It does nothing unless the source is a volume that still exists.
+func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveDisk, add, remove []string) error {
 	if disk.fromFile() {
 		return nil
 	}
@@ -99,21 +118,23 @@ func (k mover) retagSource(ctx context.Context, work activation.Work, disk moveD
 	if err != nil || !src.exists {
 		return err
 	}
-	if slices.Contains(add, model.TagSuperseded) { // no definition will state its format
+
+	if slices.Contains(add, model.TagSuperseded) {
+		// No definition will state the format of the source any more, so its tags must.
 		add = slices.Concat(add, deps.MissingFormatTags(src.Volume, disk.sourceTags()))
 	}
-	return k.Engine.Retag(ctx, work, src.Volume, add, del)
+	return k.Engine.Retag(ctx, work, src.Volume, add, remove)
 }
 
-// sourceTags include the format and encryption of the source.
+// sourceTags returns tags that include the format and encryption of the source.
 func (d moveDisk) sourceTags() []string {
-	if d.Format == d.ToFormat {
+	if !d.changesFormat() {
 		return d.Tags
 	}
 	return storage.Layer{Image: api.Image{Format: d.Format}}.Tags()
 }
 
-// leftoverNote describes the source after a move. tagged is the wording for a volume.
+// leftoverNote describes the source after a move. tagged is the wording for a volume, such as "is tagged".
 func (d moveDisk) leftoverNote(key, tagged string) string {
 	text := fmt.Sprintf("%s %s %s", d.Volume, tagged, model.TagSuperseded)
 	if d.fromFile() {
@@ -126,23 +147,42 @@ func (d moveDisk) leftoverNote(key, tagged string) string {
 type destState struct {
 	model.Volume // zero for a file
 	exists       bool
-	created      bool // by this command
-	incomplete   bool
-	pivot        bool // see model.TagPivot
+	created      bool // this command has created it
+	incomplete   bool // the move has not committed it yet
+	pivot        bool // the switch to it has begun; until then, the source is certainly current (model.TagPivot)
 }
 
 // verified reports whether an offline move has verified the destination and may have switched to it.
-func (s destState) verified() bool { return s.created && (s.pivot || !s.incomplete) }
+func (s destState) verified() bool {
+	if !s.created {
+		return false
+	}
+	return s.pivot || !s.incomplete
+}
 
+// complete reports whether this command has both created and committed the destination.
+func (s destState) complete() bool { return s.created && !s.incomplete }
+
+// observeDest reads the state of a disk's destination, from the point of view of the command with the given key.
 func (k mover) observeDest(ctx context.Context, key string, disk moveDisk) (destState, error) {
 	if disk.toFile() {
 		return k.destFileState(ctx, key, disk)
 	}
+
 	volume, err := k.Engine.Lookup(ctx, disk.Dest)
 	if deps.IsNotFound(err) {
 		return destState{}, nil
 	}
-	return destState{volume, err == nil, volume.HasTag(model.TagCommand + key), volume.HasTag(model.TagIncomplete + key), volume.HasTag(model.TagPivot + key)}, err
+	if err != nil {
+		return destState{}, err
+	}
+	return destState{
+		Volume:     volume,
+		exists:     true,
+		created:    volume.HasTag(model.TagCommand + key),
+		incomplete: volume.HasTag(model.TagIncomplete + key),
+		pivot:      volume.HasTag(model.TagPivot + key),
+	}, nil
 }
 
 // output returns the destination of a disk. A move commits it by its own protocol; see markComplete and secureFiles.
@@ -150,51 +190,76 @@ func (k mover) output(work activation.Work, disk moveDisk) dest.Dest {
 	if disk.toFile() {
 		return dest.File{Deps: k.Deps, Key: work.Key, Target: disk.Target}
 	}
-	return dest.Volume{Deps: k.Deps, Work: work, Name: disk.Dest, Properties: disk.Properties, Drop: []string{model.TagPivot + work.Key}, Guest: cmp.Or(disk.Users...).UUID}
+	return dest.Volume{
+		Deps:       k.Deps,
+		Work:       work,
+		Name:       disk.Dest,
+		Properties: disk.Properties,
+		Drop:       []string{model.TagPivot + work.Key},
+		Guest:      disk.guestUUID(),
+	}
 }
 
-// createDest creates the destination of a disk; see dest.Spec for copied.
-func (k mover) createDest(ctx context.Context, work activation.Work, disk moveDisk, content storage.Volume, copied int64) (_ dest.Target, err error) {
+// createDest creates the destination of a disk. copied is the number of bytes that the copy overwrites if the space
+// behind them must be zeroed, and otherwise 0.
+func (k mover) createDest(
+	ctx context.Context, work activation.Work, disk moveDisk, content storage.Volume, copied int64,
+) (dest.Target, error) {
 	spec := dest.Spec{Copied: copied, Tags: disk.Tags}
 	if disk.Chain != nil {
 		spec.Tags = k.withBackingTag(ctx, disk.Tags, disk.Chain[1].Path)
 	}
 	if !disk.toFile() {
-		if spec.Size, err = k.newSize(ctx, work.Guest, disk, content); err != nil {
+		size, err := k.newSize(ctx, work.Guest, disk, content)
+		if err != nil {
 			return dest.Target{}, err
 		}
+		spec.Size = size
 	}
 	return k.output(work, disk).Create(ctx, spec)
 }
 
-// markPivot records that the guest is about to switch. A file needs that only if its source is superseded afterwards.
+// markPivot records that the guest is about to switch. A file needs that only if its source is superseded after the
+// switch, which is the case in a live move from another file.
 func (k mover) markPivot(ctx context.Context, work activation.Work, disk moveDisk, dst destState) error {
-	if disk.toFile() && disk.fromFile() && work.Guest != "" {
+	if !disk.toFile() {
+		return k.Engine.Retag(ctx, work, dst.Volume, []string{model.TagPivot + work.Key}, nil)
+	}
+	live := work.Guest != ""
+	if live && disk.fromFile() {
 		return k.Files.MarkUsed(disk.Target, work.Key)
 	}
-	if disk.toFile() {
-		return nil
-	}
-	return k.Engine.Retag(ctx, work, dst.Volume, []string{model.TagPivot + work.Key}, nil)
+	return nil
 }
 
 // markComplete ends the move of a disk whose source is superseded. It commits the destination last, so that the guest
-// cannot start until its snapshots and definitions are up to date.
-func (k mover) markComplete(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, dst destState, defined *redefinition) error {
-	if !dst.incomplete && !disk.toFile() && plan.Owner.UUID != "" && k.Registered(plan.Owner.UUID) { // the guest may have changed since
-		return nil
+// cannot start until its snapshots and definitions are up to date. The results of the hosts are added to defined.
+func (k mover) markComplete(
+	ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, dst destState, defined *redefinition,
+) error {
+	volumeIsCommitted := !disk.toFile() && !dst.incomplete
+	if volumeIsCommitted && plan.Owner.UUID != "" && k.Registered(plan.Owner.UUID) {
+		return nil // the guest may have changed since, so its definitions must be left alone
 	}
+
 	if plan.Relocation != nil && dst.incomplete {
 		if err := k.adoptCopies(ctx, work, plan, disk, dst.Volume); err != nil {
 			return err
 		}
 	}
-	err := k.redefineAll(ctx, work.Key, disk, defined)
-	if err == nil && disk.Chain != nil {
-		err = k.redefineChain(ctx, disk)
+	if err := k.redefineAll(ctx, work.Key, disk, defined); err != nil {
+		return err
 	}
-	if err == nil && !disk.toFile() && dst.exists {
-		_, err = k.output(work, disk).Commit(ctx) // the guest has switched, whatever became of the volume since
+	if disk.Chain != nil {
+		if err := k.redefineChain(ctx, disk); err != nil {
+			return err
+		}
 	}
+
+	if disk.toFile() || !dst.exists {
+		return nil
+	}
+	// A volume that was lost in the meantime does not fail the move: the guest has switched, whatever became of it since.
+	_, err := k.output(work, disk).Commit(ctx)
 	return err
 }

@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
@@ -10,7 +9,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// mover is the common part of volume.move and guest.move. A move has one of three tiers.
+// mover is the common part of volume.move, volume.relocate and guest.move. A move has one of three tiers.
 //
 // A full move copies the data. For a running guest, libvirt mirrors the disks independently of the daemon, and Finish
 // pivots them once all are synchronized; the status file shows where each disk is. Otherwise a job copies and
@@ -19,12 +18,13 @@ import (
 // A transfer moves only the lock. A lightweight move changes only the definition.
 type mover struct{ deps.Deps }
 
+// Start implements deps.Command.
 func (k mover) Start(ctx context.Context, cmd command.Command, plan movePlan) error {
 	switch {
 	case plan.Tier == api.TierTransfer:
 		return k.TransferLock(ctx, cmd, plan.Disks[0].Volume, plan.ToHost)
 	case plan.Tier == api.TierLightweight:
-		return nil // Finish does it all
+		return nil // Finish does all the work
 	case plan.Relocation != nil:
 		return k.startRelocation(ctx, cmd, plan)
 	case plan.running():
@@ -33,6 +33,7 @@ func (k mover) Start(ctx context.Context, cmd command.Command, plan movePlan) er
 	return k.startOffline(ctx, cmd, plan, nil)
 }
 
+// Status implements deps.Command.
 func (k mover) Status(ctx context.Context, cmd command.Command, plan movePlan) (command.Status, error) {
 	switch {
 	case plan.Tier != api.TierFull:
@@ -46,10 +47,13 @@ func (k mover) Status(ctx context.Context, cmd command.Command, plan movePlan) (
 	return status, nil
 }
 
+// Finish implements deps.Command.
 func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
-	switch err := k.recoverAfterReturn(ctx, cmd, plan); {
-	case err != nil:
+	if err := k.recoverAfterReturn(ctx, cmd, plan); err != nil {
 		return command.Verdict{}, err
+	}
+
+	switch {
 	case plan.Tier == api.TierTransfer:
 		return k.judgeTransfer(ctx, plan, status.Began)
 	case plan.Tier == api.TierLightweight:
@@ -57,17 +61,19 @@ func (k mover) Finish(ctx context.Context, cmd command.Command, plan movePlan, s
 	case plan.Relocation != nil:
 		return k.finishRelocation(ctx, cmd, plan, status)
 	}
+
 	verdict, err := k.finishDisks(ctx, cmd, plan, status)
 	if err != nil || verdict.Outcome == command.NotYet {
 		return verdict, err
 	}
 	verdict, err = k.Conclude(ctx, cmd.Key, verdict)
-	for _, disk := range plan.Disks {
-		if err == nil && verdict.Outcome == command.Done && disk.ToFormat == deps.FormatQcow2 && (disk.Format != disk.ToFormat || disk.fromFile()) {
-			k.FitCache(ctx, disk.Dest)
-		}
+	if err != nil {
+		return verdict, err
 	}
-	return verdict, err
+	if verdict.Outcome == command.Done {
+		k.fitCaches(ctx, plan)
+	}
+	return verdict, nil
 }
 
 // finishDisks commits or aborts a full move, but keeps the command's holds.
@@ -83,12 +89,25 @@ func (k mover) finishDisks(ctx context.Context, cmd command.Command, plan movePl
 	return verdict, k.Intents().EndIntent(ctx, plan.work(cmd.Key), plan.Owner.UUID)
 }
 
-// Cancel implements deps.Command. A copy that is not there any more needs no end.
+// fitCaches sizes the metadata cache of the qcow2 disks that were raw, or files, before the move.
+func (k mover) fitCaches(ctx context.Context, plan movePlan) {
+	for _, disk := range plan.Disks {
+		if disk.ToFormat != deps.FormatQcow2 {
+			continue
+		}
+		if disk.changesFormat() || disk.fromFile() {
+			k.FitCache(ctx, disk.Dest)
+		}
+	}
+}
+
+// Cancel implements deps.Command. It is not an error if a copy has already ended.
 func (k mover) Cancel(ctx context.Context, cmd command.Command) error {
 	var plan movePlan
 	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
 		return err
 	}
+
 	switch {
 	case plan.Tier != api.TierFull:
 		return nil // it takes only seconds
@@ -100,18 +119,22 @@ func (k mover) Cancel(ctx context.Context, cmd command.Command) error {
 	return k.Jobs.Stop(ctx, cmd.Key)
 }
 
+// Result implements deps.Command.
 func (mover) Result(_ context.Context, _ command.Command, plan movePlan) any {
-	r := api.MoveResult{Host: plan.ToHost}
+	result := api.MoveResult{Host: plan.ToHost}
 	if users := plan.users(); len(users) == 1 {
-		r.Guest = users[0].Guest
+		result.Guest = users[0].Guest
 	}
+
 	for _, disk := range plan.Disks {
 		if disk.Dest != "" {
-			r.Disks = append(r.Disks, api.MovedDisk{From: disk.Volume, To: disk.Dest, Target: disk.target(), Format: disk.ToFormat})
+			result.Disks = append(result.Disks, api.MovedDisk{From: disk.Volume, To: disk.Dest, Target: disk.target(), Format: disk.ToFormat})
 		}
 	}
-	for _, img := range cmp.Or(plan.Relocation, &relocation{}).Images {
-		r.Disks = append(r.Disks, api.MovedDisk{From: img.Volume, To: img.Dest, Format: img.Format})
+	if plan.Relocation != nil {
+		for _, img := range plan.Relocation.Images {
+			result.Disks = append(result.Disks, api.MovedDisk{From: img.Volume, To: img.Dest, Format: img.Format})
+		}
 	}
-	return r
+	return result
 }

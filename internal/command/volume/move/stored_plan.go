@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -10,11 +11,11 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// movePlan is the stored plan.
+// movePlan is the plan that the journal stores, and that the intent in a guest's record contains.
 type movePlan struct {
-	Tier  string `json:"tier"`            // see api.TierFull
-	Guest string `json:"guest,omitempty"` // the running guest
-	UUID  string `json:"uuid,omitempty"`  // empty: none runs
+	Tier  string `json:"tier"`            // api.TierFull, api.TierTransfer or api.TierLightweight
+	Guest string `json:"guest,omitempty"` // the name of the running guest
+	UUID  string `json:"uuid,omitempty"`  // the UUID of the running guest; empty if none runs
 	// Disks are the disks that move. A transfer or a lightweight move has exactly one.
 	Disks     []moveDisk `json:"disks,omitempty"`
 	ToHost    string     `json:"to_host,omitempty"`
@@ -32,50 +33,54 @@ type movePlan struct {
 
 // moveDisk is one volume or file that moves.
 type moveDisk struct {
-	Volume   string         `json:"volume"` // "vg/lv", or the path of a file
+	Volume   string         `json:"volume"` // the source: "vg/lv", or the path of a file
 	SourceID model.VolumeID `json:"source_id"`
 	Dest     string         `json:"dest,omitempty"` // "vg/lv", or the path of a file
 	Size     int64          `json:"size"`           // bytes of the source
 	// Users is the running guest, or else the guests that are defined with the disk on this host.
 	Users []diskUser `json:"users,omitempty"`
-	// Formats of the images: "raw", "qcow2".
+	// Format and ToFormat are the formats of the source and the destination: "raw" or "qcow2".
 	Format   string `json:"format"`
 	ToFormat string `json:"to_format"`
-	// Tags that the new volume gets.
+	// Tags are set on the new volume.
 	Tags []string `json:"tags,omitempty"`
-	// Properties of the source, which the new volume gets once it is complete.
+	// Properties are read from the source. The new volume gets them once it is complete.
 	Properties model.Properties `json:"properties,omitzero"`
 	// File is the source and Target the destination, if they are files.
 	File   hostfile.File   `json:"file,omitzero"`
 	Target hostfile.Target `json:"target,omitzero"`
 	// Rewrite copies the guest's data rather than the bytes of the source, although the format stays the same.
 	Rewrite bool `json:"rewrite,omitempty"`
-	// Rebase stores the absolute path of the backing image in the copy.
+	// Rebase stores the absolute path of the backing image in the copy. Start determines it again.
 	Rebase bool `json:"-"`
-	// Chain is the destination with its backing chain, if that moves too. Root is as in image.
+	// Chain is the disk with its new backing chain, if that moves too. The first image still has the path of the source.
 	Chain []api.Image `json:"chain,omitempty"`
-	Root  string      `json:"root,omitempty"`
-	// Declare is the result of deps.AdmitDisk for a file of a stopped guest.
+	// Root is set if the disk is a layer of the guest's snapshots. It is the path of the disk's lowest layer (chain.Tree.Root).
+	Root string `json:"root,omitempty"`
+	// Declare is the chain of a stopped guest's file, top first, if its definition lacks some of the images (deps.AdmitDisk).
 	Declare []api.Image `json:"declare,omitempty"`
 	// Sparse sizes a thin destination by the data of the source, regardless of how far QEMU has written.
 	Sparse bool `json:"sparse,omitempty"`
 	// Note is appended to the plan and the result.
 	Note string `json:"note,omitempty"`
 
-	room int64 // space that the copy needs; set only while planning
+	room int64 // bytes that the copy needs; set only while planning
 }
 
+// diskUser is a guest that has a disk, and the disk's target in it.
 type diskUser struct {
 	Guest  string `json:"guest"`
 	UUID   string `json:"uuid"`
 	Target string `json:"target"` // "vda"
 }
 
+// work identifies the command to the engine. A live move acts on behalf of its guest.
 func (p movePlan) work(key string) activation.Work { return activation.Work{Key: key, Guest: p.UUID} }
 
+// running reports whether the guest was running when the move was planned, which makes it a live move.
 func (p movePlan) running() bool { return p.UUID != "" }
 
-// target returns the disk's target in its first guest.
+// target returns the disk's target in its first guest, or "" if it has no guest.
 func (d moveDisk) target() string {
 	if len(d.Users) == 0 {
 		return ""
@@ -83,7 +88,18 @@ func (d moveDisk) target() string {
 	return d.Users[0].Target
 }
 
-// users are the guests of all disks, each once.
+// guestUUID returns the UUID of the disk's first guest, or "" if it has no guest.
+func (d moveDisk) guestUUID() string { return cmp.Or(d.Users...).UUID }
+
+func (d moveDisk) changesFormat() bool { return d.Format != d.ToFormat }
+
+// reencodes reports whether the copy is a new image with the guest's data, rather than the bytes of the source.
+func (d moveDisk) reencodes() bool { return d.changesFormat() || d.Rewrite }
+
+// staysRaw reports whether both the source and the destination are raw.
+func (d moveDisk) staysRaw() bool { return d.Format == deps.FormatRaw && d.ToFormat == deps.FormatRaw }
+
+// users returns the guests of all disks, each once.
 func (p movePlan) users() []diskUser {
 	seen := map[string]bool{}
 	var all []diskUser
@@ -98,6 +114,7 @@ func (p movePlan) users() []diskUser {
 	return all
 }
 
+// sourceNames lists the sources for a message.
 func sourceNames(disks []moveDisk) string {
 	all := make([]string, 0, len(disks))
 	for _, disk := range disks {
@@ -106,6 +123,7 @@ func sourceNames(disks []moveDisk) string {
 	return strings.Join(all, ", ")
 }
 
+// fromTo lists "SOURCE to DESTINATION" for a message.
 func fromTo(disks []moveDisk) string {
 	all := make([]string, 0, len(disks))
 	for _, disk := range disks {

@@ -1,4 +1,14 @@
 // Package move implements the commands that move disks to another VG, directory, pool or host.
+//
+// The commands begin in volume_move.go, volume_relocate.go and guest_move.go. Each builds a movePlan, which the type
+// mover executes. The protocols are described at the top of these files:
+//
+//   - live.go: the disks of a running guest
+//   - offline.go: disks that no guest is using
+//   - relocation.go: backing images, snapshot layers and records
+//   - source_file.go: disks that move from or to a file
+//   - guest_stages.go: a guest.move that consists of several commands
+//   - recover.go: the recovery by another host
 package move
 
 import (
@@ -26,7 +36,7 @@ func Types(d deps.Deps) []deps.Type {
 // GuestKind returns the implementation of guest.move, which package guest declares.
 func GuestKind(d deps.Deps) command.Kind { return deps.Typed(guestMove{mover{d}}) }
 
-// The calls of a move.
+// The peer calls of a move.
 var (
 	callRedefine     = api.PeerCall[api.RedefineRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine", Feature: api.FeatureThin}
 	callRedefineFile = api.PeerCall[api.RedefineFileRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine-file", Feature: api.FeatureThin}
@@ -36,8 +46,8 @@ var (
 // PeerRoutes returns the requests that a move on another host sends to this one.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
 	return []api.PeerRoute{
-		callRedefine.Handle(func(ctx context.Context, peer string, q api.RedefineRequest) (api.RedefineAnswer, error) {
-			return mover{d}.answerRedefine(ctx, peer, api.RedefineFileRequest{RedefineRequest: q})
+		callRedefine.Handle(func(ctx context.Context, peer string, req api.RedefineRequest) (api.RedefineAnswer, error) {
+			return mover{d}.answerRedefine(ctx, peer, api.RedefineFileRequest{RedefineRequest: req})
 		}),
 		callRedefineFile.Handle(mover{d}.answerRedefine),
 		callFileUses.Handle(mover{d}.answerFileUses),
