@@ -6,18 +6,47 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/command/shared/dest"
 	"virtlvm/internal/disk/storage"
 )
 
-// startLive creates the destinations and starts the block copies that are not running yet.
-func (k mover) startLive(ctx context.Context, cmd command.Command, plan movePlan) (err error) {
-	sources := make([]storage.Volume, len(plan.Disks)) // all are checked before the first copy begins
+// A live move copies the disks of a running guest with libvirt's block copies, also called mirrors. The tags below apply
+// to volumes; source_file.go describes what takes their place for files.
+//
+// Steps:
+//  1. Check all sources again. Create each destination, tagged as incomplete, and start its mirror (startLive).
+//  2. Wait until all mirrors are synchronized. If one fails or the command is cancelled before any disk has pivoted,
+//     abort the others and remove the destinations (finishLive).
+//  3. Store the plan as an intent in the guest's record (pivot).
+//  4. Tag each destination with model.TagPivot, and its source as superseded. No guest can now start from either.
+//  5. Pause the guest, pivot the disks, list those that have switched in the intent, and resume the guest
+//     (commitSwitch). A guest that cannot have a record has no intent, and is not paused.
+//  6. For each disk, let the guest's locks follow it, update the definitions on all hosts, and commit the destination
+//     (completeLive). A disk that is still on its source is rolled back instead, and the command fails.
+//  7. Remove the intent, and release the command's holds.
+//
+// Commit point: each disk has its own, the pivot in step 5. Other hosts learn of it when the intent is saved. The guest
+// is paused between the two, so the end that the intent names has all writes.
+//
+// After a crash: the mirrors outlive the daemon. The next daemon repeats Finish, which reads from libvirt's status file
+// where each disk is, continues from there, and resumes a guest that step 5 has paused.
+//
+// If the host fails before step 4, the guest can start from its sources, and the executor removes the destinations when
+// it returns. From step 4 on, the tags refuse a start until Recover has completed the disks that have switched and undone
+// the others. Without a record, only the executor can decide: it goes by its own definition of the guest, which libvirt
+// updates at the pivot, and leaves a case of doubt to the administrator (judgeArrival).
+
+// startLive creates the destinations and starts the mirrors that are not running yet.
+func (k mover) startLive(ctx context.Context, cmd command.Command, plan movePlan) error {
+	// All sources are checked before the first mirror begins.
+	sources := make([]storage.Volume, len(plan.Disks))
 	for i, disk := range plan.Disks {
-		if sources[i], err = k.recheckSource(ctx, plan, &disk); err != nil {
+		content, err := k.recheckSource(ctx, plan, &disk)
+		if err != nil {
 			return err
 		}
+		sources[i] = content
 	}
+
 	for i, disk := range plan.Disks {
 		if err := k.startMirror(ctx, cmd.Key, plan, disk, sources[i]); err != nil {
 			return err
@@ -26,7 +55,7 @@ func (k mover) startLive(ctx context.Context, cmd command.Command, plan movePlan
 	return nil
 }
 
-// recheckSource repeats the checks of the plan.
+// recheckSource repeats the checks of the plan, and describes the source as it is now.
 func (k mover) recheckSource(ctx context.Context, plan movePlan, disk *moveDisk) (storage.Volume, error) {
 	if disk.fromFile() {
 		return k.recheckFile(ctx, plan, disk)
@@ -38,54 +67,76 @@ func (k mover) recheckSource(ctx context.Context, plan movePlan, disk *moveDisk)
 	return k.describeMovable(ctx, plan, disk, src)
 }
 
-func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk moveDisk, src storage.Volume) (err error) {
-	var dst dest.Target
+// startMirror creates the destination of a disk and starts its mirror, unless the disk has one or has left its source.
+func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk moveDisk, src storage.Volume) error {
+	var destVolume model.Volume // zero for a file
 	if !disk.toFile() {
-		if dst, err = k.createDest(ctx, plan.work(key), disk, src, 0); err != nil {
+		created, err := k.createDest(ctx, plan.work(key), disk, src, 0)
+		if err != nil {
 			return err
 		}
+		destVolume = created.Volume
 	}
-	if at, err := k.observeLive(plan, disk, dst.Volume.ID); err != nil || at.location != onSource || at.mirroring {
+
+	status, err := k.observeLive(plan, disk, destVolume.ID)
+	if err != nil {
 		return err
+	}
+	if status.location != onSource || status.mirroring {
+		return nil
 	}
 	if err := k.ActivatePaused(ctx, plan.UUID); err != nil {
 		return err
 	}
+
+	// If the backing images move too, both the new header and the mirror must name their copies.
 	var backing []string
 	for i := 1; i < len(disk.Chain) && i <= len(src.Backing); i++ {
-		backing, src.Backing[i-1].Path = append(backing, disk.Chain[i].Path), disk.Chain[i].Path
+		backing = append(backing, disk.Chain[i].Path)
+		src.Backing[i-1].Path = disk.Chain[i].Path
 	}
-	if disk.toFile() {
-		err = k.createMirrorFile(ctx, key, disk, src)
-	} else {
-		err = k.CreateTarget(ctx, src, deps.Device(disk.Dest), disk.ToFormat, true)
-	}
-	if by := disk.growth(src, dst.Volume.Size); err == nil && by > 0 {
-		err = k.growDisk(ctx, plan, disk, src.VirtualSize()+by)
-	}
-	if err != nil {
+	if err := k.createMirrorImage(ctx, key, disk, src); err != nil {
 		return err
 	}
-	defer k.Engine.ExpectImage(plan.UUID, pathOf(disk.Dest))()
+	if growth := disk.growth(src, destVolume.Size); growth > 0 {
+		if err := k.growDisk(ctx, plan, disk, src.VirtualSize()+growth); err != nil {
+			return err
+		}
+	}
+
+	stopExpecting := k.Engine.ExpectImage(plan.UUID, pathOf(disk.Dest))
+	defer stopExpecting()
 	return k.Virt.BlockCopy(ctx, plan.UUID, disk.target(), pathOf(disk.Dest), disk.ToFormat, plan.Bandwidth*deps.Mebibyte, backing...)
+}
+
+// createMirrorImage prepares the empty image that a mirror fills.
+func (k mover) createMirrorImage(ctx context.Context, key string, disk moveDisk, src storage.Volume) error {
+	if disk.toFile() {
+		return k.createMirrorFile(ctx, key, disk, src)
+	}
+	return k.CreateTarget(ctx, src, deps.Device(disk.Dest), disk.ToFormat, true)
 }
 
 // growDisk extends a disk in a file, because QEMU mirrors only between equal sizes. It never truncates one.
 func (k mover) growDisk(ctx context.Context, plan movePlan, disk moveDisk, size int64) error {
-	if now, err := k.Virt.Capacity(ctx, plan.UUID, disk.target()); err != nil || now >= size {
+	capacity, err := k.Virt.Capacity(ctx, plan.UUID, disk.target())
+	if err != nil {
 		return err
+	}
+	if capacity >= size {
+		return nil
 	}
 	return k.Virt.BlockResize(ctx, plan.UUID, disk.target(), size)
 }
 
-// abortMirrors cancels the active block copies.
+// abortMirrors cancels the active mirrors.
 func (k mover) abortMirrors(ctx context.Context, plan movePlan) error {
 	for _, disk := range plan.Disks {
-		at, err := k.observeLive(plan, disk, model.VolumeID{})
+		status, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
 			return err
 		}
-		if !at.mirroring {
+		if !status.mirroring {
 			continue
 		}
 		if err := k.Virt.AbortBlockJob(ctx, plan.UUID, disk.target()); err != nil {

@@ -12,194 +12,305 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// liveDisk is a disk with its current state and destination.
+// liveDisk is a disk of a live move, with its state in the guest and the state of its destination.
 type liveDisk struct {
 	moveDisk
 	diskStatus
 	dst destState
 }
 
+// livePhase is the state of all mirrors of a move together.
+type livePhase int
+
+const (
+	phaseCopying  livePhase = iota // a mirror is not synchronized yet
+	phaseAborting                  // the move was cancelled or a mirror has failed, and no disk has pivoted
+	phaseSettling                  // every remaining mirror is synchronized, or none remains
+)
+
+func livePhaseOf(disks []liveDisk, cancelled bool) livePhase {
+	var anyMirroring, anyBehind, anyFailed, anyPivoted bool
+	for _, disk := range disks {
+		switch {
+		case disk.mirroring:
+			anyMirroring = true
+			anyBehind = anyBehind || !disk.synchronized
+		case disk.location == onSource:
+			anyFailed = true
+		case disk.location == onDest:
+			anyPivoted = true
+		}
+	}
+
+	canAbort := anyMirroring && !anyPivoted
+	shouldAbort := cancelled || anyFailed
+	switch {
+	case canAbort && shouldAbort:
+		return phaseAborting
+	case anyBehind:
+		return phaseCopying
+	}
+	return phaseSettling
+}
+
 // finishLive concludes a live move. The running guest's disks decide the outcome or, if it has stopped, its
 // definition, which libvirt updates at the pivot. No disk pivots until all are synchronized.
 func (k mover) finishLive(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
 	var disks []liveDisk
-	copies, behind, ended, pivoted := 0, 0, 0, 0
 	for _, disk := range plan.Disks {
 		dst, err := k.observeDest(ctx, cmd.Key, disk)
 		if err != nil {
 			return command.Verdict{}, err
 		}
-		at, err := k.observeLive(plan, disk, dst.ID)
+		inGuest, err := k.observeLive(plan, disk, dst.ID)
 		if err != nil {
 			return command.Verdict{}, err
 		}
-		disks = append(disks, liveDisk{disk, at, dst})
-		switch {
-		case at.foreignJob:
+
+		if inGuest.foreignJob {
 			return deps.NotYet("waiting for another block job on disk %s of guest %s to finish", disk.target(), plan.Guest), nil
-		case at.mirroring && disk.toFile() && !dst.exists: // QEMU keeps writing to a deleted file
+		}
+		fileIsGone := disk.toFile() && !dst.exists
+		if inGuest.mirroring && fileIsGone { // QEMU keeps writing to a deleted file
 			return deps.NotYet("%s has become unavailable", disk.Dest), k.Virt.AbortBlockJob(ctx, plan.UUID, disk.target())
-		case at.mirroring && !at.synchronized:
-			copies, behind = copies+1, behind+1
-		case at.mirroring:
-			copies++
-		case at.location == onSource:
-			ended++
-		case at.location == onDest:
-			pivoted++
 		}
+		disks = append(disks, liveDisk{moveDisk: disk, diskStatus: inGuest, dst: dst})
 	}
-	if behind > 0 || copies > 0 && pivoted == 0 && (cmd.Cancelled != "" || ended > 0) {
-		if err := k.commitSwitch(ctx, plan.work(cmd.Key), plan, disks, nil); err != nil { // an earlier attempt may have paused the guest
-			return command.Verdict{}, err
-		}
+
+	phase := livePhaseOf(disks, cmd.Cancelled != "")
+	if phase == phaseSettling {
+		return k.settleDisks(ctx, cmd, plan, disks, status)
 	}
-	switch {
-	case copies > 0 && pivoted == 0 && (cmd.Cancelled != "" || ended > 0):
+
+	// An earlier attempt may have paused the guest. A switch of no disks resumes it.
+	if err := k.commitSwitch(ctx, plan.work(cmd.Key), plan, disks, nil); err != nil {
+		return command.Verdict{}, err
+	}
+	if phase == phaseAborting {
 		return deps.NotYet("the copy of %s is being aborted", sourceNames(plan.Disks)), k.abortMirrors(ctx, plan)
-	case behind > 0:
-		return deps.NotYet("the copy of %s is not synchronized yet", sourceNames(plan.Disks)), nil
 	}
-	return k.settleDisks(ctx, cmd, plan, disks, status)
+	return deps.NotYet("the copy of %s is not synchronized yet", sourceNames(plan.Disks)), nil
 }
 
 // settleDisks pivots the synchronized disks, then completes or rolls back each disk.
-func (k mover) settleDisks(ctx context.Context, cmd command.Command, plan movePlan, disks []liveDisk, status command.Status) (command.Verdict, error) {
-	var moved, notes []string
-	var failed []moveDisk
-	var defined redefinition
-	why := ""
+func (k mover) settleDisks(
+	ctx context.Context, cmd command.Command, plan movePlan, disks []liveDisk, status command.Status,
+) (command.Verdict, error) {
 	// Pivot all disks first: a guest's locks are not released while it has a block job.
-	if err := k.pivot(ctx, plan.work(cmd.Key), plan, disks); err != nil {
+	work := plan.work(cmd.Key)
+	if err := k.pivot(ctx, work, plan, disks); err != nil {
 		return command.Verdict{}, err
 	}
+
+	var result liveResult
 	for _, disk := range disks {
-		complete, reason, err := k.judgeArrival(ctx, disk, cmd.Key)
-		switch {
-		case err != nil:
+		outcome, reason, err := k.judgeArrival(ctx, disk, cmd.Key)
+		if err != nil {
 			return command.Verdict{}, err
-		case complete:
-			wait, err := k.completeLive(ctx, cmd, plan, disk, &defined)
+		}
+
+		switch outcome {
+		case arrivalUnknown:
+			return deps.NotYet("%s, and it cannot be determined whether %s or %s has the current data; "+
+				"check both and the guest's definition, then run 'virtlvm command resolve'", disk.location, disk.Volume, disk.Dest), nil
+
+		case arrived:
+			wait, err := k.completeLive(ctx, cmd, plan, disk, &result.defined)
 			if err != nil || wait != "" {
 				return deps.NotYet("%s", wait), err
 			}
-			moved = append(moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", disk.target(), plan.Guest, disk.Dest, disk.leftoverNote(cmd.Key, "is inactive and tagged")))
-		case reason == "":
-			return deps.NotYet("%s, and it cannot be determined whether %s or %s has the current data; check both and the guest's definition, then run 'virtlvm command resolve'", disk.location, disk.Volume, disk.Dest), nil
-		default:
-			if late, err := k.beginsLate(ctx, plan, disk); err != nil || late {
+			leftover := disk.leftoverNote(cmd.Key, "is inactive and tagged")
+			result.moved = append(result.moved, fmt.Sprintf("disk %s of guest %s is on %s; %s", disk.target(), plan.Guest, disk.Dest, leftover))
+
+		case notArrived:
+			late, err := k.beginsLate(ctx, plan, disk)
+			if err != nil || late {
 				return deps.NotYet("libvirt has only just started to copy %s", disk.Volume), err
 			}
-			note, err := k.rollBack(ctx, plan.work(cmd.Key), disk)
+			note, err := k.rollBack(ctx, work, disk)
 			if err != nil {
 				return command.Verdict{}, err
 			}
-			failed, notes, why = append(failed, disk.moveDisk), append(notes, note), reason
+			result.failed = append(result.failed, disk.moveDisk)
+			result.notes += note
+			result.reason = reason
 		}
 	}
-	if len(failed) == 0 {
-		return defined.verdict(strings.Join(moved, "; ")), nil
+	return result.verdict(cmd, plan, status), nil
+}
+
+// liveResult collects what has become of the disks of a live move.
+type liveResult struct {
+	moved   []string     // a sentence for each disk that is on its destination
+	defined redefinition // the update of the definitions for those disks
+	failed  []moveDisk   // the disks that were rolled back
+	reason  string       // why the last of them has failed
+	notes   string       // what remains of their destinations
+}
+
+// verdict reports a failure if any disk was rolled back, and then also names the disks that have moved.
+func (r liveResult) verdict(cmd command.Command, plan movePlan, status command.Status) command.Verdict {
+	moved := strings.Join(r.moved, "; ")
+	if len(r.failed) == 0 {
+		return r.defined.verdict(moved)
 	}
+
+	reason := r.reason
 	switch {
 	case cmd.Cancelled != "":
-		why = cmd.Cancellation()
+		reason = cmd.Cancellation()
 	case status.Began != nil:
-		why = status.Began.Error()
+		reason = status.Began.Error()
 	}
-	if len(moved) > 0 {
-		notes = append(notes, "; however, "+strings.Join(moved, "; ")+defined.notes)
+	notes := r.notes
+	if len(r.moved) > 0 {
+		notes += "; however, " + moved + r.defined.notes
 	}
-	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s", fromTo(failed), why, plan.Guest, sourceNames(failed), strings.Join(notes, "")), nil
+	return deps.NotDone("cannot move %s: %s; guest %s continues to use %s%s",
+		fromTo(r.failed), reason, plan.Guest, sourceNames(r.failed), notes)
 }
 
-// judgeArrival reports whether a disk without a block copy is on its destination. If not, why is the reason, or "" if the
-// location cannot be determined.
-func (k mover) judgeArrival(ctx context.Context, disk liveDisk, key string) (is bool, why string, err error) {
-	made := disk.dst.created
+// arrival says whether a disk without a mirror is on its destination.
+type arrival int
+
+const (
+	arrivalUnknown arrival = iota // either end may have the current data
+	arrived                       // the destination has the current data
+	notArrived                    // the source has the current data
+)
+
+// judgeArrival determines which end of a disk without a mirror has the current data. The reason explains notArrived.
+func (k mover) judgeArrival(ctx context.Context, disk liveDisk, key string) (outcome arrival, reason string, err error) {
+	if disk.location == onDest {
+		return arrived, "", nil
+	}
+	if disk.location == onSource {
+		reason := "the block copy ended before it was synchronized"
+		if disk.toFile() {
+			reason += " (check that the destination is available and has free space)"
+		}
+		return notArrived, reason, nil
+	}
+
+	// No guest runs here with either end, so the tags and the definition are the only evidence.
 	switch {
-	case disk.location == onDest:
-		return true, "", nil
-	case disk.location == onSource && disk.toFile():
-		return false, "the block copy ended before it was synchronized (check that the destination is available and has free space)", nil
-	case disk.location == onSource:
-		return false, "the block copy ended before it was synchronized", nil
 	case disk.dst.undone():
-		return false, "the guest stopped before it had switched", nil
-	case made && !disk.dst.incomplete:
-		return true, "", nil // complete removed the tag; the guest has since stopped or migrated
-	case !made:
-		// The source is tagged at the pivot, so the destination was current and was removed later.
+		return notArrived, "the guest stopped before it had switched", nil
+	case disk.dst.complete():
+		return arrived, "", nil // completeLive has committed it; the guest has since stopped or migrated
+	case !disk.dst.created:
 		src, err := k.observeSource(ctx, key, disk.moveDisk)
-		if err != nil || src.superseded {
-			return false, "", err
+		if err != nil {
+			return arrivalUnknown, "", err
+		}
+		if src.superseded {
+			// The source is tagged at the pivot, so the destination was current and was removed later.
+			return arrivalUnknown, "", nil
 		}
 	}
-	at, _, err := k.definedAt(disk.moveDisk, disk.Users[0], disk.dst.ID)
-	switch {
-	case err == nil && disk.dst.pivot && at != onDest && k.sourceCurrent(ctx, key, disk.moveDisk):
-	case err != nil || disk.dst.pivot:
-		return err == nil && at == onDest, "", err
-	case made && at == onDest:
-		// An operator has pivoted the disk, or changed the definition.
-		return false, "", nil
-	}
-	return false, fmt.Sprintf("%s, and the copy was never synchronized", disk.location), nil
+	return k.judgeByDefinition(ctx, disk, key)
 }
 
-// beginsLate reports whether libvirt has a block copy that the status file does not show yet. libvirt answers the
+// judgeByDefinition is the last part of judgeArrival. It compares this host's definition with the pivot tag.
+func (k mover) judgeByDefinition(ctx context.Context, disk liveDisk, key string) (outcome arrival, reason string, err error) {
+	defined, _, err := k.definedAt(disk.moveDisk, disk.Users[0], disk.dst.ID)
+	if err != nil {
+		return arrivalUnknown, "", err
+	}
+
+	switch {
+	case disk.dst.pivot && defined == onDest:
+		return arrived, "", nil
+	case disk.dst.pivot:
+		// The switch has begun. Only a source that was never tagged proves that it did not get as far as the pivot.
+		if !k.sourceCurrent(ctx, key, disk.moveDisk) {
+			return arrivalUnknown, "", nil
+		}
+	case disk.dst.created && defined == onDest:
+		// An administrator has pivoted the disk, or changed the definition.
+		return arrivalUnknown, "", nil
+	}
+	return notArrived, fmt.Sprintf("%s, and the copy was never synchronized", disk.location), nil
+}
+
+// beginsLate reports whether libvirt has a mirror that the status file does not show yet. libvirt answers the
 // query only after an earlier request that timed out has finished.
 func (k mover) beginsLate(ctx context.Context, plan movePlan, disk liveDisk) (bool, error) {
 	if disk.location != onSource {
 		return false, nil
 	}
-	job, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target())
+	blockJob, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target())
 	if deps.OutcomeUnknown(ctx, err) {
 		return false, err
 	}
-	return err == nil && job.Found && job.Copy, nil
+	return err == nil && blockJob.Found && blockJob.Copy, nil
 }
 
-// completeLive updates the tags, locks and definitions after a pivot.
-func (k mover) completeLive(ctx context.Context, cmd command.Command, plan movePlan, disk liveDisk, defined *redefinition) (wait string, err error) {
+// completeLive updates the tags, locks and definitions after a pivot. If it must be repeated, wait is the reason.
+func (k mover) completeLive(
+	ctx context.Context, cmd command.Command, plan movePlan, disk liveDisk, defined *redefinition,
+) (wait string, err error) {
+	// The source is not superseded yet if an administrator has pivoted the disk. But once the destination is complete,
+	// the source may have been reused, and must be left alone.
 	work := plan.work(cmd.Key)
-	// An operator may have pivoted. Once the destination is complete, the source may have been reused.
 	if disk.dst.incomplete {
 		if err := k.supersede(ctx, work, disk.moveDisk); err != nil {
 			return "", err
 		}
 	}
+
+	// Let the guest's holds follow the disk.
 	if err := k.Engine.Settle(ctx, plan.UUID); err != nil {
 		return "", err
 	}
-	at, err := k.observeLive(plan, disk.moveDisk, disk.dst.ID)
+	status, err := k.observeLive(plan, disk.moveDisk, disk.dst.ID)
 	if err != nil {
 		return "", err
 	}
-	if at.location == onDest && !disk.toFile() && !k.heldBy(disk.dst.ID, plan.UUID) {
+	needsLock := status.location == onDest && !disk.toFile()
+	if needsLock && !k.heldBy(disk.dst.ID, plan.UUID) {
 		return fmt.Sprintf("guest %s does not hold the lock on %s yet", plan.Guest, disk.Dest), nil
 	}
-	if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, defined); err != nil || disk.fromFile() {
+
+	if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, defined); err != nil {
 		return "", err
 	}
-	src, err := k.observeSource(ctx, cmd.Key, disk.moveDisk)
+	return k.checkSourceInactive(ctx, cmd.Key, disk.moveDisk)
+}
+
+// checkSourceInactive returns a reason to wait while a source volume is still active on this host.
+func (k mover) checkSourceInactive(ctx context.Context, key string, disk moveDisk) (wait string, err error) {
+	if disk.fromFile() {
+		return "", nil
+	}
+	src, err := k.observeSource(ctx, key, disk)
 	if err != nil || !src.exists {
 		return "", err
 	}
-	a, err := k.Engine.StateOf(ctx, src.Volume)
-	if err == nil && !a.Is(model.ModeOff) {
-		wait = fmt.Sprintf("the source %s is still %s on %s", disk.Volume, a, k.Host)
+
+	state, err := k.Engine.StateOf(ctx, src.Volume)
+	if err != nil {
+		return "", err
 	}
-	return wait, err
+	if !state.Is(model.ModeOff) {
+		return fmt.Sprintf("the source %s is still %s on %s", disk.Volume, state, k.Host), nil
+	}
+	return "", nil
 }
 
+// heldBy reports whether the guest with the given UUID holds a volume.
 func (k mover) heldBy(id model.VolumeID, uuid string) bool {
-	return slices.ContainsFunc(k.Engine.HoldsOf(id), func(hold model.Hold) bool { return hold.Owner == uuid && hold.Phase == model.PhaseHeld })
+	return slices.ContainsFunc(k.Engine.HoldsOf(id), func(hold model.Hold) bool {
+		return hold.Owner == uuid && hold.Phase == model.PhaseHeld
+	})
 }
 
-// rollBack leaves the guest as it is and removes the destination. The source loses its superseded tag only if this
-// command set it, because another move may have done so while this host was down.
+// rollBack leaves the guest as it is and removes the destination. The note says what remains of that.
 func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk) (note string, err error) {
-	if disk.dst.pivot || disk.toFile() && disk.location == onSource {
+	// The source loses its superseded tag only if this command set it, because another move may have done so while this
+	// host was down. For a destination file, which has no pivot tag, it is enough that the guest still runs on the source.
+	stillOnSource := disk.toFile() && disk.location == onSource
+	if disk.dst.pivot || stillOnSource {
 		if err := k.retagSource(ctx, work, disk.moveDisk, nil, disk.outdatedTags()); err != nil {
 			return "", err
 		}
@@ -207,6 +318,7 @@ func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk
 	if err := k.undoDefinition(ctx, disk.moveDisk, disk.dst); err != nil {
 		return "", err
 	}
+
 	// End the guest's hold on the destination.
 	if err := k.Engine.Settle(ctx, work.Guest); err != nil {
 		return "", err

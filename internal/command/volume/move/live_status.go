@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// diskAt says which volume a disk is on.
+// diskAt says where a guest has a disk. The values appear in messages.
 type diskAt string
 
 const (
@@ -22,101 +22,134 @@ const (
 	noDisk   diskAt = "the guest has no such disk"
 )
 
-// diskStatus of the disk in libvirt's status file.
+// diskStatus is the state of a disk in libvirt's status file, or in a definition.
 type diskStatus struct {
-	location                diskAt
-	mirroring, synchronized bool // a block copy to the destination is active; it is synchronized
-	foreignJob              bool // another block job is active
+	location     diskAt
+	mirroring    bool // a block copy to the destination is active
+	synchronized bool // that block copy is ready for the pivot
+	foreignJob   bool // another block job is active
 }
 
-// observeLive reads the state of a disk from the status file.
+// observeLive reads the state of a disk from the status file. With a zero destID, it identifies the destination by its name.
 func (k mover) observeLive(plan movePlan, disk moveDisk, destID model.VolumeID) (diskStatus, error) {
-	snap, err := k.Guests.Observe()
+	guests, err := k.Guests.Observe()
 	if err != nil {
 		return diskStatus{}, deps.Undetermined("cannot determine the state of guest %s: %v", plan.Guest, err)
 	}
-	switch snap.Liveness(plan.UUID, plan.Guest) {
+	switch guests.Liveness(plan.UUID, plan.Guest) {
 	case running.Gone:
 		return diskStatus{location: noGuest}, nil
 	case running.Unknown:
 		return diskStatus{}, deps.Undetermined("cannot determine whether guest %s is running on %s", plan.Guest, k.Host)
 	case running.Alive:
 	}
-	dom, err := domain.ParseStatus(snap.ByUUID[plan.UUID].XML)
+
+	dom, err := domain.ParseStatus(guests.ByUUID[plan.UUID].XML)
 	if err != nil {
 		return diskStatus{}, deps.Undetermined("cannot read the disks of guest %s: %v", plan.Guest, err)
 	}
-	s, _, err := k.observeDisk(dom, disk, disk.target(), destID)
-	return s, err
+	status, _, err := k.observeDisk(dom, disk, disk.target(), destID)
+	return status, err
 }
 
-func (k mover) observeDisk(dom *domain.Domain, d moveDisk, target string, destID model.VolumeID) (diskStatus, domain.Source, error) {
-	for _, disk := range dom.Disks {
-		if disk.Target != target {
-			continue
+// observeDisk returns the state and the <source> of the disk that a domain has at a target.
+func (k mover) observeDisk(dom *domain.Domain, disk moveDisk, target string, destID model.VolumeID) (diskStatus, domain.Source, error) {
+	for _, device := range dom.Disks {
+		if device.Target == target {
+			status, err := k.statusOf(device, disk, destID)
+			return status, device.Source, err
 		}
-		s := diskStatus{location: onOther}
-		for at, v := range map[diskAt]struct {
-			name string
-			id   model.VolumeID
-		}{onSource: {d.Volume, d.SourceID}, onDest: {d.Dest, destID}} {
-			is, err := k.isAt(disk.Source, v.name, v.id)
-			if err != nil {
-				return diskStatus{}, disk.Source, err
-			}
-			if is {
-				s.location = at
-			}
-		}
-		if disk.Mirror != nil {
-			is, err := k.isAt(*disk.Mirror, d.Dest, destID)
-			if err != nil {
-				return diskStatus{}, disk.Source, err
-			}
-			s.mirroring, s.foreignJob, s.synchronized = is, !is, is && disk.MirrorReady
-		}
-		return s, disk.Source, nil
 	}
 	return diskStatus{location: noDisk}, domain.Source{}, nil
 }
 
-// liveStatus reports synchronized copies as ended. It is called often, so it compares names and does not query LVM.
+// statusOf compares a domain's disk, and its mirror, with the ends of the move.
+func (k mover) statusOf(device domain.Disk, disk moveDisk, destID model.VolumeID) (diskStatus, error) {
+	atSource, err := k.isAt(device.Source, disk.Volume, disk.SourceID)
+	if err != nil {
+		return diskStatus{}, err
+	}
+	atDest, err := k.isAt(device.Source, disk.Dest, destID)
+	if err != nil {
+		return diskStatus{}, err
+	}
+
+	status := diskStatus{location: onOther}
+	switch {
+	case atDest:
+		status.location = onDest
+	case atSource:
+		status.location = onSource
+	}
+	if device.Mirror == nil {
+		return status, nil
+	}
+
+	mirrorsToDest, err := k.isAt(*device.Mirror, disk.Dest, destID)
+	if err != nil {
+		return diskStatus{}, err
+	}
+	status.mirroring = mirrorsToDest
+	status.synchronized = mirrorsToDest && device.MirrorReady
+	status.foreignJob = !mirrorsToDest
+	return status, nil
+}
+
+// liveStatus reports synchronized mirrors as ended. It is called often, so it compares names and does not query LVM.
 func (k mover) liveStatus(ctx context.Context, plan movePlan) command.Status {
-	total := model.Progress{Phase: "pivoting"}
-	copying, mirrors, gone := false, false, true
-	where := onSource
+	progress := model.Progress{Phase: "pivoting"}
+	var anyPresent, anyMirroring, anyBehind bool
+	lastLocation := onSource
 	for _, disk := range plan.Disks {
-		at, err := k.observeLive(plan, disk, model.VolumeID{})
+		status, err := k.observeLive(plan, disk, model.VolumeID{})
 		if err != nil {
 			return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
 		}
-		gone = gone && (at.location == noGuest || at.location == noDisk)
-		where, mirrors = at.location, mirrors || at.mirroring
-		done, end := disk.Size, disk.Size
-		if at.mirroring && !at.synchronized {
-			copying, done = true, 0
-			if j, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target()); err == nil && j.Found {
-				done, end = j.Done, j.End
-			}
+		lastLocation = status.location
+		if status.location != noGuest && status.location != noDisk {
+			anyPresent = true
 		}
-		total.Done, total.Total = total.Done+done, total.Total+end
+		if status.mirroring {
+			anyMirroring = true
+		}
+
+		if status.mirroring && !status.synchronized {
+			anyBehind = true
+			done, total := k.mirrorProgress(ctx, plan, disk)
+			progress.Done += done
+			progress.Total += total
+		} else {
+			progress.Done += disk.Size
+			progress.Total += disk.Size
+		}
 	}
+
 	switch {
-	case gone:
-		return command.Status{Where: command.Gone, Reason: string(where)}
-	case copying && !k.anyMirrorFailed(plan):
-		total.Phase = "copying"
-		return command.Status{Where: command.Running, Progress: total}
-	case mirrors:
-		return command.Status{Where: command.Ended, Reason: "the copy is synchronized", Progress: total}
+	case !anyPresent:
+		return command.Status{Where: command.Gone, Reason: string(lastLocation)}
+	case anyBehind && !k.anyMirrorFailed(plan):
+		progress.Phase = "copying"
+		return command.Status{Where: command.Running, Progress: progress}
+	case anyMirroring:
+		return command.Status{Where: command.Ended, Reason: "the copy is synchronized", Progress: progress}
 	}
-	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(where)}
+	return command.Status{Where: command.Ended, Reason: "the disk is on the " + string(lastLocation)}
 }
 
-// anyMirrorFailed reports whether a block copy has failed, which makes the others useless.
+// mirrorProgress returns the progress of a mirror in bytes. If libvirt does not report it, nothing counts as done.
+func (k mover) mirrorProgress(ctx context.Context, plan movePlan, disk moveDisk) (done, total int64) {
+	blockJob, err := k.Virt.BlockJob(ctx, plan.UUID, disk.target())
+	if err != nil || !blockJob.Found {
+		return 0, disk.Size
+	}
+	return blockJob.Done, blockJob.End
+}
+
+// anyMirrorFailed reports whether a mirror has failed, which makes the others useless.
 func (k mover) anyMirrorFailed(plan movePlan) bool {
 	for _, disk := range plan.Disks {
-		if at, err := k.observeLive(plan, disk, model.VolumeID{}); err == nil && at.location == onSource && !at.mirroring {
+		status, err := k.observeLive(plan, disk, model.VolumeID{})
+		if err == nil && status.location == onSource && !status.mirroring {
 			return true
 		}
 	}
