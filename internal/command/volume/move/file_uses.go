@@ -14,85 +14,105 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-// fileUses lists the guests on all live hosts that depend on a file. The error says why the list may be incomplete.
-// A host with an older release cannot answer; the result of the move warns about its definitions.
-func (k mover) fileUses(ctx context.Context, f hostfile.File, written bool) (uses []api.VolumeUse, incomplete error) {
-	uses, incomplete = k.usesHere(ctx, func(other hostfile.File) bool { return other.Path == f.Path })
-	id := api.FileIdentity{Path: f.Path, Inode: f.Inode}
+// fileUses lists the guests on all live hosts that depend on a file. written means that a running guest is writing to it,
+// so that its modification time cannot identify it.
+//
+// The list is valid even with an error, which says why it may be incomplete. A host with an older release cannot answer;
+// the result of the move warns about its definitions.
+func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (uses []api.VolumeUse, incomplete error) {
+	uses, incomplete = k.usesHere(ctx, func(other hostfile.File) bool { return other.Path == file.Path })
+
+	identity := api.FileIdentity{Path: file.Path, Inode: file.Inode}
 	if !written {
-		id.Modified = f.Modified
+		identity.Modified = file.Modified
 	}
 	hosts, err := k.Engine.LiveHosts(ctx)
 	if err != nil {
-		incomplete = deps.InUse("cannot determine which hosts may have a guest that uses %s: %v", f.Path, err)
+		incomplete = deps.InUse("cannot determine which hosts may have a guest that uses %s: %v", file.Path, err)
 	}
 	for _, host := range hosts {
 		if host == k.Host {
 			continue
 		}
-		there, err := callFileUses.Do(ctx, k.Peers, host, id)
+		usesThere, err := callFileUses.Do(ctx, k.Peers, host, identity)
 		if err != nil && !api.Outdated(err) {
-			incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", host, f.Path, err)
+			incomplete = deps.InUse("cannot determine whether a guest on %s uses %s: %v", host, file.Path, err)
 		}
-		uses = append(uses, there...)
+		uses = append(uses, usesThere...)
 	}
 	return uses, incomplete
 }
 
-// answerFileUses lists the guests of this host that depend on a peer's file.
-func (k mover) answerFileUses(ctx context.Context, _ string, id api.FileIdentity) ([]api.VolumeUse, error) {
-	return k.usesHere(ctx, func(f hostfile.File) bool {
-		return f.Inode == id.Inode && filepath.Base(f.Path) == filepath.Base(id.Path) && (id.Modified == 0 || f.Modified == id.Modified)
+// answerFileUses lists the guests of this host that depend on a peer's file, whose directory may have another path here.
+func (k mover) answerFileUses(ctx context.Context, _ string, identity api.FileIdentity) ([]api.VolumeUse, error) {
+	return k.usesHere(ctx, func(file hostfile.File) bool {
+		sameName := filepath.Base(file.Path) == filepath.Base(identity.Path)
+		timeMatches := identity.Modified == 0 || file.Modified == identity.Modified
+		return file.Inode == identity.Inode && sameName && timeMatches
 	})
 }
 
-func (k mover) usesHere(ctx context.Context, is func(hostfile.File) bool) (uses []api.VolumeUse, err error) {
-	defined, err := k.Definitions()
+// usesHere lists the definitions, and then the running guests, of this host that depend on the file that isFile recognizes.
+func (k mover) usesHere(ctx context.Context, isFile func(hostfile.File) bool) ([]api.VolumeUse, error) {
+	defined, definitionsErr := k.Definitions()
 	guests, observeErr := k.Guests.Observe()
-	if err = cmp.Or(err, observeErr); err != nil {
+	if err := cmp.Or(definitionsErr, observeErr); err != nil {
 		return nil, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
-	all := slices.Clone(defined)
-	for _, g := range guests.ByUUID {
-		if dom, err := domain.ParseStatus(g.XML); err == nil && g.Alive != running.Gone {
-			all = append(all, dom)
+
+	domains := slices.Clone(defined)
+	for _, guest := range guests.ByUUID {
+		dom, err := domain.ParseStatus(guest.XML)
+		if err == nil && guest.Alive != running.Gone {
+			domains = append(domains, dom)
 		}
 	}
-	for i, dom := range all {
+
+	var uses []api.VolumeUse
+	for i, dom := range domains {
+		isRunning := i >= len(defined)
 		for _, disk := range dom.Disks {
-			if part := k.partOf(ctx, disk, is); part != "" {
-				uses = append(uses, api.VolumeUse{
-					Host: k.Host, Guest: dom.Name, UUID: dom.UUID, Saved: dom.Saved, Running: i >= len(defined),
-					Target: disk.Target, Part: part, Role: string(disk.Role), Problem: strings.Join(disk.Unknown, ", "),
-				})
+			part := k.partOf(ctx, disk, isFile)
+			if part == "" {
+				continue
 			}
+			uses = append(uses, api.VolumeUse{
+				Host: k.Host, Guest: dom.Name, UUID: dom.UUID, Saved: dom.Saved, Running: isRunning,
+				Target: disk.Target, Part: part, Role: string(disk.Role), Problem: strings.Join(disk.Unknown, ", "),
+			})
 		}
 	}
 	return uses, ctx.Err()
 }
 
-// partOf returns what a file is to a disk, or "".
-func (k mover) partOf(ctx context.Context, disk domain.Disk, is func(hostfile.File) bool) api.Part {
-	matches := func(s domain.Source) bool {
-		path := k.locate(s)
+// partOf returns the part that a file plays in a disk, or "" if the disk does not depend on it.
+func (k mover) partOf(ctx context.Context, disk domain.Disk, isFile func(hostfile.File) bool) api.Part {
+	matches := func(source domain.Source) bool {
+		path := k.locate(source)
 		if path == "" || strings.HasPrefix(path, "/dev/") {
 			return false
 		}
-		f, err := k.Files.Stat(ctx, path)
-		return err == nil && is(f)
+		file, err := k.Files.Stat(ctx, path)
+		return err == nil && isFile(file)
 	}
-	chain, err := k.Engine.Sources(ctx, disk)
-	if err != nil {
-		chain = append([]domain.Source{disk.Source}, disk.Backing...)
+	dataFileMatches := func(source domain.Source) bool { return source.Data != nil && matches(*source.Data) }
+
+	sources, err := k.Engine.Sources(ctx, disk)
+	if err != nil { // fall back on the chain that the definition declares
+		sources = append([]domain.Source{disk.Source}, disk.Backing...)
 	}
-	switch depth := slices.IndexFunc(chain, matches); {
+
+	depth := slices.IndexFunc(sources, matches)
+	switch {
 	case depth > 0:
 		return api.PartBacking
 	case depth == 0 && disk.Drive():
 		return api.PartDisk
-	case depth == 0, disk.Mirror != nil && matches(*disk.Mirror):
+	case depth == 0:
 		return api.PartDevice
-	case slices.ContainsFunc(chain, func(s domain.Source) bool { return s.Data != nil && matches(*s.Data) }):
+	case disk.Mirror != nil && matches(*disk.Mirror):
+		return api.PartDevice
+	case slices.ContainsFunc(sources, dataFileMatches):
 		return api.PartData
 	}
 	return ""

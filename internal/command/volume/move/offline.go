@@ -17,21 +17,45 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// copyPlan returns the copy plan of a disk: byte for byte unless the image is converted or rewritten.
+// An offline move copies disks that no guest is using, with qemu-img in a job. The locks and tags below apply to
+// volumes; source_file.go describes what takes their place for files.
+//
+// Steps:
+//  1. Lock each source exclusively, check it again, and create its destination, tagged as incomplete. Start the job,
+//     which copies and verifies all disks (startOffline).
+//  2. Once the job has succeeded, verify that the command has held all volumes exclusively without interruption
+//     (secureDisks). If it has not, or if the job has failed or the command was cancelled, abort the move.
+//  3. Store the plan as an intent in the guest's record, if there is a guest (prepareCommit).
+//  4. Tag every destination with model.TagPivot, which marks it as verified (commitOffline).
+//  5. Tag every source as superseded. The source gets model.TagPivot in the same step, which distinguishes this move
+//     from another one that has superseded it.
+//  6. For each disk, update the definitions on all hosts, commit the destination, and remove model.TagPivot from the source.
+//  7. Remove the intent, and release the command's holds.
+//
+// Commit point: the superseded tag on the first source. No guest can start from that volume afterwards, so Finish no
+// longer aborts the move, even if it is cancelled.
+//
+// After a crash: the job and the command's locks outlive the daemon. The next daemon repeats Finish, which sees from
+// the tags whether the move is committed, and continues.
+//
+// If the host fails, the locks are lost. Before the commit point, the guest can start from its sources, and the executor
+// aborts the move when it returns; it keeps a copy that may be the only complete one (abortOffline). After the commit
+// point, the guest cannot start until Recover has completed the move or, if step 5 was unfinished, has undone it.
+// Without a record, only the executor completes the move, and it leaves an unfinished step 5 to the administrator.
+
+// copyPlan returns how a disk is copied: byte for byte, unless the image is converted or rewritten.
 func (p movePlan) copyPlan(disk moveDisk) deps.CopyPlan {
-	from, to := disk.Format, disk.ToFormat
-	if from == to && !disk.Rewrite {
-		from, to = deps.FormatRaw, deps.FormatRaw
+	args := api.CopyArgs{Source: disk.Volume, Destination: disk.Dest, Format: disk.Format, ToFormat: disk.ToFormat, Bandwidth: p.Bandwidth}
+	if !disk.reencodes() {
+		args.Format = deps.FormatRaw
+		args.ToFormat = deps.FormatRaw
 	}
-	return deps.CopyPlan{
-		CopyArgs: api.CopyArgs{Source: disk.Volume, Destination: disk.Dest, Format: from, ToFormat: to, Bandwidth: p.Bandwidth},
-		SourceID: disk.SourceID, Size: disk.Size,
-	}
+	return deps.CopyPlan{CopyArgs: args, SourceID: disk.SourceID, Size: disk.Size}
 }
 
 // startOffline acquires the sources, creates the destinations and starts a job that copies the disks in sequence,
 // after the given steps.
-func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, copies []job.Step) error {
+func (k mover) startOffline(ctx context.Context, cmd command.Command, plan movePlan, steps []job.Step) error {
 	work := plan.work(cmd.Key)
 	var rebases []job.Step
 	for _, disk := range plan.Disks {
@@ -39,28 +63,38 @@ func (k mover) startOffline(ctx context.Context, cmd command.Command, plan moveP
 		if err != nil {
 			return err
 		}
-		steps, to, err := k.prepareCopy(ctx, work, plan.copyPlan(disk), disk, content)
+		copySteps, target, err := k.prepareCopy(ctx, work, plan.copyPlan(disk), disk, content)
 		if err != nil {
 			return err
 		}
+
 		if disk.fromFile() {
-			copies = append(copies, job.Step{Argv: step.CheckStep(imagefile.Image{File: disk.File, Format: disk.Format})})
+			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: disk.File, Format: disk.Format})})
 		}
-		copies = append(copies, steps...)
+		steps = append(steps, copySteps...)
 		if disk.Rebase {
-			below := content.Backing[0]
-			rebase := []string{"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", cmp.Or(content.Image.Header.BackingFormat, below.Format), "-b", below.Path, to.Path()}
-			rebases = append(rebases, step.WithFiles(job.Steps("", rebase), to.File)...)
+			rebases = append(rebases, rebaseSteps(content, target)...)
 		}
 	}
-	return deps.StartJob(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), append(copies, rebases...))
+	return deps.StartJob(ctx, k.Jobs, cmd.Key, "move "+fromTo(plan.Disks), append(steps, rebases...))
 }
 
-// acquireSource locks a source volume, and repeats the checks of the plan.
+// rebaseSteps returns the steps that store the absolute path of the source's backing image in the header of its copy.
+func rebaseSteps(content storage.Volume, target dest.Target) []job.Step {
+	backing := content.Backing[0]
+	backingFormat := cmp.Or(content.Image.Header.BackingFormat, backing.Format)
+	argv := []string{
+		"qemu-img", "rebase", "-u", "-t", "writeback", "-f", deps.FormatQcow2, "-F", backingFormat, "-b", backing.Path, target.Path(),
+	}
+	return step.WithFiles(job.Steps("", argv), target.File)
+}
+
+// acquireSource locks a source volume, repeats the checks of the plan, and describes the source as it is now.
 func (k mover) acquireSource(ctx context.Context, work activation.Work, plan movePlan, disk *moveDisk) (storage.Volume, error) {
 	if disk.fromFile() {
 		return k.recheckFile(ctx, plan, disk)
 	}
+
 	src, err := k.Engine.Acquire(ctx, work, disk.Volume, model.RoleWritable)
 	if err != nil {
 		return storage.Volume{}, err
@@ -74,29 +108,47 @@ func (k mover) acquireSource(ctx context.Context, work activation.Work, plan mov
 	return k.describeMovable(ctx, plan, disk, src)
 }
 
-// prepareCopy creates the destination of a disk. It also returns the steps that fill it.
-func (k mover) prepareCopy(ctx context.Context, work activation.Work, plan deps.CopyPlan, disk moveDisk, content storage.Volume) (steps []job.Step, to dest.Target, err error) {
-	volumes, virtual := []model.Volume{content.Volume}, content.VirtualSize()
+// prepareCopy creates the destination of a disk. It returns the steps that fill it, and the destination itself.
+func (k mover) prepareCopy(
+	ctx context.Context, work activation.Work, plan deps.CopyPlan, disk moveDisk, content storage.Volume,
+) ([]job.Step, dest.Target, error) {
+	length := content.VirtualSize() // bytes to copy
+	var volumes []model.Volume      // the job verifies that these are still the same
 	if disk.fromFile() {
-		volumes, plan.Chain, content.Image.Path = nil, disk.File.Ref(), disk.File.Ref()
+		plan.Chain = disk.File.Ref()
+		content.Image.Path = disk.File.Ref()
+	} else {
+		volumes = append(volumes, content.Volume)
 	}
+
 	if plan.Bytewise() {
-		virtual = disk.Size
-	} else if content.Image.Header.Backing != "" { // overridden by the definition
+		length = disk.Size
+	} else if content.Image.Header.Backing != "" {
+		// The definition overrides the backing image that the header names.
 		plan.Chain = qemuimg.ChainName(content.Image, nil)
 	}
 	if deps.IsThin(disk.Tags) {
-		if plan.Options = content.Image.Header.Options; plan.Bytewise() && !disk.fromFile() {
-			virtual = k.Sizer().ImageEnd(ctx, content.Volume)
-			plan.Chain = deps.Head(disk.Volume, virtual)
+		plan.Options = content.Image.Header.Options
+		if plan.Bytewise() && !disk.fromFile() {
+			// Copy the volume only up to the end of its image.
+			length = k.Sizer().ImageEnd(ctx, content.Volume)
+			plan.Chain = deps.Head(disk.Volume, length)
 		}
 	}
+
+	// A volume can be larger than the file that it receives, so the space behind the copied bytes must be zeroed.
 	var copied int64
 	if disk.fromFile() && plan.ToFormat == deps.FormatRaw {
-		copied = virtual
+		copied = length
 	}
-	if to, err = k.createDest(ctx, work, disk, content, copied); !disk.toFile() {
-		volumes = append(volumes, to.Volume)
+	target, err := k.createDest(ctx, work, disk, content, copied)
+	if err != nil {
+		return nil, dest.Target{}, err
 	}
-	return append(job.Steps("", step.SameStep(volumes...)), to.Fill(plan.Copy(), virtual, disk.File)...), to, err
+	if !disk.toFile() {
+		volumes = append(volumes, target.Volume)
+	}
+
+	steps := job.Steps("", step.SameStep(volumes...))
+	return append(steps, target.Fill(plan.Copy(), length, disk.File)...), target, nil
 }

@@ -3,55 +3,57 @@ package move
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/activation"
 )
 
-// offlineDisk is a disk with the current state of its ends.
+// offlineDisk is a disk that no guest is using, with the current state of its ends.
 type offlineDisk struct {
 	moveDisk
 	src sourceState
 	dst destState
 }
 
-// finishOffline commits or aborts an offline move. The commit point is the superseded tag on the first source: no
-// guest can start from it afterwards, so the move must be completed. Until then, the command must have held all
-// volumes exclusively without interruption. model.TagPivot distinguishes this move from another that tagged the source.
+// finishOffline commits or aborts an offline move, by the protocol in offline.go.
 func (k mover) finishOffline(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
 	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
 	if err != nil {
 		return command.Verdict{}, err
 	}
+
 	var disks []offlineDisk
-	decided := false
 	for _, disk := range plan.Disks {
-		o := offlineDisk{moveDisk: disk}
-		if o.dst, err = k.observeDest(ctx, cmd.Key, disk); err != nil {
+		dst, err := k.observeDest(ctx, cmd.Key, disk)
+		if err != nil {
 			return command.Verdict{}, err
 		}
-		if o.src, err = k.observeSource(ctx, cmd.Key, disk); err != nil && (!disk.fromFile() || report.OK()) { // a failed job commits nothing
+		// A failed job commits nothing, so the move can then be aborted without access to a source file.
+		sourceIsNeeded := !disk.fromFile() || report.OK()
+		src, err := k.observeSource(ctx, cmd.Key, disk)
+		if err != nil && sourceIsNeeded {
 			return command.Verdict{}, err
 		}
-		if disk.toFile() && o.src.committed && !o.dst.exists {
+		if disk.toFile() && src.committed && !dst.exists {
 			return disk.missingVerdict(), nil
 		}
-		decided = decided || o.decided()
-		disks = append(disks, o)
+		disks = append(disks, offlineDisk{moveDisk: disk, src: src, dst: dst})
 	}
-	if decided {
+
+	if slices.ContainsFunc(disks, offlineDisk.decided) {
 		return k.followDecided(ctx, cmd, plan, disks)
 	}
-	reason := ""
-	switch {
-	case !report.OK(), cmd.Cancelled != "":
+
+	var reason string // why the move must be aborted
+	if !report.OK() || cmd.Cancelled != "" {
 		reason = deps.FailureReason(k.Jobs, cmd, report, status.Began)
-	default:
-		if reason, err = k.prepareCommit(ctx, cmd.Key, plan, disks); err != nil {
+	} else {
+		reason, err = k.prepareCommit(ctx, cmd.Key, plan, disks)
+		if err != nil {
 			return command.Verdict{}, err
 		}
 	}
@@ -62,89 +64,113 @@ func (k mover) finishOffline(ctx context.Context, cmd command.Command, plan move
 }
 
 // decided reports whether the move of this disk is committed. Once the copy is complete, the source may have been
-// reused or deleted.
-func (o offlineDisk) decided() bool {
-	if !o.dst.verified() {
+// reused or deleted, so its tags no longer count.
+func (d offlineDisk) decided() bool {
+	if !d.dst.verified() {
 		return false
 	}
-	return !o.dst.incomplete || o.src.committed
+	return !d.dst.incomplete || d.src.committed
+}
+
+// anyComplete reports whether the copy of any disk is complete. That proves that all sources have been superseded,
+// although some may have been deleted since.
+func anyComplete(disks []offlineDisk) bool {
+	return slices.ContainsFunc(disks, func(disk offlineDisk) bool { return disk.dst.complete() })
 }
 
 // missingVerdict is the verdict for a committed move whose destination file cannot be found.
 func (d moveDisk) missingVerdict() command.Verdict {
-	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'", d.Dest, d.Volume)
+	return deps.NotYet("%s, the copy of %s, is missing; mount its file system, or check both and run 'virtlvm command resolve'",
+		d.Dest, d.Volume)
 }
 
-// keptNote returns the note for a verified copy whose move may have been committed. The evidence is lost if the operator
-// has since deleted or overwritten the source.
+// keptNote returns the note for a verified copy whose move may have been committed. The evidence is lost if the
+// administrator has since deleted or overwritten the source.
 func (d moveDisk) keptNote() string {
 	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
 // prepareCommit secures the disks and stores the intent, or returns why the move must be aborted.
 func (k mover) prepareCommit(ctx context.Context, key string, plan movePlan, disks []offlineDisk) (reason string, err error) {
-	if reason, err = k.secureDisks(ctx, key, plan, disks); reason != "" || err != nil {
+	reason, err = k.secureDisks(ctx, key, plan, disks)
+	if err != nil || reason != "" {
 		return reason, err
 	}
-	if _, err = k.storeIntent(ctx, plan.work(key), plan); err != nil && !deps.Retryable(ctx, err) {
+
+	_, err = k.storeIntent(ctx, plan.work(key), plan)
+	if err != nil && !deps.Retryable(ctx, err) {
 		return err.Error(), nil
 	}
 	return "", err
 }
 
-// secureDisks returns a reason if a source or its copy may have been modified since the copy.
+// secureDisks returns a reason if a source or its copy may have been modified since the job. Otherwise it trims the
+// thin copies and secures the files, and updates the state of those in disks.
 func (k mover) secureDisks(ctx context.Context, key string, plan movePlan, disks []offlineDisk) (reason string, err error) {
-	for n, disk := range disks {
-		for i, name := range []string{disk.Volume, disk.Dest} {
-			if filepath.IsAbs(name) {
-				continue
-			}
-			volume := []model.Volume{disk.src.Volume, disk.dst.Volume}[i]
-			if volume.ID == (model.VolumeID{}) {
-				return name + " was removed or replaced", nil
-			}
-			alone, err := k.HeldExclusively(ctx, plan.work(key), volume)
-			if err != nil {
-				return "", err
-			}
-			if !alone {
-				return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock (this host restarted, or the lock was released manually)", name), nil
+	work := plan.work(key)
+	for i, disk := range disks {
+		if !disk.fromFile() {
+			if reason, err := k.checkStillLocked(ctx, work, disk.Volume, disk.src.Volume); err != nil || reason != "" {
+				return reason, err
 			}
 		}
-		if err := k.TrimCopy(ctx, plan.work(key), disk.dst.Volume, disk.Tags); err != nil {
+		if !disk.toFile() {
+			if reason, err := k.checkStillLocked(ctx, work, disk.Dest, disk.dst.Volume); err != nil || reason != "" {
+				return reason, err
+			}
+		}
+
+		if err := k.TrimCopy(ctx, work, disk.dst.Volume, disk.Tags); err != nil {
 			return "", err
 		}
 		if err := k.secureFiles(ctx, key, disk.moveDisk); err != nil {
 			return err.Error(), ctx.Err()
 		}
-		if disk.toFile() && !disk.dst.exists { // it has just got its name
-			disks[n].dst = destState{exists: true, created: true, incomplete: true}
+		if disk.toFile() && !disk.dst.exists { // secureFiles has just given it its final name
+			disks[i].dst = destState{exists: true, created: true, incomplete: true}
 		}
+	}
+	return "", nil
+}
+
+// checkStillLocked returns a reason unless the command has held a volume exclusively without interruption. The volume is
+// zero if it no longer exists.
+func (k mover) checkStillLocked(ctx context.Context, work activation.Work, name string, volume model.Volume) (reason string, err error) {
+	if volume.ID == (model.VolumeID{}) {
+		return name + " was removed or replaced", nil
+	}
+	exclusive, err := k.HeldExclusively(ctx, work, volume)
+	if err != nil {
+		return "", err
+	}
+	if !exclusive {
+		return fmt.Sprintf("%s may have been modified after the copy because the command lost its exclusive lock "+
+			"(this host restarted, or the lock was released manually)", name), nil
 	}
 	return "", nil
 }
 
 // followDecided completes a committed move after a crash, provided that the remaining disks are unchanged.
 func (k mover) followDecided(ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk) (command.Verdict, error) {
-	// A copy becomes complete only after all sources are superseded; some may have been deleted since.
-	all := slices.ContainsFunc(disks, func(disk offlineDisk) bool {
-		return disk.dst.verified() && !disk.dst.incomplete
-	})
-	var rest []offlineDisk
+	allWereSuperseded := anyComplete(disks)
+	var remaining []offlineDisk
 	for _, disk := range disks {
 		if disk.toFile() && !disk.dst.exists {
 			return disk.missingVerdict(), nil
 		}
-		if !disk.decided() && (!all || disk.src.exists) {
-			rest = append(rest, disk)
+		deletedAfterCommit := allWereSuperseded && !disk.src.exists
+		if !disk.decided() && !deletedAfterCommit {
+			remaining = append(remaining, disk)
 		}
 	}
-	reason, err := k.secureDisks(ctx, cmd.Key, plan, rest)
+
+	reason, err := k.secureDisks(ctx, cmd.Key, plan, remaining)
 	if err != nil {
 		return command.Verdict{}, err
 	}
 	if reason != "" {
-		return deps.NotYet("only some of the disks have moved, and %s; check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
+		return deps.NotYet("only some of the disks have moved, and %s; "+
+			"check all volumes and the guest definitions, then run 'virtlvm command resolve'", reason), nil
 	}
 	return k.commitOffline(ctx, cmd, plan, disks)
 }
@@ -153,56 +179,79 @@ func (k mover) followDecided(ctx context.Context, cmd command.Command, plan move
 // definitions.
 func (k mover) commitOffline(ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk) (command.Verdict, error) {
 	work := plan.work(cmd.Key)
+	pivotTag := model.TagPivot + cmd.Key
+
 	for _, disk := range disks {
 		if !disk.dst.incomplete {
-			continue // gone, or complete already
+			continue // the copy is gone, or already complete
 		}
 		if err := k.markPivot(ctx, work, disk.moveDisk, disk.dst); err != nil {
 			return command.Verdict{}, err
 		}
 	}
+
+	// The first source that is superseded commits the move.
 	for _, disk := range disks {
 		if !disk.dst.incomplete {
 			continue // its source may be in use again
 		}
-		if err := k.supersede(ctx, work, disk.moveDisk, model.TagPivot+cmd.Key); err != nil {
+		if err := k.supersede(ctx, work, disk.moveDisk, pivotTag); err != nil {
 			return command.Verdict{}, err
 		}
 	}
+
 	var moved []string
 	var defined redefinition
 	for _, disk := range disks {
 		if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, &defined); err != nil {
 			return command.Verdict{}, err
 		}
-		if err := k.retagSource(ctx, work, disk.moveDisk, nil, []string{model.TagPivot + cmd.Key}); err != nil {
+		if err := k.retagSource(ctx, work, disk.moveDisk, nil, []string{pivotTag}); err != nil {
 			return command.Verdict{}, err
 		}
-		text := fmt.Sprintf("%s is a verified copy of %s", disk.Dest, disk.Volume)
-		for _, user := range disk.Users {
-			text += fmt.Sprintf(", and is disk %s of guest %s", user.Target, user.Guest)
-		}
-		moved = append(moved, text+"; "+disk.leftoverNote(cmd.Key, "is tagged"))
+		moved = append(moved, disk.movedText(cmd.Key))
 	}
 	return defined.verdict(strings.Join(moved, "; ")), nil
 }
 
-// abortOffline removes the unverified copies.
-func (k mover) abortOffline(ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk, reason string) (command.Verdict, error) {
-	notes := ""
+// movedText describes a disk whose offline move is complete.
+func (d offlineDisk) movedText(key string) string {
+	text := fmt.Sprintf("%s is a verified copy of %s", d.Dest, d.Volume)
+	for _, user := range d.Users {
+		text += fmt.Sprintf(", and is disk %s of guest %s", user.Target, user.Guest)
+	}
+	return text + "; " + d.leftoverNote(key, "is tagged")
+}
+
+// abortOffline gives source files their names back, and removes the copies that are certainly not needed.
+func (k mover) abortOffline(
+	ctx context.Context, cmd command.Command, plan movePlan, disks []offlineDisk, reason string,
+) (command.Verdict, error) {
+	work := plan.work(cmd.Key)
+	var notes string
 	for _, disk := range disks {
 		if disk.fromFile() {
 			notes += k.sourceFile(cmd.Key, disk.moveDisk).restore(ctx)
 		}
-		if disk.dst.verified() && (!disk.dst.incomplete || disk.src.committed || !k.Holds(plan.work(cmd.Key), disk.src.Volume)) { // otherwise the source is intact
+		if k.mayBeOnlyCopy(work, disk) {
 			notes += disk.keptNote()
 			continue
 		}
-		note, err := k.output(plan.work(cmd.Key), disk.moveDisk).Discard(ctx)
+
+		note, err := k.output(work, disk.moveDisk).Discard(ctx)
 		if err != nil {
 			return command.Verdict{}, err
 		}
 		notes += note
 	}
 	return deps.NotDone("cannot move %s: %s%s", fromTo(plan.Disks), reason, notes), nil
+}
+
+// mayBeOnlyCopy reports whether a destination is verified, and its source is not known to be intact. The source is
+// intact if the move of the disk is undecided and the command has held the source all along.
+func (k mover) mayBeOnlyCopy(work activation.Work, disk offlineDisk) bool {
+	if !disk.dst.verified() {
+		return false
+	}
+	return disk.decided() || !k.Holds(work, disk.src.Volume)
 }
