@@ -1,7 +1,6 @@
 package move
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -23,103 +22,136 @@ type redefinition struct {
 	failed bool // a definition on a reachable host still uses the source
 }
 
-// redefineAll updates the definitions on every host after a disk has moved.
-func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, r *redefinition) error {
-	if reused, err := k.sourceReused(ctx, key, disk); reused || err != nil {
+// redefineAll updates the definitions on every host after a disk has moved, and adds the outcome to result.
+func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, result *redefinition) error {
+	reused, err := k.sourceReused(ctx, key, disk)
+	if err != nil || reused {
 		return err
 	}
+
+	// The executor also changes the definitions of registered guests, and need not verify its own move.
 	req := k.redefineRequest(ctx, key, disk)
-	answer, err := k.redefineHere(ctx, req, func(string) bool { return false }, func() error { return nil })
+	skipNone := func(string) bool { return false }
+	alreadyVerified := func() error { return nil }
+	local, err := k.redefineHere(ctx, req, skipNone, alreadyVerified)
 	if err != nil {
 		return err
 	}
-	r.fail(answer.Failed)
-	if err := k.publishDefinitions(ctx, answer.Updated, disk.Users); err != nil {
+	result.fail(local.Failed)
+	if err := k.publishDefinitions(ctx, local.Updated, disk.Users); err != nil {
 		return err
 	}
+
+	k.redefineOnPeers(ctx, req, disk, result)
+	if err := k.declareBacking(ctx, disk); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// redefineOnPeers asks the other hosts to update their definitions, and adds their answers to result. A host that does
+// not answer causes only a warning.
+func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest, disk moveDisk, result *redefinition) {
 	registered := len(disk.Users) == 1 && k.Registered(disk.Users[0].UUID)
+
 	var mu sync.Mutex
 	answers := map[string]api.RedefineAnswer{}
-	missed := k.Updater().Each(ctx, func(host string) (err error) {
-		var answer api.RedefineAnswer
-		if disk.fromFile() || disk.toFile() {
-			answer, err = callRedefineFile.Do(ctx, k.Peers, host, req)
-		} else {
-			answer, err = callRedefine.Do(ctx, k.Peers, host, req.RedefineRequest)
-		}
+	missed := k.Updater().Each(ctx, func(host string) error {
+		answer, err := k.askToRedefine(ctx, host, req, disk)
 		mu.Lock()
 		defer mu.Unlock()
 		answers[host] = answer
 		return err
 	})
-	if registered { // publish has reported them
-		clear(missed)
-	}
-	for _, host := range slices.Sorted(maps.Keys(missed)) {
-		api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
-			host, api.OneLine(missed[host].Error()), disk.Volume, pathOf(disk.Dest), k.Host)
+
+	if !registered { // otherwise publishDefinitions has reported these hosts
+		for _, host := range slices.Sorted(maps.Keys(missed)) {
+			api.Warn(ctx, api.WarnNotUpdated, host, "definitions on %s were not updated (%s): "+
+				"if a guest there uses %s, change it to %s with 'virtlvm guest resolve GUEST --keep %s' or 'virsh edit'",
+				host, api.OneLine(missed[host].Error()), disk.Volume, pathOf(disk.Dest), k.Host)
+		}
 	}
 	for _, host := range slices.Sorted(maps.Keys(answers)) {
-		if updated := answers[host].Updated; len(updated) > 0 {
-			r.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(updated, ", "), host)
+		answer := answers[host]
+		if len(answer.Updated) > 0 {
+			result.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(answer.Updated, ", "), host)
 		}
-		r.fail(answers[host].Failed)
+		result.fail(answer.Failed)
 	}
-	return cmp.Or(k.declareBacking(ctx, disk), ctx.Err())
 }
 
-// declareBacking adds the backing chain of a file that has become a volume, whose header AppArmor's helper cannot read. A host
-// that misses it still has a correct definition.
+// askToRedefine sends the request to one host, with the peer call that fits the ends of the move.
+func (k mover) askToRedefine(ctx context.Context, host string, req api.RedefineFileRequest, disk moveDisk) (api.RedefineAnswer, error) {
+	if disk.involvesFile() {
+		return callRedefineFile.Do(ctx, k.Peers, host, req)
+	}
+	return callRedefine.Do(ctx, k.Peers, host, req.RedefineRequest)
+}
+
+// declareBacking adds the backing chain of a file that has become a volume to the definitions, because AppArmor's helper
+// cannot read the header of a volume. A host that misses this still has a correct definition.
 func (k mover) declareBacking(ctx context.Context, disk moveDisk) error {
 	if disk.Declare == nil || disk.toFile() {
 		return nil
 	}
 	volume, err := k.Engine.Lookup(ctx, disk.Dest)
-	if err == nil {
-		_, err = k.Redeclare(ctx, volume, disk.Declare[1:])
+	if err != nil {
+		return ignoreNotFound(err)
 	}
+	_, err = k.Redeclare(ctx, volume, disk.Declare[1:])
+	return ignoreNotFound(err)
+}
+
+func ignoreNotFound(err error) error {
 	if deps.IsNotFound(err) {
 		return nil
 	}
 	return err
 }
 
-// publishDefinitions stores the changed definitions of registered guests, which the other hosts then follow.
-func (k mover) publishDefinitions(ctx context.Context, updated []string, users []diskUser) error {
+// publishDefinitions stores the changed definitions of registered guests, which the other hosts then follow. These are
+// the guests with the given names, and the users of the disk.
+func (k mover) publishDefinitions(ctx context.Context, names []string, users []diskUser) error {
 	for _, user := range users {
-		updated = append(updated, user.Guest)
+		names = append(names, user.Guest)
 	}
-	slices.Sort(updated)
-	for _, name := range slices.Compact(updated) {
-		if e, registered := k.Registry.Lookup(name); registered {
-			if err := k.Updater().Publish(ctx, e.UUID, false); err != nil {
-				api.Warn(ctx, api.WarnNotUpdated, "", "the record of guest %s is not updated yet: %v", name, err)
-			}
+	slices.Sort(names)
+
+	for _, name := range slices.Compact(names) {
+		entry, registered := k.Registry.Lookup(name)
+		if !registered {
+			continue
+		}
+		if err := k.Updater().Publish(ctx, entry.UUID, false); err != nil {
+			api.Warn(ctx, api.WarnNotUpdated, "", "the record of guest %s is not updated yet: %v", name, err)
 		}
 	}
 	return ctx.Err()
 }
 
-// sourceReused reports whether the source is in use again, as it may be after a long interruption.
+// sourceReused reports whether the source, or its name, is in use again, as it may be after a long interruption.
 func (k mover) sourceReused(ctx context.Context, key string, disk moveDisk) (bool, error) {
 	if disk.fromFile() {
 		src, err := k.observeSource(ctx, key, disk)
-		return src.exists && !src.superseded, err
+		return src.usable(), err
 	}
-	src, err := k.Engine.Lookup(ctx, disk.Volume)
-	if deps.IsNotFound(err) {
-		return false, nil
+
+	volume, err := k.Engine.Lookup(ctx, disk.Volume)
+	if err != nil {
+		return false, ignoreNotFound(err)
 	}
-	return src.ID != disk.SourceID || !src.HasTag(model.TagSuperseded), err
+	return volume.ID != disk.SourceID || !volume.HasTag(model.TagSuperseded), nil
 }
 
+// fail records the definitions that a host could not update, with one message for each.
 func (r *redefinition) fail(messages []string) {
-	for _, m := range messages {
-		r.notes, r.failed = r.notes+"; "+m, true
+	for _, message := range messages {
+		r.notes += "; " + message
+		r.failed = true
 	}
 }
 
-// verdict is that of a move whose data has arrived: it has not succeeded if it leaves a guest unable to start.
+// verdict returns the verdict of a move whose data has arrived: it has not succeeded if it leaves a guest unable to start.
 func (r *redefinition) verdict(moved string) command.Verdict {
 	if r.failed {
 		return deps.NotDone("the data was moved, but not every definition could be updated%s; %s", r.notes, moved)
@@ -131,15 +163,20 @@ func (r *redefinition) verdict(moved string) command.Verdict {
 func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG string) error {
 	hosts, err := k.Engine.Hosts(ctx)
 	tolerate.Warn(ctx, "check that all hosts of the guest have the destination", err)
+
 	for _, use := range src.Uses {
-		_, known := hosts[k.Host][toVG]
-		_, member := hosts[use.Host][toVG]
-		switch {
-		case use.Part != api.PartDisk || use.Host == k.Host:
-		case use.UUID == "":
-			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there", src.Name(), storage.Describe(use))
-		case known && !member:
-			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there", src.Name(), storage.Describe(use), toVG, toVG)
+		if use.Part != api.PartDisk || use.Host == k.Host {
+			continue
+		}
+		if use.UUID == "" {
+			return deps.Unsupported("%s %s; the virtlvm release there cannot update that definition: upgrade it, or undefine the guest there",
+				src.Name(), storage.Describe(use))
+		}
+		_, joinedHere := hosts[k.Host][toVG]
+		_, joinedThere := hosts[use.Host][toVG]
+		if joinedHere && !joinedThere {
+			return deps.Unsupported("%s %s; that host has not joined %s: run 'vgchange --lockstart %s' there, or undefine the guest there",
+				src.Name(), storage.Describe(use), toVG, toVG)
 		}
 	}
 	return nil
@@ -148,14 +185,18 @@ func (k mover) checkRedefinable(ctx context.Context, src storage.Volume, toVG st
 // redefineRequest describes a completed move to the hosts that may define its guest.
 func (k mover) redefineRequest(ctx context.Context, key string, disk moveDisk) api.RedefineFileRequest {
 	from := api.LentVolume{VGUUID: disk.SourceID.VG, LVUUID: disk.SourceID.LV, Name: disk.Volume}
-	req := api.RedefineFileRequest{RedefineRequest: api.RedefineRequest{From: from, To: disk.Dest, Format: disk.ToFormat}, Key: key, Inode: disk.File.Inode}
+	req := api.RedefineFileRequest{
+		RedefineRequest: api.RedefineRequest{From: from, To: disk.Dest, Format: disk.ToFormat},
+		Key:             key,
+		Inode:           disk.File.Inode,
+	}
 	if disk.fromFile() {
 		req.Guest = disk.Users[0].UUID
 	}
 	if disk.toFile() {
-		f, err := k.Files.StatResolved(ctx, disk.Dest)
+		file, err := k.Files.StatResolved(ctx, disk.Dest)
 		tolerate.Warn(ctx, "identify the new file for the other hosts", err)
-		req.ToInode = f.Inode
+		req.ToInode = file.Inode
 	}
 	return req
 }

@@ -15,38 +15,42 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// answerRedefine points every definition on this host that uses the source of a move at its destination. Peers call it.
-// Registered guests follow the executor's definition instead.
+// answerRedefine serves the request of a move on another host. It skips registered guests, which follow the executor's
+// definition instead.
 func (k mover) answerRedefine(ctx context.Context, _ string, req api.RedefineFileRequest) (api.RedefineAnswer, error) {
 	if err := deps.CheckFormat(&req.Format, deps.FormatRaw); err != nil {
 		return api.RedefineAnswer{}, err
 	}
-	return k.redefineHere(ctx, req, k.Registered, lazy.Value(func() error { return k.verifyMove(ctx, req) }))
+	verifyOnce := lazy.Value(func() error { return k.verifyMove(ctx, req) })
+	return k.redefineHere(ctx, req, k.Registered, verifyOnce)
 }
 
-func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error) (answer api.RedefineAnswer, err error) {
-	all, err := k.Definitions()
+// redefineHere points every definition on this host that uses the source of a move at its destination, except for the
+// guests that skip selects. It changes a disk only if verify succeeds. A failure is listed in the answer, unless a
+// repetition may help.
+func (k mover) redefineHere(
+	ctx context.Context, req api.RedefineFileRequest, skip func(uuid string) bool, verify func() error,
+) (api.RedefineAnswer, error) {
+	var answer api.RedefineAnswer
+	definitions, err := k.Definitions()
 	if err != nil {
 		return answer, deps.Undetermined("cannot read the guest definitions on %s: %v", k.Host, err)
 	}
-	for _, dom := range slices.DeleteFunc(all, func(dom *domain.Domain) bool { return skip(dom.UUID) }) {
+	definitions = slices.DeleteFunc(definitions, func(dom *domain.Domain) bool { return skip(dom.UUID) })
+
+	for _, dom := range definitions {
 		for _, disk := range dom.Disks {
-			at, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
-			if at {
-				if err = verify(); err == nil {
-					err = k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), rpc.DiskSource{Path: pathOf(req.To), Format: req.Format})
-				}
-			}
-			arrived := err == nil && (at || k.locate(disk.Source) == pathOf(req.To)) // by a pivot, or in an earlier attempt
-			if arrived {
-				err = k.Updater().Refinish(ctx, dom, req.To)
-			}
-			switch {
-			case (at || arrived) && (deps.OutcomeUnknown(ctx, err) || api.KindOf(err) == api.KindUnreachable):
+			was, err := k.followMove(ctx, req, dom, disk, verify)
+			if was != onOther && deps.Retryable(ctx, err) {
 				return answer, err
-			case err != nil:
-				answer.Failed = append(answer.Failed, fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v", dom.Name, k.Host, disk.Target, pathOf(req.To), err))
-			case at:
+			}
+			if err != nil {
+				failure := fmt.Sprintf("guest %s on %s cannot start until disk %s is changed to %s with 'virsh edit': %v",
+					dom.Name, k.Host, disk.Target, pathOf(req.To), err)
+				answer.Failed = append(answer.Failed, failure)
+				continue
+			}
+			if was == onSource {
 				answer.Updated = append(answer.Updated, dom.Name)
 			}
 		}
@@ -54,44 +58,93 @@ func (k mover) redefineHere(ctx context.Context, req api.RedefineFileRequest, sk
 	return answer, nil
 }
 
-// hasMoved reports whether a disk of a definition is the source of a move. An equal path means the same disk only
-// within the same guest. Under another mount point, the new name of the file identifies it.
-func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, guest string, s domain.Source) (bool, error) {
+// followMove updates one disk of a definition if the move concerns it. Even with an error, it returns where the disk
+// was before: onSource, onDest, or onOther if it is not known to be on either.
+func (k mover) followMove(
+	ctx context.Context, req api.RedefineFileRequest, dom *domain.Domain, disk domain.Disk, verify func() error,
+) (was diskAt, err error) {
+	moved, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
+	if err != nil {
+		return onOther, err
+	}
+	if !moved {
+		if k.locate(disk.Source) != pathOf(req.To) {
+			return onOther, nil
+		}
+		// A pivot or an earlier attempt has changed the disk, but the definition may be unfinished.
+		return onDest, k.Updater().Refinish(ctx, dom, req.To)
+	}
+
+	if err := verify(); err != nil {
+		return onSource, err
+	}
+	to := rpc.DiskSource{Path: pathOf(req.To), Format: req.Format}
+	if err := k.Virt.RedefineDisk(ctx, dom.UUID, disk.Target, diskSource(disk.Source), to); err != nil {
+		return onSource, err
+	}
+	return onSource, k.Updater().Refinish(ctx, dom, req.To)
+}
+
+// hasMoved reports whether a disk in the definition of the guest with the given UUID is the source of a move.
+func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid string, source domain.Source) (bool, error) {
 	if !filepath.IsAbs(req.From.Name) {
-		return k.IsAt(s, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
+		return k.IsAt(source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
 	}
-	path := k.locate(s)
-	if guest != req.Guest || path == req.From.Name {
-		return guest == req.Guest, nil
+
+	// An equal path means the same disk only within the same guest.
+	path := k.locate(source)
+	if uuid != req.Guest {
+		return false, nil
 	}
-	path, _ = k.Files.Resolve(ctx, path) //nolint:errcheck // an inaccessible disk is left as it is
-	//nolint:errcheck // an inaccessible disk is left as it is
-	_, renamed, _ := k.Files.Suffix(ctx, hostfile.File{Path: path, Inode: req.Inode}, suffixSuperseded+req.Key)
+	if path == req.From.Name {
+		return true, nil
+	}
+
+	// Under another mount point, the new name of the file identifies it.
+	resolved, _ := k.Files.Resolve(ctx, path) //nolint:errcheck // an inaccessible disk is left as it is
+	file := hostfile.File{Path: resolved, Inode: req.Inode}
+	_, renamed, _ := k.Files.Suffix(ctx, file, suffixSuperseded+req.Key) //nolint:errcheck // an inaccessible disk is left as it is
 	return renamed, nil
 }
 
-// verifyMove checks a peer's request against the storage. A destination file that this host cannot see is
-// acceptable, because the guest then cannot start here; another file with its name is not.
+// verifyMove checks a peer's request against the storage. A source volume must be superseded or gone, and a destination
+// volume must exist.
 func (k mover) verifyMove(ctx context.Context, req api.RedefineFileRequest) error {
 	if !filepath.IsAbs(req.From.Name) {
-		src, err := k.Engine.Lookup(ctx, req.From.Name)
-		if err == nil && !src.HasTag(model.TagSuperseded) {
-			return deps.InUse("%s is not tagged %s", src.Name(), model.TagSuperseded)
-		}
-		if err != nil && !deps.IsNotFound(err) {
+		if err := k.verifySuperseded(ctx, req.From.Name); err != nil {
 			return err
 		}
 	}
-	if !filepath.IsAbs(req.To) {
-		_, err := k.Engine.Lookup(ctx, req.To)
-		return err
+	if filepath.IsAbs(req.To) {
+		return k.verifyDestFile(ctx, req)
 	}
-	switch f, err := k.Files.Stat(ctx, req.To); {
-	case api.KindOf(err) == api.KindNotFound:
+	_, err := k.Engine.Lookup(ctx, req.To)
+	return err
+}
+
+func (k mover) verifySuperseded(ctx context.Context, name string) error {
+	volume, err := k.Engine.Lookup(ctx, name)
+	if err != nil {
+		return ignoreNotFound(err)
+	}
+	if !volume.HasTag(model.TagSuperseded) {
+		return deps.InUse("%s is not tagged %s", volume.Name(), model.TagSuperseded)
+	}
+	return nil
+}
+
+// verifyDestFile accepts a destination file that this host cannot see, because the guest then cannot start here. It
+// refuses another file with that name.
+func (k mover) verifyDestFile(ctx context.Context, req api.RedefineFileRequest) error {
+	file, err := k.Files.Stat(ctx, req.To)
+	if api.KindOf(err) == api.KindNotFound {
 		return nil
-	case err == nil && (f.Inode != req.ToInode || f.Device != 0):
-		return deps.InUse("%s is a different file on %s; remove that file first", req.To, k.Host)
-	default:
+	}
+	if err != nil {
 		return err
 	}
+	if file.Inode != req.ToInode || file.Device != 0 {
+		return deps.InUse("%s is a different file on %s; remove that file first", req.To, k.Host)
+	}
+	return nil
 }
