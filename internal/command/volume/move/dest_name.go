@@ -14,7 +14,7 @@ type destination struct{ vg, dir, name string }
 
 var (
 	imageExtension = regexp.MustCompile(`(?i)\.(qcow2?|raw|img)$`)
-	// anonymous matches the file names that OpenStack gives to the disks of all guests.
+	// anonymousName matches the file names that OpenStack gives to the disks of all guests.
 	anonymousName = regexp.MustCompile(`^disk(\.(local|swap|config|eph\d+))?$`)
 	notInLVName   = regexp.MustCompile(`[^A-Za-z0-9._+-]+`)
 )
@@ -22,28 +22,38 @@ var (
 // longestVolumeName is LVM's limit for "vg/lv", in which dashes count twice.
 const longestVolumeName = 124
 
-// nameFor returns the volume or file for a disk. It is named after the source, or GUEST-TARGET if that name is invalid, anonymous or
-// that of another disk of the move.
+// nameFor returns the volume or file for a disk. It is named after the source, or GUEST-TARGET if that name is invalid,
+// anonymous or that of another disk of the move.
 func (to destination) nameFor(plan movePlan, disk moveDisk) string {
-	parent, base := to.vg+strings.TrimSuffix(to.dir, "/")+"/", filepath.Base(disk.Volume)
+	parent := to.vg + strings.TrimSuffix(to.dir, "/") + "/"
+	sourceName := filepath.Base(disk.Volume)
 	if to.name != "" {
 		return parent + to.name
 	}
 	if to.vg != "" && !disk.fromFile() {
-		return parent + base
+		return parent + sourceName
 	}
-	name := imageExtension.ReplaceAllString(base, "")
-	fallback := strings.TrimLeft(notInLVName.ReplaceAllString(disk.Users[0].Guest+"-"+disk.target(), "_"), "-")
+
+	preferred := parent + imageExtension.ReplaceAllString(sourceName, "")
+	fallback := parent + strings.TrimLeft(notInLVName.ReplaceAllString(disk.Users[0].Guest+"-"+disk.target(), "_"), "-")
 	if to.dir != "" {
-		if name, fallback = name+"."+disk.ToFormat, fallback+"."+disk.ToFormat; disk.fromFile() && disk.Format == disk.ToFormat {
-			name = base
+		preferred += "." + disk.ToFormat
+		fallback += "." + disk.ToFormat
+		if disk.fromFile() && !disk.changesFormat() {
+			preferred = parent + sourceName // the file keeps its extension
 		}
-	} else if _, _, err := deps.SplitName(parent + name); err != nil || len(parent+name)+strings.Count(parent+name, "-") > longestVolumeName {
-		name = fallback
+	} else if !isValidVolumeName(preferred) || anonymousName.MatchString(sourceName) {
+		return fallback
 	}
-	taken := slices.ContainsFunc(plan.Disks, func(other moveDisk) bool { return other.Dest == parent+name })
-	if taken || to.dir == "" && anonymousName.MatchString(base) {
-		name = fallback
+
+	if slices.ContainsFunc(plan.Disks, func(other moveDisk) bool { return other.Dest == preferred }) {
+		return fallback
 	}
-	return parent + name
+	return preferred
+}
+
+// isValidVolumeName reports whether LVM accepts a name of the form "vg/lv".
+func isValidVolumeName(name string) bool {
+	_, _, err := deps.SplitName(name)
+	return err == nil && len(name)+strings.Count(name, "-") <= longestVolumeName
 }

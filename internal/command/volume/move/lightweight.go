@@ -13,13 +13,13 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// poolVG is the volume group behind a storage pool of libvirt.
+// poolVG returns the volume group behind a storage pool of libvirt.
 func (k mover) poolVG(pool string) (string, error) {
-	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"})
-	switch {
-	case err != nil:
+	ref, isLV, err := k.Resolver.Resolve(domain.Source{Pool: pool, Volume: "x"}) // any volume name yields the VG
+	if err != nil {
 		return "", deps.BadRequest("%v", err)
-	case !isLV || ref.VG == "":
+	}
+	if !isLV || ref.VG == "" {
 		return "", deps.BadRequest("storage pool %s is not a logical pool", pool)
 	}
 	return ref.VG, nil
@@ -38,35 +38,40 @@ func (k mover) planLightweight(ctx context.Context, plan movePlan, src model.Vol
 		return command.Plan{}, deps.InUse("no guest defined on %s uses %s as a disk, so there is no definition to change", k.Host, src.Name())
 	}
 	plan.Disks = []moveDisk{disk}
+
+	reason := fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", plan.ToPool, src.VG)
 	targets := []command.Target{deps.VolumeTarget(src, true)}
 	var volumes []api.PlannedVolume
 	for _, user := range disk.Users {
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
 		volumes = append(volumes, api.PlannedVolume{
-			Volume: src.Name(), Guest: user.Guest, Disk: user.Target, Tier: plan.Tier, To: plan.ToPool,
-			Reason: fmt.Sprintf("storage pool %s refers to the same volume group, %s; only the guest's definition changes", plan.ToPool, src.VG),
+			Volume: src.Name(), Guest: user.Guest, Disk: user.Target, Tier: plan.Tier, To: plan.ToPool, Reason: reason,
 		})
 	}
 	return command.Plan{Targets: targets, Record: plan, Volumes: volumes}, nil
 }
 
-// finishLightweight changes the name in the definitions.
+// finishLightweight makes the definition of each guest refer to the volume by its new pool.
 func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan movePlan) (command.Verdict, error) {
 	disk := plan.Disks[0]
-	to := rpc.DiskSource{Pool: plan.ToPool, Volume: disk.Volume[len(deps.VGOf(disk.Volume))+1:]}
+	lv := disk.Volume[len(deps.VGOf(disk.Volume))+1:]
+	wanted := rpc.DiskSource{Pool: plan.ToPool, Volume: lv}
+
 	var texts []string
 	for _, user := range disk.Users {
-		at, from, err := k.definedAt(disk, user, model.VolumeID{})
-		switch {
-		case err != nil:
+		defined, current, err := k.definedAt(disk, user, model.VolumeID{})
+		if err != nil {
 			return command.Verdict{}, err
-		case at != onSource:
+		}
+		if defined != onSource {
 			return deps.NotDone("disk %s of guest %s is no longer on %s", user.Target, user.Guest, disk.Volume), nil
-		case from.Pool != to.Pool || from.Volume != to.Volume:
+		}
+
+		if current.Pool != wanted.Pool || current.Volume != wanted.Volume {
 			if cmd.Cancelled != "" {
 				return deps.NotDone("cannot rename disk %s of guest %s: it was cancelled: %s", user.Target, user.Guest, cmd.Cancelled), nil
 			}
-			note, err := k.redefineDisk(ctx, disk, user, from, to)
+			note, err := k.redefineDisk(ctx, disk, user, current, wanted)
 			if err != nil {
 				return command.Verdict{}, err
 			}
@@ -74,7 +79,8 @@ func (k mover) finishLightweight(ctx context.Context, cmd command.Command, plan 
 				return deps.NotDone("cannot rename disk %s of guest %s: %s", user.Target, user.Guest, strings.TrimPrefix(note, "; ")), nil
 			}
 		}
-		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", user.Target, user.Guest, to.Volume, plan.ToPool))
+
+		texts = append(texts, fmt.Sprintf("disk %s of guest %s is %s of storage pool %s", user.Target, user.Guest, lv, plan.ToPool))
 		if err := k.SpreadDrive(ctx, user.Guest, user.UUID, user.Target, disk.Volume); err != nil {
 			return command.Verdict{}, err
 		}

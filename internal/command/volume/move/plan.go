@@ -27,12 +27,59 @@ func (k mover) planVolumeSource(ctx context.Context, plan *movePlan, disk *moveD
 
 // planCopy checks the guests and the destination of a movable source and adds it to the plan.
 func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, content storage.Volume, to destination) error {
-	if disk.Tags = content.ContentTags(); disk.Format != disk.ToFormat {
+	if err := k.planTags(ctx, *plan, disk, content); err != nil {
+		return err
+	}
+	toDirectory := to.dir != ""
+	if !toDirectory {
+		properties, err := k.Engine.Properties(ctx, content.Volume)
+		if err != nil {
+			return err
+		}
+		disk.Properties = properties
+	}
+
+	if err := k.planUsers(*plan, disk, content); err != nil {
+		return err
+	}
+	needsGuest := disk.fromFile() || toDirectory
+	if needsGuest && len(disk.Users) == 0 {
+		return deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", disk.Volume, k.Host)
+	}
+
+	planDest := k.planDestVolume
+	if toDirectory {
+		planDest = k.planDestFile
+	}
+	if err := planDest(ctx, *plan, disk, content, to.nameFor(*plan, *disk)); err != nil {
+		return err
+	}
+	if err := k.checkDefinitions(ctx, *disk); err != nil {
+		return err
+	}
+	disk.Note = disk.fileNote(content) + plan.thinNote(*disk, content)
+
+	for _, other := range plan.Disks {
+		if other.Dest == disk.Dest {
+			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'",
+				other.Volume, disk.Volume, disk.Dest)
+		}
+	}
+	plan.Disks = append(plan.Disks, *disk)
+	return k.checkRedefinable(ctx, content, to.vg)
+}
+
+// planTags sets the tags of the new volume. For a volume that becomes thin, it also decides whether the image is rewritten.
+func (k mover) planTags(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) error {
+	disk.Tags = content.ContentTags()
+	if disk.changesFormat() {
 		disk.Tags = storage.Layer{Image: api.Image{Format: disk.ToFormat}}.Tags()
 	}
 	if plan.Thin && !content.Volume.Thin() {
-		disk.Tags, disk.Rewrite = deps.WithThin(disk.Tags, content.VirtualSize()), !plan.running() && deps.Convertible(content, false) == nil
+		disk.Tags = deps.WithThin(disk.Tags, content.VirtualSize())
+		disk.Rewrite = !plan.running() && deps.Convertible(content, false) == nil
 	}
+
 	inherited, err := k.successorTags(ctx, content.Volume)
 	if err != nil {
 		return err
@@ -41,42 +88,15 @@ func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, con
 	if plan.Relocation != nil && !disk.fromFile() {
 		disk.Tags = append(disk.Tags, model.TagCopyOf+disk.SourceID.LV)
 	}
-	if to.dir == "" {
-		disk.Properties, err = k.Engine.Properties(ctx, content.Volume)
-	}
-	if err == nil {
-		err = k.planUsers(*plan, disk, content)
-	}
-	switch {
-	case err != nil:
-	case len(disk.Users) == 0 && (disk.fromFile() || to.dir != ""):
-		err = deps.InUse("%s is no longer a disk of a guest on %s; repeat the command", disk.Volume, k.Host)
-	case to.dir != "":
-		err = k.planDestFile(ctx, *plan, disk, content, to.nameFor(*plan, *disk))
-	default:
-		err = k.planDestVolume(ctx, *plan, disk, content, to.nameFor(*plan, *disk))
-	}
-	if err == nil {
-		err = k.checkDefinitions(ctx, *disk)
-	}
-	if err != nil {
-		return err
-	}
-	disk.Note = disk.fileNote(content) + plan.thinNote(*disk, content)
-	for _, other := range plan.Disks {
-		if other.Dest == disk.Dest {
-			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'", other.Volume, disk.Volume, disk.Dest)
-		}
-	}
-	plan.Disks = append(plan.Disks, *disk)
-	return k.checkRedefinable(ctx, content, to.vg)
+	return nil
 }
 
-// successorTags reads a volume again, because movable hides that it is a snapshot layer. A file has no tags.
+// successorTags returns the tags that the new volume inherits from its source.
 func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, error) {
 	if src.ID.LV == "" {
-		return nil, nil
+		return nil, nil // a file has no tags
 	}
+	// Read the volume again, because describeMovable hides that it is a snapshot layer.
 	volume, err := k.Engine.Lookup(ctx, src.Name())
 	if err != nil {
 		return nil, err
@@ -86,9 +106,14 @@ func (k mover) successorTags(ctx context.Context, src model.Volume) ([]string, e
 
 // thinNote explains why --thin saves less than the guest's data would allow.
 func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
+	becomesThin := p.Thin && !content.Thin()
+	copiesOnlyData := !p.running() && disk.reencodes()
+	if !becomesThin || copiesOnlyData {
+		return ""
+	}
+
 	const remedy = ": run 'virtlvm volume compact' when the guest is shut off"
 	switch {
-	case !p.Thin, content.Thin(), !p.running() && (disk.Rewrite || disk.Format != disk.ToFormat):
 	case disk.Format == deps.FormatRaw && !disk.fromFile():
 		return "; QEMU copies every block of a raw volume" + remedy
 	case disk.room > content.VirtualSize()/2:
@@ -97,39 +122,54 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 	return ""
 }
 
-// planHolder finds the guest that runs with the volume, if there is one.
+// planHolder records in the plan the guest that runs with the volume. If there is none, the volume must be free.
 func (k mover) planHolder(ctx context.Context, plan *movePlan, src model.Volume) error {
-	var owner *model.Hold
+	var holder *model.Hold
 	for _, hold := range k.Engine.HoldsOf(src.ID) {
 		if hold.Owner == model.OwnerRetained {
-			continue // gives way
+			continue // a retained lock gives way
 		}
-		if !model.IsGuest(hold.Owner) || owner != nil || hold.Phase != model.PhaseHeld {
-			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest", src.Name(), k.Host, hold.Subject())
+		heldByGuest := model.IsGuest(hold.Owner) && hold.Phase == model.PhaseHeld
+		if !heldByGuest || holder != nil {
+			return deps.InUse("%s is held on this host (%s) by %s; a volume can be moved only if it is idle or used by a single running guest",
+				src.Name(), k.Host, hold.Subject())
 		}
-		owner = &hold
+		holder = &hold
 	}
-	if owner == nil {
+	if holder == nil {
 		return k.Engine.Free(ctx, activation.Work{}, src, model.RoleWritable)
 	}
-	g, err := k.Local().Running(owner.Guest)
-	plan.Guest, plan.UUID = g.Name, g.UUID
-	return err
+
+	guest, err := k.Local().Running(holder.Guest)
+	if err != nil {
+		return err
+	}
+	plan.setRunning(guest.Name, guest.UUID)
+	return nil
+}
+
+// setRunning makes the plan that of a live move of the given guest.
+func (p *movePlan) setRunning(name, uuid string) {
+	p.Guest = name
+	p.UUID = uuid
 }
 
 // describeMovable describes the source and completes the disk's formats, or refuses a move that would lose something.
 func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDisk, src model.Volume) (storage.Volume, error) {
-	op := storage.Move | storage.Relocate
+	operation := storage.Move | storage.Relocate
 	if plan.running() {
-		op = storage.MoveLive
+		operation = storage.MoveLive
 	}
-	if reloc := plan.Relocation; reloc != nil { // it takes care of the snapshots
-		src.Tags = withoutTags(src.Tags, model.TagLayer+reloc.UUID)
+	if plan.Relocation != nil {
+		// The relocation takes care of the guest's snapshots, so they are no obstacle.
+		src.Tags = withoutTags(src.Tags, model.TagLayer+plan.Relocation.UUID)
 	}
 	if disk.Chain != nil {
-		op &^= storage.Relocate
+		// The copy gets a new backing path, so a relative one is no obstacle either.
+		operation &^= storage.Relocate
 	}
-	content, err := k.Describe(ctx, src, disk.Format, op)
+
+	content, err := k.Describe(ctx, src, disk.Format, operation)
 	if err != nil {
 		return content, err
 	}
@@ -137,34 +177,47 @@ func (k mover) describeMovable(ctx context.Context, plan movePlan, disk *moveDis
 }
 
 // settleFormats completes the disk's formats, or refuses a conversion that would lose something.
-func (k mover) settleFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) (err error) {
+func (k mover) settleFormats(ctx context.Context, plan movePlan, disk *moveDisk, content storage.Volume) error {
 	disk.Format = content.Image.Format
-	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil || disk.Format == disk.ToFormat && !disk.Rewrite {
+	if err := deps.CheckFormat(&disk.ToFormat, disk.Format); err != nil {
 		return err
 	}
-	if err := deps.Convertible(content, false); err != nil || !plan.running() || disk.Format == deps.FormatRaw {
+	if !disk.reencodes() {
+		return nil
+	}
+	if err := deps.Convertible(content, false); err != nil {
 		return err
 	}
-	if content.Image.Header.Bitmaps, err = k.Virt.Checkpoints(ctx, plan.UUID); err != nil {
+	if !plan.running() || disk.Format == deps.FormatRaw {
+		return nil
+	}
+
+	// Of the bitmaps of a running guest's image, only those of its checkpoints count.
+	checkpoints, err := k.Virt.Checkpoints(ctx, plan.UUID)
+	if err != nil {
 		return err
 	}
-	content.Bitmaps = nil // only the checkpoints count
+	content.Image.Header.Bitmaps = checkpoints
+	content.Bitmaps = nil
 	return content.Check(storage.Convert)
 }
 
 // planUsers records the running guest, or else the guests that are defined on this host with the volume.
 func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) error {
 	for _, use := range src.Uses {
-		switch {
-		case use.Part != api.PartDisk || use.Host != k.Host || use.Running != plan.running():
-		case use.Saved:
-			return deps.SavedImage(use.Guest, src.Name())
-		case use.Role != string(model.RoleWritable):
-			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)
-		default:
-			disk.Users = append(disk.Users, diskUser{Guest: use.Guest, UUID: use.UUID, Target: use.Target})
+		isLocalDisk := use.Part == api.PartDisk && use.Host == k.Host
+		if !isLocalDisk || use.Running != plan.running() {
+			continue
 		}
+		if use.Saved {
+			return deps.SavedImage(use.Guest, src.Name())
+		}
+		if use.Role != string(model.RoleWritable) {
+			return deps.Unsupported("disk %s of guest %s (%s) cannot be moved: it is %s", use.Target, use.Guest, src.Name(), use.Role)
+		}
+		disk.Users = append(disk.Users, diskUser{Guest: use.Guest, UUID: use.UUID, Target: use.Target})
 	}
+
 	if !plan.running() {
 		return nil
 	}
@@ -172,7 +225,7 @@ func (k mover) planUsers(plan movePlan, disk *moveDisk, src storage.Volume) erro
 	return err
 }
 
-// planDestVolume checks the volume to be created.
+// planDestVolume checks the volume to be created, and records its name and size in the disk.
 func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk, src storage.Volume, name string) error {
 	if toVG := deps.VGOf(name); toVG == src.VG && plan.Relocation == nil {
 		return deps.BadRequest("%s is already in volume group %s; to transfer its lock, specify --to-host", src.Name(), toVG)
@@ -182,9 +235,8 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 		return err
 	}
 	disk.Dest = vg + "/" + lv
-	rename := "--disk and --name"
+
 	if !disk.fromFile() {
-		rename = "'virtlvm volume move --name'"
 		if _, _, err := k.Engine.ExtentSize(ctx, src.VG); err != nil {
 			return err // the source could not be tagged after the copy
 		}
@@ -194,21 +246,36 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 		return err
 	}
 	disk.room, err = k.destRoom(ctx, plan, *disk, src, extent)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case !disk.fromFile() && disk.ToFormat == deps.FormatRaw && disk.Format == deps.FormatRaw && (extent <= 0 || src.Size%extent != 0):
-		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
-	case disk.room > free:
+	}
+
+	mustKeepSize := !disk.fromFile() && disk.staysRaw()
+	if mustKeepSize && !isWholeExtents(src.Size, extent) {
+		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; "+
+			"extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
+	}
+	if disk.room > free {
 		return k.Sizer().NoRoom(ctx, vg, disk.room, free)
 	}
-	switch volume, err := k.Engine.Lookup(ctx, disk.Dest); {
-	case err == nil:
-		return deps.Taken(volume, "specify another name with "+rename)
-	case !deps.IsNotFound(err):
+	return k.checkNameIsFree(ctx, *disk)
+}
+
+// checkNameIsFree refuses a destination volume that exists.
+func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
+	existing, err := k.Engine.Lookup(ctx, disk.Dest)
+	if deps.IsNotFound(err) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	return nil
+
+	option := "'virtlvm volume move --name'"
+	if disk.fromFile() {
+		option = "--disk and --name"
+	}
+	return deps.Taken(existing, "specify another name with "+option)
 }
 
 // checkMovable refuses an incomplete, superseded or shared volume.
@@ -216,25 +283,27 @@ func checkMovable(volume model.Volume) error {
 	if err := deps.CheckComplete(volume); err != nil {
 		return err
 	}
-	switch {
-	case volume.HasTag(model.TagSuperseded):
+	if volume.HasTag(model.TagSuperseded) {
 		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", volume.Name(), model.TagSuperseded)
-	case volume.Template():
-		return api.Errorf(api.KindUnsupported, "%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", volume.Name(), model.TagShared)
+	}
+	if volume.Template() {
+		return api.Errorf(api.KindUnsupported,
+			"%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", volume.Name(), model.TagShared)
 	}
 	return nil
 }
 
-// assemblePlan builds the plan of a full move. stays lists the disks that do not move.
+// assemblePlan builds the command's plan for a full move whose disks are planned. stays lists the disks that do not move.
 func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, stays []api.PlannedVolume) (command.Plan, error) {
 	if plan.running() {
 		if err := deps.CheckPausedImage(k.Deps, "move the disks of running guest "+plan.Guest, "shut it down first"); err != nil {
 			return command.Plan{}, err
 		}
 	}
+
 	var targets []command.Target
+	var need int64
 	volumes := stays
-	need := int64(0)
 	for _, disk := range plan.Disks {
 		targets = append(targets, disk.targets()...)
 		volumes = append(volumes, api.PlannedVolume{
@@ -244,20 +313,29 @@ func (k mover) assemblePlan(ctx context.Context, plan movePlan, toVG string, sta
 		k.warnLocal(ctx, disk)
 	}
 	if reloc := plan.Relocation; reloc != nil {
-		targets, volumes, need = append(targets, reloc.targets(plan)...), append(volumes, reloc.describe()...), need+reloc.room(toVG)
+		targets = append(targets, reloc.targets(plan)...)
+		volumes = append(volumes, reloc.describe()...)
+		need += reloc.room(toVG)
 	}
-	if toVG != "" && (len(plan.Disks) > 1 || plan.Relocation != nil) {
+
+	// planDestVolume has checked each disk on its own, but they must also fit together.
+	severalVolumes := len(plan.Disks) > 1 || plan.Relocation != nil
+	if toVG != "" && severalVolumes {
 		_, free, err := k.Engine.ExtentSize(ctx, toVG)
 		if err != nil || need > free {
-			return command.Plan{}, cmp.Or(err, k.Sizer().NoRoom(ctx, toVG, need, free))
+			noRoom := k.Sizer().NoRoom(ctx, toVG, need, free)
+			return command.Plan{}, cmp.Or(err, noRoom)
 		}
 	}
+
 	for _, user := range plan.users() {
-		targets, plan.Owner = append(targets, deps.GuestTarget(user.UUID, user.Guest)), cmp.Or(plan.Owner, deps.User(user))
+		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
+		plan.Owner = cmp.Or(plan.Owner, deps.User(user)) // the first guest gets the intent
 	}
 	return command.Plan{Targets: targets, Record: plan, Backend: true, Volumes: volumes}, nil
 }
 
+// reason explains how a disk is moved, for --plan.
 func (p movePlan) reason(disk moveDisk) string {
 	how := "the guest is shut off: qemu-img copies and verifies the data"
 	switch {
@@ -266,10 +344,11 @@ func (p movePlan) reason(disk moveDisk) string {
 	case len(disk.Users) == 0:
 		how = "no guest on this host uses the volume: qemu-img copies and verifies the data"
 	}
-	if disk.Format != disk.ToFormat {
+	if disk.changesFormat() {
 		how += fmt.Sprintf(", from %s to %s", disk.Format, disk.ToFormat)
 	}
-	if disk.fromFile() || disk.toFile() {
+
+	if disk.involvesFile() {
 		return how + disk.Note
 	}
 	return "another volume group; " + how + disk.Note

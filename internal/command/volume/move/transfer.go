@@ -23,15 +23,17 @@ func (k mover) planTransfer(ctx context.Context, plan movePlan, src model.Volume
 	if err != nil {
 		return command.Plan{}, err
 	}
+
 	plan.Disks = []moveDisk{{Volume: src.Name(), SourceID: src.ID, Size: src.Size}}
 	return command.Plan{
-		Targets: []command.Target{deps.VolumeTarget(src, false)}, Record: plan,
+		Targets: []command.Target{deps.VolumeTarget(src, false)},
+		Record:  plan,
 		Volumes: []api.PlannedVolume{{Volume: src.Name(), Tier: plan.Tier, To: plan.ToHost, Reason: reason}},
 	}, nil
 }
 
-// judgeTransfer determines the outcome of a transfer from the lease.
-func (k mover) judgeTransfer(ctx context.Context, plan movePlan, began error) (command.Verdict, error) {
+// judgeTransfer determines the outcome of a transfer from the lease. startErr is the error of Start, if there was one.
+func (k mover) judgeTransfer(ctx context.Context, plan movePlan, startErr error) (command.Verdict, error) {
 	volume := plan.Disks[0].Volume
 	lock, err := k.Locks.Show(ctx, volume)
 	if err != nil {
@@ -40,22 +42,23 @@ func (k mover) judgeTransfer(ctx context.Context, plan movePlan, began error) (c
 	if lock.Known == api.KnownUnknown || lock.Converting {
 		return deps.NotYet("cannot determine which host holds %s: %s", volume, lock.Problem), nil
 	}
-	var others []string
-	for _, h := range lock.Hosts {
-		switch {
-		case h.Mode == string(model.ModeOff):
-		case h.Host == plan.ToHost && h.Mode == string(model.ModeEX):
+
+	var holders []string
+	for _, host := range lock.Hosts {
+		if host.Host == plan.ToHost && host.Mode == string(model.ModeEX) {
 			return deps.Done("the lock of %s is on %s", volume, plan.ToHost), nil
-		default:
-			others = append(others, h.Host)
+		}
+		if host.Mode != string(model.ModeOff) {
+			holders = append(holders, host.Host)
 		}
 	}
-	has := "the lock is free"
-	if len(others) > 0 {
-		has = strings.Join(others, ", ") + " holds it"
+
+	state := "the lock is free"
+	if len(holders) > 0 {
+		state = strings.Join(holders, ", ") + " holds it"
 	}
-	if began != nil {
-		return deps.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, plan.ToHost, began, has), nil
+	if startErr != nil {
+		return deps.NotDone("cannot transfer the lock of %s to %s: %v; %s", volume, plan.ToHost, startErr, state), nil
 	}
-	return deps.NotDone("the lock of %s is not on %s: %s", volume, plan.ToHost, has), nil
+	return deps.NotDone("the lock of %s is not on %s: %s", volume, plan.ToHost, state), nil
 }
