@@ -20,28 +20,45 @@ type guestDisk struct {
 	domain.Disk
 	name   string       // "vg/lv", or the path of the file
 	volume model.Volume // zero for a file
-	named  bool         // with --disk
+	named  bool         // selected with --disk
 }
 
 func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
 
-func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domain, running bool, _ error) {
-	g, err := k.Lookup().Resolve(ctx, name)
-	if err == nil {
-		err = cmp.Or(g.CheckCurrent(), g.CheckNotSaved())
-	}
+// inImageFile reports whether the disk is a drive in a file that is not a device.
+func (d guestDisk) inImageFile() bool {
+	return d.inFile() && d.Drive() && !strings.HasPrefix(d.name, "/dev/")
+}
+
+// movableGuest returns a guest as this host has it, and whether it is running. It refuses a guest whose current copy is
+// not here, or that has a managed-save image.
+func (k mover) movableGuest(ctx context.Context, name string) (dom *domain.Domain, isRunning bool, err error) {
+	guest, err := k.Lookup().Resolve(ctx, name)
 	if err != nil {
 		return nil, false, err
 	}
-	if dom, running, err = k.Local().Find(name); err == nil && running {
-		_, err = k.Local().Running(name)
+	if err := guest.CheckCurrent(); err != nil {
+		return nil, false, err
 	}
-	return dom, running, err
+	if err := guest.CheckNotSaved(); err != nil {
+		return nil, false, err
+	}
+
+	dom, isRunning, err = k.Local().Find(name)
+	if err != nil {
+		return nil, false, err
+	}
+	if isRunning {
+		if _, err := k.Local().Running(name); err != nil {
+			return nil, false, err
+		}
+	}
+	return dom, isRunning, nil
 }
 
 // planToStorage plans a move of disks within this host.
 func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
-	dom, running, err := k.movableGuest(ctx, args.Guest)
+	dom, isRunning, err := k.movableGuest(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -53,14 +70,16 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 	if err != nil {
 		return command.Plan{}, err
 	}
+
 	plan := movePlan{Thin: args.Thin, Tier: api.TierFull, Bandwidth: args.Bandwidth}
-	images, err := k.planCompanions(ctx, &plan, args, dom, disks)
+	planner, err := k.planCompanions(ctx, &plan, args, dom, disks)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if running && plan.Relocation != nil {
-		plan.Guest, plan.UUID = dom.Name, dom.UUID
+	if isRunning && plan.Relocation != nil {
+		plan.setRunning(dom.Name, dom.UUID)
 	}
+
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
 		why := k.whyStays(ctx, disk, to, len(args.Disks) > 0)
@@ -71,70 +90,94 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 			stays = append(stays, api.PlannedVolume{Volume: disk.name, Guest: dom.Name, Disk: disk.Target, Tier: api.TierStays, Reason: why})
 			continue
 		}
-		if running && disk.inFile() { // for a volume, its lock identifies the guest
-			plan.Guest, plan.UUID = dom.Name, dom.UUID
+
+		if isRunning && disk.inFile() { // for a volume, its lock identifies the guest
+			plan.setRunning(dom.Name, dom.UUID)
 		}
-		if err := k.planDisk(ctx, &plan, images.newDisk(disk, args.Format), disk, to); err != nil {
+		if err := k.planDisk(ctx, &plan, planner.newDisk(disk, args.Format), disk, to); err != nil {
 			return command.Plan{}, err
 		}
-		if plan.running() != running {
-			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; move them individually with 'virtlvm volume move'", args.Guest)
+		if plan.running() != isRunning {
+			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; "+
+				"move them individually with 'virtlvm volume move'", args.Guest)
 		}
 	}
+
 	if len(plan.Disks) == 0 && plan.Relocation.empty() {
-		movable := "managed volume"
-		if to.dir != "" {
-			movable += " or file"
-		}
-		return command.Plan{}, deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s", args.Guest, cmp.Or(args.ToVG, args.ToDir), movable, plan.leftNote())
+		return command.Plan{}, nothingToMove(args, to, plan)
 	}
 	return k.assemblePlan(ctx, plan, args.ToVG, stays)
 }
 
-func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (to destination, err error) {
-	to = destination{vg: args.ToVG, name: args.Name}
-	switch {
-	case args.Name != "" && (len(args.Disks) != 1 || strings.Contains(args.Name, "/")):
-		return to, deps.BadRequest("--name requires exactly one --disk, and a name without a slash")
-	case args.ToDir == "":
-		return to, nil
-	case !filepath.IsAbs(args.ToDir):
-		return to, deps.BadRequest("invalid directory %q; specify an absolute path", args.ToDir)
+// nothingToMove is the refusal of a request for which every disk stays.
+func nothingToMove(args api.GuestMoveArgs, to destination, plan movePlan) error {
+	movable := "managed volume"
+	if to.dir != "" {
+		movable += " or file"
 	}
-	to.dir, err = k.Files.Resolve(ctx, args.ToDir+"/")
-	return to, deps.Refusal(err)
+	return deps.BadRequest("guest %s has no disk to move to %s: each disk is already there or is not a writable %s%s",
+		args.Guest, cmp.Or(args.ToVG, args.ToDir), movable, plan.leftNote())
 }
 
-// disksOf lists the disks that a move may concern. asked are the arguments of --disk.
-func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) (disks []guestDisk, err error) {
+// destinationOf checks the destination of a request, and resolves its directory.
+func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (destination, error) {
+	nameIsAllowed := len(args.Disks) == 1 && !strings.Contains(args.Name, "/")
+	if args.Name != "" && !nameIsAllowed {
+		return destination{}, deps.BadRequest("--name requires exactly one --disk, and a name without a slash")
+	}
+	to := destination{vg: args.ToVG, name: args.Name}
+	if args.ToDir == "" {
+		return to, nil
+	}
+
+	if !filepath.IsAbs(args.ToDir) {
+		return destination{}, deps.BadRequest("invalid directory %q; specify an absolute path", args.ToDir)
+	}
+	dir, err := k.Files.Resolve(ctx, args.ToDir+"/")
+	if err != nil {
+		return destination{}, deps.Refusal(err)
+	}
+	to.dir = dir
+	return to, nil
+}
+
+// disksOf lists the disks that a move may concern: those on managed volumes and in image files. asked are the arguments
+// of --disk, each of which must name one of them by its target, volume or path.
+func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) ([]guestDisk, error) {
+	var disks []guestDisk
 	unmatched := slices.Clone(asked)
-	for _, disk := range dom.Disks {
-		volume, managed, err := k.VolumeOf(ctx, dom, disk)
+	for _, device := range dom.Disks {
+		volume, managed, err := k.VolumeOf(ctx, dom, device)
 		if err != nil {
 			return nil, err
 		}
-		d := guestDisk{Disk: disk, name: k.locate(disk.Source)}
+		disk := guestDisk{Disk: device, name: k.locate(device.Source)}
 		if managed {
-			d.name, d.volume = volume.Name(), volume
+			disk.name = volume.Name()
+			disk.volume = volume
 		}
-		wanted := func(s string) bool { return s == disk.Target || filepath.Clean(s) == d.name }
-		d.named, unmatched = slices.ContainsFunc(asked, wanted), slices.DeleteFunc(unmatched, wanted)
-		switch {
-		case managed, d.inFile() && disk.Drive() && !strings.HasPrefix(d.name, "/dev/"):
-			disks = append(disks, d)
-		case d.named:
+
+		namesDisk := func(arg string) bool { return arg == disk.Target || filepath.Clean(arg) == disk.name }
+		disk.named = slices.ContainsFunc(asked, namesDisk)
+		unmatched = slices.DeleteFunc(unmatched, namesDisk)
+
+		if managed || disk.inImageFile() {
+			disks = append(disks, disk)
+		} else if disk.named {
 			return nil, deps.BadRequest("disk %s of guest %s is not on a managed volume or in an image file", disk.Target, dom.Name)
 		}
 	}
+
 	if len(unmatched) > 0 {
 		return nil, deps.BadRequest("guest %s has no disk %s", dom.Name, unmatched[0])
 	}
 	return disks, nil
 }
 
+// unselectedFile is the reason why a disk in a file does not move to a VG by default.
 const unselectedFile = "a file; select it with --disk to move it"
 
-// whyStays returns "" for a disk that moves.
+// whyStays returns the reason why a disk does not move, or "" if it moves. selective means that the request has --disk.
 func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination, selective bool) string {
 	switch {
 	case selective && !disk.named:
@@ -148,26 +191,35 @@ func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination,
 	case !disk.named && disk.inFile() && to.vg != "":
 		return unselectedFile
 	case disk.inFile() && to.dir != "":
-		if path, err := k.Files.Resolve(ctx, disk.name); err == nil && filepath.Dir(path) == to.dir {
+		path, err := k.Files.Resolve(ctx, disk.name)
+		if err == nil && filepath.Dir(path) == to.dir {
 			return "already in that directory"
 		}
 	}
 	return ""
 }
 
-func (k mover) planDisk(ctx context.Context, plan *movePlan, d moveDisk, disk guestDisk, to destination) error {
-	switch {
-	case to.dir != "" && disk.Device == "lun":
-		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", disk.Target, disk.name)
-	case disk.inFile() && disk.Transient:
-		return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", disk.Target, disk.name)
-	case disk.inFile():
-		return deps.Refusal(k.planFileSource(ctx, plan, &d, disk.Disk, to))
+// movesToVG reports whether a request with --to-vg moves a disk.
+func (k guestMove) movesToVG(ctx context.Context, disk guestDisk, args api.GuestMoveArgs) bool {
+	return k.whyStays(ctx, disk, destination{vg: args.ToVG}, len(args.Disks) > 0) == ""
+}
+
+// planDisk checks that a disk of a guest can be copied, completes disk from it, and adds that to the plan.
+func (k mover) planDisk(ctx context.Context, plan *movePlan, disk moveDisk, from guestDisk, to destination) error {
+	if to.dir != "" && from.Device == "lun" {
+		return deps.Unsupported("disk %s (%s) is a LUN, which cannot be a file; select the other disks with --disk", from.Target, from.name)
 	}
-	if err := checkMovable(disk.volume); err != nil {
+	if from.inFile() {
+		if from.Transient {
+			return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", from.Target, from.name)
+		}
+		return deps.Refusal(k.planFileSource(ctx, plan, &disk, from.Disk, to))
+	}
+
+	if err := checkMovable(from.volume); err != nil {
 		return err
 	}
-	return k.planVolumeSource(ctx, plan, &d, disk.volume, to)
+	return k.planVolumeSource(ctx, plan, &disk, from.volume, to)
 }
 
 // leftNote names the file disks that --to-vg has not moved.

@@ -14,71 +14,87 @@ import (
 // A relocation copies only chains of volumes. If a chain includes a file, --with-backing therefore moves the top image,
 // and then flattens the new volume.
 
-// planFlattening returns such a plan, or none if no disk needs it.
-func (k guestMove) planFlattening(ctx context.Context, args api.GuestMoveArgs) (none command.Plan, _ error) {
-	onVolumes, withFiles, err := k.sortChains(ctx, args)
-	if err != nil || len(withFiles) == 0 {
-		return none, err
+// planFlattening plans those steps as a staged move. needed is false if no disk has to be flattened.
+func (k guestMove) planFlattening(ctx context.Context, args api.GuestMoveArgs) (staged command.Plan, needed bool, err error) {
+	toRelocate, toFlatten, err := k.sortChains(ctx, args)
+	if err != nil || len(toFlatten) == 0 {
+		return command.Plan{}, false, err
 	}
+
+	// The first stage moves the disks that can take their backing images along.
 	var plan guestMovePlan
-	if len(onVolumes) > 0 {
-		first := args
-		first.Disks = onVolumes
-		if _, err := k.planToStorage(ctx, first); err != nil {
-			return none, err
+	if len(toRelocate) > 0 {
+		chainStage := args
+		chainStage.Disks = toRelocate
+		if _, err := k.planToStorage(ctx, chainStage); err != nil {
+			return command.Plan{}, false, err
 		}
-		plan.Stages = append(plan.Stages, first)
+		plan.Stages = append(plan.Stages, chainStage)
 	}
-	args.Backing = false
-	plan.Stages = append(plan.Stages, args)
-	tops, err := k.planToStorage(ctx, args)
+
+	// The next one moves the top images of the other disks.
+	topStage := args
+	topStage.Backing = false
+	topPlan, err := k.planToStorage(ctx, topStage)
 	if err != nil {
-		return none, err
+		return command.Plan{}, false, err
 	}
-	for i, v := range tops.Volumes {
-		if v.Tier == api.TierFull && slices.Contains(withFiles, v.Disk) {
-			plan.Flatten = append(plan.Flatten, api.FlattenArgs{Volume: v.To, Bandwidth: args.Bandwidth})
-			tops.Volumes[i].Reason += "; the command then flattens it"
+	plan.Stages = append(plan.Stages, topStage)
+
+	for i, volume := range topPlan.Volumes {
+		if volume.Tier == api.TierFull && slices.Contains(toFlatten, volume.Disk) {
+			plan.Flatten = append(plan.Flatten, api.FlattenArgs{Volume: volume.To, Bandwidth: args.Bandwidth})
+			topPlan.Volumes[i].Reason += "; the command then flattens it"
 		}
 	}
-	return stagedPlan(plan, tops.Volumes)
+	return stagedPlan(plan, topPlan.Volumes), true, nil
 }
 
-// sortChains returns the targets of the moving disks that have backing images.
-func (k guestMove) sortChains(ctx context.Context, args api.GuestMoveArgs) (onVolumes, withFiles []string, _ error) {
-	dom, running, err := k.movableGuest(ctx, args.Guest)
+// sortChains returns the targets of the moving disks that have backing images. A disk is flattened if its chain includes a
+// file and it has no snapshots, and otherwise relocated.
+func (k guestMove) sortChains(ctx context.Context, args api.GuestMoveArgs) (toRelocate, toFlatten []string, err error) {
+	dom, isRunning, err := k.movableGuest(ctx, args.Guest)
 	if err != nil {
 		return nil, nil, err
 	}
 	disks, err := k.disksOf(ctx, dom, args.Disks)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	for _, disk := range disks {
-		if k.whyStays(ctx, disk, destination{vg: args.ToVG}, len(args.Disks) > 0) != "" {
+		if !k.movesToVG(ctx, disk, args) {
 			continue
 		}
-		layers, unread := k.Engine.Chain(ctx, disk.Disk)
-		if unread != nil {
-			return nil, nil, unread
+		layers, err := k.Engine.Chain(ctx, disk.Disk)
+		if err != nil {
+			return nil, nil, err
 		}
-		files := slices.DeleteFunc(slices.Clone(layers), func(layer storage.Layer) bool { return layer.Volume != "" })
-		switch _, inSnapshots := disk.volume.HasTagOf(model.TagLayer); {
-		case len(layers) < 2:
-		case len(files) == 0:
-			onVolumes = append(onVolumes, disk.Target)
-		case inSnapshots:
-			onVolumes = append(onVolumes, disk.Target)
+		if len(layers) < 2 {
+			continue
+		}
+
+		firstFile := slices.IndexFunc(layers, func(layer storage.Layer) bool { return layer.Volume == "" })
+		_, hasSnapshots := disk.volume.HasTagOf(model.TagLayer)
+		switch {
+		case firstFile < 0:
+			toRelocate = append(toRelocate, disk.Target)
+		case hasSnapshots:
+			toRelocate = append(toRelocate, disk.Target)
 			api.Warn(ctx, api.WarnOther, "", "disk %s still needs %s, because it has snapshots; delete them, then run 'virtlvm volume flatten'",
-				disk.Target, files[0].Path)
+				disk.Target, layers[firstFile].Path)
 		default:
-			withFiles = append(withFiles, disk.Target)
-			if err := k.checkBackingFiles(ctx, layers[1:]); err != nil && !running { // QEMU reads those of a running guest
+			toFlatten = append(toFlatten, disk.Target)
+			err := k.checkBackingFiles(ctx, layers[1:])
+			if err != nil && !isRunning { // QEMU reads those of a running guest
 				return nil, nil, deps.BadRequest("cannot copy the backing image of disk %s: %v", disk.Target, err)
 			}
 		}
 	}
-	return onVolumes, withFiles, err
+	return toRelocate, toFlatten, nil
 }
 
-// checkBackingFiles verifies that the caller may read them, because a header can name any file on the host.
+// checkBackingFiles verifies that the caller may read the files in a chain, because a header can name any file on the host.
 func (k guestMove) checkBackingFiles(ctx context.Context, backing []storage.Layer) error {
 	for _, layer := range backing {
 		if layer.Volume != "" {

@@ -11,59 +11,106 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
+// A staged move runs several commands in sequence, each of which any host can finish. There are two reasons for one.
+//
 // A migration that copies disks switches them inside QEMU, where no record can follow. A guest with automatic restart is
-// therefore moved in two stages, each of which any host can finish: first its disks, and then the guest.
+// therefore moved in two stages: first its disks, and then the guest. The other reason, a backing chain that includes a
+// file, is described in guest_flatten.go.
+//
+// Steps:
+//  1. Store the arguments of all stages as the plan (stagedPlan).
+//  2. Submit each stage as a sub-command, once the previous one has succeeded (finishStages). Its idempotency key is
+//     derived from the key of the command and the position of the stage.
+//  3. Combine the results. A failure or cancellation ends the sequence, and does not undo the earlier stages.
+//
+// Commit point: none of its own. Each stage commits by its own protocol, and leaves a usable guest.
+//
+// After a crash: the next daemon repeats Finish, which finds the submitted stages by their keys and continues with the
+// first unfinished one. If the host fails, the interrupted stage is recovered like any command of its type. No other host
+// submits the remaining stages; it reports the command as failed.
 
-// planStages returns such a plan, or none if the guest needs none or this host cannot write the destination.
-func (k guestMove) planStages(ctx context.Context, args api.GuestMoveArgs) (plan command.Plan, _ error) {
-	if e, _ := k.Registry.Lookup(args.Guest); e.Guest == nil || e.Guest.HA == nil {
-		return plan, nil
+// planStages plans the move of a guest with automatic restart in two stages. ok is false for any other guest, and if
+// the move cannot be split, for example because this host cannot write the destination.
+func (k guestMove) planStages(ctx context.Context, args api.GuestMoveArgs) (plan command.Plan, ok bool) {
+	if !k.hasAutomaticRestart(args.Guest) {
+		return command.Plan{}, false
 	}
-	disks, host := args, api.GuestMoveArgs{Guest: args.Guest, ToHost: args.ToHost, MigrationOptions: args.MigrationOptions}
-	disks.ToHost, disks.MaxDowntime, disks.AutoConverge = "", 0, false
+
+	diskStage := args
+	diskStage.ToHost = ""
+	diskStage.MaxDowntime = 0
+	diskStage.AutoConverge = false
+	hostStage := api.GuestMoveArgs{Guest: args.Guest, ToHost: args.ToHost, MigrationOptions: args.MigrationOptions}
+
 	if args.ToVG != "" && len(args.Disks) > 0 {
-		first, err := k.Plan(ctx, disks)
-		if _, refusal := k.Plan(ctx, host); err == nil && refusal == nil {
-			return stagedPlan(guestMovePlan{Stages: []api.GuestMoveArgs{disks, host}}, first.Volumes)
+		diskPlan, diskErr := k.Plan(ctx, diskStage)
+		_, hostErr := k.Plan(ctx, hostStage)
+		if diskErr == nil && hostErr == nil {
+			return stagedPlan(guestMovePlan{Stages: []api.GuestMoveArgs{diskStage, hostStage}}, diskPlan.Volumes), true
 		}
 	}
 	api.Warn(ctx, api.WarnState, "", "automatic restart does not cover the failure of a host while disks are copied to %s", args.ToHost)
-	return plan, nil
+	return command.Plan{}, false
 }
 
-// stagedPlan leaves the guest free, because it is the target of the stages.
-func stagedPlan(plan guestMovePlan, volumes []api.PlannedVolume) (command.Plan, error) {
+// hasAutomaticRestart reports whether the guest with the given name or UUID is restarted after a failure.
+func (k mover) hasAutomaticRestart(guest string) bool {
+	entry, _ := k.Registry.Lookup(guest)
+	return entry.Guest != nil && entry.Guest.HA != nil
+}
+
+// stagedPlan returns the command's plan for a staged move. Its target is not the guest itself, because the stages need that.
+func stagedPlan(plan guestMovePlan, volumes []api.PlannedVolume) command.Plan {
 	guest := plan.Stages[0].Guest
 	targets := []command.Target{deps.GuestTarget("move of "+guest, guest)}
-	return command.Plan{Targets: targets, Record: plan, Volumes: volumes, Backend: true, Once: true}, nil
+	return command.Plan{Targets: targets, Record: plan, Volumes: volumes, Backend: true, Once: true}
+}
+
+// stageRequests returns the sub-commands of a staged move, in order.
+func (p guestMovePlan) stageRequests() []api.CommandRequest {
+	var requests []api.CommandRequest
+	for _, args := range p.Stages {
+		requests = append(requests, command.NewRequest(api.KindGuestMove, "", args))
+	}
+	for _, args := range p.Flatten {
+		requests = append(requests, command.NewRequest(api.KindVolumeFlatten, "", args))
+	}
+	return requests
 }
 
 // finishStages submits the next stage, or combines the results of all.
 func (k guestMove) finishStages(ctx context.Context, cmd command.Command, plan guestMovePlan) (command.Verdict, error) {
-	var stages []api.CommandRequest
-	for _, args := range plan.Stages {
-		stages = append(stages, command.NewRequest(api.KindGuestMove, "", args))
-	}
-	for _, args := range plan.Flatten {
-		stages = append(stages, command.NewRequest(api.KindVolumeFlatten, "", args))
-	}
-	var results []string
+	var texts []string // of the stages that have succeeded
 	var result api.MoveResult
-	for i, stage := range stages {
-		child, err := k.Commands().Children(cmd).Follow(ctx, cmd, fmt.Sprintf("command %s step %d", cmd.Key, i), stage)
-		switch {
-		case child.Status == command.ChildRunning, ctx.Err() != nil:
+	for i, request := range plan.stageRequests() {
+		child, err := k.Commands().Children(cmd).Follow(ctx, cmd, fmt.Sprintf("command %s step %d", cmd.Key, i), request)
+		if child.Status == command.ChildRunning || ctx.Err() != nil {
 			return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
-		case err != nil:
-			return deps.NotDone("%s", strings.Join(append([]string{err.Error()}, results...), "; ")), nil
-		case child.Status != command.ChildDone:
-			return deps.NotDone("%s", strings.Join(append([]string{child.Result()}, results...), "; ")), nil
 		}
-		results = append(results, child.Result())
-		moved := result.Disks
-		result.Disks = nil
-		_ = json.Unmarshal(child.Answer, &result) //nolint:errcheck // each stage fills in its own fields
-		result.Disks = append(moved, result.Disks...)
+		if err != nil {
+			return stageFailed(err.Error(), texts), nil
+		}
+		if child.Status != command.ChildDone {
+			return stageFailed(child.Result(), texts), nil
+		}
+
+		texts = append(texts, child.Result())
+		result = withStageResult(result, child.Answer)
 	}
-	return deps.WithResult(deps.Done("%s", strings.Join(results, "; ")), result)
+	return deps.WithResult(deps.Done("%s", strings.Join(texts, "; ")), result)
+}
+
+// stageFailed is the verdict after a failed stage. It also reports what the earlier stages have done.
+func stageFailed(reason string, earlier []string) command.Verdict {
+	return deps.NotDone("%s", strings.Join(append([]string{reason}, earlier...), "; "))
+}
+
+// withStageResult adds the encoded result of a stage to that of the earlier ones. Its disks are appended, and its other
+// fields replace theirs.
+func withStageResult(result api.MoveResult, answer json.RawMessage) api.MoveResult {
+	earlier := result.Disks
+	result.Disks = nil
+	_ = json.Unmarshal(answer, &result) //nolint:errcheck // each stage fills in its own fields
+	result.Disks = append(earlier, result.Disks...)
+	return result
 }

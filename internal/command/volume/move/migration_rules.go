@@ -16,26 +16,32 @@ func (k mover) withVolumes() withvolumes.Mover {
 	return withvolumes.Mover{Deps: k.Deps, Rules: diskRules{k}}
 }
 
-// diskRules implements withvolumes.Rules.
+// diskRules implements withvolumes.Rules, so that a migration names its copies and treats files like any other move.
 type diskRules struct{ mover }
 
-func (diskRules) Destination(args api.GuestMoveArgs, disk string, src storage.Volume, template bool, taken []string) string {
-	if template { // in place of GUEST-TARGET
-		args.Guest, disk = "image", fmt.Sprintf("%.48s", imageExtension.ReplaceAllString(filepath.Base(src.Name()), ""))
+// Destination returns the volume or file for the copy of an image. taken are the destinations of the other images.
+func (diskRules) Destination(args api.GuestMoveArgs, target string, src storage.Volume, template bool, taken []string) string {
+	user := diskUser{Guest: args.Guest, Target: target}
+	if template {
+		// The fallback name of a template is image-NAME, in place of GUEST-TARGET.
+		name := imageExtension.ReplaceAllString(filepath.Base(src.Name()), "")
+		user = diskUser{Guest: "image", Target: fmt.Sprintf("%.48s", name)}
 	}
+
 	var plan movePlan
 	for _, name := range taken {
 		plan.Disks = append(plan.Disks, moveDisk{Dest: name})
 	}
-	return destination{vg: args.ToVG, dir: args.ToDir}.nameFor(plan, moveDisk{
-		Volume: src.Name(), Format: src.Image.Format, ToFormat: src.Image.Format, Users: []diskUser{{Guest: args.Guest, Target: disk}},
-	})
+	disk := moveDisk{Volume: src.Name(), Format: src.Image.Format, ToFormat: src.Image.Format, Users: []diskUser{user}}
+	return destination{vg: args.ToVG, dir: args.ToDir}.nameFor(plan, disk)
 }
 
-func (r diskRules) FileUses(ctx context.Context, f hostfile.File, written bool) ([]api.VolumeUse, error) {
-	return r.fileUses(ctx, f, written)
+// FileUses lists the guests on all live hosts that depend on a file.
+func (r diskRules) FileUses(ctx context.Context, file hostfile.File, written bool) ([]api.VolumeUse, error) {
+	return r.fileUses(ctx, file, written)
 }
 
-func (r diskRules) SupersedeFile(ctx context.Context, f hostfile.File, key string) (string, error) {
-	return f.Path + suffixSuperseded + key, r.sourceFile(key, moveDisk{File: f}).supersede(ctx)
+// SupersedeFile renames a source file, and returns its new path.
+func (r diskRules) SupersedeFile(ctx context.Context, file hostfile.File, key string) (string, error) {
+	return file.Path + suffixSuperseded + key, r.sourceFile(key, moveDisk{File: file}).supersede(ctx)
 }
