@@ -23,215 +23,337 @@ import (
 
 // finishRelocation lets the disks switch once the images are ready. Each disk takes its images along; see adoptCopies.
 func (k mover) finishRelocation(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (command.Verdict, error) {
-	work, reloc := plan.work(cmd.Key), plan.Relocation
-	if cmd.Rebooted && reloc.UUID == "" { // hand over the definitions that were changed here, before the next move changes them elsewhere
-		k.Registry.Rescan(ctx)
-		for _, e := range k.Registry.Entries() {
-			tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, e.UUID)) // the registry reports and repeats a failure
-		}
+	work := plan.work(cmd.Key)
+	if cmd.Rebooted && !plan.Relocation.hasGuest() {
+		k.handOverDefinitions(ctx)
 	}
 	failure, err := k.linkCopies(ctx, cmd, plan, status)
 	if err != nil {
 		return command.Verdict{}, err
 	}
+
 	verdict := command.Verdict{Outcome: command.Done}
 	if len(plan.Disks) > 0 {
-		cmd.Aborted, cmd.Cancelled = cmd.Cancelled == "", cmp.Or(cmd.Cancelled, failure) // this aborts the disks, unless they have begun to switch
-		if verdict, err = k.finishDisks(ctx, cmd, plan, status); err != nil || verdict.Outcome == command.NotYet {
+		verdict, err = k.finishDisks(ctx, abortedBy(cmd, failure), plan, status)
+		if err != nil || verdict.Outcome == command.NotYet {
 			return verdict, err
 		}
 	}
+
 	if verdict.Outcome == command.Done {
 		note, err := k.finishRest(ctx, work, plan, failure)
 		if deps.Retryable(ctx, err) {
 			return command.Verdict{}, err
-		} else if err != nil {
-			verdict.Outcome, note = command.NotDone, "; the move is incomplete: "+err.Error()
+		}
+		if err != nil {
+			verdict.Outcome = command.NotDone
+			note = "; the move is incomplete: " + err.Error()
 		}
 		verdict.Reason = strings.TrimPrefix(verdict.Reason+note, "; ")
 	}
-	for _, img := range slices.Backward(reloc.Images) {
-		out := dest.NewVolume(k.Deps, work, img.Dest)
-		state, _, err := out.State(ctx)
-		var note string
-		if state == dest.Incomplete {
-			note, err = out.Discard(ctx)
-		}
-		if verdict.Reason += note; err != nil {
-			return command.Verdict{}, err
-		}
+
+	notes, err := k.discardIncomplete(ctx, work, plan.Relocation.Images)
+	if err != nil {
+		return command.Verdict{}, err
 	}
+	verdict.Reason += notes
 	return k.Conclude(ctx, cmd.Key, verdict)
 }
 
+// handOverDefinitions updates the records with the definitions that were changed on this host, before the next move
+// changes them elsewhere.
+func (k mover) handOverDefinitions(ctx context.Context) {
+	k.Registry.Rescan(ctx)
+	for _, entry := range k.Registry.Entries() {
+		// The registry reports a failure, and repeats the update.
+		tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, entry.UUID))
+	}
+}
+
+// abortedBy returns the command as if a failure, if there is one, had cancelled it. That aborts the disks, unless they
+// have begun to switch. A real cancellation takes precedence.
+func abortedBy(cmd command.Command, failure string) command.Command {
+	cmd.Aborted = cmd.Cancelled == ""
+	if cmd.Aborted {
+		cmd.Cancelled = failure
+	}
+	return cmd
+}
+
+// discardIncomplete removes the copies that were not committed, overlays first. The notes say what remains.
+func (k mover) discardIncomplete(ctx context.Context, work activation.Work, images []image) (notes string, err error) {
+	for _, img := range slices.Backward(images) {
+		output := dest.NewVolume(k.Deps, work, img.Dest)
+		state, _, err := output.State(ctx)
+		if err != nil {
+			return "", err
+		}
+		if state != dest.Incomplete {
+			continue
+		}
+
+		note, err := output.Discard(ctx)
+		if err != nil {
+			return "", err
+		}
+		notes += note
+	}
+	return notes, nil
+}
+
 // linkCopies gives the verified copies their new backing images, or returns why they cannot be used.
-func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (failure string, _ error) {
+func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (failure string, err error) {
 	if plan.hasJob() {
-		if report, err := deps.JobResult(ctx, k.Jobs, cmd.Key); err != nil || !report.OK() {
+		report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
+		if err != nil || !report.OK() {
 			return deps.FailureReason(k.Jobs, cmd, report, status.Began), err
 		}
 	}
-	work, copies := plan.work(cmd.Key), slices.Clone(plan.Relocation.Images)
+
+	// The copy of an offline disk needs its new backing path too. A mirror has had it from the start.
+	copies := slices.Clone(plan.Relocation.Images)
 	for _, disk := range plan.Disks {
 		if disk.Chain != nil && !plan.running() {
 			copies = append(copies, image{Volume: disk.Volume, ID: disk.SourceID, Dest: disk.Dest, Backing: disk.Chain[1].Path})
 		}
 	}
+
+	work := plan.work(cmd.Key)
 	for _, img := range copies {
-		state, volume, err := dest.NewVolume(k.Deps, work, img.Dest).State(ctx)
-		switch {
-		case err != nil:
+		state, copyVolume, err := dest.NewVolume(k.Deps, work, img.Dest).State(ctx)
+		if err != nil {
 			return "", err
-		case !k.Holds(work, model.Volume{ID: img.ID}), !img.Copied && !k.Holds(work, volume):
+		}
+		if !k.holdsImage(work, img, copyVolume) {
 			return "the command has lost its lock on " + img.Volume + " or its copy; repeat it", nil
-		case state == dest.Incomplete && img.Backing != "":
-			if err := storage.RewriteBacking(ctx, k.Resolver.Root+deps.Device(img.Dest), img.Backing); err != nil {
-				return fmt.Sprintf("cannot set the backing image of %s: %v", img.Dest, err), ctx.Err()
-			}
+		}
+		if state != dest.Incomplete || img.Backing == "" {
+			continue
+		}
+		if err := storage.RewriteBacking(ctx, k.Resolver.Root+deps.Device(img.Dest), img.Backing); err != nil {
+			return fmt.Sprintf("cannot set the backing image of %s: %v", img.Dest, err), ctx.Err()
 		}
 	}
 	return "", nil
 }
 
-// carries reports whether an image switches together with a disk.
-func (d moveDisk) carries(img image) bool { return d.needs(img) || d.Root != "" && img.Root == d.Root }
-
-// adoptCopies completes the images of a disk that has switched to top, and updates the snapshots.
-func (k mover) adoptCopies(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, top model.Volume) error {
-	reloc, layer := plan.Relocation, []string{model.TagLayer + plan.Relocation.UUID}
-	if disk.Root != "" {
-		if err := k.Engine.Retag(ctx, work, top, layer, nil); err != nil {
-			return err
-		}
+// holdsImage reports whether the command still holds an image and, if it has created one, the copy.
+func (k mover) holdsImage(work activation.Work, img image, copyVolume model.Volume) bool {
+	if !k.Holds(work, model.Volume{ID: img.ID}) {
+		return false
 	}
-	if err := k.adoptImages(ctx, work, reloc, reloc.withAncestors(disk.carries), map[string]model.Volume{pathOf(disk.Volume): top}); err != nil {
-		return err
-	}
-	return k.retagSource(ctx, work, disk, nil, layer)
+	return img.Copied || k.Holds(work, copyVolume)
 }
 
-// adoptImages commits the copies of images, and puts them and the given ones into the guest's snapshots.
-func (k mover) adoptImages(ctx context.Context, work activation.Work, reloc *relocation, images []image, copies map[string]model.Volume) (err error) {
-	for _, img := range images {
-		if copies[deps.Device(img.Volume)], err = k.commitImage(ctx, work, reloc.UUID, img); err != nil {
+// carries reports whether an image switches together with a disk: it is the disk's backing image, or a layer of its snapshots.
+func (d moveDisk) carries(img image) bool {
+	layerOfDisk := d.Root != "" && img.Root == d.Root
+	return d.needs(img) || layerOfDisk
+}
+
+// adoptCopies completes the images of a disk that has switched to the volume top, and updates the snapshots.
+func (k mover) adoptCopies(ctx context.Context, work activation.Work, plan movePlan, disk moveDisk, top model.Volume) error {
+	reloc := plan.Relocation
+	layerTag := []string{model.TagLayer + reloc.UUID}
+	if disk.Root != "" {
+		if err := k.Engine.Retag(ctx, work, top, layerTag, nil); err != nil {
 			return err
 		}
 	}
-	if reloc.UUID == "" {
+
+	copies := map[string]model.Volume{pathOf(disk.Volume): top}
+	if err := k.adoptImages(ctx, work, reloc, reloc.withAncestors(disk.carries), copies); err != nil {
+		return err
+	}
+	return k.retagSource(ctx, work, disk, nil, layerTag)
+}
+
+// adoptImages commits the copies of images, and adds them to copies by the paths of their originals. If there is a guest,
+// it then puts all of copies into the guest's snapshots, and retires the original layers.
+func (k mover) adoptImages(
+	ctx context.Context, work activation.Work, reloc *relocation, images []image, copies map[string]model.Volume,
+) error {
+	for _, img := range images {
+		// The copy is read after the commit, which changes its tags.
+		commitErr := k.commitImage(ctx, work, reloc.UUID, img)
+		copyVolume, lookupErr := k.Engine.Lookup(ctx, img.Dest)
+		if err := cmp.Or(commitErr, lookupErr); err != nil {
+			return err
+		}
+		copies[deps.Device(img.Volume)] = copyVolume
+	}
+	if !reloc.hasGuest() {
 		return nil
 	}
+
 	if err := k.updateTree(ctx, work, reloc.UUID, copies); err != nil {
 		return err
 	}
+
+	// One failure does not keep the other layers from being retired.
+	var firstErr error
 	for _, img := range images {
-		if img.Root != "" {
-			retired := k.retireLayer(ctx, work, reloc.UUID, img)
-			err = cmp.Or(err, retired)
+		if !img.isSnapshotLayer() {
+			continue
 		}
+		err := k.retireLayer(ctx, work, reloc.UUID, img)
+		firstErr = cmp.Or(firstErr, err)
 	}
+	return firstErr
+}
+
+// commitImage commits an incomplete copy, which gets the tags and properties of its original. It leaves any other alone.
+func (k mover) commitImage(ctx context.Context, work activation.Work, uuid string, img image) error {
+	output := dest.Volume{Deps: k.Deps, Work: work, Name: img.Dest, KeepSize: true, Guest: uuid}
+	state, _, err := output.State(ctx)
+	if err != nil || state != dest.Incomplete {
+		return err
+	}
+
+	src, err := k.Engine.Lookup(ctx, img.Volume)
+	if err != nil {
+		return err
+	}
+	output.Properties, err = k.Engine.Properties(ctx, src)
+	if err != nil {
+		return err
+	}
+	identity, err := deps.DiskOf(ctx, k.Deps, src)
+	if err != nil {
+		return err
+	}
+
+	inherited := withoutTags(src.Tags, model.TagCommand, model.TagCopyOf, model.TagBacking, model.TagPivot)
+	output.Tags = model.WithDisk(inherited, identity)
+	_, err = output.Commit(ctx)
 	return err
 }
 
-// commitImage gives a copy the tags and properties of its original.
-func (k mover) commitImage(ctx context.Context, work activation.Work, guest string, img image) (model.Volume, error) {
-	out := dest.Volume{Deps: k.Deps, Work: work, Name: img.Dest, KeepSize: true, Guest: guest}
-	if state, _, err := out.State(ctx); err != nil || state != dest.Incomplete {
-		volume, unread := k.Engine.Lookup(ctx, img.Dest)
-		return volume, cmp.Or(err, unread)
-	}
-	src, err := k.Engine.Lookup(ctx, img.Volume)
-	if err == nil {
-		out.Properties, err = k.Engine.Properties(ctx, src)
-	}
-	var disk model.Disk
-	if err == nil {
-		disk, err = deps.DiskOf(ctx, k.Deps, src)
-	}
-	if err == nil {
-		out.Tags = model.WithDisk(withoutTags(src.Tags, model.TagCommand, model.TagCopyOf, model.TagBacking, model.TagPivot), disk)
-		_, err = out.Commit(ctx)
-	}
-	volume, unread := k.Engine.Lookup(ctx, img.Dest)
-	return volume, cmp.Or(err, unread)
-}
-
+// updateTree replaces images in a guest's snapshots, if it has any. copies has the new volumes by the paths of the old ones.
 func (k mover) updateTree(ctx context.Context, work activation.Work, uuid string, copies map[string]model.Volume) error {
-	wr, err := k.Records().Open(ctx, work, uuid, "", "")
-	if errors.Is(err, record.ErrNone) || err == nil && wr.Sections[record.Snapshots.Name] == nil {
+	writer, err := k.Records().Open(ctx, work, uuid, "", "")
+	if errors.Is(err, record.ErrNone) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	return record.Snapshots.Update(ctx, wr, func(tree *chain.Tree) error {
+	if writer.Sections[record.Snapshots.Name] == nil {
+		return nil
+	}
+
+	return record.Snapshots.Update(ctx, writer, func(tree *chain.Tree) error {
 		tree.Relocate(copies)
 		return nil
 	})
 }
 
-// retireLayer supersedes the original of a snapshot layer, unless another guest is based on it.
+// retireLayer supersedes the original of a snapshot layer. If another guest may be based on it, it only ceases to be a
+// layer of this one.
 func (k mover) retireLayer(ctx context.Context, work activation.Work, uuid string, img image) error {
+	layerTag := model.TagLayer + uuid
 	src, err := k.observeSource(ctx, work.Key, moveDisk{Volume: img.Volume, SourceID: img.ID})
-	if err != nil || !src.HasTag(model.TagLayer+uuid) {
+	if err != nil {
 		return err
 	}
+	if !src.HasTag(layerTag) {
+		return nil // it is gone, or an earlier attempt has retired it
+	}
+
 	content := k.Engine.Describe(ctx, src.Volume, "")
-	if content.Incomplete != nil || slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.UUID != uuid }) {
-		return k.Engine.Retag(ctx, work, src.Volume, nil, []string{model.TagLayer + uuid})
+	usedByOtherGuest := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.UUID != uuid })
+	if content.Incomplete != nil || usedByOtherGuest {
+		return k.Engine.Retag(ctx, work, src.Volume, nil, []string{layerTag})
 	}
 	return k.retire(ctx, work, src.Volume)
 }
 
-// retire leaves an original that no guest can start from, and that can be deleted.
+// retire tags an original so that no guest can start from it, and that it can be deleted.
 func (k mover) retire(ctx context.Context, work activation.Work, volume model.Volume) error {
-	add, del := []string{model.TagSuperseded}, model.FrozenTags()
-	if uuid, tagged := volume.HasTagOf(model.TagLayer); tagged {
-		add, del = append(add, model.TagLeftover+uuid), append(del, model.TagLayer+uuid)
+	add := []string{model.TagSuperseded}
+	remove := model.FrozenTags()
+	if uuid, isLayer := volume.HasTagOf(model.TagLayer); isLayer {
+		add = append(add, model.TagLeftover+uuid)
+		remove = append(remove, model.TagLayer+uuid)
 	}
-	return k.Engine.Retag(ctx, work, volume, add, del)
+	return k.Engine.Retag(ctx, work, volume, add, remove)
 }
 
-// redefineChain replaces the backing images that the definitions may declare.
-func (k mover) redefineChain(ctx context.Context, disk moveDisk) (failed error) {
+// redefineChain replaces the backing images that the definitions may declare. It tries all guests, and returns the first error.
+func (k mover) redefineChain(ctx context.Context, disk moveDisk) error {
 	images := slices.Clone(disk.Chain)
 	images[0].Path = pathOf(disk.Dest)
-	for _, user := range disk.Users { // redefineAll has reported the hosts that do not answer
-		err := k.Updater().Apply(api.WithWarnings(ctx, func(api.Warning) {}), definition.Change{Guest: user.Guest, UUID: user.UUID, Disks: map[string][]api.Image{user.Target: images}, SameTop: true})
-		failed = cmp.Or(failed, err)
+
+	// redefineAll has already warned of the hosts that do not answer.
+	quiet := api.WithWarnings(ctx, func(api.Warning) {})
+	var firstErr error
+	for _, user := range disk.Users {
+		change := definition.Change{Guest: user.Guest, UUID: user.UUID, Disks: map[string][]api.Image{user.Target: images}, SameTop: true}
+		err := k.Updater().Apply(quiet, change)
+		firstErr = cmp.Or(firstErr, err)
 	}
-	return failed
+	return firstErr
 }
 
-// finishRest switches the images that no disk has taken along, and moves the record.
+// finishRest switches the images that no disk has taken along, and moves the record. failure is why the copies cannot be
+// used, if they cannot.
 func (k mover) finishRest(ctx context.Context, work activation.Work, plan movePlan, failure string) (note string, err error) {
 	reloc := plan.Relocation
-	rest := reloc.withAncestors(func(img image) bool {
-		return reloc.UUID == "" || img.Root != "" && !slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.carries(img) })
-	})
-	switch {
-	case len(rest) == 0:
-	case failure != "":
-		return "", errors.New(failure)
-	case reloc.UUID == "":
-		note, err = k.replaceVolume(ctx, work, reloc)
-	default:
-		err = k.adoptImages(ctx, work, reloc, rest, map[string]model.Volume{})
+	note, err = k.switchRemainingImages(ctx, work, plan, failure)
+	if err != nil {
+		return "", err
 	}
-	for _, img := range reloc.Images {
-		note += fmt.Sprintf("; %s is a verified copy of %s", img.Dest, img.Volume)
-		if img.Root == "" && reloc.UUID != "" {
-			note += deps.KeptBase
-		} else if img.Root != "" {
-			note += ", which remains until you delete it"
-		}
+	note += reloc.copiesNote()
+	if reloc.Record == "" {
+		return note, nil
 	}
-	if err != nil || reloc.Record == "" {
-		return note, err
-	}
-	if _, err := k.Engine.Lookup(ctx, reloc.Record); deps.IsNotFound(err) { // its removal is the last step
+
+	// The removal of the original is the last step of a record's move.
+	if _, err := k.Engine.Lookup(ctx, reloc.Record); deps.IsNotFound(err) {
 		return note, nil
 	}
 	if len(k.Engine.HoldsBy(reloc.UUID)) > 0 {
-		work.Guest = reloc.UUID
+		work.Guest = reloc.UUID // the guest holds volumes here, so the command acts on its behalf
 	}
-	return note + "; the record is in " + reloc.RecordVG, k.Registry.MoveRecord(ctx, work, reloc.UUID, reloc.RecordVG)
+	if err := k.Registry.MoveRecord(ctx, work, reloc.UUID, reloc.RecordVG); err != nil {
+		return "", err
+	}
+	return note + "; the record is in " + reloc.RecordVG, nil
+}
+
+// switchRemainingImages switches the snapshot layers that no disk carries or, without a guest, all images.
+func (k mover) switchRemainingImages(ctx context.Context, work activation.Work, plan movePlan, failure string) (note string, err error) {
+	reloc := plan.Relocation
+	remaining := reloc.withAncestors(func(img image) bool {
+		if !reloc.hasGuest() {
+			return true
+		}
+		carried := slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.carries(img) })
+		return img.isSnapshotLayer() && !carried
+	})
+
+	switch {
+	case len(remaining) == 0:
+		return "", nil
+	case failure != "":
+		return "", errors.New(failure)
+	case !reloc.hasGuest():
+		return k.replaceVolume(ctx, work, reloc)
+	}
+	return "", k.adoptImages(ctx, work, reloc, remaining, map[string]model.Volume{})
+}
+
+// copiesNote lists the copies of the images, and what has become of their originals.
+func (r *relocation) copiesNote() string {
+	var note string
+	for _, img := range r.Images {
+		note += fmt.Sprintf("; %s is a verified copy of %s", img.Dest, img.Volume)
+		switch {
+		case img.isSnapshotLayer():
+			note += ", which remains until you delete it"
+		case r.hasGuest():
+			note += deps.KeptBase
+		}
+	}
+	return note
 }

@@ -16,9 +16,11 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// volumeRelocate implements volume.relocate.
+// volumeRelocate implements volume.relocate: it moves selected volumes of a guest, or one volume that is no guest's own
+// disk, together with what depends on them. relocation.go describes the protocol.
 type volumeRelocate struct{ mover }
 
+// Place implements deps.Command.
 func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (string, error) {
 	if args.Guest != "" {
 		return k.HostOf(ctx, args.Guest)
@@ -26,33 +28,39 @@ func (k volumeRelocate) Place(ctx context.Context, args api.RelocateArgs) (strin
 	return k.HomeOf(ctx, args.Volume), nil
 }
 
+// Plan implements deps.Command.
 func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
+
 	selected := func(volume model.Volume) string {
 		if volume.VG == args.FromVG || slices.Contains(args.Volumes, volume.Name()) {
 			return cmp.Or(args.ToVG, volume.VG)
 		}
 		return ""
 	}
-	p, plan := movePlan{Tier: api.TierFull, Bandwidth: args.Bandwidth, Thin: args.Compact}, k.planVolume
+	planSubject := k.planVolume
 	if args.Guest != "" {
-		plan = k.planGuest
+		planSubject = k.planGuest
 	}
-	if err := plan(ctx, &p, args, selected); err != nil {
+	plan := movePlan{Tier: api.TierFull, Bandwidth: args.Bandwidth, Thin: args.Compact}
+	if err := planSubject(ctx, &plan, args, selected); err != nil {
 		return command.Plan{}, err
 	}
-	if len(p.Disks) == 0 && p.Relocation.empty() {
-		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; check its definitions with 'virtlvm status'", cmp.Or(args.Guest, args.Volume))
+	if len(plan.Disks) == 0 && plan.Relocation.empty() {
+		return command.Plan{}, deps.BadRequest("%s uses none of the selected volumes as a writable disk or below one; "+
+			"check its definitions with 'virtlvm status'", cmp.Or(args.Guest, args.Volume))
 	}
-	out, err := k.assemblePlan(ctx, p, args.ToVG, nil)
-	out.Once = true
-	return out, err
+
+	assembled, err := k.assemblePlan(ctx, plan, args.ToVG, nil)
+	assembled.Once = true
+	return assembled, err
 }
 
-func (k volumeRelocate) planGuest(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected func(model.Volume) string) error {
-	dom, running, err := k.movableGuest(ctx, args.Guest)
+// planGuest plans the relocation of a guest's writable disks, with their backing images and snapshots.
+func (k volumeRelocate) planGuest(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected selector) error {
+	dom, isRunning, err := k.movableGuest(ctx, args.Guest)
 	if err != nil {
 		return err
 	}
@@ -60,24 +68,38 @@ func (k volumeRelocate) planGuest(ctx context.Context, plan *movePlan, args api.
 	if err != nil {
 		return err
 	}
-	s, _, err := k.newRelocationPlanner(ctx, dom)
+	planner, _, err := k.newRelocationPlanner(ctx, dom)
 	if err != nil {
 		return err
 	}
-	if s.selected, plan.Relocation = selected, s.relocation; running {
-		plan.Guest, plan.UUID = dom.Name, dom.UUID
+	planner.selected = selected
+	plan.Relocation = planner.relocation
+	if isRunning {
+		plan.setRunning(dom.Name, dom.UUID)
 	}
-	disks := slices.DeleteFunc(slices.Clone(all), func(disk guestDisk) bool { return disk.inFile() || !disk.Drive() || disk.Role != model.RoleWritable })
-	if err := s.addGuest(ctx, disks, all); err != nil {
+
+	var writable []guestDisk
+	for _, disk := range all {
+		if !disk.inFile() && disk.Drive() && disk.Role == model.RoleWritable {
+			writable = append(writable, disk)
+		}
+	}
+	if err := planner.addGuest(ctx, writable, all); err != nil {
 		return err
 	}
-	for _, from := range disks {
-		disk, vg := s.newDisk(from, ""), selected(from.volume)
-		if disk.Sparse = args.Compact; vg == "" && len(s.withAncestors(disk.needs)) == 0 {
+
+	for _, from := range writable {
+		disk := planner.newDisk(from, "")
+		disk.Sparse = args.Compact
+
+		// A disk that is not selected is still copied, within its VG, if its backing image moves.
+		vg := selected(from.volume)
+		if vg == "" && !slices.ContainsFunc(planner.Images, disk.needs) {
 			continue
 		}
 		vg = cmp.Or(vg, from.volume.VG)
-		if err := k.planDisk(ctx, plan, disk, from, destination{vg: vg, name: path.Base(from.volume.CopyName(vg))}); err != nil {
+		to := destination{vg: vg, name: path.Base(from.volume.CopyName(vg))}
+		if err := k.planDisk(ctx, plan, disk, from, to); err != nil {
 			return err
 		}
 	}
@@ -89,7 +111,8 @@ func (d moveDisk) needs(img image) bool {
 	return d.Chain != nil && d.Chain[1].Path == deps.Device(img.Dest)
 }
 
-func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected func(model.Volume) string) error {
+// planVolume plans the relocation of a record, or of a volume with its backing images.
+func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api.RelocateArgs, selected selector) error {
 	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return err
@@ -98,50 +121,75 @@ func (k volumeRelocate) planVolume(ctx context.Context, plan *movePlan, args api
 		plan.Relocation = &relocation{Guest: volume.Name(), UUID: uuid, Record: volume.Name(), RecordVG: args.ToVG}
 		return k.checkRecordVG(ctx, volume, args.ToVG)
 	}
+
 	content, err := k.describeReplaceable(ctx, volume)
 	if err != nil {
 		return err
 	}
-	s := relocationPlanner{mover: k.mover, relocation: &relocation{}, tree: chain.New("", ""), selected: selected}
-	plan.Relocation = s.relocation
-	images, moved, err := s.addChain(ctx, content.Layers())
+	planner := relocationPlanner{mover: k.mover, relocation: &relocation{}, tree: chain.New("", ""), selected: selected}
+	plan.Relocation = planner.relocation
+	newChain, moved, err := planner.addChain(ctx, content.Layers())
 	if err != nil || !moved {
 		return err
 	}
-	if slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 }) {
-		s.Backing = images[1:]
+
+	chainIsDeclared := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 })
+	if chainIsDeclared {
+		planner.Backing = newChain[1:]
 	}
-	// Only guests that read it may keep running.
-	subject := &s.Images[len(s.Images)-1]
-	if !slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.Running }) {
+
+	// Only guests that read the volume may keep running. If there are none, the command locks it exclusively.
+	subject := planner.lastImage()
+	hasRunningReader := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.Running })
+	if !hasRunningReader {
 		subject.Role = model.RoleMirror
 	}
 	return k.UnlessRetained(ctx, volume, k.Engine.Free(ctx, activation.Work{}, volume, subject.Role))
 }
 
-// describeReplaceable describes a volume that a copy can replace without a block job.
+// describeReplaceable describes a volume that a copy can replace without a block job, and refuses any other.
 func (k mover) describeReplaceable(ctx context.Context, volume model.Volume) (storage.Volume, error) {
 	content := k.Engine.Describe(ctx, volume, "")
 	if !content.InSnapshots() {
 		content.Tags = withoutTags(volume.Tags, model.TagLayer, model.TagFrozen)
 	}
+
 	for _, use := range content.Uses {
-		if use.Part == api.PartDisk && (use.Role == string(model.RoleWritable) || use.Running && use.Role != string(model.RoleReadOnly)) && !volume.Retired() {
-			return content, deps.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests", volume.Name(), storage.Describe(use))
+		if writesAsDisk(use) && !volume.Retired() {
+			return content, deps.InUse("%s %s; move that guest or, if the disk is shareable, shut down its guests",
+				volume.Name(), storage.Describe(use))
 		}
 	}
 	return content, content.Check(storage.Move)
 }
 
-// checkRecordVG refuses to move a record where a host would lose track of it.
-func (k mover) checkRecordVG(ctx context.Context, rec model.Volume, vg string) error {
-	groups, err := k.Engine.Groups(ctx)
-	if vg == rec.VG || !slices.ContainsFunc(groups, func(g lvm.VG) bool { return g.Name == vg && g.LockType == rec.LockType }) {
-		return cmp.Or(err, deps.BadRequest("the record %s can move only to another volume group with the lock type %s", rec.Name(), rec.LockType))
+// writesAsDisk reports whether a guest has a volume as its own writable disk, or is running with it as a shareable one.
+func writesAsDisk(use api.VolumeUse) bool {
+	if use.Part != api.PartDisk {
+		return false
 	}
-	return k.CheckAllFollow(ctx, rec.VG, vg)
+	if use.Role == string(model.RoleWritable) {
+		return true
+	}
+	return use.Running && use.Role != string(model.RoleReadOnly)
 }
 
+// checkRecordVG refuses to move a record where a host would lose track of it.
+func (k mover) checkRecordVG(ctx context.Context, recordVolume model.Volume, vg string) error {
+	groups, err := k.Engine.Groups(ctx)
+	sameLockType := slices.ContainsFunc(groups, func(group lvm.VG) bool { return group.Name == vg && group.LockType == recordVolume.LockType })
+	if vg != recordVolume.VG && sameLockType {
+		return k.CheckAllFollow(ctx, recordVolume.VG, vg)
+	}
+
+	if err != nil {
+		return err
+	}
+	return deps.BadRequest("the record %s can move only to another volume group with the lock type %s",
+		recordVolume.Name(), recordVolume.LockType)
+}
+
+// Investigate implements deps.Command.
 func (k volumeRelocate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
 	if len(cmd.Plan) == 0 {
 		return deps.NeverAcknowledged(cmd, "'virtlvm volume list'"), nil
