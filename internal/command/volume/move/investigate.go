@@ -16,34 +16,34 @@ func (k mover) Investigate(ctx context.Context, cmd command.Command) (command.Ve
 	if err := deps.DecodePlan(cmd, &plan); err != nil {
 		return command.Verdict{}, err
 	}
-	switch plan.Tier {
-	case api.TierTransfer:
+
+	switch {
+	case plan.Tier == api.TierTransfer:
 		return k.judgeTransfer(ctx, plan, nil)
-	case api.TierLightweight:
+	case plan.Tier == api.TierLightweight:
 		return deps.NotYet("the definition of the guest is on %s: see 'virsh dumpxml --inactive' there", cmd.Executor), nil
-	}
-	if len(plan.Disks) == 0 {
+	case len(plan.Disks) == 0:
 		return k.investigateImages(ctx, cmd, plan)
 	}
-	return combineVerdicts(plan, func(disk moveDisk) (command.Verdict, error) { return k.investigateDisk(ctx, cmd, plan, disk) })
+	return k.investigateDisks(ctx, cmd, plan)
 }
 
-// combineVerdicts combines the verdicts of all disks. The move has succeeded only if each disk has.
-func combineVerdicts(plan movePlan, judge func(moveDisk) (command.Verdict, error)) (command.Verdict, error) {
-	all := command.Verdict{Outcome: command.Done}
-	var texts []string
+// investigateDisks combines the verdicts of all disks. The move has succeeded only if each disk has.
+func (k mover) investigateDisks(ctx context.Context, cmd command.Command, plan movePlan) (command.Verdict, error) {
+	combined := command.Verdict{Outcome: command.Done}
+	var reasons []string
 	for _, disk := range plan.Disks {
-		verdict, err := judge(disk)
+		verdict, err := k.investigateDisk(ctx, cmd, plan, disk)
 		if err != nil || verdict.Outcome == command.NotYet {
 			return verdict, err
 		}
 		if verdict.Outcome == command.NotDone {
-			all.Outcome = command.NotDone
+			combined.Outcome = command.NotDone
 		}
-		texts = append(texts, verdict.Reason)
+		reasons = append(reasons, verdict.Reason)
 	}
-	all.Reason = strings.Join(texts, "; ")
-	return all, nil
+	combined.Reason = strings.Join(reasons, "; ")
+	return combined, nil
 }
 
 // investigateDisk judges one disk from its tags.
@@ -51,22 +51,35 @@ func (k mover) investigateDisk(ctx context.Context, cmd command.Command, plan mo
 	if disk.toFile() {
 		return k.investigateFile(ctx, cmd, disk)
 	}
+
 	dst, err := k.observeDest(ctx, cmd.Key, disk)
-	switch {
-	case err != nil:
+	if err != nil {
 		return command.Verdict{}, err
-	case !dst.created:
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", disk.Volume, disk.Dest, cmd.Executor), nil
-	case !plan.running():
-		return k.investigateOffline(ctx, cmd, plan, disk, dst)
-	case !dst.incomplete:
-		return deps.Done("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest), nil
-	case !dst.pivot:
-		if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
-			return deps.NotYet("the copy may still be running: %v", err), nil
-		}
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; %s is incomplete: remove it with 'virtlvm volume delete %s'", disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
 	}
+	if !dst.created {
+		return nothingCreated(cmd, disk), nil
+	}
+	if plan.running() {
+		return k.investigateLive(ctx, cmd, plan, disk, dst)
+	}
+	return k.investigateOffline(ctx, cmd, plan, disk, dst)
+}
+
+// investigateLive judges a disk of a live move whose destination volume was created by an unavailable executor.
+func (k mover) investigateLive(
+	ctx context.Context, cmd command.Command, plan movePlan, disk moveDisk, dst destState,
+) (command.Verdict, error) {
+	if !dst.incomplete {
+		return deps.Done("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest), nil
+	}
+	if !dst.pivot {
+		if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
+			return mayBeCopying(err), nil
+		}
+		return deps.NotDone("cannot move %s to %s: %s became unavailable before the pivot; "+
+			"%s is incomplete: remove it with 'virtlvm volume delete %s'", disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
+	}
+
 	intended, err := k.hasIntent(ctx, cmd.Key, plan)
 	if err != nil {
 		return command.Verdict{}, err
@@ -74,11 +87,14 @@ func (k mover) investigateDisk(ctx context.Context, cmd command.Command, plan mo
 	if intended {
 		return awaitingStart(cmd, plan), nil
 	}
-	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; check both, then run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest), nil
+	return deps.NotYet("%s became unavailable during the pivot, so it cannot be determined whether %s or %s has the current data; "+
+		"check both, then run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest), nil
 }
 
-// investigateOffline determines the outcome for a disk whose destination was created by an unavailable executor.
-func (k mover) investigateOffline(ctx context.Context, cmd command.Command, plan movePlan, disk moveDisk, dst destState) (command.Verdict, error) {
+// investigateOffline judges a disk of an offline move whose destination volume was created by an unavailable executor.
+func (k mover) investigateOffline(
+	ctx context.Context, cmd command.Command, plan movePlan, disk moveDisk, dst destState,
+) (command.Verdict, error) {
 	if disk.fromFile() && dst.incomplete && dst.pivot {
 		return undetermined(cmd, disk), nil // the file may exist only on the executor
 	}
@@ -86,26 +102,36 @@ func (k mover) investigateOffline(ctx context.Context, cmd command.Command, plan
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if (offlineDisk{disk, src, dst}).decided() {
-		intended, err := k.hasIntent(ctx, cmd.Key, plan)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		if dst.incomplete && intended {
-			return awaitingStart(cmd, plan), nil
-		}
-		if dst.incomplete {
-			return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; until then, %s has the same data for 'virtlvm volume copy'", cmd.Executor, disk.Dest, disk.Volume), nil
-		}
-		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", disk.Dest, disk.Volume, cmd.Executor), nil
+	observed := offlineDisk{moveDisk: disk, src: src, dst: dst}
+	if observed.decided() {
+		return k.investigateDecided(ctx, cmd, plan, observed)
 	}
+
 	if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
-		return deps.NotYet("the copy may still be running: %v", err), nil
+		return mayBeCopying(err), nil
 	}
 	if dst.verified() {
 		return deps.NotDone("cannot move %s to %s: %s is unavailable%s", disk.Volume, disk.Dest, cmd.Executor, disk.keptNote()), nil
 	}
-	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'", disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
+	return deps.NotDone("cannot move %s to %s: %s is unavailable; %s is incomplete: remove it with 'virtlvm volume delete %s'",
+		disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Dest), nil
+}
+
+// investigateDecided judges a disk whose offline move is committed.
+func (k mover) investigateDecided(ctx context.Context, cmd command.Command, plan movePlan, disk offlineDisk) (command.Verdict, error) {
+	intended, err := k.hasIntent(ctx, cmd.Key, plan)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+
+	if !disk.dst.incomplete {
+		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", disk.Dest, disk.Volume, cmd.Executor), nil
+	}
+	if intended {
+		return awaitingStart(cmd, plan), nil
+	}
+	return deps.NotYet("%s became unavailable while it switched to %s, and completes the move when it returns; "+
+		"until then, %s has the same data for 'virtlvm volume copy'", cmd.Executor, disk.Dest, disk.Volume), nil
 }
 
 // investigateFile judges a move to a file whose executor is unavailable. Only a source volume holds evidence.
@@ -114,32 +140,53 @@ func (k mover) investigateFile(ctx context.Context, cmd command.Command, disk mo
 		return undetermined(cmd, disk), nil
 	}
 	src, err := k.observeSource(ctx, cmd.Key, disk)
-	if err != nil || !src.exists || src.superseded {
+	if err != nil || !src.usable() {
 		return undetermined(cmd, disk), err
 	}
+
 	if err := k.LeftByExecutor(ctx, cmd, src.Volume); err != nil {
-		return deps.NotYet("the copy may still be running: %v", err), nil
+		return mayBeCopying(err), nil
 	}
-	return deps.NotDone("cannot move %s to %s: %s became unavailable before the guest switched; remove the incomplete %s or %s", disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Target.Part(cmd.Key).Path), nil
+	return deps.NotDone("cannot move %s to %s: %s became unavailable before the guest switched; remove the incomplete %s or %s",
+		disk.Volume, disk.Dest, cmd.Executor, disk.Dest, disk.Target.Part(cmd.Key).Path), nil
 }
 
-// investigateImages judges a relocation without disks. Whatever it has left, the next one continues.
+// investigateImages judges a relocation without disks by the volume that moves last. Whatever it has left, the next
+// relocation continues.
 func (k mover) investigateImages(ctx context.Context, cmd command.Command, plan movePlan) (command.Verdict, error) {
-	last := plan.Relocation.Record
+	reloc := plan.Relocation
+	last := reloc.Record
 	if last == "" {
-		last = plan.Relocation.Images[len(plan.Relocation.Images)-1].Volume
+		last = reloc.lastImage().Volume
 	}
-	volume, err := k.Engine.Lookup(ctx, last)
-	if deps.IsNotFound(err) || volume.HasTag(model.TagSuperseded) && plan.Relocation.Record == "" {
+
+	// A record has moved once its original is gone. An image has already moved when its original is superseded.
+	original, err := k.Engine.Lookup(ctx, last)
+	imageIsSuperseded := reloc.Record == "" && original.HasTag(model.TagSuperseded)
+	if deps.IsNotFound(err) || imageIsSuperseded {
 		return deps.Done("%s has moved", last), nil
 	}
 	return deps.NotDone("%s became unavailable before %s had moved; repeat the command", cmd.Executor, last), err
 }
 
-func undetermined(cmd command.Command, disk moveDisk) command.Verdict {
-	return deps.NotYet("%s is unavailable, so it cannot be determined whether %s or %s has the current data; wait for that host, or check both and run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest)
+// nothingCreated is the verdict for a disk whose executor has not created the destination.
+func nothingCreated(cmd command.Command, disk moveDisk) command.Verdict {
+	return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", disk.Volume, disk.Dest, cmd.Executor)
 }
 
+// mayBeCopying is the verdict while the executor may still hold a volume.
+func mayBeCopying(held error) command.Verdict {
+	return deps.NotYet("the copy may still be running: %v", held)
+}
+
+// undetermined is the verdict for a disk whose evidence only the executor can see.
+func undetermined(cmd command.Command, disk moveDisk) command.Verdict {
+	return deps.NotYet("%s is unavailable, so it cannot be determined whether %s or %s has the current data; "+
+		"wait for that host, or check both and run 'virtlvm command resolve'", cmd.Executor, disk.Volume, disk.Dest)
+}
+
+// awaitingStart is the verdict for a switch that Recover will decide.
 func awaitingStart(cmd command.Command, plan movePlan) command.Verdict {
-	return deps.NotYet("%s became unavailable while the disks were switched; 'virtlvm guest start %s' or an automatic restart completes or undoes the move", cmd.Executor, plan.Owner.Guest)
+	return deps.NotYet("%s became unavailable while the disks were switched; "+
+		"'virtlvm guest start %s' or an automatic restart completes or undoes the move", cmd.Executor, plan.Owner.Guest)
 }

@@ -14,7 +14,27 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// Recover is the deps.IntentRecovery of a move. The copies of a switch that it undoes remain until the executor removes them.
+// If the executor fails during a switch, the tags of the volumes keep the guest from starting, and its record has the
+// intent of the move. The host that is to start the guest then runs Recover. So does the executor, if it finds that the
+// guest has stopped (recover_executor.go).
+//
+// Steps:
+//  1. deps.Intents.TakeOver locks the record, which proves that the executor has stopped working on it. It also overrules
+//     the executor's definition of a registered guest.
+//  2. Observe both ends of each disk. Leave a disk alone if its switch has not begun, or its destination is complete.
+//  3. Decide whether the disk has switched. The disks of an offline move are decided together (offlineHasSwitched), and
+//     those of a live move one by one (liveSwitchState).
+//  4. If it has, supersede the source, update the definitions and commit the destination (rollForward). If it has not, tag
+//     the destination as superseded, make the source usable again, and remove the destination's pivot tag (undoSwitch).
+//  5. TakeOver removes the intent.
+//
+// Commit point: completing a disk only follows the commit point of the move. Undoing one is committed by the superseded
+// tag on the destination volume, which every later attempt and the executor obey (destState.undone).
+//
+// After a crash: the intent remains until step 5, so the next start on any host repeats the recovery, and every step
+// can be repeated. The copies of a switch that was undone remain until the executor returns and removes them.
+
+// Recover is the deps.IntentRecovery of a move. It completes or undoes the switch of each disk.
 func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *record.Intent) error {
 	k := mover{d}
 	var plan movePlan
@@ -25,29 +45,21 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *rec
 	if err != nil {
 		return err
 	}
-	// An offline move has switched once all its sources are superseded. Only then does it complete a copy.
-	switched := !slices.ContainsFunc(disks, func(disk offlineDisk) bool { return !disk.decided() }) ||
-		slices.ContainsFunc(disks, func(disk offlineDisk) bool { return disk.dst.created && !disk.dst.incomplete })
+
 	for _, disk := range disks {
-		blocked := disk.src.committed || disk.fromFile() && disk.src.exists // otherwise the command has not tagged it, or it was reused
+		state := switchState{switched: offlineHasSwitched(disks), blocked: disk.blockedByMove()}
 		if plan.running() {
-			at, _, err := k.definedAt(disk.moveDisk, disk.Users[0], disk.dst.ID)
+			state, err = k.liveSwitchState(plan, disk, intent)
 			if err != nil {
 				return err
 			}
-			// If a definition shows the pivot, the destination is at least as new, even if an administrator ended the pause.
-			switched = slices.Contains(intent.Switched, disk.Dest) || at == onDest
-			blocked = (blocked || disk.src.superseded) && (switched || at != noGuest)
-			undoesFile := blocked && !switched && disk.toFile()
-			if undoesFile && intent.Host != k.Host && !k.Registered(plan.UUID) { // nothing could overrule the definition there
-				return deps.InUse("the definition of guest %s on %s may already have %s; wait for that host", plan.Guest, intent.Host, disk.Dest)
-			}
 		}
-		switch {
-		case !disk.dst.incomplete, !disk.dst.pivot:
-		case disk.dst.undone(), blocked && !switched:
+
+		switch recoveryOf(disk, state) {
+		case recoveryNone:
+		case recoveryUndo:
 			err = k.undoSwitch(ctx, work, disk)
-		case switched && (blocked || !disk.src.exists):
+		case recoveryComplete:
 			err = k.rollForward(ctx, work, plan, disk)
 		}
 		if err != nil {
@@ -57,32 +69,113 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *rec
 	return nil
 }
 
-// observeInterrupted observes the disks without the receipts for files, which only the executor has.
-func (k mover) observeInterrupted(ctx context.Context, key string, plan movePlan) (all []offlineDisk, err error) {
+// switchState is what Recover knows about the switch of one disk.
+type switchState struct {
+	switched bool // the destination has the current data
+	blocked  bool // the state of the source is this move's doing, so the recovery may change it
+}
+
+// recoveryAction is what Recover does with one disk.
+type recoveryAction int
+
+const (
+	recoveryNone recoveryAction = iota
+	recoveryUndo
+	recoveryComplete
+)
+
+func recoveryOf(disk offlineDisk, state switchState) recoveryAction {
+	switchIsOpen := disk.dst.incomplete && disk.dst.pivot
+	switch {
+	case !switchIsOpen:
+		return recoveryNone
+	case disk.dst.undone(): // an earlier recovery was interrupted
+		return recoveryUndo
+	case state.blocked && state.switched:
+		return recoveryComplete
+	case state.blocked:
+		return recoveryUndo
+	case state.switched && !disk.src.exists:
+		return recoveryComplete
+	}
+	return recoveryNone
+}
+
+// offlineHasSwitched reports whether an offline move has switched, which it has once all its sources are superseded.
+// Only then does it complete a copy.
+func offlineHasSwitched(disks []offlineDisk) bool {
+	anyUndecided := slices.ContainsFunc(disks, func(disk offlineDisk) bool { return !disk.decided() })
+	return !anyUndecided || anyComplete(disks)
+}
+
+// blockedByMove reports whether the source is a volume that this move has tagged at its commit, or a file under one of
+// its names. Any other source was not tagged by the command, or has been reused.
+func (d offlineDisk) blockedByMove() bool {
+	if d.src.committed {
+		return true
+	}
+	return d.fromFile() && d.src.exists
+}
+
+// liveSwitchState determines the state of a disk of a live move. It refuses a switch that only the executor can undo.
+func (k mover) liveSwitchState(plan movePlan, disk offlineDisk, intent *record.Intent) (switchState, error) {
+	defined, _, err := k.definedAt(disk.moveDisk, disk.Users[0], disk.dst.ID)
+	if err != nil {
+		return switchState{}, err
+	}
+
+	// If a definition shows the pivot, the destination is at least as new, even if an administrator ended the pause.
+	switched := slices.Contains(intent.Switched, disk.Dest) || defined == onDest
+	// A live move supersedes its source without the pivot tag. It is undone only where the guest is defined.
+	sourceIsMarked := disk.blockedByMove() || disk.src.superseded
+	canDecide := switched || defined != noGuest
+	blocked := sourceIsMarked && canDecide
+
+	// A file has no tag that marks it as undone, so only the record of a registered guest can overrule the executor's definition.
+	undoesFile := blocked && !switched && disk.toFile()
+	if undoesFile && intent.Host != k.Host && !k.Registered(plan.UUID) {
+		return switchState{}, deps.InUse("the definition of guest %s on %s may already have %s; wait for that host",
+			plan.Guest, intent.Host, disk.Dest)
+	}
+	return switchState{switched: switched, blocked: blocked}, nil
+}
+
+// observeInterrupted observes both ends of all disks.
+func (k mover) observeInterrupted(ctx context.Context, key string, plan movePlan) ([]offlineDisk, error) {
+	var disks []offlineDisk
 	for _, disk := range plan.Disks {
-		o := offlineDisk{moveDisk: disk}
-		if o.src, err = k.observeSource(ctx, key, disk); err != nil {
-			return nil, err
-		}
-		if disk.toFile() {
-			var used bool
-			used, err = k.usesDest(disk)
-			o.dst = destState{exists: true, created: true, pivot: true, incomplete: !used || o.src.exists && !o.src.superseded}
-		} else {
-			o.dst, err = k.observeDest(ctx, key, disk)
-		}
+		src, err := k.observeSource(ctx, key, disk)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, o)
+		dst, err := k.observeInterruptedDest(ctx, key, disk, src)
+		if err != nil {
+			return nil, err
+		}
+		disks = append(disks, offlineDisk{moveDisk: disk, src: src, dst: dst})
 	}
-	return all, nil
+	return disks, nil
 }
 
+// observeInterruptedDest observes a destination without the receipts for files, which only the executor has. It assumes
+// that a file exists, and that the switch to it has begun.
+func (k mover) observeInterruptedDest(ctx context.Context, key string, disk moveDisk, src sourceState) (destState, error) {
+	if !disk.toFile() {
+		return k.observeDest(ctx, key, disk)
+	}
+	guestUsesIt, err := k.usesDest(disk)
+	if err != nil {
+		return destState{}, err
+	}
+	return destState{exists: true, created: true, pivot: true, incomplete: !guestUsesIt || src.usable()}, nil
+}
+
+// rollForward completes the move of a disk that has switched.
 func (k mover) rollForward(ctx context.Context, work activation.Work, plan movePlan, disk offlineDisk) error {
 	if err := k.supersede(ctx, work, disk.moveDisk); err != nil {
 		return err
 	}
+
 	var defined redefinition
 	if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, &defined); err != nil {
 		return err
@@ -95,20 +188,26 @@ func (k mover) rollForward(ctx context.Context, work activation.Work, plan moveP
 
 // undoSwitch marks the destination as outdated, and makes the source usable again.
 func (k mover) undoSwitch(ctx context.Context, work activation.Work, disk offlineDisk) error {
+	pivotTag := model.TagPivot + work.Key
 	if !disk.toFile() {
 		if err := k.Engine.Retag(ctx, work, disk.dst.Volume, []string{model.TagSuperseded}, nil); err != nil {
 			return err
 		}
 	}
+
 	if disk.fromFile() {
 		if _, err := k.sourceFile(work.Key, disk.moveDisk).rename(ctx, ""); err != nil {
 			return err
 		}
 	}
-	if err := k.retagSource(ctx, work, disk.moveDisk, nil, append(disk.outdatedTags(), model.TagPivot+work.Key)); err != nil || disk.toFile() {
+	if err := k.retagSource(ctx, work, disk.moveDisk, nil, append(disk.outdatedTags(), pivotTag)); err != nil {
 		return err
 	}
-	return k.Engine.Retag(ctx, work, disk.dst.Volume, nil, []string{model.TagPivot + work.Key})
+
+	if disk.toFile() {
+		return nil
+	}
+	return k.Engine.Retag(ctx, work, disk.dst.Volume, nil, []string{pivotTag})
 }
 
 // undone reports whether Recover has decided against a destination.
@@ -118,21 +217,27 @@ func (s destState) undone() bool { return s.incomplete && s.HasTag(model.TagSupe
 func (k mover) undoDefinition(ctx context.Context, disk moveDisk, dst destState) error {
 	user := disk.Users[0]
 	if k.Registered(user.UUID) {
-		tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, user.UUID)) // a destination that is still defined is kept
+		// A failure is harmless, because a destination that a definition still has is not removed.
+		tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, user.UUID))
 		return nil
 	}
-	at, from, err := k.definedAt(disk, user, dst.ID)
-	if err != nil || at != onDest || !dst.undone() {
+
+	defined, current, err := k.definedAt(disk, user, dst.ID)
+	if err != nil {
 		return err
 	}
-	return k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(from), rpc.DiskSource{Path: pathOf(disk.Volume), Format: disk.Format})
+	if defined != onDest || !dst.undone() {
+		return nil
+	}
+	original := rpc.DiskSource{Path: pathOf(disk.Volume), Format: disk.Format}
+	return k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(current), original)
 }
 
-// sourceCurrent reports whether a source volume lacks the tag that precedes its pivot.
+// sourceCurrent reports whether the source is a volume that lacks the superseded tag, which precedes its pivot.
 func (k mover) sourceCurrent(ctx context.Context, key string, disk moveDisk) bool {
 	src, err := k.observeSource(ctx, key, disk)
 	tolerate.Log(ctx, "observe the source of a move", err) // an error proves nothing
-	return !disk.fromFile() && src.exists && !src.superseded
+	return !disk.fromFile() && src.usable()
 }
 
 // hasIntent reports whether the guest's record contains the intent of a command.

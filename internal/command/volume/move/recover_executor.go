@@ -18,7 +18,8 @@ import (
 // destination volume is tagged as outdated first, but a file has no tags. Once it is back, the executor must therefore not
 // take its own definition for proof that the file is current.
 
-// recoverAfterReturn is recoverOwn, but fails while such a definition could decide the move.
+// recoverAfterReturn precedes every Finish. It settles the executor's own intent, and fails while such a definition
+// could decide the move.
 func (k mover) recoverAfterReturn(ctx context.Context, cmd command.Command, plan movePlan) error {
 	doubted, err := k.doubtedFiles(ctx, cmd.Key, plan)
 	if err != nil {
@@ -27,28 +28,40 @@ func (k mover) recoverAfterReturn(ctx context.Context, cmd command.Command, plan
 	if len(doubted) == 0 {
 		return k.recoverOwn(ctx, cmd.Key, plan)
 	}
+
 	if !k.Registered(plan.UUID) {
 		if err := k.checkNoLaterRun(ctx, plan, doubted[0]); err != nil {
 			return err
 		}
 		return k.recoverOwn(ctx, cmd.Key, plan)
 	}
+
 	if err := k.recoverOwn(ctx, cmd.Key, plan); err != nil {
 		return err
 	}
 	return k.followRecord(ctx, cmd.Key, plan)
 }
 
-// doubtedFiles returns the disks of a live move that only this host's definition has on their destination files.
-func (k mover) doubtedFiles(ctx context.Context, key string, plan movePlan) (doubted []moveDisk, _ error) {
+// doubtedFiles returns the disks of a live move that only this host's definition has on their destination files: the
+// guest is not running here, and their sources are still usable.
+func (k mover) doubtedFiles(ctx context.Context, key string, plan movePlan) ([]moveDisk, error) {
+	if !plan.running() {
+		return nil, nil
+	}
+
+	var doubted []moveDisk
 	for _, disk := range plan.Disks {
-		if !plan.running() || !disk.toFile() {
+		if !disk.toFile() {
 			continue
 		}
-		live, err := k.observeLive(plan, disk, model.VolumeID{})
-		if err != nil || live.location != noGuest {
+		status, err := k.observeLive(plan, disk, model.VolumeID{})
+		if err != nil {
 			return nil, err
 		}
+		if status.location != noGuest {
+			return nil, nil // the running guest shows where its disks are
+		}
+
 		defined, _, err := k.definedAt(disk, disk.Users[0], model.VolumeID{})
 		if err != nil {
 			return nil, err
@@ -56,44 +69,49 @@ func (k mover) doubtedFiles(ctx context.Context, key string, plan movePlan) (dou
 		if defined != onDest {
 			continue
 		}
+
 		src, err := k.observeSource(ctx, key, disk)
 		if err != nil {
 			return nil, err
 		}
-		if src.exists && !src.superseded {
+		if src.usable() {
 			doubted = append(doubted, disk)
 		}
 	}
 	return doubted, nil
 }
 
-// followRecord installs the stored definition, unless the record takes this host's.
+// followRecord installs the stored definition of a registered guest, unless the record takes this host's. It fails
+// while the two disagree about a doubted file.
 func (k mover) followRecord(ctx context.Context, key string, plan movePlan) error {
-	tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, plan.UUID)) // the result is verified
+	tolerate.Log(ctx, "update a guest from its record", k.Registry.Refresh(ctx, plan.UUID)) // the result is verified below
 	doubted, err := k.doubtedFiles(ctx, key, plan)
 	if err != nil || len(doubted) == 0 {
 		return err
 	}
-	e, _ := k.Registry.Lookup(plan.UUID)
-	if e.Guest == nil || e.Err != nil {
+
+	entry, _ := k.Registry.Lookup(plan.UUID)
+	if entry.Guest == nil || entry.Err != nil {
 		return deps.Undetermined("waiting for the record of guest %s", plan.Guest)
 	}
-	stored, err := domain.Parse([]byte(e.Guest.Definition.XML))
+	stored, err := domain.Parse([]byte(entry.Guest.Definition.XML))
 	if err != nil {
 		return err
 	}
+
 	for _, disk := range doubted {
-		at, _, err := k.observeDisk(stored, disk, disk.target(), model.VolumeID{})
+		status, _, err := k.observeDisk(stored, disk, disk.target(), model.VolumeID{})
 		if err != nil {
 			return err
 		}
-		if at.location != onDest {
+		if status.location != onDest {
 			return deps.Undetermined("waiting for the definition of guest %s on %s to agree with its record", plan.Guest, k.Host)
 		}
 	}
 	return nil
 }
 
+// checkNoLaterRun fails if another host has run an unregistered guest since this host's definition last changed.
 func (k mover) checkNoLaterRun(ctx context.Context, plan movePlan, disk moveDisk) error {
 	host, err := k.Lookup().LaterRun(ctx, plan.UUID, k.Host)
 	if host == "" {
@@ -105,20 +123,32 @@ func (k mover) checkNoLaterRun(ctx context.Context, plan movePlan, disk moveDisk
 
 // recoverOwn settles the executor's own intent if the guest has stopped during a live move, or the host has restarted.
 func (k mover) recoverOwn(ctx context.Context, key string, plan movePlan) error {
-	now, err := k.Guests.Observe()
-	if err != nil || plan.Owner.UUID == "" || now.Liveness(plan.Owner.UUID, plan.Owner.Guest) != running.Gone ||
-		!plan.running() && slices.Contains(k.Engine.Holding(), key) {
+	guests, err := k.Guests.Observe()
+	if err != nil {
 		return err
 	}
-	if intended, err := k.hasIntent(ctx, key, plan); !intended {
+	owner := plan.Owner
+	if owner.UUID == "" || guests.Liveness(owner.UUID, owner.Guest) != running.Gone {
+		return nil
+	}
+	if !plan.running() && slices.Contains(k.Engine.Holding(), key) {
+		return nil // the offline move still has its holds, so the host has not restarted
+	}
+	intended, err := k.hasIntent(ctx, key, plan)
+	if !intended {
 		return err
 	}
-	if err = k.Intents().TakeOver(ctx, plan.Owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps)); record.Locked(err) {
-		g, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: plan.Owner.UUID})
-		tolerate.Log(ctx, "find a guest", unread)
-		if g.Running() { // the intent is obsolete
-			return nil
-		}
+
+	err = k.Intents().TakeOver(ctx, owner.UUID, key, deps.IntentRecovery(Recover).With(ctx, k.Deps))
+	if record.Locked(err) && k.runsAnywhere(ctx, owner.UUID) {
+		return nil // the intent is obsolete
 	}
 	return err
+}
+
+// runsAnywhere reports whether a guest is known to be running on some host.
+func (k mover) runsAnywhere(ctx context.Context, uuid string) bool {
+	guest, err := k.Lookup().Identify(ctx, lookup.Query{UUID: uuid})
+	tolerate.Log(ctx, "find a guest", err)
+	return guest.Running()
 }

@@ -1,24 +1,30 @@
 package move
 
 import (
+	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 )
 
-// volumeMove is volume.move.
+// volumeMove implements volume.move: it moves one volume to another VG or storage pool, or its lock to another host.
 type volumeMove struct{ mover }
 
 // Place implements deps.Command. A volume is moved by the host that holds it, or else by one that defines its guest.
 func (k volumeMove) Place(ctx context.Context, args api.MoveArgs) (string, error) {
-	if args.Volume == "" || args.ToVG == "" && args.ToPool == "" {
-		return "", nil // Plan reports bad arguments; any host can transfer a lock
+	if args.Volume == "" {
+		return "", nil // Plan reports bad arguments
+	}
+	if args.ToVG == "" && args.ToPool == "" {
+		return "", nil // any host can transfer a lock
 	}
 	return k.HomeOf(ctx, args.Volume), nil
 }
 
+// Plan implements deps.Command.
 func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
@@ -33,30 +39,23 @@ func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, 
 	if err := checkMovable(src); err != nil {
 		return command.Plan{}, err
 	}
-	plan := movePlan{ToHost: args.ToHost, ToPool: args.ToPool, Bandwidth: args.Bandwidth, Tier: api.TierFull, Thin: args.Thin}
-	toVG := args.ToVG
-	if args.ToPool != "" {
-		if toVG != "" {
-			return command.Plan{}, deps.BadRequest("--to-vg and --to-pool cannot be used together")
-		}
-		if toVG, err = k.poolVG(args.ToPool); err != nil {
-			return command.Plan{}, err
-		}
+
+	toVG, err := k.destinationVG(args)
+	if err != nil {
+		return command.Plan{}, err
 	}
-	switch {
-	case toVG == "" && args.ToHost == "":
-		return command.Plan{}, deps.BadRequest("no destination for %s; specify --to-vg, --to-host or --to-pool", src.Name())
-	case args.ToHost != "" && toVG != "" && toVG != src.VG:
-		return command.Plan{}, deps.BadRequest("cannot move %s to volume group %s and transfer its lock to %s in one command; run two moves", src.Name(), toVG, args.ToHost)
-	case args.ToPool != "" && toVG == src.VG:
-		plan.Tier = api.TierLightweight
-	case args.ToHost != "":
-		plan.Tier = api.TierTransfer
+	tier, err := tierOf(args, src, toVG)
+	if err != nil {
+		return command.Plan{}, err
 	}
-	if plan.Tier != api.TierFull && (args.Name != "" || args.Format != "" || args.FromFormat != "") {
-		return command.Plan{}, deps.BadRequest("this move does not copy %s (tier %s); omit the name and format options, and --thin", src.Name(), plan.Tier)
+	describesCopy := args.Name != "" || args.Format != "" || args.FromFormat != ""
+	if tier != api.TierFull && describesCopy {
+		return command.Plan{}, deps.BadRequest("this move does not copy %s (tier %s); omit the name and format options, and --thin",
+			src.Name(), tier)
 	}
-	switch plan.Tier {
+
+	plan := movePlan{ToHost: args.ToHost, ToPool: args.ToPool, Bandwidth: args.Bandwidth, Tier: tier, Thin: args.Thin}
+	switch tier {
 	case api.TierTransfer:
 		return k.planTransfer(ctx, plan, src)
 	case api.TierLightweight:
@@ -69,12 +68,41 @@ func (k volumeMove) Plan(ctx context.Context, args api.MoveArgs) (command.Plan, 
 	return k.assemblePlan(ctx, plan, toVG, nil)
 }
 
+// destinationVG returns the VG that --to-vg or --to-pool names, or "" without either.
+func (k volumeMove) destinationVG(args api.MoveArgs) (string, error) {
+	if args.ToPool == "" {
+		return args.ToVG, nil
+	}
+	if args.ToVG != "" {
+		return "", deps.BadRequest("--to-vg and --to-pool cannot be used together")
+	}
+	return k.poolVG(args.ToPool)
+}
+
+// tierOf selects the tier that brings a volume to its destination.
+func tierOf(args api.MoveArgs, src model.Volume, toVG string) (string, error) {
+	changesVG := toVG != "" && toVG != src.VG
+	switch {
+	case toVG == "" && args.ToHost == "":
+		return "", deps.BadRequest("no destination for %s; specify --to-vg, --to-host or --to-pool", src.Name())
+	case args.ToHost != "" && changesVG:
+		return "", deps.BadRequest("cannot move %s to volume group %s and transfer its lock to %s in one command; run two moves",
+			src.Name(), toVG, args.ToHost)
+	case args.ToPool != "" && toVG == src.VG:
+		return api.TierLightweight, nil
+	case args.ToHost != "":
+		return api.TierTransfer, nil
+	}
+	return api.TierFull, nil
+}
+
 // Investigate implements deps.Command. Without a plan it relies on the command's tag, which a new volume has from its
 // creation.
 func (k volumeMove) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
 	if len(cmd.Plan) > 0 {
 		return k.mover.Investigate(ctx, cmd)
 	}
+
 	var args api.MoveArgs
 	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
@@ -90,16 +118,15 @@ func (k volumeMove) Investigate(ctx context.Context, cmd command.Command) (comma
 	if args.ToVG == "" || args.ToVG == vg {
 		return deps.NeverAcknowledged(cmd, "the definitions of its guests"), nil
 	}
-	if args.Name != "" {
-		lv = args.Name
-	}
-	disk.Dest = args.ToVG + "/" + lv
+
+	disk.Dest = args.ToVG + "/" + cmp.Or(args.Name, lv)
 	dst, err := k.observeDest(ctx, cmd.Key, disk)
-	switch {
-	case err != nil:
+	if err != nil {
 		return command.Verdict{}, err
+	}
+	switch {
 	case !dst.created:
-		return deps.NotDone("cannot move %s to %s: %s became unavailable before it created anything", disk.Volume, disk.Dest, cmd.Executor), nil
+		return nothingCreated(cmd, disk), nil
 	case !dst.incomplete:
 		return deps.Done("%s contains the data of %s", disk.Dest, disk.Volume), nil
 	}
