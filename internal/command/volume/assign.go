@@ -20,66 +20,84 @@ type volumeAssign struct{ deps.Deps }
 type assignPlan struct {
 	api.AssignArgs
 	ID   model.VolumeID   `json:"id"`
-	Disk api.DiskIdentity `json:"disk"`
+	Disk api.DiskIdentity `json:"disk"` // the identity that the disk is to get
+}
+
+func (p assignPlan) summary() string {
+	if p.Independent {
+		return p.Volume + " is an independent disk"
+	}
+	return p.Volume + " belongs to guest " + p.Guest
 }
 
 func (volumeAssign) Place(context.Context, api.AssignArgs) (string, error) { return "", nil }
 
-func (k volumeAssign) Plan(ctx context.Context, a api.AssignArgs) (command.Plan, error) {
-	if err := api.CheckDiskLabel(a.Label); err != nil {
+func (k volumeAssign) Plan(ctx context.Context, args api.AssignArgs) (command.Plan, error) {
+	if err := api.CheckDiskLabel(args.Label); err != nil {
 		return command.Plan{}, err
 	}
-	owner, err := k.owner(ctx, a)
+	owner, err := k.newOwner(ctx, args)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	v, err := k.Engine.Lookup(ctx, a.Volume)
+
+	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	before, err := deps.DiskOf(ctx, k.Deps, v)
+	before, err := deps.DiskOf(ctx, k.Deps, volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if err := checkAssignable(v, before, a.NewID); err != nil {
+	if err := checkAssignable(volume, before, args.NewID); err != nil {
 		return command.Plan{}, err
 	}
-	a.Volume = v.Name()
-	p := assignPlan{AssignArgs: a, ID: v.ID, Disk: api.DiskIdentity{ID: before.ID, Owner: owner, Assigned: true, Label: a.Label}}
-	if a.NewID {
-		p.Disk.ID = model.NewDisk(owner, uuid.NewString()).ID
-	} else if owner == before.Owner {
-		p.Disk.Label = cmp.Or(a.Label, before.Label)
+
+	args.Volume = volume.Name()
+	plan := assignPlan{AssignArgs: args, ID: volume.ID, Disk: assignedIdentity(before, owner, args)}
+	if before.Foreign(owner) && !args.Independent {
+		api.Warn(ctx, api.WarnProtection, "", "%s can now be deleted together with guest %s", args.Volume, args.Guest)
 	}
-	if before.Foreign(owner) && !a.Independent {
-		api.Warn(ctx, api.WarnProtection, "", "%s can now be deleted together with guest %s", a.Volume, a.Guest)
-	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p, Notes: []string{p.summary()}}, nil
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Notes: []string{plan.summary()}}, nil
 }
 
-func (k volumeAssign) owner(ctx context.Context, a api.AssignArgs) (string, error) {
-	if a.Independent == (a.Guest != "") {
+// newOwner returns the UUID of the requested guest, or model.DiskIndependent.
+func (k volumeAssign) newOwner(ctx context.Context, args api.AssignArgs) (string, error) {
+	hasGuest := args.Guest != ""
+	if args.Independent == hasGuest {
 		return "", deps.BadRequest("specify either --guest or --independent")
 	}
-	if a.Independent {
+	if args.Independent {
 		return model.DiskIndependent, nil
 	}
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	return g.UUID, err
+	guest, err := k.Lookup().Resolve(ctx, args.Guest)
+	return guest.UUID, err
 }
 
-func checkAssignable(v model.Volume, d model.Disk, newID bool) error {
-	_, record := v.HasTagOf(model.TagRecord)
-	_, layer := v.HasTagOf(model.TagLayer)
-	switch {
-	case record, v.HasTag(model.TagScratch):
-		return deps.BadRequest("%s is a record or scratch volume; specify a disk", v.Name())
-	case newID && layer:
-		return deps.InUse("%s shares its identity with snapshot layers; delete the snapshots first", v.Name())
-	case d.Owner == model.DiskUnknown && !newID:
-		return deps.Unsupported("cannot read the tag %s of %s; upgrade virtlvm, or specify --new-id", model.TagDisk, v.Name())
+// assignedIdentity returns the identity of a disk after the assignment. Unless a label is requested, the disk keeps its
+// label only if it keeps both its ID and its owner.
+func assignedIdentity(before model.Disk, owner string, args api.AssignArgs) api.DiskIdentity {
+	identity := api.DiskIdentity{ID: before.ID, Owner: owner, Assigned: true, Label: args.Label}
+	if args.NewID {
+		identity.ID = model.NewDisk(owner, uuid.NewString()).ID
+	} else if owner == before.Owner {
+		identity.Label = cmp.Or(args.Label, before.Label)
 	}
-	return deps.CheckComplete(v)
+	return identity
+}
+
+func checkAssignable(volume model.Volume, disk model.Disk, newID bool) error {
+	_, isRecord := volume.HasTagOf(model.TagRecord)
+	_, isLayer := volume.HasTagOf(model.TagLayer)
+	switch {
+	case isRecord || volume.HasTag(model.TagScratch):
+		return deps.BadRequest("%s is a record or scratch volume; specify a disk", volume.Name())
+	case newID && isLayer:
+		return deps.InUse("%s shares its identity with snapshot layers; delete the snapshots first", volume.Name())
+	case disk.Owner == model.DiskUnknown && !newID:
+		return deps.Unsupported("cannot read the tag %s of %s; upgrade virtlvm, or specify --new-id", model.TagDisk, volume.Name())
+	}
+	return deps.CheckComplete(volume)
 }
 
 // checkOwner validates the owner and label of a new volume.
@@ -95,47 +113,45 @@ func checkOwner(owner, label string) error {
 	return api.CheckDiskLabel(label)
 }
 
-func (p assignPlan) summary() string {
-	if p.Independent {
-		return p.Volume + " is an independent disk"
+func (k volumeAssign) Finish(ctx context.Context, cmd command.Command, plan assignPlan, _ command.Status) (command.Verdict, error) {
+	if cmd.Rebooted { // the disk may have been assigned again on another host
+		return k.Investigate(ctx, cmd)
 	}
-	return p.Volume + " belongs to guest " + p.Guest
-}
 
-func (k volumeAssign) Finish(ctx context.Context, c command.Command, p assignPlan, _ command.Status) (command.Verdict, error) {
-	if c.Rebooted { // the disk may have been assigned again on another host
-		return k.Investigate(ctx, c)
-	}
-	switch err := k.apply(ctx, c, p); {
-	case deps.OutcomeUnknown(ctx, err):
+	err := k.apply(ctx, cmd, plan)
+	if deps.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
-	case err != nil:
-		return deps.NotDone("cannot assign %s: %v", p.Volume, err), nil
 	}
-	return deps.Done("%s", p.summary()), nil
+	if err != nil {
+		return deps.NotDone("cannot assign %s: %v", plan.Volume, err), nil
+	}
+	return deps.Done("%s", plan.summary()), nil
 }
 
-func (k volumeAssign) apply(ctx context.Context, c command.Command, p assignPlan) error {
-	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+// apply tags all volumes that store the disk. A new ID is given only to the named volume.
+func (k volumeAssign) apply(ctx context.Context, cmd command.Command, plan assignPlan) error {
+	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
-	volumes := []model.Volume{v}
-	if !p.NewID {
+
+	volumes := []model.Volume{volume}
+	if !plan.NewID {
 		all, err := k.Engine.ManagedVolumes(ctx)
 		if err != nil {
 			return err
 		}
-		volumes = model.DisksOf(all).Volumes(p.Disk.ID)
+		volumes = model.DisksOf(all).Volumes(plan.Disk.ID)
 	}
-	disk := model.Disk{ID: p.Disk.ID, Owner: p.Disk.Owner, Label: p.Disk.Label}
-	return deps.SetDisk(ctx, k.Deps, activation.Work{Key: c.Key}, volumes, disk)
+
+	disk := model.Disk{ID: plan.Disk.ID, Owner: plan.Disk.Owner, Label: plan.Disk.Label}
+	return deps.SetDisk(ctx, k.Deps, activation.Work{Key: cmd.Key}, volumes, disk)
 }
 
-func (volumeAssign) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed before it had confirmed the assignment; repeat the command", c.Executor), nil
+func (volumeAssign) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s failed before it had confirmed the assignment; repeat the command", cmd.Executor), nil
 }
 
-func (volumeAssign) Result(_ context.Context, _ command.Command, p assignPlan) any {
-	return api.AssignResult{Volume: p.Volume, Disk: p.Disk}
+func (volumeAssign) Result(_ context.Context, _ command.Command, plan assignPlan) any {
+	return api.AssignResult{Volume: plan.Volume, Disk: plan.Disk}
 }

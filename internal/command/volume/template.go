@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +24,7 @@ type templatePlan struct {
 	Note string `json:"note,omitempty"`
 }
 
-// role excludes writers from a new template, and all users from a former one.
+// role returns the role in which the volume is acquired. It excludes writers from a new template, and all users from a former one.
 func (p templatePlan) role() model.Role {
 	if p.Undo {
 		return model.RoleWritable
@@ -33,8 +32,30 @@ func (p templatePlan) role() model.Role {
 	return model.RoleReadOnly
 }
 
-func (p templatePlan) reached(v model.Volume) bool {
-	return v.HasTag(model.TagShared) != p.Undo && !v.Frozen() && (p.Format == "" || v.Format() == p.Format)
+// reached reports whether the volume already has the tags that the command is to give it.
+func (p templatePlan) reached(volume model.Volume) bool {
+	wantsShared := !p.Undo
+	formatMatches := p.Format == "" || volume.Format() == p.Format
+	return volume.HasTag(model.TagShared) == wantsShared && !volume.Frozen() && formatMatches
+}
+
+// tagChanges returns the tags to add to the volume and to remove from it.
+func (p templatePlan) tagChanges(volume model.Volume) (add, remove []string) {
+	if p.Undo {
+		return nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + deps.FormatRaw}
+	}
+
+	add = []string{model.TagShared}
+	if p.Format != "" {
+		add = append(add, model.TagFormat+p.Format)
+	}
+	if volume.Frozen() {
+		remove = append(remove, model.TagFrozen)
+	}
+	if old := volume.Format(); old != "" && old != p.Format {
+		remove = append(remove, model.TagFormat+old)
+	}
+	return add, remove
 }
 
 func (p templatePlan) done() command.Verdict {
@@ -44,119 +65,133 @@ func (p templatePlan) done() command.Verdict {
 	return deps.Done("%s is a template%s", p.Volume, p.Note)
 }
 
-func (k volumeTemplate) Plan(ctx context.Context, a api.TemplateArgs) (command.Plan, error) {
-	if a.Undo && a.Format != "" {
-		return command.Plan{}, deps.BadRequest("--format cannot be used with --undo")
-	}
-	v, err := k.Engine.Lookup(ctx, a.Volume)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	a.Volume = v.Name()
-	p := templatePlan{TemplateArgs: a, ID: v.ID}
-	if err = k.check(ctx, &p, v); err == nil && !p.reached(v) {
-		err = k.Engine.Free(ctx, activation.Work{}, v, p.role())
-	}
-	if err != nil {
-		return command.Plan{}, err
-	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p}, nil
+func (k volumeTemplate) Place(ctx context.Context, args api.TemplateArgs) (string, error) {
+	return k.HolderOf(ctx, args.Volume), nil
 }
 
-// check validates the change and determines the format to record, which must outlive the guest that declares it.
-func (k volumeTemplate) check(ctx context.Context, p *templatePlan, v model.Volume) error {
-	if p.Undo {
-		if p.reached(v) {
-			return nil
-		}
-		return k.Engine.Describe(ctx, v, "").Check(storage.Unprotect)
+func (k volumeTemplate) Plan(ctx context.Context, args api.TemplateArgs) (command.Plan, error) {
+	if args.Undo && args.Format != "" {
+		return command.Plan{}, deps.BadRequest("--format cannot be used with --undo")
 	}
-	content, err := k.Describe(ctx, v, p.Format, storage.Protect)
-	if err = cmp.Or(deps.CheckCurrent(v), err); err != nil {
+	volume, err := k.Engine.Lookup(ctx, args.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	args.Volume = volume.Name()
+	plan := templatePlan{TemplateArgs: args, ID: volume.ID}
+	if err := k.check(ctx, &plan, volume); err != nil {
+		return command.Plan{}, err
+	}
+	if !plan.reached(volume) {
+		if err := k.Engine.Free(ctx, activation.Work{}, volume, plan.role()); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan}, nil
+}
+
+// check validates the change. For a new template, it also completes the plan's format and note.
+func (k volumeTemplate) check(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+	if !plan.Undo {
+		return k.checkNewTemplate(ctx, plan, volume)
+	}
+	if plan.reached(volume) {
+		return nil
+	}
+	return k.Engine.Describe(ctx, volume, "").Check(storage.Unprotect)
+}
+
+// checkNewTemplate validates a future template and determines the format to record, which must outlive the guest that declares it.
+func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan, volume model.Volume) error {
+	content, describeErr := k.Describe(ctx, volume, plan.Format, storage.Protect)
+	if err := deps.CheckCurrent(volume); err != nil {
 		return err
 	}
-	for _, u := range content.Uses {
-		if u.Part != api.PartDisk || u.Role != string(model.RoleWritable) {
+	if describeErr != nil {
+		return describeErr
+	}
+
+	for _, use := range content.Uses {
+		isWritableDisk := use.Part == api.PartDisk && use.Role == string(model.RoleWritable)
+		if !isWritableDisk {
 			continue
 		}
-		if u.Running {
-			return deps.InUse("%s %s; shut down the guest first", v.Name(), storage.Describe(u))
+		if use.Running {
+			return deps.InUse("%s %s; shut down the guest first", volume.Name(), storage.Describe(use))
 		}
-		p.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run 'virtlvm volume template --undo %s'", u.Guest, v.Name())
+		plan.Note = fmt.Sprintf("; guest %s can be cloned, but cannot start until you run 'virtlvm volume template --undo %s'",
+			use.Guest, volume.Name())
 	}
+
 	// A guest can forge a qcow2 header, so only the absence of one is evidence.
-	if content.Declared || errors.Is(k.Engine.Describe(ctx, v, deps.FormatQcow2).HeaderErr, storage.ErrFormat) {
-		p.Format = content.Image.Format
+	if content.Declared || k.lacksQcow2Header(ctx, volume) {
+		plan.Format = content.Image.Format
 	} else {
-		p.Note = "; its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format"
+		plan.Note = "; its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format"
 	}
 	return nil
 }
 
-func (k volumeTemplate) Finish(ctx context.Context, c command.Command, p templatePlan, _ command.Status) (command.Verdict, error) {
-	switch err := k.apply(ctx, c, p); {
-	case deps.OutcomeUnknown(ctx, err):
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change the template status of %s: %v", p.Volume, err))
-	}
-	return k.Conclude(ctx, c.Key, p.done())
+func (k volumeTemplate) lacksQcow2Header(ctx context.Context, volume model.Volume) bool {
+	return errors.Is(k.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
 }
 
-func (k volumeTemplate) apply(ctx context.Context, c command.Command, p templatePlan) error {
-	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
-	if err != nil || p.reached(v) {
+func (k volumeTemplate) Finish(ctx context.Context, cmd command.Command, plan templatePlan, _ command.Status) (command.Verdict, error) {
+	err := k.apply(ctx, cmd, plan)
+	if deps.OutcomeUnknown(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the template status of %s: %v", plan.Volume, err))
+	}
+	return k.Conclude(ctx, cmd.Key, plan.done())
+}
+
+// apply changes the tags, unless that has been done. It repeats the checks of Plan under the lock.
+func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan templatePlan) error {
+	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	if err != nil {
 		return err
 	}
-	if c.Cancelled != "" {
-		return deps.InUse("it was cancelled: %s", c.Cancelled)
+	if plan.reached(volume) {
+		return nil
 	}
-	w := activation.Work{Key: c.Key}
-	if v, err = k.Engine.Acquire(ctx, w, p.Volume, p.role()); err != nil {
+	if cmd.Cancelled != "" {
+		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
+	}
+
+	work := activation.Work{Key: cmd.Key}
+	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())
+	if err != nil {
 		return err
 	}
-	err = deps.Unreplaced(v, p.ID)
-	if err == nil {
-		err = k.check(ctx, &p, v)
-	}
-	if err != nil { // checked again under the lock
+	if err := k.check(ctx, &plan, volume); err != nil {
 		return err
 	}
-	if p.Undo {
-		return k.Engine.Retag(ctx, w, v, nil, []string{model.TagShared, model.TagFrozen, model.TagFormat + deps.FormatRaw})
-	}
-	add, del := []string{model.TagShared}, []string(nil)
-	if v.Frozen() {
-		del = append(del, model.TagFrozen)
-	}
-	if p.Format != "" {
-		add = append(add, model.TagFormat+p.Format)
-	}
-	if old := v.Format(); old != "" && old != p.Format {
-		del = append(del, model.TagFormat+old)
-	}
-	return k.Engine.Retag(ctx, w, v, add, del)
+
+	add, remove := plan.tagChanges(volume)
+	return k.Engine.Retag(ctx, work, volume, add, remove)
 }
 
 // Investigate implements deps.Command. It uses the tags, which are the same on every host.
-func (k volumeTemplate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p templatePlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.TemplateArgs); err != nil {
+func (k volumeTemplate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan templatePlan
+	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.TemplateArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	switch v, err := k.Engine.Lookup(ctx, p.Volume); {
-	case err != nil && !deps.IsNotFound(err):
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
-	case err == nil && p.reached(v):
-		return p.done(), nil
 	}
-	return deps.NotDone("cannot change the template status of %s: %s became unavailable; repeat the command", p.Volume, c.Executor), nil
+
+	exists := err == nil
+	if exists && plan.reached(volume) {
+		return plan.done(), nil
+	}
+	return deps.NotDone("cannot change the template status of %s: %s became unavailable; repeat the command", plan.Volume, cmd.Executor), nil
 }
 
-func (k volumeTemplate) Place(ctx context.Context, a api.TemplateArgs) (string, error) {
-	return k.HolderOf(ctx, a.Volume), nil
-}
-
-func (volumeTemplate) Result(_ context.Context, _ command.Command, p templatePlan) any {
-	return api.TemplateResult{Volume: p.Volume, Template: !p.Undo}
+func (volumeTemplate) Result(_ context.Context, _ command.Command, plan templatePlan) any {
+	return api.TemplateResult{Volume: plan.Volume, Template: !plan.Undo}
 }
