@@ -12,8 +12,22 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// volumeCreate implements volume.create. Finish runs the remaining steps, and waits if a job has to zero the volume.
-// Removing the incomplete tag commits the volume; any failure before that removes it.
+// volumeCreate implements volume.create. Finish does all the work, and waits if a job has to zero the volume.
+//
+// Steps:
+//  1. For an overlay, acquire the template and its backing chain in shared mode.
+//  2. Create the volume with the command's tag and its incomplete tag, and hold it exclusively.
+//  3. Write and verify the qcow2 header, or zero a raw volume if that is wanted.
+//  4. Remove the incomplete tag.
+//  5. Retain the exclusive lock, and release the other holds.
+//
+// Commit point: step 4. A failure or cancellation before it removes the volume.
+//
+// After a crash: before the commit point the volume is absent or incomplete, so no guest can start from it. The executor
+// repeats the steps when it returns, and reuses the volume that has its tag. If its host was down and the origin no longer
+// waits, the command counts as cancelled instead. If another command has begun to write the volume in the meantime, it is
+// kept and this command fails. After the commit point only step 5 remains. While the executor is unavailable, the origin
+// judges the command by the tags and changes nothing.
 type volumeCreate struct{ deps.Deps }
 
 // createPlan is the stored plan.
@@ -23,102 +37,137 @@ type createPlan struct {
 	Room int64 `json:"room,omitempty"`
 }
 
-func (k volumeCreate) Plan(ctx context.Context, a api.CreateArgs) (command.Plan, error) {
-	p := createPlan{CreateArgs: a}
-	if err := deps.CheckZeroing(p.Zeroing); err != nil {
+// virtualSize returns the size of the disk in a qcow2 image.
+func (p createPlan) virtualSize() int64 { return deps.RoundUp(p.Size, deps.Sector) }
+
+// Place implements deps.Command. A volume is created on the host that was asked.
+func (volumeCreate) Place(context.Context, api.CreateArgs) (string, error) { return "", nil }
+
+func (k volumeCreate) Plan(ctx context.Context, args api.CreateArgs) (command.Plan, error) {
+	plan := createPlan{CreateArgs: args}
+	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
-	if err := checkOwner(p.Owner, p.Label); err != nil {
+	if err := checkOwner(plan.Owner, plan.Label); err != nil {
 		return command.Plan{}, err
 	}
-	if err := deps.ThinFormat(p.Thin, &p.Format); err != nil {
+	if err := deps.ThinFormat(plan.Thin, &plan.Format); err != nil {
 		return command.Plan{}, err
 	}
-	vg, lv, err := deps.SplitName(p.Volume)
+
+	vg, lv, err := deps.SplitName(plan.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Volume = vg + "/" + lv
+	plan.Volume = vg + "/" + lv
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	switch there, err := k.Engine.Lookup(ctx, p.Volume); {
-	case err == nil:
-		return command.Plan{}, deps.Taken(there, "specify another name")
-	case !deps.IsNotFound(err):
+	if err := k.checkNameUnused(ctx, plan.Volume); err != nil {
 		return command.Plan{}, err
 	}
-	targets := []command.Target{deps.PlannedTarget(p.Volume)}
-	below, err := k.planBacking(ctx, &p)
-	if err != nil {
+	if err := plan.checkSizeAndFormat(); err != nil {
 		return command.Plan{}, err
 	}
-	if p.Backing != "" {
-		targets = append(targets, deps.VolumeTarget(below, true))
-	}
-	if p.Size > 0 {
-		if p.Room, err = k.room(ctx, p, extent); err != nil {
+
+	targets := []command.Target{deps.PlannedTarget(plan.Volume)}
+	if plan.Backing != "" {
+		template, err := k.planTemplate(ctx, &plan)
+		if err != nil {
 			return command.Plan{}, err
 		}
-		if p.Room > free {
-			return command.Plan{}, k.Sizer().NoRoom(ctx, vg, p.Room, free)
+		targets = append(targets, deps.VolumeTarget(template, true))
+	}
+
+	if plan.Size > 0 {
+		plan.Room, err = k.room(ctx, plan, extent)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		if plan.Room > free {
+			return command.Plan{}, k.Sizer().NoRoom(ctx, vg, plan.Room, free)
 		}
 	}
-	return command.Plan{Targets: targets, Record: p}, nil
+	return command.Plan{Targets: targets, Record: plan}, nil
 }
 
-// room returns the size of the volume.
-func (k volumeCreate) room(ctx context.Context, p createPlan, extent int64) (int64, error) {
-	if p.Thin {
-		return k.Sizer().ThinSize(ctx, deps.VGOf(p.Volume), p.Size, deps.EmptySize(qemuimg.ImageSpec{Size: p.Size}))
+func (k volumeCreate) checkNameUnused(ctx context.Context, name string) error {
+	existing, err := k.Engine.Lookup(ctx, name)
+	if deps.IsNotFound(err) {
+		return nil
 	}
-	return k.Sizer().VolumeSize(ctx, p.Format, p.Size, extent)
-}
-
-// planBacking validates the size, the formats and the template.
-func (k volumeCreate) planBacking(ctx context.Context, p *createPlan) (model.Volume, error) {
-	otherwise := deps.FormatRaw
-	if p.Backing != "" {
-		otherwise = deps.FormatQcow2
-	}
-	switch err := deps.CheckFormat(&p.Format, otherwise); {
-	case err != nil:
-		return model.Volume{}, err
-	case p.Size < 0, p.Size == 0 && p.Backing == "":
-		return model.Volume{}, deps.BadRequest("invalid size of %d bytes; the size must be positive", p.Size)
-	case p.Size > deps.MaxSize:
-		return model.Volume{}, deps.BadRequest("invalid size of %d bytes; the maximum is %s", p.Size, api.FormatSize(deps.MaxSize))
-	case p.Backing == "" && p.BackingFormat != "":
-		return model.Volume{}, deps.BadRequest("--backing-format requires --backing")
-	case p.Backing == "":
-		return model.Volume{}, nil
-	case p.Format != deps.FormatQcow2:
-		return model.Volume{}, deps.BadRequest("a %s volume cannot have a backing image; specify --format qcow2", p.Format)
-	}
-	below, err := k.Engine.Lookup(ctx, p.Backing)
 	if err != nil {
-		return below, err
+		return err
 	}
-	p.Backing = below.Name()
-	_, err = k.describeTemplate(ctx, p, below)
-	return below, err
+	return deps.Taken(existing, "specify another name")
 }
 
-// describeTemplate checks a template and completes the plan's backing format.
-func (k volumeCreate) describeTemplate(ctx context.Context, p *createPlan, below model.Volume) (storage.Volume, error) {
-	if err := deps.CheckTemplate(below); err != nil {
+// checkSizeAndFormat validates the size and the formats, and fills in the default format.
+func (p *createPlan) checkSizeAndFormat() error {
+	isOverlay := p.Backing != ""
+	defaultFormat := deps.FormatRaw
+	if isOverlay {
+		defaultFormat = deps.FormatQcow2
+	}
+	if err := deps.CheckFormat(&p.Format, defaultFormat); err != nil {
+		return err
+	}
+
+	sizeMissing := p.Size == 0 && !isOverlay // an overlay can take the size of its template
+	switch {
+	case p.Size < 0 || sizeMissing:
+		return deps.BadRequest("invalid size of %d bytes; the size must be positive", p.Size)
+	case p.Size > deps.MaxSize:
+		return deps.BadRequest("invalid size of %d bytes; the maximum is %s", p.Size, api.FormatSize(deps.MaxSize))
+	case !isOverlay && p.BackingFormat != "":
+		return deps.BadRequest("--backing-format requires --backing")
+	case isOverlay && p.Format != deps.FormatQcow2:
+		return deps.BadRequest("a %s volume cannot have a backing image; specify --format qcow2", p.Format)
+	}
+	return nil
+}
+
+// planTemplate finds and checks the template of an overlay, and stores its full name and its format in the plan.
+func (k volumeCreate) planTemplate(ctx context.Context, plan *createPlan) (model.Volume, error) {
+	template, err := k.Engine.Lookup(ctx, plan.Backing)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	content, err := k.describeTemplate(ctx, template, plan.BackingFormat)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	plan.Backing = template.Name()
+	plan.BackingFormat = content.Image.Format
+	return template, nil
+}
+
+// describeTemplate checks a template and describes its content. format is the requested one, or "".
+func (k volumeCreate) describeTemplate(ctx context.Context, template model.Volume, format string) (storage.Volume, error) {
+	if err := deps.CheckTemplate(template); err != nil {
 		return storage.Volume{}, err
 	}
-	content, err := k.Describe(ctx, below, p.BackingFormat, storage.Clone)
-	if err == nil && !content.Declared { // the documented default of --backing-format
-		if content, err = k.Describe(ctx, below, deps.FormatQcow2, storage.Clone); errors.Is(content.HeaderErr, storage.ErrFormat) {
-			err = deps.BadRequest("%v (for a raw template, specify --backing-format raw)", err)
-		}
+	content, err := k.Describe(ctx, template, format, storage.Clone)
+	if err != nil {
+		return storage.Volume{}, err
 	}
-	p.BackingFormat = content.Image.Format
+	if content.Declared {
+		return content, nil
+	}
+
+	// Nothing declares the format, so the documented default of --backing-format applies.
+	content, err = k.Describe(ctx, template, deps.FormatQcow2, storage.Clone)
+	if errors.Is(content.HeaderErr, storage.ErrFormat) {
+		return storage.Volume{}, deps.BadRequest("%v (for a raw template, specify --backing-format raw)", err)
+	}
 	return content, err
 }
 
-// Place implements deps.Command: a volume is created on the host that was asked.
-func (volumeCreate) Place(context.Context, api.CreateArgs) (string, error) { return "", nil }
+// room returns the size that the volume needs for the planned disk.
+func (k volumeCreate) room(ctx context.Context, plan createPlan, extent int64) (int64, error) {
+	if plan.Thin {
+		return k.Sizer().ThinSize(ctx, deps.VGOf(plan.Volume), plan.Size, deps.EmptySize(qemuimg.ImageSpec{Size: plan.Size}))
+	}
+	return k.Sizer().VolumeSize(ctx, plan.Format, plan.Size, extent)
+}

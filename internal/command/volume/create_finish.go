@@ -15,98 +15,119 @@ import (
 )
 
 // Finish implements deps.Command. It resumes after a crash and rolls back after a failure.
-func (k volumeCreate) Finish(ctx context.Context, c command.Command, p createPlan, s command.Status) (command.Verdict, error) {
-	w := activation.Work{Key: c.Key}
-	out := dest.NewVolume(k.Deps, w, p.Volume)
-	state, v, err := out.State(ctx)
+func (k volumeCreate) Finish(ctx context.Context, cmd command.Command, plan createPlan, status command.Status) (command.Verdict, error) {
+	work := activation.Work{Key: cmd.Key}
+	output := dest.NewVolume(k.Deps, work, plan.Volume)
+	state, volume, err := output.State(ctx)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	failed := s.Began
+
+	failure := status.Began
 	if state == dest.Foreign {
-		failed = deps.InUse("this host went down, and another command has since modified it")
+		failure = deps.InUse("this host went down, and another command has since modified it")
 	}
-	if state != dest.Complete && failed == nil && c.Cancelled == "" {
-		if failed = k.create(ctx, c, p); ctx.Err() != nil {
+	mayContinue := failure == nil && cmd.Cancelled == ""
+	if state != dest.Complete && mayContinue {
+		failure = k.create(ctx, cmd, plan)
+		if ctx.Err() != nil {
 			return command.Verdict{}, ctx.Err()
 		}
-		if state, v, err = out.State(ctx); err != nil {
+		state, volume, err = output.State(ctx)
+		if err != nil {
 			return command.Verdict{}, err
 		}
 	}
+
+	// The tags decide, whatever create has returned.
 	if state == dest.Complete {
-		return k.complete(ctx, w, p, v)
+		return k.complete(ctx, work, plan, volume)
 	}
-	if kind := api.KindOf(failed); failed != nil && c.Cancelled == "" && (kind == api.KindUnknown || kind == api.KindStuck) {
-		return command.Verdict{}, failed
+	if failure == nil || cmd.Cancelled != "" {
+		return k.rollBack(ctx, work, plan, state, cmd.Cancellation())
 	}
-	note := ""
+	if kind := api.KindOf(failure); kind == api.KindUnknown || kind == api.KindStuck {
+		return command.Verdict{}, failure // Finish is repeated
+	}
+	return k.rollBack(ctx, work, plan, state, failure.Error())
+}
+
+// rollBack removes the incomplete volume, if there is one, and fails the command for a reason.
+func (k volumeCreate) rollBack(
+	ctx context.Context, work activation.Work, plan createPlan, state dest.State, reason string,
+) (command.Verdict, error) {
+	var keptNote string
 	if state != dest.Absent {
-		if note, err = deps.KeptNote(p.Volume, k.Engine.RemoveIncomplete(ctx, w, p.Volume, nil)); err != nil {
+		var err error
+		keptNote, err = deps.KeptNote(plan.Volume, k.Engine.RemoveIncomplete(ctx, work, plan.Volume, nil))
+		if err != nil {
 			return command.Verdict{}, err
 		}
 	}
-	held, err := deps.ReleaseHolds(ctx, k.Engine, c.Key)
+
+	heldNote, err := deps.ReleaseHolds(ctx, k.Engine, work.Key)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	why := c.Cancellation()
-	if failed != nil && c.Cancelled == "" {
-		why = failed.Error()
-	}
-	return deps.NotDone("cannot create %s: %s%s%s", p.Volume, why, note, held), nil
+	return deps.NotDone("cannot create %s: %s%s%s", plan.Volume, reason, keptNote, heldNote), nil
 }
 
 // complete retains the volume's exclusive lock and releases the other holds.
-func (k volumeCreate) complete(ctx context.Context, w activation.Work, p createPlan, v model.Volume) (command.Verdict, error) {
-	k.Engine.RetainVolume(ctx, w, v)
-	note, err := deps.ReleaseHolds(ctx, k.Engine, w.Key)
+func (k volumeCreate) complete(ctx context.Context, work activation.Work, plan createPlan, volume model.Volume) (command.Verdict, error) {
+	k.Engine.RetainVolume(ctx, work, volume)
+	heldNote, err := deps.ReleaseHolds(ctx, k.Engine, work.Key)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if p.Format == deps.FormatRaw {
-		k.Zeroer().WarnUnzeroed(ctx, v, p.Zeroing)
+
+	if plan.Format == deps.FormatRaw {
+		k.Zeroer().WarnUnzeroed(ctx, volume, plan.Zeroing)
 	}
-	return deps.WithResult(deps.Done("%s, locked exclusively on %s%s", k.summary(p, v), k.Host, note), p.result(v))
+	done := deps.Done("%s, locked exclusively on %s%s", plan.summary(volume), k.Host, heldNote)
+	return deps.WithResult(done, plan.result(volume))
 }
 
 // summary describes the new volume, including any rounding.
-func (k volumeCreate) summary(p createPlan, v model.Volume) string {
+func (p createPlan) summary(volume model.Volume) string {
+	name := volume.Name()
+	size := api.FormatSize(volume.Size)
 	switch {
 	case p.Backing != "":
-		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", v.Name(), api.FormatSize(v.Size), p.Backing)
+		return fmt.Sprintf("created %s (%s, qcow2 overlay on %s)", name, size, p.Backing)
 	case p.Thin:
-		return fmt.Sprintf("created %s (thin, %s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(v.TaggedSize()))
+		return fmt.Sprintf("created %s (thin, %s allocated for a qcow2 image of %s)", name, size, api.FormatSize(volume.TaggedSize()))
 	case p.Format == deps.FormatQcow2:
-		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", v.Name(), api.FormatSize(v.Size), api.FormatSize(deps.RoundUp(p.Size, deps.Sector)))
-	case v.Size != p.Size:
-		return fmt.Sprintf("created %s (%s, rounded up from %s to whole extents)", v.Name(), api.FormatSize(v.Size), api.FormatSize(p.Size))
+		return fmt.Sprintf("created %s (%s allocated for a qcow2 image of %s)", name, size, api.FormatSize(p.virtualSize()))
+	case volume.Size != p.Size:
+		return fmt.Sprintf("created %s (%s, rounded up from %s to whole extents)", name, size, api.FormatSize(p.Size))
 	}
-	return fmt.Sprintf("created %s (%s)", v.Name(), api.FormatSize(v.Size))
+	return fmt.Sprintf("created %s (%s)", name, size)
 }
 
 // Investigate implements deps.Command. It uses the tags, which are the same on every host.
-func (k volumeCreate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+func (k volumeCreate) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
 	var args api.CreateArgs
-	if err := deps.DecodeArgs(c.Args, &args); err != nil {
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	return produce.Product{
-		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, args.Volume)},
-		Action:  "create " + args.Volume, Success: "created " + args.Volume,
-	}.Investigate(ctx, k.Deps, c)
-}
-
-func (k volumeCreate) Result(ctx context.Context, _ command.Command, p createPlan) any {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return p.result(v)
-}
-
-func (p createPlan) result(v model.Volume) api.VolumeResult {
-	r := deps.VolumeResult(p.Volume, v, p.Format, deps.RoundUp(p.Size, deps.Sector))
-	if p.Format == deps.FormatRaw {
-		r.VirtualSize = p.Room
+	product := produce.Product{
+		Outputs: []dest.Dest{dest.NewVolume(k.Deps, activation.Work{Key: cmd.Key}, args.Volume)},
+		Action:  "create " + args.Volume,
+		Success: "created " + args.Volume,
 	}
-	return r
+	return product.Investigate(ctx, k.Deps, cmd)
+}
+
+func (k volumeCreate) Result(ctx context.Context, _ command.Command, plan createPlan) any {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	tolerate.Warn(ctx, "describe the volume in the result", err)
+	return plan.result(volume)
+}
+
+func (p createPlan) result(volume model.Volume) api.VolumeResult {
+	result := deps.VolumeResult(p.Volume, volume, p.Format, p.virtualSize())
+	if p.Format == deps.FormatRaw {
+		result.VirtualSize = p.Room
+	}
+	return result
 }

@@ -12,99 +12,134 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Start implements deps.Command: Finish does it all.
+// Start implements deps.Command. It does nothing, because Finish does all the work.
 func (volumeCreate) Start(context.Context, command.Command, createPlan) error { return nil }
 
-func (k volumeCreate) Status(ctx context.Context, c command.Command, p createPlan) (command.Status, error) {
-	return k.Zeroer().ZeroingStatus(ctx, c.Key, 0, p.Room), nil
+func (k volumeCreate) Status(ctx context.Context, cmd command.Command, plan createPlan) (command.Status, error) {
+	return k.Zeroer().ZeroingStatus(ctx, cmd.Key, 0, plan.Room), nil
 }
 
-// create runs the remaining steps.
-func (k volumeCreate) create(ctx context.Context, c command.Command, p createPlan) error {
-	w := activation.Work{Key: c.Key}
+// create runs the steps that remain up to the commit point. It returns deps.ErrZeroing while a job zeroes the volume.
+func (k volumeCreate) create(ctx context.Context, cmd command.Command, plan createPlan) error {
+	work := activation.Work{Key: cmd.Key}
+	var template model.Volume
+	var err error
+	if plan.Backing != "" {
+		template, err = k.acquireTemplate(ctx, work, &plan)
+		if err != nil {
+			return err
+		}
+	}
+	tags := plan.tags(cmd.Key, template)
+
+	if plan.Room == 0 {
+		plan.Room, err = k.unplannedRoom(ctx, plan)
+		if err != nil {
+			return err
+		}
+	}
+	volume, err := k.Engine.Create(ctx, work, plan.Volume, plan.Room, tags...)
+	if err != nil {
+		return err
+	}
+
+	if err := k.initialize(ctx, cmd, plan, volume); err != nil {
+		return err
+	}
+	return k.Engine.Retag(ctx, work, volume, nil, []string{model.TagIncomplete + work.Key})
+}
+
+// acquireTemplate acquires the template and its backing chain in shared mode. It completes the plan with the format of
+// the template, and with its size if none was requested.
+func (k volumeCreate) acquireTemplate(ctx context.Context, work activation.Work, plan *createPlan) (model.Volume, error) {
+	template, err := k.Engine.Acquire(ctx, work, plan.Backing, model.RoleBacking)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	content, err := k.describeTemplate(ctx, template, plan.BackingFormat)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	plan.BackingFormat = content.Image.Format
+
+	templateSize := content.VirtualSize()
+	if plan.Size == 0 {
+		plan.Size = templateSize
+	}
+	if plan.Size < templateSize {
+		return model.Volume{}, deps.BadRequest("%s cannot be smaller than its template %s (%s requested, %s required)",
+			plan.Volume, plan.Backing, api.FormatSize(plan.Size), api.FormatSize(templateSize))
+	}
+	return template, k.AcquireLayers(ctx, work, content.Backing)
+}
+
+// tags returns the tags that describe the new volume. key is the command's key; template is zero unless the volume is an overlay.
+func (p createPlan) tags(key string, template model.Volume) []string {
 	var tags []string
 	if p.Format != deps.FormatRaw {
 		tags = append(tags, model.TagFormat+p.Format)
 	}
 	if p.Backing != "" {
-		below, err := k.takeBelow(ctx, w, &p)
-		if err != nil {
-			return err
-		}
-		tags = append(tags, model.TagBacking+below.ID.LV)
+		tags = append(tags, model.TagBacking+template.ID.LV)
 	}
 	if p.Thin {
-		tags = deps.WithThin(tags, deps.RoundUp(p.Size, deps.Sector))
+		tags = deps.WithThin(tags, p.virtualSize())
 	}
 	if p.Owner != "" {
-		disk := model.NewDisk(p.Owner, c.Key)
+		disk := model.NewDisk(p.Owner, key)
 		disk.Label = p.Label
 		tags = append(tags, disk.Tag())
 	}
-	if p.Room == 0 {
-		vg, _, err := deps.SplitName(p.Volume)
-		if err != nil {
-			return err
-		}
-		extent, _, err := k.Engine.ExtentSize(ctx, vg)
-		if err != nil {
-			return err
-		}
-		if p.Room, err = k.room(ctx, p, extent); err != nil {
-			return err
-		}
-	}
-	v, err := k.Engine.Create(ctx, w, p.Volume, p.Room, tags...)
-	if err != nil {
-		return err
-	}
-	if p.Format == deps.FormatQcow2 {
-		err = k.format(ctx, p)
-	} else if k.Zeroer().WantsZeros(v, p.Zeroing) {
-		err = k.Zeroer().ZeroTail(ctx, c, v, 0, func() error { return nil })
-	}
-	if err != nil {
-		return err
-	}
-	return k.Engine.Retag(ctx, w, v, nil, []string{model.TagIncomplete + w.Key})
+	return tags
 }
 
-// takeBelow acquires the template and its backing chain in shared mode. The size defaults to that of the template.
-func (k volumeCreate) takeBelow(ctx context.Context, w activation.Work, p *createPlan) (model.Volume, error) {
-	below, err := k.Engine.Acquire(ctx, w, p.Backing, model.RoleBacking)
+// unplannedRoom returns the size of a volume for which Plan could not compute one, because the template had yet to be locked.
+func (k volumeCreate) unplannedRoom(ctx context.Context, plan createPlan) (int64, error) {
+	vg, _, err := deps.SplitName(plan.Volume)
 	if err != nil {
-		return below, err
+		return 0, err
 	}
-	content, err := k.describeTemplate(ctx, p, below)
+	extent, _, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
-		return below, err
+		return 0, err
 	}
-	size := content.VirtualSize()
-	switch {
-	case p.Size == 0:
-		p.Size = size
-	case p.Size < size:
-		return model.Volume{}, deps.BadRequest("%s cannot be smaller than its template %s (%s requested, %s required)", p.Volume, p.Backing, api.FormatSize(p.Size), api.FormatSize(size))
-	}
-	return below, k.AcquireLayers(ctx, w, content.Backing)
+	return k.room(ctx, plan, extent)
 }
 
-// format creates the qcow2 image and verifies its header.
-func (k volumeCreate) format(ctx context.Context, p createPlan) error {
-	virtual := deps.RoundUp(p.Size, deps.Sector)
-	spec := qemuimg.ImageSpec{Size: virtual}
-	if p.Backing != "" {
-		spec.Backing, spec.BackingFormat = deps.Device(p.Backing), p.BackingFormat
+// initialize gives the new volume its content: an empty qcow2 image, or zeros if they are wanted.
+func (k volumeCreate) initialize(ctx context.Context, cmd command.Command, plan createPlan, volume model.Volume) error {
+	if plan.Format == deps.FormatQcow2 {
+		return k.createImage(ctx, plan)
 	}
-	if err := k.Images.Create(ctx, deps.Device(p.Volume), spec); err != nil {
+	if !k.Zeroer().WantsZeros(volume, plan.Zeroing) {
+		return nil
+	}
+	alwaysSafe := func() error { return nil } // no guest has been able to write to an incomplete volume
+	return k.Zeroer().ZeroTail(ctx, cmd, volume, 0, alwaysSafe)
+}
+
+// createImage creates the qcow2 image and verifies its header.
+func (k volumeCreate) createImage(ctx context.Context, plan createPlan) error {
+	device := deps.Device(plan.Volume)
+	isOverlay := plan.Backing != ""
+	spec := qemuimg.ImageSpec{Size: plan.virtualSize()}
+	if isOverlay {
+		spec.Backing = deps.Device(plan.Backing)
+		spec.BackingFormat = plan.BackingFormat
+	}
+	if err := k.Images.Create(ctx, device, spec); err != nil {
 		return err
 	}
-	h, err := k.Images.Inspect(ctx, domain.Source{Path: deps.Device(p.Volume), Format: p.Format})
+
+	header, err := k.Images.Inspect(ctx, domain.Source{Path: device, Format: plan.Format})
 	if err != nil {
 		return api.NewError(api.KindInternal, api.OneLine(err.Error()))
 	}
-	if h.Size != virtual || (h.Backing != nil) != (p.Backing != "") {
-		return api.Errorf(api.KindInternal, "the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image", p.Volume, h.Size, virtual)
+	hasBacking := header.Backing != nil
+	if header.Size != spec.Size || hasBacking != isOverlay {
+		return api.Errorf(api.KindInternal,
+			"the image that qemu-img created on %s has the wrong size (%d bytes instead of %d) or the wrong backing image",
+			plan.Volume, header.Size, spec.Size)
 	}
 	return nil
 }
