@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,13 +14,25 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeResize) Place(ctx context.Context, a api.ResizeArgs) (string, error) {
-	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
-}
-
 // volumeResize implements volume.resize. Apart from a job that may zero the added space, Finish does all the work and
-// can be repeated. It grows the volume first, then the image, then the guest's disk. It shrinks only while the
-// command has held the volume without interruption, because another user may have written to the end.
+// can be repeated.
+//
+// Steps:
+//  1. Start ends an extension that a failed host has left unfinished, and acquires a volume that is to shrink.
+//  2. Finish acquires the volume unless a running guest holds it, and repeats the checks under that lock.
+//  3. It extends the volume, or reduces a raw one. If added space is to be zeroed, the volume is tagged as incomplete
+//     and as being extended from before the extension until the zeros are written.
+//  4. It resizes the disk of a running guest through libvirt, or an idle qcow2 image with qemu-img.
+//  5. It updates the tagged size of a thin volume.
+//
+// Commit point: the change that a guest sees, which is the end of step 3 for an idle raw volume, and otherwise step 4.
+// Only a failure to zero takes an extension back, and only while the command holds the volume.
+//
+// After a crash: before the commit point the data is intact, and the volume may be larger than its disk. The executor
+// repeats Finish, which does what is missing, unless the command has been cancelled and has changed nothing. If the host
+// fails during the zeroing, the tags keep guests from starting. The executor removes them when it returns, and so does the
+// next 'guest start' (Recover) or resize on any host; each reports that the added space may not be zeroed. A shrink
+// continues only if the command has held the volume without interruption, because another user may have written to its end.
 type volumeResize struct{ deps.Deps }
 
 // resizePlan is the stored plan.
@@ -35,149 +46,215 @@ type resizePlan struct {
 	Resumes bool `json:"resumes,omitempty"`
 }
 
-func (k volumeResize) Plan(ctx context.Context, a api.ResizeArgs) (command.Plan, error) {
-	p := resizePlan{ResizeArgs: a}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+func (k volumeResize) Place(ctx context.Context, args api.ResizeArgs) (string, error) {
+	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+}
+
+func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Plan, error) {
+	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Volume, p.ID, p.Old = v.Name(), v.ID, v.Size
-	if key := Interrupted(v); v.HasTag(tagExtending + key) {
-		p.Resumes, v.Tags = true, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return slices.Contains(extensionTags(key), tag) })
+	args.Volume = volume.Name()
+	plan := resizePlan{ResizeArgs: args, ID: volume.ID, Old: volume.Size}
+
+	// Start removes the tags of an interrupted extension, so the checks must not see them.
+	if key := Interrupted(volume); volume.HasTag(tagExtending + key) {
+		plan.Resumes = true
+		volume = withoutTags(volume, extensionTags(key))
 	}
-	if err := cmp.Or(deps.CheckZeroing(p.Zeroing), deps.CheckCurrent(v)); err != nil {
+	if err := deps.CheckZeroing(plan.Zeroing); err != nil {
 		return command.Plan{}, err
 	}
-	user, err := k.UserOf(v)
+	if err := deps.CheckCurrent(volume); err != nil {
+		return command.Plan{}, err
+	}
+
+	user, err := k.UserOf(volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	content, err := k.resizable(ctx, v, p.Format)
+	content, err := k.resizable(ctx, volume, plan.Format)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p.Format = content.Image.Format
-	targets := []command.Target{deps.VolumeTarget(v, false)}
+	targets := []command.Target{deps.VolumeTarget(volume, false)}
 	if user != nil {
 		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
-	} else {
-		if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
-			return command.Plan{}, err
-		}
-		if _, err := passphrase(ctx, k.Deps, content, "resize"); err != nil {
-			return command.Plan{}, err
-		}
-	}
-	for _, h := range k.Engine.HoldsOf(v.ID) {
-		p.Retained = p.Retained || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld
-	}
-	if err := k.planSize(ctx, &p, content, user); err != nil {
+	} else if err := k.checkIdle(ctx, volume, content); err != nil {
 		return command.Plan{}, err
 	}
-	note := fmt.Sprintf("the disk on %s gets a size of %s", p.Volume, api.FormatSize(p.Size))
-	if p.Shrink {
+
+	plan.Format = content.Image.Format
+	plan.Retained = k.retained(volume)
+	if err := k.planSize(ctx, &plan, content, user); err != nil {
+		return command.Plan{}, err
+	}
+
+	note := fmt.Sprintf("the disk on %s gets a size of %s", plan.Volume, api.FormatSize(plan.Size))
+	if plan.Shrink {
 		note += ", and any data beyond that is lost"
 	}
-	return command.Plan{Targets: targets, Record: p, Once: true, Notes: []string{note}}, nil
+	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}}, nil
 }
 
-// resizable describes a volume whose size may change.
-func (k volumeResize) resizable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
-	content, err := k.Describe(ctx, v, format, storage.Grow)
-	if err == nil && v.HasTag(model.TagShared) {
-		err = deps.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an exclusive lock; run 'virtlvm volume template --undo %[1]s' first", v.Name(), model.TagShared)
-	}
-	return content, err
+// withoutTags returns a copy of a volume that lacks some tags.
+func withoutTags(volume model.Volume, tags []string) model.Volume {
+	volume.Tags = slices.DeleteFunc(slices.Clone(volume.Tags), func(tag string) bool { return slices.Contains(tags, tag) })
+	return volume
 }
 
-// planSize makes the size absolute and checks it.
-func (k volumeResize) planSize(ctx context.Context, p *resizePlan, v storage.Volume, user *deps.User) error {
-	sees := v.VirtualSize()
-	if p.Size <= 0 || p.Size > deps.MaxSize || p.Add && p.Size > deps.MaxSize-sees {
-		return deps.BadRequest("invalid size of %d bytes; the size must be positive and at most 4 EiB", p.Size)
-	}
-	if p.Add {
-		p.Size, p.Add = p.Size+sees, false
-	}
-	free, err := k.planRoom(ctx, p, v)
+// retained reports whether this host has a retained lock on a volume.
+func (k volumeResize) retained(volume model.Volume) bool {
+	return slices.ContainsFunc(k.Engine.HoldsOf(volume.ID), func(hold model.Hold) bool {
+		return hold.Owner == model.OwnerRetained && hold.Phase == model.PhaseHeld
+	})
+}
+
+// resizable describes a volume, or refuses it unless its size may change.
+func (k volumeResize) resizable(ctx context.Context, volume model.Volume, format string) (storage.Volume, error) {
+	content, err := k.Describe(ctx, volume, format, storage.Grow)
 	if err != nil {
+		return storage.Volume{}, err
+	}
+	if volume.HasTag(model.TagShared) {
+		return storage.Volume{}, deps.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an "+
+			"exclusive lock; run 'virtlvm volume template --undo %[1]s' first", volume.Name(), model.TagShared)
+	}
+	return content, nil
+}
+
+// checkIdle returns nil if this host can lock a volume that no guest runs with here, and has the secret to open its image.
+func (k volumeResize) checkIdle(ctx context.Context, volume model.Volume, content storage.Volume) error {
+	if err := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable); err != nil {
 		return err
 	}
-	if sees == p.Size && user != nil { // an earlier command may have failed to notify the guest
-		if capacity, err := k.Virt.Capacity(ctx, user.UUID, user.Target); err == nil {
-			sees = capacity
-		}
-	}
-	p.Shrink = p.Shrink && sees > p.Size // a planned extension never turns into a shrink
-	switch {
-	case sees == p.Size && !p.Resumes:
-		return deps.BadRequest("the size of %s is already %s", v.Name(), api.FormatSize(sees))
-	case p.Room-v.Size > free:
-		return k.Sizer().NoRoom(ctx, v.VG, p.Room-v.Size, free)
-	}
-	return checkDirection(*p, v, user)
-}
-
-// planRoom rounds the size, computes the space for it, and returns the free space of the VG.
-func (k volumeResize) planRoom(ctx context.Context, p *resizePlan, v storage.Volume) (free int64, err error) {
-	extent, free, err := k.Engine.ExtentSize(ctx, v.VG)
-	if err != nil {
-		return 0, err
-	}
-	h := v.Image.Header
-	if p.Format == deps.FormatRaw {
-		p.Room = deps.RoundUp(p.Size+h.Keys.Length, extent)
-		p.Size = p.Room - h.Keys.Length
-		return free, nil
-	}
-	p.Size = deps.RoundUp(p.Size, deps.Sector)
-	if v.Thin() { // only the tables grow
-		tables := deps.EmptySize(qemuimg.ImageSpec{Size: p.Size, Options: h.Options}) + deps.Mebibyte
-		p.Room = max(v.Size, deps.RoundUp(k.Sizer().ImageEnd(ctx, v.Volume)+tables, extent))
-		return v.VGFree, nil
-	}
-	room, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, p.Size, 1, h.Options...)
-	if h.Snapshots > 0 { // they keep the space that they have
-		room = max(room, v.Size+p.Size-h.Size)
-	}
-	p.Room = deps.RoundUp(room+deps.KeySpace(v.Image), extent)
-	return free, err
-}
-
-// checkDirection refuses what is unsafe about a shrink, or about growing back over a backing image.
-func checkDirection(p resizePlan, v storage.Volume, user *deps.User) error {
-	switch sees := v.VirtualSize(); {
-	case sees <= p.Size:
-		if user == nil && len(v.Backing) > 0 && !deps.Openable(v.Backing) && v.Backing[0].Header.Size > sees {
-			return deps.Unsupported("%s is smaller than its backing image, whose data would reappear; resize it while its guest runs", v.Name())
-		}
-		return nil
-	case !p.Shrink:
-		return deps.BadRequest("shrinking %s from %s to %s discards the data at its end; specify --shrink if the guest no longer uses that space", v.Name(), api.FormatSize(sees), api.FormatSize(p.Size))
-	case user != nil:
-		return deps.InUse("cannot shrink %s while guest %s is running; shut down the guest first", v.Name(), user.Guest)
-	}
-	return v.Check(storage.Shrink)
-}
-
-// Start implements deps.Command. It acquires a volume that may shrink; Finish does the rest.
-func (k volumeResize) Start(ctx context.Context, c command.Command, p resizePlan) error {
-	if p.Resumes {
-		v, err := k.Engine.Lookup(ctx, p.Volume)
-		if err == nil && Interrupted(v) != "" {
-			err = finishInterrupted(ctx, k.Deps, v)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if !p.Shrink {
-		return nil
-	}
-	_, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
+	_, err := passphrase(ctx, k.Deps, content, "resize")
 	return err
 }
 
-func (k volumeResize) Status(ctx context.Context, c command.Command, p resizePlan) (command.Status, error) {
-	return k.Zeroer().ZeroingStatus(ctx, c.Key, p.Old, p.Room), nil
+// planSize makes the size absolute and checks it. user is nil if no guest runs with the volume.
+func (k volumeResize) planSize(ctx context.Context, plan *resizePlan, content storage.Volume, user *deps.User) error {
+	currentSize := content.VirtualSize()
+	sumTooLarge := plan.Add && plan.Size > deps.MaxSize-currentSize
+	if plan.Size <= 0 || plan.Size > deps.MaxSize || sumTooLarge {
+		return deps.BadRequest("invalid size of %d bytes; the size must be positive and at most 4 EiB", plan.Size)
+	}
+	if plan.Add {
+		plan.Size += currentSize
+		plan.Add = false
+	}
+	free, err := k.planRoom(ctx, plan, content)
+	if err != nil {
+		return err
+	}
+
+	if currentSize == plan.Size && user != nil { // an earlier command may have failed to notify the guest
+		if capacity, err := k.Virt.Capacity(ctx, user.UUID, user.Target); err == nil {
+			currentSize = capacity
+		}
+	}
+	plan.Shrink = plan.Shrink && currentSize > plan.Size // a planned extension never turns into a shrink
+
+	if currentSize == plan.Size && !plan.Resumes {
+		return deps.BadRequest("the size of %s is already %s", content.Name(), api.FormatSize(currentSize))
+	}
+	if added := plan.Room - content.Size; added > free {
+		return k.Sizer().NoRoom(ctx, content.VG, added, free)
+	}
+	return checkDirection(*plan, content, user)
+}
+
+// planRoom rounds the plan's size, sets its Room to the space that this size needs, and returns the free space of the VG.
+func (k volumeResize) planRoom(ctx context.Context, plan *resizePlan, content storage.Volume) (free int64, err error) {
+	extent, free, err := k.Engine.ExtentSize(ctx, content.VG)
+	if err != nil {
+		return 0, err
+	}
+	header := content.Image.Header
+
+	if plan.Format == deps.FormatRaw { // the disk is the whole volume, apart from a LUKS header
+		plan.Room = deps.RoundUp(plan.Size+header.Keys.Length, extent)
+		plan.Size = plan.Room - header.Keys.Length
+		return free, nil
+	}
+
+	plan.Size = deps.RoundUp(plan.Size, deps.Sector)
+	if content.Thin() { // only the tables grow
+		tables := deps.EmptySize(qemuimg.ImageSpec{Size: plan.Size, Options: header.Options}) + deps.Mebibyte
+		imageEnd := k.Sizer().ImageEnd(ctx, content.Volume)
+		plan.Room = max(content.Size, deps.RoundUp(imageEnd+tables, extent))
+		return content.VGFree, nil
+	}
+
+	room, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, plan.Size, 1, header.Options...)
+	if err != nil {
+		return 0, err
+	}
+	if header.Snapshots > 0 { // they keep the space that they have
+		room = max(room, content.Size+plan.Size-header.Size)
+	}
+	plan.Room = deps.RoundUp(room+deps.KeySpace(content.Image), extent)
+	return free, nil
+}
+
+// checkDirection refuses what is unsafe about a shrink, or about growing back over a backing image.
+func checkDirection(plan resizePlan, content storage.Volume, user *deps.User) error {
+	currentSize := content.VirtualSize()
+	if plan.Size >= currentSize {
+		if user == nil && mayUncoverBacking(content) {
+			return deps.Unsupported("%s is smaller than its backing image, whose data would reappear; resize it while its guest runs",
+				content.Name())
+		}
+		return nil
+	}
+
+	if !plan.Shrink {
+		return deps.BadRequest("shrinking %s from %s to %s discards the data at its end; "+
+			"specify --shrink if the guest no longer uses that space",
+			content.Name(), api.FormatSize(currentSize), api.FormatSize(plan.Size))
+	}
+	if user != nil {
+		return deps.InUse("cannot shrink %s while guest %s is running; shut down the guest first", content.Name(), user.Guest)
+	}
+	return content.Check(storage.Shrink)
+}
+
+// mayUncoverBacking reports whether an image is smaller than its backing image, and qemu-img would have to enlarge it
+// without opening the chain.
+func mayUncoverBacking(content storage.Volume) bool {
+	if len(content.Backing) == 0 || deps.Openable(content.Backing) {
+		return false
+	}
+	return content.Backing[0].Header.Size > content.VirtualSize()
+}
+
+// Start implements deps.Command. It acquires a volume that may shrink; Finish does the rest.
+func (k volumeResize) Start(ctx context.Context, cmd command.Command, plan resizePlan) error {
+	if plan.Resumes {
+		if err := k.endInterrupted(ctx, plan.Volume); err != nil {
+			return err
+		}
+	}
+	if !plan.Shrink {
+		return nil
+	}
+	_, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, plan.Volume, model.RoleWritable)
+	return err
+}
+
+// endInterrupted ends the command that Plan has found interrupted, unless that has happened since.
+func (k volumeResize) endInterrupted(ctx context.Context, name string) error {
+	volume, err := k.Engine.Lookup(ctx, name)
+	if err != nil {
+		return err
+	}
+	if Interrupted(volume) == "" {
+		return nil
+	}
+	return finishInterrupted(ctx, k.Deps, volume)
+}
+
+func (k volumeResize) Status(ctx context.Context, cmd command.Command, plan resizePlan) (command.Status, error) {
+	return k.Zeroer().ZeroingStatus(ctx, cmd.Key, plan.Old, plan.Room), nil
 }

@@ -13,70 +13,59 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeResize) Finish(ctx context.Context, c command.Command, p resizePlan, s command.Status) (command.Verdict, error) {
-	w := activation.Work{Key: c.Key}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+func (k volumeResize) Finish(ctx context.Context, cmd command.Command, plan resizePlan, status command.Status) (command.Verdict, error) {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
 	}
-	if err == nil && v.ID != p.ID {
-		err = deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", p.Volume)
+
+	var summary string
+	failure := err // a missing volume fails the command
+	if failure == nil {
+		summary, failure = k.run(ctx, cmd, plan, volume, status.Began)
 	}
-	if err == nil && v.HasTag(model.TagIncomplete+c.Key) {
-		err = k.zeroAdded(ctx, c, p, v)
+	if deps.OutcomeUnknown(ctx, failure) {
+		return command.Verdict{}, failure
 	}
-	how := ""
-	switch {
-	case err == nil && c.Cancelled != "" && v.Size == p.Old && !k.resized(ctx, p, v):
-		err = fmt.Errorf("it was cancelled: %s", c.Cancelled)
-	case err == nil:
-		how, err = k.resize(ctx, c, p, v, s.Began)
+
+	if plan.Retained {
+		k.Engine.RetainVolume(ctx, activation.Work{Key: cmd.Key}, volume)
 	}
-	if err == nil && v.Thin() && p.Format == deps.FormatQcow2 {
-		err = markThin(ctx, k.Deps, w, v, p.Size)
-	}
-	if deps.OutcomeUnknown(ctx, err) {
+	heldNote, err := deps.ReleaseHolds(ctx, k.Engine, cmd.Key)
+	if err != nil {
 		return command.Verdict{}, err
 	}
-	if p.Retained {
-		k.Engine.RetainVolume(ctx, w, v)
+
+	if failure != nil {
+		prefix := "cannot resize " + plan.Volume + ": "
+		reason := strings.TrimPrefix(failure.Error(), prefix)
+		return deps.NotDone("%s%s%s%s", prefix, reason, k.extendedNote(ctx, plan), heldNote), nil
 	}
-	note, backErr := deps.ReleaseHolds(ctx, k.Engine, c.Key)
-	if backErr != nil {
-		return command.Verdict{}, backErr
+	if plan.Format == deps.FormatQcow2 {
+		k.FitCache(ctx, plan.Volume)
 	}
-	if err != nil {
-		what := "cannot resize " + p.Volume + ": "
-		return deps.NotDone("%s%s%s%s", what, strings.TrimPrefix(err.Error(), what), k.grown(ctx, p), note), nil
-	}
-	if p.Format == deps.FormatQcow2 {
-		k.FitCache(ctx, p.Volume)
-	}
-	return deps.Done("%s%s", how, note), nil
+	return deps.Done("%s%s", summary, heldNote), nil
 }
 
-// resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
-func (k volumeResize) resized(ctx context.Context, p resizePlan, v model.Volume) bool {
-	if p.Format == deps.FormatRaw {
-		return v.Size == cmp.Or(p.Room, p.Size) && v.Size != p.Old
-	}
-	return k.Engine.Describe(ctx, v, p.Format).VirtualSize() == deps.RoundUp(p.Size, deps.Sector)
-}
-
-// grown returns a note if the volume was extended but its image or guest was not.
-func (k volumeResize) grown(ctx context.Context, p resizePlan) string {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err != nil || v.ID != p.ID || v.Size == p.Old || p.Shrink {
+// extendedNote returns a note if a failed command has extended the volume, but not its image or its guest's disk.
+func (k volumeResize) extendedNote(ctx context.Context, plan resizePlan) string {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil || volume.ID != plan.ID {
 		return ""
 	}
-	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: correct the cause, then repeat the command with --size %dB", api.FormatSize(v.Size), p.Size)
+	if plan.Shrink || volume.Size == plan.Old {
+		return ""
+	}
+	return fmt.Sprintf("; the volume itself was extended to %s, and its data is intact: "+
+		"correct the cause, then repeat the command with --size %dB", api.FormatSize(volume.Size), plan.Size)
 }
 
-func (k volumeResize) summary(p resizePlan, user *deps.User, room int64) string {
-	text := fmt.Sprintf("resized %s to %s", p.Volume, api.FormatSize(room))
+// summary describes a resize that has succeeded. user is nil if no guest runs with the volume.
+func (p resizePlan) summary(user *deps.User, volumeSize int64) string {
+	text := fmt.Sprintf("resized %s to %s", p.Volume, api.FormatSize(volumeSize))
 	if p.Format == deps.FormatQcow2 {
-		size := api.FormatSize(deps.RoundUp(p.Size, deps.Sector))
-		text = fmt.Sprintf("resized the disk on %s to %s (the volume has %s)", p.Volume, size, api.FormatSize(room))
+		diskSize := deps.RoundUp(p.Size, deps.Sector)
+		text = fmt.Sprintf("resized the disk on %s to %s (the volume has %s)", p.Volume, api.FormatSize(diskSize), api.FormatSize(volumeSize))
 	}
 	if user != nil {
 		text += fmt.Sprintf("; guest %s sees the new size on disk %s", user.Guest, user.Target)
@@ -86,52 +75,68 @@ func (k volumeResize) summary(p resizePlan, user *deps.User, room int64) string 
 
 // Investigate implements deps.Command. Every host sees the size of the volume, which decides the outcome for a raw
 // disk but not for an image.
-func (k volumeResize) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p resizePlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.ResizeArgs); err != nil {
+func (k volumeResize) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan resizePlan
+	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.ResizeArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	switch {
-	case deps.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
-		return deps.NotDone("cannot resize %s: it was removed or replaced", p.Volume), nil
-	case err != nil:
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
-	case p.Add: // only the plan has the absolute size
-		return deps.NeverAcknowledged(c, v.Name()), nil
 	}
-	if known := v.Format(); p.Format == "" && known != "" {
-		p.Format = known
+	replaced := len(cmd.Plan) > 0 && volume.ID != plan.ID
+	if deps.IsNotFound(err) || replaced {
+		return deps.NotDone("cannot resize %s: it was removed or replaced", plan.Volume), nil
 	}
-	extent, _, err := k.Engine.ExtentSize(ctx, v.VG)
+	if plan.Add { // only the plan has the absolute size
+		return deps.NeverAcknowledged(cmd, volume.Name()), nil
+	}
+
+	plan.Format = cmp.Or(plan.Format, volume.Format())
+	extent, _, err := k.Engine.ExtentSize(ctx, volume.VG)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	room, err := k.Sizer().VolumeSize(ctx, p.Format, p.Size, extent)
-	room, zeroing := cmp.Or(p.Room, room), v.HasTag(model.TagIncomplete+c.Key)
-	switch {
-	case err != nil:
+	room, err := k.Sizer().VolumeSize(ctx, plan.Format, plan.Size, extent)
+	if err != nil {
 		return command.Verdict{}, err
-	case p.Format != deps.FormatQcow2 && v.Size == room && !zeroing:
-		return deps.Done("resized %s to %s", v.Name(), api.FormatSize(v.Size)), nil
 	}
-	// The executor may be alive and have lost only its journal.
-	if err := k.LeftByExecutor(ctx, c, v); err != nil {
-		return deps.NotYet("the command may still be running: %v", err), nil
-	}
-	switch {
-	case zeroing:
-		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start', or repeat the command", v.Name(), c.Executor), nil
-	case p.Format != deps.FormatQcow2, !p.Shrink && v.Size < room: // the volume grows before its image
-		return deps.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", v.Name(), api.FormatSize(v.Size), c.Executor), nil
-	}
-	return deps.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; check it, then run 'virtlvm command resolve'", c.Executor, v.Name(), api.FormatSize(v.Size)), nil
+	plan.Room = cmp.Or(plan.Room, room)
+	return k.judgeBySize(ctx, cmd, plan, volume), nil
 }
 
-func (volumeResize) Result(_ context.Context, _ command.Command, p resizePlan) any {
-	v := model.Volume{ID: p.ID, Size: p.Room}
-	if p.Format == deps.FormatQcow2 { // its volume never shrinks
-		v.Size = max(p.Room, p.Old)
+// judgeBySize judges a command whose executor is unavailable by the size and the tags of the planned volume.
+func (k volumeResize) judgeBySize(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) command.Verdict {
+	name := volume.Name()
+	size := api.FormatSize(volume.Size)
+	isImage := plan.Format == deps.FormatQcow2
+	zeroing := volume.HasTag(model.TagIncomplete + cmd.Key)
+	if !isImage && volume.Size == plan.Room && !zeroing {
+		return deps.Done("resized %s to %s", name, size)
 	}
-	return deps.VolumeResult(p.Volume, v, p.Format, p.Size)
+
+	// The executor may be alive and have lost only its journal.
+	if err := k.LeftByExecutor(ctx, cmd, volume); err != nil {
+		return deps.NotYet("the command may still be running: %v", err)
+	}
+	if zeroing {
+		return deps.NotDone("cannot resize %s: %s went down while the added space was being zeroed; the guest's data is intact, "+
+			"but the added space may contain data of deleted volumes; start its guest with 'virtlvm guest start', or repeat the command",
+			name, cmd.Executor)
+	}
+
+	notExtended := !plan.Shrink && volume.Size < plan.Room // the volume grows before its image
+	if !isImage || notExtended {
+		return deps.NotDone("cannot resize %s: its size is still %s, and %s is unavailable", name, size, cmd.Executor)
+	}
+	return deps.NotYet("%s is unavailable, and the virtual size of the image on %s (%s allocated) cannot be determined; "+
+		"check it, then run 'virtlvm command resolve'", cmd.Executor, name, size)
+}
+
+func (volumeResize) Result(_ context.Context, _ command.Command, plan resizePlan) any {
+	volume := model.Volume{ID: plan.ID, Size: plan.Room}
+	if plan.Format == deps.FormatQcow2 { // its volume never shrinks
+		volume.Size = max(plan.Room, plan.Old)
+	}
+	return deps.VolumeResult(plan.Volume, volume, plan.Format, plan.Size)
 }

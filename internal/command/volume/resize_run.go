@@ -1,8 +1,10 @@
 package volume
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -13,104 +15,192 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// resize runs the remaining steps and describes the result.
-func (k volumeResize) resize(ctx context.Context, c command.Command, p resizePlan, v model.Volume, began error) (string, error) {
-	w := activation.Work{Key: c.Key}
-	user, err := k.UserOf(v)
+// run runs the steps that remain, and describes the result. startErr is the error of Start.
+func (k volumeResize) run(
+	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, startErr error,
+) (summary string, err error) {
+	if volume.ID != plan.ID {
+		return "", deps.InUse("%s was replaced by another volume after the command was submitted; repeat the command", plan.Volume)
+	}
+	if volume.HasTag(model.TagIncomplete + cmd.Key) { // an earlier attempt has begun an extension with zeroing
+		if err := k.zeroAdded(ctx, cmd, plan, volume); err != nil {
+			return "", err
+		}
+	}
+	// A cancellation takes effect only while nothing has changed.
+	if cmd.Cancelled != "" && volume.Size == plan.Old && !k.resized(ctx, plan, volume) {
+		return "", fmt.Errorf("it was cancelled: %s", cmd.Cancelled)
+	}
+
+	user, err := k.UserOf(volume)
 	if err != nil {
 		return "", err
 	}
-	if user == nil {
-		if p.Format == deps.FormatRaw && k.resized(ctx, p, v) {
-			return k.summary(p, nil, v.Size), nil // done before a crash; another host may hold it now
+	if user != nil {
+		summary, err = k.resizeHeld(ctx, cmd, plan, volume, user)
+	} else {
+		summary, err = k.resizeIdle(ctx, cmd, plan, volume, startErr)
+	}
+	if err != nil {
+		return "", err
+	}
+
+	if volume.Thin() && plan.Format == deps.FormatQcow2 {
+		if err := markThin(ctx, k.Deps, activation.Work{Key: cmd.Key}, volume, plan.Size); err != nil {
+			return "", err
 		}
-		if err := k.untouched(ctx, w, p, v, began); err != nil {
-			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, p, v) {
-				return k.summary(p, nil, v.Size), nil
+	}
+	return summary, nil
+}
+
+// resized reports whether the image has its new size: the daemon may have stopped between that and the verdict.
+func (k volumeResize) resized(ctx context.Context, plan resizePlan, volume model.Volume) bool {
+	if plan.Format == deps.FormatRaw {
+		return volume.Size == cmp.Or(plan.Room, plan.Size) && volume.Size != plan.Old
+	}
+	return k.Engine.Describe(ctx, volume, plan.Format).VirtualSize() == deps.RoundUp(plan.Size, deps.Sector)
+}
+
+// resizeIdle acquires and resizes a volume that no guest runs with on this host.
+func (k volumeResize) resizeIdle(
+	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, startErr error,
+) (summary string, err error) {
+	if plan.Format == deps.FormatRaw && k.resized(ctx, plan, volume) {
+		return plan.summary(nil, volume.Size), nil // done before a crash; another host may hold it now
+	}
+
+	work := activation.Work{Key: cmd.Key}
+	if plan.Shrink {
+		if err := k.checkHeldThroughout(ctx, work, volume, startErr); err != nil {
+			if !deps.OutcomeUnknown(ctx, err) && k.resized(ctx, plan, volume) {
+				return plan.summary(nil, volume.Size), nil // done before the lock was lost
 			}
 			return "", err
 		}
-		v, err = deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.ID, model.RoleWritable)
-		if err == nil {
-			err = deps.CheckCurrent(v)
-		}
-		if err != nil {
-			return "", err
-		}
 	}
-	content, err := k.resizable(ctx, v, p.Format) // checked again under the lock
-	if err == nil && p.Room == 0 {
-		_, err = k.planRoom(ctx, &p, content)
-	}
+
+	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
 	if err != nil {
 		return "", err
 	}
-	return k.apply(ctx, c, p, content, user)
+	if err := deps.CheckCurrent(volume); err != nil {
+		return "", err
+	}
+	return k.resizeHeld(ctx, cmd, plan, volume, nil)
 }
 
-// untouched returns nil if only this command has held a volume that is to shrink. began is the error of Start.
-func (k volumeResize) untouched(ctx context.Context, w activation.Work, p resizePlan, v model.Volume, began error) error {
-	if !p.Shrink {
+// checkHeldThroughout returns nil if only this command has held a volume that is to shrink. startErr is the error of Start.
+func (k volumeResize) checkHeldThroughout(ctx context.Context, work activation.Work, volume model.Volume, startErr error) error {
+	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
+	if err != nil {
+		return err
+	}
+	if heldThroughout {
 		return nil
 	}
-	alone, err := k.HeldExclusively(ctx, w, v)
-	switch {
-	case err != nil || alone:
-		return err
-	case began != nil:
-		return errors.New(began.Error()) // drops the error kind, so that it is not retried
+	if startErr != nil {
+		return errors.New(startErr.Error()) // drops the error kind, so that it is not retried
 	}
-	return deps.InUse("it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
+	return deps.InUse("it may have been modified because the command lost its exclusive lock " +
+		"(this host restarted, or the lock was released manually); repeat the command to shrink it anyway")
 }
 
-// apply resizes a volume that the command or its running guest holds.
-func (k volumeResize) apply(ctx context.Context, c command.Command, p resizePlan, v storage.Volume, user *deps.User) (string, error) {
-	w, smaller := activation.Work{Key: c.Key}, p.Size < v.VirtualSize()
-	if smaller && v.Size != p.Old && v.Size != p.Room {
+// resizeHeld resizes a volume that its running guest holds, or the command itself if user is nil. It repeats the checks
+// of Plan under that lock.
+func (k volumeResize) resizeHeld(
+	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, user *deps.User,
+) (summary string, err error) {
+	content, err := k.resizable(ctx, volume, plan.Format)
+	if err != nil {
+		return "", err
+	}
+	if plan.Room == 0 { // an older release has made the plan
+		if _, err := k.planRoom(ctx, &plan, content); err != nil {
+			return "", err
+		}
+	}
+
+	shrinks := plan.Size < content.VirtualSize()
+	if shrinks && content.Size != plan.Old && content.Size != plan.Room {
 		return "", deps.InUse("it was resized by another command")
 	}
-	if err := checkDirection(p, v, user); err != nil {
+	if err := checkDirection(plan, content, user); err != nil {
 		return "", err
 	}
-	if smaller && p.Format == deps.FormatRaw { // a smaller qcow2 image may still have clusters at the end of its volume
-		return k.summary(p, nil, p.Room), k.Engine.Resize(ctx, w, v.Volume, p.Room)
-	}
-	if user != nil || !deps.Openable(v.Backing) {
-		v.Backing = nil
-	}
-	if err := k.AcquireLayers(ctx, w, v.Backing); api.KindOf(err) == api.KindOutOfScope {
-		v.Backing = nil
-	} else if err != nil {
-		return "", err
-	}
-	err := k.extend(ctx, c, p, v.Volume)
-	switch {
-	case err != nil:
-	case user != nil:
-		if err = k.ActivatePaused(ctx, user.UUID); err == nil {
-			err = k.Virt.BlockResize(ctx, user.UUID, user.Target, p.Size)
+
+	// Only a raw volume is reduced: a smaller qcow2 image may still have clusters at the end of its volume.
+	work := activation.Work{Key: cmd.Key}
+	if shrinks && plan.Format == deps.FormatRaw {
+		if err := k.Engine.Resize(ctx, work, content.Volume, plan.Room); err != nil {
+			return "", err
 		}
-	case p.Format == deps.FormatQcow2 && p.Size != v.VirtualSize():
-		err = k.resizeImage(ctx, v, p.Size)
+		return plan.summary(nil, plan.Room), nil
 	}
-	return k.summary(p, user, max(p.Room, v.Size)), err
+
+	content.Backing, err = k.acquireChain(ctx, work, content.Backing, user)
+	if err != nil {
+		return "", err
+	}
+	if err := k.extend(ctx, cmd, plan, content.Volume); err != nil {
+		return "", err
+	}
+	if err := k.resizeDisk(ctx, plan, content, user); err != nil {
+		return "", err
+	}
+	return plan.summary(user, max(plan.Room, content.Size)), nil
+}
+
+// acquireChain acquires and returns the backing chain with which qemu-img opens an idle image. It returns none if a
+// guest runs with the image, or if the chain cannot be opened or is not managed.
+func (k volumeResize) acquireChain(
+	ctx context.Context, work activation.Work, chain []storage.Layer, user *deps.User,
+) ([]storage.Layer, error) {
+	if user != nil || !deps.Openable(chain) {
+		return nil, nil
+	}
+	err := k.AcquireLayers(ctx, work, chain)
+	if api.KindOf(err) == api.KindOutOfScope {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return chain, nil
+}
+
+// resizeDisk gives the disk its new size, once the volume has room for it. An idle raw volume needs nothing more.
+func (k volumeResize) resizeDisk(ctx context.Context, plan resizePlan, content storage.Volume, user *deps.User) error {
+	if user != nil {
+		if err := k.ActivatePaused(ctx, user.UUID); err != nil {
+			return err
+		}
+		return k.Virt.BlockResize(ctx, user.UUID, user.Target, plan.Size)
+	}
+	if plan.Format == deps.FormatQcow2 && plan.Size != content.VirtualSize() {
+		return k.resizeImage(ctx, content, plan.Size)
+	}
+	return nil
 }
 
 // resizeImage resizes an idle qcow2 image. It first removes the bitmaps that a crash has invalidated, with which
 // qemu-img would refuse, and the backup bitmaps that would not record the loss of the data at the end.
-func (k volumeResize) resizeImage(ctx context.Context, v storage.Volume, size int64) error {
-	smaller := size < v.VirtualSize()
-	if smaller && len(v.Bitmaps) < v.Image.Header.Bitmaps {
+func (k volumeResize) resizeImage(ctx context.Context, content storage.Volume, size int64) error {
+	shrinks := size < content.VirtualSize()
+	if shrinks && len(content.Bitmaps) < content.Image.Header.Bitmaps {
 		return deps.BadRequest("its dirty bitmaps cannot be read; check the image with 'qemu-img check'")
 	}
-	key, err := passphrase(ctx, k.Deps, v, "resize")
-	for _, b := range v.Bitmaps {
-		if err == nil && (b.InUse || smaller && b.Own()) {
-			err = k.Images.RemoveBitmap(ctx, v.Image, b.Name, key)
-		}
-	}
+	key, err := passphrase(ctx, k.Deps, content, "resize")
 	if err != nil {
 		return err
 	}
-	return k.Images.Resize(ctx, qemuimg.ChainName(v.Image, v.Backing), size, smaller, key)
+
+	for _, bitmap := range content.Bitmaps {
+		wouldMissShrink := shrinks && bitmap.Own()
+		if bitmap.InUse || wouldMissShrink {
+			if err := k.Images.RemoveBitmap(ctx, content.Image, bitmap.Name, key); err != nil {
+				return err
+			}
+		}
+	}
+	return k.Images.Resize(ctx, qemuimg.ChainName(content.Image, content.Backing), size, shrinks, key)
 }

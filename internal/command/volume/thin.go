@@ -9,10 +9,14 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// markThin tags a qcow2 volume as thin, and replaces its tagged size.
-func markThin(ctx context.Context, d deps.Deps, w activation.Work, v model.Volume, virtual int64) error {
-	add := append(model.ThinTags(virtual), model.TagFormat+deps.FormatQcow2)
-	return d.Engine.Retag(ctx, w, v, add, slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-		return !deps.IsThinTag(tag) || slices.Contains(add, tag)
-	}))
+// markThin tags a qcow2 volume as thin, and replaces its tagged size with virtualSize.
+func markThin(ctx context.Context, d deps.Deps, work activation.Work, volume model.Volume, virtualSize int64) error {
+	add := append(model.ThinTags(virtualSize), model.TagFormat+deps.FormatQcow2)
+	var obsolete []string
+	for _, tag := range volume.Tags {
+		if deps.IsThinTag(tag) && !slices.Contains(add, tag) {
+			obsolete = append(obsolete, tag)
+		}
+	}
+	return d.Engine.Retag(ctx, work, volume, add, obsolete)
 }
