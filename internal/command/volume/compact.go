@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -16,8 +15,28 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// volumeCompact compacts an idle volume. A job rewrites the image to a scratch volume and verifies it. Finish copies
-// it back, so that the volume keeps its name and UUID, and then reduces the volume.
+// volumeCompact implements volume.compact for an idle volume. The command type itself is compactor, in compact_live.go, which
+// deals with the disks of running guests and passes the rest on.
+//
+// Steps:
+//  1. Start acquires the volume exclusively, removes the scratch volume of an earlier command, and creates a new one.
+//  2. A job rewrites the image to the scratch volume and verifies it.
+//  3. Finish tags the volume as incomplete and as being compacted.
+//  4. It copies the rewritten image back, so that the volume keeps its name and UUID, and reads each part back.
+//  5. It removes both tags.
+//  6. It tags the volume as thin, reduces it to its image plus the headroom, and removes the scratch volume.
+//
+// An image that cannot be rewritten gets only the lock and step 6. Steps 3 to 5 are also omitted if the rewritten image
+// is no smaller.
+//
+// Commit point: step 3. From then until step 5, the scratch volume is the only complete copy, and even a cancelled
+// command copies it back.
+//
+// After a crash: before the commit point the volume is unchanged. A restarted daemon still holds it, and continues. A
+// restarted host does not, so a guest may have written to it: the executor removes the scratch volume and fails the
+// command. After the commit point the tags keep guests from starting. The copy is then repeated by the executor, or on
+// any host by another compaction or by the next 'guest start' (Recover). After step 5 the volume is complete, and at
+// worst larger than necessary.
 type volumeCompact struct{ deps.Deps }
 
 // compactPlan is the stored plan.
@@ -28,150 +47,208 @@ type compactPlan struct {
 	// Scratch is the size of the scratch volume, or 0 if there is no job. Note then gives the reason.
 	Scratch int64  `json:"scratch,omitempty"`
 	Note    string `json:"note,omitempty"`
-	Live    bool   `json:"live,omitempty"` // see compactor
+	// Live is set if the volume is compacted by moving it twice, as the disk of a running guest must be.
+	Live bool `json:"live,omitempty"`
 }
 
-func (k volumeCompact) Place(ctx context.Context, a api.CompactArgs) (string, error) {
-	return k.ReaderOf(ctx, a.Volume), nil
+// rewrites reports whether the command has a job that rewrites the image.
+func (p compactPlan) rewrites() bool { return p.Scratch > 0 }
+
+func (k volumeCompact) Place(ctx context.Context, args api.CompactArgs) (string, error) {
+	return k.ReaderOf(ctx, args.Volume), nil
 }
 
-func (k volumeCompact) Plan(ctx context.Context, a api.CompactArgs) (command.Plan, error) {
-	v, err := k.Engine.Lookup(ctx, a.Volume)
+func (k volumeCompact) Plan(ctx context.Context, args api.CompactArgs) (command.Plan, error) {
+	volume, err := k.Engine.Lookup(ctx, args.Volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	a.Volume = v.Name()
-	p := compactPlan{CompactArgs: a, ID: v.ID, Old: v.Size}
-	s, err := findScratch(ctx, k.Deps, v)
-	if err == nil {
-		err = k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable)
-	}
-	if err == nil && !s.pending {
-		err = k.planRewrite(ctx, &p, v, s)
-	}
+	oldScratch, err := findScratch(ctx, k.Deps, volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p, Backend: p.Scratch > 0}, nil
+	if err := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable); err != nil {
+		return command.Plan{}, err
+	}
+
+	args.Volume = volume.Name()
+	plan := compactPlan{CompactArgs: args, ID: volume.ID, Old: volume.Size}
+	if !oldScratch.pending { // otherwise the image has been rewritten, and only needs to be copied back
+		if err := k.planRewrite(ctx, &plan, volume, oldScratch); err != nil {
+			return command.Plan{}, err
+		}
+	}
+	return command.Plan{Targets: []command.Target{deps.VolumeTarget(volume, false)}, Record: plan, Backend: plan.rewrites()}, nil
 }
 
-// compactable describes a volume that may become smaller than its disk.
-func (k volumeCompact) compactable(ctx context.Context, v model.Volume, format string) (storage.Volume, error) {
-	content, err := k.Describe(ctx, v, format, storage.Copy)
-	use, device := content.Use(api.PartDevice, api.PartData)
-	err = cmp.Or(deps.CheckCurrent(v), err, content.FormatErr, content.Incomplete)
-	if err == nil {
-		err = content.CheckLockable(k.Host)
+// compactable describes a volume, or refuses it unless it may become smaller than its disk.
+func (k volumeCompact) compactable(ctx context.Context, volume model.Volume, format string) (storage.Volume, error) {
+	content, describeErr := k.Describe(ctx, volume, format, storage.Copy)
+	if err := deps.CheckCurrent(volume); err != nil {
+		return storage.Volume{}, err
 	}
+	if describeErr != nil {
+		return storage.Volume{}, describeErr
+	}
+	if content.FormatErr != nil {
+		return storage.Volume{}, content.FormatErr
+	}
+	if content.Incomplete != nil {
+		return storage.Volume{}, content.Incomplete
+	}
+	if err := content.CheckLockable(k.Host); err != nil {
+		return storage.Volume{}, err
+	}
+	return content, checkMayBeThin(volume, content)
+}
+
+// checkMayBeThin refuses anything but the writable qcow2 image of a disk.
+func checkMayBeThin(volume model.Volume, content storage.Volume) error {
+	name := volume.Name()
+	use, isNotDisk := content.Use(api.PartDevice, api.PartData)
 	switch {
-	case err != nil:
-	case v.Frozen():
-		err = deps.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", v.Name())
-	case v.HasTag(model.TagShared):
-		err = deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", v.Name(), model.TagShared)
+	case volume.Frozen():
+		return deps.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", name)
+	case volume.HasTag(model.TagShared):
+		return deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first",
+			name, model.TagShared)
 	case content.Image.Format != deps.FormatQcow2:
-		err = deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; convert it with 'virtlvm volume move --thin'", v.Name())
-	case v.Format() == deps.FormatRaw:
-		err = deps.Unsupported("%s is tagged as raw; correct its tag %s first", v.Name(), model.TagFormat)
-	case device:
-		err = deps.Unsupported("%s %s; only disks can be thin", v.Name(), storage.Describe(use))
+		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; convert it with 'virtlvm volume move --thin'", name)
+	case volume.Format() == deps.FormatRaw:
+		return deps.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)
+	case isNotDisk:
+		return deps.Unsupported("%s %s; only disks can be thin", name, storage.Describe(use))
 	}
-	return content, err
+	return nil
 }
 
-// obstacle returns why qemu-img cannot rewrite an image without loss, if it cannot.
-func obstacle(v storage.Volume) string {
-	_, backing := v.Use(api.PartBacking)
-	switch h := v.Image.Header; {
-	case v.Image.Encrypted():
+// rewriteObstacle returns why qemu-img cannot rewrite an image without loss, or "" if it can.
+func rewriteObstacle(content storage.Volume) string {
+	header := content.Image.Header
+	_, usedAsBacking := content.Use(api.PartBacking)
+	headerNamesBacking := header.Backing != ""
+	hasChain := len(content.Backing) > 0
+	switch {
+	case content.Image.Encrypted():
 		return "it is encrypted"
-	case h.Snapshots > 0:
+	case header.Snapshots > 0:
 		return "it has internal snapshots"
-	case backing || len(v.Overlays) > 0:
+	case usedAsBacking || len(content.Overlays) > 0:
 		return "it is a backing image"
-	case !deps.Openable(v.Backing), (h.Backing == "") != (len(v.Backing) == 0):
+	case !deps.Openable(content.Backing) || headerNamesBacking != hasChain:
 		return "its backing chain does not consist of unencrypted volumes"
 	}
 	return ""
 }
 
-// planRewrite decides whether the image is rewritten. old is the scratch volume of an interrupted command.
-func (k volumeCompact) planRewrite(ctx context.Context, p *compactPlan, v model.Volume, old scratch) error {
-	content, err := k.compactable(ctx, v, p.Format)
+// planRewrite decides whether the image is rewritten. oldScratch is the scratch volume of an interrupted command, whose
+// space counts as free.
+func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volume model.Volume, oldScratch scratchVolume) error {
+	content, err := k.compactable(ctx, volume, plan.Format)
 	if err != nil {
 		return err
 	}
-	extent, free, err := k.Engine.ExtentSize(ctx, v.VG)
+	extent, free, err := k.Engine.ExtentSize(ctx, volume.VG)
 	if err != nil {
 		return err
 	}
-	need, err := k.Sizer().CopySize(ctx, deps.ThinSource{Volume: content})
-	const bitmapShare = 1 << 15 // at a granularity of 4 KiB
-	h := content.Image.Header
-	need = deps.RoundUp(need+deps.Mebibyte+int64(h.Bitmaps)*(h.Size/bitmapShare+4*storage.ClusterSize(h.Options)), extent)
-	why := obstacle(content)
-	if why == "" && need > free+old.Size {
-		why = fmt.Sprintf("that needs %s of free space in %s", api.FormatSize(need), v.VG)
-	}
-	if p.Scratch = need; why != "" {
-		p.Scratch, p.Note = 0, "; space within the image was not reclaimed because "+why
-	}
-	return err
-}
-
-// acquire locks the planned volume.
-func (k volumeCompact) acquire(ctx context.Context, w activation.Work, p compactPlan) (model.Volume, error) {
-	return deps.AcquirePlanned(ctx, k.Engine, w, p.Volume, p.ID, model.RoleWritable)
-}
-
-func (k volumeCompact) Start(ctx context.Context, c command.Command, p compactPlan) error {
-	w := activation.Work{Key: c.Key}
-	v, err := k.acquire(ctx, w, p)
-	if err != nil || p.Scratch == 0 {
+	copySize, err := k.Sizer().CopySize(ctx, deps.ThinSource{Volume: content})
+	if err != nil {
 		return err
 	}
-	if _, err := k.removeScratch(ctx, w, v); err != nil {
+	need := deps.RoundUp(copySize+deps.Mebibyte+bitmapSpace(content.Image.Header), extent)
+
+	obstacle := rewriteObstacle(content)
+	if obstacle == "" && need > free+oldScratch.Size {
+		obstacle = fmt.Sprintf("that needs %s of free space in %s", api.FormatSize(need), volume.VG)
+	}
+	if obstacle != "" {
+		plan.Note = "; space within the image was not reclaimed because " + obstacle
+		return nil
+	}
+	plan.Scratch = need
+	return nil
+}
+
+// bitmapSpace returns the bytes to allow for the dirty bitmaps of an image.
+func bitmapSpace(header storage.Header) int64 {
+	const diskBytesPerBitmapByte = 1 << 15 // at a granularity of 4 KiB
+	perBitmap := header.Size/diskBytesPerBitmapByte + 4*storage.ClusterSize(header.Options)
+	return int64(header.Bitmaps) * perBitmap
+}
+
+// acquire locks the planned volume exclusively.
+func (k volumeCompact) acquire(ctx context.Context, work activation.Work, plan compactPlan) (model.Volume, error) {
+	return deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+}
+
+func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan compactPlan) error {
+	work := activation.Work{Key: cmd.Key}
+	volume, err := k.acquire(ctx, work, plan)
+	if err != nil {
 		return err
 	}
-	if !k.Holds(w, v) { // a removal releases all holds
-		if v, err = k.acquire(ctx, w, p); err != nil {
+	if !plan.rewrites() {
+		return nil
+	}
+
+	if _, err := k.removeScratch(ctx, work, volume); err != nil {
+		return err
+	}
+	if !k.Holds(work, volume) { // a removal releases all holds
+		volume, err = k.acquire(ctx, work, plan)
+		if err != nil {
 			return err
 		}
 	}
-	content, err := k.compactable(ctx, v, p.Format)
-	if why := obstacle(content); err != nil || why != "" {
-		return cmp.Or(err, deps.InUse("%s; repeat the command", why))
-	}
-	if err := k.AcquireLayers(ctx, w, content.Backing); err != nil {
-		return err
-	}
-	to, err := k.Engine.Create(ctx, w, scratchName(v), p.Scratch, tagCompacts+v.LV)
-	if err == nil {
-		err = k.CreateTarget(ctx, content, deps.Device(to.Name()), deps.FormatQcow2, true)
-	}
+
+	// The checks of Plan are repeated under the lock.
+	content, err := k.compactable(ctx, volume, plan.Format)
 	if err != nil {
 		return err
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "compact "+p.Volume, rewriteSteps(content, to, p.Bandwidth))
+	if obstacle := rewriteObstacle(content); obstacle != "" {
+		return deps.InUse("%s; repeat the command", obstacle)
+	}
+	if err := k.AcquireLayers(ctx, work, content.Backing); err != nil {
+		return err
+	}
+
+	scratch, err := k.Engine.Create(ctx, work, scratchName(volume), plan.Scratch, tagCompacts+volume.LV)
+	if err != nil {
+		return err
+	}
+	if err := k.CreateTarget(ctx, content, deps.Device(scratch.Name()), deps.FormatQcow2, true); err != nil {
+		return err
+	}
+	return deps.StartJob(ctx, k.Jobs, cmd.Key, "compact "+plan.Volume, rewriteSteps(content, scratch, plan.Bandwidth))
 }
 
-func rewriteSteps(v storage.Volume, to model.Volume, bandwidth int64) []job.Step {
-	target := v.Image
-	target.Path = deps.Device(to.Name())
-	image := func(top storage.Layer) qemuimg.Image {
-		return qemuimg.Image{Name: qemuimg.ChainName(top, v.Backing), Format: deps.FormatQcow2, Direct: true}
+// rewriteSteps returns the steps that copy an image to the scratch volume and verify it. Both images have the same backing chain.
+func rewriteSteps(content storage.Volume, scratch model.Volume, bandwidth int64) []job.Step {
+	withChain := func(top storage.Layer) qemuimg.Image {
+		return qemuimg.Image{Name: qemuimg.ChainName(top, content.Backing), Format: deps.FormatQcow2, Direct: true}
 	}
-	cp := qemuimg.Copy{From: image(v.Image), To: image(target), Empty: len(v.Backing) == 0, Bitmaps: v.Image.Header.Bitmaps > 0, Bandwidth: bandwidth}
-	if !cp.Empty {
-		cp.Backing = v.Backing[0].Path
+	target := content.Image
+	target.Path = deps.Device(scratch.Name())
+
+	rewrite := qemuimg.Copy{
+		From:      withChain(content.Image),
+		To:        withChain(target),
+		Empty:     len(content.Backing) == 0,
+		Bitmaps:   content.Image.Header.Bitmaps > 0,
+		Bandwidth: bandwidth,
 	}
-	return append(job.Steps("", step.SameStep(v.Volume, to)), job.CopySteps(cp, to.Size)...)
+	if len(content.Backing) > 0 {
+		rewrite.Backing = content.Backing[0].Path
+	}
+	return append(job.Steps("", step.SameStep(content.Volume, scratch)), job.CopySteps(rewrite, scratch.Size)...)
 }
 
-func (k volumeCompact) Status(ctx context.Context, c command.Command, p compactPlan) (command.Status, error) {
-	if p.Scratch == 0 {
+func (k volumeCompact) Status(ctx context.Context, cmd command.Command, plan compactPlan) (command.Status, error) {
+	if !plan.rewrites() {
 		return command.Status{Where: command.Ended}, nil
 	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	return s, nil
+	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
+	return status, nil
 }

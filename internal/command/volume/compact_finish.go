@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"virtlvm/internal/api"
@@ -15,133 +14,161 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeCompact) Finish(ctx context.Context, c command.Command, p compactPlan, s command.Status) (command.Verdict, error) {
-	w, failed := activation.Work{Key: c.Key}, s.Began
-	if p.Scratch > 0 {
-		r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		if failed = nil; !r.OK() {
-			failed = errors.New(deps.FailureReason(k.Jobs, c, r, s.Began))
-		}
-	}
-	if failed == nil {
-		if failed = k.apply(ctx, c, p); deps.OutcomeUnknown(ctx, failed) {
-			return command.Verdict{}, failed
-		}
-	}
-	v, err := k.current(ctx, p)
+func (k volumeCompact) Finish(ctx context.Context, cmd command.Command, plan compactPlan, status command.Status) (command.Verdict, error) {
+	failure, err := k.rewriteFailure(ctx, cmd, plan, status.Began)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	note, err := k.removeScratch(ctx, w, v)
+	if failure == nil {
+		failure = k.apply(ctx, cmd, plan)
+		if deps.OutcomeUnknown(ctx, failure) {
+			return command.Verdict{}, failure
+		}
+	}
+
+	volume, err := k.reread(ctx, plan)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if failed != nil && !p.reduced(v) {
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot compact %s: %v%s", p.Volume, failed, note))
+	note, err := k.removeScratch(ctx, activation.Work{Key: cmd.Key}, volume)
+	if err != nil {
+		return command.Verdict{}, err
 	}
-	return k.Conclude(ctx, c.Key, deps.Done("%s%s", p.summary(v), note))
-}
 
-// current rereads the volume. One that was removed or renamed has no ID, so its scratch volume is kept.
-func (k volumeCompact) current(ctx context.Context, p compactPlan) (model.Volume, error) {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if deps.IsNotFound(err) || err == nil && v.ID != p.ID {
-		return model.Volume{VG: deps.VGOf(p.Volume)}, nil
+	// An attempt before a crash may have reduced the volume, although this one has failed.
+	if failure != nil && !plan.reduced(volume) {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot compact %s: %v%s", plan.Volume, failure, note))
 	}
-	return v, err
+	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(volume), note))
 }
 
-func (p compactPlan) reduced(v model.Volume) bool {
-	return v.ID == p.ID && v.Size < p.Old && deps.CheckComplete(v) == nil
-}
-
-func (p compactPlan) summary(v model.Volume) string {
-	if v.Size >= p.Old {
-		return fmt.Sprintf("%s remains at %s%s", p.Volume, api.FormatSize(v.Size), cmp.Or(p.Note, "; it has no space to give back"))
+// rewriteFailure ensures that the job has ended, and returns why it has failed, if it has. Without a job, the failure is
+// startErr, the error of Start.
+func (k volumeCompact) rewriteFailure(ctx context.Context, cmd command.Command, plan compactPlan, startErr error) (failure, err error) {
+	if !plan.rewrites() {
+		return startErr, nil
 	}
-	return fmt.Sprintf("compacted %s from %s to %s%s", p.Volume, api.FormatSize(p.Old), api.FormatSize(v.Size), p.Note)
+	return jobFailure(ctx, k.Deps, cmd, startErr)
 }
 
-// apply replaces the image and reduces the volume. The rewritten image is current only if the command has held the
+// reread looks up the planned volume. If it was removed or renamed, the result has no ID, so that its scratch volume is kept.
+func (k volumeCompact) reread(ctx context.Context, plan compactPlan) (model.Volume, error) {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil && !deps.IsNotFound(err) {
+		return model.Volume{}, err
+	}
+	if deps.IsNotFound(err) || volume.ID != plan.ID {
+		return model.Volume{VG: deps.VGOf(plan.Volume)}, nil
+	}
+	return volume, nil
+}
+
+// reduced reports whether the planned volume is complete and has become smaller.
+func (p compactPlan) reduced(volume model.Volume) bool {
+	return volume.ID == p.ID && volume.Size < p.Old && deps.CheckComplete(volume) == nil
+}
+
+func (p compactPlan) summary(volume model.Volume) string {
+	size := api.FormatSize(volume.Size)
+	if volume.Size >= p.Old {
+		return fmt.Sprintf("%s remains at %s%s", p.Volume, size, cmp.Or(p.Note, "; it has no space to give back"))
+	}
+	return fmt.Sprintf("compacted %s from %s to %s%s", p.Volume, api.FormatSize(p.Old), size, p.Note)
+}
+
+// apply replaces the image and reduces the volume.
+func (k volumeCompact) apply(ctx context.Context, cmd command.Command, plan compactPlan) error {
+	if err := k.replaceImage(ctx, cmd, plan); err != nil {
+		return err
+	}
+	return k.reduce(ctx, activation.Work{Key: cmd.Key}, plan)
+}
+
+// replaceImage copies the rewritten image back, if there is one. That image is current only if the command has held the
 // volume throughout, or if the incomplete tag has kept guests away.
-func (k volumeCompact) apply(ctx context.Context, c command.Command, p compactPlan) error {
-	w := activation.Work{Key: c.Key}
-	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+func (k volumeCompact) replaceImage(ctx context.Context, cmd command.Command, plan compactPlan) error {
+	work := activation.Work{Key: cmd.Key}
+	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
-	alone, err := k.HeldExclusively(ctx, w, v)
-	if err == nil && !alone && v.HasTag(model.TagCompacting) {
-		v, err = k.acquire(ctx, w, p)
-	}
+	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
 	if err != nil {
 		return err
 	}
-	s, err := findScratch(ctx, k.Deps, v)
+	if !heldThroughout && volume.HasTag(model.TagCompacting) {
+		volume, err = k.acquire(ctx, work, plan)
+		if err != nil {
+			return err
+		}
+	}
+
+	scratch, err := findScratch(ctx, k.Deps, volume)
+	if err != nil {
+		return err
+	}
 	switch {
-	case err != nil:
-	case s.pending:
-		err = k.copyBack(ctx, w, v, s)
-	case c.Cancelled != "":
-		err = deps.InUse("it was cancelled: %s", c.Cancelled)
-	case !alone:
-		err = deps.InUse("the command was interrupted; the data is intact: repeat the command")
-	case p.Scratch > 0 && k.Holds(w, s.Volume):
-		err = k.copyBack(ctx, w, v, s)
+	case scratch.pending: // past the commit point
+		return k.copyBack(ctx, work, volume, scratch)
+	case cmd.Cancelled != "":
+		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
+	case !heldThroughout:
+		return deps.InUse("the command was interrupted; the data is intact: repeat the command")
+	case plan.rewrites() && k.Holds(work, scratch.Volume):
+		return k.copyBack(ctx, work, volume, scratch)
 	}
-	if err != nil {
-		return err
-	}
-	return k.reduce(ctx, w, p)
+	return nil
 }
 
-// reduce frees the end of the volume. It is tagged as thin first, so that it never lacks room unannounced.
-func (k volumeCompact) reduce(ctx context.Context, w activation.Work, p compactPlan) error {
-	v, err := deps.LookupPlanned(ctx, k.Engine, p.Volume, p.ID)
+// reduce frees the end of the volume. It tags the volume as thin first, so that it is never smaller than its disk without that tag.
+func (k volumeCompact) reduce(ctx context.Context, work activation.Work, plan compactPlan) error {
+	volume, err := deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
 	if err != nil {
 		return err
 	}
-	content, err := k.compactable(ctx, v, p.Format)
-	if err == nil {
-		_, err = storage.ParseUsage(k.Sizer().Reader(ctx, v))
-	}
-	if err == nil {
-		err = markThin(ctx, k.Deps, w, v, content.VirtualSize())
-	}
+	content, err := k.compactable(ctx, volume, plan.Format)
 	if err != nil {
 		return err
 	}
-	return k.Trim(ctx, w, v, content.VirtualSize(), k.ZeroFirst(v.VG))
+	if _, err := storage.ParseUsage(k.Sizer().Reader(ctx, volume)); err != nil { // the end of the image must be known
+		return err
+	}
+
+	if err := markThin(ctx, k.Deps, work, volume, content.VirtualSize()); err != nil {
+		return err
+	}
+	return k.Trim(ctx, work, volume, content.VirtualSize(), k.ZeroFirst(volume.VG))
 }
 
 // Investigate implements deps.Command. It uses the size and the tags, which are the same on every host.
-func (k volumeCompact) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p compactPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.CompactArgs); err != nil {
+func (k volumeCompact) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan compactPlan
+	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.CompactArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	switch v, err := k.Engine.Lookup(ctx, p.Volume); {
-	case deps.IsNotFound(err):
-		return deps.NotDone("cannot compact %s: it was removed", p.Volume), nil
-	case err != nil:
-		return command.Verdict{}, err
-	case p.reduced(v):
-		return deps.Done("%s", p.summary(v)), nil
-	case k.LeftByExecutor(ctx, c, v) != nil:
-		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil
-	case v.HasTag(model.TagCompacting):
-		return deps.NotDone("cannot compact %s: %s is unavailable%s", p.Volume, c.Executor, resumeNote(v)), nil
-	case len(c.Plan) == 0:
-		return deps.NeverAcknowledged(c, p.Volume), nil
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if deps.IsNotFound(err) {
+		return deps.NotDone("cannot compact %s: it was removed", plan.Volume), nil
 	}
-	return deps.NotDone("cannot compact %s: %s is unavailable; the data is intact: repeat the command", p.Volume, c.Executor), nil
+	if err != nil {
+		return command.Verdict{}, err
+	}
+
+	switch {
+	case plan.reduced(volume):
+		return deps.Done("%s", plan.summary(volume)), nil
+	case k.LeftByExecutor(ctx, cmd, volume) != nil:
+		return deps.NotYet("the command may still be running: %s is locked", plan.Volume), nil
+	case volume.HasTag(model.TagCompacting):
+		return deps.NotDone("cannot compact %s: %s is unavailable%s", plan.Volume, cmd.Executor, resumeNote(volume)), nil
+	case len(cmd.Plan) == 0:
+		return deps.NeverAcknowledged(cmd, plan.Volume), nil
+	}
+	return deps.NotDone("cannot compact %s: %s is unavailable; the data is intact: repeat the command", plan.Volume, cmd.Executor), nil
 }
 
-func (k volumeCompact) Result(ctx context.Context, _ command.Command, p compactPlan) any {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+func (k volumeCompact) Result(ctx context.Context, _ command.Command, plan compactPlan) any {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return deps.VolumeResult(p.Volume, v, deps.FormatQcow2, v.TaggedSize())
+	return deps.VolumeResult(plan.Volume, volume, deps.FormatQcow2, volume.TaggedSize())
 }

@@ -2,7 +2,6 @@ package volume
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,11 +14,11 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// tagCompacts + LV name marks the scratch volume of a compaction.
+// tagCompacts, followed by the LV name of the original, marks the scratch volume of a compaction.
 const tagCompacts = "virtlvm.compacts="
 
-// scratch is the volume to which a compaction rewrites an image. It is zero if there is none.
-type scratch struct {
+// scratchVolume is the volume to which a compaction rewrites an image. It is zero if there is none.
+type scratchVolume struct {
 	model.Volume
 	key string // of the command that created it
 	// pending is set while the original is tagged as incomplete by that command. The scratch volume is then verified,
@@ -27,26 +26,38 @@ type scratch struct {
 	pending bool
 }
 
-func scratchName(v model.Volume) string { return v.VG + "/virtlvm-compact-" + v.ID.LV }
-
-func findScratch(ctx context.Context, d deps.Deps, of model.Volume) (scratch, error) {
-	v, err := d.Engine.Lookup(ctx, scratchName(of))
-	if _, ours := v.HasTagOf(tagCompacts); deps.IsNotFound(err) || err == nil && !ours {
-		return scratch{}, nil
-	}
-	key, _ := v.HasTagOf(model.TagCommand)
-	return scratch{v, key, err == nil && of.HasTag(model.TagIncomplete+key)}, err
+func scratchName(original model.Volume) string {
+	return original.VG + "/virtlvm-compact-" + original.ID.LV
 }
 
-// checkNotScratch refuses to destroy the only complete copy of a volume.
-func checkNotScratch(ctx context.Context, d deps.Deps, v model.Volume) error {
-	lv, isScratch := v.HasTagOf(tagCompacts)
+// findScratch returns the scratch volume of an original. It ignores a volume that has the name but not the tag.
+func findScratch(ctx context.Context, d deps.Deps, original model.Volume) (scratchVolume, error) {
+	volume, err := d.Engine.Lookup(ctx, scratchName(original))
+	if deps.IsNotFound(err) {
+		return scratchVolume{}, nil
+	}
+	if err != nil {
+		return scratchVolume{}, err
+	}
+	if _, isScratch := volume.HasTagOf(tagCompacts); !isScratch {
+		return scratchVolume{}, nil
+	}
+
+	key, _ := volume.HasTagOf(model.TagCommand)
+	return scratchVolume{Volume: volume, key: key, pending: original.HasTag(model.TagIncomplete + key)}, nil
+}
+
+// checkNotScratch refuses to destroy a pending scratch volume, which is the only complete copy of its original.
+func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) error {
+	originalLV, isScratch := volume.HasTagOf(tagCompacts)
 	if !isScratch {
 		return nil
 	}
-	of, err := d.Engine.Lookup(ctx, v.VG+"/"+lv)
-	if key, _ := v.HasTagOf(model.TagCommand); of.HasTag(model.TagIncomplete + key) {
-		return deps.InUse("%s contains the only complete copy of %s; run 'virtlvm volume compact %[2]s'", v.Name(), of.Name())
+
+	key, _ := volume.HasTagOf(model.TagCommand)
+	original, err := d.Engine.Lookup(ctx, volume.VG+"/"+originalLV)
+	if original.HasTag(model.TagIncomplete + key) {
+		return deps.InUse("%s contains the only complete copy of %s; run 'virtlvm volume compact %[2]s'", volume.Name(), original.Name())
 	}
 	if deps.IsNotFound(err) {
 		return nil
@@ -54,72 +65,100 @@ func checkNotScratch(ctx context.Context, d deps.Deps, v model.Volume) error {
 	return err
 }
 
-// removeScratch removes a scratch volume that is not pending. That of another command requires the lock of the original.
-func (k volumeCompact) removeScratch(ctx context.Context, w activation.Work, of model.Volume) (note string, err error) {
-	s, err := findScratch(ctx, k.Deps, of)
-	switch {
-	case err != nil, s.key == "":
+// removeScratch removes the scratch volume of an original, unless it is pending. The note says what remains.
+func (k volumeCompact) removeScratch(ctx context.Context, work activation.Work, original model.Volume) (note string, err error) {
+	scratch, err := findScratch(ctx, k.Deps, original)
+	if err != nil {
 		return "", err
-	case s.pending:
-		return resumeNote(of), nil
-	case s.key == w.Key:
-	case !k.Holds(w, of):
+	}
+	if scratch.key == "" {
 		return "", nil
-	default:
-		tags := func(key string) []string { return []string{model.TagCommand + key, model.TagIncomplete + key} }
-		if err := k.Engine.Retag(ctx, w, s.Volume, tags(w.Key), tags(s.key)); err != nil {
+	}
+	if scratch.pending {
+		return resumeNote(original), nil
+	}
+
+	// The scratch volume of another command may be removed only under the lock of the original. It gets this command's
+	// tags first, because Discard keeps any other volume.
+	if scratch.key != work.Key {
+		if !k.Holds(work, original) {
+			return "", nil
+		}
+		if err := k.Engine.Retag(ctx, work, scratch.Volume, creatorTags(work.Key), creatorTags(scratch.key)); err != nil {
 			return "", err
 		}
 	}
-	return dest.NewVolume(k.Deps, w, s.Name()).Discard(ctx)
+	return dest.NewVolume(k.Deps, work, scratch.Name()).Discard(ctx)
 }
 
-func resumeNote(v model.Volume) string {
-	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm guest start' or 'virtlvm volume compact %s' on any host copies it back", scratchName(v), v.Name())
+// creatorTags returns the tags of an incomplete volume that the command with a key has created.
+func creatorTags(key string) []string {
+	return []string{model.TagCommand + key, model.TagIncomplete + key}
 }
 
-// copyBack overwrites a volume that the command holds with the image on its scratch volume.
-func (k volumeCompact) copyBack(ctx context.Context, w activation.Work, v model.Volume, s scratch) error {
-	if !k.Holds(w, s.Volume) {
-		if _, err := k.Engine.Acquire(ctx, w, s.Name(), model.RoleMirror); err != nil {
+// resumeNote tells the administrator how a volume with a pending scratch volume becomes usable again.
+func resumeNote(original model.Volume) string {
+	return fmt.Sprintf("; its data is safe in %s, and 'virtlvm guest start' or 'virtlvm volume compact %s' on any host copies it back",
+		scratchName(original), original.Name())
+}
+
+// copyBack overwrites an original that the command holds with the image on its scratch volume. It does not begin if that
+// image is no smaller than the original's.
+func (k volumeCompact) copyBack(ctx context.Context, work activation.Work, original model.Volume, scratch scratchVolume) error {
+	if !k.Holds(work, scratch.Volume) {
+		if _, err := k.Engine.Acquire(ctx, work, scratch.Name(), model.RoleMirror); err != nil {
 			return err
 		}
 	}
-	device := func(v model.Volume) string { return k.Resolver.Root + "/dev/disk/by-id/dm-uuid-" + v.ID.DMUUID() }
-	u, err := storage.ReadUsage(ctx, device(s.Volume))
-	end := deps.RoundUp(u.End, deps.Mebibyte)
-	if err != nil || !s.pending && end >= k.Sizer().ImageEnd(ctx, v) {
-		return err
-	}
-	marks := []string{model.TagIncomplete + s.key, model.TagCompacting}
-	if err := k.Engine.Retag(ctx, w, v, marks, nil); err != nil {
-		return err
-	}
-	if err := copyVerified(ctx, device(s.Volume), device(v), end); err != nil {
-		return err
-	}
-	return k.Engine.Retag(ctx, w, v, nil, marks)
-}
-
-// copyVerified copies the start of a device, and reads each part back from the storage.
-func copyVerified(ctx context.Context, from, to string, length int64) (err error) {
-	const chunk = 16 * deps.Mebibyte
-	f, err := os.OpenFile(to, os.O_WRONLY|os.O_SYNC, 0)
+	usage, err := storage.ReadUsage(ctx, k.deviceByUUID(scratch.Volume))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	for at := int64(0); at < length; at += chunk {
-		r := storage.Range{Offset: at, Length: min(chunk, length-at)}
-		data, err := storage.Read(ctx, from, r)
-		if err == nil {
-			_, err = f.WriteAt(data, at)
-		}
+	length := deps.RoundUp(usage.End, deps.Mebibyte)
+	if !scratch.pending && length >= k.Sizer().ImageEnd(ctx, original) {
+		return nil
+	}
+
+	tags := []string{model.TagIncomplete + scratch.key, model.TagCompacting}
+	if err := k.Engine.Retag(ctx, work, original, tags, nil); err != nil {
+		return err
+	}
+	if err := copyVerified(ctx, k.deviceByUUID(scratch.Volume), k.deviceByUUID(original), length); err != nil {
+		return err
+	}
+	return k.Engine.Retag(ctx, work, original, nil, tags)
+}
+
+// deviceByUUID returns a path to an active volume that a rename cannot redirect.
+func (k volumeCompact) deviceByUUID(volume model.Volume) string {
+	return k.Resolver.Root + "/dev/disk/by-id/dm-uuid-" + volume.ID.DMUUID()
+}
+
+// copyVerified copies the first length bytes of a device, and reads each part back from the storage.
+func copyVerified(ctx context.Context, from, to string, length int64) (err error) {
+	const chunk = 16 * deps.Mebibyte
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_SYNC, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, target.Close()) }()
+
+	for offset := int64(0); offset < length; offset += chunk {
+		part := storage.Range{Offset: offset, Length: min(chunk, length-offset)}
+		data, err := storage.Read(ctx, from, part)
 		if err != nil {
 			return err
 		}
-		if stored, err := storage.Read(ctx, to, r); err != nil || !bytes.Equal(data, stored) {
-			return cmp.Or(err, fmt.Errorf("the copy differs after offset %d", at))
+		if _, err := target.WriteAt(data, offset); err != nil {
+			return err
+		}
+
+		stored, err := storage.Read(ctx, to, part)
+		if err != nil {
+			return err
+		}
+		if !bytes.Equal(data, stored) {
+			return fmt.Errorf("the copy differs after offset %d", offset)
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 
 	"virtlvm/internal/api"
@@ -12,43 +11,64 @@ import (
 )
 
 // Interrupted returns the key of the extension or compaction that keeps guests from starting with a volume, or "".
-func Interrupted(v model.Volume) string {
-	key, _ := v.HasTagOf(model.TagIncomplete)
-	if v.IncompleteByOther(key) || !v.HasTag(tagExtending+key) && !v.HasTag(model.TagCompacting) {
+func Interrupted(volume model.Volume) string {
+	key, _ := volume.HasTagOf(model.TagIncomplete)
+	recoverable := volume.HasTag(tagExtending+key) || volume.HasTag(model.TagCompacting)
+	if !recoverable || volume.IncompleteByOther(key) {
 		return ""
 	}
 	return key
 }
 
-// Recover is the deps.Recovery.Volume of an extension or a compaction, which does not depend on the guest.
-func Recover(ctx context.Context, d deps.Deps, _ string, v model.Volume) error {
-	return finishInterrupted(ctx, d, v)
+// Recover finishes the interrupted extension or compaction of a volume before a guest starts. The work is the same for every guest.
+func Recover(ctx context.Context, d deps.Deps, _ string, volume model.Volume) error {
+	return finishInterrupted(ctx, d, volume)
 }
 
-// finishInterrupted ends the Interrupted command of a volume. The volume's lock proves that its executor has stopped working on it.
-func finishInterrupted(ctx context.Context, d deps.Deps, v model.Volume) error {
-	k, w := volumeCompact{d}, activation.Work{Key: Interrupted(v)}
-	v, err := d.Engine.Acquire(ctx, w, v.Name(), model.RoleWritable)
-	switch {
-	case err != nil, Interrupted(v) != w.Key:
-	case v.HasTag(model.TagCompacting):
-		err = k.resumeCopy(ctx, w, v)
-	default: // after a manual 'virsh blockresize', the guest may have data there
-		api.Warn(ctx, api.WarnNotZeroed, "", "the space that was being added to %s may contain data of deleted volumes", v.Name())
-		err = d.Engine.Retag(ctx, w, v, nil, extensionTags(w.Key))
-	}
-	_, unreleased := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, w.Key)
-	return cmp.Or(err, unreleased)
-}
-
-func (k volumeCompact) resumeCopy(ctx context.Context, w activation.Work, v model.Volume) error {
-	s, err := findScratch(ctx, k.Deps, v)
-	if err != nil || !s.pending {
-		return cmp.Or(err, deps.InUse("%s, which has the data of %s, is missing; restore a backup", scratchName(v), v.Name()))
-	}
-	if err := k.copyBack(ctx, w, v, s); err != nil {
+// finishInterrupted ends the command that Interrupted finds on a volume. It acts under that command's key, and releases
+// the holds of that key even after a failure.
+func finishInterrupted(ctx context.Context, d deps.Deps, volume model.Volume) error {
+	work := activation.Work{Key: Interrupted(volume)}
+	err := takeOver(ctx, d, work, volume.Name())
+	_, releaseErr := deps.ReleaseHolds(context.WithoutCancel(ctx), d.Engine, work.Key)
+	if err != nil {
 		return err
 	}
-	_, err = dest.NewVolume(k.Deps, w, s.Name()).Discard(ctx)
+	return releaseErr
+}
+
+// takeOver acquires a volume and makes it usable again. The lock proves that the executor of the interrupted command has
+// stopped working on the volume.
+func takeOver(ctx context.Context, d deps.Deps, work activation.Work, name string) error {
+	volume, err := d.Engine.Acquire(ctx, work, name, model.RoleWritable)
+	if err != nil {
+		return err
+	}
+	if Interrupted(volume) != work.Key { // it was dealt with before the lock was acquired
+		return nil
+	}
+	if volume.HasTag(model.TagCompacting) {
+		return volumeCompact{d}.resumeCopyBack(ctx, work, volume)
+	}
+
+	// The added space is not zeroed now: after a manual 'virsh blockresize', the guest may have data there.
+	api.Warn(ctx, api.WarnNotZeroed, "", "the space that was being added to %s may contain data of deleted volumes", volume.Name())
+	return d.Engine.Retag(ctx, work, volume, nil, extensionTags(work.Key))
+}
+
+// resumeCopyBack restores a partly overwritten volume from its scratch volume, and then removes the scratch volume.
+func (k volumeCompact) resumeCopyBack(ctx context.Context, work activation.Work, volume model.Volume) error {
+	scratch, err := findScratch(ctx, k.Deps, volume)
+	if err != nil {
+		return err
+	}
+	if !scratch.pending {
+		return deps.InUse("%s, which has the data of %s, is missing; restore a backup", scratchName(volume), volume.Name())
+	}
+
+	if err := k.copyBack(ctx, work, volume, scratch); err != nil {
+		return err
+	}
+	_, err = dest.NewVolume(k.Deps, work, scratch.Name()).Discard(ctx)
 	return err
 }
