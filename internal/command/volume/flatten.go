@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -10,12 +9,29 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
-// volumeFlatten implements volume.flatten. A block pull or a job copies into the volume what it reads from its backing
-// chain, and removes the backing image from its header last. The content of the disk is the same at every instant, so
-// an interrupted command needs no rollback, and repeating it completes whatever is missing.
+// volumeFlatten implements volume.flatten. It copies into the volume what the volume reads from its backing chain: with a
+// job if the volume is idle, and with a block pull if a guest runs with it. The content of the disk is the same at every
+// instant, so an interrupted command needs no rollback, and repeating it completes whatever is missing.
+//
+// Steps:
+//  1. Start acquires an idle volume, repeats the checks, and extends the volume to take the data.
+//  2. For a block pull, it ensures that the link tag (storage.Link) names the backing image.
+//  3. The job or the pull copies the data, and then removes the backing image from the header.
+//  4. Finish trims an idle thin volume, or flushes the guest's disks. Only after that flush is the link tag removed.
+//  5. It removes the chain from the definitions, and last the backing tag, which protects the chain from deletion.
+//
+// Commit point: for a job, the change of the header, which follows the flush of all data. For a pull, the flush in step 4,
+// because QEMU changes the header, and libvirt the definition, while tables of the pulled data are still in memory.
+//
+// After a crash: the job and the pull outlive the daemon, which continues when it returns. If the host or QEMU fails
+// before the commit point, the chain is intact and the command fails. Should the header or a definition have lost the
+// chain too early, the next start on any host puts it back from the link tag (RecoverPull). For a pull that an earlier
+// release has started without that tag, Finish does so from the plan. After the commit point the data is complete, and
+// the executor or a repetition of the command removes the remaining references.
 type volumeFlatten struct{ deps.Deps }
 
 // flattenPlan is the stored plan.
@@ -32,7 +48,7 @@ type flattenPlan struct {
 	Bytes  int64      `json:"bytes,omitempty"` // upper bound for the data to copy
 	User   *deps.User `json:"user,omitempty"`  // the guest that runs with the volume
 	PID    int        `json:"pid,omitempty"`   // of its QEMU
-	// Link is the backing image as the header names it, for relink.
+	// Link is the backing image as the header names it. A header that has lost it too early is repaired with it.
 	Link api.Image `json:"link,omitzero"`
 	// Protected is set if a tag keeps the backing image from being deleted.
 	Protected bool `json:"protected,omitempty"`
@@ -40,64 +56,102 @@ type flattenPlan struct {
 	Recorded bool `json:"recorded,omitempty"`
 }
 
-func (k volumeFlatten) Place(ctx context.Context, a api.FlattenArgs) (string, error) {
-	return k.HomeOf(ctx, a.Volume), nil // that host has the guest's secrets and backing files
+// copies reports whether the command needs a job or a block pull. Otherwise it only removes references.
+func (p flattenPlan) copies() bool { return len(p.Backing) > 0 || p.Linked }
+
+// live reports whether a guest runs with the volume.
+func (p flattenPlan) live() bool { return p.User != nil }
+
+// formerBacking returns the images on which the volume no longer depends afterwards.
+func (p flattenPlan) formerBacking() []string { return slices.Concat(p.Backing, p.Stale) }
+
+// describe returns what --plan shows.
+func (p flattenPlan) describe() api.PlannedVolume {
+	planned := api.PlannedVolume{Volume: p.Volume, To: p.Volume, Tier: api.TierStays, Reason: "it has no backing image"}
+	if len(p.Backing) > 0 {
+		planned.Tier = api.TierFull
+		planned.Bytes = p.Bytes
+		planned.Reason = "the data of " + strings.Join(p.Backing, ", ") + " is copied into it"
+	}
+	if p.live() {
+		planned.Guest = p.User.Guest
+		planned.Disk = p.User.Target
+	}
+	return planned
 }
 
-func (k volumeFlatten) Plan(ctx context.Context, a api.FlattenArgs) (command.Plan, error) {
-	v, err := k.Engine.Lookup(ctx, a.Volume)
-	if err = cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
+func (k volumeFlatten) Place(ctx context.Context, args api.FlattenArgs) (string, error) {
+	return k.HomeOf(ctx, args.Volume), nil // that host has the guest's secrets and backing files
+}
+
+func (k volumeFlatten) Plan(ctx context.Context, args api.FlattenArgs) (command.Plan, error) {
+	volume, lookupErr := k.Engine.Lookup(ctx, args.Volume)
+	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
-	a.Volume = v.Name()
-	p := flattenPlan{FlattenArgs: a, ID: v.ID, Old: v.Size, Protected: len(backingTags(v)) > 0, Recorded: true}
-	if p.User, err = k.UserOf(v); err != nil {
-		return command.Plan{}, err
+	if lookupErr != nil {
+		return command.Plan{}, lookupErr
 	}
-	content, err := k.flattenable(ctx, p, v)
-	if err == nil && p.User == nil {
-		err = k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable))
-		if err == nil {
-			err = k.checkReadable(ctx, content)
-		}
-	}
-	if err == nil && needsCopy(content) {
-		p.Backing, p.Linked, p.Bytes = layerNames(content.Backing), content.Image.Header.Backing != "", k.backingData(ctx, content)
-		p.Link = api.Image{Path: content.Image.Header.Backing, Format: content.Image.Header.BackingFormat}
-		if len(content.Backing) > 0 {
-			p.Link.Format = cmp.Or(p.Link.Format, content.Backing[0].Format)
-		}
-		err = k.checkRoom(ctx, p, content)
-	} else if err == nil {
-		p.Stale = k.declaredBacking(content)
-	}
+	user, err := k.UserOf(volume)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	out := command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Volumes: []api.PlannedVolume{p.describe()}, Backend: p.copies(), Once: true}
-	if p.User != nil {
-		out.Targets = append(out.Targets, deps.GuestTarget(p.User.UUID, p.User.Guest))
-		now, unread := k.Local().Running(p.User.Guest)
-		if unread != nil {
-			return command.Plan{}, unread
-		}
-		p.PID = now.PID
+
+	args.Volume = volume.Name()
+	plan := flattenPlan{
+		FlattenArgs: args,
+		ID:          volume.ID,
+		Old:         volume.Size,
+		User:        user,
+		Protected:   len(backingTags(volume)) > 0,
+		Recorded:    true,
 	}
-	out.Record = p
-	return out, nil
+	content, err := k.flattenable(ctx, plan, volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if !plan.live() {
+		if err := k.checkIdle(ctx, volume, content); err != nil {
+			return command.Plan{}, err
+		}
+	}
+
+	if !needsCopy(content) {
+		plan.Stale = k.declaredBacking(content)
+	} else if err := k.planCopy(ctx, &plan, content); err != nil {
+		return command.Plan{}, err
+	}
+
+	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	if plan.live() {
+		guest, err := k.Local().Running(user.Guest)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		plan.PID = guest.PID
+		targets = append(targets, deps.GuestTarget(user.UUID, user.Guest))
+	}
+	return command.Plan{Targets: targets, Record: plan, Volumes: []api.PlannedVolume{plan.describe()}, Backend: plan.copies(), Once: true}, nil
 }
 
-func (p flattenPlan) copies() bool { return len(p.Backing) > 0 || p.Linked }
-
-func (p flattenPlan) former() []string { return slices.Concat(p.Backing, p.Stale) }
-
-func (p flattenPlan) describe() api.PlannedVolume {
-	v := api.PlannedVolume{Volume: p.Volume, To: p.Volume, Tier: api.TierStays, Reason: "it has no backing image"}
-	if len(p.Backing) > 0 {
-		v.Tier, v.Bytes, v.Reason = api.TierFull, p.Bytes, "the data of "+strings.Join(p.Backing, ", ")+" is copied into it"
+// checkIdle returns nil if this host can lock a volume that no guest runs with here, and a job can read its chain.
+func (k volumeFlatten) checkIdle(ctx context.Context, volume model.Volume, content storage.Volume) error {
+	refusal := k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
+	if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
+		return err
 	}
-	if p.User != nil {
-		v.Guest, v.Disk = p.User.Guest, p.User.Target
+	return k.checkReadable(ctx, content)
+}
+
+// planCopy stores the chain in the plan, and checks that the VG has room for its data.
+func (k volumeFlatten) planCopy(ctx context.Context, plan *flattenPlan, content storage.Volume) error {
+	header := content.Image.Header
+	plan.Backing = layerNames(content.Backing)
+	plan.Linked = header.Backing != ""
+	plan.Bytes = k.backingData(ctx, content)
+	plan.Link = api.Image{Path: header.Backing, Format: header.BackingFormat}
+	if plan.Link.Format == "" && len(content.Backing) > 0 {
+		plan.Link.Format = content.Backing[0].Format
 	}
-	return v
+	return k.checkRoom(ctx, *plan, content)
 }

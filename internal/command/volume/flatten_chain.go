@@ -12,64 +12,86 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// needsCopy is also true if a definition hides the backing image that the header names.
-func needsCopy(v storage.Volume) bool { return len(v.Backing) > 0 || v.Image.Header.Backing != "" }
+// needsCopy reports whether a volume has a backing chain. It is also true if a definition hides the backing image that the header names.
+func needsCopy(content storage.Volume) bool {
+	return len(content.Backing) > 0 || content.Image.Header.Backing != ""
+}
 
-func layerNames(chain []storage.Layer) (names []string) {
-	for _, l := range chain {
-		names = append(names, cmp.Or(l.Volume, l.Path, "a network image"))
+func layerName(layer storage.Layer) string {
+	return cmp.Or(layer.Volume, layer.Path, "a network image")
+}
+
+func layerNames(chain []storage.Layer) []string {
+	var names []string
+	for _, layer := range chain {
+		names = append(names, layerName(layer))
 	}
 	return names
 }
 
-// flattenable describes a volume whose backing chain may be copied into it.
-func (k volumeFlatten) flattenable(ctx context.Context, p flattenPlan, v model.Volume) (storage.Volume, error) {
-	content, err := k.Describe(ctx, v, p.Format, storage.Flatten)
-	if p.User == nil && k.outdatedChain(ctx, content) {
-		content.Backing, content.HeaderErr = nil, nil
-		err = content.Check(storage.Flatten)
+// flattenable describes a volume, or refuses it unless its backing chain may be copied into it.
+func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume model.Volume) (storage.Volume, error) {
+	content, contentErr := k.Describe(ctx, volume, plan.Format, storage.Flatten)
+	if !plan.live() && k.outdatedChain(ctx, content) { // then judge the volume without that chain
+		content.Backing = nil
+		content.HeaderErr = nil
+		contentErr = content.Check(storage.Flatten)
 	}
-	switch err = cmp.Or(deps.CheckComplete(v), err); {
-	case err != nil:
-	case v.Template():
-		err = deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", v.Name(), model.TagShared)
-	case p.User == nil:
-		err = content.Incomplete // a guest on that host may be saved
-	case len(content.Backing) == 0 && content.Image.Header.Backing != "":
-		err = deps.Unsupported("guest %s runs without the backing image that the header of %s names; shut down the guest first", p.User.Guest, v.Name())
+	if err := deps.CheckComplete(volume); err != nil {
+		return storage.Volume{}, err
 	}
-	return content, err
+	if contentErr != nil {
+		return storage.Volume{}, contentErr
+	}
+
+	if volume.Template() {
+		return storage.Volume{}, deps.Unsupported(
+			"%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", volume.Name(), model.TagShared)
+	}
+	if !plan.live() {
+		return content, content.Incomplete // a guest may be saved on a host whose uses are unknown
+	}
+	if len(content.Backing) == 0 && content.Image.Header.Backing != "" {
+		return storage.Volume{}, deps.Unsupported(
+			"guest %s runs without the backing image that the header of %s names; shut down the guest first", plan.User.Guest, volume.Name())
+	}
+	return content, nil
 }
 
 // outdatedChain reports whether a definition declares a chain that has been copied already. Those images may have been
-// reused since. Without such evidence, the definition may be the only place that names the chain.
-func (k volumeFlatten) outdatedChain(ctx context.Context, v storage.Volume) bool {
-	if h := v.Image.Header; h.Size == 0 || h.Backing != "" || len(v.Backing) == 0 {
+// reused since. Without evidence of a copy, the definition may be the only place that names the chain.
+func (k volumeFlatten) outdatedChain(ctx context.Context, content storage.Volume) bool {
+	header := content.Image.Header
+	headerIsFlat := header.Size != 0 && header.Backing == ""
+	if !headerIsFlat || len(content.Backing) == 0 {
 		return false
 	}
-	if v.LinkErr != nil || needsDeclaredChain(v) {
+	if content.LinkErr != nil || needsDeclaredChain(content) {
 		return false
 	}
-	_, linked := v.HasTagOf(model.TagBacking)
-	_, err := k.Engine.Lookup(ctx, v.Backing[0].Volume)
-	return linked || v.HasTag(model.TagRestoring) || deps.IsNotFound(err) || slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Part == api.PartDisk && len(u.Backing) == 0 })
+
+	_, hasBackingTag := content.HasTagOf(model.TagBacking)
+	wasOverlay := hasBackingTag || content.HasTag(model.TagRestoring)
+	_, err := k.Engine.Lookup(ctx, content.Backing[0].Volume)
+	backingIsGone := deps.IsNotFound(err)
+	declaredFlatElsewhere := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool {
+		return use.Part == api.PartDisk && len(use.Backing) == 0
+	})
+	return wasOverlay || backingIsGone || declaredFlatElsewhere
 }
 
 // needsDeclaredChain reports whether a guest has last run with a chain that the header did not name. The header then proves nothing.
-func needsDeclaredChain(v storage.Volume) bool {
-	link, found, err := storage.LinkOf(v.Volume)
+func needsDeclaredChain(content storage.Volume) bool {
+	link, found, err := storage.LinkOf(content.Volume)
 	return err == nil && found && !link.InHeader
 }
 
 // declaredBacking returns the images that any definition declares below the volume.
-func (k volumeFlatten) declaredBacking(v storage.Volume) (names []string) {
-	for _, u := range v.Uses {
-		for _, image := range u.Backing {
-			name := image.Path
-			//nolint:errcheck // an unresolved image keeps its path
-			if ref, isLV, _ := k.Resolver.Resolve(domain.Source{Path: name}); isLV && ref.VG != "" {
-				name = ref.VG + "/" + ref.LV
-			}
+func (k volumeFlatten) declaredBacking(content storage.Volume) []string {
+	var names []string
+	for _, use := range content.Uses {
+		for _, image := range use.Backing {
+			name := k.imageName(image.Path)
 			if name != "" && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -78,45 +100,77 @@ func (k volumeFlatten) declaredBacking(v storage.Volume) (names []string) {
 	return names
 }
 
+// imageName returns "vg/lv" for the path of a volume, and any other path unchanged.
+func (k volumeFlatten) imageName(path string) string {
+	ref, isLV, _ := k.Resolver.Resolve(domain.Source{Path: path}) //nolint:errcheck // an unresolved image keeps its path
+	if isLV && ref.VG != "" {
+		return ref.VG + "/" + ref.LV
+	}
+	return path
+}
+
 // checkReadable refuses a chain that qemu-img cannot read as the guest does, or that the caller may not read.
-func (k volumeFlatten) checkReadable(ctx context.Context, v storage.Volume) error {
-	if err := k.checkDeclared(ctx, v); err != nil || !needsCopy(v) {
+func (k volumeFlatten) checkReadable(ctx context.Context, content storage.Volume) error {
+	if err := k.checkDeclared(ctx, content); err != nil {
 		return err
 	}
-	secret := v.Image.Encryption
-	for _, l := range v.Backing {
-		switch other := l.Encryption.UUID + l.Encryption.Usage; {
-		case l.Path == "" || l.Sliced || l.Header.External || l.Format != deps.FormatRaw && l.Format != deps.FormatQcow2,
-			other != "" && other != secret.UUID+secret.Usage:
-			return deps.Unsupported("the backing chain of %s contains %s, whose location, format or secret only libvirt supports; flatten the volume while its guest runs", v.Name(), layerNames([]storage.Layer{l})[0])
-		case k.managed(ctx, l):
-		default: // a header can name any file on the host
-			if _, err := k.UserFiles().SourceFile(ctx, l.Path); err != nil {
-				return api.Errorf(api.KindOf(err), "cannot read the backing image of %s: %v", v.Name(), err)
-			}
+	if !needsCopy(content) {
+		return nil
+	}
+
+	for _, layer := range content.Backing {
+		if needsLibvirt(layer, secretOf(content.Image.Encryption)) {
+			return deps.Unsupported("the backing chain of %s contains %s, whose location, format or secret only libvirt supports; "+
+				"flatten the volume while its guest runs", content.Name(), layerName(layer))
+		}
+		if k.managed(ctx, layer) {
+			continue
+		}
+		// A header can name any file on the host.
+		if _, err := k.UserFiles().SourceFile(ctx, layer.Path); err != nil {
+			return api.Errorf(api.KindOf(err), "cannot read the backing image of %s: %v", content.Name(), err)
 		}
 	}
-	_, err := passphrase(ctx, k.Deps, v, "flatten")
+
+	_, err := passphrase(ctx, k.Deps, content, "flatten")
 	return err
 }
 
-// checkDeclared refuses a declared chain that the headers contradict, because it may lack a layer or have an old one.
-func (k volumeFlatten) checkDeclared(ctx context.Context, v storage.Volume) error {
-	if v.Image.Header.Backing == "" || v.LinkErr != nil { // Describe has supplied the chain of an unflushed pull
-		return nil
-	}
-	stored, err := k.Engine.Chain(ctx, domain.Disk{Source: domain.Source{Path: v.Image.Path, Format: v.Image.Format}})
-	if err != nil || len(v.Backing) >= len(stored)-1 && slices.Equal(layerNames(v.Backing[:len(stored)-1]), layerNames(stored[1:])) {
-		return nil //nolint:nilerr // a header that names a missing image contradicts nothing
-	}
-	return deps.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; correct or remove its <backingStore> with 'virsh edit'",
-		v.Name(), layerNames(stored[1:]), layerNames(v.Backing))
+// needsLibvirt reports whether the job cannot open a backing image. The job has only topSecret, the secret of the top image.
+func needsLibvirt(layer storage.Layer, topSecret string) bool {
+	plainLocation := layer.Path != "" && !layer.Sliced && !layer.Header.External
+	plainFormat := layer.Format == deps.FormatRaw || layer.Format == deps.FormatQcow2
+	secret := secretOf(layer.Encryption)
+	otherSecret := secret != "" && secret != topSecret
+	return !plainLocation || !plainFormat || otherSecret
 }
 
-func (k volumeFlatten) managed(ctx context.Context, l storage.Layer) bool {
-	if l.Volume == "" {
+// checkDeclared refuses a declared chain that the headers contradict, because it may lack a layer or have an old one.
+func (k volumeFlatten) checkDeclared(ctx context.Context, content storage.Volume) error {
+	if content.Image.Header.Backing == "" || content.LinkErr != nil { // Describe has supplied the chain of an unflushed pull
+		return nil
+	}
+	top := domain.Source{Path: content.Image.Path, Format: content.Image.Format}
+	chain, err := k.Engine.Chain(ctx, domain.Disk{Source: top})
+	if err != nil {
+		return nil //nolint:nilerr // a header that names a missing image contradicts nothing
+	}
+
+	// A definition may continue the chain below the last image that the headers name.
+	inHeaders := layerNames(chain[1:])
+	declared := layerNames(content.Backing)
+	if len(declared) >= len(inHeaders) && slices.Equal(declared[:len(inHeaders)], inHeaders) {
+		return nil
+	}
+	return deps.InUse("the image headers of %s name the backing chain %q, but a guest's definition declares %q; "+
+		"correct or remove its <backingStore> with 'virsh edit'", content.Name(), inHeaders, declared)
+}
+
+// managed reports whether a layer is a volume in a managed VG.
+func (k volumeFlatten) managed(ctx context.Context, layer storage.Layer) bool {
+	if layer.Volume == "" {
 		return false
 	}
-	_, err := k.Engine.Lookup(ctx, l.Volume)
+	_, err := k.Engine.Lookup(ctx, layer.Volume)
 	return api.KindOf(err) != api.KindOutOfScope
 }

@@ -3,7 +3,6 @@ package volume
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -19,175 +18,239 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeFlatten) Finish(ctx context.Context, c command.Command, p flattenPlan, s command.Status) (command.Verdict, error) {
-	failed, err := k.copyFailure(ctx, c, p, s)
+func (k volumeFlatten) Finish(ctx context.Context, cmd command.Command, plan flattenPlan, status command.Status) (command.Verdict, error) {
+	failure, err := k.copyFailure(ctx, cmd, plan, status.Began)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
 	}
-	if v.ID != p.ID {
-		return k.Conclude(ctx, c.Key, p.failure("it was removed or replaced"))
+	if volume.ID != plan.ID {
+		return k.Conclude(ctx, cmd.Key, plan.failed("it was removed or replaced"))
 	}
-	w := activation.Work{Key: c.Key}
-	if err := k.giveBack(ctx, w, p, v); err != nil {
+	if err := k.giveBack(ctx, activation.Work{Key: cmd.Key}, plan, volume); err != nil {
 		return command.Verdict{}, err
 	}
-	if failed == nil && p.User != nil { // until then, a crash would lose what was pulled
-		if failed = k.flush(ctx, p); deps.Retryable(ctx, failed) {
-			return command.Verdict{}, failed
+
+	if failure == nil && plan.live() { // until the flush, a crash would lose what was pulled
+		failure = k.flush(ctx, plan)
+		if deps.Retryable(ctx, failure) {
+			return command.Verdict{}, failure
 		}
 	}
+	if failure == nil {
+		return k.complete(ctx, cmd, plan, volume)
+	}
+
+	switch k.stateAfterFailure(ctx, plan, volume) {
+	case copyDurable:
+		return k.complete(ctx, cmd, plan, volume)
+	case pullUnrecorded:
+		return k.finishUnrecordedPull(ctx, cmd, plan, volume, failure)
+	default: // chainInUse, pullUnflushed
+		return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+	}
+}
+
+// copyState is what a copy that is not known to have succeeded has left on the storage.
+type copyState int
+
+const (
+	// chainInUse means that nothing shows that the copy has ended: the header names the backing image, cannot be read,
+	// or has never named it.
+	chainInUse copyState = iota
+	// copyDurable means that the header is flat and all data is on the storage, so the copy has succeeded after all.
+	copyDurable
+	// pullUnflushed means that the header is flat, but the link tag remains. The next start restores the chain. Finish
+	// does not, because its lock would refuse an automatic restart.
+	pullUnflushed
+	// pullUnrecorded means that the header is flat, but the pull may not have been flushed, and an earlier release has
+	// started it without a link tag.
+	pullUnrecorded
+)
+
+// stateAfterFailure derives the copyState from the header, the tags and the plan.
+func (k volumeFlatten) stateAfterFailure(ctx context.Context, plan flattenPlan, volume model.Volume) copyState {
 	switch {
-	case failed == nil:
-	case !p.Linked || !k.selfContained(ctx, v):
-		return k.Conclude(ctx, c.Key, p.intact(failed))
-	case p.User == nil, p.flushed(v): // a job changes the header only when all is written
-	case p.Recorded: // the next start restores the chain; a lock here would refuse an automatic restart
-		return k.Conclude(ctx, c.Key, p.intact(failed))
-	default:
-		if complete, err := k.restoreChain(ctx, c, p); !complete {
-			return k.unflushed(ctx, c, p, failed, err)
-		}
+	case !plan.Linked || !k.selfContained(ctx, volume):
+		return chainInUse
+	case !plan.live(): // a job changes the header only when all is written
+		return copyDurable
+	case plan.flushed(volume):
+		return copyDurable
+	case plan.Recorded:
+		return pullUnflushed
 	}
-	switch err = k.unlink(ctx, w, p, v); {
-	case deps.Retryable(ctx, err):
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("its data is complete, but references to its backing chain remain: %v; correct the cause, then repeat the command", err)))
-	}
-	return k.Conclude(ctx, c.Key, deps.Done("%s", p.summary()))
-}
-
-func (p flattenPlan) failure(reason string) command.Verdict {
-	return deps.NotDone("cannot flatten %s: %s", p.Volume, reason)
-}
-
-func (p flattenPlan) intact(failed error) command.Verdict {
-	return p.failure(fmt.Sprintf("%v; its data and backing chain are intact", failed))
-}
-
-func (p flattenPlan) summary() string {
-	if len(p.former()) == 0 {
-		return p.Volume + " has no backing image"
-	}
-	if id := backupdir.IDOf(p.former()[0]); id != "" {
-		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, id)
-	}
-	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does", p.Volume, strings.Join(p.former(), ", "))
-}
-
-// copyFailure ensures that the copy has ended, and returns why it is not known to have succeeded.
-func (k volumeFlatten) copyFailure(ctx context.Context, c command.Command, p flattenPlan, s command.Status) (failed, err error) {
-	if !p.copies() {
-		return s.Began, nil
-	}
-	if p.User == nil {
-		r, err := deps.JobResult(ctx, k.Jobs, c.Key)
-		if err != nil || r.OK() {
-			return nil, err
-		}
-		return errors.New(deps.FailureReason(k.Jobs, c, r, s.Began)), nil
-	}
-	switch disk, _, err := k.liveDisk(ctx, p); {
-	case err != nil, pulling(disk):
-		return nil, cmp.Or(err, deps.Undetermined("the block pull of disk %s is still running", p.User.Target))
-	case disk != nil && len(disk.Backing) == 0:
-		return nil, nil
-	case c.Cancelled != "":
-		return fmt.Errorf("it was cancelled: %s", c.Cancelled), nil
-	case s.Began != nil:
-		return s.Began, nil
-	case disk == nil:
-		return fmt.Errorf("guest %s stopped running with it on %s; repeat the command to copy the rest", p.User.Guest, k.Host), nil
-	}
-	return fmt.Errorf("the block pull was interrupted or has failed; check libvirt's log and the free space in %s, then repeat the command", deps.VGOf(p.Volume)), nil
+	return pullUnrecorded
 }
 
 // selfContained reports whether the header on the storage is known to name no backing image.
-func (k volumeFlatten) selfContained(ctx context.Context, v model.Volume) bool {
-	backing, err := k.StoredBacking(ctx, v)
+func (k volumeFlatten) selfContained(ctx context.Context, volume model.Volume) bool {
+	backing, err := k.StoredBacking(ctx, volume)
 	return err == nil && backing == ""
+}
+
+// copyFailure ensures that the copy has ended, and returns why it is not known to have succeeded, or nil if it is.
+// startErr is the error of Start. err is set if the result is not known yet.
+func (k volumeFlatten) copyFailure(ctx context.Context, cmd command.Command, plan flattenPlan, startErr error) (failure, err error) {
+	if !plan.copies() {
+		return startErr, nil
+	}
+	if !plan.live() {
+		return jobFailure(ctx, k.Deps, cmd, startErr)
+	}
+
+	disk, _, err := k.liveDisk(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	if pulling(disk) {
+		return nil, deps.Undetermined("the block pull of disk %s is still running", plan.User.Target)
+	}
+
+	switch {
+	case disk != nil && len(disk.Backing) == 0:
+		return nil, nil
+	case cmd.Cancelled != "":
+		return fmt.Errorf("it was cancelled: %s", cmd.Cancelled), nil
+	case startErr != nil:
+		return startErr, nil
+	case disk == nil:
+		return fmt.Errorf("guest %s stopped running with it on %s; repeat the command to copy the rest", plan.User.Guest, k.Host), nil
+	}
+	return fmt.Errorf("the block pull was interrupted or has failed; check libvirt's log and the free space in %s, then repeat the command",
+		deps.VGOf(plan.Volume)), nil
+}
+
+// complete ends a command that has passed its commit point.
+func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (command.Verdict, error) {
+	err := k.unlink(ctx, activation.Work{Key: cmd.Key}, plan, volume)
+	if deps.Retryable(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		reason := fmt.Sprintf("its data is complete, but references to its backing chain remain: %v; "+
+			"correct the cause, then repeat the command", err)
+		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
+	}
+	return k.Conclude(ctx, cmd.Key, deps.Done("%s", plan.summary()))
 }
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
 // the chain from deletion.
-func (k volumeFlatten) unlink(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) (err error) {
-	if p.User != nil {
-		if err := k.Engine.Settle(ctx, p.User.UUID); err != nil { // releases the chain
+func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
+	if plan.live() {
+		if err := k.Engine.Settle(ctx, plan.User.UUID); err != nil { // releases the chain
 			return deps.Undetermined("%v", err)
 		}
 	}
-	if links := v.TagsWith(storage.TagLink); len(links) > 0 {
-		if err := k.Engine.Retag(ctx, w, v, nil, links); err != nil {
+	if links := volume.TagsWith(storage.TagLink); len(links) > 0 {
+		if err := k.Engine.Retag(ctx, work, volume, nil, links); err != nil {
 			return err
 		}
 	}
-	if _, err = k.Redeclare(ctx, v, nil); err != nil {
+	if _, err := k.Redeclare(ctx, volume, nil); err != nil {
 		return err
 	}
-	for _, name := range append(p.former(), p.Volume) {
-		if err := k.dropLayerTag(ctx, w, name); err != nil {
+
+	for _, name := range append(plan.formerBacking(), plan.Volume) {
+		if err := k.dropLayerTag(ctx, work, name); err != nil {
 			return err
 		}
 	}
-	if err := k.Engine.Retag(ctx, w, v, nil, backingTags(v)); err != nil {
+	if err := k.Engine.Retag(ctx, work, volume, nil, backingTags(volume)); err != nil {
 		return err
 	}
-	if image := cmp.Or(p.former()...); backupdir.IDOf(image) != "" { // otherwise the next prune removes the pin
-		repo := backupdir.Repo{FS: k.Files, Path: filepath.Dir(image)}
-		tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: backupdir.IDOf(image), Volume: v.ID}))
-	}
+	k.unpinBackup(ctx, plan, volume)
 	return nil
 }
 
-func backingTags(v model.Volume) []string {
-	return append(v.TagsWith(model.TagBacking), v.TagsWith(model.TagRestoring)...)
+// backingTags returns the tags that say that a volume depends on a backing volume or on a backup.
+func backingTags(volume model.Volume) []string {
+	return append(volume.TagsWith(model.TagBacking), volume.TagsWith(model.TagRestoring)...)
 }
 
 // dropLayerTag makes an ordinary volume of one that is tagged as a layer of snapshots that no longer exist.
-func (k volumeFlatten) dropLayerTag(ctx context.Context, w activation.Work, name string) error {
+func (k volumeFlatten) dropLayerTag(ctx context.Context, work activation.Work, name string) error {
 	if filepath.IsAbs(name) { // a file has no tags
 		return nil
 	}
-	v, err := k.Engine.Lookup(ctx, name)
+	volume, err := k.Engine.Lookup(ctx, name)
 	tolerate.Warn(ctx, "check "+name+" for an obsolete layer tag", err)
-	if tags := v.TagsWith(model.TagLayer); len(tags) > 0 && !k.Engine.Describe(ctx, v, "").InSnapshots() {
-		return k.Engine.Retag(ctx, w, v, nil, tags)
+
+	tags := volume.TagsWith(model.TagLayer)
+	if len(tags) == 0 || k.Engine.Describe(ctx, volume, "").InSnapshots() {
+		return nil
 	}
-	return nil
+	return k.Engine.Retag(ctx, work, volume, nil, tags)
+}
+
+// unpinBackup removes the pin of the backup that was the volume's backing image, if it was one. After a failure, the next
+// prune removes the pin.
+func (k volumeFlatten) unpinBackup(ctx context.Context, plan flattenPlan, volume model.Volume) {
+	nearest := cmp.Or(plan.formerBacking()...)
+	id := backupdir.IDOf(nearest)
+	if id == "" {
+		return
+	}
+	repo := backupdir.Repo{FS: k.Files, Path: filepath.Dir(nearest)}
+	tolerate.Log(ctx, "remove the pin of a backup", repo.Unpin(ctx, backupdir.Pin{ID: id, Volume: volume.ID}))
+}
+
+func (p flattenPlan) failed(reason string) command.Verdict {
+	return deps.NotDone("cannot flatten %s: %s", p.Volume, reason)
+}
+
+// failedIntact returns the verdict on a failure after which the volume still has its chain, or gets it back.
+func (p flattenPlan) failedIntact(failure error) command.Verdict {
+	return p.failed(fmt.Sprintf("%v; its data and backing chain are intact", failure))
+}
+
+func (p flattenPlan) summary() string {
+	former := p.formerBacking()
+	if len(former) == 0 {
+		return p.Volume + " has no backing image"
+	}
+	if id := backupdir.IDOf(former[0]); id != "" {
+		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, id)
+	}
+	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does",
+		p.Volume, strings.Join(former, ", "))
 }
 
 // Investigate implements deps.Command. It uses the header and the tags, which are the same on every host.
-func (k volumeFlatten) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var p flattenPlan
-	if err := deps.DecodePlanOrArgs(c, &p, &p.FlattenArgs); err != nil {
+func (k volumeFlatten) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan flattenPlan
+	if err := deps.DecodePlanOrArgs(cmd, &plan, &plan.FlattenArgs); err != nil {
 		return command.Verdict{}, err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	switch {
-	case deps.IsNotFound(err), err == nil && len(c.Plan) > 0 && v.ID != p.ID:
-		return p.failure("it was removed or replaced"), nil
-	case err != nil:
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
 	}
-	content := k.Engine.Describe(ctx, v, p.Format)
-	declared := slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return len(u.Backing) > 0 })
-	flat := cmp.Or(content.FormatErr, content.HeaderErr) == nil && !needsCopy(content)
-	tagged := hasLink(v) || len(backingTags(v)) > 0
-	switch {
-	case flat && !declared && !tagged:
-		return deps.Done("%s", p.summary()), nil
-	case k.LeftByExecutor(ctx, c, v) != nil:
-		return deps.NotYet("the command may still be running: %s is locked", p.Volume), nil
+	replaced := len(cmd.Plan) > 0 && volume.ID != plan.ID
+	if deps.IsNotFound(err) || replaced {
+		return plan.failed("it was removed or replaced"), nil
 	}
-	return p.failure(c.Executor + " is unavailable; the data is intact: repeat the command"), nil
+
+	content := k.Engine.Describe(ctx, volume, plan.Format)
+	imageIsFlat := content.FormatErr == nil && content.HeaderErr == nil && !needsCopy(content)
+	chainDeclared := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return len(use.Backing) > 0 })
+	chainTagged := hasLink(volume) || len(backingTags(volume)) > 0
+	if imageIsFlat && !chainDeclared && !chainTagged {
+		return deps.Done("%s", plan.summary()), nil
+	}
+
+	if k.LeftByExecutor(ctx, cmd, volume) != nil {
+		return deps.NotYet("the command may still be running: %s is locked", plan.Volume), nil
+	}
+	return plan.failed(cmd.Executor + " is unavailable; the data is intact: repeat the command"), nil
 }
 
-func (k volumeFlatten) Result(ctx context.Context, _ command.Command, p flattenPlan) any {
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+func (k volumeFlatten) Result(ctx context.Context, _ command.Command, plan flattenPlan) any {
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return api.FlattenResult{Volume: p.Volume, Size: v.Size, FormerBacking: p.former()}
+	return api.FlattenResult{Volume: plan.Volume, Size: volume.Size, FormerBacking: plan.formerBacking()}
 }

@@ -15,15 +15,16 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-func hasLink(v model.Volume) bool {
-	_, found, err := storage.LinkOf(v)
+// hasLink reports whether a volume has a link tag that is in force. An unreadable tag counts as one.
+func hasLink(volume model.Volume) bool {
+	_, found, err := storage.LinkOf(volume)
 	return found || err != nil
 }
 
 // RecoverPull gives the definitions of a stopped guest the backing images that a block pull has dropped too early from a disk
-// on volume v. The start repairs the header, and reports what cannot be repaired.
-func RecoverPull(ctx context.Context, d deps.Deps, v model.Volume, disk domain.Disk) error {
-	if !hasLink(v) {
+// on a volume. The start repairs the header, and reports what cannot be repaired.
+func RecoverPull(ctx context.Context, d deps.Deps, volume model.Volume, disk domain.Disk) error {
+	if !hasLink(volume) {
 		return nil
 	}
 	_, err := d.Engine.Chain(ctx, disk)
@@ -31,72 +32,99 @@ func RecoverPull(ctx context.Context, d deps.Deps, v model.Volume, disk domain.D
 	if !found {
 		return nil
 	}
+
 	api.Warn(ctx, api.WarnRecovered, "", "%s gets its backing image %s back, because a block pull was interrupted as it ended",
-		v.Name(), unflushed.Link.Path)
-	_, err = d.Redeclare(ctx, v, unflushed.Images())
+		volume.Name(), unflushed.Link.Path)
+	_, err = d.Redeclare(ctx, volume, unflushed.Images())
 	return err
 }
 
 // recordLink ensures that the link of the volume is stored before a block pull begins.
-func (k volumeFlatten) recordLink(ctx context.Context, p flattenPlan) error {
-	if err := k.Engine.FollowLinks(ctx, p.User.UUID); err != nil {
+func (k volumeFlatten) recordLink(ctx context.Context, plan flattenPlan) error {
+	linked, err := k.updateLink(ctx, plan)
+	if err != nil {
 		return err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err == nil && !hasLink(v) {
-		return deps.InUse("its backing image cannot be recorded while guest %s starts or migrates; repeat the command", p.User.Guest)
+	if !linked {
+		return deps.InUse("its backing image cannot be recorded while guest %s starts or migrates; repeat the command", plan.User.Guest)
 	}
-	return err
+	return nil
 }
 
 // flush makes a completed block pull durable, whoever has started it.
-func (k volumeFlatten) flush(ctx context.Context, p flattenPlan) error {
-	if p.copies() && !p.Recorded { // there may be no link that asks for it
-		if err := k.Virt.FlushDisks(ctx, p.User.UUID); err != nil {
+func (k volumeFlatten) flush(ctx context.Context, plan flattenPlan) error {
+	if plan.copies() && !plan.Recorded { // there may be no link that makes the engine flush
+		if err := k.Virt.FlushDisks(ctx, plan.User.UUID); err != nil {
 			return err
 		}
 	}
-	if err := k.Engine.FollowLinks(ctx, p.User.UUID); err != nil {
+
+	linked, err := k.updateLink(ctx, plan)
+	if err != nil {
 		return err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
-	if err == nil && hasLink(v) {
-		return deps.InUse("guest %s restarted or began to migrate before the block pull was flushed; repeat the command", p.User.Guest)
+	if linked {
+		return deps.InUse("guest %s restarted or began to migrate before the block pull was flushed; repeat the command", plan.User.Guest)
 	}
-	return err
+	return nil
 }
 
-// flushed reports whether the tags of a volume with a flat header show that its pull was flushed.
-func (p flattenPlan) flushed(v model.Volume) bool {
-	if p.Recorded {
-		return !hasLink(v)
+// updateLink lets the engine adjust the link tags to the chains of the running guest, which it flushes first if a pull has
+// completed. It reports whether the volume has a link afterwards.
+func (k volumeFlatten) updateLink(ctx context.Context, plan flattenPlan) (linked bool, err error) {
+	if err := k.Engine.FollowLinks(ctx, plan.User.UUID); err != nil {
+		return false, err
 	}
-	return p.Protected && len(backingTags(v)) == 0
-}
-
-// unflushed ends a command whose pull was not flushed. err is that of restoreChain.
-func (k volumeFlatten) unflushed(ctx context.Context, c command.Command, p flattenPlan, failed, err error) (command.Verdict, error) {
-	switch {
-	case deps.Retryable(ctx, err):
-		return command.Verdict{}, err
-	case err == nil:
-		return k.Conclude(ctx, c.Key, p.intact(failed))
-	}
-	return k.Conclude(ctx, c.Key, p.failure(fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header "+
-		"cannot be repaired: %v; keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u' and 'virsh edit'",
-		err, strings.Join(p.Backing, ", "), p.User.Guest)))
-}
-
-// restoreChain undoes a block pull that an earlier release has started, unless all its data is on the storage.
-func (k volumeFlatten) restoreChain(ctx context.Context, c command.Command, p flattenPlan) (complete bool, _ error) {
-	v, err := k.Engine.Acquire(ctx, activation.Work{Key: c.Key}, p.Volume, model.RoleWritable)
-	if err == nil && !hasLink(v) {
-		v, err = k.linkFromPlan(ctx, c, p, v)
-	}
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	if err != nil {
 		return false, err
 	}
-	content := k.Engine.Describe(ctx, v, deps.FormatQcow2)
+	return hasLink(volume), nil
+}
+
+// flushed reports whether the tags of a volume with a flat header show that its pull was flushed.
+func (p flattenPlan) flushed(volume model.Volume) bool {
+	if p.Recorded {
+		return !hasLink(volume)
+	}
+	return p.Protected && len(backingTags(volume)) == 0
+}
+
+// finishUnrecordedPull ends a command in the state pullUnrecorded. failure is why the pull is not known to have succeeded.
+func (k volumeFlatten) finishUnrecordedPull(
+	ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume, failure error,
+) (command.Verdict, error) {
+	dataComplete, err := k.restoreChain(ctx, cmd, plan)
+	if deps.Retryable(ctx, err) {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		reason := fmt.Sprintf("the end of the block pull was not flushed, so it may lack data, and its header cannot be repaired: %v; "+
+			"keep %s, stop guest %s, and name the backing image again with 'qemu-img rebase -u' and 'virsh edit'",
+			err, strings.Join(plan.Backing, ", "), plan.User.Guest)
+		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
+	}
+
+	if dataComplete {
+		return k.complete(ctx, cmd, plan, volume)
+	}
+	return k.Conclude(ctx, cmd.Key, plan.failedIntact(failure))
+}
+
+// restoreChain undoes a block pull that an earlier release has started, unless all its data is on the storage.
+func (k volumeFlatten) restoreChain(ctx context.Context, cmd command.Command, plan flattenPlan) (dataComplete bool, err error) {
+	volume, err := k.Engine.Acquire(ctx, activation.Work{Key: cmd.Key}, plan.Volume, model.RoleWritable)
+	if err != nil {
+		return false, err
+	}
+	if !hasLink(volume) {
+		volume, err = k.linkFromPlan(ctx, cmd, plan, volume)
+		if err != nil {
+			return false, err
+		}
+	}
+
+	content := k.Engine.Describe(ctx, volume, deps.FormatQcow2)
 	if unflushed, found := errors.AsType[*storage.UnflushedError](content.LinkErr); found {
 		if err := storage.Relink(ctx, k.Resolver.Root+unflushed.HeaderPath(), unflushed.Link); err != nil {
 			return false, err
@@ -110,32 +138,37 @@ func (k volumeFlatten) restoreChain(ctx context.Context, c command.Command, p fl
 }
 
 // declareAgain gives the definitions the chain of an unflushed pull, if the volume has had one.
-func (k volumeFlatten) declareAgain(ctx context.Context, v storage.Volume) (err error) {
-	if unflushed, found := errors.AsType[*storage.UnflushedError](v.LinkErr); found {
-		_, err = k.Redeclare(ctx, v.Volume, unflushed.Images())
+func (k volumeFlatten) declareAgain(ctx context.Context, content storage.Volume) error {
+	unflushed, found := errors.AsType[*storage.UnflushedError](content.LinkErr)
+	if !found {
+		return nil
 	}
+	_, err := k.Redeclare(ctx, content.Volume, unflushed.Images())
 	return err
 }
 
 // linkFromPlan stores the link of a pull that an earlier release has started, and returns the volume with it.
-func (k volumeFlatten) linkFromPlan(ctx context.Context, c command.Command, p flattenPlan, v model.Volume) (model.Volume, error) {
-	if p.Link.Path == "" || len(p.Backing) == 0 {
-		return v, errors.New("an earlier release has started the command")
+func (k volumeFlatten) linkFromPlan(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (model.Volume, error) {
+	if plan.Link.Path == "" || len(plan.Backing) == 0 {
+		return model.Volume{}, errors.New("an earlier release has started the command")
 	}
-	if c.Rebooted && !p.Protected {
-		return v, errors.New("its backing image may have changed since the host failed")
+	if cmd.Rebooted && !plan.Protected {
+		return model.Volume{}, errors.New("its backing image may have changed since the host failed")
 	}
-	link := storage.Link{Path: p.Backing[0], Format: p.Link.Format, Depth: len(p.Backing), InHeader: true}
-	if !strings.HasPrefix(link.Path, "/") {
-		below, err := k.Engine.Lookup(ctx, link.Path)
+
+	link := storage.Link{Path: plan.Backing[0], Format: plan.Link.Format, Depth: len(plan.Backing), InHeader: true}
+	if !strings.HasPrefix(link.Path, "/") { // the plan names a volume as "vg/lv"
+		backing, err := k.Engine.Lookup(ctx, link.Path)
 		if err != nil {
-			return v, err
+			return model.Volume{}, err
 		}
-		link.Path = deps.Device(below.Name())
-		link.LV = below.ID.LV
+		link.Path = deps.Device(backing.Name())
+		link.LV = backing.ID.LV
 	}
-	if err := k.Engine.Retag(ctx, activation.Work{Key: c.Key}, v, []string{link.Tag(v)}, v.TagsWith(storage.TagLink)); err != nil {
-		return v, err
+
+	work := activation.Work{Key: cmd.Key}
+	if err := k.Engine.Retag(ctx, work, volume, []string{link.Tag(volume)}, volume.TagsWith(storage.TagLink)); err != nil {
+		return model.Volume{}, err
 	}
-	return k.Engine.Lookup(ctx, p.Volume)
+	return k.Engine.Lookup(ctx, plan.Volume)
 }

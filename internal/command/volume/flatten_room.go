@@ -12,56 +12,79 @@ import (
 )
 
 // backingData returns an upper bound for the data that the chain adds to the volume.
-func (k volumeFlatten) backingData(ctx context.Context, v storage.Volume) (data int64) {
-	for _, l := range v.Backing {
-		size := k.Sizer().LayerData(ctx, l.Volume, l.Format, v.VirtualSize(), v.Image.Header.Options)
-		if l.Format == deps.FormatQcow2 && l.Header.Size > 0 {
-			size = min(size, l.Header.Size)
+func (k volumeFlatten) backingData(ctx context.Context, content storage.Volume) int64 {
+	var total int64
+	for _, layer := range content.Backing {
+		size := k.Sizer().LayerData(ctx, layer.Volume, layer.Format, content.VirtualSize(), content.Image.Header.Options)
+		if layer.Format == deps.FormatQcow2 && layer.Header.Size > 0 {
+			size = min(size, layer.Header.Size)
 		}
-		if backupdir.IDOf(l.Path) != "" { // it is not compressed
-			f, err := k.Files.Stat(ctx, l.Path)
+		if backupdir.IDOf(layer.Path) != "" { // a backup is not compressed, so its file is at least as large as its data
+			file, err := k.Files.Stat(ctx, layer.Path)
 			tolerate.Log(ctx, "read the size of a backup", err) // the copy reports an error
-			size = min(size, f.Size)
+			size = min(size, file.Size)
 		}
-		data += size
+		total += size
 	}
-	return min(data, v.VirtualSize())
+	return min(total, content.VirtualSize())
 }
 
 // room returns the size that the volume needs. Nothing extends it while qemu-img writes, and a block pull can outrun
 // the extension monitor.
-func (k volumeFlatten) room(ctx context.Context, p flattenPlan, v storage.Volume) (int64, error) {
-	virtual, options := v.VirtualSize(), v.Image.Header.Options
-	full, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, virtual, 0, options...)
-	if full += deps.KeySpace(v.Image); err != nil || !v.Thin() {
-		return full, err
+func (k volumeFlatten) room(ctx context.Context, plan flattenPlan, content storage.Volume) (int64, error) {
+	fullSize, err := k.Sizer().VolumeSize(ctx, deps.FormatQcow2, content.VirtualSize(), 0, content.Image.Header.Options...)
+	if err != nil {
+		return 0, err
 	}
-	added, err := k.Sizer().ImageSize(ctx, virtual, p.Bytes, options)
-	need := k.Sizer().ImageEnd(ctx, v.Volume) + added
-	if err == nil && p.User != nil { // the guest keeps writing
-		written, unread := k.Virt.Written(ctx, p.User.UUID, p.User.Target)
-		tolerate.Log(ctx, "determine how much a guest has written", unread) // the pull fails safely if it runs out of space
-		need, err = k.Sizer().ThinSize(ctx, v.VG, virtual, max(need, written+added))
+	fullSize += deps.KeySpace(content.Image)
+	if !content.Thin() {
+		return fullSize, nil
 	}
-	return min(need, full), err
+
+	thinSize, err := k.thinRoom(ctx, plan, content)
+	if err != nil {
+		return 0, err
+	}
+	return min(thinSize, fullSize), nil
 }
 
-func (k volumeFlatten) checkRoom(ctx context.Context, p flattenPlan, v storage.Volume) error {
-	need, err := k.room(ctx, p, v)
+// thinRoom returns the size that a thin volume needs for its own data and that of its chain.
+func (k volumeFlatten) thinRoom(ctx context.Context, plan flattenPlan, content storage.Volume) (int64, error) {
+	added, err := k.Sizer().ImageSize(ctx, content.VirtualSize(), plan.Bytes, content.Image.Header.Options)
+	imageEnd := k.Sizer().ImageEnd(ctx, content.Volume)
+	if err != nil {
+		return 0, err
+	}
+	if !plan.live() {
+		return imageEnd + added, nil
+	}
+
+	// The guest keeps writing, so the volume also needs its headroom.
+	written, err := k.Virt.Written(ctx, plan.User.UUID, plan.User.Target)
+	tolerate.Log(ctx, "determine how much a guest has written", err) // the pull fails safely if it runs out of space
+	return k.Sizer().ThinSize(ctx, content.VG, content.VirtualSize(), max(imageEnd, written)+added)
+}
+
+// checkRoom returns nil if the VG has the free space that the copy needs.
+func (k volumeFlatten) checkRoom(ctx context.Context, plan flattenPlan, content storage.Volume) error {
+	need, err := k.room(ctx, plan, content)
 	if err != nil {
 		return err
 	}
-	extent, free, err := k.Engine.ExtentSize(ctx, v.VG)
-	if need = deps.RoundUp(need, extent) - v.Size; err == nil && need > free {
-		return k.Sizer().NoRoom(ctx, v.VG, need, free)
+	extent, free, err := k.Engine.ExtentSize(ctx, content.VG)
+	if err != nil {
+		return err
 	}
-	return err
+	if missing := deps.RoundUp(need, extent) - content.Size; missing > free {
+		return k.Sizer().NoRoom(ctx, content.VG, missing, free)
+	}
+	return nil
 }
 
 // giveBack frees the room that the copy into an idle thin volume has not used.
-func (k volumeFlatten) giveBack(ctx context.Context, w activation.Work, p flattenPlan, v model.Volume) error {
-	if !v.Thin() || v.Size <= p.Old || !k.Holds(w, v) {
+func (k volumeFlatten) giveBack(ctx context.Context, work activation.Work, plan flattenPlan, volume model.Volume) error {
+	if !volume.Thin() || volume.Size <= plan.Old || !k.Holds(work, volume) {
 		return nil
 	}
-	return k.TrimCopy(ctx, w, v, v.Tags)
+	return k.TrimCopy(ctx, work, volume, volume.Tags)
 }

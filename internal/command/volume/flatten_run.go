@@ -18,135 +18,183 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
-func (k volumeFlatten) Start(ctx context.Context, c command.Command, p flattenPlan) (err error) {
-	w := activation.Work{Key: c.Key}
-	var v model.Volume
-	if p.User == nil {
-		v, err = k.Engine.Acquire(ctx, w, p.Volume, model.RoleWritable)
-	} else {
-		v, err = k.Engine.Lookup(ctx, p.Volume)
-	}
-	if err == nil {
-		err = deps.Unreplaced(v, p.ID)
-	}
-	if err != nil || !p.copies() {
+func (k volumeFlatten) Start(ctx context.Context, cmd command.Command, plan flattenPlan) error {
+	work := activation.Work{Key: cmd.Key}
+	volume, err := k.heldVolume(ctx, work, plan)
+	if err != nil {
 		return err
 	}
-	content, err := k.flattenable(ctx, p, v) // checked again under the lock
-	if err != nil || !needsCopy(content) {
+	if !plan.copies() {
+		return nil
+	}
+
+	// The checks of Plan are repeated under the lock.
+	content, err := k.flattenable(ctx, plan, volume)
+	if err != nil {
 		return err
 	}
-	if !slices.Equal(layerNames(content.Backing), p.Backing) {
+	if !needsCopy(content) {
+		return nil
+	}
+	if !slices.Equal(layerNames(content.Backing), plan.Backing) {
 		return deps.InUse("its backing chain changed after the command was submitted; repeat the command")
 	}
-	need, err := k.room(ctx, p, content)
-	if err == nil {
-		_, err = k.MakeRoom(ctx, w, v, need)
-	}
-	switch {
-	case err != nil:
-		return err
-	case p.User != nil:
-		return k.startPull(ctx, p, cmp.Or(p.Bandwidth, v.RestoringRate()))
-	}
-	return k.startOffline(ctx, w, content, p)
-}
 
-func (k volumeFlatten) startOffline(ctx context.Context, w activation.Work, v storage.Volume, p flattenPlan) error {
-	managed := slices.DeleteFunc(slices.Clone(v.Backing), func(l storage.Layer) bool { return !k.managed(ctx, l) })
-	if err := k.AcquireLayers(ctx, w, managed); err != nil {
-		return err
-	}
-	if err := k.declareAgain(ctx, v); err != nil {
-		return err
-	}
-	if err := k.Engine.EntrustLinks(ctx, w); err != nil {
-		return err
-	}
-	copying := job.Step{Argv: step.FlattenStep(v, p.Bytes, cmp.Or(p.Bandwidth, v.RestoringRate())), Phase: "copying", Bytes: p.Bytes}
-	return deps.StartJob(ctx, k.Jobs, w.Key, "flatten "+v.Name(), append(job.Steps("", step.SameStep(v.Volume)), copying))
-}
-
-func (k volumeFlatten) startPull(ctx context.Context, p flattenPlan, bandwidth int64) error {
-	switch disk, _, err := k.liveDisk(ctx, p); {
-	case err != nil, pulling(disk):
-		return err
-	case disk == nil:
-		return deps.InUse("guest %s no longer runs with it on %s; repeat the command", p.User.Guest, k.Host)
-	}
-	if err := k.ActivatePaused(ctx, p.User.UUID); err != nil {
-		return err
-	}
-	if err := k.recordLink(ctx, p); err != nil {
-		return err
-	}
-	return k.Virt.BlockPull(ctx, p.User.UUID, p.User.Target, bandwidth)
-}
-
-func pulling(d *domain.Disk) bool { return d != nil && d.Job.Type == "pull" }
-
-// liveDisk returns the planned disk, or nil if the planned QEMU no longer runs with the volume here. It asks libvirt first,
-// which answers only after it has processed a request that timed out.
-func (k volumeFlatten) liveDisk(ctx context.Context, p flattenPlan) (*domain.Disk, rpc.BlockJob, error) {
-	job, unanswered := k.Virt.BlockJob(ctx, p.User.UUID, p.User.Target)
-	now, err := k.Guests.Observe()
-	g, present := now.ByUUID[p.User.UUID]
-	switch {
-	case err != nil:
-		return nil, job, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
-	case !present, g.Alive == running.Gone, p.PID != 0 && g.PID != p.PID:
-		return nil, job, nil
-	case deps.Retryable(ctx, unanswered):
-		return nil, job, unanswered
-	}
-	dom, err := domain.ParseStatus(g.XML)
+	need, err := k.room(ctx, plan, content)
 	if err != nil {
-		return nil, job, deps.Undetermined("cannot read the disks of guest %s: %v", g.Name, err)
+		return err
 	}
-	for _, d := range dom.Disks {
-		if d.Target != p.User.Target {
+	if _, err := k.MakeRoom(ctx, work, volume, need); err != nil {
+		return err
+	}
+
+	if plan.live() {
+		return k.startPull(ctx, plan, cmp.Or(plan.Bandwidth, volume.RestoringRate()))
+	}
+	return k.startJob(ctx, work, plan, content)
+}
+
+// heldVolume returns the planned volume. It acquires an idle one; any other is held by its guest.
+func (k volumeFlatten) heldVolume(ctx context.Context, work activation.Work, plan flattenPlan) (model.Volume, error) {
+	if plan.live() {
+		return deps.LookupPlanned(ctx, k.Engine, plan.Volume, plan.ID)
+	}
+	return deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, model.RoleWritable)
+}
+
+// startJob acquires the backing chain of an idle volume, and starts the job that copies it.
+func (k volumeFlatten) startJob(ctx context.Context, work activation.Work, plan flattenPlan, content storage.Volume) error {
+	var managed []storage.Layer
+	for _, layer := range content.Backing {
+		if k.managed(ctx, layer) {
+			managed = append(managed, layer)
+		}
+	}
+	if err := k.AcquireLayers(ctx, work, managed); err != nil {
+		return err
+	}
+
+	// An unflushed pull is undone first, in the definitions and in the header. The header then overrules the link tag,
+	// which is safe because the job changes the header only after the data.
+	if err := k.declareAgain(ctx, content); err != nil {
+		return err
+	}
+	if err := k.Engine.EntrustLinks(ctx, work); err != nil {
+		return err
+	}
+
+	bandwidth := cmp.Or(plan.Bandwidth, content.RestoringRate())
+	copying := job.Step{Argv: step.FlattenStep(content, plan.Bytes, bandwidth), Phase: "copying", Bytes: plan.Bytes}
+	steps := append(job.Steps("", step.SameStep(content.Volume)), copying)
+	return deps.StartJob(ctx, k.Jobs, work.Key, "flatten "+content.Name(), steps)
+}
+
+// startPull starts the block pull, unless one is running.
+func (k volumeFlatten) startPull(ctx context.Context, plan flattenPlan, bandwidth int64) error {
+	disk, _, err := k.liveDisk(ctx, plan)
+	if err != nil {
+		return err
+	}
+	if disk == nil {
+		return deps.InUse("guest %s no longer runs with it on %s; repeat the command", plan.User.Guest, k.Host)
+	}
+	if pulling(disk) {
+		return nil
+	}
+
+	if err := k.ActivatePaused(ctx, plan.User.UUID); err != nil {
+		return err
+	}
+	if err := k.recordLink(ctx, plan); err != nil {
+		return err
+	}
+	return k.Virt.BlockPull(ctx, plan.User.UUID, plan.User.Target, bandwidth)
+}
+
+// pulling reports whether a disk, which may be nil, has a block pull.
+func pulling(disk *domain.Disk) bool { return disk != nil && disk.Job.Type == "pull" }
+
+// liveDisk returns the planned disk and its block job. The disk is nil if the planned QEMU no longer runs with the volume here.
+// It asks libvirt first, which answers only after it has processed a request that timed out.
+func (k volumeFlatten) liveDisk(ctx context.Context, plan flattenPlan) (*domain.Disk, rpc.BlockJob, error) {
+	blockJob, libvirtErr := k.Virt.BlockJob(ctx, plan.User.UUID, plan.User.Target)
+	observed, err := k.Guests.Observe()
+	if err != nil {
+		return nil, blockJob, deps.Undetermined("cannot determine which guests are running on %s: %v", k.Host, err)
+	}
+
+	guest, present := observed.ByUUID[plan.User.UUID]
+	if !present || guest.Alive == running.Gone {
+		return nil, blockJob, nil
+	}
+	restarted := plan.PID != 0 && guest.PID != plan.PID
+	if restarted {
+		return nil, blockJob, nil
+	}
+	if deps.Retryable(ctx, libvirtErr) {
+		return nil, blockJob, libvirtErr
+	}
+
+	dom, err := domain.ParseStatus(guest.XML)
+	if err != nil {
+		return nil, blockJob, deps.Undetermined("cannot read the disks of guest %s: %v", guest.Name, err)
+	}
+	for _, disk := range dom.Disks {
+		if disk.Target != plan.User.Target {
 			continue
 		}
-		at, err := k.IsAt(d.Source, p.Volume, p.ID)
+		onVolume, err := k.IsAt(disk.Source, plan.Volume, plan.ID)
 		if err != nil {
-			return nil, job, err
+			return nil, blockJob, err
 		}
-		if at {
-			return &d, job, nil
+		if onVolume {
+			return &disk, blockJob, nil
 		}
 	}
-	return nil, job, nil
+	return nil, blockJob, nil
 }
 
-func (k volumeFlatten) Status(ctx context.Context, c command.Command, p flattenPlan) (s command.Status, _ error) {
-	s.Where = command.Ended
-	switch {
-	case !p.copies():
-		return s, nil
-	case p.User == nil:
-		s, _ = deps.JobStatus(ctx, k.Jobs, c.Key)
-	default:
-		disk, job, err := k.liveDisk(ctx, p)
-		if err != nil {
-			s.Where, s.Reason = command.Unknown, api.OneLine(err.Error())
-		} else if pulling(disk) {
-			s.Where, s.Progress.Done, s.Progress.Total = command.Running, job.Done, job.End
-		}
+func (k volumeFlatten) Status(ctx context.Context, cmd command.Command, plan flattenPlan) (command.Status, error) {
+	if !plan.copies() {
+		return command.Status{Where: command.Ended}, nil
 	}
-	s.Progress.Phase = "copying"
-	return s, nil
+
+	var status command.Status
+	if plan.live() {
+		status = k.pullStatus(ctx, plan)
+	} else {
+		status, _ = deps.JobStatus(ctx, k.Jobs, cmd.Key)
+	}
+	status.Progress.Phase = "copying"
+	return status, nil
 }
 
-func (k volumeFlatten) Cancel(ctx context.Context, c command.Command) error {
-	var p flattenPlan
-	if err := deps.DecodeKnownPlan(c, &p); err != nil {
+func (k volumeFlatten) pullStatus(ctx context.Context, plan flattenPlan) command.Status {
+	disk, blockJob, err := k.liveDisk(ctx, plan)
+	if err != nil {
+		return command.Status{Where: command.Unknown, Reason: api.OneLine(err.Error())}
+	}
+	if !pulling(disk) {
+		return command.Status{Where: command.Ended}
+	}
+	return command.Status{Where: command.Running, Progress: model.Progress{Done: blockJob.Done, Total: blockJob.End}}
+}
+
+func (k volumeFlatten) Cancel(ctx context.Context, cmd command.Command) error {
+	var plan flattenPlan
+	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
 		return err
 	}
-	if p.User == nil {
-		return k.Jobs.Stop(ctx, c.Key)
+	if !plan.live() {
+		return k.Jobs.Stop(ctx, cmd.Key)
 	}
-	if disk, _, err := k.liveDisk(ctx, p); !pulling(disk) {
+
+	disk, _, err := k.liveDisk(ctx, plan)
+	if err != nil {
 		return err
 	}
-	return k.Virt.AbortBlockJob(ctx, p.User.UUID, p.User.Target)
+	if !pulling(disk) {
+		return nil
+	}
+	return k.Virt.AbortBlockJob(ctx, plan.User.UUID, plan.User.Target)
 }
