@@ -17,164 +17,191 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// volumeCopy implements volume.copy. A job copies and verifies with qemu-img while the command holds both volumes.
-// After a failure, a new destination is removed and an overwritten one remains tagged as incomplete.
+// volumeCopy implements volume.copy, to a new volume or over an existing one. Package produce runs the sequence.
+//
+// Steps:
+//  1. Prepare acquires the source, and exclusively a destination that exists. It repeats the checks under these locks.
+//  2. It creates the destination with the incomplete tag, or adds that tag to the existing one.
+//  3. A job copies and verifies the data with qemu-img, while the command holds both volumes.
+//  4. If the copy changes the backing chain of an overwritten volume, the definitions of its guests get the new chain.
+//  5. The destination gets the tags of its new content, and loses the incomplete tag.
+//
+// Commit point: step 5. After a failure before it, a new destination is removed. An overwritten one has lost its old data
+// with the job's first write, and remains tagged as incomplete unless the job cannot have written anything.
+//
+// After a crash: the job outlives the daemon, which continues when it returns. A crash of the host ends the job, and the
+// incomplete tag keeps guests from starting with the destination. When the executor returns, it commits the copy if the
+// job had succeeded, and otherwise treats it as a failure. It leaves alone a destination that another command has begun
+// to write. No other host finishes a copy: the administrator overwrites or deletes the destination. After the commit
+// point, only the holds remain to be released.
 type volumeCopy struct{ deps.Deps }
 
-func (k volumeCopy) Plan(ctx context.Context, a api.CopyArgs) (command.Plan, error) {
-	p := deps.CopyPlan{CopyArgs: a}
-	if err := deps.CheckBandwidth(p.Bandwidth); err != nil {
+// Place implements produce.Producer. It selects the holder of the source, or else that of the destination.
+func (k volumeCopy) Place(ctx context.Context, args api.CopyArgs) (string, error) {
+	if host := k.ReaderOf(ctx, args.Source); host != "" {
+		return host, nil
+	}
+	return k.HolderOf(ctx, args.Destination), nil
+}
+
+func (k volumeCopy) Plan(ctx context.Context, args api.CopyArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {
 		return command.Plan{}, err
 	}
-	src, err := k.Engine.Lookup(ctx, p.Source)
+	source, err := k.Engine.Lookup(ctx, args.Source)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	asIs := p.Format == "" && p.ToFormat == ""
-	p.Source, p.SourceID, p.Size = src.Name(), src.ID, src.Size
-	if err := k.Readable(ctx, src, p.Shared); err != nil {
+	if err := k.Readable(ctx, source, args.Shared); err != nil {
 		return command.Plan{}, err
 	}
-	content, err := k.DescribeSource(ctx, &p, src, deps.Device(deps.VGOf(strings.TrimPrefix(p.Destination, "/dev/"))))
-	if err == nil {
-		err = content.CheckLockable(k.Host)
-	}
+
+	plan := deps.CopyPlan{CopyArgs: args, SourceID: source.ID, Size: source.Size}
+	plan.Source = source.Name()
+	destinationVG := deps.VGOf(strings.TrimPrefix(args.Destination, "/dev/"))
+	content, err := k.DescribeSource(ctx, &plan, source, deps.Device(destinationVG))
 	if err != nil {
 		return command.Plan{}, err
 	}
-	dst, err := k.planDestination(ctx, &p, content, asIs)
+	if err := content.CheckLockable(k.Host); err != nil {
+		return command.Plan{}, err
+	}
+
+	formatRequested := args.Format != "" || args.ToFormat != ""
+	destination, err := k.planDestination(ctx, &plan, content, formatRequested)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	note := fmt.Sprintf("%s is copied to %s", src.Name(), dst.Name)
-	if dst != deps.PlannedTarget(dst.Name) {
+
+	note := fmt.Sprintf("%s is copied to %s", source.Name(), destination.Name)
+	if destination != deps.PlannedTarget(destination.Name) {
 		note += ", whose data is lost"
 	}
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(src, true), dst}, Record: p, Backend: true, Notes: []string{note}}, nil
+	targets := []command.Target{deps.VolumeTarget(source, true), destination}
+	return command.Plan{Targets: targets, Record: plan, Backend: true, Notes: []string{note}}, nil
 }
 
-// planDestination checks the destination. With asIs no format was requested, and the destination keeps the format
-// that its guest expects.
-func (k volumeCopy) planDestination(ctx context.Context, p *deps.CopyPlan, src storage.Volume, asIs bool) (command.Target, error) {
-	dst, err := k.Engine.Lookup(ctx, p.Destination)
-	switch {
-	case deps.IsNotFound(err):
-		return k.planNew(ctx, p)
-	case err != nil:
-		return command.Target{}, err
-	case dst.ID == src.ID:
-		return command.Target{}, deps.BadRequest("%s cannot be copied onto itself", src.Name())
-	case !p.Overwrite:
-		return command.Target{}, deps.InUse("%s already exists; specify another destination, or --overwrite to replace its data", dst.Name())
-	case dst.Template():
-		return command.Target{}, sharedDestination(dst)
+// planDestination checks the destination, which may or may not exist, and returns it as a target.
+func (k volumeCopy) planDestination(
+	ctx context.Context, plan *deps.CopyPlan, source storage.Volume, formatRequested bool,
+) (command.Target, error) {
+	destination, err := k.Engine.Lookup(ctx, plan.Destination)
+	if deps.IsNotFound(err) {
+		return k.planNew(ctx, plan)
 	}
-	p.Destination, p.Existed, p.Was = dst.Name(), dst.ID, dst.Tags
-	if err := k.Engine.Free(ctx, activation.Work{}, dst, model.RoleWritable); err != nil {
-		return command.Target{}, err
-	}
-	old, err := k.overwritable(ctx, dst)
-	if err == nil && asIs {
-		err = keepFormat(p, src, old)
-	}
-	switch {
-	case dst.Thin():
-		p.Tags = deps.WithThin(p.Tags, src.VirtualSize())
-	case dst.Size > src.VirtualSize():
-		p.Tags = deps.WithoutThin(p.Tags)
-	}
-	if err == nil && p.Bytewise() && !deps.IsThin(p.Tags) && dst.Size < src.Size {
-		err = tooSmall(dst, src.Size)
-	}
-	if err == nil {
-		err = replaceable(*p, src, old)
-	}
-	if err == nil {
-		err = k.admit(ctx, p, old)
-	}
-	return deps.VolumeTarget(dst, false), err
-}
-
-// planNew checks a destination to be created. The size of a conversion is known only once the header is read under
-// the lock.
-func (k volumeCopy) planNew(ctx context.Context, p *deps.CopyPlan) (command.Target, error) {
-	vg, lv, err := deps.SplitName(p.Destination)
 	if err != nil {
 		return command.Target{}, err
 	}
-	p.Destination = vg + "/" + lv
+
+	switch {
+	case destination.ID == source.ID:
+		return command.Target{}, deps.BadRequest("%s cannot be copied onto itself", source.Name())
+	case !plan.Overwrite:
+		return command.Target{}, deps.InUse("%s already exists; specify another destination, or --overwrite to replace its data",
+			destination.Name())
+	case destination.Template():
+		return command.Target{}, sharedDestination(destination)
+	}
+	if err := k.planOverwrite(ctx, plan, source, destination, formatRequested); err != nil {
+		return command.Target{}, err
+	}
+	return deps.VolumeTarget(destination, false), nil
+}
+
+// planNew checks a destination to be created. It checks the space only for a bytewise copy, because the size of a
+// conversion is known only once the header is read under the lock.
+func (k volumeCopy) planNew(ctx context.Context, plan *deps.CopyPlan) (command.Target, error) {
+	vg, lv, err := deps.SplitName(plan.Destination)
+	if err != nil {
+		return command.Target{}, err
+	}
+	plan.Destination = vg + "/" + lv
+
 	extent, free, err := k.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return command.Target{}, err
 	}
-	if need := deps.RoundUp(p.Size, extent); p.Bytewise() && need > free {
+	need := deps.RoundUp(plan.Size, extent)
+	if plan.Bytewise() && need > free {
 		return command.Target{}, k.Sizer().NoRoom(ctx, vg, need, free)
 	}
-	return deps.PlannedTarget(p.Destination), nil
+	return deps.PlannedTarget(plan.Destination), nil
 }
 
-func (k volumeCopy) Product(c command.Command, p deps.CopyPlan) produce.Product {
-	v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, p.Destination, p.Tags...)
-	out := produce.Product{
-		Outputs: []dest.Dest{v},
-		Action:  fmt.Sprintf("copy %s to %s", p.Source, p.Destination),
-		Success: fmt.Sprintf("%s is a verified copy of %s", p.Destination, p.Source),
+func (k volumeCopy) Product(cmd command.Command, plan deps.CopyPlan) produce.Product {
+	return produce.Product{
+		Outputs: []dest.Dest{k.output(cmd, plan)},
+		Action:  fmt.Sprintf("copy %s to %s", plan.Source, plan.Destination),
+		Success: fmt.Sprintf("%s is a verified copy of %s", plan.Destination, plan.Source),
 	}
-	if !p.CreatesDestination() || p.Overwrite && len(c.Plan) == 0 {
-		old := dest.Overwritten{Volume: v, ID: p.Existed, Was: p.Was}
-		if out.Outputs[0] = old; p.Redeclare {
-			out.Outputs[0] = redeclared{old, p.Admitted[min(1, len(p.Admitted)):]}
+}
+
+// output returns the destination, whose type decides how it is committed and discarded.
+func (k volumeCopy) output(cmd command.Command, plan deps.CopyPlan) dest.Dest {
+	volume := dest.NewVolume(k.Deps, activation.Work{Key: cmd.Key}, plan.Destination, plan.Tags...)
+	// If the executor never replied, only the arguments are known, and they do not tell whether the destination existed.
+	mayHaveExisted := plan.Overwrite && len(cmd.Plan) == 0
+	if plan.CreatesDestination() && !mayHaveExisted {
+		return volume
+	}
+
+	overwritten := dest.Overwritten{Volume: volume, ID: plan.Existed, Was: plan.Was}
+	if !plan.Redeclare {
+		return overwritten
+	}
+	var backing []api.Image
+	if len(plan.Admitted) > 0 {
+		backing = plan.Admitted[1:] // the first image is the source itself
+	}
+	return redeclared{Overwritten: overwritten, backing: backing}
+}
+
+func (k volumeCopy) Prepare(ctx context.Context, work activation.Work, plan deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
+	source, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Source, plan.SourceID, plan.Role())
+	if err != nil {
+		return nil, err
+	}
+	if err := deps.CheckComplete(source); err != nil {
+		return nil, err
+	}
+	virtualSize, need, err := k.OpenSource(ctx, work, &plan, source)
+	if err != nil {
+		return nil, err
+	}
+
+	if !plan.CreatesDestination() {
+		if err := k.acquireDestination(ctx, work, plan, need); err != nil {
+			return nil, err
 		}
 	}
-	return out
-}
-
-func (k volumeCopy) Prepare(ctx context.Context, w activation.Work, p deps.CopyPlan, outputs []dest.Dest) ([]job.Step, error) {
-	src, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Source, p.SourceID, p.Role())
-	if err == nil {
-		err = deps.CheckComplete(src)
-	}
+	target, err := outputs[0].Create(ctx, dest.Spec{Format: plan.ToFormat, Size: need})
 	if err != nil {
 		return nil, err
 	}
-	virtual, need, err := k.OpenSource(ctx, w, &p, src)
-	if err == nil && !p.CreatesDestination() {
-		err = k.acquireDestination(ctx, w, p, need)
-	}
+	return target.Fill(plan.Copy(), virtualSize), nil
+}
+
+// acquireDestination locks the volume that is overwritten with need bytes, and repeats the checks of the plan.
+func (k volumeCopy) acquireDestination(ctx context.Context, work activation.Work, plan deps.CopyPlan, need int64) error {
+	destination, err := deps.AcquirePlanned(ctx, k.Engine, work, plan.Destination, plan.Existed, model.RoleWritable)
 	if err != nil {
-		return nil, err
-	}
-	to, err := outputs[0].Create(ctx, dest.Spec{Format: p.ToFormat, Size: need})
-	return to.Fill(p.Copy(), virtual), err
-}
-
-// acquireDestination locks the volume that is overwritten, and repeats the checks of the plan.
-func (k volumeCopy) acquireDestination(ctx context.Context, w activation.Work, p deps.CopyPlan, need int64) error {
-	dst, err := deps.AcquirePlanned(ctx, k.Engine, w, p.Destination, p.Existed, model.RoleWritable)
-	switch {
-	case err != nil:
-		return err
-	case dst.HasTag(model.TagShared):
-		return sharedDestination(dst)
-	case dst.Size < need && !deps.IsThin(p.Tags):
-		return tooSmall(dst, need)
-	}
-	if _, err := k.overwritable(ctx, dst); err != nil {
 		return err
 	}
-	return k.readmit(ctx, p)
+	if destination.HasTag(model.TagShared) {
+		return sharedDestination(destination)
+	}
+	if destination.Size < need && !deps.IsThin(plan.Tags) {
+		return tooSmall(destination, need)
+	}
+	if _, err := k.overwritable(ctx, destination); err != nil {
+		return err
+	}
+	return k.readmit(ctx, plan)
 }
 
-func (k volumeCopy) Result(ctx context.Context, _ command.Command, p deps.CopyPlan) any {
-	dst, err := k.Engine.Lookup(ctx, p.Destination)
+func (k volumeCopy) Result(ctx context.Context, _ command.Command, plan deps.CopyPlan) any {
+	destination, err := k.Engine.Lookup(ctx, plan.Destination)
 	tolerate.Warn(ctx, "describe the volume in the result", err)
-	return deps.VolumeResult(p.Destination, dst, model.Volume{Tags: p.Tags}.Format(), 0)
-}
-
-// Place implements produce.Producer. It selects the holder of the source, or else that of the destination.
-func (k volumeCopy) Place(ctx context.Context, a api.CopyArgs) (string, error) {
-	if host := k.ReaderOf(ctx, a.Source); host != "" {
-		return host, nil
-	}
-	return k.HolderOf(ctx, a.Destination), nil
+	format := model.Volume{Tags: plan.Tags}.Format()
+	return deps.VolumeResult(plan.Destination, destination, format, 0)
 }

@@ -1,78 +1,149 @@
 package volume
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/internal/engine/activation"
 )
 
-// keepFormat converts to the format that the destination has now.
-func keepFormat(p *deps.CopyPlan, src, dst storage.Volume) error {
-	switch err := cmp.Or(src.FormatErr, dst.FormatErr); {
-	case err != nil || src.Image.Format == dst.Image.Format:
+// planOverwrite plans a copy over an existing volume. Unless a format was requested, the destination keeps the format that
+// its guest expects.
+func (k volumeCopy) planOverwrite(
+	ctx context.Context, plan *deps.CopyPlan, source storage.Volume, destination model.Volume, formatRequested bool,
+) error {
+	plan.Destination = destination.Name()
+	plan.Existed = destination.ID
+	plan.Was = destination.Tags
+	if err := k.Engine.Free(ctx, activation.Work{}, destination, model.RoleWritable); err != nil {
 		return err
-	case !src.Declared && dst.Format() == "":
-		return deps.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: specify --from-format raw to copy an image byte for byte, or --from-format raw --to-format qcow2 to convert a raw disk", dst.Name(), dst.Image.Format, src.Name())
-	case !dst.Declared && deps.Convertible(src, false) != nil:
-		return nil // nothing expects a raw disk there
 	}
-	p.Format, p.ToFormat = "", dst.Image.Format
-	return deps.PlanContent(p, src, deps.Device(dst.VG))
+	oldContent, err := k.overwritable(ctx, destination)
+	if err != nil {
+		return err
+	}
+	if !formatRequested {
+		if err := keepFormat(plan, source, oldContent); err != nil {
+			return err
+		}
+	}
+
+	switch {
+	case destination.Thin():
+		plan.Tags = deps.WithThin(plan.Tags, source.VirtualSize())
+	case destination.Size > source.VirtualSize():
+		plan.Tags = deps.WithoutThin(plan.Tags)
+	}
+	mayGrow := deps.IsThin(plan.Tags)
+	if plan.Bytewise() && !mayGrow && destination.Size < source.Size {
+		return tooSmall(destination, source.Size)
+	}
+
+	if err := checkReplaceable(*plan, source, oldContent); err != nil {
+		return err
+	}
+	return k.admit(ctx, plan, oldContent)
 }
 
-// replaceable returns nil if the guests that use the destination can start from the copy.
-func replaceable(p deps.CopyPlan, src, dst storage.Volume) error {
-	if slices.ContainsFunc(src.Backing, func(l storage.Layer) bool { return l.Volume == dst.Name() }) {
-		return deps.InUse("%s is a backing image of %s; specify another destination", dst.Name(), src.Name())
+// overwritable describes a volume, or refuses it if anything depends on its current content.
+func (k volumeCopy) overwritable(ctx context.Context, destination model.Volume) (storage.Volume, error) {
+	content, err := k.Describe(ctx, destination, "", storage.Overwrite)
+	reference := content.Unreferenced()
+	if err != nil {
+		return storage.Volume{}, err
 	}
-	format := p.ToFormat
-	if p.Bytewise() {
-		format = src.Image.Format
+
+	// The copy removes the tag, so that a guest could start from both this volume and the moved one.
+	if reference != nil && destination.HasTag(model.TagSuperseded) {
+		return storage.Volume{}, deps.InUse("%s was moved elsewhere, and %v: change that definition first; "+
+			"if the guest is to start from the copy, keep it shut off everywhere and run 'lvchange --deltag %s %s'",
+			destination.Name(), reference, model.TagSuperseded, destination.Name())
 	}
-	for _, u := range dst.Uses {
-		var expects string
-		switch encrypted := u.Encryption.Format != ""; {
-		case u.Part != api.PartDisk:
-		case encrypted && !src.Image.Encrypted():
-			expects = "an encrypted image"
-		case u.UUID != "" && !encrypted && src.Image.Encrypted():
-			expects = "an unencrypted image"
-		case u.Encryption.UUID != "" && u.Encryption.UUID != cmp.Or(src.Image.Encryption.UUID, u.Encryption.UUID):
-			expects = "an image for the secret " + u.Encryption.UUID
-		case u.Format != format && (src.Declared || !p.Bytewise()):
-			expects = "format " + u.Format
-		case u.Sliced || u.DataFile != "":
-			expects = "a <slice> or an external data file"
+	return content, checkNotScratch(ctx, k.Deps, destination)
+}
+
+// keepFormat plans a conversion to the format that the destination has now, if the source has another.
+func keepFormat(plan *deps.CopyPlan, source, destination storage.Volume) error {
+	if source.FormatErr != nil {
+		return source.FormatErr
+	}
+	if destination.FormatErr != nil {
+		return destination.FormatErr
+	}
+
+	switch {
+	case source.Image.Format == destination.Image.Format:
+		return nil
+	case !source.Declared && destination.Format() == "":
+		return deps.BadRequest("a guest uses %s as a %s image, and the format of %s is not declared: "+
+			"specify --from-format raw to copy an image byte for byte, or --from-format raw --to-format qcow2 to convert a raw disk",
+			destination.Name(), destination.Image.Format, source.Name())
+	case !destination.Declared && deps.Convertible(source, false) != nil:
+		return nil // nothing expects a raw disk there
+	}
+
+	plan.Format = ""
+	plan.ToFormat = destination.Image.Format
+	return deps.PlanContent(plan, source, deps.Device(destination.VG))
+}
+
+// checkReplaceable returns nil if the guests that use the destination can start from the copy.
+func checkReplaceable(plan deps.CopyPlan, source, destination storage.Volume) error {
+	for _, layer := range source.Backing {
+		if layer.Volume == destination.Name() {
+			return deps.InUse("%s is a backing image of %s; specify another destination", destination.Name(), source.Name())
 		}
-		if expects != "" {
-			return deps.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first", dst.Name(), storage.Describe(u), expects, src.Name())
+	}
+
+	for _, use := range destination.Uses {
+		if use.Part != api.PartDisk {
+			continue
+		}
+		if expected := unmetExpectation(use, plan, source); expected != "" {
+			return deps.Unsupported("%s %s and expects %s; it could not use a copy of %s: change or detach that disk first",
+				destination.Name(), storage.Describe(use), expected, source.Name())
 		}
 	}
 	return nil
 }
 
-// overwritable describes a volume, or refuses it if anything depends on its current content.
-func (k volumeCopy) overwritable(ctx context.Context, dst model.Volume) (storage.Volume, error) {
-	old, err := k.Describe(ctx, dst, "", storage.Overwrite)
-	// The copy removes the tag, so that a guest could start from both this volume and the moved one.
-	if used := old.Unreferenced(); err == nil && used != nil && dst.HasTag(model.TagSuperseded) {
-		err = deps.InUse("%s was moved elsewhere, and %v: change that definition first; if the guest is to start from the copy, keep it shut off everywhere and run 'lvchange --deltag %s %s'", dst.Name(), used, model.TagSuperseded, dst.Name())
+// unmetExpectation returns what a guest's disk expects of its image and the copy would not provide, or "".
+func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Volume) string {
+	format := plan.ToFormat
+	if plan.Bytewise() {
+		format = source.Image.Format
 	}
-	if err != nil {
-		return old, err
+	formatKnown := source.Declared || !plan.Bytewise()
+
+	expectsEncrypted := disk.Encryption.Format != ""
+	expectsPlain := !expectsEncrypted && disk.UUID != "" // a use without a UUID was reported by an older release
+	expectedSecret := disk.Encryption.UUID
+	sourceSecret := source.Image.Encryption.UUID
+	secretsKnown := expectedSecret != "" && sourceSecret != ""
+
+	switch {
+	case expectsEncrypted && !source.Image.Encrypted():
+		return "an encrypted image"
+	case expectsPlain && source.Image.Encrypted():
+		return "an unencrypted image"
+	case secretsKnown && expectedSecret != sourceSecret:
+		return "an image for the secret " + expectedSecret
+	case formatKnown && disk.Format != format:
+		return "format " + disk.Format
+	case disk.Sliced || disk.DataFile != "":
+		return "a <slice> or an external data file"
 	}
-	return old, checkNotScratch(ctx, k.Deps, dst)
+	return ""
 }
 
-func sharedDestination(dst model.Volume) error {
-	return deps.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be overwritten", dst.Name(), model.TagShared)
+func sharedDestination(destination model.Volume) error {
+	return deps.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be overwritten", destination.Name(), model.TagShared)
 }
 
-func tooSmall(dst model.Volume, need int64) error {
-	return deps.BadRequest("%s is too small (%s, but %s required); extend it with 'lvextend -L %db %s'", dst.Name(), api.FormatSize(dst.Size), api.FormatSize(need), need, dst.Name())
+func tooSmall(destination model.Volume, need int64) error {
+	return deps.BadRequest("%s is too small (%s, but %s required); extend it with 'lvextend -L %db %s'",
+		destination.Name(), api.FormatSize(destination.Size), api.FormatSize(need), need, destination.Name())
 }

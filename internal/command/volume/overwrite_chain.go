@@ -14,66 +14,91 @@ import (
 )
 
 // admit checks the header that the guests of the destination will read, and plans the update of their declared chains.
-func (k volumeCopy) admit(ctx context.Context, p *deps.CopyPlan, dst storage.Volume) error {
-	uses := slices.DeleteFunc(slices.Clone(dst.Uses), func(u api.VolumeUse) bool { return u.Part != api.PartDisk || u.Format != deps.FormatQcow2 })
-	var backing []api.Image
-	if p.Bytewise() && (len(uses) > 0 || dst.Format() == deps.FormatQcow2) {
-		chain, err := k.sourceChain(ctx, *p)
-		if err == nil {
-			p.Admitted, err = k.Admit(ctx, chain, 1)
+func (k volumeCopy) admit(ctx context.Context, plan *deps.CopyPlan, destination storage.Volume) error {
+	var qcow2Disks []api.VolumeUse
+	for _, use := range destination.Uses {
+		if use.Part == api.PartDisk && use.Format == deps.FormatQcow2 {
+			qcow2Disks = append(qcow2Disks, use)
 		}
+	}
+
+	// Only a bytewise copy takes over the header of the source, and with it a backing chain.
+	var backing []api.Image
+	readAsQcow2 := len(qcow2Disks) > 0 || destination.Format() == deps.FormatQcow2
+	if plan.Bytewise() && readAsQcow2 {
+		chain, err := k.sourceChain(ctx, *plan)
 		if err != nil {
 			return err
 		}
-		for _, l := range chain[1:] {
-			backing = append(backing, l.Image)
+		plan.Admitted, err = k.Admit(ctx, chain, 1)
+		if err != nil {
+			return err
+		}
+		for _, layer := range chain[1:] {
+			backing = append(backing, layer.Image)
 		}
 	}
-	for _, u := range uses {
-		if agrees(u, backing) {
+
+	for _, disk := range qcow2Disks {
+		if agreesWithChain(disk, backing) {
 			continue
 		}
-		_, down, err := k.Engine.Membership(ctx, dst.VG)
-		switch {
-		case err != nil:
+		if err := k.checkRedeclarable(ctx, *plan, destination, disk); err != nil {
 			return err
-		case u.UUID == "", p.Bytewise() && p.Admitted == nil:
-			return deps.Unsupported("%s %s and declares a backing chain that a copy of %s may not have; change or detach that disk first", dst.Name(), storage.Describe(u), p.Source)
-		case len(down) > 0 && !k.Registered(u.UUID):
-			return deps.InUse("the copy changes the backing chain of guest %s, which may also be defined on %s; start that host, or register the guest", u.Guest, down[0])
 		}
-		p.Redeclare = true
+		plan.Redeclare = true
 	}
 	return nil
 }
 
-// sourceChain reads the source as a qcow2 image, whatever its declared format.
-func (k volumeCopy) sourceChain(ctx context.Context, p deps.CopyPlan) ([]storage.Layer, error) {
-	chain, err := k.Engine.Chain(ctx, domain.Disk{Source: domain.Source{Path: deps.Device(p.Source), Format: deps.FormatQcow2}})
-	if err != nil && (len(chain) > 1 || !errors.Is(err, storage.ErrFormat)) {
-		return nil, deps.BadRequest("cannot check the backing chain of %s: %v", p.Source, err)
+// checkRedeclarable returns nil if every definition of a disk on the destination can be given the backing chain of the copy.
+func (k volumeCopy) checkRedeclarable(ctx context.Context, plan deps.CopyPlan, destination storage.Volume, disk api.VolumeUse) error {
+	_, downHosts, err := k.Engine.Membership(ctx, destination.VG)
+	if err != nil {
+		return err
+	}
+
+	chainUndeclarable := plan.Bytewise() && plan.Admitted == nil
+	if disk.UUID == "" || chainUndeclarable {
+		return deps.Unsupported("%s %s and declares a backing chain that a copy of %s may not have; change or detach that disk first",
+			destination.Name(), storage.Describe(disk), plan.Source)
+	}
+	if len(downHosts) > 0 && !k.Registered(disk.UUID) {
+		return deps.InUse("the copy changes the backing chain of guest %s, which may also be defined on %s; "+
+			"start that host, or register the guest", disk.Guest, downHosts[0])
+	}
+	return nil
+}
+
+// sourceChain reads the source as a qcow2 image, whatever its declared format. A source that is not such an image is no error.
+func (k volumeCopy) sourceChain(ctx context.Context, plan deps.CopyPlan) ([]storage.Layer, error) {
+	source := domain.Source{Path: deps.Device(plan.Source), Format: deps.FormatQcow2}
+	chain, err := k.Engine.Chain(ctx, domain.Disk{Source: source})
+	sourceIsNotQcow2 := len(chain) <= 1 && errors.Is(err, storage.ErrFormat)
+	if err != nil && !sourceIsNotQcow2 {
+		return nil, deps.BadRequest("cannot check the backing chain of %s: %v", plan.Source, err)
 	}
 	return chain, nil
 }
 
-// readmit repeats the check under the lock of the source.
-func (k volumeCopy) readmit(ctx context.Context, p deps.CopyPlan) error {
-	if p.Admitted == nil {
+// readmit verifies, under the lock of the source, that its chain is still the one that admit has accepted.
+func (k volumeCopy) readmit(ctx context.Context, plan deps.CopyPlan) error {
+	if plan.Admitted == nil {
 		return nil
 	}
-	chain, err := k.sourceChain(ctx, p)
+	chain, err := k.sourceChain(ctx, plan)
 	if err != nil {
 		return err
 	}
-	return deps.StillAdmitted(chain, p.Admitted)
+	return deps.StillAdmitted(chain, plan.Admitted)
 }
 
-// agrees reports whether a disk declares nothing that contradicts a backing chain.
-func agrees(u api.VolumeUse, backing []api.Image) bool {
-	if !u.ChainEnd {
-		backing = backing[:min(len(backing), len(u.Backing))]
+// agreesWithChain reports whether a disk declares nothing that contradicts a backing chain.
+func agreesWithChain(disk api.VolumeUse, backing []api.Image) bool {
+	if !disk.ChainEnd { // the definition leaves the rest of the chain to the headers
+		backing = backing[:min(len(backing), len(disk.Backing))]
 	}
-	return slices.EqualFunc(u.Backing, backing, func(a, b api.Image) bool { return a.Path == b.Path })
+	return slices.EqualFunc(disk.Backing, backing, func(a, b api.Image) bool { return a.Path == b.Path })
 }
 
 // redeclared is an overwritten volume that stays incomplete until its guests declare its new backing chain.
@@ -82,18 +107,22 @@ type redeclared struct {
 	backing []api.Image
 }
 
-func (d redeclared) Commit(ctx context.Context) (lost string, _ error) {
-	state, v, err := d.State(ctx)
+// Commit implements dest.Dest.
+func (d redeclared) Commit(ctx context.Context) (lost string, err error) {
+	state, volume, err := d.State(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	if state == dest.Incomplete {
-		switch stale, err := d.Redeclare(ctx, v, d.backing); {
-		case deps.Retryable(ctx, err):
+		stale, err := d.Redeclare(ctx, volume, d.backing)
+		if deps.Retryable(ctx, err) {
 			return "", err
-		case err != nil:
+		}
+		if err != nil {
 			return fmt.Sprint("cannot declare its backing chain: ", err), nil
-		case stale:
+		}
+		if stale {
 			return "not every definition has its new backing chain", nil
 		}
 	}
