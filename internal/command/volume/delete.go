@@ -11,50 +11,88 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// removeOnly removes a volume without zeroing it. Retries can continue for hours, so the command must have held the
-// volume without interruption.
-func (k volumeErase) removeOnly(ctx context.Context, w activation.Work, c command.Command, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
-	if there && c.Cancelled != "" {
-		return k.refused(ctx, w, p, c.Cancellation())
-	}
-	if there && began == nil {
-		alone, err := k.HeldExclusively(ctx, w, v)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		if !alone {
-			return k.refused(ctx, w, p, "it may have been modified because the command lost its exclusive lock (this host restarted, or the lock was released manually); repeat the command to delete it anyway")
-		}
-	}
-	return k.removed(ctx, w, p, v, there, began)
+// newDelete returns the implementation of volume.delete. It shares its plan, its checks and its job with volume.erase.
+//
+// Steps:
+//  1. Unless the volume is to be zeroed, Start tries to remove it without activating it. If it can, the command is done.
+//  2. Otherwise Start acquires the volume exclusively.
+//  3. With --zero or zero_on_delete, the volume is tagged as incomplete and zeroed, as by volume.erase.
+//  4. Finish removes the volume, after the engine has checked again that nothing depends on it.
+//
+// Commit point: the removal. With zeroing, the data is lost from the job's first write.
+//
+// After a crash: a volume that no longer exists counts as deleted. A restarted daemon continues. A restarted host has lost
+// the lock, so a guest may have written to the volume: the executor removes it only if it was zeroed completely and still
+// has this command's incomplete tag, and otherwise fails the command. A repetition on any host resumes the zeroing.
+func newDelete(d deps.Deps, marks *markTimer) volumeErase {
+	return volumeErase{Deps: d, remove: true, marks: marks}
 }
 
-// removed removes the volume if it still exists. began is the error of Start.
-func (k volumeErase) removed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, began error) (command.Verdict, error) {
-	zeroed := ""
-	if p.Zero {
-		zeroed = " after zeroing it" + p.how()
+// removeUnzeroed removes a volume without zeroing it. Retries can continue for hours, so the command must have held the
+// volume without interruption. startErr is the error of Start.
+func (k volumeErase) removeUnzeroed(
+	ctx context.Context, cmd command.Command, plan erasePlan, volume model.Volume, startErr error,
+) (command.Verdict, error) {
+	work := activation.Work{Key: cmd.Key}
+	if cmd.Cancelled != "" {
+		return k.fail(ctx, work, plan, cmd.Cancellation())
 	}
-	if !there {
-		return k.Conclude(ctx, w.Key, deps.Done("deleted %s%s", p.Volume, zeroed))
+	if startErr != nil {
+		return k.fail(ctx, work, plan, startErr.Error())
 	}
-	if began != nil {
-		return k.refused(ctx, w, p, began.Error())
+
+	heldThroughout, err := k.HeldExclusively(ctx, work, volume)
+	if err != nil {
+		return command.Verdict{}, err
 	}
-	err := k.Engine.Remove(ctx, w, v)
-	switch api.KindOf(err) {
-	case api.KindInUse, api.KindHeld, api.KindUnsupported, api.KindOutOfScope:
-		// Retrying does not help. A zeroed volume is complete.
-		if p.Zero {
-			if err := k.complete(ctx, w, v); err != nil {
-				return command.Verdict{}, err
-			}
-			return k.refused(ctx, w, p, fmt.Sprintf("%v; the volume was zeroed but still exists", err))
-		}
-		return k.refused(ctx, w, p, err.Error())
+	if !heldThroughout {
+		return k.fail(ctx, work, plan, "it may have been modified because the command lost its exclusive lock "+
+			"(this host restarted, or the lock was released manually); repeat the command to delete it anyway")
+	}
+
+	err = k.Engine.Remove(ctx, work, volume)
+	if removalRefused(err) {
+		return k.fail(ctx, work, plan, err.Error())
 	}
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	return deps.Done("deleted %s%s", p.Volume, zeroed), nil
+	return plan.deleted(), nil
+}
+
+// removeZeroed removes a volume that the job has zeroed. If the removal is refused, the volume is left as an erased one.
+func (k volumeErase) removeZeroed(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) (command.Verdict, error) {
+	if !volume.HasTag(model.TagIncomplete + work.Key) {
+		return k.fail(ctx, work, plan, "it was modified after it had been zeroed, so it was kept")
+	}
+
+	removeErr := k.Engine.Remove(ctx, work, volume)
+	if removalRefused(removeErr) {
+		if err := k.markComplete(ctx, work, volume); err != nil {
+			return command.Verdict{}, err
+		}
+		return k.fail(ctx, work, plan, fmt.Sprintf("%v; the volume was zeroed but still exists", removeErr))
+	}
+	if removeErr != nil {
+		return command.Verdict{}, removeErr
+	}
+	return plan.deleted(), nil
+}
+
+// removalRefused reports whether an error of Engine.Remove is one against which a retry does not help.
+func removalRefused(err error) bool {
+	switch api.KindOf(err) {
+	case api.KindInUse, api.KindHeld, api.KindUnsupported, api.KindOutOfScope:
+		return true
+	}
+	return false
+}
+
+// deleted returns the verdict on a volume that no longer exists.
+func (p erasePlan) deleted() command.Verdict {
+	zeroed := ""
+	if p.Zero {
+		zeroed = " after zeroing it" + p.zeroingNote()
+	}
+	return deps.Done("deleted %s%s", p.Volume, zeroed)
 }

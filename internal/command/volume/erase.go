@@ -15,14 +15,43 @@ import (
 	"virtlvm/internal/engine/inventory"
 )
 
-// volumeErase implements volume.erase and volume.delete. A job zeroes the volume under an exclusive lock, and the
-// command then releases or removes it. Meanwhile a tag records the offset reached, so that another command on any
-// host can resume. The search for dependents covers all VGs, so they are listed together.
+// volumeErase implements volume.erase. It also implements volume.delete, whose own steps are in delete.go.
+//
+// Steps:
+//  1. Start acquires the volume exclusively, and repeats the checks under that lock.
+//  2. It tags the volume as incomplete, and records in another tag the offset up to which it has been zeroed.
+//  3. A job zeroes the volume, and discards its blocks if that was requested. Tend updates the offset periodically.
+//  4. Finish gives a thin volume an empty image.
+//  5. It removes the incomplete tag, the offset and the tags that described the old content.
+//
+// Commit point: step 5, which makes the volume usable again. The old data is lost from the job's first write, so a
+// failure undoes step 2 only if the job cannot have written anything and the volume was complete before.
+//
+// After a crash: the job outlives the daemon, which continues when it returns. A crash of the host ends the job, and the
+// incomplete tag keeps guests from starting with the volume. When the executor returns, it commits the erase if the job
+// had succeeded, and otherwise fails the command. A repetition of the command on any host resumes at the recorded offset,
+// after checking the part before it. After the commit point, only the holds remain to be released.
+//
+// The search for a volume's dependents covers all VGs, so the lookups before it list them together (inventory.Together).
 type volumeErase struct {
 	deps.Deps
-	remove bool // it is volume.delete
-	marks  *marks
+	remove bool // the command is volume.delete
+	marks  *markTimer
 }
+
+// newErase returns the implementation of volume.erase.
+func newErase(d deps.Deps, marks *markTimer) volumeErase { return volumeErase{Deps: d, marks: marks} }
+
+// verb names the command in messages.
+func (k volumeErase) verb() string {
+	if k.remove {
+		return "delete"
+	}
+	return "erase"
+}
+
+// maxThrottle is the highest valid limit, in MiB/s.
+const maxThrottle = 1 << 20
 
 // erasePlan is the stored plan.
 type erasePlan struct {
@@ -42,90 +71,137 @@ func (p erasePlan) steps() []job.Step {
 	return step.EraseSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
-func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
-	p, err := k.arguments(args)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	v, err := k.Engine.Lookup(inventory.Together(ctx), p.Volume)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	p.Volume, p.ID, p.Size = v.Name(), v.ID, v.Size
-	p.Zero = p.Zero || !k.remove || k.ZeroFirst(v.VG)
-	if p.Discard && !p.Zero {
-		return command.Plan{}, deps.BadRequest("--discard requires --zero")
-	}
-	p.From, p.Was = zeroedTo(v)
-	if err := checkNotScratch(ctx, k.Deps, v); err != nil {
-		return command.Plan{}, err
-	}
-	if err := k.Engine.Expendable(ctx, v, k.remove); err != nil {
-		return command.Plan{}, err
-	}
-	for _, h := range k.Engine.HoldsOf(v.ID) {
-		if model.IsGuest(h.Owner) {
-			return command.Plan{}, deps.InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest first", v.Name(), k.Host, h.Subject(), h.Role)
-		}
-	}
-	if err := k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable); err != nil {
-		return command.Plan{}, err
-	}
-	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", p.Volume, api.FormatSize(p.Size), k.verb())
-	return command.Plan{Targets: []command.Target{deps.VolumeTarget(v, false)}, Record: p, Backend: p.Zero, Notes: []string{note}}, nil
-}
-
-func (k volumeErase) arguments(args json.RawMessage) (erasePlan, error) {
-	var a api.DeleteArgs
-	var err error
-	if k.remove {
-		err = deps.DecodeArgs(args, &a)
-	} else {
-		var e api.EraseArgs
-		err = deps.DecodeArgs(args, &e)
-		a = api.DeleteArgs{Volume: e.Volume, Throttle: e.Throttle, Discard: e.Discard}
-	}
-	if err == nil && (a.Throttle < 0 || a.Throttle > 1<<20) {
-		err = deps.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", a.Throttle)
-	}
-	return erasePlan{Volume: a.Volume, Zero: a.Zero, Throttle: a.Throttle, Discard: a.Discard}, err
-}
-
-func (k volumeErase) Start(ctx context.Context, c command.Command, p erasePlan) error {
-	w, together := activation.Work{Key: c.Key}, inventory.Together(ctx)
-	if v, err := k.Engine.Lookup(together, p.Volume); err == nil && !p.Zero && v.ID == p.ID && v.Size == p.Size {
-		if removed, err := k.Engine.RemoveIdle(ctx, w, v); removed || err != nil {
-			return err
-		}
-	}
-	v, err := k.Engine.Acquire(together, w, p.Volume, model.RoleWritable)
-	if err == nil && p.Zero {
-		err = checkNotScratch(ctx, k.Deps, v)
-		if err == nil {
-			err = k.Engine.Expendable(ctx, v, k.remove)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	// Check again under the lock.
-	if from, _ := zeroedTo(v); v.ID != p.ID || v.Size != p.Size || from < p.From && !v.HasTag(model.TagIncomplete+c.Key) {
-		return deps.InUse("%s was replaced or modified after the command was submitted; repeat the command", p.Volume)
-	}
-	if !p.Zero {
-		return nil // Finish removes it
-	}
-	if err := k.mark(ctx, c.Key, v, p.From); err != nil {
-		return err
-	}
-	k.marks.written(c.Key, p.From, k.Now())
-	return deps.StartJob(ctx, k.Jobs, c.Key, "fill "+p.Volume+" with zeros", p.steps())
+// matches reports whether a volume has the planned identity and size.
+func (p erasePlan) matches(volume model.Volume) bool {
+	return volume.ID == p.ID && volume.Size == p.Size
 }
 
 func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
-	p, err := k.arguments(args)
+	plan, err := k.parseArgs(args)
 	if err != nil {
 		return "", nil //nolint:nilerr // Plan reports it
 	}
-	return k.Locks.Holder(inventory.Together(ctx), p.Volume), nil
+	return k.Locks.Holder(inventory.Together(ctx), plan.Volume), nil
+}
+
+func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Plan, error) {
+	plan, err := k.parseArgs(args)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	volume, err := k.Engine.Lookup(inventory.Together(ctx), plan.Volume)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	plan.Volume = volume.Name()
+	plan.ID = volume.ID
+	plan.Size = volume.Size
+	plan.From, plan.Was = zeroedTo(volume)
+	plan.Zero = plan.Zero || !k.remove || k.ZeroFirst(volume.VG)
+	if plan.Discard && !plan.Zero {
+		return command.Plan{}, deps.BadRequest("--discard requires --zero")
+	}
+
+	if err := k.checkExpendable(ctx, volume); err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.checkIdle(ctx, volume); err != nil {
+		return command.Plan{}, err
+	}
+
+	note := fmt.Sprintf("%s (%s) is %sd, and all its data is lost", plan.Volume, api.FormatSize(plan.Size), k.verb())
+	targets := []command.Target{deps.VolumeTarget(volume, false)}
+	return command.Plan{Targets: targets, Record: plan, Backend: plan.Zero, Notes: []string{note}}, nil
+}
+
+// parseArgs returns a plan that contains only the validated arguments.
+func (k volumeErase) parseArgs(encoded json.RawMessage) (erasePlan, error) {
+	var plan erasePlan
+	if k.remove {
+		var args api.DeleteArgs
+		if err := deps.DecodeArgs(encoded, &args); err != nil {
+			return erasePlan{}, err
+		}
+		plan = erasePlan{Volume: args.Volume, Zero: args.Zero, Throttle: args.Throttle, Discard: args.Discard}
+	} else {
+		var args api.EraseArgs
+		if err := deps.DecodeArgs(encoded, &args); err != nil {
+			return erasePlan{}, err
+		}
+		plan = erasePlan{Volume: args.Volume, Throttle: args.Throttle, Discard: args.Discard}
+	}
+
+	if plan.Throttle < 0 || plan.Throttle > maxThrottle {
+		return erasePlan{}, deps.BadRequest("invalid throttle %d MiB/s; specify a positive limit, or 0 for no limit", plan.Throttle)
+	}
+	return plan, nil
+}
+
+// checkExpendable refuses a volume whose data anything depends on.
+func (k volumeErase) checkExpendable(ctx context.Context, volume model.Volume) error {
+	if err := checkNotScratch(ctx, k.Deps, volume); err != nil {
+		return err
+	}
+	return k.Engine.Expendable(ctx, volume, k.remove)
+}
+
+// checkIdle refuses a volume that a guest holds here, or that cannot be locked exclusively.
+func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
+	for _, hold := range k.Engine.HoldsOf(volume.ID) {
+		if model.IsGuest(hold.Owner) {
+			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest first",
+				volume.Name(), k.Host, hold.Subject(), hold.Role)
+		}
+	}
+	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
+}
+
+func (k volumeErase) Start(ctx context.Context, cmd command.Command, plan erasePlan) error {
+	work := activation.Work{Key: cmd.Key}
+	together := inventory.Together(ctx)
+	listed, err := k.Engine.Lookup(together, plan.Volume) // Acquire reports a lookup that fails
+	unchanged := err == nil && plan.matches(listed)
+	if unchanged && !plan.Zero {
+		removed, err := k.Engine.RemoveIdle(ctx, work, listed)
+		if err != nil {
+			return err
+		}
+		if removed {
+			return nil
+		}
+	}
+
+	volume, err := k.Engine.Acquire(together, work, plan.Volume, model.RoleWritable)
+	if err != nil {
+		return err
+	}
+	if err := k.checkUnderLock(ctx, cmd.Key, plan, volume); err != nil {
+		return err
+	}
+	if !plan.Zero {
+		return nil // Finish removes it
+	}
+
+	if err := k.mark(ctx, cmd.Key, volume, plan.From); err != nil {
+		return err
+	}
+	k.marks.written(cmd.Key, plan.From, k.Now())
+	return deps.StartJob(ctx, k.Jobs, cmd.Key, "fill "+plan.Volume+" with zeros", plan.steps())
+}
+
+// checkUnderLock repeats the checks of Plan for the command with a key, now that it holds the volume.
+func (k volumeErase) checkUnderLock(ctx context.Context, key string, plan erasePlan, volume model.Volume) error {
+	if plan.Zero { // otherwise Engine.Remove looks for dependents
+		if err := k.checkExpendable(ctx, volume); err != nil {
+			return err
+		}
+	}
+
+	zeroed, _ := zeroedTo(volume)
+	progressLost := zeroed < plan.From && !volume.HasTag(model.TagIncomplete+key)
+	if !plan.matches(volume) || progressLost {
+		return deps.InUse("%s was replaced or modified after the command was submitted; repeat the command", plan.Volume)
+	}
+	return nil
 }

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,158 +15,198 @@ import (
 )
 
 // Finish implements deps.Command. A volume to be zeroed is removed only if the job has succeeded.
-func (k volumeErase) Finish(ctx context.Context, c command.Command, p erasePlan, s command.Status) (command.Verdict, error) {
-	v, there, err := k.find(ctx, p)
+func (k volumeErase) Finish(ctx context.Context, cmd command.Command, plan erasePlan, status command.Status) (command.Verdict, error) {
+	volume, exists, err := k.findPlanned(ctx, plan)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	w := activation.Work{Key: c.Key}
-	if !p.Zero {
-		return k.removeOnly(ctx, w, c, p, v, there, s.Began)
+	if !plan.Zero {
+		if !exists {
+			return k.Conclude(ctx, cmd.Key, plan.deleted())
+		}
+		return k.removeUnzeroed(ctx, cmd, plan, volume, status.Began)
 	}
-	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
+
+	report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	k.marks.forget(c.Key)
+	k.marks.forget(cmd.Key)
+
+	work := activation.Work{Key: cmd.Key}
+	zeroed := report.OK()
+	if !exists {
+		if zeroed && k.remove {
+			return k.Conclude(ctx, cmd.Key, plan.deleted())
+		}
+		return k.fail(ctx, work, plan, deps.FailureReason(k.Jobs, cmd, report, status.Began)+"; it was removed or replaced")
+	}
+
 	switch {
-	case r.OK() && there && v.Size > p.Size:
-		return k.failed(ctx, w, p, v, there, r, "it was extended during the command")
-	case there && v.IncompleteByOther(c.Key):
-		return k.refused(ctx, w, p, "another command has since modified it, so it was left unchanged")
-	case r.OK() && k.remove && there && !v.HasTag(model.TagIncomplete+c.Key):
-		return k.refused(ctx, w, p, "it was modified after it had been zeroed, so it was kept")
-	case r.OK() && k.remove:
-		return k.removed(ctx, w, p, v, there, nil)
-	case r.OK() && there:
-		return k.erased(ctx, w, p, v)
+	case zeroed && volume.Size > plan.Size:
+		return k.failZeroing(ctx, work, plan, volume, report, "it was extended during the command")
+	case volume.IncompleteByOther(cmd.Key):
+		return k.fail(ctx, work, plan, "another command has since modified it, so it was left unchanged")
+	case !zeroed:
+		return k.failZeroing(ctx, work, plan, volume, report, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+	case k.remove:
+		return k.removeZeroed(ctx, work, plan, volume)
 	}
-	return k.failed(ctx, w, p, v, there, r, deps.FailureReason(k.Jobs, c, r, s.Began))
+	return k.commitErase(ctx, work, plan, volume)
 }
 
-// find looks for the volume.
-func (k volumeErase) find(ctx context.Context, p erasePlan) (v model.Volume, there bool, err error) {
-	v, err = k.Engine.Lookup(ctx, p.Volume)
+// findPlanned looks up the volume. exists is false if it was removed or replaced. A plan that consists only of the
+// arguments has no ID, and accepts any volume of that name.
+func (k volumeErase) findPlanned(ctx context.Context, plan erasePlan) (volume model.Volume, exists bool, err error) {
+	volume, err = k.Engine.Lookup(ctx, plan.Volume)
 	if deps.IsNotFound(err) {
-		return v, false, nil
+		return model.Volume{}, false, nil
 	}
-	return v, err == nil && (v.ID == p.ID || p.ID == model.VolumeID{}), err
-}
-
-// verb of messages.
-func (k volumeErase) verb() string {
-	if k.remove {
-		return "delete"
+	if err != nil {
+		return model.Volume{}, false, err
 	}
-	return "erase"
+	idUnknown := plan.ID == model.VolumeID{}
+	return volume, idUnknown || volume.ID == plan.ID, nil
 }
 
-func (k volumeErase) refused(ctx context.Context, w activation.Work, p erasePlan, why string) (command.Verdict, error) {
-	return k.Conclude(ctx, w.Key, deps.NotDone("cannot %s %s: %s", k.verb(), p.Volume, why))
+// fail releases the holds and fails the command for a reason.
+func (k volumeErase) fail(ctx context.Context, work activation.Work, plan erasePlan, reason string) (command.Verdict, error) {
+	return k.Conclude(ctx, work.Key, deps.NotDone("cannot %s %s: %s", k.verb(), plan.Volume, reason))
 }
 
-// erased commits the erase by removing the tags.
-func (k volumeErase) erased(ctx context.Context, w activation.Work, p erasePlan, v model.Volume) (command.Verdict, error) {
-	since := k.WrittenSinceNote(w, v)
-	if v.HasTag(model.TagIncomplete + w.Key) { // otherwise already committed
-		since = ""
-		if err := k.complete(ctx, w, v); err != nil {
+// commitErase commits the erase by removing the tags, unless an attempt before a crash has done so.
+func (k volumeErase) commitErase(ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume) (command.Verdict, error) {
+	var writtenSince string
+	if volume.HasTag(model.TagIncomplete + work.Key) {
+		if err := k.markComplete(ctx, work, volume); err != nil {
 			return command.Verdict{}, err
 		}
+	} else {
+		writtenSince = k.WrittenSinceNote(work, volume)
 	}
-	return k.Conclude(ctx, w.Key, deps.Done("erased %s (%s)%s%s", p.Volume, api.FormatSize(p.Size), p.how(), since))
+	done := deps.Done("erased %s (%s)%s%s", plan.Volume, api.FormatSize(plan.Size), plan.zeroingNote(), writtenSince)
+	return k.Conclude(ctx, work.Key, done)
 }
 
-// how mentions a resumed erase and a discard.
-func (p erasePlan) how() string {
-	text := ""
+// zeroingNote mentions a resumed erase and a discard.
+func (p erasePlan) zeroingNote() string {
+	note := ""
 	if p.From > 0 {
-		text = fmt.Sprintf(", resuming at %s", api.FormatSize(p.From))
+		note = fmt.Sprintf(", resuming at %s", api.FormatSize(p.From))
 	}
 	if p.Discard {
-		text += ", discarded"
+		note += ", discarded"
 	}
-	return text
+	return note
 }
 
-// complete removes the incomplete and content tags. The superseded tag remains, because a definition on another host
-// may still refer to the volume.
-func (k volumeErase) complete(ctx context.Context, w activation.Work, v model.Volume) error {
-	del := append(deps.EraseTags(v), deps.ContentTags(v)...)
-	if v.Thin() && v.TaggedSize() > 0 && !k.remove { // only an image gives a thin volume its size
-		now, err := k.Engine.Acquire(ctx, w, v.Name(), model.RoleWritable)
-		if err != nil || now.ID != v.ID || !slices.Equal(now.Tags, v.Tags) {
-			return cmp.Or(err, deps.Undetermined("%s changed during the operation", v.Name()))
-		}
-		if err := k.Images.Create(ctx, deps.Device(v.Name()), qemuimg.ImageSpec{Size: v.TaggedSize()}); err != nil {
+// markComplete removes the incomplete and content tags of a zeroed volume. The superseded tag remains, because a
+// definition on another host may still refer to the volume.
+func (k volumeErase) markComplete(ctx context.Context, work activation.Work, volume model.Volume) error {
+	obsolete := append(deps.EraseTags(volume), deps.ContentTags(volume)...)
+
+	// Only an image gives a thin volume its size, so an erased one gets an empty image and keeps the tags that describe it.
+	staysThin := !k.remove && volume.Thin() && volume.TaggedSize() > 0
+	if staysThin {
+		if err := k.createEmptyImage(ctx, work, volume); err != nil {
 			return err
 		}
-		del = slices.DeleteFunc(deps.WithoutThin(del), func(tag string) bool { return tag == model.TagFormat+deps.FormatQcow2 })
+		isQcow2Tag := func(tag string) bool { return tag == model.TagFormat+deps.FormatQcow2 }
+		obsolete = slices.DeleteFunc(deps.WithoutThin(obsolete), isQcow2Tag)
 	}
-	return k.untag(ctx, w, v, del)
+	return k.untag(ctx, work, volume, obsolete)
 }
 
-func (k volumeErase) untag(ctx context.Context, w activation.Work, v model.Volume, del []string) error {
-	if len(del) == 0 {
+// createEmptyImage writes an image of the tagged size to a thin volume. It acquires the volume again, because the hold
+// does not survive a reboot.
+func (k volumeErase) createEmptyImage(ctx context.Context, work activation.Work, volume model.Volume) error {
+	locked, err := k.Engine.Acquire(ctx, work, volume.Name(), model.RoleWritable)
+	if err != nil {
+		return err
+	}
+	if locked.ID != volume.ID || !slices.Equal(locked.Tags, volume.Tags) {
+		return deps.Undetermined("%s changed during the operation", volume.Name())
+	}
+	return k.Images.Create(ctx, deps.Device(volume.Name()), qemuimg.ImageSpec{Size: volume.TaggedSize()})
+}
+
+func (k volumeErase) untag(ctx context.Context, work activation.Work, volume model.Volume, tags []string) error {
+	if len(tags) == 0 {
 		return nil
 	}
-	return k.Engine.Retag(ctx, w, v, nil, del)
+	return k.Engine.Retag(ctx, work, volume, nil, tags)
 }
 
-// failed keeps the volume and records how much of it was zeroed.
-func (k volumeErase) failed(ctx context.Context, w activation.Work, p erasePlan, v model.Volume, there bool, r job.Report, reason string) (command.Verdict, error) {
-	if !there {
-		return k.refused(ctx, w, p, reason+"; it was removed or replaced")
+// failZeroing fails a command that has not zeroed the whole volume. It keeps the volume, and records how much of it was zeroed.
+func (k volumeErase) failZeroing(
+	ctx context.Context, work activation.Work, plan erasePlan, volume model.Volume, report job.Report, reason string,
+) (command.Verdict, error) {
+	if !volume.HasTag(model.TagIncomplete + work.Key) { // untouched, or modified by another command
+		return k.fail(ctx, work, plan, reason)
 	}
-	if !v.HasTag(model.TagIncomplete + w.Key) {
-		return k.refused(ctx, w, p, reason) // untouched, or modified by another command
-	}
-	if !deps.MayHaveWritten(r) && !p.Was {
-		if err := k.untag(ctx, w, v, deps.EraseTags(v)); err != nil {
+
+	dataIntact := !deps.MayHaveWritten(report) && !plan.Was
+	if dataIntact {
+		if err := k.untag(ctx, work, volume, deps.EraseTags(volume)); err != nil {
 			return command.Verdict{}, err
 		}
-		return k.refused(ctx, w, p, reason)
+		return k.fail(ctx, work, plan, reason)
 	}
-	from, _ := zeroedTo(v)
-	at := max(from, k.reached(w.Key, p))
-	if err := k.mark(ctx, w.Key, v, at); err != nil {
+
+	recorded, _ := zeroedTo(volume)
+	offset := max(recorded, k.reportedOffset(work.Key, plan))
+	if err := k.mark(ctx, work.Key, volume, offset); err != nil {
 		return command.Verdict{}, err
 	}
-	return k.refused(ctx, w, p, fmt.Sprintf("%s; %s of %s were zeroed; the volume remains tagged %s%s, so no guest can start from it: repeat the command on any host to resume", reason, api.FormatSize(at), api.FormatSize(p.Size), model.TagIncomplete, w.Key))
+	return k.fail(ctx, work, plan, fmt.Sprintf(
+		"%s; %s of %s were zeroed; the volume remains tagged %s%s, so no guest can start from it: repeat the command on any host to resume",
+		reason, api.FormatSize(offset), api.FormatSize(plan.Size), model.TagIncomplete, work.Key))
 }
 
 // Investigate implements deps.Command. It uses the volume's existence and tags, which are the same on every host.
-func (k volumeErase) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	p, err := k.arguments(c.Args)
-	if len(c.Plan) > 0 {
-		p = erasePlan{}
-		err = deps.DecodePlan(c, &p)
-	}
+func (k volumeErase) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	plan, err := k.planOrArgs(cmd)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	v, there, err := k.find(ctx, p)
-	switch {
-	case err != nil:
+	volume, exists, err := k.findPlanned(ctx, plan)
+	if err != nil {
 		return command.Verdict{}, err
-	case !there && k.remove:
-		return deps.Done("deleted %s", p.Volume), nil
-	case !there:
-		return deps.NotDone("cannot %s %s: it was removed or replaced", k.verb(), p.Volume), nil
 	}
-	if err := k.LeftByExecutor(ctx, c, v); err != nil {
+	if !exists {
+		if k.remove {
+			return deps.Done("deleted %s", plan.Volume), nil
+		}
+		return deps.NotDone("cannot %s %s: it was removed or replaced", k.verb(), plan.Volume), nil
+	}
+	if err := k.LeftByExecutor(ctx, cmd, volume); err != nil {
 		return deps.NotYet("the command may still be running: %v", err), nil
 	}
-	from, incomplete := zeroedTo(v)
-	switch {
-	case incomplete && v.HasTag(model.TagIncomplete+c.Key):
-		return deps.NotDone("cannot %s %s: %s is unavailable; %s of %s were zeroed, and no guest can start from the volume: repeat the command on any host to resume", k.verb(), p.Volume, c.Executor, api.FormatSize(from), api.FormatSize(v.Size)), nil
-	case k.remove:
-		return deps.NotDone("cannot %s %s: %s is unavailable, and the volume still exists", k.verb(), p.Volume, c.Executor), nil
+
+	if volume.HasTag(model.TagIncomplete + cmd.Key) {
+		zeroed, _ := zeroedTo(volume)
+		return deps.NotDone("cannot %s %s: %s is unavailable; %s of %s were zeroed, and no guest can start from the volume: "+
+			"repeat the command on any host to resume",
+			k.verb(), plan.Volume, cmd.Executor, api.FormatSize(zeroed), api.FormatSize(volume.Size)), nil
 	}
-	return deps.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; check or erase it again, then run 'virtlvm command resolve'", c.Executor, p.Volume), nil
+	if k.remove {
+		return deps.NotDone("cannot %s %s: %s is unavailable, and the volume still exists", k.verb(), plan.Volume, cmd.Executor), nil
+	}
+	// The volume lacks the incomplete tag both before and after an erase.
+	return deps.NotYet("%s is unavailable, and it cannot be determined whether %s was zeroed; "+
+		"check or erase it again, then run 'virtlvm command resolve'", cmd.Executor, plan.Volume), nil
 }
 
-func (k volumeErase) Result(_ context.Context, _ command.Command, p erasePlan) any {
-	return api.EraseResult{Volume: p.Volume, Size: p.Size, Zeroed: p.Zero, Deleted: k.remove}
+// planOrArgs returns the stored plan, or the arguments if the executor never replied.
+func (k volumeErase) planOrArgs(cmd command.Command) (erasePlan, error) {
+	if len(cmd.Plan) == 0 {
+		return k.parseArgs(cmd.Args)
+	}
+	var plan erasePlan
+	err := deps.DecodePlan(cmd, &plan)
+	return plan, err
+}
+
+func (k volumeErase) Result(_ context.Context, _ command.Command, plan erasePlan) any {
+	return api.EraseResult{Volume: plan.Volume, Size: plan.Size, Zeroed: plan.Zero, Deleted: k.remove}
 }

@@ -15,124 +15,143 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-func (k volumeErase) Status(ctx context.Context, c command.Command, p erasePlan) (command.Status, error) {
-	if !p.Zero {
-		return command.Status{Where: command.Ended}, nil
-	}
-	s, _ := deps.JobStatus(ctx, k.Jobs, c.Key)
-	if s.Where == command.Running {
-		s.Progress = model.Progress{Done: k.reached(c.Key, p), Total: p.Size, Phase: "zeroing"}
-		if s.Progress.Done == p.Size && p.Discard {
-			s.Progress.Phase = "discarding"
-		}
-		if offset, checking := k.checking(c.Key); checking {
-			s.Progress = model.Progress{Done: offset, Total: p.Size, Phase: phaseChecking}
-		}
-	}
-	return s, nil
-}
-
-// phaseChecking is the phase in which a resumed erasure reads the part that was zeroed.
+// phaseChecking is the phase in which a resumed erase reads the part that was zeroed.
 const phaseChecking = "checking"
 
-func (k volumeErase) checking(key string) (offset int64, checking bool) {
-	out, _, err := k.Jobs.Output(key)
+func (k volumeErase) Status(ctx context.Context, cmd command.Command, plan erasePlan) (command.Status, error) {
+	if !plan.Zero {
+		return command.Status{Where: command.Ended}, nil
+	}
+	status, _ := deps.JobStatus(ctx, k.Jobs, cmd.Key)
+	if status.Where == command.Running {
+		status.Progress = k.progress(cmd.Key, plan)
+	}
+	return status, nil
+}
+
+// progress returns the progress of the running job with a key.
+func (k volumeErase) progress(key string, plan erasePlan) model.Progress {
+	zeroed := k.reportedOffset(key, plan)
+	if checked, checking := k.checkedOffset(key); checking {
+		return model.Progress{Done: checked, Total: plan.Size, Phase: phaseChecking}
+	}
+	if zeroed == plan.Size && plan.Discard {
+		return model.Progress{Done: zeroed, Total: plan.Size, Phase: "discarding"}
+	}
+	return model.Progress{Done: zeroed, Total: plan.Size, Phase: "zeroing"}
+}
+
+// checkedOffset reports whether the job is in phaseChecking, and how far it has read.
+func (k volumeErase) checkedOffset(key string) (offset int64, checking bool) {
+	output, _, err := k.Jobs.Output(key)
 	if err != nil {
 		return 0, false
 	}
-	return step.Checking(out)
+	return step.Checking(output)
 }
 
-// reached returns the last offset that the job has reported.
-func (k volumeErase) reached(key string, p erasePlan) int64 {
-	out, _, err := k.Jobs.Output(key)
+// reportedOffset returns the last offset up to which the job has reported zeros, or else the one at which it began.
+func (k volumeErase) reportedOffset(key string, plan erasePlan) int64 {
+	output, _, err := k.Jobs.Output(key)
 	if err != nil {
-		return p.From
+		return plan.From
 	}
-	return max(p.From, step.LastOffset(out, p.Size))
+	return max(plan.From, step.LastOffset(output, plan.Size))
 }
 
-// zeroedTo returns the offset that an earlier erase has reached. It is valid only while that command's incomplete tag
-// is the only one.
-func zeroedTo(v model.Volume) (from int64, incomplete bool) {
+// zeroedTo returns the offset that an erase has recorded in the tags of a volume, and whether the volume is incomplete.
+// The offset counts only while the incomplete tag of that erase is the only one.
+func zeroedTo(volume model.Volume) (offset int64, incomplete bool) {
 	var keys []string
-	for _, tag := range v.Tags {
-		if key, ok := strings.CutPrefix(tag, model.TagIncomplete); ok {
+	for _, tag := range volume.Tags {
+		if key, found := strings.CutPrefix(tag, model.TagIncomplete); found {
 			keys = append(keys, key)
 		}
 	}
 	if len(keys) != 1 {
 		return 0, len(keys) > 0
 	}
-	for _, tag := range v.Tags {
-		if text, ok := strings.CutPrefix(tag, model.TagErased+keys[0]+":"); ok {
-			if n, err := strconv.ParseInt(text, 10, 64); err == nil && n > from && n <= v.Size {
-				from = n
-			}
+
+	for _, tag := range volume.Tags {
+		text, found := strings.CutPrefix(tag, model.TagErased+keys[0]+":")
+		if !found {
+			continue
+		}
+		recorded, err := strconv.ParseInt(text, 10, 64)
+		if err == nil && recorded <= volume.Size {
+			offset = max(offset, recorded)
 		}
 	}
-	return from, true
+	return offset, true
 }
 
-// mark tags the volume as incomplete and records the offset reached.
-func (k volumeErase) mark(ctx context.Context, key string, v model.Volume, at int64) error {
-	add := []string{model.TagIncomplete + key, fmt.Sprintf("%s%s:%d", model.TagErased, key, at)}
-	return k.Engine.Retag(ctx, activation.Work{Key: key}, v, add, deps.EraseTags(v, add...))
+// mark tags the volume as incomplete and records the offset reached. It replaces all earlier tags of these two kinds.
+func (k volumeErase) mark(ctx context.Context, key string, volume model.Volume, offset int64) error {
+	add := []string{model.TagIncomplete + key, fmt.Sprintf("%s%s:%d", model.TagErased, key, offset)}
+	return k.Engine.Retag(ctx, activation.Work{Key: key}, volume, add, deps.EraseTags(volume, add...))
 }
 
 // Tend implements command.Tender. It periodically records the offset in a tag.
-func (k volumeErase) Tend(ctx context.Context, c command.Command, s command.Status) error {
-	if s.Progress.Phase == phaseChecking || !k.marks.due(c.Key, s.Progress.Done, k.Now()) {
+func (k volumeErase) Tend(ctx context.Context, cmd command.Command, status command.Status) error {
+	offset := status.Progress.Done
+	if status.Progress.Phase == phaseChecking || !k.marks.due(cmd.Key, offset, k.Now()) {
 		return nil
 	}
-	var p erasePlan
-	if err := deps.DecodePlan(c, &p); err != nil {
+
+	var plan erasePlan
+	if err := deps.DecodePlan(cmd, &plan); err != nil {
 		return err
 	}
-	v, err := k.Engine.Lookup(ctx, p.Volume)
+	volume, err := k.Engine.Lookup(ctx, plan.Volume)
 	if err != nil {
 		return err
 	}
-	if v.ID != p.ID || !v.HasTag(model.TagIncomplete+c.Key) {
-		return nil // Finish tells
+	if volume.ID != plan.ID || !volume.HasTag(model.TagIncomplete+cmd.Key) {
+		return nil // Finish deals with the change
 	}
-	if err := k.mark(ctx, c.Key, v, s.Progress.Done); err != nil {
+
+	if err := k.mark(ctx, cmd.Key, volume, offset); err != nil {
 		return err
 	}
-	k.marks.written(c.Key, s.Progress.Done, k.Now())
+	k.marks.written(cmd.Key, offset, k.Now())
 	return nil
 }
 
 // markPause is the minimum interval between offset tags, each of which takes the cluster-wide VG lock.
 const markPause = 30 * time.Second
 
-// marks rate-limits offset tags. After a restart, the first one is written immediately.
-type marks struct {
+// markTimer limits the rate of offset tags. After a restart, the first one is written immediately.
+type markTimer struct {
 	mu   sync.Mutex
 	last map[string]lastMark // by the command's key
 }
 
+// lastMark is the offset tag that a command has written most recently.
 type lastMark struct {
-	when time.Time
-	at   int64
+	when   time.Time
+	offset int64
 }
 
-func newMarks() *marks { return &marks{last: map[string]lastMark{}} }
+func newMarkTimer() *markTimer { return &markTimer{last: map[string]lastMark{}} }
 
-func (m *marks) due(key string, at int64, now time.Time) bool {
+// due reports whether the command with a key should record an offset now.
+func (m *markTimer) due(key string, offset int64, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l, known := m.last[key]
-	return !known || at > l.at && now.Sub(l.when) >= markPause
+	last, known := m.last[key]
+	if !known {
+		return true
+	}
+	return offset > last.offset && now.Sub(last.when) >= markPause
 }
 
-func (m *marks) written(key string, at int64, now time.Time) {
+func (m *markTimer) written(key string, offset int64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.last[key] = lastMark{now, at}
+	m.last[key] = lastMark{when: now, offset: offset}
 }
 
-func (m *marks) forget(key string) {
+func (m *markTimer) forget(key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.last, key)

@@ -9,7 +9,7 @@ import (
 
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
-	marks := newMarks()
+	marks := newMarkTimer()
 	return []deps.Type{
 		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d}), Recovery: deps.OnlyCreates},
 		{
@@ -30,7 +30,7 @@ func Types(d deps.Deps) []deps.Type {
 		},
 		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata},
 		{Name: api.KindVolumeAssign, Access: deps.Members, Kind: deps.Direct(volumeAssign{d}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(volumeErase{d, false, marks}), Recovery: deps.OnlyDestroys},
-		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(volumeErase{d, true, marks}), Recovery: deps.OnlyDestroys},
+		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(newErase(d, marks)), Recovery: deps.OnlyDestroys},
+		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(newDelete(d, marks)), Recovery: deps.OnlyDestroys},
 	}
 }
