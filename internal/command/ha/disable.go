@@ -10,35 +10,36 @@ import (
 	"virtlvm/internal/command/shared/membership"
 )
 
-// disable is ha.disable.
+// disable implements ha.disable. It follows the protocol of enable, but removes the policy from the guest's record.
 type disable struct{ membership.Base }
 
-func (k disable) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
-	return k.RecordHolder(ctx, a.Guest), nil
+func (k disable) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k disable) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	e, p, err := k.FindReadable(ctx, a.Guest)
+func (k disable) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+	entry, err := k.FindReadable(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if e.Guest.HA != nil {
-		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", e.Name)
+	if entry.Guest.HA != nil {
+		api.Warn(ctx, api.WarnProtection, "", "guest %s stays down if its host fails", entry.Name)
 	}
-	return p.Encode()
+	return membership.PlanFor(entry).CommandPlan(), nil
 }
 
-func (k disable) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	return k.Perform(ctx, c, "disable automatic restart of "+p.Guest, deps.Done("guest %s is not restarted automatically", p.Guest), func() error {
-		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
-			g.HA, g.Run.Attempts = nil, nil
-			return nil
-		})
+func (k disable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
+		guest.HA = nil
+		guest.Run.Attempts = nil
+		return nil
 	})
+	done := deps.Done("guest %s is not restarted automatically", plan.Guest)
+	return k.ConcludeWork(ctx, cmd, "disable automatic restart of "+plan.Guest, done, err)
 }
 
-func (k disable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, _ membership.Plan) bool {
-		return registered && e.Guest.HA == nil
+func (k disable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool {
+		return guest != nil && guest.HA == nil
 	})
 }

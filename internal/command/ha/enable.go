@@ -1,7 +1,6 @@
 package ha
 
 import (
-	"cmp"
 	"context"
 	"reflect"
 	"regexp"
@@ -26,137 +25,222 @@ const (
 	maxDelay        = 3600 // seconds
 )
 
+// validGroup matches the name of a keep-apart group, or "" for none.
 var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 
-// enable is ha.enable.
+// enable implements ha.enable.
+//
+// Steps:
+//  1. Plan computes the new policy, and checks that other hosts can restart the guest.
+//  2. Finish stores the policy in the guest's record, and clears the restart attempts. The other hosts are told.
+//
+// Commit point: the write of the record.
+//
+// After a crash: the record has either the old policy or the new one. The executor repeats Finish when it returns. While it
+// is unavailable, the origin judges the command by the policy in the record.
 type enable struct{ membership.Base }
 
-func (k enable) Place(ctx context.Context, a api.HAArgs) (string, error) {
-	return k.RecordHolder(ctx, a.Guest), nil
+func (k enable) Place(ctx context.Context, args api.HAArgs) (string, error) {
+	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k enable) Plan(ctx context.Context, a api.HAArgs) (command.Plan, error) {
-	e, p, err := k.FindReadable(ctx, a.Guest)
+func (k enable) Plan(ctx context.Context, args api.HAArgs) (command.Plan, error) {
+	entry, err := k.FindReadable(ctx, args.Guest)
 	if err != nil {
 		// Do not advise a registration that would be refused.
-		if dom, _, missing := k.Local().Find(a.Guest); missing == nil {
-			if _, why := k.ExclusiveDisks(ctx, dom); api.KindOf(why) == api.KindUnsupported {
-				err = deps.Unsupported("cannot enable automatic restart of %s: %v", a.Guest, why)
-			}
+		if obstacle := k.registrationObstacle(ctx, args.Guest); obstacle != nil {
+			return command.Plan{}, deps.Unsupported("cannot enable automatic restart of %s: %v", args.Guest, obstacle)
 		}
 		return command.Plan{}, err
 	}
-	if p.Policy, err = k.policy(ctx, a, e.Guest.HA); err == nil {
-		err = k.checkDisks(ctx, e)
-	}
-	if err == nil {
-		err = k.checkState(ctx, e, p.Policy)
-	}
-	if err == nil {
-		err = k.checkHosts(ctx, e, p.Policy)
-	}
+
+	plan := membership.PlanFor(entry)
+	plan.Policy, err = k.checkedPolicy(ctx, args, entry)
 	if err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot enable automatic restart of %s: %v", e.Name, err)
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot enable automatic restart of %s: %v", entry.Name, err)
 	}
-	if run := e.Guest.Run; p.Policy.Apart != "" && run.Open {
-		if others := k.Registry.Members(ctx).Beside(p.Policy.Apart, e.Name, run.Host.Name); len(others) > 0 {
-			api.Warn(ctx, api.WarnPlacement, run.Host.Name, "it shares %s with %s; separate them with 'virtlvm cluster balance'", run.Host.Name, strings.Join(others, " and "))
-		}
-	}
-	return p.Encode()
+	k.warnIfNotApart(ctx, entry, plan.Policy.Apart)
+	return plan.CommandPlan(), nil
 }
 
-// policy applies the arguments to the current policy.
-func (k enable) policy(ctx context.Context, a api.HAArgs, current *registration.Policy) (*registration.Policy, error) {
-	p := *cmp.Or(current, &registration.Policy{MaxRestarts: defaultRestarts})
-	p.Priority, p.MaxRestarts = *cmp.Or(a.Priority, &p.Priority), *cmp.Or(a.MaxRestarts, &p.MaxRestarts)
-	if p.MaxRestarts < 1 || p.MaxRestarts > maxRestarts {
-		return nil, deps.BadRequest("invalid number of restarts %d; specify 1 to %d", p.MaxRestarts, maxRestarts)
+// registrationObstacle returns why the disks of a guest on this host rule out its registration. It returns nil if they
+// are not known to.
+func (k enable) registrationObstacle(ctx context.Context, guest string) error {
+	dom, _, err := k.Local().Find(guest)
+	if err != nil {
+		return nil //nolint:nilerr // without a definition, nothing is known about the disks
 	}
-	if p.Apart = *cmp.Or(a.Apart, &p.Apart); !validGroup.MatchString(p.Apart) {
-		return nil, deps.BadRequest("invalid keep-apart group %q; specify one name of up to 64 letters, digits, dots, dashes and underscores", p.Apart)
+	if _, err := k.ExclusiveDisks(ctx, dom); api.KindOf(err) == api.KindUnsupported {
+		return err
 	}
-	if p.Delay = *cmp.Or(a.Delay, &p.Delay); p.Delay < 0 || p.Delay > maxDelay {
-		return nil, deps.BadRequest("invalid delay of %d seconds; specify at most one hour", p.Delay)
+	return nil
+}
+
+// checkedPolicy returns the new policy of a guest, or why the guest could not be restarted under it.
+func (k enable) checkedPolicy(ctx context.Context, args api.HAArgs, entry registration.Entry) (*registration.Policy, error) {
+	policy := updatedPolicy(entry.Guest.HA, args)
+	if err := checkLimits(policy); err != nil {
+		return nil, err
 	}
-	if a.Hosts == nil {
-		return &p, nil
-	}
-	known, err := k.Engine.Hosts(ctx)
-	p.Hosts = slices.Compact(slices.Sorted(slices.Values(*a.Hosts)))
-	for _, host := range p.Hosts {
-		if known[host] == nil {
-			return nil, cmp.Or(err, deps.BadRequest("unknown host %q; see 'virtlvm host list'", host))
+	if args.Hosts != nil {
+		if err := k.checkHostsKnown(ctx, policy.Hosts); err != nil {
+			return nil, err
 		}
 	}
-	return &p, nil
+
+	if err := k.checkDisks(ctx, entry); err != nil {
+		return nil, err
+	}
+	if err := k.checkState(ctx, entry, policy); err != nil {
+		return nil, err
+	}
+	if err := k.checkHostWatchdogs(ctx, entry, policy); err != nil {
+		return nil, err
+	}
+	return policy, nil
+}
+
+// updatedPolicy applies the arguments to a copy of the current policy, or to the default policy if current is nil.
+func updatedPolicy(current *registration.Policy, args api.HAArgs) *registration.Policy {
+	policy := registration.Policy{MaxRestarts: defaultRestarts}
+	if current != nil {
+		policy = *current
+	}
+
+	if args.Priority != nil {
+		policy.Priority = *args.Priority
+	}
+	if args.MaxRestarts != nil {
+		policy.MaxRestarts = *args.MaxRestarts
+	}
+	if args.Apart != nil {
+		policy.Apart = *args.Apart
+	}
+	if args.Delay != nil {
+		policy.Delay = *args.Delay
+	}
+	if args.Hosts != nil {
+		policy.Hosts = slices.Compact(slices.Sorted(slices.Values(*args.Hosts)))
+	}
+	return &policy
+}
+
+func checkLimits(policy *registration.Policy) error {
+	switch {
+	case policy.MaxRestarts < 1 || policy.MaxRestarts > maxRestarts:
+		return deps.BadRequest("invalid number of restarts %d; specify 1 to %d", policy.MaxRestarts, maxRestarts)
+	case !validGroup.MatchString(policy.Apart):
+		return deps.BadRequest("invalid keep-apart group %q; specify one name of up to 64 letters, digits, dots, dashes and underscores",
+			policy.Apart)
+	case policy.Delay < 0 || policy.Delay > maxDelay:
+		return deps.BadRequest("invalid delay of %d seconds; specify at most one hour", policy.Delay)
+	}
+	return nil
+}
+
+// checkHostsKnown refuses a name that is not that of a host. An incomplete list of hosts matters only if it lacks a name.
+func (k enable) checkHostsKnown(ctx context.Context, hosts []string) error {
+	known, listErr := k.Engine.Hosts(ctx)
+	for _, host := range hosts {
+		if known[host] != nil {
+			continue
+		}
+		if listErr != nil {
+			return listErr
+		}
+		return deps.BadRequest("unknown host %q; see 'virtlvm host list'", host)
+	}
+	return nil
 }
 
 // checkDisks refuses a guest that no lock protects, or whose data would stay behind on a failed host.
-func (k enable) checkDisks(ctx context.Context, e registration.Entry) error {
-	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
+func (k enable) checkDisks(ctx context.Context, entry registration.Entry) error {
+	dom, err := domain.Parse([]byte(entry.Guest.Definition.XML))
 	if err != nil {
 		return err
 	}
-	if disks, err := k.ExclusiveDisks(ctx, dom); err != nil || len(disks) == 0 {
-		return cmp.Or(err, deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move --to-vg'"))
+	disks, err := k.ExclusiveDisks(ctx, dom)
+	if err != nil {
+		return err
 	}
-	if disk := k.Registry.LocalDisk(dom); disk != "" {
-		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move --to-vg', or detach it", disk)
+	if len(disks) == 0 {
+		return deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move --to-vg'")
+	}
+	if local := k.Registry.LocalDisk(dom); local != "" {
+		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move --to-vg', or detach it", local)
 	}
 	return nil
 }
 
 // checkState refuses a guest whose NVRAM or TPM state an allowed host could not install.
-func (k enable) checkState(ctx context.Context, e registration.Entry, p *registration.Policy) error {
-	live, err := k.Engine.LiveHosts(ctx, e.Volume.VG)
+func (k enable) checkState(ctx context.Context, entry registration.Entry, policy *registration.Policy) error {
+	live, err := k.Engine.LiveHosts(ctx, entry.Volume.VG)
 	tolerate.Warn(ctx, "check that all hosts can install the guest's state", err)
-	hosts := slices.DeleteFunc(live, func(host string) bool { return !p.Allows(host) })
-	for _, c := range k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: e.Name, Definition: []byte(e.Guest.Definition.XML)}) {
-		if problems := c.Fits[0].StateProblems; len(problems) > 0 {
-			return deps.Unsupported("%s could not install its state: %s", c.Host, strings.Join(problems, "; also, "))
+	allowed := slices.DeleteFunc(live, func(host string) bool { return !policy.Allows(host) })
+
+	guest := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML)}
+	for _, candidate := range k.Placement().Survey(ctx, k.Peers, allowed, guest) {
+		if problems := candidate.Fits[0].StateProblems; len(problems) > 0 {
+			return deps.Unsupported("%s could not install its state: %s", candidate.Host, strings.Join(problems, "; also, "))
 		}
 	}
 	return nil
 }
 
-// checkHosts requires a watchdog on the guest's host and on those that may restart it.
-func (k enable) checkHosts(ctx context.Context, e registration.Entry, p *registration.Policy) (err error) {
-	return k.CheckWatchdogs(ctx, e.Volume.VG, func(host string) bool {
-		return p.Allows(host) || e.Guest.Run.Open && e.Guest.Run.Host.Name == host
+// checkHostWatchdogs requires a watchdog on the guest's host and on those that may restart it.
+func (k enable) checkHostWatchdogs(ctx context.Context, entry registration.Entry, policy *registration.Policy) error {
+	run := entry.Guest.Run
+	return k.CheckWatchdogs(ctx, entry.Volume.VG, func(host string) bool {
+		runsThere := run.Open && run.Host.Name == host
+		return policy.Allows(host) || runsThere
 	})
 }
 
-func (k enable) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	return k.Perform(ctx, c, "enable automatic restart of "+p.Guest, k.enabled(ctx, p), func() error {
-		return k.Registry.Change(ctx, p.UUID, func(g *registration.Guest) error {
-			if g.HA == nil && !g.Run.Open { // a failure from before is not a reason to start it now
-				g.Run.Wanted = false
-			}
-			g.HA, g.Run.Attempts = p.Policy, nil
-			return nil
-		})
+// warnIfNotApart warns if a running guest shares its host with other members of a keep-apart group.
+func (k enable) warnIfNotApart(ctx context.Context, entry registration.Entry, group string) {
+	run := entry.Guest.Run
+	if group == "" || !run.Open {
+		return
+	}
+	host := run.Host.Name
+	if others := k.Registry.Members(ctx).Beside(group, entry.Name, host); len(others) > 0 {
+		api.Warn(ctx, api.WarnPlacement, host, "it shares %s with %s; separate them with 'virtlvm cluster balance'",
+			host, strings.Join(others, " and "))
+	}
+}
+
+func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	done := k.successVerdict(ctx, plan)
+	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
+		if guest.HA == nil && !guest.Run.Open { // a failure from before is not a reason to start it now
+			guest.Run.Wanted = false
+		}
+		guest.HA = plan.Policy
+		guest.Run.Attempts = nil
+		return nil
 	})
+	return k.ConcludeWork(ctx, cmd, "enable automatic restart of "+plan.Guest, done, err)
 }
 
-// enabled names the outages that the guest is still exposed to.
-func (k enable) enabled(ctx context.Context, p membership.Plan) command.Verdict {
-	v := deps.Done("guest %s is restarted automatically", p.Guest)
-	e, _ := k.Registry.Lookup(p.UUID)
-	if e.Guest == nil {
-		return v
+// successVerdict returns the verdict on a success. It names the outages that the guest is still exposed to.
+func (k enable) successVerdict(ctx context.Context, plan membership.Plan) command.Verdict {
+	verdict := deps.Done("guest %s is restarted automatically", plan.Guest)
+	entry, _ := k.Registry.Lookup(plan.UUID)
+	if entry.Guest == nil {
+		return verdict
 	}
-	if b, err := departure.Read(ctx, k.Records()); err == nil && !b.Network {
-		v.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
+
+	if board, err := departure.Read(ctx, k.Records()); err == nil && !board.Network {
+		verdict.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
 	}
-	if dom, err := domain.Parse([]byte(e.Guest.Definition.XML)); err == nil && !dom.Panic.Device {
-		v.Reason += "; to restart it after a kernel panic, run 'virtlvm guest set " + message.Quote(p.Guest) + " --panic-device'"
+	if dom, err := domain.Parse([]byte(entry.Guest.Definition.XML)); err == nil && !dom.Panic.Device {
+		verdict.Reason += "; to restart it after a kernel panic, run 'virtlvm guest set " + message.Quote(plan.Guest) + " --panic-device'"
 	}
-	return v
+	return verdict
 }
 
-func (k enable) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, p membership.Plan) bool {
-		return registered && reflect.DeepEqual(e.Guest.HA, p.Policy)
+func (k enable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, plan membership.Plan) bool {
+		return guest != nil && reflect.DeepEqual(guest.HA, plan.Policy)
 	})
 }

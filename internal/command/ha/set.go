@@ -10,75 +10,107 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// settings is ha.set. Its arguments are its plan.
+// settings implements ha.set. Its arguments are its plan.
+//
+// Steps:
+//  1. Finish locks the cluster's record, which it creates if necessary.
+//  2. It stores the setting in that record.
+//
+// Commit point: the write of the record.
+//
+// After a crash: the record has either the old setting or the new one. A restarted daemon repeats Finish. After a restart of
+// the host, the setting may have been changed elsewhere, so the executor only reports whether the requested one is in
+// effect. The origin does the same while the executor is unavailable.
 type settings struct{ deps.Deps }
 
 func (settings) Place(context.Context, api.HASetArgs) (string, error) { return "", nil }
 
-func (k settings) Plan(ctx context.Context, a api.HASetArgs) (command.Plan, error) {
-	if a.NetworkFailover == nil {
+func (k settings) Plan(ctx context.Context, args api.HASetArgs) (command.Plan, error) {
+	if args.NetworkFailover == nil {
 		return command.Plan{}, deps.BadRequest("no setting is specified")
 	}
 	if _, err := k.OpenVGs(ctx); err != nil {
 		return command.Plan{}, err
 	}
-	b, err := departure.Read(ctx, k.Records())
+	board, err := departure.Read(ctx, k.Records())
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if b.Network && !*a.NetworkFailover {
+
+	failover := *args.NetworkFailover
+	if board.Network && !failover {
 		api.Warn(ctx, api.WarnProtection, "", "protected guests now stay on a host that has lost their network")
 	}
-	live, unread := k.Engine.LiveHosts(ctx)
-	tolerate.Warn(ctx, "check the releases of the other hosts", unread)
-	for _, host := range live {
-		if *a.NetworkFailover && api.Outdated(k.Require(ctx, api.FeatureFailover, host)) {
+	live, err := k.Engine.LiveHosts(ctx)
+	tolerate.Warn(ctx, "check the releases of the other hosts", err)
+	if failover {
+		k.warnOfOldHosts(ctx, live)
+	}
+	return command.Plan{Targets: []command.Target{deps.GuestTarget("ha settings", "HA settings")}, Record: args}, nil
+}
+
+// warnOfOldHosts warns of each host whose release lacks network failover.
+func (k settings) warnOfOldHosts(ctx context.Context, hosts []string) {
+	for _, host := range hosts {
+		if api.Outdated(k.Require(ctx, api.FeatureFailover, host)) {
 			api.Warn(ctx, api.WarnOutdated, host, "virtlvm on %s neither gives up nor takes guests that have lost their network; upgrade it", host)
 		}
 	}
-	return command.Plan{Targets: []command.Target{deps.GuestTarget("ha settings", "HA settings")}, Record: a}, nil
 }
 
-func (k settings) Finish(ctx context.Context, c command.Command, a api.HASetArgs, _ command.Status) (command.Verdict, error) {
-	if c.Rebooted { // it may have been changed on another host since
-		v, err := k.Investigate(ctx, c)
+func (k settings) Finish(ctx context.Context, cmd command.Command, args api.HASetArgs, _ command.Status) (command.Verdict, error) {
+	if cmd.Rebooted { // it may have been changed on another host since
+		verdict, err := k.Investigate(ctx, cmd)
 		if err != nil {
-			return v, err
+			return command.Verdict{}, err
 		}
-		return k.Conclude(ctx, c.Key, v)
+		return k.Conclude(ctx, cmd.Key, verdict)
 	}
+
+	err := k.store(ctx, cmd.Key, args)
+	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot change the HA settings: %v", err))
+	}
+	return k.Conclude(ctx, cmd.Key, inEffect(args))
+}
+
+// store writes the settings to the cluster's record, for the command with a key.
+func (k settings) store(ctx context.Context, key string, args api.HASetArgs) error {
 	vgs, err := k.OpenVGs(ctx)
-	if err == nil {
-		err = departure.Update(ctx, k.Records(), c.Key, vgs, func(b *departure.Board) { b.Network = *a.NetworkFailover })
+	if err != nil {
+		return err
 	}
-	switch {
-	case deps.Retryable(ctx, err) && c.Cancelled == "":
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot change the HA settings: %v", err))
-	}
-	return k.Conclude(ctx, c.Key, inEffect(a))
+	return departure.Update(ctx, k.Records(), key, vgs, func(board *departure.Board) { board.Network = *args.NetworkFailover })
 }
 
-func inEffect(a api.HASetArgs) command.Verdict {
-	return deps.Done("network failover is %s", map[bool]string{true: "on", false: "off"}[*a.NetworkFailover])
+// inEffect returns the verdict on a command whose settings are stored.
+func inEffect(args api.HASetArgs) command.Verdict {
+	state := "off"
+	if *args.NetworkFailover {
+		state = "on"
+	}
+	return deps.Done("network failover is %s", state)
 }
 
-func (k settings) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	var a api.HASetArgs
-	if err := deps.DecodeArgs(c.Args, &a); err != nil {
+func (k settings) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var args api.HASetArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
 		return command.Verdict{}, err
 	}
-	b, err := departure.Read(ctx, k.Records())
+	board, err := departure.Read(ctx, k.Records())
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	if a.NetworkFailover == nil || b.Network != *a.NetworkFailover {
-		return deps.NotDone("%s failed before it had changed the HA settings; repeat the command", c.Executor), nil
+
+	if args.NetworkFailover == nil || board.Network != *args.NetworkFailover {
+		return deps.NotDone("%s failed before it had changed the HA settings; repeat the command", cmd.Executor), nil
 	}
-	return inEffect(a), nil
+	return inEffect(args), nil
 }
 
-func (settings) Result(_ context.Context, _ command.Command, a api.HASetArgs) any {
-	return api.HASetResult{NetworkFailover: *a.NetworkFailover}
+func (settings) Result(_ context.Context, _ command.Command, args api.HASetArgs) any {
+	return api.HASetResult{NetworkFailover: *args.NetworkFailover}
 }

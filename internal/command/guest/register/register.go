@@ -1,12 +1,11 @@
 package register
 
 import (
-	"cmp"
 	"context"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
@@ -16,117 +15,191 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// register is guest.register.
+// register implements guest.register. Finish does all the work.
+//
+// Steps:
+//  1. Acquire the exclusive disks of a guest that does not run here. A running guest holds them itself.
+//  2. Create the record, unless it exists, and store this host's copy of the guest in it.
+//  3. Tag the record as registered.
+//  4. Tell the other hosts, which then read the record. One that is not reached causes a warning.
+//
+// Commit point: step 3.
+//
+// After a crash: before the commit point the guest is not registered, although its record may exist. The executor repeats
+// all steps when it returns. After the commit point it omits steps 2 and 3, and any host that scans the VG finds the
+// registration. While the executor is unavailable, the origin judges the command by the record.
 type register struct{ membership.Base }
 
 // Place implements deps.Command. The current copy of the guest is the one to register.
-func (k register) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
-	if k.Registered(a.Guest) {
+func (k register) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+	if k.Registered(args.Guest) {
 		return "", nil
 	}
-	return k.HostOf(ctx, a.Guest)
+	return k.HostOf(ctx, args.Guest)
 }
 
-func (k register) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	switch e, err := k.FindRegistered(ctx, a.Guest); {
-	case err == nil && e.Err != nil:
-		return command.Plan{}, e.Err
-	case err == nil:
-		if dom, _, err := k.Local().Find(a.Guest); err == nil && dom.UUID != e.UUID {
-			return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'", a.Guest, e.UUID)
-		}
-		return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.Encode()
-	case api.KindOf(err) != api.KindNotFound:
-		return command.Plan{}, err
-	}
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
-	if err == nil {
-		err = cmp.Or(g.CheckHere(), g.CheckNotSavedElsewhere())
+func (k register) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+	entry, err := k.FindRegistered(ctx, args.Guest)
+	if api.KindOf(err) == api.KindNotFound {
+		return k.planNew(ctx, args.Guest)
 	}
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if why := g.Stale(k.Host); why != "" {
-		return command.Plan{}, deps.InUse("cannot register %s from %s: %s; register it with --host %s", a.Guest, k.Host, why, g.Host)
+	if entry.Err != nil {
+		return command.Plan{}, entry.Err
 	}
-	if !g.Running() && k.Lookup().Outdated(ctx, g.Copy) {
-		return command.Plan{}, deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; start the host on which it last ran, or correct it with 'virsh edit'", a.Guest, g.Host)
+
+	// The name is registered already, so there is nothing to do, unless it is the name of a different guest.
+	if dom, _, err := k.Local().Find(args.Guest); err == nil && dom.UUID != entry.UUID {
+		return command.Plan{}, deps.InUse("another guest named %s is registered (UUID %s); rename this one with 'virsh domrename'",
+			args.Guest, entry.UUID)
 	}
-	dom, running, err := k.Local().Find(a.Guest)
-	if err != nil {
-		return command.Plan{}, err
-	}
-	disks, err := k.eligible(ctx, dom, running)
-	if err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot register %s: %v", a.Guest, err)
-	}
-	p := membership.Plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
-	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
-	return p.Encode()
+	return membership.PlanFor(entry).CommandPlan(), nil
 }
 
-// eligible returns the exclusive disks of a guest that can be registered from this host.
-func (k register) eligible(ctx context.Context, dom *domain.Domain, running bool) ([]model.Volume, error) {
-	switch defined, err := k.Local().Defined(dom.Name); {
-	case err != nil:
+// planNew plans the registration of a guest that has none. Its record is created in the VG of its first exclusive disk.
+func (k register) planNew(ctx context.Context, name string) (command.Plan, error) {
+	guest, err := k.Lookup().Resolve(ctx, name)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.checkCurrentCopy(ctx, name, guest); err != nil {
+		return command.Plan{}, err
+	}
+
+	dom, running, err := k.Local().Find(name)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	disks, err := k.eligibleDisks(ctx, dom, running)
+	if err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot register %s: %v", name, err)
+	}
+
+	plan := membership.Plan{Guest: dom.Name, UUID: dom.UUID, Record: record.VolumeName(disks[0].VG, dom.UUID), Disks: model.Names(disks)}
+	api.WarnAll(ctx, api.WarnNotChecked, guest.Caveats())
+	return plan.CommandPlan(), nil
+}
+
+// checkCurrentCopy returns nil if this host has the current copy of a guest, and that copy has its current disks.
+func (k register) checkCurrentCopy(ctx context.Context, name string, guest lookup.Guest) error {
+	if err := guest.CheckHere(); err != nil {
+		return err
+	}
+	if err := guest.CheckNotSavedElsewhere(); err != nil {
+		return err
+	}
+	if why := guest.Stale(k.Host); why != "" {
+		return deps.InUse("cannot register %s from %s: %s; register it with --host %s", name, k.Host, why, guest.Host)
+	}
+	if !guest.Running() && k.Lookup().Outdated(ctx, guest.Copy) {
+		return deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
+			"start the host on which it last ran, or correct it with 'virsh edit'", name, guest.Host)
+	}
+	return nil
+}
+
+// eligibleDisks returns the exclusive disks of a guest, of which there is at least one. It refuses a guest that cannot be
+// registered from this host.
+func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running bool) ([]model.Volume, error) {
+	defined, err := k.Local().Defined(dom.Name)
+	if err != nil {
 		return nil, err
-	case defined == nil || defined.UUID != dom.UUID:
+	}
+	if defined == nil || defined.UUID != dom.UUID {
 		return nil, deps.BadRequest("it is transient; give it a definition on %s with 'virsh define'", k.Host)
 	}
+
 	disks, err := k.ExclusiveDisks(ctx, dom)
 	if err != nil {
 		return nil, err
 	}
 	if len(disks) == 0 {
-		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; see 'virtlvm guest move --to-vg'")
+		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; " +
+			"see 'virtlvm guest move --to-vg'")
 	}
-	for _, v := range disks {
-		if err := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{Guest: dom.UUID}, v, model.RoleWritable)); err != nil {
+	for _, disk := range disks {
+		if err := checkLockable(ctx, k.Deps, dom.UUID, disk); err != nil {
 			return nil, err
 		}
 	}
-	if dom.Saved && !running { // holding the disks here would make an outdated image look valid
-		for _, v := range disks {
-			host, err := k.Registry.LastHolder(ctx, v)
-			if err != nil {
-				return nil, err
-			}
-			if host != "" {
-				return nil, deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first", k.Host, host, v.Name(), dom.Name)
-			}
+
+	if dom.Saved && !running {
+		if err := k.checkSavedImage(ctx, dom, disks); err != nil {
+			return nil, err
 		}
 	}
-	for host, err := range k.Registry.Watchdogs(ctx, disks[0].VG) {
-		if !api.Outdated(err) {
-			continue
-		}
-		if there, err := api.CallGuest.Do(ctx, k.Peers, host, api.GuestQuery{UUID: dom.UUID}); err == nil && there.Defined {
-			return nil, deps.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; upgrade that host, or undefine the guest there", host)
-		}
+	if err := k.checkOldHosts(ctx, dom, disks[0].VG); err != nil {
+		return nil, err
 	}
 	return disks, nil
 }
 
-func (k register) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	if len(p.Disks) == 0 {
-		return deps.Done("guest %s is already registered", p.Guest), nil
-	}
-	return k.Perform(ctx, c, "register "+p.Guest, deps.Done("guest %s is registered", p.Guest), func() error {
-		w := activation.Work{Key: c.Key, Guest: p.UUID}
-		_, running, err := k.Local().Find(p.Guest)
-		for _, name := range p.Disks {
-			if err == nil && !running {
-				_, err = k.Engine.Acquire(ctx, w, name, model.RoleWritable)
-			}
-		}
+// checkLockable returns nil if this host can lock a disk exclusively for the guest with a UUID. A lock that another host
+// only retains is no obstacle.
+func checkLockable(ctx context.Context, d deps.Deps, uuid string, disk model.Volume) error {
+	refusal := d.Engine.Free(ctx, activation.Work{Guest: uuid}, disk, model.RoleWritable)
+	return d.UnlessRetained(ctx, disk, refusal)
+}
+
+// checkSavedImage refuses a guest whose managed-save image on this host is outdated. Holding its disks here would make
+// that image look valid.
+func (k register) checkSavedImage(ctx context.Context, dom *domain.Domain, disks []model.Volume) error {
+	for _, disk := range disks {
+		host, err := k.Registry.LastHolder(ctx, disk)
 		if err != nil {
 			return err
 		}
-		vg, _, _ := strings.Cut(p.Record, "/")
-		return k.Registry.Register(ctx, w, p.UUID, p.Guest, vg)
-	})
+		if host != "" {
+			return deps.InUse("its managed-save image on %s is outdated, because %s has held %s since; run 'virsh managedsave-remove %s' first",
+				k.Host, host, disk.Name(), dom.Name)
+		}
+	}
+	return nil
 }
 
-func (k register) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, c, func(_ registration.Entry, registered bool, _ membership.Plan) bool { return registered })
+// checkOldHosts refuses a guest that is also defined on a host of a VG whose release predates registration. The query for
+// watchdogs reveals such hosts.
+func (k register) checkOldHosts(ctx context.Context, dom *domain.Domain, vg string) error {
+	for host, queryErr := range k.Registry.Watchdogs(ctx, vg) {
+		if !api.Outdated(queryErr) {
+			continue
+		}
+		answer, err := api.CallGuest.Do(ctx, k.Peers, host, api.GuestQuery{UUID: dom.UUID})
+		if err == nil && answer.Defined {
+			return deps.Unsupported("it is also defined on %s, whose virtlvm is too old to keep that definition up to date; "+
+				"upgrade that host, or undefine the guest there", host)
+		}
+	}
+	return nil
+}
+
+func (k register) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	if len(plan.Disks) == 0 {
+		return deps.Done("guest %s is already registered", plan.Guest), nil
+	}
+	err := k.apply(ctx, cmd, plan)
+	return k.ConcludeWork(ctx, cmd, "register "+plan.Guest, deps.Done("guest %s is registered", plan.Guest), err)
+}
+
+func (k register) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
+	_, running, err := k.Local().Find(plan.Guest)
+	if err != nil {
+		return err
+	}
+
+	work := activation.Work{Key: cmd.Key, Guest: plan.UUID}
+	if !running {
+		for _, disk := range plan.Disks {
+			if _, err := k.Engine.Acquire(ctx, work, disk, model.RoleWritable); err != nil {
+				return err
+			}
+		}
+	}
+	return k.Registry.Register(ctx, work, plan.UUID, plan.Guest, plan.RecordVG())
+}
+
+func (k register) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool { return guest != nil })
 }

@@ -7,138 +7,178 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/membership"
-	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// reset is guest.reset-state.
+// reset implements guest.reset-state, which discards the NVRAM or the TPM state of a guest. Finish does all the work.
+//
+// Steps:
+//  1. Check again that the guest is shut off and not saved.
+//  2. If the guest is registered, delete the state from its record.
+//  3. Delete the state on this host, and then on each other host that has answered. The rest cause warnings.
+//
+// Commit point: step 2 for a registered guest, because every host follows the record before it starts the guest. For any
+// other guest there is none: the hosts are reset one at a time.
+//
+// After a crash: some hosts may still have the state. The executor repeats all steps when it returns. While it is
+// unavailable, the origin reports a failure, and the administrator repeats the command.
 type reset struct{ membership.Base }
 
-func (k reset) Place(ctx context.Context, a api.ResetStateArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+func (k reset) Place(ctx context.Context, args api.ResetStateArgs) (string, error) {
+	return k.HostOf(ctx, args.Guest)
 }
 
-func (k reset) Plan(ctx context.Context, a api.ResetStateArgs) (command.Plan, error) {
-	if !a.NVRAM && !a.TPM {
-		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", a.Guest)
+func (k reset) Plan(ctx context.Context, args api.ResetStateArgs) (command.Plan, error) {
+	if !args.NVRAM && !args.TPM {
+		return command.Plan{}, deps.BadRequest("select the state of guest %s to reset with --nvram, --tpm or both", args.Guest)
 	}
-	if e, err := k.FindRegistered(ctx, a.Guest); err == nil {
-		if e.Err != nil {
-			return command.Plan{}, e.Err
+	if entry, err := k.FindRegistered(ctx, args.Guest); err == nil {
+		if entry.Err != nil {
+			return command.Plan{}, entry.Err
 		}
-		if err := k.Registry.Refresh(ctx, e.UUID); err != nil {
+		if err := k.Registry.Refresh(ctx, entry.UUID); err != nil {
 			return command.Plan{}, err
 		}
 	}
-	dom, _, err := k.Local().Find(a.Guest)
+	dom, _, err := k.Local().Find(args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	p := membership.Plan{Guest: dom.Name, UUID: dom.UUID}
-	if _, _, err = k.checkStopped(ctx, p); err == nil {
-		p.State, err = k.selected(dom, a)
+
+	refuse := func(err error) error {
+		return api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
 	}
+	plan := membership.Plan{Guest: dom.Name, UUID: dom.UUID}
+	if _, err := k.checkStopped(ctx, plan); err != nil {
+		return command.Plan{}, refuse(err)
+	}
+	plan.State, err = k.selectedState(dom, args)
 	if err != nil {
-		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot reset the state of %s: %v", dom.Name, err)
+		return command.Plan{}, refuse(err)
 	}
-	return p.Encode()
+	return plan.CommandPlan(), nil
 }
 
-// selected returns the names of the state to reset. It refuses state that the guest does not keep in files.
-func (k reset) selected(dom *domain.Domain, a api.ResetStateArgs) (names []string, err error) {
-	text, unread := k.Local().Document(dom.Name)
-	if unread != nil {
-		return nil, unread
+// selectedState returns the names of the state to reset. It refuses state that the guest does not keep in files.
+func (k reset) selectedState(dom *domain.Domain, args api.ResetStateArgs) ([]string, error) {
+	document, err := k.Local().Document(dom.Name)
+	if err != nil {
+		return nil, err
 	}
-	if o, _ := domain.ReadOutline(text); a.NVRAM && !o.UEFI { //nolint:errcheck // it has been parsed before
+	outline, _ := domain.ReadOutline(document) //nolint:errcheck // it has been parsed before
+	if args.NVRAM && !outline.UEFI {
 		return nil, deps.BadRequest("it does not use UEFI; omit --nvram")
 	}
-	for _, l := range gueststate.Locations(dom, k.Resolver) {
-		if a.TPM && l.Name == gueststate.TPM || a.NVRAM && (l.Name == gueststate.NVRAM || l.Name == "varstore") {
-			names = append(names, l.Name)
+
+	selected := map[string]bool{gueststate.TPM: args.TPM, gueststate.NVRAM: args.NVRAM, "varstore": args.NVRAM}
+	var names []string
+	for _, location := range gueststate.Locations(dom, k.Resolver) {
+		if selected[location.Name] {
+			names = append(names, location.Name)
 		}
 	}
-	switch {
-	case a.TPM && !slices.Contains(names, gueststate.TPM):
+
+	if args.TPM && !slices.Contains(names, gueststate.TPM) {
 		return nil, deps.BadRequest("it has no emulated TPM that keeps its state in files; omit --tpm")
-	case a.NVRAM && !slices.Contains(names, gueststate.NVRAM):
+	}
+	if args.NVRAM && !slices.Contains(names, gueststate.NVRAM) {
 		return nil, deps.Unsupported("its NVRAM is not in a file; use 'virsh start --reset-nvram'")
 	}
 	return names, nil
 }
 
-// checkStopped fails unless the guest is shut off and not saved. It returns the hosts that answered, and why the others
-// did not.
-func (k reset) checkStopped(ctx context.Context, p membership.Plan) (answered []string, missed map[string]string, err error) {
-	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Guest, UUID: p.UUID})
-	switch {
-	case err != nil:
-		return nil, nil, err
-	case g.Running():
-		return nil, nil, deps.InUse("it is running on %s; stop it with 'virtlvm guest stop %s'", g.Host, p.Guest)
-	case g.SavedOn != "":
-		return nil, nil, deps.InUse("it has a managed-save image on %s; start it with 'virtlvm guest start %s', with or without --discard-saved, and stop it first", g.SavedOn, p.Guest)
-	}
-	all, missed := g.Hosts, map[string]string{}
-	for host, err := range all.Silent {
-		missed[host] = api.OneLine(err.Error())
-	}
-	for _, host := range all.Down {
-		missed[host] = "it is down"
-	}
-	if all.Err() == nil {
-		return all.Answered, missed, nil
-	}
-	// The lock of a disk shows whether it runs on a host that does not answer.
-	dom, _, err := k.Local().Find(p.Guest)
+// checkStopped fails unless the guest is shut off and not saved. It returns which hosts have answered.
+func (k reset) checkStopped(ctx context.Context, plan membership.Plan) (lookup.Hosts, error) {
+	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: plan.Guest, UUID: plan.UUID})
 	if err != nil {
-		return nil, nil, err
+		return lookup.Hosts{}, err
 	}
-	disks, unread := k.ExclusiveDisks(ctx, dom)
-	tolerate.Log(ctx, "find the disks of a guest", unread) // without any, that is unknown
-	if len(disks) == 0 {
-		return nil, nil, deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(all.Err().Error()))
+	if guest.Running() {
+		return lookup.Hosts{}, deps.InUse("it is running on %s; stop it with 'virtlvm guest stop %s'", guest.Host, plan.Guest)
 	}
-	return all.Answered, missed, k.UnlessRetained(ctx, disks[0], k.Engine.Free(ctx, activation.Work{Guest: p.UUID}, disks[0], model.RoleWritable))
+	if guest.SavedOn != "" {
+		return lookup.Hosts{}, deps.InUse("it has a managed-save image on %s; start it with 'virtlvm guest start %s', "+
+			"with or without --discard-saved, and stop it first", guest.SavedOn, plan.Guest)
+	}
+
+	if silence := guest.Hosts.Err(); silence != nil {
+		if err := k.checkStoppedByLock(ctx, plan, silence); err != nil {
+			return lookup.Hosts{}, err
+		}
+	}
+	return guest.Hosts, nil
 }
 
-func (k reset) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	result := api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
-	v, err := k.Perform(ctx, c, "reset the state of "+p.Guest, deps.Done("the %s state of guest %s was reset", strings.Join(p.State, " and "), p.Guest), func() (err error) {
-		answered, missed, err := k.checkStopped(ctx, p)
-		if err != nil {
-			return err
-		}
-		failed, err := k.Registry.ResetState(ctx, p.UUID, p.State, answered)
-		maps.Copy(missed, failed)
-		consequence := "if the guest is defined there, run the command again before you start it there"
-		if k.Registered(p.UUID) {
-			consequence = "it follows the record before it starts the guest"
-		}
-		result.NotReached = slices.Sorted(maps.Keys(missed))
-		for _, host := range result.NotReached {
-			api.Warn(ctx, api.WarnNotUpdated, host, "%s was not reset (%s): %s", host, missed[host], consequence)
-		}
+// checkStoppedByLock uses the lock of a disk to show that the guest does not run on a host that has not answered. silence
+// is the error that names such hosts.
+func (k reset) checkStoppedByLock(ctx context.Context, plan membership.Plan, silence error) error {
+	dom, _, err := k.Local().Find(plan.Guest)
+	if err != nil {
 		return err
-	})
-	if err != nil || v.Outcome != command.Done {
-		return v, err
 	}
-	return deps.WithResult(v, result)
+	disks, err := k.ExclusiveDisks(ctx, dom)
+	tolerate.Log(ctx, "find the disks of a guest", err) // without any, it is unknown whether the guest runs
+	if len(disks) == 0 {
+		return deps.Undetermined("cannot determine whether it is running: %s; see 'virtlvm host list'", api.OneLine(silence.Error()))
+	}
+	return checkLockable(ctx, k.Deps, plan.UUID, disks[0])
+}
+
+func (k reset) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	notReached, err := k.apply(ctx, plan)
+	done := deps.Done("the %s state of guest %s was reset", strings.Join(plan.State, " and "), plan.Guest)
+	verdict, err := k.ConcludeWork(ctx, cmd, "reset the state of "+plan.Guest, done, err)
+	if err != nil || verdict.Outcome != command.Done {
+		return verdict, err
+	}
+	return deps.WithResult(verdict, api.ResetStateResult{Guest: plan.Guest, UUID: plan.UUID, NotReached: notReached})
+}
+
+// apply resets the state, and returns the hosts on which it could not. It warns of them even if the reset fails.
+func (k reset) apply(ctx context.Context, plan membership.Plan) (notReached []string, err error) {
+	hosts, err := k.checkStopped(ctx, plan)
+	if err != nil {
+		return nil, err
+	}
+	reasons := unreachedHosts(hosts)
+	failed, resetErr := k.Registry.ResetState(ctx, plan.UUID, plan.State, hosts.Answered)
+	maps.Copy(reasons, failed)
+
+	consequence := "if the guest is defined there, run the command again before you start it there"
+	if k.Registered(plan.UUID) {
+		consequence = "it follows the record before it starts the guest"
+	}
+	notReached = slices.Sorted(maps.Keys(reasons))
+	for _, host := range notReached {
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s was not reset (%s): %s", host, reasons[host], consequence)
+	}
+	return notReached, resetErr
+}
+
+// unreachedHosts returns, for each host that has not answered, the reason.
+func unreachedHosts(hosts lookup.Hosts) map[string]string {
+	reasons := map[string]string{}
+	for host, err := range hosts.Silent {
+		reasons[host] = api.OneLine(err.Error())
+	}
+	for _, host := range hosts.Down {
+		reasons[host] = "it is down"
+	}
+	return reasons
 }
 
 // Investigate implements deps.Command. Missing state does not show which hosts were reached.
-func (k reset) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s became unavailable, and may not have reset the state on every host; run the command again while the guest is stopped", c.Executor), nil
+func (reset) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	return deps.NotDone("%s became unavailable, and may not have reset the state on every host; "+
+		"run the command again while the guest is stopped", cmd.Executor), nil
 }
 
-func (reset) Result(_ context.Context, _ command.Command, p membership.Plan) any {
-	return api.ResetStateResult{Guest: p.Guest, UUID: p.UUID}
+func (reset) Result(_ context.Context, _ command.Command, plan membership.Plan) any {
+	return api.ResetStateResult{Guest: plan.Guest, UUID: plan.UUID}
 }

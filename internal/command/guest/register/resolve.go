@@ -14,63 +14,98 @@ import (
 	"virtlvm/internal/command/shared/membership"
 )
 
-// resolve is guest.resolve.
+// resolve implements guest.resolve, which chooses one of a guest's definitions. It deals with three cases: conflicting
+// edits of a registered guest (this file), differing copies of a guest that is not registered (resolve_copies.go), and
+// disks that libvirt may have switched as the guest stopped (resolve_switch.go). Finish does all the work.
+//
+// Steps:
+//  1. If a switch of disks is undecided, lock the disks of the chosen definition and change the tags in its favour. For a
+//     registered guest, that is all.
+//  2. For conflicting edits, keep a copy of each, store the choice in the record, and remove the tags that make the
+//     record wait for an edit.
+//  3. For a guest that is not registered, make this host's copy the current one, and give its disks to the other hosts.
+//
+// Commit point: the change of the tags in step 1, and the write of the record in step 2. Step 3 changes one host at a time.
+//
+// After a crash: the executor repeats Finish when it returns. No other host continues the work. While the executor is
+// unavailable, the origin reports success only for conflicting edits, and only if the record has no conflict left.
 type resolve struct{ membership.Base }
 
-func (k resolve) Place(ctx context.Context, a api.ResolveEditArgs) (string, error) {
-	if k.unregistered(ctx, a) {
-		return a.Keep, nil
+func (k resolve) Place(ctx context.Context, args api.ResolveEditArgs) (string, error) {
+	if k.selectsCopy(ctx, args) {
+		return args.Keep, nil
 	}
-	return k.RecordHolder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k resolve) Plan(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
-	if k.unregistered(ctx, a) {
-		return k.planCopies(ctx, a)
+func (k resolve) Plan(ctx context.Context, args api.ResolveEditArgs) (command.Plan, error) {
+	if k.selectsCopy(ctx, args) {
+		return k.planCopies(ctx, args)
 	}
+
 	// Hosts submit their pending edits when they are asked for the guest. Those edits are then among the choices.
-	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: a.Guest})
+	guest, err := k.Lookup().Identify(ctx, lookup.Query{Name: args.Guest})
 	if err != nil && !deps.IsNotFound(err) {
 		return command.Plan{}, err
 	}
-	e, p, err := k.FindReadable(ctx, a.Guest)
+	entry, err := k.FindReadable(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	choices := append(e.Guest.ConflictHosts(), api.KeepStored)
-	switch _, waiting := e.Volume.HasTagOf(model.TagEdited); {
-	case len(choices) == 1 && !waiting:
-		return k.planStored(ctx, g, p, a.Keep)
-	case a.Keep == api.KeepStored:
-	case slices.Contains(choices, a.Keep):
-		p.Keep = a.Keep
-	case a.Keep == "" || a.Keep != e.Guest.Definition.Host:
-		return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s", e.Name, a.Keep, strings.Join(choices, " or --keep "))
+
+	plan := membership.PlanFor(entry)
+	conflictHosts := entry.Guest.ConflictHosts()
+	_, awaitsEdit := entry.Volume.HasTagOf(model.TagEdited)
+	if len(conflictHosts) == 0 && !awaitsEdit {
+		return k.planStored(ctx, guest, plan, args.Keep)
 	}
-	return p.Encode()
+
+	// The stored definition can also be selected by the host on which it was edited.
+	namesStoredHost := args.Keep != "" && args.Keep == entry.Guest.Definition.Host
+	switch {
+	case args.Keep == api.KeepStored:
+		return plan.CommandPlan(), nil
+	case slices.Contains(conflictHosts, args.Keep):
+		plan.Keep = args.Keep
+		return plan.CommandPlan(), nil
+	case namesStoredHost:
+		return plan.CommandPlan(), nil
+	}
+	choices := append(conflictHosts, api.KeepStored)
+	return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s",
+		entry.Name, args.Keep, strings.Join(choices, " or --keep "))
 }
 
-func (k resolve) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	if p.Record == "" {
-		return k.finishCopies(ctx, c, p)
+func (k resolve) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	if resolvesCopies(plan) {
+		return k.finishCopies(ctx, cmd, plan)
 	}
-	done := deps.Done("guest %s keeps its stored definition%s", p.Guest, p.Note)
-	if p.Keep != "" {
-		done = deps.Done("guest %s has the definition that was edited on %s", p.Guest, p.Keep)
+
+	var err error
+	if plan.Switches {
+		err = k.chooseDisks(ctx, cmd.Key, plan)
+	} else {
+		err = k.Registry.Resolve(ctx, plan.UUID, plan.Keep)
 	}
-	return k.Perform(ctx, c, "resolve the edits of "+p.Guest, done, func() error {
-		if p.Switches {
-			return k.chooseDisks(ctx, c.Key, p)
-		}
-		return k.Registry.Resolve(ctx, p.UUID, p.Keep)
-	})
+
+	done := deps.Done("guest %s keeps its stored definition%s", plan.Guest, plan.Note)
+	if plan.Keep != "" {
+		done = deps.Done("guest %s has the definition that was edited on %s", plan.Guest, plan.Keep)
+	}
+	return k.ConcludeWork(ctx, cmd, "resolve the edits of "+plan.Guest, done, err)
 }
 
-func (k resolve) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	if p := (membership.Plan{}); deps.DecodePlan(c, &p) == nil && p.Record == "" {
-		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'", c.Executor, p.Guest), nil
+func (k resolve) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan membership.Plan
+	err := deps.DecodePlan(cmd, &plan) // InvestigateRecord deals with a missing or unreadable plan
+	if err == nil && resolvesCopies(plan) {
+		return deps.NotDone("%s became unavailable, so other hosts may still have their own disks for guest %s; see 'virtlvm status'",
+			cmd.Executor, plan.Guest), nil
 	}
-	return k.InvestigateRecord(ctx, c, func(e registration.Entry, registered bool, p membership.Plan) bool {
-		return registered && len(e.Guest.Conflicts) == 0 && !p.Switches
-	})
+	return k.InvestigateRecord(ctx, cmd, conflictsResolved)
+}
+
+// conflictsResolved is the membership.Goal of guest.resolve. The record does not show whether a switch was decided.
+func conflictsResolved(guest *registration.Guest, plan membership.Plan) bool {
+	return guest != nil && len(guest.Conflicts) == 0 && !plan.Switches
 }

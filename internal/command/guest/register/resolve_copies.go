@@ -11,45 +11,59 @@ import (
 )
 
 // For a guest that is not registered, guest.resolve runs on the host to keep, and gives its disks to the other hosts.
-// Its plan has no record.
 
-// unregistered reports whether a request selects a host's copy of a guest that has no registration.
-func (k resolve) unregistered(ctx context.Context, a api.ResolveEditArgs) bool {
-	_, err := k.FindRegistered(ctx, a.Guest)
-	return api.KindOf(err) == api.KindNotFound && a.Keep != api.KeepStored && api.CheckHostName(a.Keep) == nil
+// selectsCopy reports whether a request selects a host's copy of a guest that has no registration.
+func (k resolve) selectsCopy(ctx context.Context, args api.ResolveEditArgs) bool {
+	_, err := k.FindRegistered(ctx, args.Guest)
+	keepsHost := args.Keep != api.KeepStored && api.CheckHostName(args.Keep) == nil
+	return api.KindOf(err) == api.KindNotFound && keepsHost
 }
 
-func (k resolve) planCopies(ctx context.Context, a api.ResolveEditArgs) (command.Plan, error) {
-	g, err := k.Lookup().Resolve(ctx, a.Guest)
+// resolvesCopies reports whether planCopies has made a plan. Only such a plan names no record.
+func resolvesCopies(plan membership.Plan) bool { return plan.Record == "" }
+
+func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (command.Plan, error) {
+	guest, err := k.Lookup().Resolve(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	kept, _ := g.On(k.Host)
-	p := membership.Plan{Guest: kept.Name, UUID: g.UUID, Keep: k.Host}
-	if err := k.planSwitches(ctx, g, &p); err != nil {
+	kept, _ := guest.On(k.Host)
+	plan := membership.Plan{Guest: kept.Name, UUID: guest.UUID, Keep: k.Host}
+	if err := k.planSwitches(ctx, guest, &plan); err != nil {
 		return command.Plan{}, err
 	}
+
 	switch {
-	case a.Keep != k.Host:
-		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", a.Keep, k.Host)
+	case args.Keep != k.Host:
+		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", args.Keep, k.Host)
 	case !kept.Defined:
-		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", a.Guest, k.Host)
-	case g.SavedOn != "" && g.SavedOn != k.Host:
-		return command.Plan{}, g.CheckNotSaved()
-	case !p.Switches && k.Lookup().Outdated(ctx, kept):
-		return command.Plan{}, deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", a.Guest, k.Host)
+		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", args.Guest, k.Host)
+	case guest.SavedOn != "" && guest.SavedOn != k.Host:
+		return command.Plan{}, guest.CheckNotSaved()
+	case !plan.Switches && k.Lookup().Outdated(ctx, kept):
+		return command.Plan{}, deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
+			"keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", args.Guest, k.Host)
 	}
-	if g.Copy = kept; len(g.Differences()) > 0 {
-		p.Note += "; before, " + strings.Join(g.Differences(), "; ")
+
+	guest.Copy = kept // so that the other copies are compared with this one
+	if differences := guest.Differences(); len(differences) > 0 {
+		plan.Note += "; before, " + strings.Join(differences, "; ")
 	}
-	return p.Encode()
+	return plan.CommandPlan(), nil
 }
 
-func (k resolve) finishCopies(ctx context.Context, c command.Command, p membership.Plan) (command.Verdict, error) {
-	return k.Perform(ctx, c, "resolve the definitions of "+p.Guest, deps.Done("guest %s has the disks that are defined on %s%s", p.Guest, p.Keep, p.Note), func() error {
-		if err := k.chooseDisks(ctx, c.Key, p); err != nil {
+func (k resolve) finishCopies(ctx context.Context, cmd command.Command, plan membership.Plan) (command.Verdict, error) {
+	err := k.spreadCopy(ctx, cmd.Key, plan)
+	done := deps.Done("guest %s has the disks that are defined on %s%s", plan.Guest, plan.Keep, plan.Note)
+	return k.ConcludeWork(ctx, cmd, "resolve the definitions of "+plan.Guest, done, err)
+}
+
+// spreadCopy makes the disks of this host's copy those of the guest on every host.
+func (k resolve) spreadCopy(ctx context.Context, key string, plan membership.Plan) error {
+	if plan.Switches {
+		if err := k.chooseDisks(ctx, key, plan); err != nil {
 			return err
 		}
-		return k.Updater().SpreadDisks(ctx, p.Guest, p.UUID)
-	})
+	}
+	return k.Updater().SpreadDisks(ctx, plan.Guest, plan.UUID)
 }

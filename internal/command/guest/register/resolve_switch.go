@@ -12,46 +12,50 @@ import (
 
 // If a guest has stopped while libvirt could switch its disks, guest.resolve also declares the chosen definition current.
 
-// planSwitches adds that decision to a plan, if it is due for this host's definition.
-func (k resolve) planSwitches(ctx context.Context, g lookup.Guest, p *membership.Plan) error {
-	if g.Running() {
+// planSwitches sets plan.Switches if this host's definition of a stopped guest has a switch that is undecided. It adds to
+// the note what the choice of that definition gives up.
+func (k resolve) planSwitches(ctx context.Context, guest lookup.Guest, plan *membership.Plan) error {
+	if guest.Running() {
 		return nil
 	}
-	dom, err := k.Local().Definition(p.Guest, p.UUID)
-	if dom == nil {
+	dom, err := k.Local().Definition(plan.Guest, plan.UUID)
+	if dom == nil { // err is nil if the guest is not defined here
 		return err
 	}
-	carriers, loss, err := k.Engine.UndecidedSwitches(ctx, dom)
-	p.Switches = len(carriers) > 0
+
+	undecided, loss, err := k.Engine.UndecidedSwitches(ctx, dom)
+	if err != nil {
+		return err
+	}
+	plan.Switches = len(undecided) > 0
 	if loss != "" {
-		p.Note += "; " + loss
+		plan.Note += "; " + loss
 	}
-	return err
+	return nil
 }
 
-// planStored plans that decision for a registered guest without conflicts. Every host that has answered has the stored definition.
-func (k resolve) planStored(ctx context.Context, g lookup.Guest, p membership.Plan, keep string) (command.Plan, error) {
-	if err := k.planSwitches(ctx, g, &p); err != nil {
+// planStored plans the decision of a switch for a registered guest without conflicts. Every host that has answered has the
+// stored definition, so keep may name any of them.
+func (k resolve) planStored(ctx context.Context, guest lookup.Guest, plan membership.Plan, keep string) (command.Plan, error) {
+	if err := k.planSwitches(ctx, guest, &plan); err != nil {
 		return command.Plan{}, err
 	}
-	if !p.Switches {
-		return command.Plan{}, deps.BadRequest("the definition of %s has no conflicting edits", p.Guest)
+	if !plan.Switches {
+		return command.Plan{}, deps.BadRequest("the definition of %s has no conflicting edits", plan.Guest)
 	}
-	if _, answered := g.On(keep); !answered && keep != api.KeepStored {
+	if _, answered := guest.On(keep); !answered && keep != api.KeepStored {
 		return command.Plan{}, deps.BadRequest("the definition of %s on %q is unavailable; start that host, or specify --keep %s",
-			p.Guest, keep, api.KeepStored)
+			plan.Guest, keep, api.KeepStored)
 	}
-	if err := g.CheckCurrent(); err != nil {
+	if err := guest.CheckCurrent(); err != nil {
 		return command.Plan{}, err
 	}
-	return p.Encode()
+	return plan.CommandPlan(), nil
 }
 
-func (k resolve) chooseDisks(ctx context.Context, key string, p membership.Plan) error {
-	if !p.Switches {
-		return nil
-	}
-	dom, err := k.Local().Definition(p.Guest, p.UUID)
+// chooseDisks decides the guest's switches in favour of this host's definition. key is the command's key.
+func (k resolve) chooseDisks(ctx context.Context, key string, plan membership.Plan) error {
+	dom, err := k.Local().Definition(plan.Guest, plan.UUID)
 	if err != nil {
 		return err
 	}

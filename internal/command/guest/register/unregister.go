@@ -2,7 +2,6 @@ package register
 
 import (
 	"context"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record"
@@ -13,62 +12,102 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// unregister is guest.unregister.
+// unregister implements guest.unregister. Finish does all the work.
+//
+// Steps:
+//  1. Acquire the record, and give this host the newest definition and state from it, if it is readable.
+//  2. Remove the tag that marks the record as registered.
+//  3. Ask the other hosts to withdraw their copies of the definition, unless the record is damaged.
+//  4. Remove the registration from the record, and the record itself if nothing else is in it.
+//  5. Note that this host has the current copy of the guest.
+//
+// Commit point: step 2.
+//
+// After a crash: before the commit point the guest is still registered. After it, the guest is not, but its record and
+// copies of its definition on other hosts may remain. In both cases the executor runs the remaining steps when it returns.
+// While the executor is unavailable, the origin judges the command by the record.
+//
+// If the record's VG is not found, none of this applies. Every host is then told to forget the registration, and keeps its copy.
 type unregister struct{ membership.Base }
 
-// Place implements deps.Command. A saved guest stays with its image.
-func (k unregister) Place(ctx context.Context, a api.RegisterArgs) (string, error) {
-	//nolint:errcheck // Plan reports the error
-	if e, _ := k.FindRegistered(ctx, a.Guest); e.Err == nil && e.Guest != nil && e.Guest.Run.SavedOn() != "" {
-		host := e.Guest.Run.SavedOn()
-		if host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: e.UUID}) == nil {
+// Place implements deps.Command. A saved guest stays with its image, if that host responds.
+func (k unregister) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+	entry, _ := k.FindRegistered(ctx, args.Guest) //nolint:errcheck // Plan reports the error
+	if isReadable(entry) {
+		host := entry.Guest.Run.SavedOn()
+		if host != "" && k.responds(ctx, host, entry.UUID) {
 			return host, nil
 		}
 	}
-	return k.RecordHolder(ctx, a.Guest), nil
+	return k.RecordHolder(ctx, args.Guest), nil
 }
 
-func (k unregister) Plan(ctx context.Context, a api.RegisterArgs) (command.Plan, error) {
-	e, err := k.FindRegistered(ctx, a.Guest)
-	if dom, _, missing := k.Local().Find(a.Guest); err != nil && missing == nil {
-		e.Name, e.UUID = dom.Name, dom.UUID
-	}
-	if vg := k.Registry.Stranded(ctx, e.UUID); vg != "" {
-		return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: record.VolumeName(vg, e.UUID), Stranded: true}.Encode()
-	}
-	if err == nil && e.Err == nil && e.Guest != nil {
-		if host := e.Guest.Run.SavedOn(); host != "" && host != k.Host {
-			err = deps.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
-				"or first boot it without its saved memory with 'virtlvm guest start %[1]s --discard-saved'", e.Name, host)
-		}
-	}
-	if err == nil && e.Err == nil && e.Guest != nil && e.Guest.HA != nil {
-		err = deps.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", e.Name)
-	}
-	if err != nil {
-		return command.Plan{}, err
-	}
-	return membership.Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}.Encode()
+// isReadable reports whether an entry has the content of its record.
+func isReadable(entry registration.Entry) bool { return entry.Err == nil && entry.Guest != nil }
+
+// responds reports whether a host is this one, or answers a query for the guest with a UUID.
+func (k unregister) responds(ctx context.Context, host, uuid string) bool {
+	return host == k.Host || api.CallGuest.Send(ctx, k.Peers, host, api.GuestQuery{UUID: uuid}) == nil
 }
 
-func (k unregister) Finish(ctx context.Context, c command.Command, p membership.Plan, _ command.Status) (command.Verdict, error) {
-	if vg, _, _ := strings.Cut(p.Record, "/"); p.Stranded {
-		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, so every host keeps its definition and state", p.Guest, vg)
-		return k.Perform(ctx, c, "unregister "+p.Guest, done, func() error { return k.Registry.Abandon(ctx, p.UUID, vg) })
+func (k unregister) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+	// A guest whose record is in a missing VG may not be found, so the local definition identifies it then.
+	entry, findErr := k.FindRegistered(ctx, args.Guest)
+	dom, _, localErr := k.Local().Find(args.Guest)
+	if findErr != nil && localErr == nil {
+		entry.Name = dom.Name
+		entry.UUID = dom.UUID
 	}
-	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", p.Guest, k.Host)
-	return k.Perform(ctx, c, "unregister "+p.Guest, done, func() error {
-		err := k.Registry.Unregister(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, p.UUID, p.Record)
-		if deps.IsNotFound(err) { // an earlier attempt has removed the record
-			err = nil
+	if vg := k.Registry.Stranded(ctx, entry.UUID); vg != "" {
+		plan := membership.Plan{Guest: entry.Name, UUID: entry.UUID, Record: record.VolumeName(vg, entry.UUID), Stranded: true}
+		return plan.CommandPlan(), nil
+	}
+	if findErr != nil {
+		return command.Plan{}, findErr
+	}
+
+	if isReadable(entry) { // a damaged record must not keep a guest registered
+		if err := k.checkDispensable(entry); err != nil {
+			return command.Plan{}, err
 		}
-		if err != nil {
-			return err
-		}
-		return k.Local().Runs.Mark(p.UUID) // a host that was down may have run it with an older definition
-	})
+	}
+	return membership.PlanFor(entry).CommandPlan(), nil
 }
 
-func (k unregister) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, c, func(_ registration.Entry, registered bool, _ membership.Plan) bool { return !registered })
+// checkDispensable refuses a guest that needs its registration: one that is saved on another host, or restarted automatically.
+func (k unregister) checkDispensable(entry registration.Entry) error {
+	if host := entry.Guest.Run.SavedOn(); host != "" && host != k.Host {
+		return deps.InUse("guest %s has a managed-save image on %s; unregister it when that host responds, without --host, "+
+			"or first boot it without its saved memory with 'virtlvm guest start %[1]s --discard-saved'", entry.Name, host)
+	}
+	if entry.Guest.HA != nil {
+		return deps.InUse("guest %s is restarted automatically; run 'virtlvm ha disable %[1]s' first", entry.Name)
+	}
+	return nil
+}
+
+func (k unregister) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
+	action := "unregister " + plan.Guest
+	if plan.Stranded {
+		err := k.Registry.Abandon(ctx, plan.UUID, plan.RecordVG())
+		done := deps.Done("guest %s is no longer registered; volume group %s with its record was not found, "+
+			"so every host keeps its definition and state", plan.Guest, plan.RecordVG())
+		return k.ConcludeWork(ctx, cmd, action, done, err)
+	}
+
+	err := k.apply(ctx, cmd, plan)
+	done := deps.Done("guest %s is no longer registered; %s has its newest definition and state", plan.Guest, k.Host)
+	return k.ConcludeWork(ctx, cmd, action, done, err)
+}
+
+func (k unregister) apply(ctx context.Context, cmd command.Command, plan membership.Plan) error {
+	err := k.Registry.Unregister(ctx, activation.Work{Key: cmd.Key, Guest: plan.UUID}, plan.UUID, plan.Record)
+	if err != nil && !deps.IsNotFound(err) { // an earlier attempt may have removed the record
+		return err
+	}
+	return k.Local().Runs.Mark(plan.UUID) // a host that was down may have run it with an older definition
+}
+
+func (k unregister) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool { return guest == nil })
 }

@@ -3,6 +3,7 @@ package membership
 
 import (
 	"context"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -12,123 +13,162 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// Base is what the commands share. Each does its work in Finish, which can be repeated.
+// Base is embedded by the commands that change a guest's registration. Each does its work in Finish, which can be repeated.
 type Base struct{ deps.Deps }
 
-// Plan is the stored plan of all commands.
+// Plan is the stored plan of these commands.
 type Plan struct {
 	Guest string `json:"guest"`
 	UUID  string `json:"uuid"`
-	// Record is the record's volume; for a registration, Disks are the volumes to hold.
-	Record string   `json:"record"`
-	Disks  []string `json:"disks,omitempty"`
-	// Stranded is set if the record's VG was not found.
+	// Record is the volume of the guest's record. It is empty for a command that needs no registration.
+	Record string `json:"record"`
+	// Disks are the volumes that guest.register holds. There are none if the guest is registered already.
+	Disks []string `json:"disks,omitempty"`
+	// Stranded is set by guest.unregister if the record's VG was not found.
 	Stranded bool `json:"stranded,omitempty"`
-	// Switches is set if the definition decides between the images of a disk; see planSwitches.
+	// Switches is set by guest.resolve if the chosen definition decides between the images of a disk.
 	Switches bool `json:"switches,omitempty"`
-
-	Keep   string               `json:"keep,omitempty"`
+	// Keep is the host whose definition guest.resolve keeps, or "" for the stored definition.
+	Keep string `json:"keep,omitempty"`
+	// Policy is the policy that ha.enable stores.
 	Policy *registration.Policy `json:"policy,omitempty"`
-	State  []string             `json:"state,omitempty"` // to reset, by gueststate.Location.Name
-	Note   string               `json:"note,omitempty"`
+	// State lists what guest.reset-state discards, by gueststate.Location.Name.
+	State []string `json:"state,omitempty"`
+	// Note is appended to the verdict of guest.resolve.
+	Note string `json:"note,omitempty"`
 }
 
-// Encode returns the plan of a command whose target is the guest.
-func (p Plan) Encode() (command.Plan, error) {
-	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p}, nil
+// PlanFor returns the plan of a command for a registered guest.
+func PlanFor(entry registration.Entry) Plan {
+	return Plan{Guest: entry.Name, UUID: entry.UUID, Record: entry.Volume.Name()}
 }
 
-// FindRegistered returns a registered guest, whose record may be unreadable.
+// CommandPlan returns a command.Plan that stores p, and has the guest as its target.
+func (p Plan) CommandPlan() command.Plan {
+	return command.Plan{Targets: []command.Target{deps.GuestTarget(p.UUID, p.Guest)}, Record: p}
+}
+
+// RecordVG returns the VG of the guest's record.
+func (p Plan) RecordVG() string {
+	vg, _, _ := strings.Cut(p.Record, "/")
+	return vg
+}
+
+// FindRegistered returns a registered guest, whose record may be unreadable. For any other guest, the error is of kind not-found.
 func (k Base) FindRegistered(ctx context.Context, guest string) (registration.Entry, error) {
 	k.Registry.Rescan(ctx)
-	if e, ok := k.Registry.Lookup(guest); ok {
-		return e, nil
+	if entry, found := k.Registry.Lookup(guest); found {
+		return entry, nil
 	}
-	if dom, _, err := k.Local().Find(guest); err == nil { // a damaged record may have lost the name
-		if e, ok := k.Registry.Lookup(dom.UUID); ok {
-			e.Name = dom.Name
-			return e, nil
+
+	// A damaged record may have lost the name, so try the UUID of the local definition.
+	if dom, _, err := k.Local().Find(guest); err == nil {
+		if entry, found := k.Registry.Lookup(dom.UUID); found {
+			entry.Name = dom.Name
+			return entry, nil
 		}
 	}
-	return registration.Entry{}, api.Errorf(api.KindNotFound, "guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest)
+	return registration.Entry{}, api.Errorf(api.KindNotFound,
+		"guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest)
 }
 
-// FindReadable is FindRegistered for a command that needs the content of the record.
-func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entry, Plan, error) {
-	e, err := k.FindRegistered(ctx, guest)
-	if err == nil {
-		err = e.Err
+// FindReadable returns a registered guest whose record has been read, so that the entry's Guest is not nil.
+func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entry, error) {
+	entry, err := k.FindRegistered(ctx, guest)
+	if err != nil {
+		return registration.Entry{}, err
 	}
-	if err == nil && e.Guest == nil {
-		err = deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+	if entry.Err != nil {
+		return registration.Entry{}, entry.Err
 	}
-	return e, Plan{Guest: e.Name, UUID: e.UUID, Record: e.Volume.Name()}, err
+	if entry.Guest == nil {
+		return registration.Entry{}, deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+	}
+	return entry, nil
 }
 
-// RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it.
+// RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it, or "".
 func (k Base) RecordHolder(ctx context.Context, guest string) string {
-	if e, ok := k.Registry.Lookup(guest); ok {
-		return k.HolderOf(ctx, e.Volume.Name())
+	entry, found := k.Registry.Lookup(guest)
+	if !found {
+		return ""
 	}
-	return ""
+	return k.HolderOf(ctx, entry.Volume.Name())
 }
 
-// Perform turns the result of the work into a verdict. what names the work for a failure.
-func (k Base) Perform(ctx context.Context, c command.Command, what string, done command.Verdict, work func() error) (command.Verdict, error) {
-	err := work()
-	switch {
-	case deps.Retryable(ctx, err) && c.Cancelled == "":
-		return command.Verdict{}, err
-	case err != nil:
-		return k.Conclude(ctx, c.Key, deps.NotDone("cannot %s: %v", what, err))
-	}
-	return k.Conclude(ctx, c.Key, done)
-}
-
-// InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
-func (k Base) InvestigateRecord(ctx context.Context, c command.Command, reached func(e registration.Entry, registered bool, p Plan) bool) (command.Verdict, error) {
-	var p Plan
-	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm guest list --cluster'"), nil
-	}
-	if err := deps.DecodePlan(c, &p); err != nil {
-		return command.Verdict{}, err
-	}
-	if _, err := k.Engine.Lookup(ctx, p.Record); err != nil && !deps.IsNotFound(err) {
-		return command.Verdict{}, err
-	}
-	e, err := k.FindRegistered(ctx, p.UUID)
-	if e.Err != nil {
-		return command.Verdict{}, e.Err
-	}
-	if reached(e, err == nil && e.Guest != nil, p) {
-		return deps.Done("the record of guest %s was updated before %s became unavailable", p.Guest, c.Executor), nil
-	}
-	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command", c.Executor, p.Guest), nil
-}
-
-// Result implements deps.DirectCommand.
-func (Base) Result(_ context.Context, c command.Command, p Plan) any {
-	return api.RegisterResult{Guest: p.Guest, UUID: p.UUID, Registered: c.Kind != api.KindGuestUnregister}
-}
-
-// ExclusiveDisks returns the volumes that only one host at a time can write for a guest.
-func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) (all []model.Volume, err error) {
+// ExclusiveDisks returns the volumes that only one host at a time can write for a guest. It refuses a guest with a
+// writable disk under dlm.
+func (k Base) ExclusiveDisks(ctx context.Context, dom *domain.Domain) ([]model.Volume, error) {
+	var exclusive []model.Volume
 	for _, disk := range dom.Disks {
 		if disk.Role != model.RoleWritable {
 			continue
 		}
-		v, ours, err := k.VolumeOf(ctx, dom, disk)
+		volume, managed, err := k.VolumeOf(ctx, dom, disk)
 		if err != nil {
 			return nil, err
 		}
-		if ours && v.LockType == model.LockDLM {
-			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
-				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", v.Name())
+		if !managed {
+			continue
 		}
-		if ours && v.LockType == model.LockSanlock {
-			all = append(all, v)
+
+		switch volume.LockType {
+		case model.LockDLM:
+			return nil, deps.Unsupported("%s is locked through dlm, where fencing and restarts belong to the cluster stack; "+
+				"manage the guest with Pacemaker (see /usr/share/doc/virtlvm/how-to/use-dlm.md)", volume.Name())
+		case model.LockSanlock:
+			exclusive = append(exclusive, volume)
 		}
 	}
-	return all, nil
+	return exclusive, nil
+}
+
+// ConcludeWork turns err, the result of a command's work, into its verdict, and releases its holds. action names the work
+// in a failure, and done is the verdict on a success. If a retry may help and the command is not cancelled, it returns
+// err instead, so that Finish is repeated.
+func (k Base) ConcludeWork(
+	ctx context.Context, cmd command.Command, action string, done command.Verdict, err error,
+) (command.Verdict, error) {
+	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
+		return command.Verdict{}, err
+	}
+	if err != nil {
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot %s: %v", action, err))
+	}
+	return k.Conclude(ctx, cmd.Key, done)
+}
+
+// Goal reports whether a guest's registration shows the effect of the command with a plan. guest is nil if the guest is
+// not registered, or its record has not been read.
+type Goal func(guest *registration.Guest, plan Plan) bool
+
+// InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
+func (k Base) InvestigateRecord(ctx context.Context, cmd command.Command, reached Goal) (command.Verdict, error) {
+	if len(cmd.Plan) == 0 {
+		return deps.NeverAcknowledged(cmd, "'virtlvm guest list --cluster'"), nil
+	}
+	var plan Plan
+	if err := deps.DecodePlan(cmd, &plan); err != nil {
+		return command.Verdict{}, err
+	}
+
+	// A missing registration proves nothing unless the record's VG can be read.
+	if _, err := k.Engine.Lookup(ctx, plan.Record); err != nil && !deps.IsNotFound(err) {
+		return command.Verdict{}, err
+	}
+	entry, _ := k.FindRegistered(ctx, plan.UUID) //nolint:errcheck // the entry of a guest that is not registered is zero
+	if entry.Err != nil {
+		return command.Verdict{}, entry.Err
+	}
+
+	if reached(entry.Guest, plan) {
+		return deps.Done("the record of guest %s was updated before %s became unavailable", plan.Guest, cmd.Executor), nil
+	}
+	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command",
+		cmd.Executor, plan.Guest), nil
+}
+
+// Result implements deps.DirectCommand.
+func (Base) Result(_ context.Context, cmd command.Command, plan Plan) any {
+	return api.RegisterResult{Guest: plan.Guest, UUID: plan.UUID, Registered: cmd.Kind != api.KindGuestUnregister}
 }
