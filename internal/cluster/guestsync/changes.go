@@ -65,64 +65,6 @@ func (r *Registry) localChanges(uuid, name string, withState bool) (c changes, l
 	return c, local, err
 }
 
-// observe tells an edit from a definition that was restored from a backup, and remembers what that requires.
-func (n *note) observe(local copyOf) {
-	const maxOffered = 8
-	if n.Files == nil { // an earlier release did not note the paths
-		for _, l := range local.state {
-			if base, agreed := n.State[l.Name]; agreed {
-				n.agreeOn(l.Name, l.Path, base)
-			}
-		}
-	}
-	switch d := local.definition; {
-	case local.domain == nil, n.Definition == registration.Base{}:
-	case d.Digest == n.Definition.Local:
-		n.Modified = d.Time
-	case d.Time.Before(n.Modified) && !local.changed.Before(n.Modified): // an old file, rather than a clock that was set back
-		n.Definition, n.Offered, n.State, n.Files = registration.Base{}, nil, nil, nil
-	case !slices.Contains(n.Offered, d.Digest):
-		n.Offered = append(n.Offered[max(0, len(n.Offered)-maxOffered):], d.Digest)
-	}
-}
-
-// baseOf returns the base of the state at a location. A file at a path that the guest has not used here is a leftover,
-// possibly of another guest, unless an edit on this host has chosen that path.
-func (n note) baseOf(l gueststate.Location, item gueststate.Item, local copyOf) registration.Base {
-	base := n.State[l.Name]
-	switch agreed, used := n.Files[l.Path]; {
-	case !item.Exists(), item.Digest == base.Local:
-	case item.Digest == agreed:
-		return registration.Superseded(agreed)
-	case !used && !slices.Contains(n.Offered, local.definition.Digest):
-		return registration.Foreign
-	}
-	return base
-}
-
-func (n *note) agreeOn(name, path string, base registration.Base) {
-	if n.Files == nil {
-		n.Files = map[string]string{}
-	}
-	n.State[name], n.Files[path] = base, base.Local
-}
-
-// agreeOnDefinition notes that this host's file d corresponds to a stored definition.
-func (n *note) agreeOnDefinition(stored string, d registration.Definition) {
-	n.Definition, n.Installing, n.Modified = registration.Base{Stored: stored, Local: d.Digest}, "", d.Time
-	n.Offered = n.Offered[slices.Index(n.Offered, d.Digest)+1:]
-}
-
-// installed recognizes the result of an installation, which libvirt may have reformatted.
-func (n *note) installed(local copyOf) {
-	if local.domain != nil && local.domain.Name == n.Renaming {
-		n.Definition, n.Renaming, n.Installing, n.Offered = registration.Superseded(local.definition.Digest), "", "", nil
-	}
-	if n.Installing != "" && local.domain != nil && local.definition.Digest != n.Definition.Local {
-		n.agreeOnDefinition(n.Installing, local.definition)
-	}
-}
-
 // of returns the changes with the bases that apply to a registration.
 func (c changes) of(g *registration.Guest) changes {
 	if c.ID == g.ID {
@@ -228,43 +170,5 @@ func (r *Registry) pull(ctx context.Context, uuid, name string, hosts []string, 
 		answer.changes, answer.err = callChanges.Do(r.e.Branch(ctx, "changes of "+host), r.e.Remote, host, changesQuery{uuid, name})
 		answer.Definition.Host = host
 		return answer
-	})
-}
-
-// observe returns a snapshot that is valid for one guest. Most registered guests run on other hosts.
-func (r *Registry) observe(uuid string) (running.Snapshot, error) {
-	if r.Absent != nil && r.Absent(uuid) {
-		return running.Snapshot{}, nil
-	}
-	return r.Guests.Observe()
-}
-
-func (r *Registry) liveness(uuid string) running.Liveness {
-	snap, err := r.observe(uuid)
-	if err != nil {
-		return running.Unknown
-	}
-	return snap.Liveness(uuid, "")
-}
-
-// agree notes which parts of this host's copy the known record contains.
-func (r *Registry) agree(uuid string, c changes, more func(*note)) error {
-	e := r.memory(uuid).entry
-	if e.Guest == nil { // unregistered meanwhile
-		return nil
-	}
-	return r.notes.update(uuid, func(n *note) {
-		n.about(e)
-		if stored := e.Guest.Definition.Digest; c.Definition.Digest == stored {
-			n.agreeOnDefinition(stored, c.Definition)
-		}
-		for name, s := range c.State {
-			if stored := e.Guest.State[name]; s.Item.Digest == stored {
-				n.agreeOn(name, s.path, registration.Base{Stored: stored, Local: stored})
-			}
-		}
-		if more != nil {
-			more(n)
-		}
 	})
 }

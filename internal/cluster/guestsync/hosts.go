@@ -113,3 +113,10 @@ func (r *Registry) Hosts(ctx context.Context, vg string) (map[int]lease.Host, er
 func (r *Registry) Rejoin(ctx context.Context, vg string) error {
 	return r.e.Lockspaces.Rejoin(ctx, vg)
 }
+
+// otherHosts returns the other live hosts of some VGs or of all, as far as they are known.
+func (r *Registry) otherHosts(ctx context.Context, vgs ...string) []string {
+	live, err := r.e.Cluster.LiveHosts(ctx, vgs...)
+	tolerate.Log(ctx, "list the hosts", err)
+	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host })
+}

@@ -9,15 +9,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
-)
-
-// Labels of the state that an installation sets aside: an outdated copy only until it is replaced, others for good.
-const (
-	labelOutdated = "outdated"
-	labelDiverged = "conflict"
 )
 
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
@@ -119,50 +112,4 @@ func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, for
 		err = errors.Join(err, r.moveKeptCopies(e.UUID, path, derive.RenamedNVRAM(path, former.domain.Name, e.Name)))
 	}
 	return err
-}
-
-// installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's
-// turn, and no QEMU of the guest exists here.
-func (r *Registry) installState(d *draft, local copyOf, c changes) error {
-	for _, l := range local.state {
-		s := c.of(d.Guest).State[l.Name]
-		relation := s.Base.Compare(s.Item.Digest, d.State[l.Name])
-		// State on shared storage is the newest by itself, and a guest on another host may have it open.
-		if relation == registration.Current || relation == registration.Edited || s.Item.Exists() && !gueststate.Local(r.Resolver.Root+l.Path) {
-			continue
-		}
-		item, err := d.Item(d.sections, l.Name)
-		if err == nil {
-			err = r.replaceState(local.domain, l, item, relation == registration.Diverged && !r.notes.get(d.uuid).leftBehind())
-		}
-		if err != nil {
-			return fmt.Errorf("cannot install its newest %s state: %w", l.Name, err)
-		}
-		c.State[l.Name] = stateChange{item, s.Base, l.Path}
-	}
-	return nil
-}
-
-func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item gueststate.Item, keep bool) error {
-	all, err := r.Defined()
-	if err != nil {
-		return err
-	}
-	if other := gueststate.OtherUser(l.Path, dom.UUID, all, r.Resolver); other != "" {
-		return inUse("guest %s also uses %s; give one of the guests another path", other, l.Path)
-	}
-	path := r.Resolver.Root + l.Path
-	if !keep {
-		return gueststate.Replace(path, item, labelOutdated)
-	}
-	if item.Exists() {
-		err = gueststate.Restore(path, item, labelDiverged)
-	} else {
-		err = gueststate.SetAside(path, labelDiverged)
-	}
-	if err != nil {
-		return err
-	}
-	r.e.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))
-	return nil
 }

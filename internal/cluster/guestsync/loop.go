@@ -200,3 +200,13 @@ func (r *Registry) report(uuid string, err error) error {
 
 // Problem returns what currently keeps this host from reconciling a guest, or "".
 func (r *Registry) Problem(uuid string) string { return r.e.Health.Problem(topicGuest + uuid) }
+
+// Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
+func (r *Registry) Refresh(ctx context.Context, guest string) error {
+	e, registered := r.Lookup(guest)
+	if !registered {
+		return nil
+	}
+	r.reread(ctx, e.UUID)
+	return r.report(e.UUID, r.reconcile(ctx, e.UUID, false))
+}

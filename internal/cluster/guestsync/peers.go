@@ -2,11 +2,14 @@ package guestsync
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -137,4 +140,10 @@ func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
 		all[hosts[i]] = err
 	}
 	return all
+}
+
+func warnHosts(ctx context.Context, failed map[string]error, consequence string) {
+	for _, host := range slices.Sorted(maps.Keys(failed)) {
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s %s (%s)", host, consequence, executor.PeerMessage(failed[host]))
+	}
 }

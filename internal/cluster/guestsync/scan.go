@@ -152,3 +152,25 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 	}
 	r.with(uuid, func(g *guest) { g.entry.Err, g.entry.Name = err, cmp.Or(g.entry.Name, rec.Name) })
 }
+
+// Rescan reads all records again.
+func (r *Registry) Rescan(ctx context.Context) {
+	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
+	r.followNotices(ctx)
+	r.followEndings(ctx)
+}
+
+// Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this
+// host knows to be registered go missing from a listing.
+func (r *Registry) Discover(ctx context.Context) error {
+	if err := r.e.Signals.AwaitReady(ctx); err != nil || r.complete.Load() {
+		return err
+	}
+	r.Rescan(ctx)
+	for uuid, vg := range r.notes.all() {
+		if problem := r.e.Health.Problem(topicScan + vg); problem != "" && r.memory(uuid).entry.Volume.VG == "" {
+			return undetermined("%s; try again, or ask another host with --host", problem)
+		}
+	}
+	return nil
+}

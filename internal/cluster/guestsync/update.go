@@ -185,3 +185,11 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 	}
 	return nil
 }
+
+func (r *Registry) retag(ctx context.Context, e registration.Entry, add, del []string) error {
+	err := r.e.Editor.Retag(ctx, work(e.UUID), e.Volume, add, del)
+	if v, ok := r.e.Catalog.CachedRecord(e.UUID); ok {
+		r.with(e.UUID, func(g *guest) { g.entry.Volume = v })
+	}
+	return err
+}

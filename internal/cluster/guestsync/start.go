@@ -3,18 +3,14 @@ package guestsync
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/domain"
-	"virtlvm/internal/libvirt/running"
 )
 
 // How long a start waits for the changes of other hosts. A restart must not be held up by a network failure.
@@ -22,9 +18,6 @@ const (
 	pullTimeout        = 10 * time.Second
 	restartPullTimeout = 2 * time.Second
 )
-
-// endTimeout bounds the release hook's wait for the record.
-const endTimeout = 40 * time.Second
 
 // Contended implements lifecycle.Registry.
 func (r *Registry) Contended(ctx context.Context, guest string) bool {
@@ -177,16 +170,6 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 	return heard, nil
 }
 
-// editors returns the hosts that have tagged a record because they could not store an edit.
-func editors(v model.Volume) (hosts []string) {
-	for _, tag := range v.Tags {
-		if host, ok := strings.CutPrefix(tag, model.TagEdited); ok {
-			hosts = append(hosts, host)
-		}
-	}
-	return hosts
-}
-
 // Started implements lifecycle.Registry. From now on, the guest is wanted running.
 func (r *Registry) Started(ctx context.Context, uuid string) {
 	r.notePrepared(uuid, 0)
@@ -207,102 +190,4 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 			return nil
 		})
 	}))
-}
-
-// Ended implements lifecycle.Registry. It notes the reason, and stores it with the final state if the guest still
-// holds its record exclusively. Otherwise, reconciliation does so later.
-func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
-	h, held := r.recordHold(uuid)
-	n := r.notes.get(uuid)
-	// The hook is also called after a refused start.
-	if n.VG == "" || n.End != nil || !n.Own && !held || r.liveness(uuid) != running.Gone {
-		return
-	}
-	defer r.recheck(uuid)
-	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
-	if n.Rebooting == n.Serial+1 && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
-		e.Reason = registration.EndRebooting
-	}
-	n.Leaving.explain(e, r.e.Uptime())
-	migrated := e.Reason == registration.EndMigrated || e.Reason == "" && h.Phase == model.PhaseLent // libvirt before 10.5 gives no reason
-	protected := n.Protected                                                                         // until this daemon has read the record
-	if known := r.memory(uuid).entry.Guest; known != nil {
-		protected = known.HA != nil
-	}
-	if protected && !late && !migrated && r.GoingDown() {
-		e.Reason = registration.EndHostShutdown
-	}
-	explained := migrated || e.Reason == "" || registration.Deliberate(e.Reason)
-	if !explained && r.stopRequested(n) {
-		e.Reason = registration.EndStopped
-	}
-	if handoff.Stale(h) { // only the copy that a migration left behind has ended
-		e.Reason = registration.EndMigrated
-	}
-	e.Arriving = h.Phase == model.PhaseIncoming && e.Reason != registration.EndShutdown // only a guest that runs shuts down
-	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.End = e }))
-	if late {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, endTimeout)
-	defer cancel()
-	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
-		if !held || h.Phase != model.PhaseHeld {
-			return nil
-		}
-		return r.storeEnd(ctx, uuid, cmp.Or(h.Guest, uuid), n.Own, e)
-	}))
-	r.logFailure(uuid, r.tagStop(ctx, uuid))
-}
-
-// storeEnd writes the final state of a run. Unless the run is this host's own, baseAfterArrival decides which state
-// files the guest has written.
-func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *end) error {
-	c, local, unread := r.localChanges(uuid, name, true)
-	if unread != nil {
-		return unread
-	}
-	err := r.lockedUpdate(ctx, uuid, func(d *draft) error {
-		if own && d.Run.Open && d.Run.Serial == e.Serial {
-			d.takeState(c)
-		}
-		d.mergeStopped(c)
-		r.closeRun(ctx, d, e)
-		d.Run = r.withImage(local.domain, d.Guest)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return r.agree(uuid, c, nil)
-}
-
-// closeRun applies the end of a run on this host. After a migration, the run continues on the destination, which is
-// then responsible for it.
-func (r *Registry) closeRun(ctx context.Context, d *draft, e *end) {
-	switch {
-	case e == nil || !d.Run.Open || d.Run.Serial != e.Serial || e.Reason == "":
-	case e.Reason != registration.EndMigrated:
-		d.Run.Close(e.Reason)
-	case e.To == "": // unknown, so whether it should be running is unknown too
-		d.Run.Close(registration.EndStopped)
-	default:
-		r.handOver(ctx, d, r.e.Host, e)
-	}
-}
-
-func (r *Registry) logFailure(uuid string, err error) {
-	if err != nil && !errors.Is(err, context.Canceled) {
-		r.e.Log.Warn("cannot update the record of a guest; will retry", "guest", uuid, "err", err)
-	}
-}
-
-func (r *Registry) conflictError(name string, g *registration.Guest) error {
-	var files []string
-	for _, c := range g.Conflicts {
-		files = append(files, r.copyPath(name, c))
-	}
-	return api.Errorf(api.KindInUse,
-		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
-		name, strings.Join(g.ConflictHosts(), " and "), strings.Join(files, " and "), name, api.KeepStored)
 }
