@@ -8,20 +8,20 @@ import (
 // The VG may be removed or merely unreachable.
 func (r *Registry) Stranded(ctx context.Context, uuid string) string {
 	vg := r.notes.get(uuid).VG
-	if vg == "" || !r.e.Settings().Scope(vg) {
+	if vg == "" || !r.engine.Settings().Scope(vg) {
 		return ""
 	}
-	if inv, err := r.e.Catalog.List(ctx, vg); err != nil || inv != nil {
+	if inv, err := r.engine.Catalog.List(ctx, vg); err != nil || inv != nil {
 		return ""
 	}
 	return vg
 }
 
 func (r *Registry) forgetStranded(uuid, vg string) {
-	r.logFailure(uuid, r.keep(uuid, endingAbandoned))
-	r.e.Catalog.ForgetRecord(vg, uuid)
+	r.logFailure(uuid, r.noteEnding(uuid, endingAbandoned))
+	r.engine.Catalog.ForgetRecord(vg, uuid)
 	r.forget(uuid)
-	r.e.Health.Set(topicScan+vg, nil)
+	r.engine.Health.Set(topicScan+vg, nil)
 }
 
 // Abandon ends the registration of a guest whose record is in a VG that no live host finds. Every host keeps its copy.
@@ -32,11 +32,11 @@ func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (err error) {
 	hosts, failed := r.otherHosts(ctx), map[string]error{}
 	for _, q := range []abandonQuery{{UUID: uuid, VG: vg}, {UUID: uuid, VG: vg, Commit: true}} {
 		for _, host := range hosts {
-			visible, err := callAbandon.Do(ctx, r.e.Remote, host, q)
+			visible, err := callAbandon.Do(ctx, r.engine.Remote, host, q)
 			if err != nil {
 				failed[host] = err
 			} else if visible {
-				return inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.e.Host)
+				return inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.engine.Host)
 			}
 		}
 	}

@@ -15,10 +15,10 @@ import (
 
 // Change alters the registration of a guest that runs here or nowhere, and tells the other hosts.
 func (r *Registry) Change(ctx context.Context, uuid string, change func(*registration.Guest) error) error {
-	return r.changeDraft(ctx, uuid, func(d *draft) error { return change(d.Guest) })
+	return r.changeDraft(ctx, uuid, func(d *recordDraft) error { return change(d.Guest) })
 }
 
-func (r *Registry) changeDraft(ctx context.Context, uuid string, change func(*draft) error) error {
+func (r *Registry) changeDraft(ctx context.Context, uuid string, change func(*recordDraft) error) error {
 	err := r.inTurn(ctx, uuid, func() error { return r.lockedUpdate(ctx, uuid, change) })
 	r.announce(ctx, uuid)
 	r.recheck(uuid)
@@ -33,7 +33,7 @@ func (r *Registry) SetStopped(ctx context.Context, uuid string) error {
 	}
 	return r.Change(ctx, uuid, func(g *registration.Guest) error {
 		if r.inTransition(uuid) {
-			return inUse("it has just been started on %s; repeat the command", r.e.Host)
+			return inUse("it has just been started on %s; repeat the command", r.engine.Host)
 		}
 		g.Run.Stop()
 		return nil
@@ -51,7 +51,7 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 	if err != nil {
 		return err
 	}
-	err = r.changeDraft(ctx, uuid, func(d *draft) error {
+	err = r.changeDraft(ctx, uuid, func(d *recordDraft) error {
 		d.mergeDefinition(c)
 		if withState {
 			for name := range maps.Clone(d.State) {
@@ -68,7 +68,7 @@ func (r *Registry) Publish(ctx context.Context, uuid string, withState bool) err
 	if err != nil {
 		return err
 	}
-	return r.agree(uuid, c, nil)
+	return r.noteAgreement(uuid, c, nil)
 }
 
 // Resolve ends a conflict between edits in favour of one host's, or of the stored definition if host is empty. It also

@@ -17,15 +17,15 @@ import (
 // expectArrival notes the run that a migration brings here.
 func (r *Registry) expectArrival(ctx context.Context, uuid string, v model.Volume) error {
 	var serial uint64
-	if err := r.update(ctx, uuid, v, func(d *draft) error {
+	if err := r.updateRecord(ctx, uuid, v, func(d *recordDraft) error {
 		serial = d.Run.Serial
 		return nil
 	}); err != nil {
-		r.e.Log.Warn("guest arrives with an unreadable record", "guest", uuid, "err", err)
+		r.engine.Log.Warn("guest arrives with an unreadable record", "guest", uuid, "err", err)
 		return nil
 	}
-	r.with(uuid, func(g *guest) { g.since = time.Time{} })
-	return r.agree(uuid, changes{}, func(n *note) { n.Serial, n.Own, n.End = serial, false, nil })
+	r.withGuest(uuid, func(g *guestMemory) { g.since = time.Time{} })
+	return r.noteAgreement(uuid, hostChanges{}, func(n *note) { n.Serial, n.Own, n.End = serial, false, nil })
 }
 
 // noteStateBeforeArrival must be called after libvirt has copied the NVRAM template, and before the transfer begins.
@@ -34,7 +34,7 @@ func (r *Registry) noteStateBeforeArrival(uuid, name string) error {
 	if err != nil {
 		return err
 	}
-	return r.agree(uuid, changes{}, func(n *note) {
+	return r.noteAgreement(uuid, hostChanges{}, func(n *note) {
 		for name, s := range c.State {
 			n.agreeOn(name, s.path, registration.BeforeArrival(s.Item.Digest))
 		}
@@ -42,8 +42,8 @@ func (r *Registry) noteStateBeforeArrival(uuid, name string) error {
 }
 
 // baseAfterArrival returns the base of a state, taking into account what a migrated guest has written to it.
-func (c changes) baseAfterArrival(g *registration.Guest, name string) registration.Base {
-	s, e := c.State[name], cmp.Or(c.End, &end{Arriving: true})
+func (c hostChanges) baseAfterArrival(g *registration.Guest, name string) registration.Base {
+	s, e := c.State[name], cmp.Or(c.End, &runEnd{Arriving: true})
 	switch {
 	case s.Base != registration.BeforeArrival(s.Base.Local), s.Item.Digest == s.Base.Local:
 	case e.Reason == "" && e.To != "": // it may have been migrated further
@@ -56,7 +56,7 @@ func (c changes) baseAfterArrival(g *registration.Guest, name string) registrati
 }
 
 // handOver makes the destination responsible for the run, if e is its migration from the responsible host.
-func (r *Registry) handOver(ctx context.Context, d *draft, from string, e *end) {
+func (r *Registry) handOver(ctx context.Context, d *recordDraft, from string, e *runEnd) {
 	if e == nil || e.Reason != registration.EndMigrated || e.To == "" || !d.Run.Open || d.Run.Serial != e.Serial || d.Run.Host.Name != from {
 		return
 	}

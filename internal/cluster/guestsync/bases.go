@@ -7,8 +7,8 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// observe tells an edit from a definition that was restored from a backup, and remembers what that requires.
-func (n *note) observe(local copyOf) {
+// observeCopy tells an edit from a definition that was restored from a backup, and remembers what that requires.
+func (n *note) observeCopy(local localCopy) {
 	const maxOffered = 8
 	if n.Files == nil { // an earlier release did not note the paths
 		for _, l := range local.state {
@@ -30,7 +30,7 @@ func (n *note) observe(local copyOf) {
 
 // baseOf returns the base of the state at a location. A file at a path that the guest has not used here is a leftover,
 // possibly of another guest, unless an edit on this host has chosen that path.
-func (n note) baseOf(l gueststate.Location, item gueststate.Item, local copyOf) registration.Base {
+func (n note) baseOf(l gueststate.Location, item gueststate.Item, local localCopy) registration.Base {
 	base := n.State[l.Name]
 	switch agreed, used := n.Files[l.Path]; {
 	case !item.Exists(), item.Digest == base.Local:
@@ -55,8 +55,8 @@ func (n *note) agreeOnDefinition(stored string, d registration.Definition) {
 	n.Offered = n.Offered[slices.Index(n.Offered, d.Digest)+1:]
 }
 
-// installed recognizes the result of an installation, which libvirt may have reformatted.
-func (n *note) installed(local copyOf) {
+// recognizeInstallation recognizes the result of an installation, which libvirt may have reformatted.
+func (n *note) recognizeInstallation(local localCopy) {
 	if local.domain != nil && local.domain.Name == n.Renaming {
 		n.Definition, n.Renaming, n.Installing, n.Offered = registration.Superseded(local.definition.Digest), "", "", nil
 	}
@@ -65,14 +65,14 @@ func (n *note) installed(local copyOf) {
 	}
 }
 
-// agree notes which parts of this host's copy the known record contains.
-func (r *Registry) agree(uuid string, c changes, more func(*note)) error {
+// noteAgreement notes which parts of this host's copy the known record contains.
+func (r *Registry) noteAgreement(uuid string, c hostChanges, more func(*note)) error {
 	e := r.memory(uuid).entry
 	if e.Guest == nil { // unregistered meanwhile
 		return nil
 	}
 	return r.notes.update(uuid, func(n *note) {
-		n.about(e)
+		n.referTo(e)
 		if stored := e.Guest.Definition.Digest; c.Definition.Digest == stored {
 			n.agreeOnDefinition(stored, c.Definition)
 		}

@@ -29,9 +29,9 @@ type purgeQuery struct {
 // Delete removes the record of a stopped guest, registered or not, and its copies on all hosts. It can be repeated. The
 // hosts that it has missed get a notice, for which it creates a record in vg if necessary.
 func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg string) (missed map[string]error, err error) {
-	live, missed, err := r.members(ctx, vg)
+	live, missed, err := r.liveAndDownHosts(ctx, vg)
 	if err == nil {
-		err = r.post(ctx, w, uuid, name, vg, model.TagDeleted, missed)
+		err = r.postNotices(ctx, w, uuid, name, vg, model.TagDeleted, missed)
 	}
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 	wr, err := r.records.Open(ctx, w, uuid, name, "")
 	if err == nil {
 		tags := slices.Concat([]string{model.TagRegistered}, wr.Volume.TagsWith(model.TagEdited), wr.Volume.TagsWith(model.TagStopped), wr.Volume.TagsWith(model.TagRenamed))
-		if err = r.e.Editor.Retag(ctx, w, wr.Volume, nil, tags); err == nil {
+		if err = r.engine.Editor.Retag(ctx, w, wr.Volume, nil, tags); err == nil {
 			clear(wr.Sections)
 			err = wr.Save(ctx)
 		}
@@ -50,9 +50,9 @@ func (r *Registry) Delete(ctx context.Context, w activation.Work, uuid, name, vg
 	}
 	failed := tell(ctx, r, live, callPurge, uuid, purgeQuery{UUID: uuid})
 	if err := r.purge(ctx, purgeQuery{uuid, r.CheckNotDeleted(uuid) == nil}); err != nil {
-		failed[r.e.Host] = err
+		failed[r.engine.Host] = err
 	}
-	if err := errors.Join(ctx.Err(), r.post(ctx, w, uuid, name, vg, model.TagDeleted, failed)); err != nil {
+	if err := errors.Join(ctx.Err(), r.postNotices(ctx, w, uuid, name, vg, model.TagDeleted, failed)); err != nil {
 		return nil, err
 	}
 	if maps.Copy(missed, failed); wr == nil && len(missed) == 0 {
@@ -74,7 +74,7 @@ func (r *Registry) dropRecord(ctx context.Context, w activation.Work, uuid strin
 	if err := wr.RemoveIfEmpty(ctx); err != nil {
 		return err
 	}
-	return r.e.Editor.Retag(ctx, w, wr.Volume, nil, wr.Volume.TagsWith(model.TagDeleting))
+	return r.engine.Editor.Retag(ctx, w, wr.Volume, nil, wr.Volume.TagsWith(model.TagDeleting))
 }
 
 // answerPurge answers callPurge.
@@ -89,18 +89,18 @@ func (r *Registry) answerPurge(ctx context.Context, _ string, q purgeQuery) (non
 // It must be called without the guest's turn.
 func (r *Registry) purge(ctx context.Context, q purgeQuery) error {
 	uuid := q.UUID
-	var local copyOf
+	var local localCopy
 	if err := r.inTurn(ctx, uuid, func() (err error) {
 		if r.liveness(uuid) != running.Gone {
-			return inUse("it is running on %s; stop it there", r.e.Host)
+			return inUse("it is running on %s; stop it there", r.engine.Host)
 		}
 		if local, err = r.files.read(uuid, r.memory(uuid).entry.Name); err != nil {
 			return err
 		}
-		if v, cached := r.e.Catalog.CachedRecord(uuid); cached {
-			r.e.Catalog.ForgetRecord(v.VG, uuid)
+		if v, cached := r.engine.Catalog.CachedRecord(uuid); cached {
+			r.engine.Catalog.ForgetRecord(v.VG, uuid)
 		}
-		r.with(uuid, func(g *guest) { g.purged = r.purges.Add(1) })
+		r.withGuest(uuid, func(g *guestMemory) { g.purged = r.purges.Add(1) })
 		r.forget(uuid)
 		return errors.Join(r.purgeState(uuid, local, q.shared), r.purgeKeptTPM(uuid))
 	}); err != nil {
@@ -110,14 +110,14 @@ func (r *Registry) purge(ctx context.Context, q purgeQuery) error {
 		if err := r.Libvirt.Purge(ctx, uuid); err != nil {
 			return err
 		}
-		r.e.Health.Event(api.EventGuest, local.domain.Name, fmt.Sprintf("removed the definition and state of the deleted guest %s", local.domain.Name))
+		r.engine.Health.Event(api.EventGuest, local.domain.Name, fmt.Sprintf("removed the definition and state of the deleted guest %s", local.domain.Name))
 	}
-	r.e.Health.Set(topicFormer+uuid, nil)
+	r.engine.Health.Set(topicFormer+uuid, nil)
 	return r.purgeFiles(uuid)
 }
 
 // purgeState removes the NVRAM and TPM state of a guest with the copies that were set aside, unless another guest uses it.
-func (r *Registry) purgeState(uuid string, local copyOf, shared bool) error {
+func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 	all, err := r.Defined()
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (r *Registry) purgeState(uuid string, local copyOf, shared bool) error {
 			continue
 		}
 		if _, err := gueststate.Capture(file); err != nil { // too large or too unusual for state
-			r.e.Health.Event(api.EventGuest, local.domain.Name, fmt.Sprintf("kept %s of the deleted guest %s: %v", l.Path, local.domain.Name, err))
+			r.engine.Health.Event(api.EventGuest, local.domain.Name, fmt.Sprintf("kept %s of the deleted guest %s: %v", l.Path, local.domain.Name, err))
 		} else if err := gueststate.Purge(file); err != nil {
 			return fmt.Errorf("cannot remove %s: %w", l.Path, err)
 		}

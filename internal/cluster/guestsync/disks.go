@@ -24,7 +24,7 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 
 			lun := gueststate.Within(source.Path, "/dev/disk") || gueststate.Within(source.Path, "/dev/mapper") // it may be shared
 			switch {
-			case isLV && (ref.VG == "" || r.e.Scope.IsManaged(ref.VG)), source.Path == "", lun && !isLV:
+			case isLV && (ref.VG == "" || r.engine.Scope.IsManaged(ref.VG)), source.Path == "", lun && !isLV:
 			case backupdir.IDOf(source.Path) != "": // a backup is the same on every host that has it
 			case isLV, gueststate.Within(source.Path, "/dev"), gueststate.Local(filepath.Dir(r.Resolver.Root + source.Path)):
 				return fmt.Sprintf("disk %s is on local storage (%s)", disk.Target, source.Path)
@@ -36,8 +36,8 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 
 // LastHolder returns the other host that last locked a volume, or "".
 func (r *Registry) LastHolder(ctx context.Context, v model.Volume) (string, error) {
-	host, err := r.e.Cluster.LastHolder(ctx, v)
-	if err != nil || host == r.e.Host {
+	host, err := r.engine.Cluster.LastHolder(ctx, v)
+	if err != nil || host == r.engine.Host {
 		return "", err
 	}
 	return host, nil

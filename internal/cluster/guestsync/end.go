@@ -25,11 +25,11 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 		return
 	}
 	defer r.recheck(uuid)
-	e := &end{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
+	e := &runEnd{Serial: n.Serial, Reason: strings.TrimPrefix(reason, "-"), To: h.Grant.Peer}
 	if n.Rebooting == n.Serial+1 && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
 		e.Reason = registration.EndRebooting
 	}
-	n.Leaving.explain(e, r.e.Uptime())
+	n.Leaving.explain(e, r.engine.Uptime())
 	migrated := e.Reason == registration.EndMigrated || e.Reason == "" && h.Phase == model.PhaseLent // libvirt before 10.5 gives no reason
 	protected := n.Protected                                                                         // until this daemon has read the record
 	if known := r.memory(uuid).entry.Guest; known != nil {
@@ -63,29 +63,29 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 
 // storeEnd writes the final state of a run. Unless the run is this host's own, baseAfterArrival decides which state
 // files the guest has written.
-func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *end) error {
+func (r *Registry) storeEnd(ctx context.Context, uuid, name string, own bool, e *runEnd) error {
 	c, local, unread := r.localChanges(uuid, name, true)
 	if unread != nil {
 		return unread
 	}
-	err := r.lockedUpdate(ctx, uuid, func(d *draft) error {
+	err := r.lockedUpdate(ctx, uuid, func(d *recordDraft) error {
 		if own && d.Run.Open && d.Run.Serial == e.Serial {
 			d.takeState(c)
 		}
 		d.mergeStopped(c)
 		r.closeRun(ctx, d, e)
-		d.Run = r.withImage(local.domain, d.Guest)
+		d.Run = r.runWithImage(local.domain, d.Guest)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return r.agree(uuid, c, nil)
+	return r.noteAgreement(uuid, c, nil)
 }
 
 // closeRun applies the end of a run on this host. After a migration, the run continues on the destination, which is
 // then responsible for it.
-func (r *Registry) closeRun(ctx context.Context, d *draft, e *end) {
+func (r *Registry) closeRun(ctx context.Context, d *recordDraft, e *runEnd) {
 	switch {
 	case e == nil || !d.Run.Open || d.Run.Serial != e.Serial || e.Reason == "":
 	case e.Reason != registration.EndMigrated:
@@ -93,25 +93,25 @@ func (r *Registry) closeRun(ctx context.Context, d *draft, e *end) {
 	case e.To == "": // unknown, so whether it should be running is unknown too
 		d.Run.Close(registration.EndStopped)
 	default:
-		r.handOver(ctx, d, r.e.Host, e)
+		r.handOver(ctx, d, r.engine.Host, e)
 	}
 }
 
 // endOf returns how the open run ended, if this host knows or is responsible for finding out.
-func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error) {
+func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*runEnd, error) {
 	run, n := e.Guest.Run, r.notes.get(e.UUID)
-	ended := end{Serial: run.Serial}
+	ended := runEnd{Serial: run.Serial}
 	noted := n.ID == e.Guest.ID && n.End != nil && n.End.Serial == run.Serial
 	if noted {
 		ended = *n.End
 	}
-	responsible := run.Host.Name == r.e.Host
+	responsible := run.Host.Name == r.engine.Host
 	switch {
 	case !run.Open, !responsible && (!noted || ended.Arriving || ended.Reason == registration.EndMigrated):
 		return nil, nil //nolint:nilnil // there is nothing to close
 	case ended.Reason != "":
 		return &ended, nil
-	case run.Host.Boot != r.e.BootID && run.Host.Boot != "" && responsible:
+	case run.Host.Boot != r.engine.BootID && run.Host.Boot != "" && responsible:
 		ended.Reason = registration.EndHostFailed
 		return &ended, nil
 	}
@@ -122,7 +122,7 @@ func (r *Registry) endOf(ctx context.Context, e registration.Entry) (*end, error
 	if err != nil {
 		return nil, err
 	}
-	n.Leaving.explain(&ended, r.e.Uptime())
+	n.Leaving.explain(&ended, r.engine.Uptime())
 	r.logFailure(e.UUID, r.notes.update(e.UUID, func(n *note) {
 		if n.ID == e.Guest.ID && !r.inTransition(e.UUID) {
 			n.End = &ended

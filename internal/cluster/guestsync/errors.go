@@ -35,7 +35,7 @@ func checkUUID(s string) error {
 
 func (r *Registry) logFailure(uuid string, err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
-		r.e.Log.Warn("cannot update the record of a guest; will retry", "guest", uuid, "err", err)
+		r.engine.Log.Warn("cannot update the record of a guest; will retry", "guest", uuid, "err", err)
 	}
 }
 

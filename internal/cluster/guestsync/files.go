@@ -30,8 +30,8 @@ type files struct {
 	watched map[string][]string // paths by guest UUID
 }
 
-// copyOf is this host's copy of a guest. It is zero if the guest is not defined here.
-type copyOf struct {
+// localCopy is this host's copy of a guest. It is zero if the guest is not defined here.
+type localCopy struct {
 	domain     *domain.Domain
 	definition registration.Definition
 	changed    time.Time // ctime of the definition's file
@@ -39,7 +39,7 @@ type copyOf struct {
 }
 
 // read finds a guest's definition, which usually has the given name.
-func (f *files) read(uuid, name string) (copyOf, error) {
+func (f *files) read(uuid, name string) (localCopy, error) {
 	c, err := f.readFile(name)
 	if err != nil || c.domain.UUID != uuid {
 		if c, err = f.search(uuid, name); err != nil {
@@ -66,11 +66,11 @@ func (f *files) read(uuid, name string) (copyOf, error) {
 	return c, nil
 }
 
-func (f *files) search(uuid, name string) (copyOf, error) {
+func (f *files) search(uuid, name string) (localCopy, error) {
 	here := lookup.Host{Name: f.host, Definitions: f.all}
 	d, err := here.Definition(name, uuid)
 	if d == nil {
-		return copyOf{}, err
+		return localCopy{}, err
 	}
 	return f.readFile(d.Name)
 }
@@ -83,7 +83,7 @@ func (f *files) imagePath(name string) string {
 	return filepath.Join(f.saved, filepath.Base(name+imageSuffix))
 }
 
-func (f *files) readFile(name string) (c copyOf, err error) {
+func (f *files) readFile(name string) (c localCopy, err error) {
 	info, err := os.Stat(f.path(name))
 	if err != nil {
 		return c, err

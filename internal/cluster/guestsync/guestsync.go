@@ -76,7 +76,7 @@ type Registry struct {
 	// Interrupted is raised when a guest that should be running has ended, or a member of a keep-apart group has changed.
 	Interrupted env.Flag
 
-	e       *engine.Engine
+	engine  *engine.Engine
 	records record.Store
 	notes   *notes
 	former  *notes // of registrations that have ended
@@ -97,11 +97,11 @@ type Registry struct {
 	ownMoves sync.Map // times of MovingState, by UUID
 
 	mu     sync.Mutex
-	guests map[string]*guest // by UUID
+	guests map[string]*guestMemory // by UUID
 }
 
-// guest is what the registry remembers of a registered guest. Registry.mu guards the fields.
-type guest struct {
+// guestMemory is what the registry remembers of a registered guest. Registry.mu guards the fields.
+type guestMemory struct {
 	turn     chan struct{} // serializes changes to the record and to the local state
 	entry    registration.Entry
 	segments []lvm.Extent
@@ -121,10 +121,10 @@ func New(e *engine.Engine, o Options) *Registry {
 	const parallel = 8
 	saved := cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save")
 	r := &Registry{
-		Options: o, Interrupted: make(env.Flag, 1), e: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
+		Options: o, Interrupted: make(env.Flag, 1), engine: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
 		former: &notes{dir: filepath.Join(o.Dir, "former")},
-		files:  &files{dir: o.Definitions, all: o.Defined, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{e: e, watchdog: o.Watchdog},
-		slots: make(chan struct{}, parallel), refused: make(chan string, parallel), notices: make(chan struct{}, 1), guests: map[string]*guest{},
+		files:  &files{dir: o.Definitions, all: o.Defined, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{engine: e, watchdog: o.Watchdog},
+		slots: make(chan struct{}, parallel), refused: make(chan string, parallel), notices: make(chan struct{}, 1), guests: map[string]*guestMemory{},
 		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
 	}
 	e.Layers.StoreDefinition = r.storeDefinition
@@ -133,17 +133,17 @@ func New(e *engine.Engine, o Options) *Registry {
 	return r
 }
 
-// with runs a function on the memory of a guest, which it creates if necessary.
-func (r *Registry) with(uuid string, f func(*guest)) {
+// withGuest runs a function on the memory of a guest, which it creates if necessary.
+func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.guests[uuid] == nil {
-		r.guests[uuid] = &guest{turn: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
+		r.guests[uuid] = &guestMemory{turn: make(chan struct{}, 1), entry: registration.Entry{UUID: uuid}}
 	}
 	f(r.guests[uuid])
 }
 
-func (r *Registry) memory(uuid string) (copied guest) {
+func (r *Registry) memory(uuid string) (copied guestMemory) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if g := r.guests[uuid]; g != nil {
@@ -157,7 +157,7 @@ func (r *Registry) Entries() (all []registration.Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all = make([]registration.Entry, 0, len(r.guests))
-	for _, g := range slices.SortedFunc(maps.Values(r.guests), func(a, b *guest) int {
+	for _, g := range slices.SortedFunc(maps.Values(r.guests), func(a, b *guestMemory) int {
 		return cmp.Or(cmp.Compare(a.entry.Name, b.entry.Name), cmp.Compare(a.entry.UUID, b.entry.UUID))
 	}) {
 		if g.entry.Volume.VG != "" {
@@ -170,7 +170,7 @@ func (r *Registry) Entries() (all []registration.Entry) {
 // inTurn runs a function while no other changes the guest's record or local state.
 func (r *Registry) inTurn(ctx context.Context, uuid string, f func() error) error {
 	var turn chan struct{}
-	r.with(uuid, func(g *guest) { turn = g.turn })
+	r.withGuest(uuid, func(g *guestMemory) { turn = g.turn })
 	select {
 	case turn <- struct{}{}:
 		defer func() { <-turn }()

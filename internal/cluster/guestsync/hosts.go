@@ -29,7 +29,7 @@ type recordEngine struct {
 
 // hosts caches what sanlock knows about the hosts.
 type hosts struct {
-	e        *engine.Engine
+	engine   *engine.Engine
 	watchdog func(context.Context) error
 
 	mu     sync.Mutex
@@ -49,10 +49,10 @@ func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[in
 	h.mu.Lock()
 	known := h.tables[vg]
 	h.mu.Unlock()
-	if known.within(age, h.e.Uptime()) {
+	if known.within(age, h.engine.Uptime()) {
 		return known.value, nil
 	}
-	table, err := h.e.Locks.Hosts(ctx, vg)
+	table, err := h.engine.Locks.Hosts(ctx, vg)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.tables == nil {
@@ -61,7 +61,7 @@ func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[in
 	if delete(h.tables, vg); err != nil {
 		return nil, err
 	}
-	h.tables[vg] = cached[map[int]lease.Host]{table, h.e.Uptime()}
+	h.tables[vg] = cached[map[int]lease.Host]{table, h.engine.Uptime()}
 	return table, nil
 }
 
@@ -69,19 +69,19 @@ func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
 	h.mu.Lock()
 	known := h.armed
 	h.mu.Unlock()
-	if known.within(age, h.e.Uptime()) {
+	if known.within(age, h.engine.Uptime()) {
 		return known.value
 	}
 	armed := h.watchdog(ctx) == nil
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.armed = cached[bool]{armed, h.e.Uptime()}
+	h.armed = cached[bool]{armed, h.engine.Uptime()}
 	return armed
 }
 
 // self describes this host for a run.
 func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) {
-	me := registration.Host{Name: h.e.Host, Boot: h.e.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
+	me := registration.Host{Name: h.engine.Host, Boot: h.engine.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
 	table, err := h.table(ctx, vg, recent)
 	for _, host := range table {
 		if host.Self {
@@ -111,12 +111,12 @@ func (r *Registry) Hosts(ctx context.Context, vg string) (map[int]lease.Host, er
 
 // Rejoin starts a lockspace again that was dropped when this host lost the storage.
 func (r *Registry) Rejoin(ctx context.Context, vg string) error {
-	return r.e.Lockspaces.Rejoin(ctx, vg)
+	return r.engine.Lockspaces.Rejoin(ctx, vg)
 }
 
 // otherHosts returns the other live hosts of some VGs or of all, as far as they are known.
 func (r *Registry) otherHosts(ctx context.Context, vgs ...string) []string {
-	live, err := r.e.Cluster.LiveHosts(ctx, vgs...)
+	live, err := r.engine.Cluster.LiveHosts(ctx, vgs...)
 	tolerate.Log(ctx, "list the hosts", err)
-	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host })
+	return slices.DeleteFunc(live, func(host string) bool { return host == r.engine.Host })
 }

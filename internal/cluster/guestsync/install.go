@@ -21,7 +21,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		return err
 	}
 	stored := e.Guest.Definition
-	switch e.Guest.Relate(c.Definition, c.of(e.Guest).Base) {
+	switch e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base) {
 	case registration.Current, registration.Edited, registration.Diverged:
 		return nil
 	case registration.Unrelated:
@@ -32,7 +32,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		if !e.Guest.CanTake(c.Definition) {
 			what = "cannot be renamed while the guest is running or saved, so it replaces the one named " + local.domain.Name
 		}
-		r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s %s, which is kept in %s", e.Name, what, r.copyPath(e.Name, c.Definition)))
+		r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s %s, which is kept in %s", e.Name, what, r.copyPath(e.Name, c.Definition)))
 	case registration.Outdated:
 		if local.domain != nil {
 			if err := r.keepEarlier(e.UUID, c.Definition); err != nil {
@@ -41,13 +41,13 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 		}
 	}
 	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
-		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.e.Host)
+		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.engine.Host)
 	}
 	if local.domain != nil && local.domain.Name != e.Name {
 		return r.installRenamed(ctx, e, local)
 	}
 	var before registration.Base
-	err = r.agree(e.UUID, changes{}, func(n *note) {
+	err = r.noteAgreement(e.UUID, hostChanges{}, func(n *note) {
 		n.Created = n.Created || local.domain == nil && n.Definition == registration.Base{}
 		n.Offered = nil
 		before, n.Definition.Local, n.Installing = n.Definition, c.Definition.Digest, stored.Digest
@@ -67,7 +67,7 @@ func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) 
 			n.Definition, n.Installing = before, ""
 		case err == nil:
 			n.agreeOnDefinition(stored.Digest, now.definition)
-			r.e.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
+			r.engine.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
 		}
 	}))
 }
@@ -83,8 +83,8 @@ func (r *Registry) define(ctx context.Context, doc []byte) (err error) {
 }
 
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.
-func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, former copyOf) error {
-	if err := r.agree(e.UUID, changes{}, func(n *note) { n.Renaming = e.Name }); err != nil {
+func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, former localCopy) error {
+	if err := r.noteAgreement(e.UUID, hostChanges{}, func(n *note) { n.Renaming = e.Name }); err != nil {
 		return err
 	}
 	if err := r.Libvirt.Rename(ctx, e.UUID, e.Name); err != nil {

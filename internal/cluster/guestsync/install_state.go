@@ -39,7 +39,7 @@ func (r *Registry) fetchState(ctx context.Context, uuid string) error {
 				return err
 			}
 		}
-		return r.agree(uuid, c, nil)
+		return r.noteAgreement(uuid, c, nil)
 	})
 }
 
@@ -51,7 +51,7 @@ func (r *Registry) runsElsewhere(ctx context.Context, e registration.Entry) bool
 	table, err := r.hosts.table(ctx, e.Volume.VG, recent)
 	tolerate.Log(ctx, "read the hosts of a lockspace", err) // unknown is not lost
 	lost, _ := e.Guest.Run.Host.Lost(table)
-	return !lost || e.Guest.Run.Host.Name == r.e.Host
+	return !lost || e.Guest.Run.Host.Name == r.engine.Host
 }
 
 // Labels of the state that an installation sets aside: an outdated copy only until it is replaced, others for good.
@@ -62,9 +62,9 @@ const (
 
 // installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's
 // turn, and no QEMU of the guest exists here.
-func (r *Registry) installState(d *draft, local copyOf, c changes) error {
+func (r *Registry) installState(d *recordDraft, local localCopy, c hostChanges) error {
 	for _, l := range local.state {
-		s := c.of(d.Guest).State[l.Name]
+		s := c.relativeTo(d.Guest).State[l.Name]
 		relation := s.Base.Compare(s.Item.Digest, d.State[l.Name])
 		// State on shared storage is the newest by itself, and a guest on another host may have it open.
 		if relation == registration.Current || relation == registration.Edited || s.Item.Exists() && !gueststate.Local(r.Resolver.Root+l.Path) {
@@ -102,6 +102,6 @@ func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item 
 	if err != nil {
 		return err
 	}
-	r.e.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))
+	r.engine.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))
 	return nil
 }

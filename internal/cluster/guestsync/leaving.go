@@ -15,7 +15,7 @@ type leaving struct {
 }
 
 // explain replaces libvirt's reason for the end of a run. l may be nil.
-func (l *leaving) explain(e *end, uptime time.Duration) {
+func (l *leaving) explain(e *runEnd, uptime time.Duration) {
 	if l != nil && l.Serial == e.Serial && uptime < l.Until && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
 		e.Reason = l.Reason
 	}
@@ -26,7 +26,7 @@ func (r *Registry) BeginLeaving(uuid, reason string, within time.Duration) error
 	if r.notes.get(uuid).VG == "" {
 		return inUse("it is not registered")
 	}
-	return r.notes.update(uuid, func(n *note) { n.Leaving = &leaving{n.Serial, reason, r.e.Uptime() + within} })
+	return r.notes.update(uuid, func(n *note) { n.Leaving = &leaving{n.Serial, reason, r.engine.Uptime() + within} })
 }
 
 // CancelLeaving undoes BeginLeaving, if that had the given reason or the reason is empty.

@@ -22,5 +22,5 @@ func (r *Registry) liveness(uuid string) running.Liveness {
 
 // inTransition reports whether a guest that was not running has a QEMU or holds volumes now.
 func (r *Registry) inTransition(uuid string) bool {
-	return r.liveness(uuid) != running.Gone || len(r.e.Holds.HoldsBy(uuid)) > 0
+	return r.liveness(uuid) != running.Gone || len(r.engine.Holds.HoldsBy(uuid)) > 0
 }

@@ -31,7 +31,7 @@ func (r *Registry) Registered(guest string) bool {
 	if r.complete.Load() || checkUUID(guest) != nil {
 		return false
 	}
-	_, listed := r.e.Catalog.CachedRecord(guest)
+	_, listed := r.engine.Catalog.CachedRecord(guest)
 	return listed || r.notes.get(guest).VG != ""
 }
 

@@ -29,17 +29,17 @@ const (
 // Run reconciles registered guests until ctx ends. It lists their records at every interval, and otherwise only
 // watches local files.
 func (r *Registry) Run(ctx context.Context, interval time.Duration) {
-	workers := env.NewWorkers(r.e.Env)
+	workers := env.NewWorkers(r.engine.Env)
 	defer workers.Wait()
 	var scanned time.Duration
 	var swept string
 	for ctx.Err() == nil {
 		pause := interval
-		if !r.complete.Load() && r.e.Uptime() < inventory.BootWindow {
+		if !r.complete.Load() && r.engine.Uptime() < inventory.BootWindow {
 			pause = min(pause, failurePause) // lockspaces start late
 		}
-		if scanned == 0 || r.e.Uptime()-scanned >= pause {
-			scanned = r.e.Uptime()
+		if scanned == 0 || r.engine.Uptime()-scanned >= pause {
+			scanned = r.engine.Uptime()
 			workers.Go(ctx, "scan", func(ctx context.Context) {
 				defer task.Begin(ctx)()
 				r.Rescan(ctx)
@@ -51,7 +51,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 		}
 		swept = now
 		select {
-		case <-r.e.Lockspaces.Joined:
+		case <-r.engine.Lockspaces.Joined:
 			scanned = 0
 		case uuid := <-r.refused:
 			workers.Go(ctx, "recovers "+uuid, func(ctx context.Context) {
@@ -59,7 +59,7 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 				tolerate.Log(ctx, "recover the commands of a guest", err)
 			})
 		case <-r.kicked:
-		case <-r.e.After(pause):
+		case <-r.engine.After(pause):
 		case <-ctx.Done():
 		}
 	}
@@ -82,9 +82,9 @@ func (r *Registry) Flush(ctx context.Context) {
 // sweeps, it reads only the state files of the guests that run here.
 func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (registered bool) {
 	defer task.Begin(ctx)()
-	snap, now := *cmp.Or(r.observed.Load(), &running.Snapshot{}), r.e.Now()
+	snap, now := *cmp.Or(r.observed.Load(), &running.Snapshot{}), r.engine.Now()
 	held := map[string]hold.State{}
-	for h := range r.e.Holds.All() {
+	for h := range r.engine.Holds.All() {
 		if h.IsRecord() && h.Phase != model.PhaseEnding {
 			held[h.Owner] = hold.StateOf(h)
 		}
@@ -111,7 +111,7 @@ func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (
 }
 
 // mayHaveChanged compares a guest with its last reconciliation, without reading a file.
-func (r *Registry) mayHaveChanged(g *guest, held hold.State, process running.Guest) bool {
+func (r *Registry) mayHaveChanged(g *guestMemory, held hold.State, process running.Guest) bool {
 	last := &g.checked
 	recordChanged := last.generation != g.entry.Generation || last.unreadable != (g.entry.Err != nil)
 	if recordChanged || g.announce || last.held != held {
@@ -132,7 +132,7 @@ type situation struct {
 	tags, state, files string
 }
 
-func (r *Registry) situation(m guest, snap running.Snapshot) situation {
+func (r *Registry) situation(m guestMemory, snap running.Snapshot) situation {
 	e, g := m.entry, snap.ByUUID[m.entry.UUID]
 	s := situation{
 		generation: e.Generation, unreadable: e.Err != nil, alive: g.Alive,
@@ -146,12 +146,12 @@ func (r *Registry) situation(m guest, snap running.Snapshot) situation {
 
 func (r *Registry) due(uuid string, snap running.Snapshot) bool {
 	m := r.memory(uuid)
-	return m.announce || m.checked != r.situation(m, snap) || !m.retryAt.IsZero() && !r.e.Now().Before(m.retryAt)
+	return m.announce || m.checked != r.situation(m, snap) || !m.retryAt.IsZero() && !r.engine.Now().Before(m.retryAt)
 }
 
 // recheck requests the reconciliation of a guest.
 func (r *Registry) recheck(uuid string) {
-	r.with(uuid, func(g *guest) { g.checked = situation{} })
+	r.withGuest(uuid, func(g *guestMemory) { g.checked = situation{} })
 	r.kicked.Set()
 }
 
@@ -172,7 +172,7 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 		r.reread(ctx, uuid)
 	}
 	now := r.situation(r.memory(uuid), snap)
-	r.with(uuid, func(g *guest) { g.checked, g.retryAt = now, time.Time{} })
+	r.withGuest(uuid, func(g *guestMemory) { g.checked, g.retryAt = now, time.Time{} })
 	_ = r.report(uuid, r.reconcile(ctx, uuid, false)) //nolint:errcheck // it has just been reported
 	r.announce(ctx, uuid)
 }
@@ -180,10 +180,10 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 // report shows the result of a reconciliation in the host's status and schedules its retry.
 func (r *Registry) report(uuid string, err error) error {
 	if errors.Is(err, errLater) {
-		r.with(uuid, func(g *guest) { g.retryAt = r.e.Now().Add(retryPause) })
+		r.withGuest(uuid, func(g *guestMemory) { g.retryAt = r.engine.Now().Add(retryPause) })
 		err = nil
 	} else if err != nil {
-		r.with(uuid, func(g *guest) { g.retryAt = r.e.Now().Add(failurePause) })
+		r.withGuest(uuid, func(g *guestMemory) { g.retryAt = r.engine.Now().Add(failurePause) })
 	}
 	var problem *alarm.Problem
 	e := r.memory(uuid).entry
@@ -194,12 +194,12 @@ func (r *Registry) report(uuid string, err error) error {
 	} else if e.Guest != nil && len(e.Guest.Conflicts) > 0 {
 		problem = alarm.Conflict.If(r.conflictError(e.Name, e.Guest), about)
 	}
-	r.e.Health.Set(topicGuest+uuid, problem)
+	r.engine.Health.Set(topicGuest+uuid, problem)
 	return err
 }
 
 // Problem returns what currently keeps this host from reconciling a guest, or "".
-func (r *Registry) Problem(uuid string) string { return r.e.Health.Problem(topicGuest + uuid) }
+func (r *Registry) Problem(uuid string) string { return r.engine.Health.Problem(topicGuest + uuid) }
 
 // Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
 func (r *Registry) Refresh(ctx context.Context, guest string) error {

@@ -53,7 +53,7 @@ func (r *Registry) rehost(ctx context.Context, wr *record.Writer, vg string) err
 	if err != nil || !d.Run.Open {
 		return err
 	}
-	if d.Run.Host.Name != r.e.Host || r.liveness(wr.UUID) != running.Alive {
+	if d.Run.Host.Name != r.engine.Host || r.liveness(wr.UUID) != running.Alive {
 		return inUse("its record says that guest %s runs on %s; wait until it has been restarted, or run 'virtlvm guest stop'", wr.Name, d.Run.Host.Name)
 	}
 	d.Run.Host, err = r.hosts.self(ctx, vg)
@@ -63,7 +63,7 @@ func (r *Registry) rehost(ctx context.Context, wr *record.Writer, vg string) err
 
 // followRecord handles a known guest whose record is no longer in a VG: it has moved, or is not registered any more.
 func (r *Registry) followRecord(ctx context.Context, uuid, from string) error {
-	v, moved, err := r.e.Catalog.MovedRecord(ctx, uuid, from)
+	v, moved, err := r.engine.Catalog.MovedRecord(ctx, uuid, from)
 	if err != nil {
 		return err
 	}

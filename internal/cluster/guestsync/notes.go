@@ -41,9 +41,9 @@ type note struct {
 	// Created is set if the guest was not defined here before its registration.
 	Created bool `json:"created,omitempty"`
 
-	Serial uint64 `json:"serial"`        // of the run that this host has opened or received
-	Own    bool   `json:"own,omitempty"` // it has opened it
-	End    *end   `json:"end,omitempty"` // how the guest left this host in that run
+	Serial uint64  `json:"serial"`        // of the run that this host has opened or received
+	Own    bool    `json:"own,omitempty"` // it has opened it
+	End    *runEnd `json:"end,omitempty"` // how the guest left this host in that run
 	// Spent is the time in nanoseconds of a managed-save image that existed when the guest started.
 	Spent int64 `json:"spent,omitempty"`
 
@@ -55,8 +55,8 @@ type note struct {
 	Stop      *stopRequest `json:"stop,omitempty"`
 }
 
-// end is the end of a run on one host.
-type end struct {
+// runEnd is the end of a run on one host.
+type runEnd struct {
 	Serial uint64 `json:"serial"`
 	Reason string `json:"reason"`       // empty if libvirt has not told
 	To     string `json:"to,omitempty"` // destination of a migration
@@ -66,7 +66,7 @@ type end struct {
 }
 
 // stops reports whether e, which may be nil, is the deliberate stop of a run that the record does not show as stopped.
-func (e *end) stops(run registration.Run) bool {
+func (e *runEnd) stops(run registration.Run) bool {
 	return e != nil && !e.Arriving && (run.Open || run.Wanted) && e.Serial == run.Serial && registration.Deliberate(e.Reason)
 }
 
@@ -140,8 +140,8 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	return err
 }
 
-// about makes the note refer to a registration.
-func (n *note) about(e registration.Entry) {
+// referTo makes the note refer to a registration.
+func (n *note) referTo(e registration.Entry) {
 	if n.ID != e.Guest.ID {
 		*n = note{ID: e.Guest.ID, Created: n.Created}
 	}

@@ -23,14 +23,14 @@ var errDown = errors.New("it is down")
 // CheckNotDeleted refuses a guest that was deleted while this host was unavailable. It runs no program: a start has just
 // listed the VGs of the guest.
 func (r *Registry) CheckNotDeleted(uuid string) error {
-	if r.e.Catalog.CachedHasTag(model.RecordLV(uuid), model.TagDeleted+r.e.Host) {
-		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see 'virtlvm status'", r.e.Host)
+	if r.engine.Catalog.CachedHasTag(model.RecordLV(uuid), model.TagDeleted+r.engine.Host) {
+		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see 'virtlvm status'", r.engine.Host)
 	}
 	return nil
 }
 
-// post leaves a notice for each host. It creates a missing record in vg.
-func (r *Registry) post(ctx context.Context, w activation.Work, uuid, name, vg, notice string, hosts map[string]error) error {
+// postNotices leaves a notice for each host. It creates a missing record in vg.
+func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, name, vg, notice string, hosts map[string]error) error {
 	if len(hosts) == 0 {
 		return nil
 	}
@@ -46,14 +46,14 @@ func (r *Registry) post(ctx context.Context, w activation.Work, uuid, name, vg, 
 	if err != nil {
 		return err
 	}
-	return r.e.Editor.Retag(ctx, w, wr.Volume, tags, nil)
+	return r.engine.Editor.Retag(ctx, w, wr.Volume, tags, nil)
 }
 
-// members returns the other live hosts, and an error for each host that is down.
-func (r *Registry) members(ctx context.Context, vg string) (live []string, missed map[string]error, err error) {
-	live, down, err := r.e.Cluster.Membership(ctx)
+// liveAndDownHosts returns the other live hosts, and an error for each host that is down.
+func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []string, missed map[string]error, err error) {
+	live, down, err := r.engine.Cluster.Membership(ctx)
 	if err != nil {
-		live, down, err = r.e.Cluster.Membership(ctx, vg)
+		live, down, err = r.engine.Cluster.Membership(ctx, vg)
 	}
 	if err != nil {
 		return nil, nil, undetermined("%v", err)
@@ -62,7 +62,7 @@ func (r *Registry) members(ctx context.Context, vg string) (live []string, misse
 	for _, host := range down {
 		missed[host] = errDown
 	}
-	return slices.DeleteFunc(live, func(host string) bool { return host == r.e.Host }), missed, nil
+	return slices.DeleteFunc(live, func(host string) bool { return host == r.engine.Host }), missed, nil
 }
 
 // tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
@@ -70,10 +70,10 @@ func (r *Registry) members(ctx context.Context, vg string) (live []string, misse
 func tell[Q any](ctx context.Context, r *Registry, hosts []string, call api.PeerCall[Q, api.None], uuid string, q Q) map[string]error {
 	failed := map[string]error{}
 	for i, err := range env.Map(hosts, func(host string) error {
-		ctx := r.e.Branch(ctx, "tells "+host)
-		err := call.Send(ctx, r.e.Remote, host, q)
+		ctx := r.engine.Branch(ctx, "tells "+host)
+		err := call.Send(ctx, r.engine.Remote, host, q)
 		if api.Outdated(err) {
-			if there, err := api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: uuid}); err == nil && !there.Defined {
+			if there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid}); err == nil && !there.Defined {
 				return nil
 			}
 		}
@@ -100,7 +100,7 @@ func (r *Registry) followNotices(ctx context.Context) {
 	}
 	r.unapplied = nil
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
-		for _, v := range r.e.Catalog.CachedTagged(notice + r.e.Host) {
+		for _, v := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
 			uuid, _ := v.HasTagOf(model.TagRecord)
 			if checkUUID(uuid) != nil {
 				continue
@@ -112,13 +112,13 @@ func (r *Registry) followNotices(ctx context.Context) {
 		}
 	}
 	for uuid, problem := range problems {
-		r.e.Health.Set(topicNotice+uuid, problem)
+		r.engine.Health.Set(topicNotice+uuid, problem)
 	}
 }
 
 func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) error {
-	v, found, err := r.e.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
-	if !found || !v.HasTag(notice+r.e.Host) {
+	v, found, err := r.engine.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
+	if !found || !v.HasTag(notice+r.engine.Host) {
 		return err
 	}
 	switch {
@@ -127,11 +127,11 @@ func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) er
 	case !v.HasTag(model.TagRegistered): // otherwise the stored definition has the name
 		var rec record.Record
 		if rec, err = r.records.Read(ctx, uuid, vg); err == nil {
-			err = r.rename(ctx, renameQuery{UUID: uuid, To: rec.Name}, true)
+			err = r.renameCopy(ctx, renameQuery{UUID: uuid, To: rec.Name}, true)
 		}
 	}
 	if err == nil {
-		err = r.e.Editor.Retag(ctx, work(uuid), v, nil, []string{notice + r.e.Host})
+		err = r.engine.Editor.Retag(ctx, registryWork(uuid), v, nil, []string{notice + r.engine.Host})
 	}
 	if err != nil {
 		return err

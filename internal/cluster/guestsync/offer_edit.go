@@ -26,8 +26,8 @@ func (r *Registry) offerEdit(ctx context.Context, uuid string, stored error) err
 		r.reread(ctx, uuid)
 		e, waits = pending()
 	}
-	tag := []string{model.TagEdited + r.e.Host}
-	switch tagged := slices.Contains(editors(e.Volume), r.e.Host); {
+	tag := []string{model.TagEdited + r.engine.Host}
+	switch tagged := slices.Contains(editors(e.Volume), r.engine.Host); {
 	case waits && stored != nil && !errors.Is(stored, errLater):
 		var err error
 		if !tagged {

@@ -16,7 +16,7 @@ import (
 // overruleSilent precedes a run that follows one whose host has not stored its end, or a command whose host has not finished it.
 // The disks in the definition there may have changed, and would lack everything that the new run writes. heard lists the hosts
 // whose edits are merged.
-func (r *Registry) overruleSilent(ctx context.Context, d *draft, heard []string) error {
+func (r *Registry) overruleSilent(ctx context.Context, d *recordDraft, heard []string) error {
 	intent, err := record.Record{Volume: d.volume, Sections: d.sections}.Unfinished()
 	tolerate.Log(ctx, "read the unfinished command of a guest", err) // the tags of its volumes still apply
 	hosts := []string{intent.Host}
@@ -32,7 +32,7 @@ func (r *Registry) overruleSilent(ctx context.Context, d *draft, heard []string)
 	if len(tags) == 0 {
 		return nil
 	}
-	return r.e.Editor.Retag(ctx, work(d.uuid), d.volume, tags, nil)
+	return r.engine.Editor.Retag(ctx, registryWork(d.uuid), d.volume, tags, nil)
 }
 
 // CatchUp precedes the continuation of a command after a reboot. It fails until this host's definition of a guest is one that
@@ -42,7 +42,7 @@ func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
 	if vg == "" {
 		return nil
 	}
-	if err := r.e.Signals.AwaitReady(ctx); err != nil {
+	if err := r.engine.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
 	if !r.Scan(ctx, vg) {
@@ -55,12 +55,12 @@ func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
 	if behind, err := r.isBehind(uuid); !behind {
 		return err
 	}
-	return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.e.Host, r.memory(uuid).entry.Name)
+	return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.engine.Host, r.memory(uuid).entry.Name)
 }
 
 func (r *Registry) isBehind(uuid string) (bool, error) {
 	e := r.memory(uuid).entry
-	if e.Volume.HasTag(model.TagOverruled + r.e.Host) {
+	if e.Volume.HasTag(model.TagOverruled + r.engine.Host) {
 		return true, nil
 	}
 	if e.Guest == nil {
@@ -70,39 +70,39 @@ func (r *Registry) isBehind(uuid string) (bool, error) {
 	if err != nil || local.domain == nil {
 		return false, err
 	}
-	relation := e.Guest.Relate(c.Definition, c.of(e.Guest).Base)
+	relation := e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base)
 	replaced := relation == registration.Outdated || relation == registration.Unrelated
 	return replaced && !hasImagesOf(local.domain, e.Guest.Definition), nil
 }
 
 // dropOverruled makes this host's definition an outdated copy, if the record says so. An edit that leaves the disks alone stands.
 func (r *Registry) dropOverruled(ctx context.Context, e registration.Entry) error {
-	tag := model.TagOverruled + r.e.Host
-	if listed, _ := r.e.Catalog.CachedRecord(e.UUID); !listed.HasTag(tag) {
+	tag := model.TagOverruled + r.engine.Host
+	if listed, _ := r.engine.Catalog.CachedRecord(e.UUID); !listed.HasTag(tag) {
 		return nil
 	}
 	c, local, err := r.localChanges(e.UUID, e.Name, false)
 	if err != nil {
 		return err
 	}
-	edited := e.Guest.Relate(c.Definition, c.of(e.Guest).Base) == registration.Edited
+	edited := e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base) == registration.Edited
 	stands := edited && hasImagesOf(local.domain, e.Guest.Definition)
 	if c.hasEdit(e.Guest) && !stands {
-		if err := r.setAside(e, c.Definition); err != nil {
+		if err := r.setDefinitionAside(e, c.Definition); err != nil {
 			return err
 		}
 	}
 	return r.retag(ctx, e, nil, []string{tag})
 }
 
-// setAside lets the stored definition replace this host's, of which it keeps a copy.
-func (r *Registry) setAside(e registration.Entry, local registration.Definition) error {
+// setDefinitionAside lets the stored definition replace this host's, of which it keeps a copy.
+func (r *Registry) setDefinitionAside(e registration.Entry, local registration.Definition) error {
 	if err := r.keepCopy(e.Name, local); err != nil {
 		return err
 	}
-	r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf(
+	r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf(
 		"another host has taken over %s without the last change to its definition here, which is kept in %s", e.Name, r.copyPath(e.Name, local)))
-	return r.agree(e.UUID, changes{}, func(n *note) {
+	return r.noteAgreement(e.UUID, hostChanges{}, func(n *note) {
 		n.Definition = registration.Superseded(local.Digest)
 		n.Installing = ""
 		n.Offered = nil

@@ -28,7 +28,7 @@ type syncRequest struct {
 // announce tells the other hosts about a changed record. They would otherwise notice it at their next scan.
 func (r *Registry) announce(ctx context.Context, uuid string) {
 	var due bool
-	r.with(uuid, func(g *guest) { due, g.announce = g.announce, false })
+	r.withGuest(uuid, func(g *guestMemory) { due, g.announce = g.announce, false })
 	if vg := r.memory(uuid).entry.Volume.VG; due && vg != "" {
 		r.notify(ctx, vg, syncRequest{UUID: uuid})
 	}
@@ -42,7 +42,7 @@ func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[str
 	q.VG = vg
 	hosts, failed := r.hosts.others(ctx, vg, retryPause), map[string]error{}
 	for i, err := range env.Map(hosts, func(host string) error {
-		return callSync.Send(r.e.Branch(ctx, "notifies "+host), r.e.Remote, host, q)
+		return callSync.Send(r.engine.Branch(ctx, "notifies "+host), r.engine.Remote, host, q)
 	}) {
 		if err != nil {
 			failed[hosts[i]] = err
@@ -56,10 +56,10 @@ func (r *Registry) answerSync(ctx context.Context, peer string, q syncRequest) (
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
 	}
-	if err := r.e.Signals.AwaitReady(ctx); err != nil || !r.e.Scope.IsManaged(q.VG) {
+	if err := r.engine.Signals.AwaitReady(ctx); err != nil || !r.engine.Scope.IsManaged(q.VG) {
 		return none, err
 	}
-	listed, _ := r.e.Catalog.CachedRecord(q.UUID)
+	listed, _ := r.engine.Catalog.CachedRecord(q.UUID)
 	overruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
 	if q.Scan || overruled || r.memory(q.UUID).entry.Guest == nil {
 		r.Scan(ctx, q.VG)
@@ -85,7 +85,7 @@ func (r *Registry) answerSync(ctx context.Context, peer string, q syncRequest) (
 
 // The calls between the registries of the hosts.
 var (
-	callChanges = api.PeerCall[changesQuery, changes]{Path: "/v1/peer/registry/changes", Feature: api.FeatureRegistry}
+	callChanges = api.PeerCall[changesQuery, hostChanges]{Path: "/v1/peer/registry/changes", Feature: api.FeatureRegistry}
 	callSync    = api.PeerCall[syncRequest, api.None]{Path: "/v1/peer/registry/sync", Feature: api.FeatureRegistry}
 	callHost    = api.PeerCall[api.None, api.RestartHost]{Path: "/v1/peer/registry/host", Feature: api.FeatureRegistry}
 	callSaved   = api.PeerCall[savedQuery, savedAnswer]{Path: "/v1/peer/registry/saved", Feature: api.FeatureLifecycle}
@@ -124,13 +124,13 @@ func (r *Registry) answerHost(ctx context.Context, _ string, _ struct{}) (h api.
 // Watchdogs asks the live hosts of a VG, including this one, for their watchdogs. The error of a host is nil if it has
 // one, of kind unsupported if it has none, and of kind not found if its release predates registration.
 func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
-	hosts, all := append(r.hosts.others(ctx, vg, 0), r.e.Host), map[string]error{}
+	hosts, all := append(r.hosts.others(ctx, vg, 0), r.engine.Host), map[string]error{}
 	for i, err := range env.Map(hosts, func(host string) (err error) {
 		var h api.RestartHost
-		if host == r.e.Host {
+		if host == r.engine.Host {
 			h, err = r.answerHost(ctx, host, struct{}{})
 		} else {
-			h, err = callHost.Do(ctx, r.e.Remote, host, api.None{})
+			h, err = callHost.Do(ctx, r.engine.Remote, host, api.None{})
 		}
 		if h.NoWatchdog != "" {
 			return api.NewError(api.KindUnsupported, h.NoWatchdog)

@@ -24,7 +24,7 @@ func (r *Registry) omitsBacking(ctx context.Context, g *registration.Guest) bool
 		if !declared || disk.Source.Format != storage.Qcow2 {
 			return false
 		}
-		_, err := r.e.Inspector.Chain(ctx, disk)
+		_, err := r.engine.Inspector.Chain(ctx, disk)
 		_, unflushed := errors.AsType[*storage.UnflushedError](err)
 		return unflushed
 	})

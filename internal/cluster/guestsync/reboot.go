@@ -28,7 +28,7 @@ func (r *Registry) EndReboot(ctx context.Context, uuid, reason string) error {
 	})
 	r.reread(ctx, uuid)
 	rebooting := func(g *registration.Guest) bool {
-		return g != nil && g.Run.End == registration.EndRebooting && g.Run.Host.Name == r.e.Host
+		return g != nil && g.Run.End == registration.EndRebooting && g.Run.Host.Name == r.engine.Host
 	}
 	if err != nil || !rebooting(r.memory(uuid).entry.Guest) {
 		return err

@@ -68,7 +68,7 @@ func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) e
 		r.Reserve(ctx)
 	}
 	return r.inTurn(ctx, e.UUID, func() error {
-		r.release(ctx, e.UUID)
+		r.releaseRecord(ctx, e.UUID)
 		if r.inTransition(e.UUID) || r.memory(e.UUID).entry.Generation != e.Generation {
 			return errLater
 		}
@@ -77,27 +77,27 @@ func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) e
 }
 
 // storeStopped writes this host's changes to the record of a guest that does not run here.
-func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended *end) error {
+func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended *runEnd) error {
 	c, local, err := r.localChanges(e.UUID, e.Name, true)
 	if err != nil {
 		return err
 	}
-	run := r.withImage(local.domain, e.Guest)
+	run := r.runWithImage(local.domain, e.Guest)
 	// While another host runs the guest, its state supersedes whatever was changed here.
 	state := c.hasState(e.Guest) && (!e.Guest.Run.Open || ended != nil)
 	if ended != nil || state || c.hasEdit(e.Guest) || run.SavedOn() != e.Guest.Run.SavedOn() {
-		err = r.lockedUpdate(ctx, e.UUID, func(d *draft) error {
+		err = r.lockedUpdate(ctx, e.UUID, func(d *recordDraft) error {
 			if d.Run.Open && (ended == nil || ended.Serial != d.Run.Serial) {
 				d.mergeDefinition(c)
 				return nil
 			}
 			d.mergeStopped(c)
 			r.closeRun(ctx, d, ended)
-			d.Run = r.withImage(local.domain, d.Guest)
+			d.Run = r.runWithImage(local.domain, d.Guest)
 			return nil
 		})
 	}
-	return errors.Join(err, r.agree(e.UUID, c, func(n *note) {
+	return errors.Join(err, r.noteAgreement(e.UUID, c, func(n *note) {
 		// Until the destination has opened a run, this host may have the newest state.
 		if !n.leftBehind() || n.End.Serial == e.Guest.Run.Serial && (e.Guest.Run.Open || state) {
 			return

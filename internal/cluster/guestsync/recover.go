@@ -12,9 +12,9 @@ import (
 // recoverCommands finishes the interrupted commands of a guest outside of a command, so their warnings become events.
 func (r *Registry) recoverCommands(ctx context.Context, uuid string) (found bool, err error) {
 	name := cmp.Or(r.memory(uuid).entry.Name, uuid)
-	found, err = r.Recover(api.WithWarnings(ctx, func(w api.Warning) { r.e.Health.Event(api.EventGuest, name, "guest "+name+": "+w.Message) }), uuid)
+	found, err = r.Recover(api.WithWarnings(ctx, func(w api.Warning) { r.engine.Health.Event(api.EventGuest, name, "guest "+name+": "+w.Message) }), uuid)
 	if err != nil {
-		r.e.Log.Warn("cannot finish the interrupted command of a guest", "guest", name, "err", err)
+		r.engine.Log.Warn("cannot finish the interrupted command of a guest", "guest", name, "err", err)
 	}
 	return found, err
 }
@@ -40,8 +40,8 @@ func (r *Registry) Overrule(ctx context.Context, rec model.Volume, host string) 
 	if !rec.HasTag(model.TagRegistered) {
 		return nil
 	}
-	if host != r.e.Host {
-		if err := r.e.Editor.Retag(ctx, work(uuid), rec, []string{model.TagOverruled + host}, []string{model.TagEdited + host}); err != nil {
+	if host != r.engine.Host {
+		if err := r.engine.Editor.Retag(ctx, registryWork(uuid), rec, []string{model.TagOverruled + host}, []string{model.TagEdited + host}); err != nil {
 			return err
 		}
 		if slices.Contains(r.hosts.others(ctx, rec.VG, retryPause), host) { // it has returned, and its later edits must count

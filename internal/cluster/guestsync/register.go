@@ -23,10 +23,10 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 		return err
 	}
 	if !wr.Volume.HasTag(model.TagRegistered) {
-		if err := r.create(ctx, wr); err != nil {
+		if err := r.writeRegistration(ctx, wr); err != nil {
 			return err
 		}
-		if err := r.e.Editor.Retag(ctx, w, wr.Volume, []string{model.TagRegistered}, nil); err != nil {
+		if err := r.engine.Editor.Retag(ctx, w, wr.Volume, []string{model.TagRegistered}, nil); err != nil {
 			return err
 		}
 	}
@@ -38,24 +38,24 @@ func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, 
 	go func(ctx context.Context) {
 		defer close(missed)
 		missed <- r.notify(ctx, wr.Volume.VG, syncRequest{UUID: uuid, Scan: true})
-	}(r.e.Branch(ctx, "announces "+uuid))
+	}(r.engine.Branch(ctx, "announces "+uuid))
 	r.Scan(ctx, wr.Volume.VG)
 	err = r.Refresh(ctx, uuid)
 	warnHosts(ctx, <-missed, "does not have its definition yet")
 	return err
 }
 
-func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
+func (r *Registry) writeRegistration(ctx context.Context, wr *record.Writer) error {
 	c, local, err := r.localChanges(wr.UUID, wr.Name, true)
 	if err != nil {
 		return err
 	}
 	if local.domain == nil {
-		return api.NewError(api.KindNotFound, "it is not defined on "+r.e.Host)
+		return api.NewError(api.KindNotFound, "it is not defined on "+r.engine.Host)
 	}
 	// A copy elsewhere that is older than this moment predates the registration.
-	c.Definition.Time = r.e.Now().UTC()
-	d := &draft{Guest: &registration.Guest{Version: registration.Version, ID: rand.Text(), Definition: c.Definition}, sections: wr.Sections}
+	c.Definition.Time = r.engine.Now().UTC()
+	d := &recordDraft{Guest: &registration.Guest{Version: registration.Version, ID: rand.Text(), Definition: c.Definition}, sections: wr.Sections}
 	registration.Remove(wr.Sections)
 	d.takeState(c)
 	if r.liveness(wr.UUID) != running.Gone {
@@ -66,13 +66,13 @@ func (r *Registry) create(ctx context.Context, wr *record.Writer) error {
 		d.Run.Begin(self)
 		d.Run.Wanted = true
 	}
-	d.Run = r.withImage(local.domain, d.Guest)
+	d.Run = r.runWithImage(local.domain, d.Guest)
 	d.Encode(wr.Sections)
 	return wr.Save(ctx)
 }
 
 // settle makes a running guest hold its record or release it, even if it has only just started.
 func (r *Registry) settle(ctx context.Context, uuid string) error {
-	r.e.Tracker.Sync(ctx, uuid)
-	return r.e.Adopter.Settle(ctx, uuid)
+	r.engine.Tracker.Sync(ctx, uuid)
+	return r.engine.Adopter.Settle(ctx, uuid)
 }

@@ -26,19 +26,19 @@ type renameQuery struct {
 // repeated. The hosts that it has missed get a notice, for which it creates a record in vg if necessary.
 func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error) {
 	q := renameQuery{uuid, from, to}
-	live, missed, err := r.members(ctx, vg)
+	live, missed, err := r.liveAndDownHosts(ctx, vg)
 	if err == nil {
-		err = r.rename(ctx, q, false)
+		err = r.renameCopy(ctx, q, false)
 	}
 	if err == nil {
-		err = r.post(ctx, w, uuid, to, vg, model.TagRenamed, missed)
+		err = r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, missed)
 	}
 	if err != nil {
 		return nil, err
 	}
 	failed := tell(ctx, r, live, callRename, uuid, q)
 	maps.Copy(missed, failed)
-	return missed, errors.Join(ctx.Err(), r.post(ctx, w, uuid, to, vg, model.TagRenamed, failed))
+	return missed, errors.Join(ctx.Err(), r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, failed))
 }
 
 // answerRename answers callRename.
@@ -46,12 +46,12 @@ func (r *Registry) answerRename(ctx context.Context, _ string, q renameQuery) (n
 	if err := checkUUID(q.UUID); err != nil {
 		return none, err
 	}
-	return none, r.rename(ctx, q, false)
+	return none, r.renameCopy(ctx, q, false)
 }
 
-// rename renames this host's copy of a guest. Its NVRAM is complete at the path in the definition at every step. If late,
+// renameCopy renames this host's copy of a guest. Its NVRAM is complete at the path in the definition at every step. If late,
 // a new guest may have the former name, and with it the former path on a shared file system.
-func (r *Registry) rename(ctx context.Context, q renameQuery, late bool) error {
+func (r *Registry) renameCopy(ctx context.Context, q renameQuery, late bool) error {
 	local, err := r.files.read(q.UUID, q.To)
 	if err := cmp.Or(derive.CheckFileName(q.To), err); err != nil || local.domain == nil {
 		return err
@@ -107,20 +107,20 @@ func (r *Registry) checkRenamable(dom *domain.Domain, to, nvram string, all []*d
 	case err != nil:
 		return err
 	case saved, r.liveness(dom.UUID) != running.Gone:
-		return inUse("it is running or saved on %s; shut it down", r.e.Host)
+		return inUse("it is running or saved on %s; shut it down", r.engine.Host)
 	case free == nil:
-		return inUse("another guest is named %s on %s; rename or delete that one", to, r.e.Host)
+		return inUse("another guest is named %s on %s; rename or delete that one", to, r.engine.Host)
 	case nvram == "" || nvram == derive.RenamedNVRAM(nvram, to, dom.Name): // the path stays
 		return nil
 	}
 	if other := gueststate.OtherUser(nvram, dom.UUID, all, r.Resolver); other != "" {
-		return inUse("guest %s uses %s on %s; choose another name", other, nvram, r.e.Host)
+		return inUse("guest %s uses %s on %s; choose another name", other, nvram, r.engine.Host)
 	}
 	return nil
 }
 
 // renameDefinition copies the NVRAM if it moves, points the definition at the copy, and then changes the name.
-func (r *Registry) renameDefinition(ctx context.Context, local copyOf, to string, moves bool) error {
+func (r *Registry) renameDefinition(ctx context.Context, local localCopy, to string, moves bool) error {
 	from := local.domain.Name
 	for _, l := range local.state {
 		path := derive.RenamedNVRAM(l.Path, from, to)

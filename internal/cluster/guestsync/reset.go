@@ -19,9 +19,9 @@ type resetQuery struct {
 // It returns the errors of those other hosts.
 func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error) {
 	if _, registered := r.Lookup(uuid); registered {
-		if err := r.changeDraft(ctx, uuid, func(d *draft) error {
+		if err := r.changeDraft(ctx, uuid, func(d *recordDraft) error {
 			if r.inTransition(uuid) {
-				return inUse("it has been started on %s; stop it first", r.e.Host)
+				return inUse("it has been started on %s; stop it first", r.engine.Host)
 			}
 			if host := d.Run.SavedOn(); host != "" {
 				return inUse("it has a managed-save image on %s; start it and shut it down first", host)
@@ -38,14 +38,14 @@ func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []s
 		}
 	}
 	q, failed := resetQuery{uuid, state}, map[string]string{}
-	if _, err := r.answerReset(ctx, r.e.Host, q); err != nil {
+	if _, err := r.answerReset(ctx, r.engine.Host, q); err != nil {
 		return nil, err
 	}
 	for _, host := range hosts {
-		if host == r.e.Host {
+		if host == r.engine.Host {
 			continue
 		}
-		if err := callReset.Send(ctx, r.e.Remote, host, q); err != nil {
+		if err := callReset.Send(ctx, r.engine.Remote, host, q); err != nil {
 			failed[host] = executor.PeerMessage(err)
 		}
 	}
@@ -74,7 +74,7 @@ func (r *Registry) resetFiles(q resetQuery) error {
 	case err != nil:
 		return err
 	case saved && !outdated, r.inTransition(q.UUID):
-		return fmt.Errorf("it has been started or saved on %s; shut it down first", r.e.Host)
+		return fmt.Errorf("it has been started or saved on %s; shut it down first", r.engine.Host)
 	}
 	all, err := r.Defined()
 	if err != nil {
@@ -85,10 +85,10 @@ func (r *Registry) resetFiles(q resetQuery) error {
 			continue
 		}
 		if other := gueststate.OtherUser(l.Path, q.UUID, all, r.Resolver); other != "" {
-			return fmt.Errorf("guest %s also uses %s on %s; give one of the guests another path", other, l.Path, r.e.Host)
+			return fmt.Errorf("guest %s also uses %s on %s; give one of the guests another path", other, l.Path, r.engine.Host)
 		}
 		if err := gueststate.Replace(r.Resolver.Root+l.Path, gueststate.Item{}, labelOutdated); err != nil {
-			return fmt.Errorf("cannot remove %s on %s: %w", l.Path, r.e.Host, err)
+			return fmt.Errorf("cannot remove %s on %s: %w", l.Path, r.engine.Host, err)
 		}
 	}
 	return nil

@@ -29,15 +29,15 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	r.logFailure(uuid, errors.Join(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
 	var unrecovered error
 	if r.memory(uuid).unfinished || r.omitsBacking(ctx, e.Guest) {
-		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.e.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {
+		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.engine.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {
 			return unrecovered // the executor or another host is at work
 		}
 	}
-	counted, failed := r.attempt(ctx, uuid)
+	counted, failed := r.attemptRestart(ctx, uuid)
 	if failed != nil && !counted && unrecovered == nil {
 		var found bool
 		if found, unrecovered = r.recoverCommands(ctx, uuid); found && unrecovered == nil {
-			counted, failed = r.attempt(ctx, uuid)
+			counted, failed = r.attemptRestart(ctx, uuid)
 		}
 	}
 	if failed != nil && !counted && unrecovered != nil {
@@ -46,14 +46,14 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	switch kind := api.KindOf(failed); {
 	case failed == nil:
 		text := fmt.Sprintf("restarted %s, which last ran on %s (%s)", e.Name, e.Guest.Run.Host.Name, whyEnded(e.Guest.Run))
-		r.e.Health.Event(api.EventGuest, e.Name, text)
+		r.engine.Health.Event(api.EventGuest, e.Name, text)
 		if r.Restarted != nil {
 			r.Restarted(e.Name, text)
 		}
 		return nil
 	case kind == api.KindUnreachable, kind == api.KindUnknown, r.inTransition(uuid):
 	case !counted && r.disksLocked(ctx, e):
-		r.logFailure(uuid, r.yield(ctx, e))
+		r.logFailure(uuid, r.yieldToOlderRelease(ctx, e))
 	default:
 		if err := r.countFailure(ctx, e, counted, failed); !record.Locked(err) {
 			r.logFailure(uuid, err)
@@ -68,23 +68,23 @@ func (r *Registry) Restarting(uuid string) bool { return r.memory(uuid).restart 
 // FailedToStart reports whether the latest start or arrival of a guest on this host is recent, and has produced no QEMU.
 func (r *Registry) FailedToStart(uuid string, within time.Duration) bool {
 	prepared := r.memory(uuid).prepared
-	return prepared > 0 && r.e.Uptime()-prepared < within
+	return prepared > 0 && r.engine.Uptime()-prepared < within
 }
 
 func (r *Registry) notePrepared(uuid string, uptime time.Duration) {
 	if r.memory(uuid).entry.Guest != nil {
-		r.with(uuid, func(g *guest) { g.prepared = uptime })
+		r.withGuest(uuid, func(g *guestMemory) { g.prepared = uptime })
 	}
 }
 
-// attempt starts a guest. counted is set if the hook has admitted it.
-func (r *Registry) attempt(ctx context.Context, uuid string) (counted bool, failed error) {
+// attemptRestart starts a guest. counted is set if the hook has admitted it.
+func (r *Registry) attemptRestart(ctx context.Context, uuid string) (counted bool, failed error) {
 	attempt := &restart{}
-	r.with(uuid, func(g *guest) { g.restart = attempt })
+	r.withGuest(uuid, func(g *guestMemory) { g.restart = attempt })
 	if failed = r.Libvirt.Start(ctx, uuid); failed != nil {
 		failed = api.WrapError(api.KindOf(failed), message.HookCause(failed.Error()), failed)
 	}
-	r.with(uuid, func(g *guest) { g.restart, counted = nil, attempt.counted })
+	r.withGuest(uuid, func(g *guestMemory) { g.restart, counted = nil, attempt.counted })
 	return counted, failed
 }
 
@@ -105,7 +105,7 @@ func (r *Registry) countFailure(ctx context.Context, e registration.Entry, count
 	}
 	return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
 		if counted || g.Condition(table) == registration.Due {
-			g.Run.Refuse(r.e.Host, api.OneLine(failed.Error()), counted)
+			g.Run.Refuse(r.engine.Host, api.OneLine(failed.Error()), counted)
 		}
 		return nil
 	})
@@ -117,22 +117,22 @@ func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
 	if err != nil || local.domain == nil {
 		return false
 	}
-	images, err := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
+	images, err := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
 	kind := api.KindOf(err)
 	return kind == api.KindLocking || kind == api.KindStuck || slices.ContainsFunc(images, func(im inventory.Image) bool {
-		return im.Managed && (r.e.Commands.Free(ctx, work(e.UUID), im.Need.Volume, im.Role) != nil ||
-			r.e.Commands.Acquirer.CanShare(ctx, im.Need.Volume, im.Role) != nil)
+		return im.Managed && (r.engine.Commands.Free(ctx, registryWork(e.UUID), im.Need.Volume, im.Role) != nil ||
+			r.engine.Commands.Acquirer.CanShare(ctx, im.Need.Volume, im.Role) != nil)
 	})
 }
 
-// yield cancels the restart of a guest that runs without holding its record, on a host with an older release. That
+// yieldToOlderRelease cancels the restart of a guest that runs without holding its record, on a host with an older release. That
 // host would not record a deliberate stop.
-func (r *Registry) yield(ctx context.Context, e registration.Entry) error {
+func (r *Registry) yieldToOlderRelease(ctx context.Context, e registration.Entry) error {
 	for host, err := range r.Watchdogs(ctx, e.Volume.VG) {
 		if !api.Outdated(err) {
 			continue
 		}
-		if there, err := api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: e.UUID}); err != nil || !there.Present {
+		if there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: e.UUID}); err != nil || !there.Present {
 			continue
 		}
 		return r.Change(ctx, e.UUID, func(g *registration.Guest) error {

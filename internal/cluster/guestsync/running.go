@@ -26,7 +26,7 @@ func (r *Registry) storeDefinition(ctx context.Context, uuid string) error {
 
 // storeRunning keeps the record of a guest that runs here up to date. It takes over the run after a migration.
 func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) error {
-	r.release(ctx, uuid)
+	r.releaseRecord(ctx, uuid)
 	m, n := r.memory(uuid), r.notes.get(uuid)
 	h, held := r.recordHold(uuid)
 	held = held && m.entry.Guest != nil
@@ -45,9 +45,9 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 	if err != nil {
 		return err
 	}
-	stable := !m.since.IsZero() && r.e.Now().Sub(m.since) > stableAfter
+	stable := !m.since.IsZero() && r.engine.Now().Sub(m.since) > stableAfter
 	wanted := !r.stopRequested(n)
-	change := func(d *draft) error {
+	change := func(d *recordDraft) error {
 		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot || stopTagged(d.volume, d.Run) {
 			d.Run.Begin(self)
 		}
@@ -60,8 +60,8 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		d.takeState(c)
 		d.mergeDefinition(c)
 		if pull {
-			for _, reply := range r.pull(ctx, uuid, m.entry.Name, r.hosts.others(ctx, h.VG(), 0), pullTimeout) { // the editor may have just returned
-				d.mergeDefinition(reply.changes)
+			for _, reply := range r.pullChanges(ctx, uuid, m.entry.Name, r.hosts.others(ctx, h.VG(), 0), pullTimeout) { // the editor may have just returned
+				d.mergeDefinition(reply.hostChanges)
 			}
 		}
 		return nil
@@ -77,16 +77,16 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		}
 	}
 	var serial uint64
-	r.with(uuid, func(g *guest) {
-		if g.since = cmp.Or(g.since, r.e.Now()); g.entry.Guest != nil {
+	r.withGuest(uuid, func(g *guestMemory) {
+		if g.since = cmp.Or(g.since, r.engine.Now()); g.entry.Guest != nil {
 			serial = g.entry.Guest.Run.Serial
 		}
 	})
-	return r.agree(uuid, c, func(n *note) {
+	return r.noteAgreement(uuid, c, func(n *note) {
 		if r.liveness(uuid) == running.Alive {
 			n.End = nil
 		} else if n.End != nil { // it has ended meanwhile
-			n.End = &end{Serial: serial, Reason: n.End.Reason, To: n.End.To}
+			n.End = &runEnd{Serial: serial, Reason: n.End.Reason, To: n.End.To}
 		}
 		if r.stopRequested(*n) { // the request may have preceded the takeover after a migration
 			n.Stop = &stopRequest{Serial: serial, Boot: n.Stop.Boot, Commands: n.Stop.Commands}
@@ -95,7 +95,7 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 	})
 }
 
-func differs(c changes, g *registration.Guest) bool {
+func differs(c hostChanges, g *registration.Guest) bool {
 	for name, s := range c.State {
 		if s.Item.Exists() && s.Item.Digest != g.State[name] {
 			return true

@@ -77,19 +77,19 @@ func (r *Registry) imageOf(dom *domain.Domain, g *registration.Guest) (exists, o
 	if n.ID != g.ID {
 		n = note{}
 	}
-	return true, stamp == n.Spent || g.Run.Host.Name != r.e.Host && g.Run.Serial > n.Serial, nil
+	return true, stamp == n.Spent || g.Run.Host.Name != r.engine.Host && g.Run.Serial > n.Serial, nil
 }
 
-// withImage returns the run as the presence or absence of a valid image on this host requires it.
-func (r *Registry) withImage(dom *domain.Domain, g *registration.Guest) registration.Run {
+// runWithImage returns the run as the presence or absence of a valid image on this host requires it.
+func (r *Registry) runWithImage(dom *domain.Domain, g *registration.Guest) registration.Run {
 	run := g.Run
 	switch exists, outdated, err := r.imageOf(dom, g); {
 	case err != nil, run.Open:
 	case exists && !outdated:
 		if run.SavedOn() == "" || run.Serial > 0 { // several hosts can have images from before the registration
-			run.Save(r.e.Host)
+			run.Save(r.engine.Host)
 		}
-	case run.SavedOn() == r.e.Host:
+	case run.SavedOn() == r.engine.Host:
 		run.Unsave()
 	}
 	return run
@@ -130,7 +130,7 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 	if err := r.recallTPM(ctx, dom, hosts); err != nil {
 		return err
 	}
-	hosts = append(hosts, r.e.Host)
+	hosts = append(hosts, r.engine.Host)
 	return cmp.Or(env.Map(hosts, func(host string) error {
 		a, unread := r.askSaved(ctx, host, dom.Name, q)
 		tolerate.Log(ctx, "ask a host about managed-save images", unread) // a failed host must not keep its guests from starting
@@ -144,12 +144,12 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, g *regist
 	switch {
 	case outdated:
 		return false, inUse("its managed-save image on %s is outdated, because the guest has been started since, and resuming from it would corrupt the disks; "+
-			"run 'virsh managedsave-remove %s' there, then start it again", r.e.Host, dom.Name)
+			"run 'virsh managedsave-remove %s' there, then start it again", r.engine.Host, dom.Name)
 	case err != nil, exists, g == nil, r.memory(dom.UUID).restart != nil:
 		return exists, err
 	}
 	host := g.Run.SavedOn()
-	if host == "" || host == r.e.Host {
+	if host == "" || host == r.engine.Host {
 		return false, nil
 	}
 	a, err := r.askSaved(ctx, host, dom.Name, savedQuery{UUID: dom.UUID})
@@ -174,7 +174,7 @@ func (a savedAnswer) refusal(host string) error {
 // last to hold all of them, so one lease is enough.
 func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string {
 	for _, v := range disks {
-		if _, history := r.e.Locks.For(v.VG).(locking.OwnerHistory); !history || !v.HasLock() || v.LockLV != v.ID.LV {
+		if _, history := r.engine.Locks.For(v.VG).(locking.OwnerHistory); !history || !v.HasLock() || v.LockLV != v.ID.LV {
 			continue
 		}
 		host, err := r.LastHolder(ctx, v)
@@ -191,14 +191,14 @@ func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string
 }
 
 func (r *Registry) askSaved(ctx context.Context, host, name string, q savedQuery) (a savedAnswer, err error) {
-	if host == r.e.Host {
+	if host == r.engine.Host {
 		return r.answerSaved(ctx, host, q)
 	}
-	ctx, cancel := context.WithTimeout(r.e.Branch(ctx, "images of "+host), savedTimeout)
+	ctx, cancel := context.WithTimeout(r.engine.Branch(ctx, "images of "+host), savedTimeout)
 	defer cancel()
-	if a, err = callSaved.Do(ctx, r.e.Remote, host, q); api.Outdated(err) {
+	if a, err = callSaved.Do(ctx, r.engine.Remote, host, q); api.Outdated(err) {
 		var there api.GuestAnswer
-		if there, err = api.CallGuest.Do(ctx, r.e.Remote, host, api.GuestQuery{UUID: q.UUID}); there.Saved {
+		if there, err = api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: q.UUID}); there.Saved {
 			a.Guest = name
 		}
 	}
@@ -256,7 +256,7 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) 
 	if _, outdated, err := r.imageOf(local.domain, e.Guest); !outdated {
 		return err
 	}
-	images, unread := r.e.Resolver.Next(ctx, r.e.Resolver.Walks(local.domain))
+	images, unread := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
 	tolerate.Log(ctx, "read the disks of a saved guest", unread) // without them, the image stays
 	heldElsewhere := func(im inventory.Image) bool {
 		if !im.Managed || im.Need.Role != model.RoleWritable {
@@ -272,7 +272,7 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) 
 	if err := r.Libvirt.RemoveManagedSave(ctx, e.UUID); err != nil {
 		return err
 	}
-	r.e.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("removed the outdated managed-save image of %s, which has been started on %s since", e.Name, e.Guest.Run.Host.Name))
+	r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("removed the outdated managed-save image of %s, which has been started on %s since", e.Name, e.Guest.Run.Host.Name))
 	return nil
 }
 
@@ -281,10 +281,10 @@ func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) 
 func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string) error {
 	for _, host := range hosts {
 		var err error
-		if q := (savedQuery{UUID: uuid}); host == r.e.Host {
+		if q := (savedQuery{UUID: uuid}); host == r.engine.Host {
 			_, err = r.answerDiscard(ctx, host, q)
 		} else {
-			err = callDiscard.Send(ctx, r.e.Remote, host, q)
+			err = callDiscard.Send(ctx, r.engine.Remote, host, q)
 		}
 		if err != nil {
 			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there", host, executor.PeerMessage(err), uuid)
@@ -296,7 +296,7 @@ func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string
 	}
 	err := r.Change(ctx, uuid, func(g *registration.Guest) error {
 		if g.Run.SavedOn() != "" { // an empty run makes the image outdated, and is not restarted
-			g.Run.Begin(registration.Host{Name: r.e.Host})
+			g.Run.Begin(registration.Host{Name: r.engine.Host})
 			g.Run.Close(registration.EndStopped)
 		}
 		return nil

@@ -21,7 +21,7 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
 		if complete = complete && err == nil; len(known) == 0 {
 			err = nil // the engine reports an unusable VG
 		}
-		r.e.Health.Set(topicScan+vg, alarm.Records.If(err, alarm.About{VG: vg}))
+		r.engine.Health.Set(topicScan+vg, alarm.Records.If(err, alarm.About{VG: vg}))
 	}
 	r.scans.Add(1)
 	r.kicked.Set()
@@ -46,7 +46,7 @@ func (r *Registry) knownIn(vg string) (uuids []string) {
 
 func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	purges := r.purges.Load()
-	inv, err := r.e.Catalog.List(ctx, vg)
+	inv, err := r.engine.Catalog.List(ctx, vg)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	unread := func(uuid string) bool { return r.notes.get(uuid).Protected && r.memory(uuid).entry.Guest == nil }
 	if inv != nil && inv.Unlocked && slices.ContainsFunc(known, unread) {
 		if err = r.Rejoin(ctx, vg); err == nil {
-			inv, err = r.e.Catalog.List(ctx, vg)
+			inv, err = r.engine.Catalog.List(ctx, vg)
 		}
 		if err != nil {
 			return err
@@ -66,7 +66,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	var unfollowed error
 	found := map[string]model.Volume{}
 	for _, v := range inv.ByName {
-		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) && !v.HasTag(model.TagDeleted+r.e.Host) {
+		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) && !v.HasTag(model.TagDeleted+r.engine.Host) {
 			if !v.Retired() {
 				found[uuid] = v
 			} else if _, err := r.records.Successor(ctx, v); err != nil {
@@ -82,7 +82,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	if len(found) == 0 {
 		return unfollowed
 	}
-	segments, err := r.e.Catalog.Segments(ctx, vg)
+	segments, err := r.engine.Catalog.Segments(ctx, vg)
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	r.hosts.hasWatchdog(ctx, retryPause)
 	self, _ := r.hosts.self(ctx, vg) //nolint:errcheck // reconcile reports an error
 	for uuid, v := range found {
-		r.with(uuid, func(g *guest) {
+		r.withGuest(uuid, func(g *guestMemory) {
 			if g.purged > purges { // the listing predates its deletion
 				return
 			}
@@ -112,7 +112,7 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 
 // needsReview reports whether a run on this host can change with time, or with the state of the host.
 func (r *Registry) needsReview(run registration.Run, self registration.Host) bool {
-	if !run.Open || run.Host.Name != r.e.Host {
+	if !run.Open || run.Host.Name != r.engine.Host {
 		return false
 	}
 	return run.Host != self || len(run.Attempts) > 0 || !run.Wanted
@@ -150,12 +150,12 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 	if err == nil && rec.Sections != nil {
 		err = r.adopt(uuid, rec)
 	}
-	r.with(uuid, func(g *guest) { g.entry.Err, g.entry.Name = err, cmp.Or(g.entry.Name, rec.Name) })
+	r.withGuest(uuid, func(g *guestMemory) { g.entry.Err, g.entry.Name = err, cmp.Or(g.entry.Name, rec.Name) })
 }
 
 // Rescan reads all records again.
 func (r *Registry) Rescan(ctx context.Context) {
-	r.complete.Store(r.Scan(ctx, r.e.Scope.KnownVGs()...))
+	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
 	r.followNotices(ctx)
 	r.followEndings(ctx)
 }
@@ -163,12 +163,12 @@ func (r *Registry) Rescan(ctx context.Context) {
 // Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this
 // host knows to be registered go missing from a listing.
 func (r *Registry) Discover(ctx context.Context) error {
-	if err := r.e.Signals.AwaitReady(ctx); err != nil || r.complete.Load() {
+	if err := r.engine.Signals.AwaitReady(ctx); err != nil || r.complete.Load() {
 		return err
 	}
 	r.Rescan(ctx)
 	for uuid, vg := range r.notes.all() {
-		if problem := r.e.Health.Problem(topicScan + vg); problem != "" && r.memory(uuid).entry.Volume.VG == "" {
+		if problem := r.engine.Health.Problem(topicScan + vg); problem != "" && r.memory(uuid).entry.Volume.VG == "" {
 			return undetermined("%s; try again, or ask another host with --host", problem)
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 	if err := r.CheckNotDeleted(dom.UUID); err != nil { // Preparing is not called for a migration
 		return err
 	}
-	r.notePrepared(dom.UUID, r.e.Uptime())
+	r.notePrepared(dom.UUID, r.engine.Uptime())
 	if err := r.checkWatchdog(ctx, dom.UUID); err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 		if r.memory(dom.UUID).restart != nil {
 			return inUse("it is no longer registered, so it is not restarted automatically")
 		}
-		r.logFailure(dom.UUID, r.claim(dom.UUID))
+		r.logFailure(dom.UUID, r.claimCopy(dom.UUID))
 		return nil
 	}
 	defer r.recheck(dom.UUID)
@@ -47,9 +47,9 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 		if h.Phase == model.PhaseIncoming {
 			return r.expectArrival(ctx, dom.UUID, r.volumeOf(h))
 		}
-		var c changes
+		var c hostChanges
 		var serial uint64
-		err := r.update(ctx, dom.UUID, r.volumeOf(h), func(d *draft) (err error) {
+		err := r.updateRecord(ctx, dom.UUID, r.volumeOf(h), func(d *recordDraft) (err error) {
 			c, err = r.admit(ctx, d, dom)
 			serial = d.Run.Serial
 			return err
@@ -57,17 +57,17 @@ func (r *Registry) Starting(ctx context.Context, dom *domain.Domain) error {
 		if err != nil {
 			return err
 		}
-		r.with(dom.UUID, func(g *guest) {
-			if g.since = r.e.Now(); g.restart != nil {
+		r.withGuest(dom.UUID, func(g *guestMemory) {
+			if g.since = r.engine.Now(); g.restart != nil {
 				g.restart.counted = true
 			}
 		})
-		return r.agree(dom.UUID, c, func(n *note) { n.Serial, n.Own, n.End = serial, true, nil })
+		return r.noteAgreement(dom.UUID, c, func(n *note) { n.Serial, n.Own, n.End = serial, true, nil })
 	})
 }
 
 // admit merges the changes of all hosts and opens a run, unless the guest must not start with this host's definition.
-func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (changes, error) {
+func (r *Registry) admit(ctx context.Context, d *recordDraft, dom *domain.Domain) (hostChanges, error) {
 	name, automatic := dom.Name, r.memory(d.uuid).restart != nil
 	c, local, err := r.localChanges(d.uuid, name, true)
 	if err != nil {
@@ -85,11 +85,11 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 	if len(d.Conflicts) > 0 && !automatic && !resumes {
 		return c, r.conflictError(name, d.Guest)
 	}
-	if d.Relate(c.Definition, c.of(d.Guest).Base) != registration.Current && (!resumes || local.domain == nil) {
+	if d.Relate(c.Definition, c.relativeTo(d.Guest).Base) != registration.Current && (!resumes || local.domain == nil) {
 		advice := cmp.Or(r.Problem(d.uuid), "start it again in a moment, or see 'virtlvm status'")
-		return c, inUse("the guest is registered, and %s does not have its newest definition yet; %s", r.e.Host, advice)
+		return c, inUse("the guest is registered, and %s does not have its newest definition yet; %s", r.engine.Host, advice)
 	}
-	if automatic && d.Run.Host.Name != r.e.Host && r.LocalDisk(local.domain) != "" { // attached since it was enabled
+	if automatic && d.Run.Host.Name != r.engine.Host && r.LocalDisk(local.domain) != "" { // attached since it was enabled
 		return c, inUse("%s, and its data is on %s", r.LocalDisk(local.domain), d.Run.Host.Name)
 	}
 	self, err := r.hosts.self(ctx, d.volume.VG)
@@ -109,7 +109,7 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 		return c, err
 	}
 	if automatic {
-		d.Run.Attempts = append(d.Run.Attempts, registration.Attempt{Host: r.e.Host})
+		d.Run.Attempts = append(d.Run.Attempts, registration.Attempt{Host: r.engine.Host})
 	} else {
 		d.Run.Attempts = nil
 	}
@@ -120,7 +120,7 @@ func (r *Registry) admit(ctx context.Context, d *draft, dom *domain.Domain) (cha
 
 // mergeHosts merges this host's changes and fetches those of the others. It fails if a host that is known to have some
 // does not answer, or if an automatic restart is no longer due.
-func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name string, automatic bool) (heard []string, _ error) {
+func (r *Registry) mergeHosts(ctx context.Context, d *recordDraft, own hostChanges, name string, automatic bool) (heard []string, _ error) {
 	vg, age, timeout := d.volume.VG, recent, pullTimeout
 	if d.Run.Open {
 		age = 0
@@ -132,7 +132,7 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 	if err != nil {
 		return nil, err
 	}
-	replies := append([]reply{{changes: own, host: r.e.Host}}, r.pull(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout)...)
+	replies := append([]reply{{hostChanges: own, host: r.engine.Host}}, r.pullChanges(ctx, d.uuid, name, r.hosts.others(ctx, vg, recent), timeout)...)
 	for range replies { // the record may lack several migrations in a row
 		for _, reply := range replies {
 			r.handOver(ctx, d, reply.host, reply.End)
@@ -141,7 +141,7 @@ func (r *Registry) mergeHosts(ctx context.Context, d *draft, own changes, name s
 	for _, reply := range replies {
 		switch {
 		case reply.err == nil:
-			d.mergeStopped(reply.changes)
+			d.mergeStopped(reply.hostChanges)
 			heard = append(heard, reply.host)
 		case api.Outdated(reply.err):
 			heard = append(heard, reply.host)
@@ -185,7 +185,7 @@ func (r *Registry) Started(ctx context.Context, uuid string) {
 	tolerate.Log(ctx, "read a managed-save image", err) // the start has checked that it is readable
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.Spent = spent }))
 	r.logFailure(uuid, r.inTurn(ctx, uuid, func() error {
-		return r.update(ctx, uuid, r.volumeOf(h), func(d *draft) error {
+		return r.updateRecord(ctx, uuid, r.volumeOf(h), func(d *recordDraft) error {
 			d.Run.Wanted, d.Run.Starting = true, false
 			return nil
 		})

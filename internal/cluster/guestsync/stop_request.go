@@ -22,11 +22,11 @@ type stopRequest struct {
 func (r *Registry) stopRequests(n note) map[string]time.Duration {
 	current := map[string]time.Duration{}
 	q := n.Stop
-	if q == nil || q.Boot != r.e.BootID || q.Serial != n.Serial {
+	if q == nil || q.Boot != r.engine.BootID || q.Serial != n.Serial {
 		return current
 	}
 	for key, until := range q.Commands {
-		if r.e.Uptime() < until {
+		if r.engine.Uptime() < until {
 			current[key] = until
 		}
 	}
@@ -40,7 +40,7 @@ func (r *Registry) RequestStop(ctx context.Context, key, uuid string, within tim
 	if r.notes.get(uuid).VG == "" { // it is not registered
 		return nil
 	}
-	return r.changeStopRequests(ctx, uuid, func(all map[string]time.Duration) { all[key] = r.e.Uptime() + within })
+	return r.changeStopRequests(ctx, uuid, func(all map[string]time.Duration) { all[key] = r.engine.Uptime() + within })
 }
 
 // WithdrawStop undoes a command's RequestStop for a guest that keeps running.
@@ -59,7 +59,7 @@ func (r *Registry) changeStopRequests(ctx context.Context, uuid string, change f
 		change(all)
 		n.Stop = nil
 		if len(all) > 0 {
-			n.Stop = &stopRequest{Serial: n.Serial, Boot: r.e.BootID, Commands: all}
+			n.Stop = &stopRequest{Serial: n.Serial, Boot: r.engine.BootID, Commands: all}
 		}
 	})
 	r.logFailure(uuid, unsaved) // it still applies in memory

@@ -73,7 +73,7 @@ func readTPM(path string) (a tpmAnswer, err error) {
 }
 
 // MovingState announces an offline migration from this host by a command that moves the guest's state itself.
-func (r *Registry) MovingState(uuid string) { r.ownMoves.Store(uuid, r.e.Now()) }
+func (r *Registry) MovingState(uuid string) { r.ownMoves.Store(uuid, r.engine.Now()) }
 
 // answerTPM answers callTPM.
 func (r *Registry) answerTPM(_ context.Context, _ string, q tpmQuery) (tpmAnswer, error) {
@@ -84,7 +84,7 @@ func (r *Registry) answerTPM(_ context.Context, _ string, q tpmQuery) (tpmAnswer
 		return readTPM(r.keptTPMPath(q.UUID, labelTransient))
 	}
 	announced, found := r.ownMoves.LoadAndDelete(q.UUID)
-	commanded := found && r.e.Now().Sub(announced.(time.Time)) < ownMoveLife
+	commanded := found && r.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
 	if commanded || r.liveness(q.UUID) == running.Alive {
 		return tpmAnswer{Safe: true}, nil
 	}
@@ -105,7 +105,7 @@ func (r *Registry) newestTPM(ctx context.Context, hosts []string, q tpmQuery) (n
 	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
 	defer cancel()
 	results := env.Map(hosts, func(host string) result {
-		a, err := callTPM.Do(r.e.Branch(ctx, "TPM state of "+host), r.e.Remote, host, q)
+		a, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, q)
 		return result{a, err}
 	})
 	for i, got := range results {
@@ -137,22 +137,22 @@ func (r *Registry) installTPM(dom *domain.Domain, offered tpmAnswer) error {
 		return err
 	}
 	if other := gueststate.OtherUser(path[len(r.Resolver.Root):], dom.UUID, all, r.Resolver); other != "" {
-		return inUse("cannot write its TPM state to %s, which guest %s uses on %s; give one of them another path", path, other, r.e.Host)
+		return inUse("cannot write its TPM state to %s, which guest %s uses on %s; give one of them another path", path, other, r.engine.Host)
 	}
 	if err := gueststate.Restore(path, offered.State, labelOlder); err != nil {
 		return err
 	}
-	r.e.Health.Event(api.EventGuest, dom.Name, "copied the newest TPM state of guest "+dom.Name+" to this host")
+	r.engine.Health.Event(api.EventGuest, dom.Name, "copied the newest TPM state of guest "+dom.Name+" to this host")
 	return nil
 }
 
 // Migrating implements lifecycle.Registry. In an offline migration, it fetches the TPM state before the source can delete it.
 func (r *Registry) Migrating(ctx context.Context, dom *domain.Domain) error {
-	if r.tpmPath(dom) == "" || !r.e.Remote.Configured() {
+	if r.tpmPath(dom) == "" || !r.engine.Remote.Configured() {
 		return nil
 	}
-	live := len(r.e.Holds.HoldsBy(dom.UUID)) > 0
-	if live || r.liveness(dom.UUID) != running.Gone || !r.e.Resolver.UsesManaged(ctx, dom) {
+	live := len(r.engine.Holds.HoldsBy(dom.UUID)) > 0
+	if live || r.liveness(dom.UUID) != running.Gone || !r.engine.Resolver.UsesManaged(ctx, dom) {
 		return nil
 	}
 	newest, err := r.newestTPM(ctx, r.otherHosts(ctx), tpmQuery{UUID: dom.UUID, Name: dom.Name})
@@ -165,12 +165,12 @@ func (r *Registry) Migrating(ctx context.Context, dom *domain.Domain) error {
 // Releasing implements lifecycle.Registry. It keeps the TPM state of a guest that has migrated here without its definition.
 func (r *Registry) Releasing(call api.HookCall) {
 	if err := r.keepTPM(call); err != nil {
-		r.e.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot keep the TPM state of guest %s: %v", call.Guest, err))
+		r.engine.Health.Event(api.EventGuest, call.Guest, fmt.Sprintf("cannot keep the TPM state of guest %s: %v", call.Guest, err))
 	}
 }
 
 func (r *Registry) keepTPM(call api.HookCall) error {
-	holds := r.e.Holds.HoldsBy(call.UUID)
+	holds := r.engine.Holds.HoldsBy(call.UUID)
 	inPhase := func(p model.Phase) bool {
 		return slices.ContainsFunc(holds, func(h model.Hold) bool { return h.Phase == p && h.Attempt.Seen })
 	}
@@ -201,7 +201,7 @@ func (r *Registry) keepTPM(call api.HookCall) error {
 	if err := gueststate.Replace(kept, state, labelOlder); err != nil {
 		return err
 	}
-	r.e.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("guest %s has no definition here; its TPM state is kept in %s", dom.Name, kept))
+	r.engine.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("guest %s has no definition here; its TPM state is kept in %s", dom.Name, kept))
 	return nil
 }
 
@@ -214,7 +214,7 @@ func (r *Registry) recallTPM(ctx context.Context, dom *domain.Domain, hosts []st
 	}
 	newest, err := r.newestTPM(ctx, hosts, tpmQuery{UUID: dom.UUID, Transient: true})
 	if err != nil { // a failed host must not keep its guests from starting
-		r.e.Log.Warn("a guest may start with outdated TPM state", "guest", dom.Name, "err", err)
+		r.engine.Log.Warn("a guest may start with outdated TPM state", "guest", dom.Name, "err", err)
 	}
 	if !newest.State.Exists() {
 		return nil

@@ -14,7 +14,7 @@ import (
 
 // Unregister removes the registration from a record, even a damaged one, and leaves the newest copy on this host.
 func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volume string) (err error) {
-	v, err := r.e.Commands.Acquire(ctx, w, volume, model.RoleMirror)
+	v, err := r.engine.Commands.Acquire(ctx, w, volume, model.RoleMirror)
 	if err != nil {
 		return err
 	}
@@ -31,16 +31,16 @@ func (r *Registry) Unregister(ctx context.Context, w activation.Work, uuid, volu
 	if unread != nil {
 		ending = endingAbandoned
 	}
-	if err := r.keep(uuid, ending); err != nil {
+	if err := r.noteEnding(uuid, ending); err != nil {
 		return err
 	}
-	if err := r.e.Editor.Retag(ctx, w, v, nil, slices.Concat(v.TagsWith(model.TagEdited), v.TagsWith(model.TagStopped), []string{model.TagRegistered})); err != nil {
+	if err := r.engine.Editor.Retag(ctx, w, v, nil, slices.Concat(v.TagsWith(model.TagEdited), v.TagsWith(model.TagStopped), []string{model.TagRegistered})); err != nil {
 		return err
 	}
 	r.forget(uuid)
 	if unread != nil {
-		api.Warn(ctx, api.WarnState, r.e.Host, "its record was unreadable, so check its definition and state on %s", r.e.Host)
-		return r.discard(ctx, w, uuid, v)
+		api.Warn(ctx, api.WarnState, r.engine.Host, "its record was unreadable, so check its definition and state on %s", r.engine.Host)
+		return r.discardDamaged(ctx, w, uuid, v)
 	}
 	warnHosts(ctx, r.notify(ctx, v.VG, syncRequest{UUID: uuid, Scan: true, Withdraw: true}), "may still have a copy of its definition")
 	registration.Remove(wr.Sections)
@@ -87,16 +87,16 @@ func (r *Registry) keepNewest(ctx context.Context, uuid string, rec record.Recor
 		if err := r.installState(d, local, c); err != nil {
 			return err
 		}
-		return r.agree(uuid, c, nil)
+		return r.noteAgreement(uuid, c, nil)
 	})
 }
 
-// discard removes a damaged record, unless snapshots depend on it or the guest still holds it.
-func (r *Registry) discard(ctx context.Context, w activation.Work, uuid string, v model.Volume) error {
+// discardDamaged removes a damaged record, unless snapshots depend on it or the guest still holds it.
+func (r *Registry) discardDamaged(ctx context.Context, w activation.Work, uuid string, v model.Volume) error {
 	if err := r.settle(ctx, uuid); err != nil {
 		return err
 	}
-	all, err := r.e.Catalog.ManagedVolumes(ctx)
+	all, err := r.engine.Catalog.ManagedVolumes(ctx)
 	if err == nil && !slices.ContainsFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagLayer + uuid) }) {
 		err = r.records.Discard(ctx, w, v)
 	}

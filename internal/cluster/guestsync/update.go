@@ -17,22 +17,22 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// draft is a record that is being read or changed.
-type draft struct {
+// recordDraft is a record that is being read or changed.
+type recordDraft struct {
 	*registration.Guest
 	uuid     string
 	volume   model.Volume
 	sections registration.Sections
 }
 
-func work(uuid string) activation.Work {
+func registryWork(uuid string) activation.Work {
 	return activation.Work{Key: model.RegistryKey(uuid), Guest: uuid}
 }
 
 // recordHold returns the guest's own hold on its record.
 func (r *Registry) recordHold(uuid string) (model.Hold, bool) {
-	current, _ := r.e.Catalog.CachedRecord(uuid)
-	for _, h := range r.e.Holds.HoldsBy(uuid) {
+	current, _ := r.engine.Catalog.CachedRecord(uuid)
+	for _, h := range r.engine.Holds.HoldsBy(uuid) {
 		if h.IsRecord() && h.Phase != model.PhaseEnding && !current.CopyOf(model.Volume{ID: h.Volume}) {
 			return h, true
 		}
@@ -42,7 +42,7 @@ func (r *Registry) recordHold(uuid string) (model.Hold, bool) {
 
 // volumeOf completes a hold with the metadata that growing the record needs.
 func (r *Registry) volumeOf(h model.Hold) model.Volume {
-	if v, ok := r.e.Catalog.CachedRecord(h.Owner); ok && v.ID == h.Volume {
+	if v, ok := r.engine.Catalog.CachedRecord(h.Owner); ok && v.ID == h.Volume {
 		return v
 	}
 	return h.Target()
@@ -50,55 +50,55 @@ func (r *Registry) volumeOf(h model.Hold) model.Volume {
 
 // lockedUpdate changes a record under the guest's lock or, if the guest is not here, under one that it acquires for
 // the moment. The caller has the guest's turn.
-func (r *Registry) lockedUpdate(ctx context.Context, uuid string, change func(*draft) error) error {
+func (r *Registry) lockedUpdate(ctx context.Context, uuid string, change func(*recordDraft) error) error {
 	if h, held := r.recordHold(uuid); held {
 		v := r.volumeOf(h)
-		a, err := r.e.Observer.StateOf(ctx, v)
+		a, err := r.engine.Observer.StateOf(ctx, v)
 		if err != nil {
 			return err
 		}
 		if h.Phase != model.PhaseHeld || !a.Is(model.ModeEX) {
-			return inUse("the record %s is not locked exclusively on %s, as happens during a migration; try again", v.Name(), r.e.Host)
+			return inUse("the record %s is not locked exclusively on %s, as happens during a migration; try again", v.Name(), r.engine.Host)
 		}
-		return r.update(ctx, uuid, v, change)
+		return r.updateRecord(ctx, uuid, v, change)
 	}
-	w, v := work(uuid), r.memory(uuid).entry.Volume
+	w, v := registryWork(uuid), r.memory(uuid).entry.Volume
 	if v.VG == "" {
 		return api.NewError(api.KindNotFound, "the guest is not registered")
 	}
 	// Checking first spares the holder the request to release the volume.
-	if err := r.e.Commands.Free(ctx, w, v, model.RoleMirror); err != nil {
+	if err := r.engine.Commands.Free(ctx, w, v, model.RoleMirror); err != nil {
 		return err
 	}
-	defer r.release(ctx, uuid)
-	v, err := r.e.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
+	defer r.releaseRecord(ctx, uuid)
+	v, err := r.engine.Commands.Acquire(ctx, w, v.Name(), model.RoleMirror)
 	if err != nil {
 		return err
 	}
 	if !v.HasTag(model.TagRegistered) {
 		return api.NewError(api.KindNotFound, "the guest is not registered")
 	}
-	return r.update(ctx, uuid, v, change)
+	return r.updateRecord(ctx, uuid, v, change)
 }
 
-// release ends the registry's own hold on a record, including one that a previous daemon has left.
-func (r *Registry) release(ctx context.Context, uuid string) {
-	w := work(uuid)
-	if !r.e.Holds.Any(func(h model.Hold) bool { return h.Owner == w.Owner() && hold.StateOf(h) != hold.Releasing }) {
+// releaseRecord ends the registry's own hold on a record, including one that a previous daemon has left.
+func (r *Registry) releaseRecord(ctx context.Context, uuid string) {
+	w := registryWork(uuid)
+	if !r.engine.Holds.Any(func(h model.Hold) bool { return h.Owner == w.Owner() && hold.StateOf(h) != hold.Releasing }) {
 		return
 	}
-	if err := r.e.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key); err != nil {
-		r.e.Log.Warn("cannot release a guest record yet; will retry", "guest", uuid, "err", err)
+	if err := r.engine.Commands.ReleaseHolds(context.WithoutCancel(ctx), w.Key); err != nil {
+		r.engine.Log.Warn("cannot release a guest record yet; will retry", "guest", uuid, "err", err)
 	}
 }
 
-// update reads a record that is active here, and saves what change has altered, even if change fails. Only a caller
+// updateRecord reads a record that is active here, and saves what change has altered, even if change fails. Only a caller
 // that knows the lock to be exclusive may alter anything.
-func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, change func(*draft) error) error {
+func (r *Registry) updateRecord(ctx context.Context, uuid string, v model.Volume, change func(*recordDraft) error) error {
 	if v.Retired() {
 		return record.ErrMoved
 	}
-	wr, err := r.records.OpenHeld(ctx, work(uuid), v)
+	wr, err := r.records.OpenHeld(ctx, registryWork(uuid), v)
 	if err != nil {
 		return err
 	}
@@ -134,20 +134,20 @@ func (r *Registry) update(ctx context.Context, uuid string, v model.Volume, chan
 		}
 	}
 	if d.visible() != visible {
-		r.with(uuid, func(g *guest) { g.announce = true })
+		r.withGuest(uuid, func(g *guestMemory) { g.announce = true })
 		r.kicked.Set()
 	}
 	adopted := r.adopt(uuid, wr.Record)
 	return cmp.Or(refusal, adopted)
 }
 
-func (d *draft) encoded() registration.Sections {
+func (d *recordDraft) encoded() registration.Sections {
 	d.Encode(d.sections)
 	return d.sections
 }
 
 // visible summarizes what other hosts act on. They fetch state only from a closed run.
-func (d *draft) visible() string {
+func (d *recordDraft) visible() string {
 	state, host := d.State, ""
 	if d.Run.Open {
 		state = nil
@@ -159,12 +159,12 @@ func (d *draft) visible() string {
 		d.Run.Restarts(), d.Run.Refusals(), d.Run.SavedOn(), d.Run.End == registration.EndRebooting)
 }
 
-func decode(uuid string, rec record.Record) (*draft, error) {
+func decode(uuid string, rec record.Record) (*recordDraft, error) {
 	g, err := registration.Decode(rec.Sections)
 	if err != nil {
 		return nil, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot read the guest record %s: %v", rec.Volume.Name(), err), err)
 	}
-	return &draft{g, uuid, rec.Volume, rec.Sections}, nil
+	return &recordDraft{g, uuid, rec.Volume, rec.Sections}, nil
 }
 
 // adopt makes a generation of a record the known one, unless a newer one is known.
@@ -174,7 +174,7 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 		return err
 	}
 	intent, _ := rec.Unfinished() //nolint:errcheck // a recovery reports the error
-	r.with(uuid, func(g *guest) {
+	r.withGuest(uuid, func(g *guestMemory) {
 		if !g.entry.Volume.CopyOf(rec.Volume) && (g.entry.Volume.ID != rec.Volume.ID || rec.Generation >= g.entry.Generation) {
 			g.entry = registration.Entry{UUID: uuid, Name: rec.Name, Volume: rec.Volume, Generation: rec.Generation, Guest: d.Guest}
 			g.unfinished = intent.Command != ""
@@ -187,9 +187,9 @@ func (r *Registry) adopt(uuid string, rec record.Record) error {
 }
 
 func (r *Registry) retag(ctx context.Context, e registration.Entry, add, del []string) error {
-	err := r.e.Editor.Retag(ctx, work(e.UUID), e.Volume, add, del)
-	if v, ok := r.e.Catalog.CachedRecord(e.UUID); ok {
-		r.with(e.UUID, func(g *guest) { g.entry.Volume = v })
+	err := r.engine.Editor.Retag(ctx, registryWork(e.UUID), e.Volume, add, del)
+	if v, ok := r.engine.Catalog.CachedRecord(e.UUID); ok {
+		r.withGuest(e.UUID, func(g *guestMemory) { g.entry.Volume = v })
 	}
 	return err
 }

@@ -32,7 +32,7 @@ type endingQuery struct {
 
 // forget drops what this host knows about a guest that is no longer registered.
 func (r *Registry) forget(uuid string) {
-	r.with(uuid, func(g *guest) { g.entry, g.segments = registration.Entry{UUID: uuid}, nil })
+	r.withGuest(uuid, func(g *guestMemory) { g.entry, g.segments = registration.Entry{UUID: uuid}, nil })
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) {
 		if n.VG != "" {
 			r.logFailure(uuid, r.former.update(uuid, func(f *note) {
@@ -43,11 +43,11 @@ func (r *Registry) forget(uuid string) {
 		}
 		*n = note{}
 	}))
-	r.e.Health.Set(topicGuest+uuid, nil)
+	r.engine.Health.Set(topicGuest+uuid, nil)
 }
 
-// keep records that this host keeps its copy of a guest whose registration is ending.
-func (r *Registry) keep(uuid, ending string) error {
+// noteEnding records that this host keeps its copy of a guest whose registration is ending.
+func (r *Registry) noteEnding(uuid, ending string) error {
 	n := r.notes.get(uuid)
 	if n.VG == "" {
 		return nil
@@ -55,8 +55,8 @@ func (r *Registry) keep(uuid, ending string) error {
 	return r.former.update(uuid, func(f *note) { *f = note{ID: n.ID, VG: n.VG, Ending: ending} })
 }
 
-// claim keeps the copy of a formerly registered guest that is started on this host.
-func (r *Registry) claim(uuid string) error {
+// claimCopy keeps the copy of a formerly registered guest that is started on this host.
+func (r *Registry) claimCopy(uuid string) error {
 	return r.former.update(uuid, func(f *note) { f.Created, f.Files = false, nil })
 }
 
@@ -74,7 +74,7 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) string {
-		ending, err := callEnding.Do(r.e.Branch(ctx, "asks "+host), r.e.Remote, host, endingQuery{uuid, id})
+		ending, err := callEnding.Do(r.engine.Branch(ctx, "asks "+host), r.engine.Remote, host, endingQuery{uuid, id})
 		tolerate.Log(ctx, "ask a host how a registration has ended", err) // the next scan asks again
 		return ending
 	}), endingUnknown))
@@ -83,7 +83,7 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 // followEndings catches up with registrations that have ended without this host being told.
 func (r *Registry) followEndings(ctx context.Context) {
 	for uuid, vg := range r.notes.all() {
-		if r.e.Scope.VGs() == nil || slices.Contains(r.e.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
+		if r.engine.Scope.VGs() == nil || slices.Contains(r.engine.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
 			continue
 		}
 		if ending := r.askEnding(ctx, uuid, r.notes.get(uuid).ID); ending != endingUnknown {
@@ -91,8 +91,8 @@ func (r *Registry) followEndings(ctx context.Context) {
 			continue
 		}
 		err := undetermined("its record is in volume group %s, which was not found on this host; check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
-		r.with(uuid, func(g *guest) { g.entry.Err = err })
-		r.e.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
+		r.withGuest(uuid, func(g *guestMemory) { g.entry.Err = err })
+		r.engine.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
 		f := r.former.get(uuid)
@@ -103,7 +103,7 @@ func (r *Registry) followEndings(ctx context.Context) {
 		if err := r.withdraw(ctx, uuid, f.Ending); err != nil {
 			problem = alarm.StaleCopy.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 		}
-		r.e.Health.Set(topicFormer+uuid, problem)
+		r.engine.Health.Set(topicFormer+uuid, problem)
 	}
 }
 
@@ -134,7 +134,7 @@ func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
 	}
 	edited := local.domain != nil && local.definition.Digest != f.Definition.Local && f.Installing == ""
 	if f.Ending != endingKept || edited || saved || r.inTransition(uuid) || r.notes.get(uuid).VG != "" {
-		return r.claim(uuid)
+		return r.claimCopy(uuid)
 	}
 	if local.domain != nil {
 		if err := r.keepEarlier(uuid, local.definition); err != nil {
@@ -152,7 +152,7 @@ func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
 	if err := r.removeState(uuid, files); err != nil {
 		return err
 	}
-	return r.claim(uuid)
+	return r.claimCopy(uuid)
 }
 
 // removeState deletes the state files of a guest that is no longer defined here. files has the digest that the record
