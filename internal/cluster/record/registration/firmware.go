@@ -20,52 +20,70 @@ type Firmware struct {
 
 // Firmware returns the firmware that a definition selects.
 func (d Definition) Firmware() (Firmware, error) {
-	o, err := domain.ReadOutline([]byte(d.XML))
-	return Firmware{o.Loader, o.NVRAMTemplate, o.NVRAMFormat}, err
+	outline, err := domain.ReadOutline([]byte(d.XML))
+	return Firmware{Loader: outline.Loader, Template: outline.NVRAMTemplate, Format: outline.NVRAMFormat}, err
 }
 
+// matches reports whether two firmwares agree in every field that both have.
 func (f Firmware) matches(other Firmware) bool {
 	same := func(a, b string) bool { return a == b || a == "" || b == "" }
 	return same(f.Loader, other.Loader) && same(f.Template, other.Template) && same(f.Format, other.Format)
 }
 
-// AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition. That of an unreadable one
-// matches any.
-func (g *Guest) AdoptFirmware(d Definition) { g.Firmware, _ = d.Firmware() } //nolint:errcheck // an unknown firmware matches any
+// AdoptFirmware declares that the stored NVRAM belongs to the firmware of a definition. The firmware of an unreadable
+// definition matches any other.
+func (g *Guest) AdoptFirmware(d Definition) {
+	g.Firmware, _ = d.Firmware() //nolint:errcheck // an unknown firmware matches any
+}
 
 // FollowFirmware withdraws NVRAM that belongs to another firmware than the definition's. It remains in the record, and
 // returns if the change is undone. The caller must know that the guest is neither running nor saved.
 func (g *Guest) FollowFirmware(s Sections) error {
-	now, err := g.Definition.Firmware()
+	selected, err := g.Definition.Firmware()
 	if err != nil {
 		return err
 	}
-	if g.Firmware.matches(now) {
-		g.Firmware = Firmware{cmp.Or(now.Loader, g.Firmware.Loader), cmp.Or(now.Template, g.Firmware.Template), cmp.Or(now.Format, g.Firmware.Format)}
-		return nil
+	if !g.Firmware.matches(selected) {
+		return g.switchFirmware(s, selected)
 	}
+
+	// The firmware is the same, but the definition may name parts of it that were unknown.
+	g.Firmware = Firmware{
+		Loader:   cmp.Or(selected.Loader, g.Firmware.Loader),
+		Template: cmp.Or(selected.Template, g.Firmware.Template),
+		Format:   cmp.Or(selected.Format, g.Firmware.Format),
+	}
+	return nil
+}
+
+// switchFirmware makes the stored NVRAM the former one. The selected firmware gets the former NVRAM if that belongs to
+// it, and otherwise none.
+func (g *Guest) switchFirmware(s Sections, selected Firmware) error {
 	outgoing, err := g.Item(s, gueststate.NVRAM)
 	if err != nil {
 		return err
 	}
 	var incoming gueststate.Item
-	if g.FormerFirmware.matches(now) {
-		if incoming, err = g.Item(s, formerNVRAM); err != nil {
+	if g.FormerFirmware.matches(selected) {
+		incoming, err = g.Item(s, formerNVRAM)
+		if err != nil {
 			return err
 		}
 	}
+
 	if outgoing.Exists() || incoming.Exists() {
 		g.SetItem(s, formerNVRAM, outgoing)
 		g.FormerFirmware = g.Firmware
 	}
 	g.SetItem(s, gueststate.NVRAM, incoming)
-	g.Firmware = now
+	g.Firmware = selected
 	return nil
 }
 
-// Reset deletes a piece of state.
+// Reset deletes a piece of state. A reset of the NVRAM also deletes that of the former firmware.
 func (g *Guest) Reset(s Sections, name string) {
-	if g.SetItem(s, name, gueststate.Item{}); name == gueststate.NVRAM {
+	g.SetItem(s, name, gueststate.Item{})
+	if name == gueststate.NVRAM {
 		g.SetItem(s, formerNVRAM, gueststate.Item{})
 	}
 }

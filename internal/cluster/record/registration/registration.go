@@ -40,8 +40,9 @@ type Guest struct {
 	Conflicts []Definition `json:"conflicts,omitempty"`
 	// State contains the digest of each piece of state, by gueststate.Location.Name.
 	State map[string]string `json:"state,omitempty"`
-	// Firmware is that of the stored NVRAM; if it is zero, that of Definition. See FollowFirmware.
-	Firmware       Firmware `json:"firmware,omitzero"`
+	// Firmware is the firmware to which the stored NVRAM belongs. If it is zero, that is the one in Definition.
+	Firmware Firmware `json:"firmware,omitzero"`
+	// FormerFirmware is the firmware of the NVRAM that FollowFirmware has withdrawn.
 	FormerFirmware Firmware `json:"former_firmware,omitzero"`
 	Run            Run      `json:"run"`
 	HA             *Policy  `json:"ha,omitempty"`
@@ -89,31 +90,41 @@ func (e Entry) Policy() Policy {
 
 // Decode reads the registration in a record. It fails if there is none.
 func Decode(s Sections) (*Guest, error) {
-	var g Guest
-	var p storedPlacement
-	err := json.Unmarshal(s[guestSection], &g)
-	if json.Unmarshal(s[placementSection], &p) == nil && p.ID == g.ID && g.HA != nil {
-		g.HA.Placement = p.Placement
-	}
-	switch {
-	case max(g.Version, p.Version) > Version:
+	var guest Guest
+	var placement storedPlacement
+	guestErr := json.Unmarshal(s[guestSection], &guest)
+	placementErr := json.Unmarshal(s[placementSection], &placement)
+
+	// A newer format need not decode without an error, so the version is checked first.
+	if max(guest.Version, placement.Version) > Version {
 		return nil, api.NewError(api.KindUnsupported, "it was written by a newer version of virtlvm; upgrade this host")
-	case err != nil, g.Version < 1, g.Definition.XML == "":
-		return nil, api.NewError(api.KindInternal, "it contains no valid registration; run 'virtlvm guest unregister' and register the guest again")
 	}
-	return &g, nil
+	if guestErr != nil || guest.Version < 1 || guest.Definition.XML == "" {
+		return nil, api.NewError(api.KindInternal,
+			"it contains no valid registration; run 'virtlvm guest unregister' and register the guest again")
+	}
+
+	// The placement is optional, and may be left from an earlier registration.
+	hasPlacement := placementErr == nil && placement.ID == guest.ID
+	if hasPlacement && guest.HA != nil {
+		guest.HA.Placement = placement.Placement
+	}
+	return &guest, nil
 }
 
 // Encode stores the registration in a record.
 func (g *Guest) Encode(s Sections) {
-	rest := *g
+	withoutPlacement := *g
 	delete(s, placementSection)
 	if g.HA != nil && g.HA.Placement != (Placement{}) {
-		s[placementSection], _ = json.Marshal(storedPlacement{Version, g.ID, g.HA.Placement}) // plain data
-		rest.HA = new(*g.HA)
-		rest.HA.Placement = Placement{}
+		placement := storedPlacement{Version: Version, ID: g.ID, Placement: g.HA.Placement}
+		s[placementSection], _ = json.Marshal(placement) // plain data
+
+		policy := *g.HA
+		policy.Placement = Placement{}
+		withoutPlacement.HA = &policy
 	}
-	s[guestSection], _ = json.Marshal(rest)
+	s[guestSection], _ = json.Marshal(withoutPlacement)
 }
 
 // Remove deletes the registration and the state from a record.
@@ -124,11 +135,15 @@ func Remove(s Sections) {
 }
 
 // Item returns a piece of state, which is the zero Item if the record has none.
-func (g *Guest) Item(s Sections, name string) (item gueststate.Item, err error) {
-	if g.State[name] == "" {
-		return item, nil
+func (g *Guest) Item(s Sections, name string) (gueststate.Item, error) {
+	digest := g.State[name]
+	if digest == "" {
+		return gueststate.Item{}, nil
 	}
-	if err := json.Unmarshal(s[statePrefix+name], &item); err != nil || item.Digest != g.State[name] {
+
+	var item gueststate.Item
+	err := json.Unmarshal(s[statePrefix+name], &item)
+	if err != nil || item.Digest != digest {
 		return item, fmt.Errorf("the record contains no valid %s state", name)
 	}
 	return item, nil
@@ -141,6 +156,7 @@ func (g *Guest) SetItem(s Sections, name string, item gueststate.Item) {
 		delete(s, statePrefix+name)
 		return
 	}
+
 	if g.State == nil {
 		g.State = map[string]string{}
 	}

@@ -56,15 +56,24 @@ func Deliberate(reason string) bool {
 
 // Begin opens a new run.
 func (r *Run) Begin(h Host) {
-	r.Serial, r.Open, r.Starting, r.Host, r.End = r.Serial+1, true, false, h, ""
+	r.Serial++
+	r.Open = true
+	r.Starting = false
+	r.Host = h
+	r.End = ""
 }
 
 // Close ends the run.
 func (r *Run) Close(reason string) {
-	if r.Starting && reason != EndHostFailed { // a guest that takes its host down must not be tried for ever
+	// An incomplete restart is a refusal, which does not count against the limit. If the host has failed meanwhile, it
+	// does count: a guest that takes its host down must not be tried for ever.
+	if r.Starting && reason != EndHostFailed {
 		r.Refuse(r.Host.Name, "libvirt has not completed the start", true)
 	}
-	r.Open, r.Starting, r.End = false, false, reason
+
+	r.Open = false
+	r.Starting = false
+	r.End = reason
 	if Deliberate(reason) {
 		r.Wanted = false
 	}
@@ -90,25 +99,32 @@ func (r *Run) SavedOn() string {
 	return r.Host.Name
 }
 
+// IsShutOff reports whether the guest is neither running nor saved.
+func (r *Run) IsShutOff() bool { return !r.Open && r.SavedOn() == "" }
+
 // Save records a host's managed-save image in a closed run. A restart that is due remains due.
 func (r *Run) Save(host string) {
-	if r.End = EndSaved; r.Host.Name != host {
+	r.End = EndSaved
+	if r.Host.Name != host {
 		r.Host = Host{Name: host}
 	}
 }
 
-// Unsave undoes Save.
+// Unsave records that the managed-save image has gone. A restart that is due remains due.
 func (r *Run) Unsave() {
-	if r.End = EndStopped; r.Wanted {
+	if r.Wanted {
 		r.End = EndHostShutdown
+	} else {
+		r.End = EndStopped
 	}
 }
 
-// In returns the entry of the host in a lockspace's table.
+// In returns the entry of the host in a lockspace's table. The name identifies a host whose ID is unknown.
 func (h Host) In(table map[int]lease.Host) (lease.Host, bool) {
-	for id, other := range table {
-		if id == h.ID || h.ID == 0 && other.Name == h.Name {
-			return other, true
+	for id, entry := range table {
+		foundByName := h.ID == 0 && entry.Name == h.Name
+		if id == h.ID || foundByName {
+			return entry, true
 		}
 	}
 	return lease.Host{}, false
@@ -116,9 +132,14 @@ func (h Host) In(table map[int]lease.Host) (lease.Host, bool) {
 
 // Lost reports whether the host can no longer be running the guest: it is dead, or has rejoined the lockspace.
 func (h Host) Lost(table map[int]lease.Host) (lost, rejoined bool) {
-	now, listed := h.In(table)
-	rejoined = listed && h.Generation > 0 && now.Gen > h.Generation
-	return rejoined || listed && now.State == model.HostDead && now.Gen >= h.Generation, rejoined
+	entry, listed := h.In(table)
+	if !listed {
+		return false, false
+	}
+
+	rejoined = h.Generation > 0 && entry.Gen > h.Generation
+	dead := entry.State == model.HostDead && entry.Gen >= h.Generation
+	return rejoined || dead, rejoined
 }
 
 // Condition is the state of a guest with respect to automatic restarts.
@@ -137,21 +158,27 @@ const (
 
 // Condition evaluates the guest against the host table of its record's lockspace, which is nil if unknown.
 func (g *Guest) Condition(table map[int]lease.Host) Condition {
-	r := g.Run
-	lost, rejoined := r.Host.Lost(table)
-	now, _ := r.Host.In(table)
-	switch {
-	case g.HA == nil:
+	if g.HA == nil {
 		return Disabled
-	case r.Open && !lost && now.State == model.HostFail:
+	}
+
+	run := g.Run
+	host, _ := run.Host.In(table)
+	lost, rejoined := run.Host.Lost(table)
+	running := run.Open && !lost
+	rebooting := run.End == EndRebooting && !lost && host.State == model.HostLive
+	mayStillWrite := run.Open && !rejoined && !run.Host.Watchdog
+
+	switch {
+	case running && host.State == model.HostFail:
 		return Waiting
-	case r.Open && !lost, r.End == EndRebooting && !lost && now.State == model.HostLive:
+	case running, rebooting:
 		return Protected
-	case !r.Wanted:
+	case !run.Wanted:
 		return Stopped
-	case r.Open && !rejoined && !r.Host.Watchdog:
+	case mayStillWrite:
 		return Unsafe
-	case r.Restarts() >= g.HA.MaxRestarts:
+	case run.Restarts() >= g.HA.MaxRestarts:
 		return Failed
 	}
 	return Due
