@@ -21,9 +21,9 @@ type hostChanges struct {
 	ID         string                  `json:"id"` // of the registration that the bases refer to
 	Definition registration.Definition `json:"definition,omitzero"`
 	Base       registration.Base       `json:"base"`
-	Offered    []string                `json:"offered,omitempty"` // see note
-	State      map[string]stateChange  `json:"state,omitempty"`
-	End        *runEnd                 `json:"end,omitempty"`
+	Offered    []string                `json:"offered,omitempty"` // digests of the host's edits since Base
+	State      map[string]stateChange  `json:"state,omitempty"`   // by gueststate.Location.Name
+	End        *runEnd                 `json:"end,omitempty"`     // how the guest last left the host
 }
 
 // String keeps the content out of the journal, which records the answers of other hosts.
@@ -31,144 +31,179 @@ func (c hostChanges) String() string {
 	return fmt.Sprintf("definition %.8s, %d changed states", c.Definition.Digest, len(c.State))
 }
 
+// stateChange is one piece of a host's state, with its base.
 type stateChange struct {
 	Item gueststate.Item   `json:"item"`
 	Base registration.Base `json:"base"`
-	path string
+	path string            // on this host; it is not sent to others
 }
 
+// changesQuery is the request of callChanges.
 type changesQuery struct {
 	UUID string `json:"uuid"`
 	Name string `json:"name"`
 }
 
 // localChanges reads this host's copy of a guest together with the bases that apply to it. withState includes all
-// state, changed or not.
-func (r *Registry) localChanges(uuid, name string, withState bool) (c hostChanges, local localCopy, err error) {
-	var known note
-	unsaved := r.notes.update(uuid, func(n *note) {
-		if local, err = r.files.read(uuid, name); err == nil && n.VG != "" {
+// state, changed or not. A failure to save the note is an error only without withState.
+func (r *Registry) localChanges(uuid, name string, withState bool) (hostChanges, localCopy, error) {
+	// The definition is read under the mutex of the notes, so that it belongs to the bases.
+	var (
+		local   localCopy
+		noted   note
+		readErr error
+	)
+	saveErr := r.notes.update(uuid, func(n *note) {
+		local, readErr = r.files.read(uuid, name)
+		if readErr == nil && n.VG != "" {
 			n.recognizeInstallation(local)
 			n.observeCopy(local)
 		}
-		known = *n
+		noted = *n
 	})
-	c = hostChanges{ID: known.ID, Definition: local.definition, Base: known.Definition, Offered: known.Offered, End: known.End}
+
+	changes := hostChanges{ID: noted.ID, Definition: local.definition, Base: noted.Definition, Offered: noted.Offered, End: noted.End}
 	if !withState {
-		return c, local, errors.Join(err, unsaved)
+		return changes, local, errors.Join(readErr, saveErr)
 	}
-	c.State = map[string]stateChange{}
-	for _, l := range local.state {
-		item, failed := r.files.capture(l)
-		c.State[l.Name], err = stateChange{item, known.baseOf(l, item, local), l.Path}, errors.Join(err, failed)
+
+	changes.State = map[string]stateChange{}
+	for _, location := range local.state {
+		item, err := r.files.capture(location)
+		readErr = errors.Join(readErr, err)
+		changes.State[location.Name] = stateChange{Item: item, Base: noted.baseOf(location, item, local), path: location.Path}
 	}
-	return c, local, err
+	return changes, local, readErr
 }
 
-// relativeTo returns the changes with the bases that apply to a registration.
-func (c hostChanges) relativeTo(g *registration.Guest) hostChanges {
-	if c.ID == g.ID {
-		// The host may not have learnt yet that its previous edit was stored.
-		if stored := g.Definition.Digest; g.Definition.Host == c.Definition.Host && slices.Contains(c.Offered, stored) {
-			c.Base = registration.Base{Stored: stored, Local: stored}
+// relativeTo returns a copy of the changes with the bases that apply to a registration.
+func (c hostChanges) relativeTo(guest *registration.Guest) hostChanges {
+	if c.ID != guest.ID { // the bases refer to another registration, or to none
+		foreign := hostChanges{ID: guest.ID, Definition: c.Definition, State: map[string]stateChange{}}
+		for name, state := range c.State {
+			state.Base = registration.Foreign
+			foreign.State[name] = state
 		}
-		c.State = maps.Clone(c.State)
-		for name, s := range c.State {
-			c.State[name] = stateChange{s.Item, c.baseAfterArrival(g, name), s.path}
-		}
-		return c
+		return foreign
 	}
-	other := hostChanges{ID: g.ID, Definition: c.Definition, State: map[string]stateChange{}}
-	for name, s := range c.State {
-		other.State[name] = stateChange{s.Item, registration.Foreign, s.path}
+
+	// The host may not have learnt yet that its previous edit was stored.
+	stored := guest.Definition
+	if stored.Host == c.Definition.Host && slices.Contains(c.Offered, stored.Digest) {
+		c.Base = registration.Base{Stored: stored.Digest, Local: stored.Digest}
 	}
-	return other
+
+	c.State = maps.Clone(c.State)
+	for name, state := range c.State {
+		state.Base = c.baseAfterArrival(guest, name)
+		c.State[name] = state
+	}
+	return c
+}
+
+// relationTo says how the host's definition relates to the stored one.
+func (c hostChanges) relationTo(guest *registration.Guest) registration.Relation {
+	return guest.Relate(c.Definition, c.relativeTo(guest).Base)
+}
+
+// relationTo says how a piece of state relates to the stored one with the given digest.
+func (s stateChange) relationTo(stored string) registration.Relation {
+	return s.Base.Compare(s.Item.Digest, stored)
 }
 
 // hasEdit reports whether merging would change the definitions in the record.
-func (c hostChanges) hasEdit(g *registration.Guest) bool {
-	relation := g.Relate(c.Definition, c.relativeTo(g).Base)
+func (c hostChanges) hasEdit(guest *registration.Guest) bool {
+	relation := c.relationTo(guest)
 	return relation == registration.Edited || relation == registration.Diverged
 }
 
-// hasState reports whether merging would change the state in the record.
-func (c hostChanges) hasState(g *registration.Guest) bool {
-	for name, s := range c.relativeTo(g).State {
-		if s.Base.Compare(s.Item.Digest, g.State[name]) == registration.Edited {
+// hasState reports whether mergeStopped would change the state in the record.
+func (c hostChanges) hasState(guest *registration.Guest) bool {
+	for name, state := range c.relativeTo(guest).State {
+		if state.relationTo(guest.State[name]) == registration.Edited {
 			return true
 		}
 	}
 	return false
 }
 
-// mergeDefinition adds a host's edit to the record.
-func (d *recordDraft) mergeDefinition(c hostChanges) {
-	if dom, err := domain.Parse([]byte(c.Definition.XML)); err == nil && dom.UUID == d.uuid && !d.volume.HasTag(model.TagOverruled+c.Definition.Host) {
-		d.Merge(c.Definition, c.relativeTo(d.Guest).Base)
+// mergeDefinition adds a host's edit to the record, unless it is no definition of this guest, or the host is overruled.
+func (d *recordDraft) mergeDefinition(changes hostChanges) {
+	dom, err := domain.Parse([]byte(changes.Definition.XML))
+	if err != nil || dom.UUID != d.uuid {
+		return
 	}
+	if d.volume.HasTag(model.TagOverruled + changes.Definition.Host) {
+		return
+	}
+	d.Merge(changes.Definition, changes.relativeTo(d.Guest).Base)
 }
 
 // mergeStopped adds all changes of a host to the record of a guest that is not running.
-func (d *recordDraft) mergeStopped(c hostChanges) {
-	d.mergeDefinition(c)
-	c = c.relativeTo(d.Guest)
-	for name, s := range c.State {
-		if s.Base.Compare(s.Item.Digest, d.State[name]) == registration.Edited {
-			d.SetItem(d.sections, name, s.Item)
-			if name == gueststate.NVRAM && !d.Run.Open && d.Run.SavedOn() == "" { // not written by a run
-				d.AdoptFirmware(c.Definition)
-			}
+func (d *recordDraft) mergeStopped(changes hostChanges) {
+	d.mergeDefinition(changes)
+
+	changes = changes.relativeTo(d.Guest)
+	for name, state := range changes.State {
+		if state.relationTo(d.State[name]) != registration.Edited {
+			continue
+		}
+		d.SetItem(d.sections, name, state.Item)
+		if name == gueststate.NVRAM && d.Run.IsShutOff() { // not written by a run
+			d.AdoptFirmware(changes.Definition)
 		}
 	}
-	if c.End.stops(d.Run) {
-		d.Run.Close(c.End.Reason)
+
+	if changes.End.stops(d.Run) {
+		d.Run.Close(changes.End.Reason)
 	}
 }
 
 // takeState stores the state of the host that runs the guest, which is the newest whatever the record has.
-func (d *recordDraft) takeState(c hostChanges) {
-	for name, s := range c.State {
-		if s.Item.Exists() && s.Item.Digest != d.State[name] {
-			d.SetItem(d.sections, name, s.Item)
+func (d *recordDraft) takeState(changes hostChanges) {
+	for name, state := range changes.State {
+		if state.Item.Exists() && state.Item.Digest != d.State[name] {
+			d.SetItem(d.sections, name, state.Item)
 		}
 	}
 }
 
-// answerChanges answers callChanges. State that is unchanged here is omitted.
-func (r *Registry) answerChanges(_ context.Context, _ string, q changesQuery) (hostChanges, error) {
-	if err := checkUUID(q.UUID); err != nil {
+// answerChanges returns this host's changes to a guest. It omits state that is unchanged here, and all state unless the
+// guest's QEMU is gone.
+func (r *Registry) answerChanges(_ context.Context, _ string, query changesQuery) (hostChanges, error) {
+	if err := checkUUID(query.UUID); err != nil {
 		return hostChanges{}, err
 	}
-	if _, registered := r.engine.Catalog.CachedRecord(q.UUID); !registered && r.notes.get(q.UUID).VG == "" {
+	_, listed := r.engine.Catalog.CachedRecord(query.UUID)
+	if !listed && !r.notes.has(query.UUID) {
 		return hostChanges{}, nil // other guests' definitions and state do not leave this host
 	}
-	c, _, err := r.localChanges(q.UUID, q.Name, r.liveness(q.UUID) == running.Gone)
-	for name, s := range c.State {
-		if s.Item.Digest == s.Base.Local {
-			delete(c.State, name)
-		}
-	}
+
+	withState := r.liveness(query.UUID) == running.Gone
+	changes, _, err := r.localChanges(query.UUID, query.Name, withState)
 	if err != nil {
 		return hostChanges{}, undetermined("%v", err)
 	}
-	return c, nil
+	maps.DeleteFunc(changes.State, func(_ string, s stateChange) bool { return s.Item.Digest == s.Base.Local })
+	return changes, nil
 }
 
 // reply is a host's answer to the request for its changes.
 type reply struct {
 	hostChanges
 	host string
-	err  error // of kind not found if the host's release predates registration
+	err  error // api.Outdated if the host's release predates registration
 }
 
-// pullChanges asks the other live hosts for their changes.
+// pullChanges asks other hosts for their changes.
 func (r *Registry) pullChanges(ctx context.Context, uuid, name string, hosts []string, timeout time.Duration) []reply {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+
+	query := changesQuery{UUID: uuid, Name: name}
 	return env.Map(hosts, func(host string) reply {
-		answer := reply{host: host}
-		answer.hostChanges, answer.err = callChanges.Do(r.engine.Branch(ctx, "changes of "+host), r.engine.Remote, host, changesQuery{uuid, name})
-		answer.Definition.Host = host
-		return answer
+		changes, err := callChanges.Do(r.engine.Branch(ctx, "changes of "+host), r.engine.Remote, host, query)
+		changes.Definition.Host = host
+		return reply{hostChanges: changes, host: host, err: err}
 	})
 }

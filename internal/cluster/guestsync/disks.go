@@ -18,15 +18,9 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 		if !disk.Drive() || disk.Device == "cdrom" {
 			continue
 		}
-		for _, im := range disk.Images() {
-			source, _ := r.Resolver.Locate(im.Source)  //nolint:errcheck // placement finds a missing pool
-			ref, isLV, _ := r.Resolver.Resolve(source) //nolint:errcheck // placement reports an unresolved source
-
-			lun := gueststate.Within(source.Path, "/dev/disk") || gueststate.Within(source.Path, "/dev/mapper") // it may be shared
-			switch {
-			case isLV && (ref.VG == "" || r.engine.Scope.IsManaged(ref.VG)), source.Path == "", lun && !isLV:
-			case backupdir.IDOf(source.Path) != "": // a backup is the same on every host that has it
-			case isLV, gueststate.Within(source.Path, "/dev"), gueststate.Local(filepath.Dir(r.Resolver.Root + source.Path)):
+		for _, image := range disk.Images() {
+			source, _ := r.Resolver.Locate(image.Source) //nolint:errcheck // placement finds a missing pool
+			if r.isLocalSource(source) {
 				return fmt.Sprintf("disk %s is on local storage (%s)", disk.Target, source.Path)
 			}
 		}
@@ -34,11 +28,38 @@ func (r *Registry) LocalDisk(dom *domain.Domain) string {
 	return ""
 }
 
+// isLocalSource reports whether the data of an image is known to exist on one host only.
+func (r *Registry) isLocalSource(source domain.Source) bool {
+	ref, isLV, _ := r.Resolver.Resolve(source) //nolint:errcheck // placement reports an unresolved source
+	if isLV {
+		mayBeManaged := ref.VG == "" || r.engine.Scope.IsManaged(ref.VG)
+		if mayBeManaged {
+			return false
+		}
+	}
+
+	isLUN := gueststate.Within(source.Path, "/dev/disk") || gueststate.Within(source.Path, "/dev/mapper")
+	switch {
+	case source.Path == "":
+		return false
+	case isLUN && !isLV: // it may be shared
+		return false
+	case backupdir.IDOf(source.Path) != "": // a backup is the same on every host that has it
+		return false
+	case isLV, gueststate.Within(source.Path, "/dev"):
+		return true
+	}
+	return gueststate.Local(filepath.Dir(r.Resolver.Root + source.Path))
+}
+
 // LastHolder returns the other host that last locked a volume, or "".
 func (r *Registry) LastHolder(ctx context.Context, v model.Volume) (string, error) {
 	host, err := r.engine.Cluster.LastHolder(ctx, v)
-	if err != nil || host == r.engine.Host {
+	if err != nil {
 		return "", err
+	}
+	if host == r.engine.Host {
+		return "", nil
 	}
 	return host, nil
 }

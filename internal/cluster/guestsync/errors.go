@@ -19,11 +19,15 @@ const (
 	topicScan   = "records of "
 )
 
+// undetermined returns an error that leaves the outcome open, so that a command tries again.
 func undetermined(format string, args ...any) error {
 	return api.Errorf(api.KindUnknown, format, args...)
 }
 
+// inUse returns a refusal. record.Locked is true for it.
 func inUse(format string, args ...any) error { return api.Errorf(api.KindInUse, format, args...) }
+
+func notRegistered() error { return api.NewError(api.KindNotFound, "the guest is not registered") }
 
 // checkUUID validates a UUID from another host, because it becomes part of file names.
 func checkUUID(s string) error {
@@ -33,18 +37,21 @@ func checkUUID(s string) error {
 	return nil
 }
 
+// logFailure logs an error after which reconciliation, or the next scan, tries again.
 func (r *Registry) logFailure(uuid string, err error) {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		r.engine.Log.Warn("cannot update the record of a guest; will retry", "guest", uuid, "err", err)
 	}
 }
 
-func (r *Registry) conflictError(name string, g *registration.Guest) error {
-	var files []string
-	for _, c := range g.Conflicts {
-		files = append(files, r.copyPath(name, c))
+// conflictError tells an administrator how to resolve the conflicting edits of a guest.
+func (r *Registry) conflictError(name string, guest *registration.Guest) error {
+	var paths []string
+	for _, conflict := range guest.Conflicts {
+		paths = append(paths, r.copyPath(name, conflict))
 	}
 	return api.Errorf(api.KindInUse,
-		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
-		name, strings.Join(g.ConflictHosts(), " and "), strings.Join(files, " and "), name, api.KeepStored)
+		"the definition of %s has conflicting edits from %s; compare %s with 'virsh dumpxml --inactive', "+
+			"then run 'virtlvm guest resolve %s --keep HOST' or '--keep %s'",
+		name, strings.Join(guest.ConflictHosts(), " and "), strings.Join(paths, " and "), name, api.KeepStored)
 }

@@ -20,14 +20,14 @@ import (
 
 // files reads this host's copies of definitions and state.
 type files struct {
-	dir      string
+	dir      string // of the definitions
 	all      func() ([]*domain.Domain, error)
 	saved    string // directory of managed-save images
 	resolver *domain.Resolver
 	host     string
 
 	mu      sync.Mutex
-	watched map[string][]string // paths by guest UUID
+	watched map[string][]string // by guest UUID: the paths of its definition, managed-save image and state
 }
 
 // localCopy is this host's copy of a guest. It is zero if the guest is not defined here.
@@ -38,89 +38,108 @@ type localCopy struct {
 	state      []gueststate.Location
 }
 
-// read finds a guest's definition, which usually has the given name.
+// read finds a guest's definition, which usually has the given name, and the locations of its state. Their paths are
+// watched from then on.
 func (f *files) read(uuid, name string) (localCopy, error) {
-	c, err := f.readFile(name)
-	if err != nil || c.domain.UUID != uuid {
-		if c, err = f.search(uuid, name); err != nil {
-			return c, err
+	local, err := f.readFile(name)
+	if err != nil || local.domain.UUID != uuid {
+		local, err = f.search(uuid, name)
+		if err != nil {
+			return local, err
 		}
 	}
-	paths := []string{f.path(name)}
-	if c.domain != nil {
-		c.state, paths[0] = gueststate.Locations(c.domain, f.resolver), f.path(c.domain.Name)
-		paths = append(paths, f.imagePath(c.domain.Name))
+	if local.domain == nil {
+		f.watch(uuid, []string{f.path(name)})
+		return local, nil
 	}
-	if o, _ := domain.ReadOutline([]byte(c.definition.XML)); !o.UEFI { //nolint:errcheck // it has been parsed before
-		c.state = slices.DeleteFunc(c.state, func(l gueststate.Location) bool { return l.Implicit })
+
+	local.state = gueststate.Locations(local.domain, f.resolver)
+	outline, _ := domain.ReadOutline([]byte(local.definition.XML)) //nolint:errcheck // it has been parsed before
+	if !outline.UEFI {
+		local.state = slices.DeleteFunc(local.state, func(l gueststate.Location) bool { return l.Implicit })
 	}
-	for _, l := range c.state {
-		paths = append(paths, f.resolver.Root+l.Path)
+
+	paths := []string{f.path(local.domain.Name), f.imagePath(local.domain.Name)}
+	for _, location := range local.state {
+		paths = append(paths, f.resolver.Root+location.Path)
 	}
+	f.watch(uuid, paths)
+	return local, nil
+}
+
+// watch sets the paths that make up the fingerprint of a guest.
+func (f *files) watch(uuid string, paths []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watched == nil {
 		f.watched = map[string][]string{}
 	}
 	f.watched[uuid] = paths
-	return c, nil
 }
 
+// search looks for a guest among all definitions. Like readFile, it does not locate the state.
 func (f *files) search(uuid, name string) (localCopy, error) {
 	here := lookup.Host{Name: f.host, Definitions: f.all}
-	d, err := here.Definition(name, uuid)
-	if d == nil {
+	dom, err := here.Definition(name, uuid)
+	if dom == nil {
 		return localCopy{}, err
 	}
-	return f.readFile(d.Name)
+	return f.readFile(dom.Name)
 }
 
+// path returns the file of the definition with a name.
 func (f *files) path(name string) string { return filepath.Join(f.dir, filepath.Base(name+".xml")) }
 
 const imageSuffix = ".save"
 
+// imagePath returns the file of the managed-save image of the guest with a name.
 func (f *files) imagePath(name string) string {
 	return filepath.Join(f.saved, filepath.Base(name+imageSuffix))
 }
 
-func (f *files) readFile(name string) (c localCopy, err error) {
+// readFile reads the definition with a name, whichever guest it belongs to.
+func (f *files) readFile(name string) (localCopy, error) {
 	info, err := os.Stat(f.path(name))
 	if err != nil {
-		return c, err
+		return localCopy{}, err
 	}
 	text, err := os.ReadFile(f.path(name))
 	if err != nil {
-		return c, err
+		return localCopy{}, err
 	}
-	c.definition = registration.NewDefinition(text, f.host, info.ModTime())
-	if st, ok := info.Sys().(*syscall.Stat_t); ok {
-		c.changed = time.Unix(st.Ctim.Unix())
+
+	local := localCopy{definition: registration.NewDefinition(text, f.host, info.ModTime())}
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		local.changed = time.Unix(stat.Ctim.Unix())
 	}
-	c.domain, err = domain.Parse(text)
-	return c, err
+	local.domain, err = domain.Parse(text)
+	return local, err
 }
 
 // capture reads state that QEMU or swtpm may be writing, and flushes it to the local disk. The local copy is then
 // never older than the record, even after a power failure.
-func (f *files) capture(l gueststate.Location) (item gueststate.Item, err error) {
+func (f *files) capture(location gueststate.Location) (item gueststate.Item, err error) {
 	const attempts = 5
-	path := f.resolver.Root + l.Path
+	path := f.resolver.Root + location.Path
+
 	for range attempts {
 		before := fingerprint(path)
-		if item, err = gueststate.Capture(path); fingerprint(path) != before {
+		item, err = gueststate.Capture(path)
+		if fingerprint(path) != before {
 			continue
 		}
 		if err == nil && item.Exists() {
 			err = gueststate.Sync(path)
 		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return item, err
+		if errors.Is(err, fs.ErrNotExist) { // a file has vanished meanwhile
+			continue
 		}
+		return item, err
 	}
-	return item, undetermined("cannot read %s: it keeps changing", l.Path)
+	return item, undetermined("cannot read %s: it keeps changing", location.Path)
 }
 
-// fingerprint changes when the definition or the state of a guest does.
+// fingerprint returns a text that changes when the definition or the state of a guest does.
 func (f *files) fingerprint(uuid string) string {
 	f.mu.Lock()
 	paths := f.watched[uuid]
@@ -136,14 +155,16 @@ func (f *files) hasState(uuid string) bool {
 	return len(f.watched[uuid]) > definitionAndImage
 }
 
-// directories changes when libvirt writes any definition or managed-save image.
+// directories returns a fingerprint that changes when libvirt writes any definition or managed-save image.
 func (f *files) directories() string { return stamp(os.Stat(f.dir)) + stamp(os.Stat(f.saved)) }
 
+// fingerprint returns a text that changes when one of the files does, or anything in one of the directories.
 func fingerprint(paths ...string) string {
 	var b strings.Builder
 	for _, path := range paths {
 		info, err := os.Stat(path)
-		if b.WriteString(stamp(info, err)); err != nil || !info.IsDir() {
+		b.WriteString(stamp(info, err))
+		if err != nil || !info.IsDir() {
 			continue
 		}
 		//nolint:errcheck // the errors are part of the fingerprint

@@ -3,12 +3,35 @@
 //
 // A registered guest holds its record like a disk, so the record's lock excludes every start of the guest elsewhere.
 // Only the holder of that lock writes: the host that runs the guest, or any host for a moment while it is stopped.
+//
+// Each host has a copy of every registered guest, and a note with the bases of that copy: the versions in which the copy
+// and the record last agreed. The bases tell an edit, which is stored, from an outdated copy, which is replaced.
+//
+// The protocols are described in the files that drive them:
+//
+//	update.go        the update of a record, which the others build on
+//	register.go      registration
+//	unregister.go    unregistration
+//	start.go         the start of a guest, with the installation of its state
+//	install.go       the installation of a definition
+//	arrival.go       the arrival of a migrating guest
+//	end.go           the end of a run
+//	stop_request.go  the request to stop a guest
+//	move.go          the move of a record
+//	rename.go        the rename of a guest that is not registered
+//	delete.go        deletion
+//
+// The locks of this package are acquired in this order:
+//
+//  1. A guest's turn (Registry.inTurn) serializes the changes to its record and its local state. It spans LVM and peer
+//     calls, but no call to libvirt.
+//  2. The mutex of the notes, and then that of the former notes. They span access to local files.
+//  3. Registry.mu, and then files.mu. They guard memory only, as does hosts.mu.
 package guestsync
 
 import (
 	"cmp"
 	"context"
-	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -43,7 +66,7 @@ type Libvirt interface {
 type Options struct {
 	Libvirt Libvirt
 	Guests  env.Guests
-	// Absent is running.Observer.Absent. It is optional.
+	// Absent, if set, reports whether Guests would certainly not find a guest. It reads no status file.
 	Absent      func(uuid string) bool
 	Resolver    *domain.Resolver
 	Definitions string // libvirt's directory
@@ -58,11 +81,11 @@ type Options struct {
 	RequireWatchdog func(context.Context) error
 	// Yield, if set, interrupts the scheduled backup of a stopped guest.
 	Yield func(ctx context.Context, guest string) bool
-	// Finish, if set, is definition.Updater.Finish.
+	// Finish, if set, adapts a definition to its images as they are now, before libvirt receives it.
 	Finish func(ctx context.Context, definition []byte) ([]byte, error)
-	// Recover is recovery.Guest.
+	// Recover resolves what an interrupted command has left of a guest, and reports whether there was such a command.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
-	// Reserve is reserve.Reserve.Open.
+	// Reserve makes room for recording the end of a run, if the local disk is full.
 	Reserve func(context.Context)
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
@@ -82,7 +105,7 @@ type Registry struct {
 	former  *notes // of registrations that have ended
 	files   *files
 	hosts   *hosts
-	kicked  env.Flag
+	kicked  env.Flag      // wakes Run
 	refused chan string   // UUIDs of guests whose disks an interrupted command may have blocked
 	slots   chan struct{} // limits the guests that are reconciled at once
 
@@ -104,7 +127,7 @@ type Registry struct {
 type guestMemory struct {
 	turn     chan struct{} // serializes changes to the record and to the local state
 	entry    registration.Entry
-	segments []lvm.Extent
+	segments []lvm.Extent // of the record, so that it can be read without LVM
 
 	checked    situation     // at the last reconciliation; zero requests one
 	retryAt    time.Time     // of a reconciliation that has failed
@@ -119,21 +142,36 @@ type guestMemory struct {
 // New creates the registry of a host and connects it to the engine, which must not be running yet.
 func New(e *engine.Engine, o Options) *Registry {
 	const parallel = 8
-	saved := cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save")
 	r := &Registry{
-		Options: o, Interrupted: make(env.Flag, 1), engine: e, notes: &notes{dir: o.Dir}, kicked: make(env.Flag, 1),
-		former: &notes{dir: filepath.Join(o.Dir, "former")},
-		files:  &files{dir: o.Definitions, all: o.Defined, saved: saved, resolver: o.Resolver, host: e.Host}, hosts: &hosts{engine: e, watchdog: o.Watchdog},
-		slots: make(chan struct{}, parallel), refused: make(chan string, parallel), notices: make(chan struct{}, 1), guests: map[string]*guestMemory{},
-		records: record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
+		Options:     o,
+		Interrupted: make(env.Flag, 1),
+		engine:      e,
+		records:     record.Store{Root: o.Resolver.Root, Engine: recordEngine{e.Catalog, e.Commands, e.Editor}},
+		notes:       &notes{dir: o.Dir},
+		former:      &notes{dir: filepath.Join(o.Dir, "former")},
+		files: &files{
+			dir:      o.Definitions,
+			all:      o.Defined,
+			saved:    cmp.Or(o.Saved, o.Resolver.Root+gueststate.LibvirtDir+"/qemu/save"),
+			resolver: o.Resolver,
+			host:     e.Host,
+		},
+		hosts:   &hosts{engine: e, watchdog: o.Watchdog},
+		kicked:  make(env.Flag, 1),
+		refused: make(chan string, parallel),
+		slots:   make(chan struct{}, parallel),
+		notices: make(chan struct{}, 1),
+		guests:  map[string]*guestMemory{},
 	}
+
 	e.Layers.StoreDefinition = r.storeDefinition
-	e.Hooks.Registry, e.Resolver.RecordVG = r, func(uuid string) string { return r.notes.get(uuid).VG }
-	e.OnGuests(func(_ context.Context, snap running.Snapshot) { r.observed.Store(&snap) })
+	e.Hooks.Registry = r
+	e.Resolver.RecordVG = func(uuid string) string { return r.notes.get(uuid).VG }
+	e.OnGuests(func(_ context.Context, snapshot running.Snapshot) { r.observed.Store(&snapshot) })
 	return r
 }
 
-// withGuest runs a function on the memory of a guest, which it creates if necessary.
+// withGuest runs a function on the memory of a guest, which it creates if necessary. The function runs under r.mu.
 func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -143,34 +181,41 @@ func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {
 	f(r.guests[uuid])
 }
 
-func (r *Registry) memory(uuid string) (copied guestMemory) {
+// memory returns a copy of the memory of a guest, which is zero if there is none.
+func (r *Registry) memory(uuid string) guestMemory {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if g := r.guests[uuid]; g != nil {
 		return *g
 	}
-	return copied
+	return guestMemory{}
 }
 
 // Entries returns the registered guests as they were last read, sorted by name.
-func (r *Registry) Entries() (all []registration.Entry) {
+func (r *Registry) Entries() []registration.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	all = make([]registration.Entry, 0, len(r.guests))
-	for _, g := range slices.SortedFunc(maps.Values(r.guests), func(a, b *guestMemory) int {
-		return cmp.Or(cmp.Compare(a.entry.Name, b.entry.Name), cmp.Compare(a.entry.UUID, b.entry.UUID))
-	}) {
-		if g.entry.Volume.VG != "" {
-			all = append(all, g.entry)
+
+	entries := make([]registration.Entry, 0, len(r.guests))
+	for _, g := range r.guests {
+		if isListed(g.entry) {
+			entries = append(entries, g.entry)
 		}
 	}
-	return all
+	slices.SortFunc(entries, func(a, b registration.Entry) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID))
+	})
+	return entries
 }
+
+// isListed reports whether this host knows the record of a registered guest. That record need not be readable.
+func isListed(entry registration.Entry) bool { return entry.Volume.VG != "" }
 
 // inTurn runs a function while no other changes the guest's record or local state.
 func (r *Registry) inTurn(ctx context.Context, uuid string, f func() error) error {
 	var turn chan struct{}
 	r.withGuest(uuid, func(g *guestMemory) { turn = g.turn })
+
 	select {
 	case turn <- struct{}{}:
 		defer func() { <-turn }()

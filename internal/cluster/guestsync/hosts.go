@@ -37,11 +37,13 @@ type hosts struct {
 	armed  cached[bool]
 }
 
+// cached is a value with the time at which it was read.
 type cached[T any] struct {
 	value T
 	at    time.Duration // uptime; 0 if never read
 }
 
+// within reports whether the value was read less than age ago.
 func (c cached[T]) within(age, now time.Duration) bool { return c.at > 0 && now-c.at < age }
 
 // table returns the hosts of a lockspace, read at most age ago.
@@ -52,19 +54,23 @@ func (h *hosts) table(ctx context.Context, vg string, age time.Duration) (map[in
 	if known.within(age, h.engine.Uptime()) {
 		return known.value, nil
 	}
+
 	table, err := h.engine.Locks.Hosts(ctx, vg)
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if err != nil {
+		delete(h.tables, vg)
+		return nil, err
+	}
 	if h.tables == nil {
 		h.tables = map[string]cached[map[int]lease.Host]{}
 	}
-	if delete(h.tables, vg); err != nil {
-		return nil, err
-	}
-	h.tables[vg] = cached[map[int]lease.Host]{table, h.engine.Uptime()}
+	h.tables[vg] = cached[map[int]lease.Host]{value: table, at: h.engine.Uptime()}
 	return table, nil
 }
 
+// hasWatchdog reports whether this host has a watchdog, checked at most age ago.
 func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
 	h.mu.Lock()
 	known := h.armed
@@ -72,31 +78,41 @@ func (h *hosts) hasWatchdog(ctx context.Context, age time.Duration) bool {
 	if known.within(age, h.engine.Uptime()) {
 		return known.value
 	}
+
 	armed := h.watchdog(ctx) == nil
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.armed = cached[bool]{armed, h.engine.Uptime()}
+	h.armed = cached[bool]{value: armed, at: h.engine.Uptime()}
 	return armed
 }
 
-// self describes this host for a run.
+// self describes this host for a run. With an error, the description lacks only the ID and the generation.
 func (h *hosts) self(ctx context.Context, vg string) (registration.Host, error) {
-	me := registration.Host{Name: h.engine.Host, Boot: h.engine.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
+	self := registration.Host{Name: h.engine.Host, Boot: h.engine.BootID, Watchdog: h.hasWatchdog(ctx, recent)}
 	table, err := h.table(ctx, vg, recent)
+	if err != nil {
+		return self, err
+	}
+
 	for _, host := range table {
 		if host.Self {
-			me.ID, me.Generation = host.ID, host.Gen
+			self.ID = host.ID
+			self.Generation = host.Gen
 		}
 	}
-	return me, err
+	return self, nil
 }
 
 // others returns the other hosts that renew their leases, or may do so.
-func (h *hosts) others(ctx context.Context, vg string, age time.Duration) (names []string) {
+func (h *hosts) others(ctx context.Context, vg string, age time.Duration) []string {
 	table, err := h.table(ctx, vg, age)
 	tolerate.Log(ctx, "read the hosts of a lockspace", err) // without the storage, nothing can be stored or started
+
+	var names []string
 	for _, host := range table {
-		if !host.Self && host.Name != "" && host.State != model.HostDead && host.State != model.HostFail {
+		mayRenew := host.State != model.HostDead && host.State != model.HostFail
+		if mayRenew && !host.Self && host.Name != "" {
 			names = append(names, host.Name)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 // maxEarlier is the number of replaced definitions that a host keeps of each guest.
 const maxEarlier = 32
 
+// copyPath returns the file in which keepCopy keeps a definition.
 func (r *Registry) copyPath(name string, d registration.Definition) string {
 	return filepath.Join(r.Dir, "kept", filepath.Base(fmt.Sprintf("%s.%s.%.8s.xml", name, d.Host, d.Digest)))
 }
@@ -33,6 +34,11 @@ func (r *Registry) keepEarlier(uuid string, d registration.Definition) error {
 	if err := writeFile(filepath.Join(dir, fmt.Sprintf("%.8s.xml", d.Digest)), []byte(d.XML)); err != nil {
 		return err
 	}
+	return pruneEarlier(dir)
+}
+
+// pruneEarlier removes all but the newest maxEarlier files of a directory. It goes on after an error.
+func pruneEarlier(dir string) error {
 	entries, err := os.ReadDir(dir)
 	var all []fs.FileInfo
 	for _, entry := range entries {
@@ -40,6 +46,7 @@ func (r *Registry) keepEarlier(uuid string, d registration.Definition) error {
 			all = append(all, info)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	for _, info := range all[:max(0, len(all)-maxEarlier)] {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, info.Name())))

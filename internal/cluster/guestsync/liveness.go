@@ -12,12 +12,13 @@ func (r *Registry) observe(uuid string) (running.Snapshot, error) {
 	return r.Guests.Observe()
 }
 
+// liveness reports whether a guest has a QEMU on this host. It is Unknown if that cannot be observed.
 func (r *Registry) liveness(uuid string) running.Liveness {
-	snap, err := r.observe(uuid)
+	snapshot, err := r.observe(uuid)
 	if err != nil {
 		return running.Unknown
 	}
-	return snap.Liveness(uuid, "")
+	return snapshot.Liveness(uuid, "")
 }
 
 // inTransition reports whether a guest that was not running has a QEMU or holds volumes now.

@@ -7,23 +7,30 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 )
 
-// Lookup returns a registered guest by name or UUID, as it was last read.
-func (r *Registry) Lookup(guest string) (e registration.Entry, found bool) {
+// Lookup returns a registered guest by name or UUID, as it was last read. Of several guests with the same name, it
+// returns the one with the lowest UUID.
+func (r *Registry) Lookup(guest string) (entry registration.Entry, found bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if g := r.guests[guest]; g != nil && g.entry.Volume.VG != "" {
+
+	if g := r.guests[guest]; g != nil && isListed(g.entry) {
 		return g.entry, true
 	}
 	for uuid, g := range r.guests {
-		if g.entry.Name == guest && g.entry.Volume.VG != "" && (!found || uuid < e.UUID) {
-			e, found = g.entry, true
+		if g.entry.Name != guest || !isListed(g.entry) {
+			continue
+		}
+		if !found || uuid < entry.UUID {
+			entry = g.entry
+			found = true
 		}
 	}
-	return e, found
+	return entry, found
 }
 
-// Registered is Lookup for a decision. A command that continues after a boot can precede the first scan, so until then, any
-// listing of the guest's record counts, and so does this host's note.
+// Registered reports whether a guest, given by name or UUID, is registered. Unlike Lookup, it is fit for a decision: a
+// command that continues after a boot can precede the first scan, so until then, any listing of the guest's
+// record counts, and so does this host's note.
 func (r *Registry) Registered(guest string) bool {
 	if _, found := r.Lookup(guest); found {
 		return true
@@ -32,19 +39,21 @@ func (r *Registry) Registered(guest string) bool {
 		return false
 	}
 	_, listed := r.engine.Catalog.CachedRecord(guest)
-	return listed || r.notes.get(guest).VG != ""
+	return listed || r.notes.has(guest)
 }
 
 // Members reads the records of the guests in keep-apart groups again, and returns the hosts that run them, by group.
 func (r *Registry) Members(ctx context.Context) placement.Groups {
 	groups := placement.Groups{}
-	for _, e := range r.Entries() {
-		if e.Policy().Apart == "" {
+	for _, known := range r.Entries() {
+		if known.Policy().Apart == "" {
 			continue
 		}
-		r.reread(ctx, e.UUID)
-		if e = r.memory(e.UUID).entry; e.Guest != nil && e.Guest.Run.Open {
-			groups.Put(e.Policy().Apart, e.Name, e.Guest.Run.Host.Name)
+
+		r.reread(ctx, known.UUID)
+		entry := r.memory(known.UUID).entry
+		if entry.Guest != nil && entry.Guest.Run.Open {
+			groups.Put(entry.Policy().Apart, entry.Name, entry.Guest.Run.Host.Name)
 		}
 	}
 	return groups

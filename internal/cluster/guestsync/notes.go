@@ -26,6 +26,7 @@ type note struct {
 	// Protected is set if the guest is restarted automatically.
 	Protected bool `json:"protected,omitempty"`
 
+	// Definition and State are the bases of this host's copy. State is keyed by gueststate.Location.Name.
 	Definition registration.Base            `json:"definition"`
 	State      map[string]registration.Base `json:"state,omitempty"`
 	// Modified is the time of the definition's file when it last matched Definition.
@@ -67,8 +68,19 @@ type runEnd struct {
 
 // stops reports whether e, which may be nil, is the deliberate stop of a run that the record does not show as stopped.
 func (e *runEnd) stops(run registration.Run) bool {
-	return e != nil && !e.Arriving && (run.Open || run.Wanted) && e.Serial == run.Serial && registration.Deliberate(e.Reason)
+	if e == nil || e.Arriving || e.Serial != run.Serial {
+		return false
+	}
+	return !showsStop(run) && registration.Deliberate(e.Reason)
 }
+
+// endsOpen reports whether a run is open, and e, which may be nil, is its end.
+func (e *runEnd) endsOpen(run registration.Run) bool {
+	return e != nil && run.Open && e.Serial == run.Serial
+}
+
+// showsStop reports whether a run is closed, and its guest is not to be restarted.
+func showsStop(run registration.Run) bool { return !run.Open && !run.Wanted }
 
 // notes stores one file per guest.
 type notes struct {
@@ -81,26 +93,38 @@ type notes struct {
 
 func (ns *notes) path(uuid string) string { return filepath.Join(ns.dir, uuid+".json") }
 
+// load reads the notes at their first use, and skips those that are unusable. The caller holds ns.mu.
 func (ns *notes) load() {
 	if ns.cache != nil {
 		return
 	}
-	ns.cache, ns.dirty = map[string]note{}, map[string]bool{}
+	ns.cache = map[string]note{}
+	ns.dirty = map[string]bool{}
+
 	paths, _ := filepath.Glob(ns.path("*")) // fails only for a bad pattern
 	for _, path := range paths {
-		var n note
-		if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &n) == nil && n.Version == registration.Version {
-			ns.cache[strings.TrimSuffix(filepath.Base(path), ".json")] = n
+		text, err := os.ReadFile(path)
+		if err != nil {
+			continue
 		}
+		var n note
+		if err := json.Unmarshal(text, &n); err != nil || n.Version != registration.Version {
+			continue
+		}
+		ns.cache[strings.TrimSuffix(filepath.Base(path), ".json")] = n
 	}
 }
 
+// get returns the note of a guest, which is zero if there is none. Its maps, slices and pointers must not be modified.
 func (ns *notes) get(uuid string) note {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.load()
 	return ns.cache[uuid]
 }
+
+// has reports whether a guest has a note.
+func (ns *notes) has(uuid string) bool { return ns.get(uuid).VG != "" }
 
 // all returns the VG of each guest.
 func (ns *notes) all() map[string]string {
@@ -120,18 +144,27 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	ns.load()
-	n, existed := ns.cache[uuid]
-	before, _ := json.Marshal(n) // plain data
-	n.State, n.Files, n.Offered = maps.Clone(n.State), maps.Clone(n.Files), slices.Clone(n.Offered)
-	if change(&n); n.VG == "" {
-		if delete(ns.cache, uuid); !existed {
+
+	noted, existed := ns.cache[uuid]
+	before, _ := json.Marshal(noted) // plain data
+
+	// Earlier callers of get may still be reading these.
+	noted.State = maps.Clone(noted.State)
+	noted.Files = maps.Clone(noted.Files)
+	noted.Offered = slices.Clone(noted.Offered)
+	change(&noted)
+
+	if noted.VG == "" {
+		delete(ns.cache, uuid)
+		if !existed {
 			return nil
 		}
 		return os.Remove(ns.path(uuid))
 	}
-	n.Version = registration.Version
-	ns.cache[uuid] = n
-	after, _ := json.Marshal(n)
+
+	noted.Version = registration.Version
+	ns.cache[uuid] = noted
+	after, _ := json.Marshal(noted)
 	if bytes.Equal(before, after) && !ns.dirty[uuid] {
 		return nil
 	}
@@ -140,13 +173,14 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	return err
 }
 
-// referTo makes the note refer to a registration.
-func (n *note) referTo(e registration.Entry) {
-	if n.ID != e.Guest.ID {
-		*n = note{ID: e.Guest.ID, Created: n.Created}
+// referTo makes the note refer to a registration. Of the note of an earlier registration, only Created remains.
+func (n *note) referTo(entry registration.Entry) {
+	if n.ID != entry.Guest.ID {
+		*n = note{ID: entry.Guest.ID, Created: n.Created}
 	}
-	n.VG, n.Generation = e.Volume.VG, max(n.Generation, e.Generation)
-	n.Protected = e.Guest.HA != nil
+	n.VG = entry.Volume.VG
+	n.Generation = max(n.Generation, entry.Generation)
+	n.Protected = entry.Guest.HA != nil
 	if n.State == nil {
 		n.State = map[string]registration.Base{}
 	}
@@ -154,11 +188,10 @@ func (n *note) referTo(e registration.Entry) {
 
 // writeFile replaces a private file atomically and durably.
 func writeFile(path string, content []byte) error {
-	err := os.MkdirAll(filepath.Dir(path), 0o700)
-	if err == nil {
-		err = atomicfile.Write(path, content, 0o600)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
-	if err != nil {
+	if err := atomicfile.Write(path, content, 0o600); err != nil {
 		return fmt.Errorf("cannot write %s: %w", path, err)
 	}
 	return nil
