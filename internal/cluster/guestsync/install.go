@@ -1,7 +1,6 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,103 +12,169 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
+// The installation of a stored definition on this host.
+//
+// Steps:
+//  1. Keep a copy of the definition that is about to be replaced.
+//  2. If the stored definition has another name, note that name as Renaming, and have libvirt rename the guest. Then
+//     begin again, and finally remove the state at the paths that the guest no longer uses.
+//  3. Note the digest of the stored definition as Installing, and that of this host's file as its base.
+//  4. Have libvirt define the guest.
+//  5. Note that the new file, which libvirt may have reformatted, corresponds to the stored definition. If libvirt has
+//     refused it, undo step 3 instead.
+//
+// Commit point: libvirt's replacement of the file, in step 4.
+//
+// After a crash: before the commit point, this host's copy is still outdated, and its reconciliation begins again. After
+// it, the next reading of the copy (note.recognizeInstallation) finds Installing and a changed file, and makes up for
+// step 5, so that the file is not taken for an edit. Renaming does the same for step 2. State at former paths is removed
+// only by an installation that has not been interrupted since the rename.
+
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
 // without the guest's turn.
-func (r *Registry) installDefinition(ctx context.Context, e registration.Entry) error {
-	c, local, err := r.localChanges(e.UUID, e.Name, false)
+func (r *Registry) installDefinition(ctx context.Context, entry registration.Entry) error {
+	changes, local, err := r.localChanges(entry.UUID, entry.Name, false)
 	if err != nil {
 		return err
 	}
-	stored := e.Guest.Definition
-	switch e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base) {
+
+	switch changes.relationTo(entry.Guest) {
 	case registration.Current, registration.Edited, registration.Diverged:
 		return nil
 	case registration.Unrelated:
-		if err := r.keepCopy(e.Name, c.Definition); err != nil {
+		if err := r.keepUnrelated(entry, local); err != nil {
 			return err
 		}
-		what := "replaces a different one"
-		if !e.Guest.CanTake(c.Definition) {
-			what = "cannot be renamed while the guest is running or saved, so it replaces the one named " + local.domain.Name
-		}
-		r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("the registered definition of %s %s, which is kept in %s", e.Name, what, r.copyPath(e.Name, c.Definition)))
 	case registration.Outdated:
 		if local.domain != nil {
-			if err := r.keepEarlier(e.UUID, c.Definition); err != nil {
+			if err := r.keepEarlier(entry.UUID, local.definition); err != nil {
 				return err
 			}
 		}
 	}
-	if other, err := r.files.readFile(e.Name); err == nil && other.domain.UUID != e.UUID {
-		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', undefine the other, or unregister this one on another host", other.domain.UUID, r.engine.Host)
+
+	if other, err := r.files.readFile(entry.Name); err == nil && other.domain.UUID != entry.UUID {
+		return inUse("another guest (UUID %s) has its name on %s; rename one of them with 'virsh domrename', "+
+			"undefine the other, or unregister this one on another host", other.domain.UUID, r.engine.Host)
 	}
-	if local.domain != nil && local.domain.Name != e.Name {
-		return r.installRenamed(ctx, e, local)
+	if local.domain != nil && local.domain.Name != entry.Name {
+		return r.installRenamed(ctx, entry, local)
 	}
-	var before registration.Base
-	err = r.noteAgreement(e.UUID, hostChanges{}, func(n *note) {
-		n.Created = n.Created || local.domain == nil && n.Definition == registration.Base{}
+	return r.defineStored(ctx, entry, local)
+}
+
+// keepUnrelated keeps a definition that the stored one is about to replace although it does not descend from it, and says so.
+func (r *Registry) keepUnrelated(entry registration.Entry, local localCopy) error {
+	if err := r.keepCopy(entry.Name, local.definition); err != nil {
+		return err
+	}
+
+	what := "replaces a different one"
+	if !entry.Guest.CanTake(local.definition) {
+		what = "cannot be renamed while the guest is running or saved, so it replaces the one named " + local.domain.Name
+	}
+	path := r.copyPath(entry.Name, local.definition)
+	text := fmt.Sprintf("the registered definition of %s %s, which is kept in %s", entry.Name, what, path)
+	r.engine.Health.Event(api.EventGuest, entry.Name, text)
+	return nil
+}
+
+// defineStored gives libvirt the stored definition in place of this host's, which has the same name or is missing.
+func (r *Registry) defineStored(ctx context.Context, entry registration.Entry, local localCopy) error {
+	stored := entry.Guest.Definition
+	var previousBase registration.Base
+	err := r.changeNote(entry.UUID, func(n *note) {
+		if local.domain == nil && n.Definition == (registration.Base{}) {
+			n.Created = true
+		}
+		previousBase = n.Definition
+		n.Definition.Local = local.definition.Digest
+		n.Installing = stored.Digest
 		n.Offered = nil
-		before, n.Definition.Local, n.Installing = n.Definition, c.Definition.Digest, stored.Digest
 	})
 	if err != nil {
 		return err
 	}
-	if err = r.define(ctx, []byte(stored.XML)); api.KindOf(err) == api.KindUnknown {
-		return err // it may still take effect
+
+	defineErr := r.define(ctx, []byte(stored.XML))
+	if api.KindOf(defineErr) == api.KindUnknown {
+		return defineErr // it may still take effect
 	}
-	failed := err
-	return errors.Join(failed, r.notes.update(e.UUID, func(n *note) {
-		now, err := r.files.read(e.UUID, e.Name)
-		switch {
-		case n.Installing != stored.Digest:
-		case failed != nil:
-			n.Definition, n.Installing = before, ""
-		case err == nil:
-			n.agreeOnDefinition(stored.Digest, now.definition)
-			r.engine.Log.Info("installed the newest definition of a registered guest", "guest", e.Name)
+
+	noteErr := r.notes.update(entry.UUID, func(n *note) {
+		installed, readErr := r.files.read(entry.UUID, entry.Name)
+		if n.Installing != stored.Digest { // the result has been recognized, or another installation has begun
+			return
 		}
-	}))
+		if defineErr != nil {
+			n.Definition = previousBase
+			n.Installing = ""
+			return
+		}
+		if readErr != nil { // the next reading recognizes the result
+			return
+		}
+		n.agreeOnDefinition(stored.Digest, installed.definition)
+		r.engine.Log.Info("installed the newest definition of a registered guest", "guest", entry.Name)
+	})
+	return errors.Join(defineErr, noteErr)
 }
 
-// define finishes a definition, because an earlier release may have stored one that libvirt refuses.
-func (r *Registry) define(ctx context.Context, doc []byte) (err error) {
+// define gives libvirt a definition. It finishes it first, because an earlier release may have stored one that libvirt refuses.
+func (r *Registry) define(ctx context.Context, doc []byte) error {
 	if r.Finish != nil {
-		if doc, err = r.Finish(ctx, doc); err != nil {
+		finished, err := r.Finish(ctx, doc)
+		if err != nil {
 			return err
 		}
+		doc = finished
 	}
 	return r.Libvirt.Define(ctx, string(doc))
 }
 
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.
-func (r *Registry) installRenamed(ctx context.Context, e registration.Entry, former localCopy) error {
-	if err := r.noteAgreement(e.UUID, hostChanges{}, func(n *note) { n.Renaming = e.Name }); err != nil {
+func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry, former localCopy) error {
+	if err := r.changeNote(entry.UUID, func(n *note) { n.Renaming = entry.Name }); err != nil {
 		return err
 	}
-	if err := r.Libvirt.Rename(ctx, e.UUID, e.Name); err != nil {
+	if err := r.Libvirt.Rename(ctx, entry.UUID, entry.Name); err != nil {
 		return fmt.Errorf("cannot rename it from %s: %w", former.domain.Name, err)
 	}
-	if now, err := r.files.read(e.UUID, e.Name); err != nil || now.domain == nil || now.domain.Name != e.Name {
-		return cmp.Or(err, errLater)
-	}
-	if err := r.installDefinition(ctx, e); err != nil {
-		return err
-	}
-	// A new guest with the former name must not inherit the state at the former paths.
-	now, err := r.files.read(e.UUID, e.Name)
+
+	renamed, err := r.files.read(entry.UUID, entry.Name)
 	if err != nil {
 		return err
 	}
-	files := map[string]string{}
-	for _, l := range former.state {
-		if !slices.ContainsFunc(now.state, func(o gueststate.Location) bool { return o.Path == l.Path }) {
-			files[l.Path] = r.notes.get(e.UUID).Files[l.Path]
+	if renamed.domain == nil || renamed.domain.Name != entry.Name {
+		return errLater
+	}
+
+	if err := r.installDefinition(ctx, entry); err != nil {
+		return err
+	}
+	return r.removeFormerState(entry, former)
+}
+
+// removeFormerState removes the state at the paths that a renamed guest no longer uses. A new guest with the former name
+// must not inherit it.
+func (r *Registry) removeFormerState(entry registration.Entry, former localCopy) error {
+	current, err := r.files.read(entry.UUID, entry.Name)
+	if err != nil {
+		return err
+	}
+
+	unused := map[string]string{} // the last agreed digest, by path
+	for _, location := range former.state {
+		stillUsed := slices.ContainsFunc(current.state, func(l gueststate.Location) bool { return l.Path == location.Path })
+		if !stillUsed {
+			unused[location.Path] = r.notes.get(entry.UUID).Files[location.Path]
 		}
 	}
-	err = r.removeState(e.UUID, files)
-	for path := range files {
-		err = errors.Join(err, r.moveKeptCopies(e.UUID, path, derive.RenamedNVRAM(path, former.domain.Name, e.Name)))
+
+	err = r.removeState(entry.UUID, unused)
+	for path := range unused {
+		newPath := derive.RenamedNVRAM(path, former.domain.Name, entry.Name)
+		err = errors.Join(err, r.moveKeptCopies(entry.UUID, path, newPath))
 	}
 	return err
 }

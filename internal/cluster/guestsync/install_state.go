@@ -1,7 +1,6 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,87 +12,116 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-// fetchState installs the state of a stopped guest, so that snapshots, clones and backups on this host include it.
-func (r *Registry) fetchState(ctx context.Context, uuid string) error {
-	return r.inTurn(ctx, uuid, func() error {
-		m := r.memory(uuid)
-		e := m.entry
-		if e.Guest == nil || r.inTransition(uuid) || r.runsElsewhere(ctx, e) {
-			return nil
-		}
-		c, local, err := r.localChanges(uuid, e.Name, true)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(local.state, func(l gueststate.Location) bool { return c.State[l.Name].Item.Digest != e.Guest.State[l.Name] }) {
-			rec, err := r.records.ReadChanged(ctx, e.Volume, m.segments, 0)
-			if err != nil {
-				return err
-			}
-			d, err := decode(uuid, rec)
-			if err != nil || rec.Generation != e.Generation {
-				adopted := r.adopt(uuid, rec)
-				return cmp.Or(err, adopted, errLater)
-			}
-			if err := r.installState(d, local, c); err != nil {
-				return err
-			}
-		}
-		return r.noteAgreement(uuid, c, nil)
-	})
-}
-
-// runsElsewhere reports whether the run of a guest that is not here may still be going on.
-func (r *Registry) runsElsewhere(ctx context.Context, e registration.Entry) bool {
-	if !e.Guest.Run.Open {
-		return false
-	}
-	table, err := r.hosts.table(ctx, e.Volume.VG, recent)
-	tolerate.Log(ctx, "read the hosts of a lockspace", err) // unknown is not lost
-	lost, _ := e.Guest.Run.Host.Lost(table)
-	return !lost || e.Guest.Run.Host.Name == r.engine.Host
-}
-
 // Labels of the state that an installation sets aside: an outdated copy only until it is replaced, others for good.
 const (
 	labelOutdated = "outdated"
 	labelDiverged = "conflict"
 )
 
-// installState replaces outdated local state by the record's, and updates c accordingly. The caller has the guest's
-// turn, and no QEMU of the guest exists here.
-func (r *Registry) installState(d *recordDraft, local localCopy, c hostChanges) error {
-	for _, l := range local.state {
-		s := c.relativeTo(d.Guest).State[l.Name]
-		relation := s.Base.Compare(s.Item.Digest, d.State[l.Name])
-		// State on shared storage is the newest by itself, and a guest on another host may have it open.
-		if relation == registration.Current || relation == registration.Edited || s.Item.Exists() && !gueststate.Local(r.Resolver.Root+l.Path) {
+// fetchState installs the state of a stopped guest, so that snapshots, clones and backups on this host include it.
+func (r *Registry) fetchState(ctx context.Context, uuid string) error {
+	return r.inTurn(ctx, uuid, func() error {
+		known := r.memory(uuid)
+		entry := known.entry
+		if entry.Guest == nil || r.inTransition(uuid) || r.runsElsewhere(ctx, entry) {
+			return nil
+		}
+
+		changes, local, err := r.localChanges(uuid, entry.Name, true)
+		if err != nil {
+			return err
+		}
+		differs := func(l gueststate.Location) bool {
+			return changes.State[l.Name].Item.Digest != entry.Guest.State[l.Name]
+		}
+		if slices.ContainsFunc(local.state, differs) {
+			draft, err := r.readKnownGeneration(ctx, known)
+			if err != nil {
+				return err
+			}
+			if err := r.installState(draft, local, changes); err != nil {
+				return err
+			}
+		}
+		return r.noteAgreement(uuid, changes, nil)
+	})
+}
+
+// readKnownGeneration reads a record with its state, which is not kept in memory. If the record has another generation
+// by now, it adopts that one and returns errLater.
+func (r *Registry) readKnownGeneration(ctx context.Context, known guestMemory) (*recordDraft, error) {
+	entry := known.entry
+	rec, err := r.records.ReadChanged(ctx, entry.Volume, known.segments, 0)
+	if err != nil {
+		return nil, err
+	}
+
+	if rec.Generation != entry.Generation {
+		if err := r.adopt(entry.UUID, rec); err != nil {
+			return nil, err
+		}
+		return nil, errLater
+	}
+	return decode(entry.UUID, rec)
+}
+
+// runsElsewhere reports whether the run of a guest that is not here may still be going on.
+func (r *Registry) runsElsewhere(ctx context.Context, entry registration.Entry) bool {
+	run := entry.Guest.Run
+	if !run.Open {
+		return false
+	}
+
+	table, err := r.hosts.table(ctx, entry.Volume.VG, recent)
+	tolerate.Log(ctx, "read the hosts of a lockspace", err) // unknown is not lost
+	lost, _ := run.Host.Lost(table)
+	return !lost || run.Host.Name == r.engine.Host // this host has yet to store the final state of its own run
+}
+
+// installState replaces outdated local state by the record's, and updates changes.State accordingly. The caller has the
+// guest's turn, and no QEMU of the guest exists here.
+func (r *Registry) installState(draft *recordDraft, local localCopy, changes hostChanges) error {
+	for _, location := range local.state {
+		state := changes.relativeTo(draft.Guest).State[location.Name]
+		relation := state.relationTo(draft.State[location.Name])
+		if relation == registration.Current || relation == registration.Edited {
 			continue
 		}
-		item, err := d.Item(d.sections, l.Name)
-		if err == nil {
-			err = r.replaceState(local.domain, l, item, relation == registration.Diverged && !r.notes.get(d.uuid).leftBehind())
+
+		// State on shared storage is the newest by itself, and a guest on another host may have it open.
+		if state.Item.Exists() && !gueststate.Local(r.Resolver.Root+location.Path) {
+			continue
 		}
+
+		item, err := draft.Item(draft.sections, location.Name)
 		if err != nil {
-			return fmt.Errorf("cannot install its newest %s state: %w", l.Name, err)
+			return fmt.Errorf("cannot install its newest %s state: %w", location.Name, err)
 		}
-		c.State[l.Name] = stateChange{item, s.Base, l.Path}
+		keepLocal := relation == registration.Diverged && !r.notes.get(draft.uuid).leftBehind()
+		if err := r.replaceState(local.domain, location, item, keepLocal); err != nil {
+			return fmt.Errorf("cannot install its newest %s state: %w", location.Name, err)
+		}
+		changes.State[location.Name] = stateChange{Item: item, Base: state.Base, path: location.Path}
 	}
 	return nil
 }
 
-func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item gueststate.Item, keep bool) error {
-	all, err := r.Defined()
+// replaceState writes an item to a location that no other guest uses. The zero Item removes the state there. keepLocal
+// keeps the replaced state next to the location.
+func (r *Registry) replaceState(dom *domain.Domain, location gueststate.Location, item gueststate.Item, keepLocal bool) error {
+	defined, err := r.Defined()
 	if err != nil {
 		return err
 	}
-	if other := gueststate.OtherUser(l.Path, dom.UUID, all, r.Resolver); other != "" {
-		return inUse("guest %s also uses %s; give one of the guests another path", other, l.Path)
+	if other := gueststate.OtherUser(location.Path, dom.UUID, defined, r.Resolver); other != "" {
+		return inUse("guest %s also uses %s; give one of the guests another path", other, location.Path)
 	}
-	path := r.Resolver.Root + l.Path
-	if !keep {
+
+	path := r.Resolver.Root + location.Path
+	if !keepLocal {
 		return gueststate.Replace(path, item, labelOutdated)
 	}
+
 	if item.Exists() {
 		err = gueststate.Restore(path, item, labelDiverged)
 	} else {
@@ -102,6 +130,8 @@ func (r *Registry) replaceState(dom *domain.Domain, l gueststate.Location, item 
 	if err != nil {
 		return err
 	}
-	r.engine.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s", l.Name, dom.Name, l.Path))
+	text := fmt.Sprintf("the registered %s state of %s replaces a different one, which is kept next to %s",
+		location.Name, dom.Name, location.Path)
+	r.engine.Health.Event(api.EventGuest, dom.Name, text)
 	return nil
 }

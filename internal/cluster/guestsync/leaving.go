@@ -2,8 +2,6 @@ package guestsync
 
 import (
 	"time"
-
-	"virtlvm/internal/cluster/record/registration"
 )
 
 // leaving announces that virtlvm itself ends a run, so that the guest is started again.
@@ -14,26 +12,33 @@ type leaving struct {
 	Until time.Duration `json:"until"` // uptime
 }
 
-// explain replaces libvirt's reason for the end of a run. l may be nil.
-func (l *leaving) explain(e *runEnd, uptime time.Duration) {
-	if l != nil && l.Serial == e.Serial && uptime < l.Until && (e.Reason == registration.EndShutdown || e.Reason == "destroyed") {
-		e.Reason = l.Reason
+// explain replaces libvirt's reason for the end of a run, if the announcement applies to it. l may be nil.
+func (l *leaving) explain(ended *runEnd, uptime time.Duration) {
+	applies := l != nil && l.Serial == ended.Serial && uptime < l.Until
+	if applies && isPowerOff(ended.Reason) {
+		ended.Reason = l.Reason
 	}
 }
 
 // BeginLeaving announces that a stop of the guest on this host within a period is not deliberate, but has the given reason.
 func (r *Registry) BeginLeaving(uuid, reason string, within time.Duration) error {
-	if r.notes.get(uuid).VG == "" {
+	if !r.notes.has(uuid) {
 		return inUse("it is not registered")
 	}
-	return r.notes.update(uuid, func(n *note) { n.Leaving = &leaving{n.Serial, reason, r.engine.Uptime() + within} })
+	return r.notes.update(uuid, func(n *note) {
+		n.Leaving = &leaving{Serial: n.Serial, Reason: reason, Until: r.engine.Uptime() + within}
+	})
 }
 
 // CancelLeaving undoes BeginLeaving, if that had the given reason or the reason is empty.
 func (r *Registry) CancelLeaving(uuid, reason string) {
-	r.logFailure(uuid, r.notes.update(uuid, func(n *note) {
-		if n.Leaving != nil && (reason == "" || n.Leaving.Reason == reason) {
+	err := r.notes.update(uuid, func(n *note) {
+		if n.Leaving == nil {
+			return
+		}
+		if reason == "" || n.Leaving.Reason == reason {
 			n.Leaving = nil
 		}
-	}))
+	})
+	r.logFailure(uuid, err)
 }

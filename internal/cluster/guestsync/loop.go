@@ -173,7 +173,7 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 	}
 	now := r.situation(r.memory(uuid), snap)
 	r.withGuest(uuid, func(g *guestMemory) { g.checked, g.retryAt = now, time.Time{} })
-	_ = r.report(uuid, r.reconcile(ctx, uuid, false)) //nolint:errcheck // it has just been reported
+	_ = r.report(uuid, r.reconcile(ctx, uuid)) //nolint:errcheck // it has just been reported
 	r.announce(ctx, uuid)
 }
 
@@ -208,5 +208,5 @@ func (r *Registry) Refresh(ctx context.Context, guest string) error {
 		return nil
 	}
 	r.reread(ctx, e.UUID)
-	return r.report(e.UUID, r.reconcile(ctx, e.UUID, false))
+	return r.report(e.UUID, r.reconcile(ctx, e.UUID))
 }

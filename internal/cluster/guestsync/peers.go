@@ -77,7 +77,7 @@ func (r *Registry) answerSync(ctx context.Context, peer string, q syncRequest) (
 	case q.Scan:
 		r.followNotices(ctx) // a deleted, renamed or unregistered guest may still have the name
 		r.followEndings(ctx)
-		err = r.report(q.UUID, r.reconcile(ctx, q.UUID, false))
+		err = r.report(q.UUID, r.reconcile(ctx, q.UUID))
 	}
 	r.kicked.Set()
 	return none, err

@@ -9,7 +9,7 @@ import (
 // BeginReboot announces that the guest's next shutdown on this host is neither a stop nor a failure. The guest remains
 // wanted, but other hosts restart it only if this one fails.
 func (r *Registry) BeginReboot(uuid string) error {
-	if r.notes.get(uuid).VG == "" { // it is not registered
+	if !r.notes.has(uuid) { // it is not registered
 		return nil
 	}
 	return r.notes.update(uuid, func(n *note) { n.Rebooting = n.Serial + 1 })
@@ -17,26 +17,35 @@ func (r *Registry) BeginReboot(uuid string) error {
 
 // EndReboot undoes BeginReboot. If the guest has not started again, its run ends for the given reason.
 func (r *Registry) EndReboot(ctx context.Context, uuid, reason string) error {
-	if r.notes.get(uuid).VG == "" {
+	if !r.notes.has(uuid) {
 		return nil
 	}
-	err := r.notes.update(uuid, func(n *note) {
-		if n.Rebooting = 0; n.End != nil && n.End.Reason == registration.EndRebooting {
-			ended := *n.End
-			ended.Reason, n.End = reason, &ended
+
+	noteErr := r.notes.update(uuid, func(n *note) {
+		n.Rebooting = 0
+		if n.End != nil && n.End.Reason == registration.EndRebooting {
+			ended := *n.End // others may be reading the original
+			ended.Reason = reason
+			n.End = &ended
 		}
 	})
 	r.reread(ctx, uuid)
-	rebooting := func(g *registration.Guest) bool {
-		return g != nil && g.Run.End == registration.EndRebooting && g.Run.Host.Name == r.engine.Host
+	if noteErr != nil {
+		return noteErr
 	}
-	if err != nil || !rebooting(r.memory(uuid).entry.Guest) {
-		return err
+
+	if !r.isRebootingHere(r.memory(uuid).entry.Guest) {
+		return nil
 	}
-	return r.Change(ctx, uuid, func(g *registration.Guest) error {
-		if rebooting(g) {
-			g.Run.Close(reason)
+	return r.Change(ctx, uuid, func(guest *registration.Guest) error {
+		if r.isRebootingHere(guest) {
+			guest.Run.Close(reason)
 		}
 		return nil
 	})
+}
+
+// isRebootingHere reports whether the record, which may be nil, says that this host is about to start the guest again.
+func (r *Registry) isRebootingHere(guest *registration.Guest) bool {
+	return guest != nil && guest.Run.End == registration.EndRebooting && guest.Run.Host.Name == r.engine.Host
 }

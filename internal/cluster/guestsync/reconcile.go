@@ -13,99 +13,139 @@ import (
 // errLater means that a guest is starting, stopping or migrating here, and must be reconciled afterwards.
 var errLater = errors.New("the guest is in transition")
 
-// reconcile stores this host's changes to a guest and installs those of others. pull fetches other hosts' edits too,
-// if the guest runs here.
-func (r *Registry) reconcile(ctx context.Context, uuid string, pull bool) error {
-	e := r.memory(uuid).entry
-	if e.Guest == nil || e.Err != nil {
-		return e.Err
+// reconcile stores this host's changes to a guest and installs those of others. Once it has begun to store, a step
+// that fails does not keep the later ones from running. It must be called without the guest's turn.
+func (r *Registry) reconcile(ctx context.Context, uuid string) error {
+	entry := r.memory(uuid).entry
+	if entry.Err != nil {
+		return entry.Err
 	}
-	if n := r.notes.get(uuid); n.ID == e.Guest.ID && e.Generation < n.Generation {
-		return undetermined("the record %s is older than one that this host has seen; if the storage was restored, unregister the guest and register it again", e.Volume.Name())
+	if entry.Guest == nil {
+		return nil
 	}
-	if err := r.dropOverruled(ctx, e); err != nil {
+	if noted := r.notes.get(uuid); noted.ID == entry.Guest.ID && entry.Generation < noted.Generation {
+		return undetermined("the record %s is older than one that this host has seen; "+
+			"if the storage was restored, unregister the guest and register it again", entry.Volume.Name())
+	}
+	if err := r.dropOverruled(ctx, entry); err != nil {
 		return err
 	}
-	stored := r.store(ctx, e, pull)
-	offered := errors.Join(r.offerEdit(ctx, uuid, stored), r.offerStop(ctx, uuid))
-	e = r.memory(uuid).entry
-	if e.Guest == nil {
-		return stored
+
+	// From this host to the record.
+	storeErr := r.store(ctx, entry)
+	offerEditErr := r.offerEdit(ctx, uuid, storeErr)
+	offerStopErr := r.offerStop(ctx, uuid)
+
+	entry = r.memory(uuid).entry
+	if entry.Guest == nil { // unregistered meanwhile
+		return storeErr
 	}
-	var kept error
-	for _, c := range e.Guest.Conflicts {
-		kept = errors.Join(kept, r.keepCopy(e.Name, c))
+	if record.Locked(storeErr) {
+		storeErr = errLater
 	}
-	if record.Locked(stored) {
-		stored = errLater
+
+	// From the record to this host.
+	conflictsErr := r.keepConflicts(entry)
+	imageErr := r.dropOutdatedImage(ctx, entry)
+	definitionErr := r.installDefinition(ctx, entry)
+	stateErr := r.fetchState(ctx, uuid)
+
+	// Only the first error in this order is reported.
+	return cmp.Or(imageErr, definitionErr, errors.Join(offerEditErr, offerStopErr), conflictsErr, stateErr, storeErr)
+}
+
+// keepConflicts writes the conflicting edits of a guest to files, which an administrator can compare.
+func (r *Registry) keepConflicts(entry registration.Entry) error {
+	var errs []error
+	for _, conflict := range entry.Guest.Conflicts {
+		errs = append(errs, r.keepCopy(entry.Name, conflict))
 	}
-	dropped := r.dropOutdatedImage(ctx, e)
-	installed := r.installDefinition(ctx, e)
-	fetched := r.fetchState(ctx, uuid)
-	return cmp.Or(dropped, installed, offered, kept, fetched, stored)
+	return errors.Join(errs...)
 }
 
 // store writes what the record lacks, if this host can lock it.
-func (r *Registry) store(ctx context.Context, e registration.Entry, pull bool) error {
-	snap, err := r.observe(e.UUID)
+func (r *Registry) store(ctx context.Context, entry registration.Entry) error {
+	uuid := entry.UUID
+	snapshot, err := r.observe(uuid)
 	if err != nil {
 		return err
 	}
-	if snap.Liveness(e.UUID, "") != running.Gone {
-		return r.inTurn(ctx, e.UUID, func() error { return r.storeRunning(ctx, e.UUID, pull) })
+	if snapshot.Liveness(uuid, "") != running.Gone {
+		return r.inTurn(ctx, uuid, func() error { return r.storeRunning(ctx, uuid, false) })
 	}
-	if r.inTransition(e.UUID) {
+	if r.inTransition(uuid) {
 		return errLater
 	}
-	if err := r.noteMigration(ctx, e.UUID); err != nil {
+
+	// These two may ask libvirt, so they precede the turn.
+	if err := r.noteMigration(ctx, uuid); err != nil {
 		return err
 	}
-	ended, err := r.endOf(ctx, e)
+	ended, err := r.endOf(ctx, entry)
 	if err != nil {
 		return err
 	}
-	if ended != nil { // other hosts wait for that, and the record's lock needs the journal
+	if ended != nil { // other hosts wait for the end of the run, and the record's lock needs room for the journal
 		r.Reserve(ctx)
 	}
-	return r.inTurn(ctx, e.UUID, func() error {
-		r.releaseRecord(ctx, e.UUID)
-		if r.inTransition(e.UUID) || r.memory(e.UUID).entry.Generation != e.Generation {
+
+	return r.inTurn(ctx, uuid, func() error {
+		r.releaseRecord(ctx, uuid)
+		if r.inTransition(uuid) || r.memory(uuid).entry.Generation != entry.Generation { // changed before the turn came
 			return errLater
 		}
-		return r.storeStopped(ctx, e, ended)
+		return r.storeStopped(ctx, entry, ended)
 	})
 }
 
-// storeStopped writes this host's changes to the record of a guest that does not run here.
-func (r *Registry) storeStopped(ctx context.Context, e registration.Entry, ended *runEnd) error {
-	c, local, err := r.localChanges(e.UUID, e.Name, true)
+// storeStopped writes this host's changes to the record of a guest that does not run here. ended is the end of the open
+// run, or nil. The caller has the guest's turn.
+func (r *Registry) storeStopped(ctx context.Context, entry registration.Entry, ended *runEnd) error {
+	changes, local, err := r.localChanges(entry.UUID, entry.Name, true)
 	if err != nil {
 		return err
 	}
-	run := r.runWithImage(local.domain, e.Guest)
+
+	run := entry.Guest.Run
+	runHere := r.runWithImage(local.domain, entry.Guest)
+	imageChanged := runHere.SavedOn() != run.SavedOn()
+
 	// While another host runs the guest, its state supersedes whatever was changed here.
-	state := c.hasState(e.Guest) && (!e.Guest.Run.Open || ended != nil)
-	if ended != nil || state || c.hasEdit(e.Guest) || run.SavedOn() != e.Guest.Run.SavedOn() {
-		err = r.lockedUpdate(ctx, e.UUID, func(d *recordDraft) error {
-			if d.Run.Open && (ended == nil || ended.Serial != d.Run.Serial) {
-				d.mergeDefinition(c)
+	runsNowhere := !run.Open || ended != nil
+	hasNewState := runsNowhere && changes.hasState(entry.Guest)
+	filesChanged := hasNewState || changes.hasEdit(entry.Guest)
+
+	var storeErr error
+	if ended != nil || filesChanged || imageChanged {
+		storeErr = r.lockedUpdate(ctx, entry.UUID, func(draft *recordDraft) error {
+			if draft.Run.Open && !ended.endsOpen(draft.Run) { // it runs elsewhere
+				draft.mergeDefinition(changes)
 				return nil
 			}
-			d.mergeStopped(c)
-			r.closeRun(ctx, d, ended)
-			d.Run = r.runWithImage(local.domain, d.Guest)
+			draft.mergeStopped(changes)
+			r.closeRun(ctx, draft, ended)
+			draft.Run = r.runWithImage(local.domain, draft.Guest)
 			return nil
 		})
 	}
-	return errors.Join(err, r.noteAgreement(e.UUID, c, func(n *note) {
-		// Until the destination has opened a run, this host may have the newest state.
-		if !n.leftBehind() || n.End.Serial == e.Guest.Run.Serial && (e.Guest.Run.Open || state) {
+
+	noteErr := r.noteAgreement(entry.UUID, changes, func(n *note) {
+		if !n.leftBehind() {
 			return
 		}
+
+		// Until the destination has opened a run, this host may have the newest state.
+		noLaterRun := n.End.Serial == run.Serial
+		mayBeNeeded := run.Open || hasNewState
+		if noLaterRun && mayBeNeeded {
+			return
+		}
+
 		// What the guest has left here is neither an edit nor a conflict.
-		for name, s := range c.State {
-			n.agreeOn(name, s.path, registration.Superseded(s.Item.Digest))
+		for name, state := range changes.State {
+			n.agreeOn(name, state.path, registration.Superseded(state.Item.Digest))
 		}
 		n.Own = false
-	}))
+	})
+	return errors.Join(storeErr, noteErr)
 }

@@ -13,76 +13,124 @@ import (
 // stableAfter is how long a restarted guest must run before its restarts are no longer counted.
 const stableAfter = 10 * time.Minute
 
-// storeDefinition is layers.Guard.StoreDefinition. libvirt may be waiting for the caller.
+// storeDefinition writes the definition of a running guest to its record, if it is registered. It supplies
+// layers.Guard.StoreDefinition. libvirt may be waiting for the caller.
 func (r *Registry) storeDefinition(ctx context.Context, uuid string) error {
 	if r.memory(uuid).entry.Guest == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, endTimeout)
 	defer cancel()
 	defer r.recheck(uuid)
 	return r.inTurn(ctx, uuid, func() error { return r.storeRunning(ctx, uuid, false) })
 }
 
-// storeRunning keeps the record of a guest that runs here up to date. It takes over the run after a migration.
+// storeRunning keeps the record of a guest that runs here up to date. It takes over the run after a migration. pull
+// fetches the edits of other hosts too. The caller has the guest's turn.
 func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) error {
 	r.releaseRecord(ctx, uuid)
-	m, n := r.memory(uuid), r.notes.get(uuid)
-	h, held := r.recordHold(uuid)
-	held = held && m.entry.Guest != nil
-	snap, err := r.Guests.Observe()
-	g := snap.ByUUID[uuid]
-	if err != nil || !held || h.Phase != model.PhaseHeld || g.Alive != running.Alive || g.Job.Async == "start" {
-		return cmp.Or(err, errLater)
-	}
-	self, err := r.hosts.self(ctx, h.VG())
+	known := r.memory(uuid)
+	noted := r.notes.get(uuid)
+	guestHold, held := r.recordHold(uuid)
+	snapshot, err := r.Guests.Observe()
 	if err != nil {
 		return err
 	}
+
+	process := snapshot.ByUUID[uuid]
+	holdsRecord := held && guestHold.Phase == model.PhaseHeld
+	hasStarted := process.Alive == running.Alive && process.Job.Async != "start"
+	if known.entry.Guest == nil || !holdsRecord || !hasStarted {
+		return errLater
+	}
+	self, err := r.hosts.self(ctx, guestHold.VG())
+	if err != nil {
+		return err
+	}
+
 	// QEMU writes the state files of a migrated guest only when it resumes it.
-	own := n.Own && n.End == nil || g.State == "running"
-	c, _, err := r.localChanges(uuid, m.entry.Name, own)
+	inOwnRun := noted.Own && noted.End == nil
+	ownsState := inOwnRun || process.State == "running"
+	changes, _, err := r.localChanges(uuid, known.entry.Name, ownsState)
 	if err != nil {
 		return err
 	}
-	stable := !m.since.IsZero() && r.engine.Now().Sub(m.since) > stableAfter
-	wanted := !r.stopRequested(n)
-	change := func(d *recordDraft) error {
-		if !d.Run.Open || d.Run.Host.Name != self.Name || d.Run.Host.Boot != self.Boot || stopTagged(d.volume, d.Run) {
-			d.Run.Begin(self)
-		}
-		d.Run.Host = self
-		d.Run.Wanted = wanted
-		d.Run.Starting = false
-		if stable {
-			d.Run.Attempts = nil
-		}
-		d.takeState(c)
-		d.mergeDefinition(c)
-		if pull {
-			for _, reply := range r.pullChanges(ctx, uuid, m.entry.Name, r.hosts.others(ctx, h.VG(), 0), pullTimeout) { // the editor may have just returned
-				d.mergeDefinition(reply.hostChanges)
-			}
-		}
-		return nil
+
+	current := currentRun{
+		host:   self,
+		stable: !known.since.IsZero() && r.engine.Now().Sub(known.since) > stableAfter,
+		wanted: !r.stopRequested(noted),
 	}
-	known := m.entry.Guest
-	filesChanged := pull || c.hasEdit(known) || differs(c, known)
-	runsHere := known.Run.Open && known.Run.Host == self && !stopTagged(m.entry.Volume, known.Run)
-	becameStable := stable && len(known.Run.Attempts) > 0
-	runChanged := known.Run.Wanted != wanted || known.Run.Starting || becameStable
-	if filesChanged || !runsHere || runChanged {
-		if err := r.lockedUpdate(ctx, uuid, change); err != nil {
+	filesChanged := changes.hasEdit(known.entry.Guest) || changes.hasOtherState(known.entry.Guest)
+	if pull || filesChanged || !current.isStoredIn(known.entry) {
+		err := r.lockedUpdate(ctx, uuid, func(draft *recordDraft) error {
+			current.storeIn(draft)
+			draft.takeState(changes)
+			draft.mergeDefinition(changes)
+			if pull {
+				r.pullEdits(ctx, draft, known.entry.Name, guestHold.VG())
+			}
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}
+	return r.noteRunning(uuid, changes, ownsState)
+}
+
+// currentRun is what the record should say about a guest that runs here.
+type currentRun struct {
+	host   registration.Host
+	stable bool // it has been running for stableAfter
+	wanted bool // no command is waiting for its stop
+}
+
+// isStoredIn reports whether storeIn would leave the run in a record as it is.
+func (c currentRun) isStoredIn(entry registration.Entry) bool {
+	run := entry.Guest.Run
+	runsHere := run.Open && run.Host == c.host && !stopTagged(entry.Volume, run)
+	becameStable := c.stable && len(run.Attempts) > 0
+	changed := run.Wanted != c.wanted || run.Starting || becameStable
+	return runsHere && !changed
+}
+
+// storeIn updates the run in a record. It opens a new one unless this boot of this host has one that is not tagged as stopped.
+func (c currentRun) storeIn(draft *recordDraft) {
+	run := &draft.Run
+	openedHere := run.Open && run.Host.Name == c.host.Name && run.Host.Boot == c.host.Boot
+	if !openedHere || stopTagged(draft.volume, *run) {
+		run.Begin(c.host)
+	}
+
+	run.Host = c.host
+	run.Wanted = c.wanted
+	run.Starting = false
+	if c.stable {
+		run.Attempts = nil
+	}
+}
+
+// pullEdits merges the edits of the other live hosts.
+func (r *Registry) pullEdits(ctx context.Context, draft *recordDraft, name, vg string) {
+	others := r.hosts.others(ctx, vg, 0) // from a fresh table, because the editor may have just returned
+	for _, reply := range r.pullChanges(ctx, draft.uuid, name, others, pullTimeout) {
+		draft.mergeDefinition(reply.hostChanges)
+	}
+}
+
+// noteRunning makes this host's memory and note refer to the stored run, which storeRunning may have just opened.
+func (r *Registry) noteRunning(uuid string, changes hostChanges, ownsState bool) error {
 	var serial uint64
 	r.withGuest(uuid, func(g *guestMemory) {
-		if g.since = cmp.Or(g.since, r.engine.Now()); g.entry.Guest != nil {
+		g.since = cmp.Or(g.since, r.engine.Now())
+		if g.entry.Guest != nil {
 			serial = g.entry.Guest.Run.Serial
 		}
 	})
-	return r.noteAgreement(uuid, c, func(n *note) {
+
+	return r.noteAgreement(uuid, changes, func(n *note) {
 		if r.liveness(uuid) == running.Alive {
 			n.End = nil
 		} else if n.End != nil { // it has ended meanwhile
@@ -91,13 +139,15 @@ func (r *Registry) storeRunning(ctx context.Context, uuid string, pull bool) err
 		if r.stopRequested(*n) { // the request may have preceded the takeover after a migration
 			n.Stop = &stopRequest{Serial: serial, Boot: n.Stop.Boot, Commands: n.Stop.Commands}
 		}
-		n.Serial, n.Own = serial, own
+		n.Serial = serial
+		n.Own = ownsState
 	})
 }
 
-func differs(c hostChanges, g *registration.Guest) bool {
-	for name, s := range c.State {
-		if s.Item.Exists() && s.Item.Digest != g.State[name] {
+// hasOtherState reports whether takeState would change the state in the record.
+func (c hostChanges) hasOtherState(guest *registration.Guest) bool {
+	for name, state := range c.State {
+		if state.Item.Exists() && state.Item.Digest != guest.State[name] {
 			return true
 		}
 	}

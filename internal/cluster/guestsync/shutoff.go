@@ -14,21 +14,30 @@ const reasonTimeout = 15 * time.Second
 // shutoffReason returns why a guest has ended, or "" while that is open. The guest has neither a QEMU nor holds, so libvirt has
 // had a minute to notice. If it does not say, the status file that it has left decides.
 func (r *Registry) shutoffReason(ctx context.Context, uuid string) (string, error) {
-	asking, cancel := context.WithTimeout(ctx, reasonTimeout)
+	askCtx, cancel := context.WithTimeout(ctx, reasonTimeout)
 	defer cancel()
-	reason, err := r.Libvirt.ShutoffReason(asking, uuid)
+	reason, askErr := r.Libvirt.ShutoffReason(askCtx, uuid)
 	if reason != "" || ctx.Err() != nil {
-		return reason, err
+		return reason, askErr
 	}
-	now, unread := r.Guests.Observe()
-	left, listed := now.ByUUID[uuid]
-	if unread != nil || !listed || r.inTransition(uuid) {
-		return "", err
+
+	if reason := r.reasonInStatusFile(uuid); reason != "" {
+		return reason, nil
 	}
-	if reason = unnoticedEnd(left); reason == "" {
-		return "", err
+	return "", askErr
+}
+
+// reasonInStatusFile returns the reason that follows from the status file of a guest, or "" if that proves none.
+func (r *Registry) reasonInStatusFile(uuid string) string {
+	snapshot, err := r.Guests.Observe()
+	if err != nil {
+		return ""
 	}
-	return reason, nil
+	status, listed := snapshot.ByUUID[uuid]
+	if !listed || r.inTransition(uuid) {
+		return ""
+	}
+	return unnoticedEnd(status)
 }
 
 // unnoticedEnd interprets the status file of a QEMU that has gone. QEMU outlives the power-off of its guest until libvirt

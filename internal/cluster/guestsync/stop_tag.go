@@ -3,7 +3,6 @@ package guestsync
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -15,21 +14,28 @@ import (
 // migration. It tags the record instead, which needs no lock on the volume. The tag names the run, so a host on which
 // the guest keeps running voids it by opening a new run.
 
+// stopTag returns the tag for the deliberate stop of a run.
 func stopTag(serial uint64) string { return model.TagStopped + strconv.FormatUint(serial, 10) }
 
 // stopTagged reports whether a host has seen the run end on purpose. The source of a migration may have
 // closed the run as failed since.
 func stopTagged(v model.Volume, run registration.Run) bool {
-	return (run.Open || run.Wanted) && v.HasTag(stopTag(run.Serial))
+	return !showsStop(run) && v.HasTag(stopTag(run.Serial))
 }
 
-// tagStop tags the record if it lacks a deliberate stop on this host.
+// tagStop tags the record of a protected guest if it lacks a deliberate stop on this host.
 func (r *Registry) tagStop(ctx context.Context, uuid string) error {
-	e, n := r.memory(uuid).entry, r.notes.get(uuid)
-	if e.Guest == nil || e.Guest.HA == nil || n.ID != e.Guest.ID || !n.End.stops(e.Guest.Run) || stopTagged(e.Volume, e.Guest.Run) {
+	entry := r.memory(uuid).entry
+	noted := r.notes.get(uuid)
+	if entry.Guest == nil || entry.Guest.HA == nil {
 		return nil
 	}
-	if err := r.retag(ctx, e, []string{stopTag(n.End.Serial)}, nil); err != nil {
+
+	recordLacksStop := noted.ID == entry.Guest.ID && noted.End.stops(entry.Guest.Run)
+	if !recordLacksStop || stopTagged(entry.Volume, entry.Guest.Run) {
+		return nil
+	}
+	if err := r.retag(ctx, entry, []string{stopTag(noted.End.Serial)}, nil); err != nil {
 		return fmt.Errorf("its stop on this host is not stored yet, so another host may restart it: %w", err)
 	}
 	return nil
@@ -37,21 +43,25 @@ func (r *Registry) tagStop(ctx context.Context, uuid string) error {
 
 // offerStop brings the stop tags of a record up to date.
 func (r *Registry) offerStop(ctx context.Context, uuid string) error {
-	err := r.tagStop(ctx, uuid)
-	e := r.memory(uuid).entry
-	if err != nil || e.Guest == nil {
+	if err := r.tagStop(ctx, uuid); err != nil {
 		return err
 	}
-	run := e.Guest.Run
-	if stopTagged(e.Volume, run) {
+
+	entry := r.memory(uuid).entry
+	if entry.Guest == nil || stopTagged(entry.Volume, entry.Guest.Run) {
 		return nil
 	}
-	obsolete := slices.DeleteFunc(e.Volume.TagsWith(model.TagStopped), func(tag string) bool {
+
+	// A tag of a later run stays, because this host may not have read that run yet.
+	var obsolete []string
+	for _, tag := range entry.Volume.TagsWith(model.TagStopped) {
 		serial, err := strconv.ParseUint(strings.TrimPrefix(tag, model.TagStopped), 10, 64)
-		return err != nil || serial > run.Serial
-	})
+		if err == nil && serial <= entry.Guest.Run.Serial {
+			obsolete = append(obsolete, tag)
+		}
+	}
 	if len(obsolete) == 0 {
 		return nil
 	}
-	return r.retag(ctx, e, nil, obsolete)
+	return r.retag(ctx, entry, nil, obsolete)
 }

@@ -10,7 +10,8 @@ import (
 // checkWatchdog applies RequireWatchdog to a guest, registered or not, that relies on an exclusive sanlock lease.
 func (r *Registry) checkWatchdog(ctx context.Context, uuid string) error {
 	for _, h := range r.engine.Holds.HoldsBy(uuid) {
-		if _, leased := r.engine.Locks.For(h.VG()).(*locking.Sanlock); leased && h.Mode == model.ModeEX {
+		_, leased := r.engine.Locks.For(h.VG()).(*locking.Sanlock)
+		if leased && h.Mode == model.ModeEX {
 			return r.RequireWatchdog(ctx)
 		}
 	}
