@@ -11,12 +11,15 @@ func (r *Registry) Stranded(ctx context.Context, uuid string) string {
 	if vg == "" || !r.engine.Settings().Scope(vg) {
 		return ""
 	}
-	if inv, err := r.engine.Catalog.List(ctx, vg); err != nil || inv != nil {
+
+	listing, err := r.engine.Catalog.List(ctx, vg)
+	if err != nil || listing != nil { // an error does not prove that the VG is missing
 		return ""
 	}
 	return vg
 }
 
+// forgetStranded ends a registration on this host without access to its record. This host keeps its copy.
 func (r *Registry) forgetStranded(uuid, vg string) {
 	r.logFailure(uuid, r.noteEnding(uuid, endingAbandoned))
 	r.engine.Catalog.ForgetRecord(vg, uuid)
@@ -25,21 +28,28 @@ func (r *Registry) forgetStranded(uuid, vg string) {
 }
 
 // Abandon ends the registration of a guest whose record is in a VG that no live host finds. Every host keeps its copy.
-func (r *Registry) Abandon(ctx context.Context, uuid, vg string) (err error) {
+func (r *Registry) Abandon(ctx context.Context, uuid, vg string) error {
 	if _, held := r.recordHold(uuid); held {
 		return inUse("it is running and holds its record; restore the paths to volume group %s, or stop the guest first", vg)
 	}
-	hosts, failed := r.otherHosts(ctx), map[string]error{}
-	for _, q := range []abandonQuery{{UUID: uuid, VG: vg}, {UUID: uuid, VG: vg, Commit: true}} {
+
+	// The first round only asks, so that no host forgets the guest while another can see its record.
+	hosts := r.otherHosts(ctx)
+	failed := map[string]error{}
+	for _, commit := range []bool{false, true} {
 		for _, host := range hosts {
-			visible, err := callAbandon.Do(ctx, r.engine.Remote, host, q)
+			visible, err := callAbandon.Do(ctx, r.engine.Remote, host, abandonQuery{UUID: uuid, VG: vg, Commit: commit})
 			if err != nil {
 				failed[host] = err
-			} else if visible {
-				return inUse("its record is in volume group %s, which %s can access but %s cannot; restore the storage paths, or unregister it with --host %[2]s", vg, host, r.engine.Host)
+				continue
+			}
+			if visible {
+				return inUse("its record is in volume group %s, which %s can access but %s cannot; "+
+					"restore the storage paths, or unregister it with --host %[2]s", vg, host, r.engine.Host)
 			}
 		}
 	}
+
 	r.forgetStranded(uuid, vg)
 	warnHosts(ctx, failed, "may still consider it registered")
 	return nil
@@ -52,16 +62,22 @@ type abandonQuery struct {
 	Commit bool   `json:"commit,omitempty"`
 }
 
-func (r *Registry) answerAbandon(ctx context.Context, _ string, q abandonQuery) (visible bool, err error) {
-	if err := checkUUID(q.UUID); err != nil || r.notes.get(q.UUID).VG != q.VG || q.VG == "" {
+// answerAbandon reports whether this host finds the guest registered in the VG. If it does not find the VG either, it
+// forgets the guest when the query commits.
+func (r *Registry) answerAbandon(ctx context.Context, _ string, query abandonQuery) (visible bool, err error) {
+	if err := checkUUID(query.UUID); err != nil {
 		return false, err
 	}
-	if r.Stranded(ctx, q.UUID) == "" {
-		r.Scan(ctx, q.VG)
-		return r.notes.get(q.UUID).VG != "", nil
+	if query.VG == "" || r.notes.get(query.UUID).VG != query.VG {
+		return false, nil
 	}
-	if q.Commit {
-		r.forgetStranded(q.UUID, q.VG)
+
+	if r.Stranded(ctx, query.UUID) == "" {
+		r.Scan(ctx, query.VG)
+		return r.notes.has(query.UUID), nil
+	}
+	if query.Commit {
+		r.forgetStranded(query.UUID, query.VG)
 	}
 	return false, nil
 }

@@ -63,6 +63,14 @@ func (r *Registry) installDefinition(ctx context.Context, entry registration.Ent
 	return r.defineStored(ctx, entry, local)
 }
 
+// updateDefinition removes an outdated managed-save image and, even if that fails, installs the stored definition. It must
+// be called without the guest's turn.
+func (r *Registry) updateDefinition(ctx context.Context, entry registration.Entry) error {
+	imageErr := r.dropOutdatedImage(ctx, entry)
+	definitionErr := r.installDefinition(ctx, entry)
+	return errors.Join(imageErr, definitionErr)
+}
+
 // keepUnrelated keeps a definition that the stored one is about to replace although it does not descend from it, and says so.
 func (r *Registry) keepUnrelated(entry registration.Entry, local localCopy) error {
 	if err := r.keepCopy(entry.Name, local.definition); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // maxEarlier is the number of replaced definitions that a host keeps of each guest.
@@ -26,6 +27,23 @@ func (r *Registry) keepCopy(name string, d registration.Definition) error {
 		return nil
 	}
 	return writeFile(path, []byte(d.XML))
+}
+
+// keptCopies returns the files that keepCopy has written for a guest, under any of its names.
+func (r *Registry) keptCopies(uuid string) []string {
+	dir := filepath.Join(r.Dir, "kept")
+	entries, _ := os.ReadDir(dir) //nolint:errcheck // it need not exist
+
+	var paths []string
+	for _, entry := range entries {
+		path := filepath.Join(dir, entry.Name())
+		doc, _ := os.ReadFile(path)  //nolint:errcheck // a directory has no UUID
+		owner, _ := domain.UUID(doc) //nolint:errcheck // an invalid file belongs to no guest
+		if owner == uuid {
+			paths = append(paths, path)
+		}
+	}
+	return paths
 }
 
 // keepEarlier adds a definition that is about to be replaced to the guest's history, and drops the oldest.

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
@@ -24,12 +23,13 @@ var errDown = errors.New("it is down")
 // listed the VGs of the guest.
 func (r *Registry) CheckNotDeleted(uuid string) error {
 	if r.engine.Catalog.CachedHasTag(model.RecordLV(uuid), model.TagDeleted+r.engine.Host) {
-		return inUse("the guest was deleted while %s was unavailable, and this host is about to remove its definition; see 'virtlvm status'", r.engine.Host)
+		return inUse("the guest was deleted while %s was unavailable, "+
+			"and this host is about to remove its definition; see 'virtlvm status'", r.engine.Host)
 	}
 	return nil
 }
 
-// postNotices leaves a notice for each host. It creates a missing record in vg.
+// postNotices leaves a notice for each host. notice is model.TagDeleted or model.TagRenamed. It creates a missing record in vg.
 func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, name, vg, notice string, hosts map[string]error) error {
 	if len(hosts) == 0 {
 		return nil
@@ -39,17 +39,19 @@ func (r *Registry) postNotices(ctx context.Context, w activation.Work, uuid, nam
 		tags = append(tags, notice+host)
 	}
 	slices.Sort(tags)
-	wr, err := r.records.Open(ctx, w, uuid, name, vg)
-	if err == nil {
-		err = wr.Save(ctx) // the name
-	}
+
+	writer, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
 		return err
 	}
-	return r.engine.Editor.Retag(ctx, w, wr.Volume, tags, nil)
+	if err := writer.Save(ctx); err != nil { // the name, which a host with a notice of a rename reads
+		return err
+	}
+	return r.engine.Editor.Retag(ctx, w, writer.Volume, tags, nil)
 }
 
-// liveAndDownHosts returns the other live hosts, and an error for each host that is down.
+// liveAndDownHosts returns the other live hosts, and an error for each host that is down. If not all lockspaces are
+// readable, that of vg is enough.
 func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []string, missed map[string]error, err error) {
 	live, down, err := r.engine.Cluster.Membership(ctx)
 	if err != nil {
@@ -58,32 +60,40 @@ func (r *Registry) liveAndDownHosts(ctx context.Context, vg string) (live []stri
 	if err != nil {
 		return nil, nil, undetermined("%v", err)
 	}
+
 	missed = map[string]error{}
 	for _, host := range down {
 		missed[host] = errDown
 	}
-	return slices.DeleteFunc(live, func(host string) bool { return host == r.engine.Host }), missed, nil
+	live = slices.DeleteFunc(live, func(host string) bool { return host == r.engine.Host })
+	return live, missed, nil
 }
 
 // tell sends a request about a guest to some hosts, and returns the errors. A host whose release lacks the route counts
 // only if it defines the guest.
-func tell[Q any](ctx context.Context, r *Registry, hosts []string, call api.PeerCall[Q, api.None], uuid string, q Q) map[string]error {
-	failed := map[string]error{}
-	for i, err := range env.Map(hosts, func(host string) error {
+func tell[Q any](ctx context.Context, r *Registry, hosts []string, call api.PeerCall[Q, api.None], uuid string, query Q) map[string]error {
+	errs := env.Map(hosts, func(host string) error {
 		ctx := r.engine.Branch(ctx, "tells "+host)
-		err := call.Send(ctx, r.engine.Remote, host, q)
-		if api.Outdated(err) {
-			if there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid}); err == nil && !there.Defined {
-				return nil
-			}
+		err := call.Send(ctx, r.engine.Remote, host, query)
+		if api.Outdated(err) && r.lacksGuest(ctx, host, uuid) {
+			return nil
 		}
 		return err
-	}) {
+	})
+
+	failed := map[string]error{}
+	for i, err := range errs {
 		if err != nil {
 			failed[hosts[i]] = errors.New(executor.PeerMessage(err))
 		}
 	}
 	return failed
+}
+
+// lacksGuest reports whether another host confirms that it does not define a guest.
+func (r *Registry) lacksGuest(ctx context.Context, host, uuid string) bool {
+	answer, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: uuid})
+	return err == nil && !answer.Defined
 }
 
 // followNotices applies the notices for this host that the latest listings contain.
@@ -94,51 +104,69 @@ func (r *Registry) followNotices(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
+
+	// An earlier problem is cleared unless it occurs again, because a notice can also be withdrawn.
 	problems := map[string]*alarm.Problem{}
-	for _, uuid := range r.unapplied { // a notice can also be withdrawn
+	for _, uuid := range r.unapplied {
 		problems[uuid] = nil
 	}
 	r.unapplied = nil
+
 	for _, notice := range []string{model.TagDeleted, model.TagRenamed} {
-		for _, v := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
-			uuid, _ := v.HasTagOf(model.TagRecord)
+		for _, volume := range r.engine.Catalog.CachedTagged(notice + r.engine.Host) {
+			uuid, _ := volume.HasTagOf(model.TagRecord)
 			if checkUUID(uuid) != nil {
 				continue
 			}
-			if err := r.followNotice(view.New(ctx), uuid, v.VG, notice); err != nil {
+			if err := r.followNotice(view.New(ctx), uuid, volume.VG, notice); err != nil {
 				problems[uuid] = alarm.MissedNotice.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
 				r.unapplied = append(r.unapplied, uuid)
 			}
 		}
 	}
+
 	for uuid, problem := range problems {
 		r.engine.Health.Set(topicNotice+uuid, problem)
 	}
 }
 
+// followNotice applies a notice for this host if a locked listing confirms it, and then deletes it.
 func (r *Registry) followNotice(ctx context.Context, uuid, vg, notice string) error {
-	v, found, err := r.engine.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
-	if !found || !v.HasTag(notice+r.engine.Host) {
+	tag := notice + r.engine.Host
+	volume, found, err := r.engine.Catalog.FindLocked(ctx, vg, model.RecordLV(uuid))
+	if err != nil {
 		return err
 	}
+	if !found || !volume.HasTag(tag) {
+		return nil
+	}
+
+	registered := volume.HasTag(model.TagRegistered)
 	switch {
 	case notice == model.TagDeleted:
 		err = r.purge(ctx, purgeQuery{UUID: uuid})
-	case !v.HasTag(model.TagRegistered): // otherwise the stored definition has the name
-		var rec record.Record
-		if rec, err = r.records.Read(ctx, uuid, vg); err == nil {
-			err = r.renameCopy(ctx, renameQuery{UUID: uuid, To: rec.Name}, true)
-		}
-	}
-	if err == nil {
-		err = r.engine.Editor.Retag(ctx, registryWork(uuid), v, nil, []string{notice + r.engine.Host})
+	case !registered: // a registered guest gets its name with the stored definition
+		err = r.followRename(ctx, uuid, vg)
 	}
 	if err != nil {
 		return err
 	}
-	if v.HasTag(model.TagRegistered) {
+	if err := r.engine.Editor.Retag(ctx, registryWork(uuid), volume, nil, []string{tag}); err != nil {
+		return err
+	}
+
+	if registered {
 		r.Scan(ctx, vg)
 		return nil
 	}
 	return r.removeIfEmpty(ctx, uuid)
+}
+
+// followRename gives this host's copy of a guest the name in its record.
+func (r *Registry) followRename(ctx context.Context, uuid, vg string) error {
+	rec, err := r.records.Read(ctx, uuid, vg)
+	if err != nil {
+		return err
+	}
+	return r.renameCopy(ctx, renameQuery{UUID: uuid, To: rec.Name}, true)
 }

@@ -12,63 +12,94 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
+// The registration of a guest.
+//
+// Steps:
+//  1. Lock the guest's record, or create it.
+//  2. Save this host's definition and state in it under a new random ID, with an open run if the guest is running.
+//  3. Tag the record as registered.
+//  4. Make a running guest hold the record.
+//  5. Tell the other live hosts, which install their copies. Meanwhile, read the record here, and write this host's note.
+//
+// Commit point: the tag in step 3.
+//
+// After a crash: before the commit point, the guest is not registered, and scans ignore the sections of step 2. The
+// command's repetition replaces them. After the commit point, each host finds the record at its next scan and installs
+// its copy, and the repetition skips steps 2 and 3.
+
 // Register stores this host's copy of a guest in its record, which it creates in vg if necessary. The guest runs here,
-// or the command holds its disks. The tag is the commit point.
-func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) (err error) {
-	wr, err := r.records.Open(ctx, w, uuid, name, vg)
+// or the command holds its disks. It can be repeated.
+func (r *Registry) Register(ctx context.Context, w activation.Work, uuid, name, vg string) error {
+	writer, err := r.records.Open(ctx, w, uuid, name, vg)
 	if err != nil {
 		return err
 	}
 	if err := r.CheckNotDeleted(uuid); err != nil {
 		return err
 	}
-	if !wr.Volume.HasTag(model.TagRegistered) {
-		if err := r.writeRegistration(ctx, wr); err != nil {
+
+	if !writer.Volume.HasTag(model.TagRegistered) {
+		if err := r.writeRegistration(ctx, writer); err != nil {
 			return err
 		}
-		if err := r.engine.Editor.Retag(ctx, w, wr.Volume, []string{model.TagRegistered}, nil); err != nil {
+		if err := r.engine.Editor.Retag(ctx, w, writer.Volume, []string{model.TagRegistered}, nil); err != nil {
 			return err
 		}
 	}
+
 	if err := r.settle(ctx, uuid); err != nil {
 		return err
 	}
-	// The record is complete, so all hosts can read it at once.
+	return r.spreadRegistration(ctx, uuid, writer.Volume.VG)
+}
+
+// spreadRegistration makes all live hosts read a new registration. The record is complete, so they do that at once. The
+// failure of another host is only a warning.
+func (r *Registry) spreadRegistration(ctx context.Context, uuid, vg string) error {
 	missed := make(chan map[string]error, 1)
-	go func(ctx context.Context) {
+	notifyCtx := r.engine.Branch(ctx, "announces "+uuid)
+	go func() {
 		defer close(missed)
-		missed <- r.notify(ctx, wr.Volume.VG, syncRequest{UUID: uuid, Scan: true})
-	}(r.engine.Branch(ctx, "announces "+uuid))
-	r.Scan(ctx, wr.Volume.VG)
-	err = r.Refresh(ctx, uuid)
+		missed <- r.notify(notifyCtx, vg, syncRequest{UUID: uuid, Scan: true})
+	}()
+
+	r.Scan(ctx, vg)
+	err := r.Refresh(ctx, uuid)
 	warnHosts(ctx, <-missed, "does not have its definition yet")
 	return err
 }
 
-func (r *Registry) writeRegistration(ctx context.Context, wr *record.Writer) error {
-	c, local, err := r.localChanges(wr.UUID, wr.Name, true)
+// writeRegistration saves this host's copy of a guest as a new registration, in place of any remains of an earlier one.
+func (r *Registry) writeRegistration(ctx context.Context, writer *record.Writer) error {
+	changes, local, err := r.localChanges(writer.UUID, writer.Name, true)
 	if err != nil {
 		return err
 	}
 	if local.domain == nil {
 		return api.NewError(api.KindNotFound, "it is not defined on "+r.engine.Host)
 	}
+
 	// A copy elsewhere that is older than this moment predates the registration.
-	c.Definition.Time = r.engine.Now().UTC()
-	d := &recordDraft{Guest: &registration.Guest{Version: registration.Version, ID: rand.Text(), Definition: c.Definition}, sections: wr.Sections}
-	registration.Remove(wr.Sections)
-	d.takeState(c)
-	if r.liveness(wr.UUID) != running.Gone {
-		self, err := r.hosts.self(ctx, wr.Volume.VG)
+	changes.Definition.Time = r.engine.Now().UTC()
+	draft := &recordDraft{
+		Guest:    &registration.Guest{Version: registration.Version, ID: rand.Text(), Definition: changes.Definition},
+		sections: writer.Sections,
+	}
+	registration.Remove(writer.Sections)
+	draft.takeState(changes)
+
+	if r.liveness(writer.UUID) != running.Gone {
+		self, err := r.hosts.self(ctx, writer.Volume.VG)
 		if err != nil {
 			return err
 		}
-		d.Run.Begin(self)
-		d.Run.Wanted = true
+		draft.Run.Begin(self)
+		draft.Run.Wanted = true
 	}
-	d.Run = r.runWithImage(local.domain, d.Guest)
-	d.Encode(wr.Sections)
-	return wr.Save(ctx)
+	draft.Run = r.runWithImage(local.domain, draft.Guest)
+
+	draft.Encode(writer.Sections)
+	return writer.Save(ctx)
 }
 
 // settle makes a running guest hold its record or release it, even if it has only just started.

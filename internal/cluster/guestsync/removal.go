@@ -3,7 +3,6 @@ package guestsync
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
@@ -17,29 +16,40 @@ func (r *Registry) CheckMember(ctx context.Context) error {
 	return r.engine.Scope.CheckMember()
 }
 
-// DropNotices deletes the notices for a removed host, and the records that existed only for them.
-func (r *Registry) DropNotices(ctx context.Context, host string) (failed error) {
-	all, err := r.engine.Catalog.ManagedVolumes(ctx)
+// DropNotices deletes the notices for a removed host, and the records that existed only for them. It goes on after an error.
+func (r *Registry) DropNotices(ctx context.Context, host string) error {
+	volumes, err := r.engine.Catalog.ManagedVolumes(ctx)
 	if err != nil {
 		return err
 	}
-	for _, v := range all {
-		uuid, _ := v.HasTagOf(model.TagRecord)
-		if checkUUID(uuid) != nil {
+
+	var errs []error
+	for _, volume := range volumes {
+		uuid, _ := volume.HasTagOf(model.TagRecord)
+		if checkUUID(uuid) != nil { // it is not a record
 			continue
 		}
-		notices := slices.DeleteFunc([]string{model.TagDeleted + host, model.TagRenamed + host}, func(tag string) bool { return !v.HasTag(tag) })
-		if len(notices) > 0 {
-			failed = errors.Join(failed, r.engine.Editor.Retag(ctx, registryWork(uuid), v, nil, notices))
+
+		var notices []string
+		for _, tag := range []string{model.TagDeleted + host, model.TagRenamed + host} {
+			if volume.HasTag(tag) {
+				notices = append(notices, tag)
+			}
 		}
+		if len(notices) > 0 {
+			errs = append(errs, r.engine.Editor.Retag(ctx, registryWork(uuid), volume, nil, notices))
+		}
+
 		// A record without notices may have lost them just before a crash.
-		if _, deleting := v.HasTagOf(model.TagDeleting); !deleting && !v.HasTag(model.TagRegistered) {
+		_, deleting := volume.HasTagOf(model.TagDeleting)
+		if !deleting && !volume.HasTag(model.TagRegistered) {
 			r.logFailure(uuid, r.removeIfEmpty(ctx, uuid))
 		}
 	}
-	return failed
+	return errors.Join(errs...)
 }
 
+// removeIfEmpty removes a record that has neither sections nor notices, unless somebody else holds it.
 func (r *Registry) removeIfEmpty(ctx context.Context, uuid string) error {
 	return r.inTurn(ctx, uuid, func() error {
 		defer r.releaseRecord(ctx, uuid)

@@ -1,12 +1,12 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -14,6 +14,25 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/running"
 )
+
+// The rename of a stopped guest that is not registered. A registered guest is renamed by an update of its record, whose
+// definition each host then installs (install.go).
+//
+// Steps:
+//  1. Rename this host's copy, so that its NVRAM is complete at the path in the definition at every moment:
+//     a. If the NVRAM is named after the guest, copy it to the new path, and define the guest with that path.
+//     b. Have libvirt rename the guest.
+//     c. Move the NVRAM that was set aside to the new path too, and remove the NVRAM at the former one.
+//  2. Leave a notice for each host that is down (notices.go).
+//  3. Have the other live hosts do step 1.
+//  4. Leave a notice for each host that has failed at that.
+//
+// Commit point: the new name in this host's definition, in step 1b.
+//
+// After a crash: before the commit point, the guest has its former name everywhere, and here possibly the new path. After
+// it, some hosts may have the former name, and the former NVRAM may remain. In both cases, the command's repetition does
+// what is missing. A host with a notice renames its copy by itself. If this host stays down, the others keep the former
+// name until somebody repeats the command.
 
 // renameQuery is the request of callRename.
 type renameQuery struct {
@@ -25,127 +44,175 @@ type renameQuery struct {
 // RenameCopies renames a stopped guest that is not registered, first on this host and then on the others. It can be
 // repeated. The hosts that it has missed get a notice, for which it creates a record in vg if necessary.
 func (r *Registry) RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error) {
-	q := renameQuery{uuid, from, to}
 	live, missed, err := r.liveAndDownHosts(ctx, vg)
-	if err == nil {
-		err = r.renameCopy(ctx, q, false)
-	}
-	if err == nil {
-		err = r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, missed)
-	}
 	if err != nil {
 		return nil, err
 	}
-	failed := tell(ctx, r, live, callRename, uuid, q)
-	maps.Copy(missed, failed)
-	return missed, errors.Join(ctx.Err(), r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, failed))
-}
-
-// answerRename answers callRename.
-func (r *Registry) answerRename(ctx context.Context, _ string, q renameQuery) (none struct{}, err error) {
-	if err := checkUUID(q.UUID); err != nil {
-		return none, err
+	query := renameQuery{UUID: uuid, From: from, To: to}
+	if err := r.renameCopy(ctx, query, false); err != nil {
+		return nil, err
 	}
-	return none, r.renameCopy(ctx, q, false)
+	if err := r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, missed); err != nil {
+		return nil, err
+	}
+
+	failed := tell(ctx, r, live, callRename, uuid, query)
+	maps.Copy(missed, failed)
+	interrupted := ctx.Err()
+	postErr := r.postNotices(ctx, w, uuid, to, vg, model.TagRenamed, failed)
+	return missed, errors.Join(interrupted, postErr)
 }
 
-// renameCopy renames this host's copy of a guest. Its NVRAM is complete at the path in the definition at every step. If late,
-// a new guest may have the former name, and with it the former path on a shared file system.
-func (r *Registry) renameCopy(ctx context.Context, q renameQuery, late bool) error {
-	local, err := r.files.read(q.UUID, q.To)
-	if err := cmp.Or(derive.CheckFileName(q.To), err); err != nil || local.domain == nil {
+// answerRename renames this host's copy of a guest for another host.
+func (r *Registry) answerRename(ctx context.Context, _ string, query renameQuery) (api.None, error) {
+	if err := checkUUID(query.UUID); err != nil {
+		return api.None{}, err
+	}
+	return api.None{}, r.renameCopy(ctx, query, false)
+}
+
+// renameCopy renames this host's copy of a guest, or completes an interrupted rename. late is set if this host has learnt
+// of the rename from a notice.
+func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool) error {
+	local, readErr := r.files.read(query.UUID, query.To)
+	if err := derive.CheckFileName(query.To); err != nil {
 		return err
 	}
-	if local.domain.Name != q.To {
-		q.From = local.domain.Name
+	if readErr != nil {
+		return readErr
 	}
-	all, err := r.Defined()
+	if local.domain == nil {
+		return nil
+	}
+	defined, err := r.Defined()
 	if err != nil {
 		return err
 	}
-	var former, path string
-	for _, l := range local.state {
-		if l.Name == gueststate.NVRAM {
-			former, path = derive.RenamedNVRAM(l.Path, q.To, q.From), derive.RenamedNVRAM(l.Path, q.From, q.To)
-		}
+
+	from := query.From
+	hasFormerName := local.domain.Name != query.To
+	if hasFormerName {
+		from = local.domain.Name
 	}
-	moves := q.From != "" && former != path && (!late || gueststate.Local(r.Resolver.Root+former))
-	if local.domain.Name != q.To {
-		if err := r.checkRenamable(local.domain, q.To, path, all); err != nil {
+	formerPath, newPath := nvramPaths(local, from, query.To)
+	nvramMoves := from != "" && formerPath != newPath
+	if nvramMoves && late {
+		// By now, a new guest may have the former name, and with it the former path on a shared file system.
+		nvramMoves = gueststate.Local(r.Resolver.Root + formerPath)
+	}
+
+	if hasFormerName {
+		if err := r.checkRenamable(local.domain, query.To, newPath, defined); err != nil {
 			return err
 		}
-		if err := r.renameDefinition(ctx, local, q.To, moves); err != nil {
+		if err := r.renameDefinition(ctx, local, query.To, nvramMoves); err != nil {
 			return err
 		}
 	}
-	if !moves || gueststate.OtherUser(former, q.UUID, all, r.Resolver) != "" {
+
+	if !nvramMoves || gueststate.OtherUser(formerPath, query.UUID, defined, r.Resolver) != "" {
 		return nil
 	}
-	if err := r.moveKeptCopies(q.UUID, former, path); err != nil {
+	if err := r.moveKeptCopies(query.UUID, formerPath, newPath); err != nil {
 		return err
 	}
-	return gueststate.Replace(r.Resolver.Root+former, gueststate.Item{}, labelOutdated)
+	return gueststate.Replace(r.Resolver.Root+formerPath, gueststate.Item{}, labelOutdated)
+}
+
+// nvramPaths returns the paths of a guest's NVRAM before and after a rename, whichever of them its definition has. They
+// are equal if the file is not named after the guest, and empty if there is no NVRAM.
+func nvramPaths(local localCopy, from, to string) (formerPath, newPath string) {
+	for _, location := range local.state {
+		if location.Name == gueststate.NVRAM {
+			formerPath = derive.RenamedNVRAM(location.Path, to, from)
+			newPath = derive.RenamedNVRAM(location.Path, from, to)
+		}
+	}
+	return formerPath, newPath
 }
 
 // moveKeptCopies lets the NVRAM that was set aside follow a renamed guest, so that it is deleted with that guest, and
 // not with a new one of the former name.
 func (r *Registry) moveKeptCopies(uuid, from, to string) error {
-	all, err := r.Defined()
-	if err != nil || from == to || gueststate.OtherUser(from, uuid, all, r.Resolver) != "" {
+	defined, err := r.Defined()
+	if err != nil {
 		return err
 	}
+	if from == to || gueststate.OtherUser(from, uuid, defined, r.Resolver) != "" {
+		return nil
+	}
+
 	if err := gueststate.MoveReplaced(r.Resolver.Root+from, r.Resolver.Root+to); err != nil {
 		return fmt.Errorf("cannot move the replaced copies of %s: %w", from, err)
 	}
 	return nil
 }
 
-func (r *Registry) checkRenamable(dom *domain.Domain, to, nvram string, all []*domain.Domain) error {
+// checkRenamable refuses a guest that is in use here, and a new name or NVRAM path that belongs to another guest.
+func (r *Registry) checkRenamable(dom *domain.Domain, to, newPath string, defined []*domain.Domain) error {
 	saved, _, err := r.imageOf(dom, nil)
-	_, free := r.files.readFile(to)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case saved, r.liveness(dom.UUID) != running.Gone:
+	}
+	if saved || r.liveness(dom.UUID) != running.Gone {
 		return inUse("it is running or saved on %s; shut it down", r.engine.Host)
-	case free == nil:
+	}
+	if _, err := r.files.readFile(to); err == nil {
 		return inUse("another guest is named %s on %s; rename or delete that one", to, r.engine.Host)
-	case nvram == "" || nvram == derive.RenamedNVRAM(nvram, to, dom.Name): // the path stays
+	}
+
+	pathStays := newPath == "" || newPath == derive.RenamedNVRAM(newPath, to, dom.Name)
+	if pathStays {
 		return nil
 	}
-	if other := gueststate.OtherUser(nvram, dom.UUID, all, r.Resolver); other != "" {
-		return inUse("guest %s uses %s on %s; choose another name", other, nvram, r.engine.Host)
+	if other := gueststate.OtherUser(newPath, dom.UUID, defined, r.Resolver); other != "" {
+		return inUse("guest %s uses %s on %s; choose another name", other, newPath, r.engine.Host)
 	}
 	return nil
 }
 
 // renameDefinition copies the NVRAM if it moves, points the definition at the copy, and then changes the name.
-func (r *Registry) renameDefinition(ctx context.Context, local localCopy, to string, moves bool) error {
-	from := local.domain.Name
-	for _, l := range local.state {
-		path := derive.RenamedNVRAM(l.Path, from, to)
-		if l.Name != gueststate.NVRAM || path == l.Path {
+func (r *Registry) renameDefinition(ctx context.Context, local localCopy, to string, nvramMoves bool) error {
+	for _, location := range local.state {
+		newPath := derive.RenamedNVRAM(location.Path, local.domain.Name, to)
+		if location.Name != gueststate.NVRAM || newPath == location.Path {
 			continue
 		}
-		if moves {
-			item, err := gueststate.Capture(r.Resolver.Root + l.Path)
-			if err == nil && item.Exists() {
-				err = gueststate.Restore(r.Resolver.Root+path, item, labelDiverged)
-			}
-			if err != nil {
+
+		if nvramMoves {
+			if err := r.copyNVRAM(location.Path, newPath); err != nil {
 				return fmt.Errorf("cannot move its NVRAM: %w", err)
 			}
 		}
-		doc, err := derive.Renamed([]byte(local.definition.XML), to)
-		if err == nil {
-			doc, err = derive.WithChains(doc, from, nil) // libvirt cannot rename a guest by defining it
-		}
-		if err == nil {
-			err = r.define(ctx, doc)
-		}
-		if err != nil {
+		if err := r.defineWithNewPath(ctx, local, to); err != nil {
 			return err
 		}
 	}
 	return r.Libvirt.Rename(ctx, local.domain.UUID, to)
+}
+
+// copyNVRAM copies NVRAM, if it exists. Different content at the destination is set aside.
+func (r *Registry) copyNVRAM(from, to string) error {
+	item, err := gueststate.Capture(r.Resolver.Root + from)
+	if err != nil {
+		return err
+	}
+	if !item.Exists() {
+		return nil
+	}
+	return gueststate.Restore(r.Resolver.Root+to, item, labelDiverged)
+}
+
+// defineWithNewPath gives a guest the NVRAM path that belongs to its new name. It keeps the former name, because libvirt
+// cannot rename a guest by defining it.
+func (r *Registry) defineWithNewPath(ctx context.Context, local localCopy, to string) error {
+	renamed, err := derive.Renamed([]byte(local.definition.XML), to)
+	if err != nil {
+		return err
+	}
+	withFormerName, err := derive.WithChains(renamed, local.domain.Name, nil)
+	if err != nil {
+		return err
+	}
+	return r.define(ctx, withFormerName)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -19,76 +20,93 @@ type resetQuery struct {
 // It returns the errors of those other hosts.
 func (r *Registry) ResetState(ctx context.Context, uuid string, state, hosts []string) (failed map[string]string, err error) {
 	if _, registered := r.Lookup(uuid); registered {
-		if err := r.changeDraft(ctx, uuid, func(d *recordDraft) error {
-			if r.inTransition(uuid) {
-				return inUse("it has been started on %s; stop it first", r.engine.Host)
-			}
-			if host := d.Run.SavedOn(); host != "" {
-				return inUse("it has a managed-save image on %s; start it and shut it down first", host)
-			}
-			if d.Run.Open && r.runsElsewhere(ctx, r.memory(uuid).entry) {
-				return undetermined("%s has not recorded the end of its last run; see 'virtlvm status' on that host", d.Run.Host.Name)
-			}
-			for _, name := range state {
-				d.Reset(d.sections, name)
-			}
-			return nil
-		}); err != nil {
+		err := r.changeDraft(ctx, uuid, func(draft *recordDraft) error { return r.resetInRecord(ctx, draft, state) })
+		if err != nil {
 			return nil, err
 		}
 	}
-	q, failed := resetQuery{uuid, state}, map[string]string{}
-	if _, err := r.answerReset(ctx, r.engine.Host, q); err != nil {
+
+	query := resetQuery{UUID: uuid, State: state}
+	if _, err := r.answerReset(ctx, r.engine.Host, query); err != nil {
 		return nil, err
 	}
+
+	failed = map[string]string{}
 	for _, host := range hosts {
 		if host == r.engine.Host {
 			continue
 		}
-		if err := callReset.Send(ctx, r.engine.Remote, host, q); err != nil {
+		if err := callReset.Send(ctx, r.engine.Remote, host, query); err != nil {
 			failed[host] = executor.PeerMessage(err)
 		}
 	}
 	return failed, nil
 }
 
-// answerReset answers callReset.
-func (r *Registry) answerReset(ctx context.Context, _ string, q resetQuery) (none struct{}, err error) {
-	if err := checkUUID(q.UUID); err != nil {
-		return none, err
+// resetInRecord deletes state from a record, unless the guest is saved or may be running.
+func (r *Registry) resetInRecord(ctx context.Context, draft *recordDraft, state []string) error {
+	if r.inTransition(draft.uuid) {
+		return inUse("it has been started on %s; stop it first", r.engine.Host)
 	}
-	defer r.recheck(q.UUID)
-	if err := r.inTurn(ctx, q.UUID, func() error { return r.resetFiles(q) }); err != nil {
-		return none, err
+	if host := draft.Run.SavedOn(); host != "" {
+		return inUse("it has a managed-save image on %s; start it and shut it down first", host)
 	}
-	r.reread(ctx, q.UUID)
-	return none, nil
+	if draft.Run.Open && r.runsElsewhere(ctx, r.memory(draft.uuid).entry) {
+		return undetermined("%s has not recorded the end of its last run; see 'virtlvm status' on that host", draft.Run.Host.Name)
+	}
+
+	for _, name := range state {
+		draft.Reset(draft.sections, name)
+	}
+	return nil
 }
 
-func (r *Registry) resetFiles(q resetQuery) error {
-	local, err := r.files.read(q.UUID, r.memory(q.UUID).entry.Name)
-	if err != nil || local.domain == nil {
-		return err
+// answerReset deletes state of a stopped guest from this host.
+func (r *Registry) answerReset(ctx context.Context, _ string, query resetQuery) (api.None, error) {
+	if err := checkUUID(query.UUID); err != nil {
+		return api.None{}, err
 	}
-	switch saved, outdated, err := r.imageOf(local.domain, r.memory(q.UUID).entry.Guest); {
-	case err != nil:
-		return err
-	case saved && !outdated, r.inTransition(q.UUID):
-		return fmt.Errorf("it has been started or saved on %s; shut it down first", r.engine.Host)
+
+	defer r.recheck(query.UUID)
+	if err := r.inTurn(ctx, query.UUID, func() error { return r.resetFiles(query) }); err != nil {
+		return api.None{}, err
 	}
-	all, err := r.Defined()
+	r.reread(ctx, query.UUID)
+	return api.None{}, nil
+}
+
+// resetFiles removes state files, unless the guest is running or saved here. The caller has the guest's turn.
+func (r *Registry) resetFiles(query resetQuery) error {
+	local, err := r.files.read(query.UUID, r.memory(query.UUID).entry.Name)
 	if err != nil {
 		return err
 	}
-	for _, l := range local.state {
-		if !slices.Contains(q.State, l.Name) {
+	if local.domain == nil {
+		return nil
+	}
+
+	hasImage, outdated, err := r.imageOf(local.domain, r.memory(query.UUID).entry.Guest)
+	if err != nil {
+		return err
+	}
+	saved := hasImage && !outdated
+	if saved || r.inTransition(query.UUID) {
+		return fmt.Errorf("it has been started or saved on %s; shut it down first", r.engine.Host)
+	}
+
+	defined, err := r.Defined()
+	if err != nil {
+		return err
+	}
+	for _, location := range local.state {
+		if !slices.Contains(query.State, location.Name) {
 			continue
 		}
-		if other := gueststate.OtherUser(l.Path, q.UUID, all, r.Resolver); other != "" {
-			return fmt.Errorf("guest %s also uses %s on %s; give one of the guests another path", other, l.Path, r.engine.Host)
+		if other := gueststate.OtherUser(location.Path, query.UUID, defined, r.Resolver); other != "" {
+			return fmt.Errorf("guest %s also uses %s on %s; give one of the guests another path", other, location.Path, r.engine.Host)
 		}
-		if err := gueststate.Replace(r.Resolver.Root+l.Path, gueststate.Item{}, labelOutdated); err != nil {
-			return fmt.Errorf("cannot remove %s on %s: %w", l.Path, r.engine.Host, err)
+		if err := gueststate.Replace(r.Resolver.Root+location.Path, gueststate.Item{}, labelOutdated); err != nil {
+			return fmt.Errorf("cannot remove %s on %s: %w", location.Path, r.engine.Host, err)
 		}
 	}
 	return nil

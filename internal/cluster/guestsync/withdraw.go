@@ -17,7 +17,7 @@ import (
 // When a registration disappears, the guest's note moves to the former notes. A host removes its copy only when it
 // learns that another host has kept the newest one. If the record was merely removed, every host keeps what it has.
 
-// Values of note.Ending.
+// Values of note.Ending. Of two, the greater string prevails: endingKept over endingAbandoned, and both over endingUnknown.
 const (
 	endingUnknown   = ""
 	endingKept      = "kept"      // one host has the newest copy, so the others withdraw theirs
@@ -30,40 +30,54 @@ type endingQuery struct {
 	ID   string `json:"id"`
 }
 
-// forget drops what this host knows about a guest that is no longer registered.
+// forget drops what this host knows about a guest that is no longer registered. Its note becomes the former one.
 func (r *Registry) forget(uuid string) {
-	r.withGuest(uuid, func(g *guestMemory) { g.entry, g.segments = registration.Entry{UUID: uuid}, nil })
-	r.logFailure(uuid, r.notes.update(uuid, func(n *note) {
+	r.withGuest(uuid, func(g *guestMemory) {
+		g.entry = registration.Entry{UUID: uuid}
+		g.segments = nil
+	})
+
+	// The former note is written under the mutex of the notes, and before the note is dropped.
+	err := r.notes.update(uuid, func(n *note) {
 		if n.VG != "" {
-			r.logFailure(uuid, r.former.update(uuid, func(f *note) {
-				if f.ID != n.ID || f.VG == "" {
-					*f = *n
-				}
-			}))
+			r.logFailure(uuid, r.saveAsFormer(uuid, *n))
 		}
 		*n = note{}
-	}))
+	})
+	r.logFailure(uuid, err)
 	r.engine.Health.Set(topicGuest+uuid, nil)
 }
 
-// noteEnding records that this host keeps its copy of a guest whose registration is ending.
+// saveAsFormer makes a note the former one, unless there is one about the same registration.
+func (r *Registry) saveAsFormer(uuid string, noted note) error {
+	return r.former.update(uuid, func(former *note) {
+		if former.ID != noted.ID || former.VG == "" {
+			*former = noted
+		}
+	})
+}
+
+// noteEnding records that this host keeps its copy of a guest whose registration is ending, and what it tells other hosts.
 func (r *Registry) noteEnding(uuid, ending string) error {
-	n := r.notes.get(uuid)
-	if n.VG == "" {
+	noted := r.notes.get(uuid)
+	if noted.VG == "" {
 		return nil
 	}
-	return r.former.update(uuid, func(f *note) { *f = note{ID: n.ID, VG: n.VG, Ending: ending} })
+	return r.former.update(uuid, func(former *note) { *former = note{ID: noted.ID, VG: noted.VG, Ending: ending} })
 }
 
-// claimCopy keeps the copy of a formerly registered guest that is started on this host.
+// claimCopy exempts the copy of a formerly registered guest from withdrawal, as when the guest is started on this host.
 func (r *Registry) claimCopy(uuid string) error {
-	return r.former.update(uuid, func(f *note) { f.Created, f.Files = false, nil })
+	return r.former.update(uuid, func(former *note) {
+		former.Created = false
+		former.Files = nil
+	})
 }
 
-// answerEnding answers callEnding.
-func (r *Registry) answerEnding(_ context.Context, _ string, q endingQuery) (string, error) {
-	if f := r.former.get(q.UUID); f.ID == q.ID {
-		return f.Ending, nil
+// answerEnding returns how a registration has ended, as far as this host knows.
+func (r *Registry) answerEnding(_ context.Context, _ string, query endingQuery) (string, error) {
+	if former := r.former.get(query.UUID); former.ID == query.ID {
+		return former.Ending, nil
 	}
 	return endingUnknown, nil
 }
@@ -73,57 +87,88 @@ func (r *Registry) askEnding(ctx context.Context, uuid, id string) string {
 	const timeout = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return slices.Max(append(env.Map(r.otherHosts(ctx), func(host string) string {
-		ending, err := callEnding.Do(r.engine.Branch(ctx, "asks "+host), r.engine.Remote, host, endingQuery{uuid, id})
+
+	answers := env.Map(r.otherHosts(ctx), func(host string) string {
+		ending, err := callEnding.Do(r.engine.Branch(ctx, "asks "+host), r.engine.Remote, host, endingQuery{UUID: uuid, ID: id})
 		tolerate.Log(ctx, "ask a host how a registration has ended", err) // the next scan asks again
 		return ending
-	}), endingUnknown))
+	})
+	if len(answers) == 0 {
+		return endingUnknown
+	}
+	return slices.Max(answers)
 }
 
 // followEndings catches up with registrations that have ended without this host being told.
 func (r *Registry) followEndings(ctx context.Context) {
 	for uuid, vg := range r.notes.all() {
-		if r.engine.Scope.VGs() == nil || slices.Contains(r.engine.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
-			continue
-		}
-		if ending := r.askEnding(ctx, uuid, r.notes.get(uuid).ID); ending != endingUnknown {
-			r.forgetStranded(uuid, vg)
-			continue
-		}
-		err := undetermined("its record is in volume group %s, which was not found on this host; check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
-		r.withGuest(uuid, func(g *guestMemory) { g.entry.Err = err })
-		r.engine.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
+		r.followStranded(ctx, uuid, vg)
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
-		f := r.former.get(uuid)
-		if f.Created && f.Ending == endingUnknown && r.notes.get(uuid).VG == "" {
-			f.Ending = r.askEnding(ctx, uuid, f.ID)
-		}
-		var problem *alarm.Problem
-		if err := r.withdraw(ctx, uuid, f.Ending); err != nil {
-			problem = alarm.StaleCopy.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
-		}
-		r.engine.Health.Set(topicFormer+uuid, problem)
+		r.followFormer(ctx, uuid)
 	}
 }
 
-func (r *Registry) nameOf(uuid string) string {
-	if local, _ := r.files.read(uuid, r.memory(uuid).entry.Name); local.domain != nil { //nolint:errcheck // the UUID then names the guest
-		return local.domain.Name
+// followStranded handles a guest if the VG of its record has disappeared. It forgets the guest if another host knows that
+// the registration has ended, and otherwise raises an alarm.
+func (r *Registry) followStranded(ctx context.Context, uuid, vg string) {
+	surveyed := r.engine.Scope.VGs() != nil
+	if !surveyed || slices.Contains(r.engine.Scope.KnownVGs(), vg) || r.Stranded(ctx, uuid) == "" {
+		return
 	}
-	return uuid
+	if r.askEnding(ctx, uuid, r.notes.get(uuid).ID) != endingUnknown {
+		r.forgetStranded(uuid, vg)
+		return
+	}
+
+	err := undetermined("its record is in volume group %s, which was not found on this host; "+
+		"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
+	r.withGuest(uuid, func(g *guestMemory) { g.entry.Err = err })
+	r.engine.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
+}
+
+// followFormer withdraws the copy of a formerly registered guest if that is due, and raises an alarm if it fails.
+func (r *Registry) followFormer(ctx context.Context, uuid string) {
+	former := r.former.get(uuid)
+	ending := former.Ending
+	if former.Created && ending == endingUnknown && !r.notes.has(uuid) {
+		ending = r.askEnding(ctx, uuid, former.ID)
+	}
+
+	var problem *alarm.Problem
+	if err := r.withdraw(ctx, uuid, ending); err != nil {
+		problem = alarm.StaleCopy.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid})
+	}
+	r.engine.Health.Set(topicFormer+uuid, problem)
+}
+
+// nameOf returns the name under which this host defines a guest, or else the UUID.
+func (r *Registry) nameOf(uuid string) string {
+	local, _ := r.files.read(uuid, r.memory(uuid).entry.Name) //nolint:errcheck // the UUID then names the guest
+	if local.domain == nil {
+		return uuid
+	}
+	return local.domain.Name
 }
 
 // withdraw applies the ending of a registration. It removes a definition that this host has only because of the
 // registration, together with its state. It must be called without the guest's turn.
 func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
-	var f note
-	if err := r.former.update(uuid, func(n *note) { n.Ending = max(n.Ending, ending); f = *n }); err != nil || !f.Created {
+	var former note
+	err := r.former.update(uuid, func(n *note) {
+		n.Ending = max(n.Ending, ending)
+		former = *n
+	})
+	if err != nil {
 		return err
 	}
-	if f.Ending == endingUnknown && r.notes.get(uuid).VG == "" {
+	if !former.Created {
 		return nil
 	}
+	if former.Ending == endingUnknown && !r.notes.has(uuid) { // the next scan asks again
+		return nil
+	}
+
 	local, err := r.files.read(uuid, "")
 	if err != nil {
 		return err
@@ -132,10 +177,22 @@ func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
 	if err != nil {
 		return err
 	}
-	edited := local.domain != nil && local.definition.Digest != f.Definition.Local && f.Installing == ""
-	if f.Ending != endingKept || edited || saved || r.inTransition(uuid) || r.notes.get(uuid).VG != "" {
+
+	// The copy stays if it may be the only one of its kind, if it is in use, or if the guest is registered again.
+	edited := local.domain != nil && local.definition.Digest != former.Definition.Local && former.Installing == ""
+	mayBeUnique := former.Ending != endingKept || edited || saved
+	if mayBeUnique || r.inTransition(uuid) || r.notes.has(uuid) {
 		return r.claimCopy(uuid)
 	}
+
+	if err := r.removeCopy(ctx, uuid, local, former); err != nil {
+		return err
+	}
+	return r.claimCopy(uuid) // nothing is left to withdraw
+}
+
+// removeCopy undefines a formerly registered guest, and removes its state.
+func (r *Registry) removeCopy(ctx context.Context, uuid string, local localCopy, former note) error {
 	if local.domain != nil {
 		if err := r.keepEarlier(uuid, local.definition); err != nil {
 			return err
@@ -144,38 +201,42 @@ func (r *Registry) withdraw(ctx context.Context, uuid, ending string) error {
 			return err
 		}
 	}
-	files := map[string]string{}
-	for _, l := range local.state {
-		files[l.Path] = f.State[l.Name].Local
+
+	digests := map[string]string{}
+	for _, location := range local.state {
+		digests[location.Path] = former.State[location.Name].Local
 	}
-	maps.Copy(files, f.Files)
-	if err := r.removeState(uuid, files); err != nil {
-		return err
-	}
-	return r.claimCopy(uuid)
+	maps.Copy(digests, former.Files)
+	return r.removeState(uuid, digests)
 }
 
-// removeState deletes the state files of a guest that is no longer defined here. files has the digest that the record
-// once had for each path. Other content may be the only copy, and is set aside.
-func (r *Registry) removeState(uuid string, files map[string]string) error {
-	all, err := r.Defined()
+// removeState deletes the state files that a guest no longer uses here, except those that another host or guest may use.
+// digests has the digest that the record once had for each path. It goes on after an error.
+func (r *Registry) removeState(uuid string, digests map[string]string) error {
+	defined, err := r.Defined()
 	if err != nil {
 		return err
 	}
-	for path, digest := range files {
+
+	var errs []error
+	for path, digest := range digests {
 		file := r.Resolver.Root + path
-		if !gueststate.Local(file) || gueststate.OtherUser(path, uuid, all, r.Resolver) != "" {
+		if !gueststate.Local(file) || gueststate.OtherUser(path, uuid, defined, r.Resolver) != "" {
 			continue
 		}
-		item, failed := gueststate.Capture(file)
-		switch {
-		case failed != nil:
-		case item.Digest == digest:
-			failed = gueststate.Remove(file)
-		default:
-			failed = gueststate.SetAside(file, labelDiverged)
-		}
-		err = errors.Join(err, failed)
+		errs = append(errs, removeOrSetAside(file, digest))
 	}
-	return err
+	return errors.Join(errs...)
+}
+
+// removeOrSetAside removes state that has the given digest. Other content may be the only copy, and is set aside.
+func removeOrSetAside(file, digest string) error {
+	item, err := gueststate.Capture(file)
+	if err != nil {
+		return err
+	}
+	if item.Digest != digest {
+		return gueststate.SetAside(file, labelDiverged)
+	}
+	return gueststate.Remove(file)
 }
