@@ -31,28 +31,30 @@ const (
 func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	workers := env.NewWorkers(r.engine.Env)
 	defer workers.Wait()
-	var scanned time.Duration
-	var swept string
+
+	var lastScan time.Duration // uptime; 0 requests a scan
+	var lastFingerprint string
 	for ctx.Err() == nil {
-		pause := interval
-		if !r.complete.Load() && r.engine.Uptime() < inventory.BootWindow {
-			pause = min(pause, failurePause) // lockspaces start late
-		}
-		if scanned == 0 || r.engine.Uptime()-scanned >= pause {
-			scanned = r.engine.Uptime()
+		pause := r.scanInterval(interval)
+		if lastScan == 0 || r.engine.Uptime()-lastScan >= pause {
+			lastScan = r.engine.Uptime()
 			workers.Go(ctx, "scan", func(ctx context.Context) {
 				defer task.Begin(ctx)()
 				r.Rescan(ctx)
 			})
 		}
-		now := fmt.Sprint(r.scans.Load(), r.files.directories())
-		if r.poll(ctx, workers, now != swept) {
+
+		// Any guest may have changed after a scan, or when libvirt has written a file.
+		fingerprint := fmt.Sprint(r.scans.Load(), r.files.directories())
+		sweep := fingerprint != lastFingerprint
+		lastFingerprint = fingerprint
+		if anyRegistered := r.poll(ctx, workers, sweep); anyRegistered {
 			pause = pollInterval
 		}
-		swept = now
+
 		select {
 		case <-r.engine.Lockspaces.Joined:
-			scanned = 0
+			lastScan = 0
 		case uuid := <-r.refused:
 			workers.Go(ctx, "recovers "+uuid, func(ctx context.Context) {
 				_, err := r.recoverCommands(ctx, uuid)
@@ -65,6 +67,14 @@ func (r *Registry) Run(ctx context.Context, interval time.Duration) {
 	}
 }
 
+// scanInterval shortens the usual interval while scans fail after a boot, because lockspaces start late.
+func (r *Registry) scanInterval(usual time.Duration) time.Duration {
+	if !r.complete.Load() && r.engine.Uptime() < inventory.BootWindow {
+		return min(usual, failurePause)
+	}
+	return usual
+}
+
 // Sync is one complete round of Run.
 func (r *Registry) Sync(ctx context.Context) {
 	r.Rescan(ctx)
@@ -73,44 +83,60 @@ func (r *Registry) Sync(ctx context.Context) {
 
 // Flush reconciles the guests whose local files or runs have changed, and waits for that.
 func (r *Registry) Flush(ctx context.Context) {
-	for _, e := range r.Entries() {
-		r.visit(ctx, e.UUID)
+	for _, entry := range r.Entries() {
+		r.visit(ctx, entry.UUID)
 	}
 }
 
 // poll starts the reconciliation of the guests that need it, and reports whether any guest is registered. Unless it
 // sweeps, it reads only the state files of the guests that run here.
-func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (registered bool) {
+func (r *Registry) poll(ctx context.Context, workers *env.Workers, sweep bool) (anyRegistered bool) {
 	defer task.Begin(ctx)()
-	snap, now := *cmp.Or(r.observed.Load(), &running.Snapshot{}), r.engine.Now()
-	held := map[string]hold.State{}
+
+	var snapshot running.Snapshot
+	if observed := r.observed.Load(); observed != nil {
+		snapshot = *observed
+	}
+
+	suspects, anyRegistered := r.suspects(snapshot, sweep)
+	for _, uuid := range suspects {
+		if r.due(uuid, snapshot) {
+			workers.Go(ctx, uuid, func(ctx context.Context) { r.visit(ctx, uuid) })
+		}
+	}
+	return anyRegistered
+}
+
+// suspects returns the guests whose reconciliation may be due, which in a sweep are all. It reads no file.
+func (r *Registry) suspects(snapshot running.Snapshot, sweep bool) (uuids []string, anyRegistered bool) {
+	now := r.engine.Now()
+	held := map[string]hold.State{} // of each guest's hold on its record
 	for h := range r.engine.Holds.All() {
 		if h.IsRecord() && h.Phase != model.PhaseEnding {
 			held[h.Owner] = hold.StateOf(h)
 		}
 	}
-	var suspects []string
+
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	for uuid, g := range r.guests {
-		if g.entry.Volume.VG == "" {
+		if !isListed(g.entry) {
 			continue
 		}
-		registered = true
-		retry := !g.retryAt.IsZero() && !now.Before(g.retryAt)
-		if sweep || retry || r.mayHaveChanged(g, held[uuid], snap.ByUUID[uuid]) {
-			suspects = append(suspects, uuid)
+		anyRegistered = true
+		if sweep || g.retryIsDue(now) || r.mayHaveChanged(g, held[uuid], snapshot.ByUUID[uuid]) {
+			uuids = append(uuids, uuid)
 		}
 	}
-	r.mu.Unlock()
-	for _, uuid := range suspects {
-		if r.due(uuid, snap) {
-			workers.Go(ctx, uuid, func(ctx context.Context) { r.visit(ctx, uuid) })
-		}
-	}
-	return registered
+	return uuids, anyRegistered
 }
 
-// mayHaveChanged compares a guest with its last reconciliation, without reading a file.
+// retryIsDue reports whether the pause after a failed reconciliation is over.
+func (g *guestMemory) retryIsDue(now time.Time) bool {
+	return !g.retryAt.IsZero() && !now.Before(g.retryAt)
+}
+
+// mayHaveChanged compares a guest with its last reconciliation, without reading a file. The caller holds r.mu.
 func (r *Registry) mayHaveChanged(g *guestMemory, held hold.State, process running.Guest) bool {
 	last := &g.checked
 	recordChanged := last.generation != g.entry.Generation || last.unreadable != (g.entry.Err != nil)
@@ -120,33 +146,48 @@ func (r *Registry) mayHaveChanged(g *guestMemory, held hold.State, process runni
 	if last.state != process.State || last.alive != process.Alive {
 		return true
 	}
-	return held != "" && (r.files.hasState(g.entry.UUID) || last.tags != strings.Join(g.entry.Volume.Tags, ","))
+	if held == "" { // it does not run here, so a sweep finds any other change
+		return false
+	}
+	return r.files.hasState(g.entry.UUID) || last.tags != strings.Join(g.entry.Volume.Tags, ",")
 }
 
 // situation is everything on which the reconciliation of a guest depends.
 type situation struct {
-	generation         uint64
-	unreadable         bool
-	held               hold.State
-	alive              running.Liveness
-	tags, state, files string
+	// The record.
+	generation uint64
+	unreadable bool
+	tags       string
+	held       hold.State // of the guest's hold on it; empty without one
+
+	// The guest on this host.
+	alive running.Liveness
+	state string // in libvirt
+	files string // their fingerprint
 }
 
-func (r *Registry) situation(m guestMemory, snap running.Snapshot) situation {
-	e, g := m.entry, snap.ByUUID[m.entry.UUID]
-	s := situation{
-		generation: e.Generation, unreadable: e.Err != nil, alive: g.Alive,
-		tags: strings.Join(e.Volume.Tags, ","), state: g.State, files: r.files.fingerprint(e.UUID),
+// situation returns the present situation of a guest. It examines the guest's files.
+func (r *Registry) situation(known guestMemory, snapshot running.Snapshot) situation {
+	entry := known.entry
+	process := snapshot.ByUUID[entry.UUID]
+	present := situation{
+		generation: entry.Generation,
+		unreadable: entry.Err != nil,
+		tags:       strings.Join(entry.Volume.Tags, ","),
+		alive:      process.Alive,
+		state:      process.State,
+		files:      r.files.fingerprint(entry.UUID),
 	}
-	if h, ok := r.recordHold(e.UUID); ok {
-		s.held = hold.StateOf(h)
+	if guestHold, held := r.recordHold(entry.UUID); held {
+		present.held = hold.StateOf(guestHold)
 	}
-	return s
+	return present
 }
 
-func (r *Registry) due(uuid string, snap running.Snapshot) bool {
-	m := r.memory(uuid)
-	return m.announce || m.checked != r.situation(m, snap) || !m.retryAt.IsZero() && !r.engine.Now().Before(m.retryAt)
+// due reports whether a guest needs a visit.
+func (r *Registry) due(uuid string, snapshot running.Snapshot) bool {
+	known := r.memory(uuid)
+	return known.announce || known.checked != r.situation(known, snapshot) || known.retryIsDue(r.engine.Now())
 }
 
 // recheck requests the reconciliation of a guest.
@@ -164,38 +205,55 @@ func (r *Registry) visit(ctx context.Context, uuid string) {
 		return
 	}
 	defer task.Begin(ctx)()
-	snap, _ := r.observe(uuid) //nolint:errcheck // reconcile reports an error
-	if !r.due(uuid, snap) {
+
+	snapshot, _ := r.observe(uuid) //nolint:errcheck // reconcile reports an error
+	if !r.due(uuid, snapshot) {
 		return
 	}
-	if m := r.memory(uuid); !m.retryAt.IsZero() {
+	hasFailed := !r.memory(uuid).retryAt.IsZero()
+	if hasFailed {
 		r.reread(ctx, uuid)
 	}
-	now := r.situation(r.memory(uuid), snap)
-	r.withGuest(uuid, func(g *guestMemory) { g.checked, g.retryAt = now, time.Time{} })
+
+	// The situation is noted first, so that a change during the reconciliation causes another.
+	present := r.situation(r.memory(uuid), snapshot)
+	r.withGuest(uuid, func(g *guestMemory) {
+		g.checked = present
+		g.retryAt = time.Time{}
+	})
 	_ = r.report(uuid, r.reconcile(ctx, uuid)) //nolint:errcheck // it has just been reported
 	r.announce(ctx, uuid)
 }
 
-// report shows the result of a reconciliation in the host's status and schedules its retry.
+// report shows the result of a reconciliation in the host's status and schedules its retry. It returns err, except that
+// errLater is no failure.
 func (r *Registry) report(uuid string, err error) error {
-	if errors.Is(err, errLater) {
-		r.withGuest(uuid, func(g *guestMemory) { g.retryAt = r.engine.Now().Add(retryPause) })
+	switch {
+	case errors.Is(err, errLater):
+		r.retryAfter(uuid, retryPause)
 		err = nil
-	} else if err != nil {
-		r.withGuest(uuid, func(g *guestMemory) { g.retryAt = r.engine.Now().Add(failurePause) })
+	case err != nil:
+		r.retryAfter(uuid, failurePause)
 	}
+
+	entry := r.memory(uuid).entry
+	about := alarm.About{Guest: cmp.Or(entry.Name, uuid), UUID: uuid}
 	var problem *alarm.Problem
-	e := r.memory(uuid).entry
-	if about := (alarm.About{Guest: cmp.Or(e.Name, uuid), UUID: uuid}); e.Volume.VG != "" && e.Err != nil {
+	switch {
+	case isListed(entry) && entry.Err != nil:
 		problem = alarm.RecordLost.If(err, about)
-	} else if e.Volume.VG != "" && err != nil {
+	case isListed(entry) && err != nil:
 		problem = alarm.Unreconciled.If(err, about)
-	} else if e.Guest != nil && len(e.Guest.Conflicts) > 0 {
-		problem = alarm.Conflict.If(r.conflictError(e.Name, e.Guest), about)
+	case entry.Guest != nil && len(entry.Guest.Conflicts) > 0:
+		problem = alarm.Conflict.If(r.conflictError(entry.Name, entry.Guest), about)
 	}
 	r.engine.Health.Set(topicGuest+uuid, problem)
 	return err
+}
+
+// retryAfter schedules the next reconciliation of a guest.
+func (r *Registry) retryAfter(uuid string, pause time.Duration) {
+	r.withGuest(uuid, func(g *guestMemory) { g.retryAt = r.engine.Now().Add(pause) })
 }
 
 // Problem returns what currently keeps this host from reconciling a guest, or "".
@@ -203,10 +261,10 @@ func (r *Registry) Problem(uuid string) string { return r.engine.Health.Problem(
 
 // Refresh brings this host's copy of a guest, given by name or UUID, up to date. It ignores an unregistered guest.
 func (r *Registry) Refresh(ctx context.Context, guest string) error {
-	e, registered := r.Lookup(guest)
+	entry, registered := r.Lookup(guest)
 	if !registered {
 		return nil
 	}
-	r.reread(ctx, e.UUID)
-	return r.report(e.UUID, r.reconcile(ctx, e.UUID))
+	r.reread(ctx, entry.UUID)
+	return r.report(entry.UUID, r.reconcile(ctx, entry.UUID))
 }

@@ -13,16 +13,19 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// overruleSilent precedes a run that follows one whose host has not stored its end, or a command whose host has not finished it.
-// The disks in the definition there may have changed, and would lack everything that the new run writes. heard lists the hosts
-// whose edits are merged.
-func (r *Registry) overruleSilent(ctx context.Context, d *recordDraft, heard []string) error {
-	intent, err := record.Record{Volume: d.volume, Sections: d.sections}.Unfinished()
+// overruleSilent tags a record so that the definitions of silent hosts do not count as edits. It precedes a run that follows
+// one whose host has not stored its end, or a command whose host has not finished it. The disks in the definition there may
+// have changed, and would lack everything that the new run writes. heard lists the hosts whose edits are merged.
+func (r *Registry) overruleSilent(ctx context.Context, draft *recordDraft, heard []string) error {
+	rec := record.Record{Volume: draft.volume, Sections: draft.sections}
+	intent, err := rec.Unfinished()
 	tolerate.Log(ctx, "read the unfinished command of a guest", err) // the tags of its volumes still apply
+
 	hosts := []string{intent.Host}
-	if d.Run.Open || d.Run.End == registration.EndStopped {
-		hosts = append(hosts, d.Run.Host.Name)
+	if draft.Run.Open || draft.Run.End == registration.EndStopped { // a command on any host can store that reason
+		hosts = append(hosts, draft.Run.Host.Name)
 	}
+
 	var tags []string
 	for _, host := range slices.Compact(hosts) {
 		if host != "" && !slices.Contains(heard, host) {
@@ -32,7 +35,7 @@ func (r *Registry) overruleSilent(ctx context.Context, d *recordDraft, heard []s
 	if len(tags) == 0 {
 		return nil
 	}
-	return r.engine.Editor.Retag(ctx, registryWork(d.uuid), d.volume, tags, nil)
+	return r.engine.Editor.Retag(ctx, registryWork(draft.uuid), draft.volume, tags, nil)
 }
 
 // CatchUp precedes the continuation of a command after a reboot. It fails until this host's definition of a guest is one that
@@ -48,61 +51,81 @@ func (r *Registry) CatchUp(ctx context.Context, uuid string) error {
 	if !r.Scan(ctx, vg) {
 		return undetermined("cannot read the guest records in %s; see 'virtlvm status'", vg)
 	}
-	if behind, err := r.isBehind(uuid); !behind {
-		return err
-	}
-	tolerate.Log(ctx, "update a guest from its record", r.Refresh(ctx, uuid)) // the result is verified
-	if behind, err := r.isBehind(uuid); !behind {
-		return err
-	}
-	return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.engine.Host, r.memory(uuid).entry.Name)
-}
 
-func (r *Registry) isBehind(uuid string) (bool, error) {
-	e := r.memory(uuid).entry
-	if e.Volume.HasTag(model.TagOverruled + r.engine.Host) {
-		return true, nil
-	}
-	if e.Guest == nil {
-		return false, nil
-	}
-	c, local, err := r.localChanges(uuid, e.Name, false)
-	if err != nil || local.domain == nil {
-		return false, err
-	}
-	relation := e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base)
-	replaced := relation == registration.Outdated || relation == registration.Unrelated
-	return replaced && !hasImagesOf(local.domain, e.Guest.Definition), nil
-}
-
-// dropOverruled makes this host's definition an outdated copy, if the record says so. An edit that leaves the disks alone stands.
-func (r *Registry) dropOverruled(ctx context.Context, e registration.Entry) error {
-	tag := model.TagOverruled + r.engine.Host
-	if listed, _ := r.engine.Catalog.CachedRecord(e.UUID); !listed.HasTag(tag) {
-		return nil
-	}
-	c, local, err := r.localChanges(e.UUID, e.Name, false)
+	behind, err := r.isBehind(uuid)
 	if err != nil {
 		return err
 	}
-	edited := e.Guest.Relate(c.Definition, c.relativeTo(e.Guest).Base) == registration.Edited
-	stands := edited && hasImagesOf(local.domain, e.Guest.Definition)
-	if c.hasEdit(e.Guest) && !stands {
-		if err := r.setDefinitionAside(e, c.Definition); err != nil {
+	if !behind {
+		return nil
+	}
+
+	tolerate.Log(ctx, "update a guest from its record", r.Refresh(ctx, uuid)) // the result is verified
+	behind, err = r.isBehind(uuid)
+	if err != nil {
+		return err
+	}
+	if behind {
+		name := r.memory(uuid).entry.Name
+		return undetermined("%s does not have the newest definition of guest %s yet; see 'virtlvm status'", r.engine.Host, name)
+	}
+	return nil
+}
+
+// isBehind reports whether this host is overruled, or has a definition that one with other disks has replaced.
+func (r *Registry) isBehind(uuid string) (bool, error) {
+	entry := r.memory(uuid).entry
+	if entry.Volume.HasTag(model.TagOverruled + r.engine.Host) {
+		return true, nil
+	}
+	if entry.Guest == nil {
+		return false, nil
+	}
+
+	changes, local, err := r.localChanges(uuid, entry.Name, false)
+	if err != nil {
+		return false, err
+	}
+	if local.domain == nil {
+		return false, nil
+	}
+	relation := changes.relationTo(entry.Guest)
+	replaced := relation == registration.Outdated || relation == registration.Unrelated
+	return replaced && !hasImagesOf(local.domain, entry.Guest.Definition), nil
+}
+
+// dropOverruled makes this host's definition an outdated copy, if the record says so, and then removes that tag. An edit
+// that leaves the disks alone stands.
+func (r *Registry) dropOverruled(ctx context.Context, entry registration.Entry) error {
+	tag := model.TagOverruled + r.engine.Host
+	if listed, _ := r.engine.Catalog.CachedRecord(entry.UUID); !listed.HasTag(tag) {
+		return nil
+	}
+	changes, local, err := r.localChanges(entry.UUID, entry.Name, false)
+	if err != nil {
+		return err
+	}
+
+	edited := changes.relationTo(entry.Guest) == registration.Edited
+	stands := edited && hasImagesOf(local.domain, entry.Guest.Definition)
+	if changes.hasEdit(entry.Guest) && !stands {
+		if err := r.setDefinitionAside(entry, changes.Definition); err != nil {
 			return err
 		}
 	}
-	return r.retag(ctx, e, nil, []string{tag})
+	return r.retag(ctx, entry, nil, []string{tag})
 }
 
 // setDefinitionAside lets the stored definition replace this host's, of which it keeps a copy.
-func (r *Registry) setDefinitionAside(e registration.Entry, local registration.Definition) error {
-	if err := r.keepCopy(e.Name, local); err != nil {
+func (r *Registry) setDefinitionAside(entry registration.Entry, local registration.Definition) error {
+	if err := r.keepCopy(entry.Name, local); err != nil {
 		return err
 	}
-	r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf(
-		"another host has taken over %s without the last change to its definition here, which is kept in %s", e.Name, r.copyPath(e.Name, local)))
-	return r.noteAgreement(e.UUID, hostChanges{}, func(n *note) {
+	text := fmt.Sprintf("another host has taken over %s without the last change to its definition here, which is kept in %s",
+		entry.Name, r.copyPath(entry.Name, local))
+	r.engine.Health.Event(api.EventGuest, entry.Name, text)
+
+	return r.changeNote(entry.UUID, func(n *note) {
 		n.Definition = registration.Superseded(local.Digest)
 		n.Installing = ""
 		n.Offered = nil
@@ -115,6 +138,7 @@ func hasImagesOf(dom *domain.Domain, d registration.Definition) bool {
 	if err != nil || dom == nil {
 		return false
 	}
+
 	sameImage := func(a, b domain.Image) bool {
 		return a.Source.String() == b.Source.String() && a.Source.Format == b.Source.Format
 	}

@@ -28,22 +28,30 @@ type syncRequest struct {
 // announce tells the other hosts about a changed record. They would otherwise notice it at their next scan.
 func (r *Registry) announce(ctx context.Context, uuid string) {
 	var due bool
-	r.withGuest(uuid, func(g *guestMemory) { due, g.announce = g.announce, false })
+	r.withGuest(uuid, func(g *guestMemory) {
+		due = g.announce
+		g.announce = false
+	})
+
 	if vg := r.memory(uuid).entry.Volume.VG; due && vg != "" {
 		r.notify(ctx, vg, syncRequest{UUID: uuid})
 	}
 }
 
-// notify sends a request to the other live hosts and returns their errors.
-func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[string]error {
+// notify sends a request to the other live hosts of a VG and returns their errors.
+func (r *Registry) notify(ctx context.Context, vg string, request syncRequest) map[string]error {
 	const timeout = 30 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	q.VG = vg
-	hosts, failed := r.hosts.others(ctx, vg, retryPause), map[string]error{}
-	for i, err := range env.Map(hosts, func(host string) error {
-		return callSync.Send(r.engine.Branch(ctx, "notifies "+host), r.engine.Remote, host, q)
-	}) {
+
+	request.VG = vg
+	hosts := r.hosts.others(ctx, vg, retryPause)
+	errs := env.Map(hosts, func(host string) error {
+		return callSync.Send(r.engine.Branch(ctx, "notifies "+host), r.engine.Remote, host, request)
+	})
+
+	failed := map[string]error{}
+	for i, err := range errs {
 		if err != nil {
 			failed[hosts[i]] = err
 		}
@@ -51,36 +59,53 @@ func (r *Registry) notify(ctx context.Context, vg string, q syncRequest) map[str
 	return failed
 }
 
-// answerSync answers callSync when the guest is up to date here.
-func (r *Registry) answerSync(ctx context.Context, peer string, q syncRequest) (none struct{}, err error) {
-	if err := checkUUID(q.UUID); err != nil {
-		return none, err
+// answerSync reads a record that another host has changed, and does what the request asks for before it answers.
+func (r *Registry) answerSync(ctx context.Context, peer string, request syncRequest) (api.None, error) {
+	if err := checkUUID(request.UUID); err != nil {
+		return api.None{}, err
 	}
-	if err := r.engine.Signals.AwaitReady(ctx); err != nil || !r.engine.Scope.IsManaged(q.VG) {
-		return none, err
+	if err := r.engine.Signals.AwaitReady(ctx); err != nil {
+		return api.None{}, err
 	}
-	listed, _ := r.engine.Catalog.CachedRecord(q.UUID)
-	overruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
-	if q.Scan || overruled || r.memory(q.UUID).entry.Guest == nil {
-		r.Scan(ctx, q.VG)
+	if !r.engine.Scope.IsManaged(request.VG) {
+		return api.None{}, nil
+	}
+
+	listed, _ := r.engine.Catalog.CachedRecord(request.UUID)
+	peerOverruled := listed.HasTag(model.TagOverruled + peer) // its edits count again once it has removed the tag
+	if request.Scan || peerOverruled || r.memory(request.UUID).entry.Guest == nil {
+		r.Scan(ctx, request.VG)
 	} else {
-		r.reread(ctx, q.UUID)
+		r.reread(ctx, request.UUID)
 	}
-	switch {
-	case r.memory(q.UUID).entry.Volume.VG == "":
-		if q.Withdraw {
-			err = r.withdraw(ctx, q.UUID, endingKept)
+
+	err := r.applySync(ctx, request)
+	r.kicked.Set()
+	return api.None{}, err
+}
+
+// applySync does what a request asks for, after the record has been read. A plain announcement is left to Run.
+func (r *Registry) applySync(ctx context.Context, request syncRequest) error {
+	uuid := request.UUID
+	if !isListed(r.memory(uuid).entry) {
+		if request.Withdraw {
+			return r.withdraw(ctx, uuid, endingKept)
 		}
-	case q.Pull && r.liveness(q.UUID) == running.Gone: // not for this host
-	case q.Pull:
-		err = r.inTurn(ctx, q.UUID, func() error { return r.storeRunning(ctx, q.UUID, true) })
-	case q.Scan:
+		return nil
+	}
+
+	switch {
+	case request.Pull:
+		if r.liveness(uuid) == running.Gone { // the request is not for this host
+			return nil
+		}
+		return r.inTurn(ctx, uuid, func() error { return r.storeRunning(ctx, uuid, true) })
+	case request.Scan:
 		r.followNotices(ctx) // a deleted, renamed or unregistered guest may still have the name
 		r.followEndings(ctx)
-		err = r.report(q.UUID, r.reconcile(ctx, q.UUID))
+		return r.report(uuid, r.reconcile(ctx, uuid))
 	}
-	r.kicked.Set()
-	return none, err
+	return nil
 }
 
 // The calls between the registries of the hosts.
@@ -114,34 +139,43 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 	}
 }
 
-func (r *Registry) answerHost(ctx context.Context, _ string, _ struct{}) (h api.RestartHost, _ error) {
+// answerHost says why this host has no watchdog, if it has none.
+func (r *Registry) answerHost(ctx context.Context, _ string, _ api.None) (api.RestartHost, error) {
+	var answer api.RestartHost
 	if err := r.Watchdog(ctx); err != nil {
-		h.NoWatchdog = err.Error()
+		answer.NoWatchdog = err.Error()
 	}
-	return h, nil
+	return answer, nil
 }
 
 // Watchdogs asks the live hosts of a VG, including this one, for their watchdogs. The error of a host is nil if it has
-// one, of kind unsupported if it has none, and of kind not found if its release predates registration.
+// one, and of kind unsupported if it has none. If its release predates registration, api.Outdated is true for the error.
 func (r *Registry) Watchdogs(ctx context.Context, vg string) map[string]error {
-	hosts, all := append(r.hosts.others(ctx, vg, 0), r.engine.Host), map[string]error{}
-	for i, err := range env.Map(hosts, func(host string) (err error) {
-		var h api.RestartHost
-		if host == r.engine.Host {
-			h, err = r.answerHost(ctx, host, struct{}{})
-		} else {
-			h, err = callHost.Do(ctx, r.engine.Remote, host, api.None{})
-		}
-		if h.NoWatchdog != "" {
-			return api.NewError(api.KindUnsupported, h.NoWatchdog)
+	hosts := append(r.hosts.others(ctx, vg, 0), r.engine.Host)
+	errs := env.Map(hosts, func(host string) error {
+		answer, err := r.askHost(ctx, host)
+		if answer.NoWatchdog != "" {
+			return api.NewError(api.KindUnsupported, answer.NoWatchdog)
 		}
 		return err
-	}) {
-		all[hosts[i]] = err
+	})
+
+	byHost := map[string]error{}
+	for i, err := range errs {
+		byHost[hosts[i]] = err
 	}
-	return all
+	return byHost
 }
 
+// askHost asks a host, which may be this one, about its watchdog.
+func (r *Registry) askHost(ctx context.Context, host string) (api.RestartHost, error) {
+	if host == r.engine.Host {
+		return r.answerHost(ctx, host, api.None{})
+	}
+	return callHost.Do(ctx, r.engine.Remote, host, api.None{})
+}
+
+// warnHosts adds a warning for each failed host to the context's command.
 func warnHosts(ctx context.Context, failed map[string]error, consequence string) {
 	for _, host := range slices.Sorted(maps.Keys(failed)) {
 		api.Warn(ctx, api.WarnNotUpdated, host, "%s %s (%s)", host, consequence, executor.PeerMessage(failed[host]))

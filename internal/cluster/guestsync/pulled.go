@@ -13,11 +13,12 @@ import (
 
 // omitsBacking reports whether the stored definition of a guest is known to be ahead of a block pull. A restart repairs that
 // first, because a refusal would count against this host.
-func (r *Registry) omitsBacking(ctx context.Context, g *registration.Guest) bool {
-	dom, err := domain.Parse([]byte(g.Definition.XML))
+func (r *Registry) omitsBacking(ctx context.Context, guest *registration.Guest) bool {
+	dom, err := domain.Parse([]byte(guest.Definition.XML))
 	if err != nil { // the start reports it
 		return false
 	}
+
 	ctx = view.New(ctx)
 	return slices.ContainsFunc(dom.Disks, func(disk domain.Disk) bool {
 		declared := disk.ChainEnd || len(disk.Backing) > 0

@@ -12,7 +12,11 @@ import (
 // recoverCommands finishes the interrupted commands of a guest outside of a command, so their warnings become events.
 func (r *Registry) recoverCommands(ctx context.Context, uuid string) (found bool, err error) {
 	name := cmp.Or(r.memory(uuid).entry.Name, uuid)
-	found, err = r.Recover(api.WithWarnings(ctx, func(w api.Warning) { r.engine.Health.Event(api.EventGuest, name, "guest "+name+": "+w.Message) }), uuid)
+	ctx = api.WithWarnings(ctx, func(warning api.Warning) {
+		r.engine.Health.Event(api.EventGuest, name, "guest "+name+": "+warning.Message)
+	})
+
+	found, err = r.Recover(ctx, uuid)
 	if err != nil {
 		r.engine.Log.Warn("cannot finish the interrupted command of a guest", "guest", name, "err", err)
 	}
@@ -25,11 +29,13 @@ func (r *Registry) recoverLater(uuid string, disks []model.Volume) {
 		_, incomplete := v.HasTagOf(model.TagIncomplete)
 		return incomplete || v.Retired() || v.HasSwitchOf(uuid)
 	})
-	if blocked && r.memory(uuid).restart == nil {
-		select {
-		case r.refused <- uuid:
-		default: // the next start tries again
-		}
+	if !blocked || r.Restarting(uuid) { // Restart does its own recovery
+		return
+	}
+
+	select {
+	case r.refused <- uuid:
+	default: // the next start tries again
 	}
 }
 
@@ -40,14 +46,19 @@ func (r *Registry) Overrule(ctx context.Context, rec model.Volume, host string) 
 	if !rec.HasTag(model.TagRegistered) {
 		return nil
 	}
+
 	if host != r.engine.Host {
-		if err := r.engine.Editor.Retag(ctx, registryWork(uuid), rec, []string{model.TagOverruled + host}, []string{model.TagEdited + host}); err != nil {
+		add := []string{model.TagOverruled + host}
+		del := []string{model.TagEdited + host}
+		if err := r.engine.Editor.Retag(ctx, registryWork(uuid), rec, add, del); err != nil {
 			return err
 		}
-		if slices.Contains(r.hosts.others(ctx, rec.VG, retryPause), host) { // it has returned, and its later edits must count
+		hasReturned := slices.Contains(r.hosts.others(ctx, rec.VG, retryPause), host)
+		if hasReturned { // it must remove the tag now, so that its later edits count
 			r.notify(ctx, rec.VG, syncRequest{UUID: uuid, Scan: true})
 		}
 	}
+
 	if r.memory(uuid).entry.Guest == nil { // the daemon has only just started
 		r.Scan(ctx, rec.VG)
 	}

@@ -2,9 +2,7 @@ package guestsync
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"virtlvm/internal/api"
@@ -12,7 +10,6 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/engine/message"
 )
 
@@ -22,44 +19,76 @@ type restart struct{ counted bool }
 // Restart starts a guest whose automatic restart is due. A failure is noted in the record, unless it is only because
 // a volume is locked or libvirt is down.
 func (r *Registry) Restart(ctx context.Context, uuid string) error {
-	e := r.memory(uuid).entry
-	if e.Guest == nil {
-		return api.NewError(api.KindNotFound, "the guest is not registered")
+	entry := r.memory(uuid).entry
+	if entry.Guest == nil {
+		return notRegistered()
 	}
-	r.logFailure(uuid, errors.Join(r.dropOutdatedImage(ctx, e), r.installDefinition(ctx, e))) // the hook refuses what is outdated
-	var unrecovered error
-	if r.memory(uuid).unfinished || r.omitsBacking(ctx, e.Guest) {
-		if _, unrecovered = r.recoverCommands(ctx, uuid); record.Locked(unrecovered) && r.engine.Commands.Free(ctx, activation.Work{}, e.Volume, model.RoleMirror) != nil {
-			return unrecovered // the executor or another host is at work
+	r.logFailure(uuid, r.updateDefinition(ctx, entry)) // the hook refuses what is outdated
+
+	var recoveryErr error
+	if r.memory(uuid).unfinished || r.omitsBacking(ctx, entry.Guest) {
+		_, recoveryErr = r.recoverCommands(ctx, uuid)
+		if record.Locked(recoveryErr) && r.isRecordHeld(ctx, entry) {
+			return recoveryErr // the executor or another host is at work
 		}
 	}
-	counted, failed := r.attemptRestart(ctx, uuid)
-	if failed != nil && !counted && unrecovered == nil {
-		var found bool
-		if found, unrecovered = r.recoverCommands(ctx, uuid); found && unrecovered == nil {
-			counted, failed = r.attemptRestart(ctx, uuid)
-		}
+
+	counted, err := r.restartWithRecovery(ctx, uuid, recoveryErr)
+	if err != nil {
+		r.handleFailedRestart(ctx, entry, counted, err)
+		return err
 	}
-	if failed != nil && !counted && unrecovered != nil {
-		failed = unrecovered
+
+	run := entry.Guest.Run
+	text := fmt.Sprintf("restarted %s, which last ran on %s (%s)", entry.Name, run.Host.Name, whyEnded(run))
+	r.engine.Health.Event(api.EventGuest, entry.Name, text)
+	if r.Restarted != nil {
+		r.Restarted(entry.Name, text)
 	}
-	switch kind := api.KindOf(failed); {
-	case failed == nil:
-		text := fmt.Sprintf("restarted %s, which last ran on %s (%s)", e.Name, e.Guest.Run.Host.Name, whyEnded(e.Guest.Run))
-		r.engine.Health.Event(api.EventGuest, e.Name, text)
-		if r.Restarted != nil {
-			r.Restarted(e.Name, text)
-		}
-		return nil
-	case kind == api.KindUnreachable, kind == api.KindUnknown, r.inTransition(uuid):
-	case !counted && r.disksLocked(ctx, e):
-		r.logFailure(uuid, r.yieldToOlderRelease(ctx, e))
-	default:
-		if err := r.countFailure(ctx, e, counted, failed); !record.Locked(err) {
-			r.logFailure(uuid, err)
-		}
+	return nil
+}
+
+// isRecordHeld reports whether a record cannot be locked now, or whether that cannot be determined.
+func (r *Registry) isRecordHeld(ctx context.Context, entry registration.Entry) bool {
+	return r.engine.Commands.Free(ctx, activation.Work{}, entry.Volume, model.RoleMirror) != nil
+}
+
+// restartWithRecovery starts a guest. If the hook does not admit it, an interrupted command may be the cause, so it
+// recovers that and tries once more. recoveryErr is the error of a recovery that has already failed, or nil. The error of
+// a recovery replaces that of a start which was not admitted.
+func (r *Registry) restartWithRecovery(ctx context.Context, uuid string, recoveryErr error) (counted bool, err error) {
+	counted, startErr := r.attemptRestart(ctx, uuid)
+	if startErr == nil || counted {
+		return counted, startErr
 	}
-	return failed
+	if recoveryErr != nil {
+		return false, recoveryErr
+	}
+
+	found, err := r.recoverCommands(ctx, uuid)
+	if err != nil {
+		return false, err
+	}
+	if !found {
+		return false, startErr
+	}
+	return r.attemptRestart(ctx, uuid)
+}
+
+// handleFailedRestart notes a failure in the record, unless its outcome is open or somebody else has the guest's disks.
+func (r *Registry) handleFailedRestart(ctx context.Context, entry registration.Entry, counted bool, failure error) {
+	kind := api.KindOf(failure)
+	if kind == api.KindUnreachable || kind == api.KindUnknown || r.inTransition(entry.UUID) {
+		return
+	}
+	if !counted && r.disksLocked(ctx, entry) {
+		r.logFailure(entry.UUID, r.yieldToOlderRelease(ctx, entry))
+		return
+	}
+
+	if err := r.countFailure(ctx, entry, counted, failure); !record.Locked(err) {
+		r.logFailure(entry.UUID, err)
+	}
 }
 
 // Restarting reports whether this host is starting a guest automatically.
@@ -71,23 +100,31 @@ func (r *Registry) FailedToStart(uuid string, within time.Duration) bool {
 	return prepared > 0 && r.engine.Uptime()-prepared < within
 }
 
+// notePrepared remembers the uptime of a registered guest's prepare hook. 0 says that QEMU has started since.
 func (r *Registry) notePrepared(uuid string, uptime time.Duration) {
 	if r.memory(uuid).entry.Guest != nil {
 		r.withGuest(uuid, func(g *guestMemory) { g.prepared = uptime })
 	}
 }
 
-// attemptRestart starts a guest. counted is set if the hook has admitted it.
-func (r *Registry) attemptRestart(ctx context.Context, uuid string) (counted bool, failed error) {
+// attemptRestart starts a guest, and marks the start as automatic for the hook. counted is set if the hook has admitted it.
+func (r *Registry) attemptRestart(ctx context.Context, uuid string) (counted bool, err error) {
 	attempt := &restart{}
 	r.withGuest(uuid, func(g *guestMemory) { g.restart = attempt })
-	if failed = r.Libvirt.Start(ctx, uuid); failed != nil {
-		failed = api.WrapError(api.KindOf(failed), message.HookCause(failed.Error()), failed)
+
+	err = r.Libvirt.Start(ctx, uuid)
+
+	r.withGuest(uuid, func(g *guestMemory) {
+		g.restart = nil
+		counted = attempt.counted // the hook sets it under the same mutex
+	})
+	if err != nil {
+		return counted, api.WrapError(api.KindOf(err), message.HookCause(err.Error()), err)
 	}
-	r.withGuest(uuid, func(g *guestMemory) { g.restart, counted = nil, attempt.counted })
-	return counted, failed
+	return counted, nil
 }
 
+// whyEnded returns the reason for the end of a run that is being restarted.
 func whyEnded(run registration.Run) string {
 	if run.Open {
 		return registration.EndHostFailed
@@ -98,45 +135,61 @@ func whyEnded(run registration.Run) string {
 	return run.End
 }
 
-func (r *Registry) countFailure(ctx context.Context, e registration.Entry, counted bool, failed error) error {
-	table, err := r.Hosts(ctx, e.Volume.VG)
+// countFailure records a failed restart, if the hook has admitted it or it is still due.
+func (r *Registry) countFailure(ctx context.Context, entry registration.Entry, counted bool, failure error) error {
+	table, err := r.Hosts(ctx, entry.Volume.VG)
 	if err != nil {
 		return err
 	}
-	return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
-		if counted || g.Condition(table) == registration.Due {
-			g.Run.Refuse(r.engine.Host, api.OneLine(failed.Error()), counted)
+	return r.Change(ctx, entry.UUID, func(guest *registration.Guest) error {
+		if counted || guest.Condition(table) == registration.Due {
+			guest.Run.Refuse(r.engine.Host, api.OneLine(failure.Error()), counted)
 		}
 		return nil
 	})
 }
 
 // disksLocked reports whether somebody else holds or writes a disk of a guest, or whether that cannot be determined.
-func (r *Registry) disksLocked(ctx context.Context, e registration.Entry) bool {
-	local, err := r.files.read(e.UUID, e.Name)
+func (r *Registry) disksLocked(ctx context.Context, entry registration.Entry) bool {
+	local, err := r.files.read(entry.UUID, entry.Name)
 	if err != nil || local.domain == nil {
 		return false
 	}
+
+	// After any other error, the images that were found still count.
 	images, err := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
-	kind := api.KindOf(err)
-	return kind == api.KindLocking || kind == api.KindStuck || slices.ContainsFunc(images, func(im inventory.Image) bool {
-		return im.Managed && (r.engine.Commands.Free(ctx, registryWork(e.UUID), im.Need.Volume, im.Role) != nil ||
-			r.engine.Commands.Acquirer.CanShare(ctx, im.Need.Volume, im.Role) != nil)
-	})
+	if kind := api.KindOf(err); kind == api.KindLocking || kind == api.KindStuck {
+		return true
+	}
+
+	for _, image := range images {
+		if !image.Managed {
+			continue
+		}
+		if r.engine.Commands.Free(ctx, registryWork(entry.UUID), image.Need.Volume, image.Role) != nil {
+			return true
+		}
+		if r.engine.Commands.Acquirer.CanShare(ctx, image.Need.Volume, image.Role) != nil {
+			return true
+		}
+	}
+	return false
 }
 
-// yieldToOlderRelease cancels the restart of a guest that runs without holding its record, on a host with an older release. That
-// host would not record a deliberate stop.
-func (r *Registry) yieldToOlderRelease(ctx context.Context, e registration.Entry) error {
-	for host, err := range r.Watchdogs(ctx, e.Volume.VG) {
+// yieldToOlderRelease cancels the restart of a guest that runs without holding its record, on a host with an older
+// release. That host would not record a deliberate stop.
+func (r *Registry) yieldToOlderRelease(ctx context.Context, entry registration.Entry) error {
+	for host, err := range r.Watchdogs(ctx, entry.Volume.VG) { // only the hosts' releases matter here
 		if !api.Outdated(err) {
 			continue
 		}
-		if there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: e.UUID}); err != nil || !there.Present {
+		answer, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: entry.UUID})
+		if err != nil || !answer.Present {
 			continue
 		}
-		return r.Change(ctx, e.UUID, func(g *registration.Guest) error {
-			g.Run.Close(registration.EndUnmanaged)
+
+		return r.Change(ctx, entry.UUID, func(guest *registration.Guest) error {
+			guest.Run.Close(registration.EndUnmanaged)
 			return nil
 		})
 	}

@@ -1,7 +1,6 @@
 package guestsync
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +28,7 @@ import (
 // savedTimeout bounds a start's wait for the answer of a host that may have an image.
 const savedTimeout = 5 * time.Second
 
-// savedQuery is the request of callSaved.
+// savedQuery is the request of callSaved and callDiscard.
 type savedQuery struct {
 	UUID    string   `json:"uuid"`
 	Volumes []string `json:"volumes,omitempty"` // that the guest writes, as VG/LV
@@ -41,55 +40,81 @@ type savedAnswer struct {
 	Volume string `json:"volume,omitempty"` // set if it is another guest than the one that starts
 }
 
-// image returns the modification time of a guest's managed-save image in nanoseconds, or 0 if there is none.
-func (f *files) image(dom *domain.Domain) (stamp int64, err error) {
-	const incomplete = "LibvirtQemudPart" // the magic while libvirt writes an image; it never resumes from that
+// image returns the modification time of a guest's managed-save image in nanoseconds, or 0 if there is none. dom may be nil.
+func (f *files) image(dom *domain.Domain) (modified int64, err error) {
 	if dom == nil {
 		return 0, nil
 	}
-	file, err := os.Open(f.imagePath(dom.Name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	var info fs.FileInfo
-	if err == nil {
-		defer file.Close()
-		info, err = file.Stat()
-	}
+	modified, err = imageTime(f.imagePath(dom.Name))
 	if err != nil {
 		return 0, undetermined("cannot determine whether guest %s has a managed-save image on %s: %v", dom.Name, f.host, err)
 	}
-	//nolint:errcheck // an unreadable image counts as present
-	if magic, _ := io.ReadAll(io.LimitReader(file, int64(len(incomplete)))); string(magic) == incomplete {
+	return modified, nil
+}
+
+// imageTime returns the modification time of a managed-save image in nanoseconds, or 0 if it is missing or incomplete.
+func imageTime(path string) (int64, error) {
+	const incomplete = "LibvirtQemudPart" // the magic while libvirt writes an image; it never resumes from that
+
+	file, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+
+	magic, _ := io.ReadAll(io.LimitReader(file, int64(len(incomplete)))) //nolint:errcheck // an unreadable image counts as present
+	if string(magic) == incomplete {
 		return 0, nil
 	}
 	return info.ModTime().UnixNano(), nil
 }
 
-// imageOf reports whether this host has an image of a guest, and whether the guest has been started since. g is nil for
-// an unregistered guest.
-func (r *Registry) imageOf(dom *domain.Domain, g *registration.Guest) (exists, outdated bool, err error) {
-	stamp, err := r.files.image(dom)
-	if stamp == 0 || g == nil {
-		return stamp != 0, false, err
+// imageOf reports whether this host has an image of a guest, and whether the guest has been started since. guest is nil
+// for an unregistered guest, whose image is never known to be outdated.
+func (r *Registry) imageOf(dom *domain.Domain, guest *registration.Guest) (exists, outdated bool, err error) {
+	modified, err := r.files.image(dom)
+	if err != nil {
+		return false, false, err
 	}
-	n := r.notes.get(dom.UUID)
-	if n.ID != g.ID {
-		n = note{}
+	if modified == 0 {
+		return false, false, nil
 	}
-	return true, stamp == n.Spent || g.Run.Host.Name != r.engine.Host && g.Run.Serial > n.Serial, nil
+	if guest == nil {
+		return true, false, nil
+	}
+
+	noted := r.notes.get(dom.UUID)
+	if noted.ID != guest.ID { // it is about another registration
+		noted = note{}
+	}
+	startedHere := modified == noted.Spent
+	startedElsewhere := guest.Run.Host.Name != r.engine.Host && guest.Run.Serial > noted.Serial
+	return true, startedHere || startedElsewhere, nil
 }
 
-// runWithImage returns the run as the presence or absence of a valid image on this host requires it.
-func (r *Registry) runWithImage(dom *domain.Domain, g *registration.Guest) registration.Run {
-	run := g.Run
-	switch exists, outdated, err := r.imageOf(dom, g); {
-	case err != nil, run.Open:
-	case exists && !outdated:
-		if run.SavedOn() == "" || run.Serial > 0 { // several hosts can have images from before the registration
-			run.Save(r.engine.Host)
-		}
-	case run.SavedOn() == r.engine.Host:
+// runWithImage returns the run as the presence or absence of a valid image on this host requires it. An open run stays
+// as it is, and so does any run if the image cannot be read.
+func (r *Registry) runWithImage(dom *domain.Domain, guest *registration.Guest) registration.Run {
+	run := guest.Run
+	exists, outdated, err := r.imageOf(dom, guest)
+	if err != nil || run.Open {
+		return run
+	}
+
+	// Several hosts can have images from before the registration. The first one that is recorded stays.
+	savedBeforeRegistration := run.SavedOn() != "" && run.Serial == 0
+	valid := exists && !outdated
+	switch {
+	case valid && !savedBeforeRegistration:
+		run.Save(r.engine.Host)
+	case !valid && run.SavedOn() == r.engine.Host:
 		run.Unsave()
 	}
 	return run
@@ -101,133 +126,193 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 	if err := r.CheckNotDeleted(dom.UUID); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(images, func(im inventory.Image) bool { return im.Managed }) {
+	if slices.ContainsFunc(images, func(image inventory.Image) bool { return image.Managed }) {
 		if err := r.CheckMember(ctx); err != nil {
 			return err
 		}
 	}
-	q := savedQuery{UUID: dom.UUID}
-	var disks []model.Volume
-	var g *registration.Guest
-	for _, im := range images {
-		switch v := im.Need.Volume; {
-		case !im.Managed || v.VG == "":
-		case v.LV == model.RecordLV(dom.UUID):
-			if r.reread(ctx, dom.UUID); r.memory(dom.UUID).entry.Guest == nil {
-				r.Scan(ctx, v.VG)
-			}
-			g = r.memory(dom.UUID).entry.Guest
-		case im.Need.Role == model.RoleWritable:
-			disks, q.Volumes = append(disks, v), append(q.Volumes, v.Name())
+
+	var guest *registration.Guest // nil unless it is registered
+	var disks []model.Volume      // that it writes
+	for _, image := range images {
+		volume := image.Need.Volume
+		if !image.Managed || volume.VG == "" {
+			continue
+		}
+		if volume.LV == model.RecordLV(dom.UUID) {
+			guest = r.readRegistration(ctx, dom.UUID, volume.VG)
+		} else if image.Need.Role == model.RoleWritable {
+			disks = append(disks, volume)
 		}
 	}
 	r.recoverLater(dom.UUID, disks)
-	resumes, err := r.checkImage(ctx, dom, g)
-	if err != nil || resumes || len(disks) == 0 || r.memory(dom.UUID).restart != nil {
+
+	resumes, err := r.checkImage(ctx, dom, guest)
+	if err != nil {
 		return err
 	}
+	if resumes || len(disks) == 0 || r.Restarting(dom.UUID) {
+		return nil
+	}
+
 	hosts := r.lastUsers(ctx, disks)
 	if err := r.recallTPM(ctx, dom, hosts); err != nil {
 		return err
 	}
-	hosts = append(hosts, r.engine.Host)
-	return cmp.Or(env.Map(hosts, func(host string) error {
-		a, unread := r.askSaved(ctx, host, dom.Name, q)
-		tolerate.Log(ctx, "ask a host about managed-save images", unread) // a failed host must not keep its guests from starting
-		return a.refusal(host)
-	})...)
+	return r.checkImagesOn(ctx, append(hosts, r.engine.Host), dom, disks)
 }
 
-// checkImage decides a start by this host's image and by the record, which may be nil.
-func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, g *registration.Guest) (resumes bool, err error) {
-	exists, outdated, err := r.imageOf(dom, g)
-	switch {
-	case outdated:
-		return false, inUse("its managed-save image on %s is outdated, because the guest has been started since, and resuming from it would corrupt the disks; "+
-			"run 'virsh managedsave-remove %s' there, then start it again", r.engine.Host, dom.Name)
-	case err != nil, exists, g == nil, r.memory(dom.UUID).restart != nil:
-		return exists, err
+// readRegistration reads the record of a guest in a VG, which it scans if necessary. It returns nil if the record has never
+// been readable.
+func (r *Registry) readRegistration(ctx context.Context, uuid, vg string) *registration.Guest {
+	r.reread(ctx, uuid)
+	if r.memory(uuid).entry.Guest == nil {
+		r.Scan(ctx, vg)
 	}
-	host := g.Run.SavedOn()
+	return r.memory(uuid).entry.Guest
+}
+
+// checkImagesOn refuses a start if one of the hosts has a valid image of the guest, or of another that uses one of its disks.
+func (r *Registry) checkImagesOn(ctx context.Context, hosts []string, dom *domain.Domain, disks []model.Volume) error {
+	query := savedQuery{UUID: dom.UUID, Volumes: model.Names(disks)}
+	refusals := env.Map(hosts, func(host string) error {
+		answer, err := r.askSaved(ctx, host, dom.Name, query)
+		tolerate.Log(ctx, "ask a host about managed-save images", err) // a failed host must not keep its guests from starting
+		return answer.refusal(host)
+	})
+
+	for _, refusal := range refusals {
+		if refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// checkImage decides a start by this host's image and by the record, which may be nil. It reports whether the start
+// resumes from an image.
+func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *registration.Guest) (resumes bool, err error) {
+	exists, outdated, err := r.imageOf(dom, guest)
+	if err != nil {
+		return false, err
+	}
+	if outdated {
+		return false, inUse("its managed-save image on %s is outdated, because the guest has been started since, "+
+			"and resuming from it would corrupt the disks; "+
+			"run 'virsh managedsave-remove %s' there, then start it again", r.engine.Host, dom.Name)
+	}
+	if exists {
+		return true, nil
+	}
+
+	// The record may name another host with an image. That does not hold up an automatic restart.
+	if guest == nil || r.Restarting(dom.UUID) {
+		return false, nil
+	}
+	host := guest.Run.SavedOn()
 	if host == "" || host == r.engine.Host {
 		return false, nil
 	}
-	a, err := r.askSaved(ctx, host, dom.Name, savedQuery{UUID: dom.UUID})
+	answer, err := r.askSaved(ctx, host, dom.Name, savedQuery{UUID: dom.UUID})
 	if err != nil {
 		return false, undetermined("it has a managed-save image on %s, which does not respond; start it there when that host is back, "+
 			"or boot it without its saved memory with 'virtlvm guest start %s --discard-saved'", host, dom.Name)
 	}
-	return false, a.refusal(host)
+	return false, answer.refusal(host)
 }
 
+// refusal returns the error with which the answer of a host refuses a start, or nil.
 func (a savedAnswer) refusal(host string) error {
 	switch {
 	case a.Guest == "":
 		return nil
 	case a.Volume != "":
-		return inUse("guest %s has a managed-save image on %s, which writing to %s would invalidate; start and shut down that guest, or run 'virsh managedsave-remove %[1]s' there", a.Guest, host, a.Volume)
+		return inUse("guest %s has a managed-save image on %s, which writing to %s would invalidate; "+
+			"start and shut down that guest, or run 'virsh managedsave-remove %[1]s' there", a.Guest, host, a.Volume)
 	}
-	return inUse("it has a managed-save image on %s; resume it with 'virtlvm guest start %s', or add --discard-saved to boot it without its saved memory", host, a.Guest)
+	return inUse("it has a managed-save image on %s; resume it with 'virtlvm guest start %s', "+
+		"or add --discard-saved to boot it without its saved memory", host, a.Guest)
 }
 
 // lastUsers returns the other live hosts that can have a valid image of a guest with these disks. Such a host was the
 // last to hold all of them, so one lease is enough.
 func (r *Registry) lastUsers(ctx context.Context, disks []model.Volume) []string {
-	for _, v := range disks {
-		if _, history := r.engine.Locks.For(v.VG).(locking.OwnerHistory); !history || !v.HasLock() || v.LockLV != v.ID.LV {
-			continue
-		}
-		host, err := r.LastHolder(ctx, v)
-		if err != nil {
-			tolerate.Log(ctx, "read the last holder of a lock", err) // all hosts are asked instead
-			break
-		}
-		if host != "" && slices.Contains(r.hosts.others(ctx, v.VG, recent), host) {
-			return []string{host}
-		}
+	i := slices.IndexFunc(disks, r.remembersHolder)
+	if i < 0 {
+		return r.otherHosts(ctx, disks[0].VG)
+	}
+
+	host, err := r.LastHolder(ctx, disks[i])
+	if err != nil {
+		tolerate.Log(ctx, "read the last holder of a lock", err) // all hosts are asked instead
+		return r.otherHosts(ctx, disks[0].VG)
+	}
+	if host == "" || !slices.Contains(r.hosts.others(ctx, disks[i].VG, recent), host) {
 		return nil
 	}
-	return r.otherHosts(ctx, disks[0].VG)
+	return []string{host}
 }
 
-func (r *Registry) askSaved(ctx context.Context, host, name string, q savedQuery) (a savedAnswer, err error) {
+// remembersHolder reports whether a volume has a lock of its own, of a type that tells its last holder.
+func (r *Registry) remembersHolder(volume model.Volume) bool {
+	_, hasHistory := r.engine.Locks.For(volume.VG).(locking.OwnerHistory)
+	return hasHistory && volume.HasLock() && volume.LockLV == volume.ID.LV
+}
+
+// askSaved asks a host, which may be this one, for an image that a start would invalidate. A host with an older release
+// reports only an image of the guest itself.
+func (r *Registry) askSaved(ctx context.Context, host, name string, query savedQuery) (savedAnswer, error) {
 	if host == r.engine.Host {
-		return r.answerSaved(ctx, host, q)
+		return r.answerSaved(ctx, host, query)
 	}
+
 	ctx, cancel := context.WithTimeout(r.engine.Branch(ctx, "images of "+host), savedTimeout)
 	defer cancel()
-	if a, err = callSaved.Do(ctx, r.engine.Remote, host, q); api.Outdated(err) {
-		var there api.GuestAnswer
-		if there, err = api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: q.UUID}); there.Saved {
-			a.Guest = name
-		}
+	answer, err := callSaved.Do(ctx, r.engine.Remote, host, query)
+	if !api.Outdated(err) {
+		return answer, err
 	}
-	return a, err
+
+	there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: query.UUID})
+	if there.Saved {
+		answer.Guest = name
+	}
+	return answer, err
 }
 
-// answerSaved answers callSaved.
-func (r *Registry) answerSaved(ctx context.Context, _ string, q savedQuery) (savedAnswer, error) {
+// answerSaved looks for a valid image on this host of the guest that starts, or of another that uses one of its volumes.
+func (r *Registry) answerSaved(ctx context.Context, _ string, query savedQuery) (savedAnswer, error) {
 	entries, err := os.ReadDir(r.files.saved)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return savedAnswer{}, undetermined("cannot list the managed-save images: %v", err)
 	}
+
 	for _, entry := range entries {
 		name, isImage := strings.CutSuffix(entry.Name(), imageSuffix)
-		local, err := r.files.readFile(name)
-		if !isImage || err != nil { // libvirt cannot resume a guest without a definition
+		if !isImage {
 			continue
 		}
-		a, dom := savedAnswer{Guest: name}, local.domain
-		if dom.UUID != q.UUID {
-			if a.Volume = r.firstUsed(dom, q.Volumes); a.Volume == "" {
+		local, err := r.files.readFile(name)
+		if err != nil { // libvirt cannot resume a guest without a definition
+			continue
+		}
+
+		dom := local.domain
+		answer := savedAnswer{Guest: name}
+		if dom.UUID != query.UUID {
+			answer.Volume = r.firstUsed(dom, query.Volumes)
+			if answer.Volume == "" {
 				continue
 			}
 		}
+
 		r.reread(ctx, dom.UUID)
-		if exists, outdated, err := r.imageOf(dom, r.memory(dom.UUID).entry.Guest); err != nil {
+		exists, outdated, err := r.imageOf(dom, r.memory(dom.UUID).entry.Guest)
+		if err != nil {
 			return savedAnswer{}, err
-		} else if exists && !outdated {
-			return a, nil
+		}
+		if exists && !outdated {
+			return answer, nil
 		}
 	}
 	return savedAnswer{}, nil
@@ -236,9 +321,9 @@ func (r *Registry) answerSaved(ctx context.Context, _ string, q savedQuery) (sav
 // firstUsed returns one of the volumes that a guest uses, or "".
 func (r *Registry) firstUsed(dom *domain.Domain, volumes []string) string {
 	for _, disk := range dom.Disks {
-		for _, im := range disk.Images() {
-			//nolint:errcheck // the start reports an unresolved source
-			if ref, isLV, _ := r.Resolver.Resolve(im.Source); isLV && slices.Contains(volumes, ref.String()) {
+		for _, image := range disk.Images() {
+			ref, isLV, _ := r.Resolver.Resolve(image.Source) //nolint:errcheck // the start reports an unresolved source
+			if isLV && slices.Contains(volumes, ref.String()) {
 				return ref.String()
 			}
 		}
@@ -246,76 +331,104 @@ func (r *Registry) firstUsed(dom *domain.Domain, volumes []string) string {
 	return ""
 }
 
-// dropOutdatedImage removes an image that would keep a guest from starting on this host or migrating to it. Besides the
-// record, the disks must show that it is useless. It must be called without the guest's turn.
-func (r *Registry) dropOutdatedImage(ctx context.Context, e registration.Entry) error {
-	local, err := r.files.read(e.UUID, e.Name)
-	if err != nil || r.inTransition(e.UUID) {
+// dropOutdatedImage removes an image that would keep a guest from starting on this host or migrating to it. Unless the
+// run is open, the disks must also show that the image is useless. It must be called without the guest's turn.
+func (r *Registry) dropOutdatedImage(ctx context.Context, entry registration.Entry) error {
+	local, err := r.files.read(entry.UUID, entry.Name)
+	if err != nil {
 		return err
 	}
-	if _, outdated, err := r.imageOf(local.domain, e.Guest); !outdated {
+	if r.inTransition(entry.UUID) {
+		return nil
+	}
+	_, outdated, err := r.imageOf(local.domain, entry.Guest)
+	if err != nil {
 		return err
 	}
-	images, unread := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
-	tolerate.Log(ctx, "read the disks of a saved guest", unread) // without them, the image stays
-	heldElsewhere := func(im inventory.Image) bool {
-		if !im.Managed || im.Need.Role != model.RoleWritable {
-			return false
-		}
-		host, err := r.LastHolder(ctx, im.Need.Volume)
-		tolerate.Log(ctx, "read the last holder of a lock", err) // without it, the image stays
-		return host != ""
+	if !outdated {
+		return nil
 	}
-	if !e.Guest.Run.Open && !slices.ContainsFunc(images, heldElsewhere) {
+
+	images, err := r.engine.Resolver.Next(ctx, r.engine.Resolver.Walks(local.domain))
+	tolerate.Log(ctx, "read the disks of a saved guest", err) // without them, the image stays
+	if !entry.Guest.Run.Open && !r.lastHeldElsewhere(ctx, images) {
 		return fmt.Errorf("its managed-save image on this host is outdated; remove it with 'virsh managedsave-remove %s'", local.domain.Name)
 	}
-	if err := r.Libvirt.RemoveManagedSave(ctx, e.UUID); err != nil {
+
+	if err := r.Libvirt.RemoveManagedSave(ctx, entry.UUID); err != nil {
 		return err
 	}
-	r.engine.Health.Event(api.EventGuest, e.Name, fmt.Sprintf("removed the outdated managed-save image of %s, which has been started on %s since", e.Name, e.Guest.Run.Host.Name))
+	text := fmt.Sprintf("removed the outdated managed-save image of %s, which has been started on %s since",
+		entry.Name, entry.Guest.Run.Host.Name)
+	r.engine.Health.Event(api.EventGuest, entry.Name, text)
 	return nil
+}
+
+// lastHeldElsewhere reports whether another host is known to be the last holder of one of the writable images.
+func (r *Registry) lastHeldElsewhere(ctx context.Context, images []inventory.Image) bool {
+	for _, image := range images {
+		if !image.Managed || image.Need.Role != model.RoleWritable {
+			continue
+		}
+		host, err := r.LastHolder(ctx, image.Need.Volume)
+		tolerate.Log(ctx, "read the last holder of a lock", err) // without it, the managed-save image stays
+		if host != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // DiscardSaved removes the managed-save images of a stopped guest from the given hosts. An image on any other host is
 // never resumed once the guest has started.
 func (r *Registry) DiscardSaved(ctx context.Context, uuid string, hosts []string) error {
 	for _, host := range hosts {
-		var err error
-		if q := (savedQuery{UUID: uuid}); host == r.engine.Host {
-			_, err = r.answerDiscard(ctx, host, q)
-		} else {
-			err = callDiscard.Send(ctx, r.engine.Remote, host, q)
-		}
-		if err != nil {
-			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there", host, executor.PeerMessage(err), uuid)
+		if err := r.discardImageOn(ctx, host, uuid); err != nil {
+			return inUse("cannot remove its managed-save image on %s (%s); run 'virsh managedsave-remove %s' there",
+				host, executor.PeerMessage(err), uuid)
 		}
 	}
+
 	r.reread(ctx, uuid)
-	if g := r.memory(uuid).entry.Guest; g == nil || g.Run.SavedOn() == "" {
+	if known := r.memory(uuid).entry.Guest; known == nil || known.Run.SavedOn() == "" {
 		return nil
 	}
-	err := r.Change(ctx, uuid, func(g *registration.Guest) error {
-		if g.Run.SavedOn() != "" { // an empty run makes the image outdated, and is not restarted
-			g.Run.Begin(registration.Host{Name: r.engine.Host})
-			g.Run.Close(registration.EndStopped)
+	err := r.Change(ctx, uuid, func(guest *registration.Guest) error {
+		if guest.Run.SavedOn() != "" { // an empty run makes the image outdated, and is not restarted
+			guest.Run.Begin(registration.Host{Name: r.engine.Host})
+			guest.Run.Close(registration.EndStopped)
 		}
 		return nil
 	})
-	if r.reread(ctx, uuid); r.memory(uuid).entry.Guest != nil && r.memory(uuid).entry.Guest.Run.SavedOn() == "" {
-		return nil // the image's host may have been faster
+
+	// Only the result counts, because the image's host may have been faster.
+	r.reread(ctx, uuid)
+	if known := r.memory(uuid).entry.Guest; known != nil && known.Run.SavedOn() == "" {
+		return nil
 	}
 	return err
 }
 
-// answerDiscard answers callDiscard.
-func (r *Registry) answerDiscard(ctx context.Context, _ string, q savedQuery) (none struct{}, err error) {
-	if err := checkUUID(q.UUID); err != nil {
-		return none, err
+// discardImageOn removes the managed-save image of a guest from a host, which may be this one.
+func (r *Registry) discardImageOn(ctx context.Context, host, uuid string) error {
+	query := savedQuery{UUID: uuid}
+	if host != r.engine.Host {
+		return callDiscard.Send(ctx, r.engine.Remote, host, query)
 	}
-	if err := r.Libvirt.RemoveManagedSave(ctx, q.UUID); err != nil && api.KindOf(err) != api.KindNotFound {
-		return none, inUse("%v", err)
+	_, err := r.answerDiscard(ctx, host, query)
+	return err
+}
+
+// answerDiscard removes this host's managed-save image of a guest, if there is one.
+func (r *Registry) answerDiscard(ctx context.Context, _ string, query savedQuery) (api.None, error) {
+	if err := checkUUID(query.UUID); err != nil {
+		return api.None{}, err
 	}
+	if err := r.Libvirt.RemoveManagedSave(ctx, query.UUID); err != nil && api.KindOf(err) != api.KindNotFound {
+		return api.None{}, inUse("%v", err)
+	}
+
 	// Storing this now keeps the record's lock free for the start that follows.
-	r.logFailure(q.UUID, r.Refresh(ctx, q.UUID))
-	return none, nil
+	r.logFailure(query.UUID, r.Refresh(ctx, query.UUID))
+	return api.None{}, nil
 }

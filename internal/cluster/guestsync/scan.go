@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/inventory"
 )
 
 // Scan lists the records in VGs and reads those that have changed. It reports whether it could list them all.
@@ -18,96 +19,159 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
 	for _, vg := range vgs {
 		known := r.knownIn(vg)
 		err := r.scan(ctx, vg, known)
-		if complete = complete && err == nil; len(known) == 0 {
+		if err != nil {
+			complete = false
+		}
+		if len(known) == 0 {
 			err = nil // the engine reports an unusable VG
 		}
 		r.engine.Health.Set(topicScan+vg, alarm.Records.If(err, alarm.About{VG: vg}))
 	}
+
 	r.scans.Add(1)
 	r.kicked.Set()
 	return complete
 }
 
-// knownIn returns the guests that this host believes to be registered in a VG.
-func (r *Registry) knownIn(vg string) (uuids []string) {
-	noted := r.notes.all()
-	for uuid, in := range noted {
-		if in == vg {
+// knownIn returns the guests that this host believes to be registered in a VG, by its notes or by its memory.
+func (r *Registry) knownIn(vg string) []string {
+	var uuids []string
+	notedVGs := r.notes.all()
+	for uuid, notedVG := range notedVGs {
+		if notedVG == vg {
 			uuids = append(uuids, uuid)
 		}
 	}
-	for _, e := range r.Entries() {
-		if e.Volume.VG == vg && noted[e.UUID] != vg {
-			uuids = append(uuids, e.UUID)
+	for _, entry := range r.Entries() {
+		if entry.Volume.VG == vg && notedVGs[entry.UUID] != vg {
+			uuids = append(uuids, entry.UUID)
 		}
 	}
 	return uuids
 }
 
+// scan lists and reads the records in a VG. Of the known guests, it follows those whose records have left the VG.
 func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
-	purges := r.purges.Load()
-	inv, err := r.engine.Catalog.List(ctx, vg)
+	purgesBefore := r.purges.Load()
+	listing, err := r.listLocked(ctx, vg, known)
 	if err != nil {
 		return err
 	}
-	// The supervisor rejoins a dropped lockspace only for records that this daemon has read, and it needs one to read them.
-	unread := func(uuid string) bool { return r.notes.get(uuid).Protected && r.memory(uuid).entry.Guest == nil }
-	if inv != nil && inv.Unlocked && slices.ContainsFunc(known, unread) {
-		if err = r.Rejoin(ctx, vg); err == nil {
-			inv, err = r.engine.Catalog.List(ctx, vg)
+
+	// While a move is incomplete, a missing record proves nothing, so no guest is followed or forgotten. The records that
+	// were found are read in spite of followErr.
+	found, followErr := r.findRecords(ctx, listing)
+	if followErr == nil {
+		followErr = r.followMissing(ctx, vg, known, found)
+	}
+
+	if len(found) > 0 {
+		if err := r.rememberRecords(ctx, vg, found, purgesBefore); err != nil {
+			return err
 		}
-		if err != nil {
+		if err := r.Reread(ctx, vg); err != nil {
 			return err
 		}
 	}
-	if inv == nil || inv.Unlocked {
-		return undetermined("it is not visible, or its lockspace is not started")
+	return followErr
+}
+
+// listLocked lists a VG under its lock. It rejoins the lockspace if a known protected guest needs that.
+func (r *Registry) listLocked(ctx context.Context, vg string, known []string) (*inventory.Listing, error) {
+	listing, err := r.engine.Catalog.List(ctx, vg)
+	if err != nil {
+		return nil, err
 	}
-	var unfollowed error
-	found := map[string]model.Volume{}
-	for _, v := range inv.ByName {
-		if uuid, ok := v.HasTagOf(model.TagRecord); ok && v.HasTag(model.TagRegistered) && v.LV == model.RecordLV(uuid) && !v.HasTag(model.TagDeleted+r.engine.Host) {
-			if !v.Retired() {
-				found[uuid] = v
-			} else if _, err := r.records.Successor(ctx, v); err != nil {
-				unfollowed = err
-			}
+
+	// The supervisor rejoins a dropped lockspace only for records that this daemon has read, and it needs one to read them.
+	protectedButUnread := func(uuid string) bool { return r.notes.get(uuid).Protected && r.memory(uuid).entry.Guest == nil }
+	if listing != nil && listing.Unlocked && slices.ContainsFunc(known, protectedButUnread) {
+		if err := r.Rejoin(ctx, vg); err != nil {
+			return nil, err
+		}
+		listing, err = r.engine.Catalog.List(ctx, vg)
+		if err != nil {
+			return nil, err
 		}
 	}
+
+	if listing == nil || listing.Unlocked {
+		return nil, undetermined("it is not visible, or its lockspace is not started")
+	}
+	return listing, nil
+}
+
+// findRecords returns the current records of the registered guests in a listing, by UUID. It completes the move of a
+// superseded one. If that fails, it returns the error together with all that it has found.
+func (r *Registry) findRecords(ctx context.Context, listing *inventory.Listing) (found map[string]model.Volume, moveErr error) {
+	found = map[string]model.Volume{}
+	for _, volume := range listing.ByName {
+		uuid, tagged := volume.HasTagOf(model.TagRecord)
+		isRecord := tagged && volume.LV == model.RecordLV(uuid)
+		deletedHere := volume.HasTag(model.TagDeleted + r.engine.Host)
+		if !isRecord || !volume.HasTag(model.TagRegistered) || deletedHere {
+			continue
+		}
+
+		if !volume.Retired() {
+			found[uuid] = volume
+			continue
+		}
+		if _, err := r.records.Successor(ctx, volume); err != nil {
+			moveErr = err
+		}
+	}
+	return found, moveErr
+}
+
+// followMissing follows the known guests whose records were not found in a VG.
+func (r *Registry) followMissing(ctx context.Context, vg string, known []string, found map[string]model.Volume) error {
 	for _, uuid := range known {
-		if _, still := found[uuid]; !still && unfollowed == nil {
-			unfollowed = r.followRecord(ctx, uuid, vg)
+		if _, stillHere := found[uuid]; stillHere {
+			continue
+		}
+		if err := r.followRecord(ctx, uuid, vg); err != nil {
+			return err
 		}
 	}
-	if len(found) == 0 {
-		return unfollowed
-	}
+	return nil
+}
+
+// rememberRecords puts the records that a listing has found into the guests' memory. purgesBefore is the value of
+// Registry.purges before that listing.
+func (r *Registry) rememberRecords(ctx context.Context, vg string, found map[string]model.Volume, purgesBefore uint64) error {
 	segments, err := r.engine.Catalog.Segments(ctx, vg)
 	if err != nil {
 		return err
 	}
-	_, failure := r.hosts.table(ctx, vg, retryPause)
-	tolerate.Log(ctx, "read the hosts of a lockspace", failure) // keeps starts from having to ask
+
+	// Refreshing the cached host table and watchdog state keeps starts from having to ask.
+	_, err = r.hosts.table(ctx, vg, retryPause)
+	tolerate.Log(ctx, "read the hosts of a lockspace", err)
 	r.hosts.hasWatchdog(ctx, retryPause)
 	self, _ := r.hosts.self(ctx, vg) //nolint:errcheck // reconcile reports an error
-	for uuid, v := range found {
+
+	for uuid, volume := range found {
 		r.withGuest(uuid, func(g *guestMemory) {
-			if g.purged > purges { // the listing predates its deletion
+			predatesDeletion := g.purged > purgesBefore
+			predatesMove := g.entry.Volume.CopyOf(volume)
+			if predatesDeletion || predatesMove {
 				return
 			}
-			if g.entry.Volume.CopyOf(v) { // the listing predates its move
-				return
-			}
-			if g.entry.Volume.ID != v.ID && !v.CopyOf(g.entry.Volume) {
+
+			sameRecord := g.entry.Volume.ID == volume.ID || volume.CopyOf(g.entry.Volume)
+			if !sameRecord {
 				g.entry = registration.Entry{UUID: uuid}
 			}
-			g.entry.Volume, g.segments = v, segments[v.LV]
+			g.entry.Volume = volume
+			g.segments = segments[volume.LV]
+
 			if g.entry.Guest != nil && r.needsReview(g.entry.Guest.Run, self) {
 				g.checked = situation{}
 			}
 		})
 	}
-	return cmp.Or(r.Reread(ctx, vg), unfollowed)
+	return nil
 }
 
 // needsReview reports whether a run on this host can change with time, or with the state of the host.
@@ -122,12 +186,13 @@ func (r *Registry) needsReview(run registration.Run, self registration.Host) boo
 // respond.
 func (r *Registry) Reread(ctx context.Context, vg string, uuids ...string) error {
 	if len(uuids) == 0 {
-		for _, e := range r.Entries() {
-			if e.Volume.VG == vg {
-				uuids = append(uuids, e.UUID)
+		for _, entry := range r.Entries() {
+			if entry.Volume.VG == vg {
+				uuids = append(uuids, entry.UUID)
 			}
 		}
 	}
+
 	for _, uuid := range uuids {
 		r.reread(ctx, uuid)
 		if err := r.memory(uuid).entry.Err; errors.Is(err, context.DeadlineExceeded) {
@@ -137,23 +202,30 @@ func (r *Registry) Reread(ctx context.Context, vg string, uuids ...string) error
 	return nil
 }
 
+// reread reads a listed record if it has changed, or if its last read has failed. An error becomes part of the guest's entry.
 func (r *Registry) reread(ctx context.Context, uuid string) {
-	m := r.memory(uuid)
-	if m.entry.Volume.VG == "" {
+	known := r.memory(uuid)
+	if !isListed(known.entry) {
 		return
 	}
-	known := m.entry.Generation
-	if m.entry.Err != nil {
-		known = 0
+
+	generation := known.entry.Generation
+	if known.entry.Err != nil {
+		generation = 0
 	}
-	rec, err := r.records.ReadChanged(ctx, m.entry.Volume, m.segments, known)
-	if err == nil && rec.Sections != nil {
+	rec, err := r.records.ReadChanged(ctx, known.entry.Volume, known.segments, generation)
+	hasChanged := err == nil && rec.Sections != nil
+	if hasChanged {
 		err = r.adopt(uuid, rec)
 	}
-	r.withGuest(uuid, func(g *guestMemory) { g.entry.Err, g.entry.Name = err, cmp.Or(g.entry.Name, rec.Name) })
+
+	r.withGuest(uuid, func(g *guestMemory) {
+		g.entry.Err = err
+		g.entry.Name = cmp.Or(g.entry.Name, rec.Name) // the header may name a guest whose registration is unreadable
+	})
 }
 
-// Rescan reads all records again.
+// Rescan reads all records again, and applies the notices and the ended registrations that this host has missed.
 func (r *Registry) Rescan(ctx context.Context) {
 	r.complete.Store(r.Scan(ctx, r.engine.Scope.KnownVGs()...))
 	r.followNotices(ctx)
@@ -163,12 +235,17 @@ func (r *Registry) Rescan(ctx context.Context) {
 // Discover lists the records if that has not succeeded yet, as after a boot. It fails rather than let guests that this
 // host knows to be registered go missing from a listing.
 func (r *Registry) Discover(ctx context.Context) error {
-	if err := r.engine.Signals.AwaitReady(ctx); err != nil || r.complete.Load() {
+	if err := r.engine.Signals.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if r.complete.Load() {
+		return nil
+	}
+
 	r.Rescan(ctx)
 	for uuid, vg := range r.notes.all() {
-		if problem := r.engine.Health.Problem(topicScan + vg); problem != "" && r.memory(uuid).entry.Volume.VG == "" {
+		problem := r.engine.Health.Problem(topicScan + vg)
+		if problem != "" && !isListed(r.memory(uuid).entry) {
 			return undetermined("%s; try again, or ask another host with --host", problem)
 		}
 	}

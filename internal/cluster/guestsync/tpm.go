@@ -31,13 +31,15 @@ const ownMoveLife = 2 * time.Minute
 
 var callTPM = api.PeerCall[tpmQuery, tpmAnswer]{Path: "/v1/peer/registry/tpm", Feature: api.FeatureSavedMemory}
 
+// tpmQuery is the request of callTPM.
 type tpmQuery struct {
 	UUID string `json:"uuid"`
 	Name string `json:"name"`
-	// Transient asks for the state with labelTransient, instead of that of a defined guest.
+	// Transient asks for the state with labelTransient, instead of the state of a defined guest.
 	Transient bool `json:"transient,omitempty"`
 }
 
+// tpmAnswer is a host's TPM state of a guest. It is zero if the host has none.
 type tpmAnswer struct {
 	// Safe is set if the state needs no copy, because the guest is running or a command moves it.
 	Safe     bool            `json:"safe,omitempty"`
@@ -47,76 +49,89 @@ type tpmAnswer struct {
 
 // tpmPath returns where an unregistered guest keeps the state of its emulated TPM, or "".
 func (r *Registry) tpmPath(dom *domain.Domain) string {
-	if dom == nil || len(dom.TPMs) == 0 || r.notes.get(dom.UUID).VG != "" {
+	if dom == nil || len(dom.TPMs) == 0 || r.notes.has(dom.UUID) {
 		return ""
 	}
-	for _, l := range gueststate.Locations(dom, r.Resolver) {
-		if l.Name == gueststate.TPM {
-			return r.Resolver.Root + l.Path
+	for _, location := range gueststate.Locations(dom, r.Resolver) {
+		if location.Name == gueststate.TPM {
+			return r.Resolver.Root + location.Path
 		}
 	}
 	return ""
 }
 
-// keptTPMPath is next to libvirt's default location, so that it can be found without a definition.
+// keptTPMPath returns where state with a label is kept. That is next to libvirt's default location, so that it can be
+// found without a definition.
 func (r *Registry) keptTPMPath(uuid, label string) string {
 	return gueststate.KeptPath(r.Resolver.Root+gueststate.LibvirtDir+"/swtpm/"+uuid, label)
 }
 
-func readTPM(path string) (a tpmAnswer, err error) {
-	a.State, err = gueststate.Capture(path)
-	if err != nil || !a.State.Exists() {
-		return a, err
+// readTPM reads the state at a path with the time of its last change.
+func readTPM(path string) (tpmAnswer, error) {
+	state, err := gueststate.Capture(path)
+	if err != nil {
+		return tpmAnswer{}, err
 	}
-	a.Modified, err = gueststate.Modified(path)
-	return a, err
+	if !state.Exists() {
+		return tpmAnswer{State: state}, nil
+	}
+	modified, err := gueststate.Modified(path)
+	return tpmAnswer{State: state, Modified: modified}, err
 }
 
 // MovingState announces an offline migration from this host by a command that moves the guest's state itself.
 func (r *Registry) MovingState(uuid string) { r.ownMoves.Store(uuid, r.engine.Now()) }
 
-// answerTPM answers callTPM.
-func (r *Registry) answerTPM(_ context.Context, _ string, q tpmQuery) (tpmAnswer, error) {
-	if err := checkUUID(q.UUID); err != nil {
+// answerTPM returns this host's TPM state of an unregistered guest, unless that needs no copy.
+func (r *Registry) answerTPM(_ context.Context, _ string, query tpmQuery) (tpmAnswer, error) {
+	if err := checkUUID(query.UUID); err != nil {
 		return tpmAnswer{}, err
 	}
-	if q.Transient {
-		return readTPM(r.keptTPMPath(q.UUID, labelTransient))
+	if query.Transient {
+		return readTPM(r.keptTPMPath(query.UUID, labelTransient))
 	}
-	announced, found := r.ownMoves.LoadAndDelete(q.UUID)
-	commanded := found && r.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
-	if commanded || r.liveness(q.UUID) == running.Alive {
+
+	announced, found := r.ownMoves.LoadAndDelete(query.UUID)
+	movedByCommand := found && r.engine.Now().Sub(announced.(time.Time)) < ownMoveLife
+	if movedByCommand || r.liveness(query.UUID) == running.Alive {
 		return tpmAnswer{Safe: true}, nil
 	}
-	local, err := r.files.search(q.UUID, q.Name)
-	path := r.tpmPath(local.domain)
-	if err != nil || path == "" {
+
+	local, err := r.files.search(query.UUID, query.Name)
+	if err != nil {
 		return tpmAnswer{}, err
+	}
+	path := r.tpmPath(local.domain)
+	if path == "" {
+		return tpmAnswer{}, nil
 	}
 	return readTPM(path)
 }
 
-// newestTPM returns the newest state that hosts have, and an error if one of them has failed to answer.
-func (r *Registry) newestTPM(ctx context.Context, hosts []string, q tpmQuery) (newest tpmAnswer, failed error) {
+// newestTPM returns the newest state that hosts have. If one of them has failed to answer, it returns an error together
+// with the newest state of the others. A host that reports the state as safe overrides both.
+func (r *Registry) newestTPM(ctx context.Context, hosts []string, query tpmQuery) (newest tpmAnswer, failed error) {
 	type result struct {
-		tpmAnswer
-		err error
+		answer tpmAnswer
+		err    error
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, savedTimeout)
 	defer cancel()
 	results := env.Map(hosts, func(host string) result {
-		a, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, q)
-		return result{a, err}
+		answer, err := callTPM.Do(r.engine.Branch(ctx, "TPM state of "+host), r.engine.Remote, host, query)
+		return result{answer, err}
 	})
-	for i, got := range results {
+
+	for i, result := range results {
 		switch {
-		case api.Outdated(got.err):
-		case got.err != nil:
-			failed = fmt.Errorf("cannot read its TPM state on %s: %s", hosts[i], executor.PeerMessage(got.err))
-		case got.Safe:
-			return got.tpmAnswer, nil
-		case got.Modified.After(newest.Modified):
-			newest = got.tpmAnswer
+		case api.Outdated(result.err): // its release cannot be asked
+		case result.err != nil:
+			failed = fmt.Errorf("cannot read its TPM state on %s: %s", hosts[i], executor.PeerMessage(result.err))
+		case result.answer.Safe:
+			return result.answer, nil
+		case result.answer.Modified.After(newest.Modified):
+			newest = result.answer
 		}
 	}
 	return newest, failed
@@ -129,16 +144,23 @@ func (r *Registry) installTPM(dom *domain.Domain, offered tpmAnswer) error {
 	}
 	path := r.tpmPath(dom)
 	local, err := readTPM(path)
-	if err != nil || local.State.Digest == offered.State.Digest || local.Modified.After(offered.Modified) {
-		return err
-	}
-	all, err := r.Defined()
 	if err != nil {
 		return err
 	}
-	if other := gueststate.OtherUser(path[len(r.Resolver.Root):], dom.UUID, all, r.Resolver); other != "" {
-		return inUse("cannot write its TPM state to %s, which guest %s uses on %s; give one of them another path", path, other, r.engine.Host)
+	if local.State.Digest == offered.State.Digest || local.Modified.After(offered.Modified) {
+		return nil
 	}
+
+	defined, err := r.Defined()
+	if err != nil {
+		return err
+	}
+	withoutRoot := path[len(r.Resolver.Root):]
+	if other := gueststate.OtherUser(withoutRoot, dom.UUID, defined, r.Resolver); other != "" {
+		return inUse("cannot write its TPM state to %s, which guest %s uses on %s; give one of them another path",
+			path, other, r.engine.Host)
+	}
+
 	if err := gueststate.Restore(path, offered.State, labelOlder); err != nil {
 		return err
 	}
@@ -151,10 +173,11 @@ func (r *Registry) Migrating(ctx context.Context, dom *domain.Domain) error {
 	if r.tpmPath(dom) == "" || !r.engine.Remote.Configured() {
 		return nil
 	}
-	live := len(r.engine.Holds.HoldsBy(dom.UUID)) > 0
-	if live || r.liveness(dom.UUID) != running.Gone || !r.engine.Resolver.UsesManaged(ctx, dom) {
+	isLiveMigration := len(r.engine.Holds.HoldsBy(dom.UUID)) > 0
+	if isLiveMigration || r.liveness(dom.UUID) != running.Gone || !r.engine.Resolver.UsesManaged(ctx, dom) {
 		return nil
 	}
+
 	newest, err := r.newestTPM(ctx, r.otherHosts(ctx), tpmQuery{UUID: dom.UUID, Name: dom.Name})
 	if err != nil {
 		return undetermined("%v; libvirt does not copy that state, so try again, or use 'virtlvm guest move --to-host'", err)
@@ -169,40 +192,71 @@ func (r *Registry) Releasing(call api.HookCall) {
 	}
 }
 
+// keepTPM copies the TPM state of a guest that has ended, if libvirt is about to delete it.
 func (r *Registry) keepTPM(call api.HookCall) error {
 	holds := r.engine.Holds.HoldsBy(call.UUID)
-	inPhase := func(p model.Phase) bool {
-		return slices.ContainsFunc(holds, func(h model.Hold) bool { return h.Phase == p && h.Attempt.Seen })
+	seenIn := func(phase model.Phase) bool {
+		return slices.ContainsFunc(holds, func(h model.Hold) bool { return h.Phase == phase && h.Attempt.Seen })
 	}
-	ran := inPhase(model.PhaseHeld) || inPhase(model.PhaseIncoming)
-	if !ran || len(call.XML) == 0 || call.Extra == "failed" || call.Extra == "migrated" {
+	arriving := seenIn(model.PhaseIncoming)
+	ran := seenIn(model.PhaseHeld) || arriving
+	failedOrLeft := call.Extra == "failed" || call.Extra == "migrated"
+	if !ran || failedOrLeft || len(call.XML) == 0 {
 		return nil
 	}
-	_, migrated, err := domain.GrantOf(call.XML)
-	if err != nil || !migrated {
+
+	dom, state, err := r.transientTPM(call.XML)
+	if err != nil {
 		return err
 	}
-	dom, err := domain.Parse(call.XML)
-	if err != nil || r.tpmPath(dom) == "" {
-		return err
+	if !state.Exists() {
+		return nil
 	}
-	local, err := r.files.search(dom.UUID, dom.Name)
-	if err != nil || local.domain != nil {
-		return err
+
+	label := labelTransient
+	if arriving { // it may be the empty TPM of a QEMU that has received nothing
+		label = labelArriving
 	}
-	state, err := gueststate.Capture(r.tpmPath(dom))
-	if err != nil || !state.Exists() {
-		return err
-	}
-	kept := r.keptTPMPath(dom.UUID, labelTransient)
-	if inPhase(model.PhaseIncoming) { // it may be the empty TPM of a QEMU that has received nothing
-		kept = r.keptTPMPath(dom.UUID, labelArriving)
-	}
+	kept := r.keptTPMPath(dom.UUID, label)
 	if err := gueststate.Replace(kept, state, labelOlder); err != nil {
 		return err
 	}
-	r.engine.Health.Event(api.EventGuest, dom.Name, fmt.Sprintf("guest %s has no definition here; its TPM state is kept in %s", dom.Name, kept))
+	text := fmt.Sprintf("guest %s has no definition here; its TPM state is kept in %s", dom.Name, kept)
+	r.engine.Health.Event(api.EventGuest, dom.Name, text)
 	return nil
+}
+
+// transientTPM reads the TPM state of the guest in the XML of a hook call, if it is unregistered and has migrated here
+// without its definition. For any other guest, it returns nil and the zero Item.
+func (r *Registry) transientTPM(xml []byte) (*domain.Domain, gueststate.Item, error) {
+	var none gueststate.Item
+	_, migrated, err := domain.GrantOf(xml)
+	if err != nil {
+		return nil, none, err
+	}
+	if !migrated {
+		return nil, none, nil
+	}
+
+	dom, err := domain.Parse(xml)
+	if err != nil {
+		return nil, none, err
+	}
+	path := r.tpmPath(dom)
+	if path == "" {
+		return nil, none, nil
+	}
+
+	local, err := r.files.search(dom.UUID, dom.Name)
+	if err != nil {
+		return nil, none, err
+	}
+	if local.domain != nil {
+		return nil, none, nil
+	}
+
+	state, err := gueststate.Capture(path)
+	return dom, state, err
 }
 
 // recallTPM updates the TPM state of a starting guest that last ran without a definition on one of the hosts. Missing
@@ -212,6 +266,7 @@ func (r *Registry) recallTPM(ctx context.Context, dom *domain.Domain, hosts []st
 	if path == "" || len(hosts) == 0 {
 		return nil
 	}
+
 	newest, err := r.newestTPM(ctx, hosts, tpmQuery{UUID: dom.UUID, Transient: true})
 	if err != nil { // a failed host must not keep its guests from starting
 		r.engine.Log.Warn("a guest may start with outdated TPM state", "guest", dom.Name, "err", err)
@@ -219,9 +274,13 @@ func (r *Registry) recallTPM(ctx context.Context, dom *domain.Domain, hosts []st
 	if !newest.State.Exists() {
 		return nil
 	}
+
 	local, err := gueststate.Capture(path)
-	if err != nil || !local.Exists() {
+	if err != nil {
 		return err
+	}
+	if !local.Exists() {
+		return nil
 	}
 	return r.installTPM(dom, newest)
 }
