@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"virtlvm/internal/base/atomicfile"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain"
 )
@@ -70,4 +71,15 @@ func pruneEarlier(dir string) error {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, info.Name())))
 	}
 	return err
+}
+
+// writeFile replaces a private file atomically and durably.
+func writeFile(path string, content []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return fmt.Errorf("cannot write %s: %w", path, err)
+	}
+	if err := atomicfile.Write(path, content, 0o600); err != nil {
+		return fmt.Errorf("cannot write %s: %w", path, err)
+	}
+	return nil
 }

@@ -3,16 +3,14 @@ package guestsync
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/cluster/record/registration"
 )
 
@@ -93,6 +91,10 @@ type notes struct {
 
 func (ns *notes) path(uuid string) string { return filepath.Join(ns.dir, uuid+".json") }
 
+func (ns *notes) file(uuid string) jsondoc.File[note] {
+	return jsondoc.File[note]{Path: ns.path(uuid), Version: registration.Version}
+}
+
 // load reads the notes at their first use, and skips those that are unusable. The caller holds ns.mu.
 func (ns *notes) load() {
 	if ns.cache != nil {
@@ -103,15 +105,11 @@ func (ns *notes) load() {
 
 	paths, _ := filepath.Glob(ns.path("*")) // fails only for a bad pattern
 	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			continue
+		uuid := strings.TrimSuffix(filepath.Base(path), ".json")
+		noted, found, err := ns.file(uuid).Read()
+		if err == nil && found {
+			ns.cache[uuid] = noted
 		}
-		var n note
-		if err := json.Unmarshal(text, &n); err != nil || n.Version != registration.Version {
-			continue
-		}
-		ns.cache[strings.TrimSuffix(filepath.Base(path), ".json")] = n
 	}
 }
 
@@ -159,7 +157,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 		if !existed {
 			return nil
 		}
-		return os.Remove(ns.path(uuid))
+		return ns.file(uuid).Remove()
 	}
 
 	noted.Version = registration.Version
@@ -168,7 +166,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 	if bytes.Equal(before, after) && !ns.dirty[uuid] {
 		return nil
 	}
-	err := writeFile(ns.path(uuid), after)
+	err := ns.file(uuid).Write(noted)
 	ns.dirty[uuid] = err != nil
 	return err
 }
@@ -184,15 +182,4 @@ func (n *note) referTo(entry registration.Entry) {
 	if n.State == nil {
 		n.State = map[string]registration.Base{}
 	}
-}
-
-// writeFile replaces a private file atomically and durably.
-func writeFile(path string, content []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
-	if err := atomicfile.Write(path, content, 0o600); err != nil {
-		return fmt.Errorf("cannot write %s: %w", path, err)
-	}
-	return nil
 }

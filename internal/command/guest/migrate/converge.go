@@ -3,12 +3,11 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
+	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
@@ -105,18 +104,20 @@ func (k Migration) maxDowntime(plan MigrationPlan) time.Duration {
 	return cmp.Or(time.Duration(plan.MaxDowntime)*time.Millisecond, k.MigrationSettings().MaxDowntime)
 }
 
-const convergenceFile = "convergence.json"
+const convergenceVersion = 1
+
+func (k Migration) convergenceFile(cmd command.Command) jsondoc.File[convergence] {
+	return jsondoc.File[convergence]{Path: k.JobFile(cmd.Key, "convergence.json"), Version: convergenceVersion, Volatile: true}
+}
 
 func (k Migration) loadConvergence(cmd command.Command) convergence {
-	state := convergence{Version: 1}
-	text, _ := os.ReadFile(k.JobFile(cmd.Key, convergenceFile)) //nolint:errcheck // it is absent at first
-	_ = json.Unmarshal(text, &state)                            //nolint:errcheck // without it, the steps begin again
+	state, _, _ := k.convergenceFile(cmd).Read() //nolint:errcheck // without it, the steps begin again
+	state.Version = convergenceVersion
 	return state
 }
 
 func (k Migration) saveConvergence(cmd command.Command, state convergence) error {
-	text, _ := json.Marshal(state) // numbers and a string
-	return os.WriteFile(k.JobFile(cmd.Key, convergenceFile), text, 0o600)
+	return k.convergenceFile(cmd).Write(state)
 }
 
 // Tend implements command.Tender.
