@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 var (
@@ -22,6 +23,18 @@ var (
 
 // enoughSequences is a number of sequences in which every action succeeds at least once.
 const enoughSequences = 200
+
+// sequenceCount returns the number of sequences that a test of the administrator runs.
+func sequenceCount(t *testing.T) uint64 {
+	count := *adminSequences
+	if suite.Sampled(t) {
+		count = 2
+	}
+	if suite.WithRace(t) {
+		count = max(1, count/4)
+	}
+	return count
+}
 
 // administer runs a sequence on new hosts, and returns what it did.
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
@@ -72,7 +85,7 @@ func setFlag(t *testing.T, name string, value any) {
 // TestAdministrator runs the random administrator of package admin. Each seed is a subtest, so that a long run
 // continues after a failure.
 func TestAdministrator(t *testing.T) {
-	t.Parallel()
+	suite.Shortened(t)
 	tally := admin.Tally{}
 	if *adminReplay != "" {
 		s, err := admin.ParseSequence(*adminReplay)
@@ -84,7 +97,8 @@ func TestAdministrator(t *testing.T) {
 	}
 	setFlag(t, "rapid.checks", 1)
 	setFlag(t, "rapid.nofailfile", true)
-	for seed := *adminSeed; seed < *adminSeed+*adminSequences; seed++ {
+	sequences := sequenceCount(t)
+	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			setFlag(t, "rapid.seed", seed)
 			type outcome struct {
@@ -107,13 +121,13 @@ func TestAdministrator(t *testing.T) {
 		})
 	}
 	t.Logf("\n%s", tally)
-	if *adminSequences >= enoughSequences {
+	if sequences >= enoughSequences {
 		assert.Empty(t, tally.Idle(), "these actions never succeeded")
 	}
 }
 
 func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	s, err := admin.ParseSequence("575,virsh.blockpull:998,guest.detach:309")
 	require.NoError(t, err)
 	story, err := administer(t, s, admin.Tally{})
@@ -122,7 +136,7 @@ func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
 }
 
 func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	s, err := admin.ParseSequence("598,virsh.destroy:32,virsh.snapshot-create-as:577,write:578,snapshot.create:616,host.recover:195,host.fail:654," +
 		"virsh.edit:981,virsh.edit:355,guest.unregister:275,guest.move:716,snapshot.revert:39,host.fail:907,guest.register:566," +
 		"virsh.undefine:600,guest.move:725,guest.move:778,write:89,virsh.undefine:600,guest.detach:380,snapshot.delete:886," +
@@ -134,7 +148,7 @@ func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
 }
 
 func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	s, err := admin.ParseSequence("305,volume.resize:132,volume.move:410,snapshot.delete:972,volume.flatten:233,volume.create:687,volume.flatten:768," +
 		"backup.list:806,virsh.edit:184,backup.restore:396,virsh.start:693,host.fail:499,virsh.edit:96,host.fail:499," +
 		"snapshot.create:563,snapshot.repair:22,guest.resolve:987,virsh.start:693,host.fail:499,guest.attach:332,host.fail:499," +

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster/suite"
 )
 
 // adminFault is a fault that the random administrator must find when its fixes are taken out.
@@ -39,7 +41,7 @@ var adminFaults = []adminFault{
 
 // TestAdminMutants builds the product once for each fault, so only make mutants runs it.
 func TestAdminMutants(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	if *withMutants == "" {
 		t.Skip("only with -mutants")
 	}

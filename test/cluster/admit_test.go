@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 )
 
 // forge creates a volume with a qcow2 header, as a guest could write it to a raw disk.
@@ -25,7 +26,7 @@ func (r *rig) forge(lv, options string) {
 }
 
 func TestMemberCannotGiveAGuestAHostFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	private := t.TempDir() + "/private"
 	for name, options := range map[string]string{
 		"backing file":                   "backing_fmt=raw,backing_file=" + private,
@@ -60,7 +61,7 @@ func TestMemberCannotGiveAGuestAHostFile(t *testing.T) {
 }
 
 func TestRootMayUseABackingFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.forge("medium", "backing_fmt=raw,backing_file=/srv/install.iso")
 	r.changeLV("--addtag", model.TagFormat+"qcow2", "vg_san/medium")
@@ -70,7 +71,7 @@ func TestRootMayUseABackingFile(t *testing.T) {
 }
 
 func TestMemberMayUseAProtectedFileInTheAllowedPaths(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, iso := newRig(t), t.TempDir()+"/install.iso"
 	require.NoError(t, errors.Join(os.WriteFile(iso, patternData, 0o600), os.Chmod(iso, 0o666), os.Symlink(iso, iso+".link")))
 	r.forge("medium", "backing_fmt=raw,backing_file="+iso+".link")
@@ -97,7 +98,7 @@ func (r *rig) declares(guest, target string, backing ...string) {
 }
 
 func TestCommandsDeclareTheBackingChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.addTemplate()
@@ -115,7 +116,7 @@ func TestCommandsDeclareTheBackingChain(t *testing.T) {
 }
 
 func TestOverwriteUpdatesTheDeclaredChain(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		r.addTemplate()
 		r.completes(api.KindGuestCreate, createArgs())

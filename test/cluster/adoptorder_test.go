@@ -12,12 +12,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/env"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
 // An adoption with an earlier view of a guest's disks must not undo what a command has settled.
 func TestOutdatedAdoptionChangesNoHold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, test := range []struct{ attach, meanwhile bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +69,7 @@ func outdatedAdoption(t *testing.T, attach, meanwhile bool) {
 // An adoption that saw a commit in progress must not undo the position that the pivot has given to its target. Otherwise
 // the next pivot would leave that layer untagged.
 func TestAdoptionDuringAPivotKeepsTheNewTopLayer(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a := one(t)
 		lvs(t, c, "top")

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/service/alarms"
+	"virtlvm/test/cluster/suite"
 )
 
 var hookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}
@@ -64,7 +65,7 @@ func alarmKeys(all []api.Alarm) string {
 }
 
 func TestAlarmsOfAPowerCut(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{})
 	in := r.notifying()
 	assert.Empty(t, alarmKeys(r.b.Node().Alarms.Alarms(ctx)))
@@ -78,7 +79,7 @@ func TestAlarmsOfAPowerCut(t *testing.T) {
 }
 
 func TestAlarmOfAGuestWithoutAHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
 	in := r.notifying()
 	r.a.PowerCut()
@@ -86,7 +87,7 @@ func TestAlarmOfAGuestWithoutAHost(t *testing.T) {
 }
 
 func TestAlarmsOfAHungSAN(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	in := r.notifying()
 	for _, h := range r.c.Hosts {
@@ -96,7 +97,7 @@ func TestAlarmsOfAHungSAN(t *testing.T) {
 }
 
 func TestAlarmsOfAnOlderHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.b.release.Set(firstRelease)
 	s := r.a.Node().Alarms

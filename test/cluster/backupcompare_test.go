@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 const missedAlarm = "the incremental backups of guest vm1 have missed changes"
@@ -31,7 +32,7 @@ func (s *backupSim) problemsAfterPass() string {
 }
 
 func TestComparisonRaisesAnAlarmWithoutAPolicy(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		compare := api.BackupCreateArgs{Guest: "vm1", Dir: s.dir, Compare: true}
 		s.addGuest(1)
@@ -55,7 +56,7 @@ func TestComparisonRaisesAnAlarmWithoutAPolicy(t *testing.T) {
 }
 
 func TestPolicyComparesWithItsVerification(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.setPolicy(api.BackupPolicySetArgs{Verify: "weekly"})
@@ -77,7 +78,7 @@ func TestPolicyComparesWithItsVerification(t *testing.T) {
 }
 
 func TestPolicyBacksUpAfterAFailedComparison(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.startOn(s.a)

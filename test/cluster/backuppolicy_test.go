@@ -17,15 +17,16 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/test/admin"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 const oneDay = 24 * time.Hour
 
 // As in restic, the oldest backup stays while a rule has periods left.
 func TestPolicyYear(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	days, want := 365, "01-01 07-31 08-31 09-30 10-31 11-30 12-12 12-19 12-26 12-29 12-30 12-31"
-	if sampled() {
+	if suite.Sampled(t) {
 		days, want = 12, "01-01 01-03 01-10 01-11 01-12"
 	}
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
@@ -75,7 +76,7 @@ func TestPolicyYear(t *testing.T) {
 }
 
 func TestPolicyRunsOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.startOn(s.a)
@@ -104,7 +105,7 @@ func TestPolicyRunsOnce(t *testing.T) {
 }
 
 func TestPolicyFollowsGuests(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.addGuest(20)
@@ -130,7 +131,7 @@ func TestPolicyFollowsGuests(t *testing.T) {
 }
 
 func TestPolicyProblemsAreReported(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		reported := func(state, text string) {
 			t.Helper()
@@ -168,7 +169,7 @@ func TestPolicyProblemsAreReported(t *testing.T) {
 }
 
 func TestPolicyLimitsParallelRuns(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		for n := 1; n <= 3; n++ {
 			s.addGuest(n)
@@ -192,7 +193,7 @@ func TestPolicyLimitsParallelRuns(t *testing.T) {
 }
 
 func TestPolicySetRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newRig(t), t.TempDir()
 	for message, a := range map[string]api.BackupPolicySetArgs{
 		"invalid policy name":   {Name: "a b", Dir: dir},
@@ -214,7 +215,7 @@ func TestPolicySetRefuses(t *testing.T) {
 }
 
 func TestPolicySetCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: t.TempDir()}).end()
 		require.Equal(t, done, v.Outcome, v.Reason)

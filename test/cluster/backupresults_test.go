@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/wait"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 // addAgentGuest defines vm1 with the channel of a guest agent, which connects in a test while boots is true.
@@ -26,7 +27,7 @@ func (s *backupSim) addAgentGuest(boots *bool) {
 }
 
 func TestResultsStayWithTheirBackup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		boots := true
 		s.addAgentGuest(&boots)
@@ -47,7 +48,7 @@ func TestResultsStayWithTheirBackup(t *testing.T) {
 }
 
 func TestResultPrecedesTheFirstPassOfItsPolicy(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.dir})
@@ -60,7 +61,7 @@ func TestResultPrecedesTheFirstPassOfItsPolicy(t *testing.T) {
 }
 
 func TestShareableDiskIsShownAsMissing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/data", Size: 4 << 20})
 		s.addGuest(1, Disk{Path: "data", Extra: "<shareable/>"})
@@ -73,7 +74,7 @@ func TestShareableDiskIsShownAsMissing(t *testing.T) {
 }
 
 func TestPolicyPrunesWhileBackupsFail(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.startOn(s.a)
@@ -89,7 +90,7 @@ func TestPolicyPrunesWhileBackupsFail(t *testing.T) {
 }
 
 func TestBackupTestsTakeTurnsWhereThereIsMemory(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.addGuest(2)
@@ -110,7 +111,7 @@ func TestBackupTestsTakeTurnsWhereThereIsMemory(t *testing.T) {
 }
 
 func TestBackupTestYieldsToAnAutomaticRestart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.addGuest(2)

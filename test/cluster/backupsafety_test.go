@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/test/cluster/suite"
 )
 
 func (s *backupSim) newBackup(exclude ...string) (b api.Backup) {
@@ -29,7 +30,7 @@ func (s *backupSim) rawDisk(name string) Disk {
 }
 
 func TestGuestInterruptsScheduledBackup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, act := range map[string]func(*backupSim){
 		"stopped, guest start": func(s *backupSim) { s.must(api.KindGuestStart, api.StartArgs{Guest: "vm1"}) },
 		"stopped, virsh on a":  func(s *backupSim) { require.NoError(s.t, s.a.Virt.Start(ctx, "vm1")) },
@@ -67,7 +68,7 @@ func TestGuestInterruptsScheduledBackup(t *testing.T) {
 }
 
 func TestPolicyPrunesOnlyItsOwnBackups(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.newBackup()
@@ -86,7 +87,7 @@ func TestPolicyPrunesOnlyItsOwnBackups(t *testing.T) {
 }
 
 func TestPruneKeepsLastBackupOfEachDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1, s.rawDisk("data"))
 		s.newBackup()
@@ -101,7 +102,7 @@ func TestPruneKeepsLastBackupOfEachDisk(t *testing.T) {
 }
 
 func TestExclusionFollowsTheDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1, s.rawDisk("swap"))
 		s.must(api.KindBackupExclude, api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vdb"}})
@@ -115,7 +116,7 @@ func TestExclusionFollowsTheDisk(t *testing.T) {
 }
 
 func TestKnownDamage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.startOn(s.a)
@@ -146,7 +147,7 @@ func TestKnownDamage(t *testing.T) {
 }
 
 func TestBackupWithoutDisksIsNotOK(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		define(t, s.a, "vm1", 1, Disk{Path: s.rawDisk("common").Path, Extra: "<shareable/>"})
 		s.setPolicy(api.BackupPolicySetArgs{Guests: []string{"vm*"}})
@@ -157,7 +158,7 @@ func TestBackupWithoutDisksIsNotOK(t *testing.T) {
 }
 
 func TestRestoreChecksReferences(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1, Disk{Path: s.rawDisk("common").Path, Extra: "<shareable/>"}, Disk{Path: s.rawDisk("gone").Path, Extra: "<readonly/>"})
 		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
@@ -181,7 +182,7 @@ func TestRestoreChecksReferences(t *testing.T) {
 }
 
 func TestScheduledBackupTest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		_, err := s.a.Virt.Define(ctx, []byte(strings.Replace(s.definitionOf(s.a, "vm1"), "</devices>",

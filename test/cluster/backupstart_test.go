@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 const clusterBytes = 64 << 10
@@ -32,7 +33,7 @@ func (r *rig) showToGuests(dir string) {
 }
 
 func TestStartedRestoreSurvivesItsHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
@@ -82,7 +83,7 @@ func (r *rig) noSteps() {
 }
 
 func TestStartedRestoreCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	var b backupCommands
 	eachCrash(t, func(r *rig) {
 		b.prepare(r)
@@ -104,7 +105,7 @@ func TestStartedRestoreCrashes(t *testing.T) {
 }
 
 func TestExcludedDisksAndSingleDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.volume("vg_san", "scratch", rigSize)
 		s.addGuest(1, Disk{Path: "scratch"})

@@ -9,13 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
 
 // What the source lends is not what the destination has: refused, and nothing is left of it.
 func TestLentVolumesThatDoNotMatch(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		change func(*api.LendAnswer)
 		want   string
@@ -59,7 +60,7 @@ func TestLentVolumesThatDoNotMatch(t *testing.T) {
 
 // A grant is for the host it was given to, for its guest, and once.
 func TestGrantOfAnother(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	var grant string
 	ask := func(peer, uuid, grant string) api.GrantAnswer {
@@ -92,7 +93,7 @@ func TestGrantOfAnother(t *testing.T) {
 
 // No host's clock is compared with another's.
 func TestClocksHoursApart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	for h, skew := range map[*Host]time.Duration{a: -3 * time.Hour, b: 5 * time.Hour} {
 		h.StopDaemon()
@@ -118,7 +119,7 @@ func TestClocksHoursApart(t *testing.T) {
 
 // Two hosts with one name: the one that holds the volumes cannot be asked by it.
 func TestTwoHostsWithOneName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -139,7 +140,7 @@ func TestTwoHostsWithOneName(t *testing.T) {
 
 // A host of the release before does not know all questions.
 func TestOlderPeer(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.CallHandoff.Path {

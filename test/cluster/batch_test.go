@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -55,7 +56,7 @@ func crowd(t *testing.T, n int, test func(t *testing.T, a, b *Host, all func(fun
 }
 
 func TestSimultaneousOperationsAreBatched(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	crowd(t, 12, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
 		require.Empty(t, all(func(guest string) error { return a.Virt.Start(ctx, guest) }))
 		ran := a.programs.take()
@@ -75,7 +76,7 @@ func TestSimultaneousOperationsAreBatched(t *testing.T) {
 }
 
 func TestBatchRechecksContent(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	crowd(t, 4, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
 		r := &rig{t: t}
 		tagged := make(chan error)
@@ -92,7 +93,7 @@ func TestBatchRechecksContent(t *testing.T) {
 }
 
 func TestRefusalDoesNotFailItsBatch(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	crowd(t, 8, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
 		define(t, b, "holder", 99, Disk{Path: "g2data"})
 		require.NoError(t, b.Virt.Start(ctx, "holder"))

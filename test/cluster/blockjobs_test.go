@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 )
 
 // jobRig runs vm1 on kvm-a with the chain top, mid, base, and simulates jobs by rewriting its status file.
@@ -141,7 +142,7 @@ func (r *jobRig) alarmed(reason string) {
 }
 
 func TestJobTargetIsExclusive(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct{ jobs, mirror, modes string }{
 		"commit":        {commitJob, "", "ex sh ex un"},
 		"active commit": {"", "<mirror type='block' job='active-commit'>" + jobChain("mid", "base") + "</mirror>", "ex ex sh un"},
@@ -188,7 +189,7 @@ func TestJobTargetIsExclusive(t *testing.T) {
 }
 
 func TestUnsafeJobIsCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for reason, prepare := range map[string]func(*jobRig){
 		"shared by kvm-b":                      func(r *jobRig) { r.startSharer(r.b) },
 		"by guest vm2":                         func(r *jobRig) { r.startSharer(r.a) },

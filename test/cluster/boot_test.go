@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/config"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -76,7 +77,7 @@ func noLink() san.Fault {
 // A guest that starts with its host waits for the lockspace, which the daemon tries to start until
 // it is.
 func TestBoot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	booting(t, time.Minute, noLink(), 3, func(h *Host) {
 		began := time.Now()
 		require.NoError(t, h.Virt.Start(ctx, vm1))
@@ -88,7 +89,7 @@ func TestBoot(t *testing.T) {
 // After a power cut sanlock lets a host that has no name of its own (our_host_name) in only when its old
 // lease has expired: 162 s with sanlock 3.8.5. vgchange waits for that until its deadline, again and again.
 func TestBootAfterAPowerCut(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	slow := san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart"}
 	booting(t, 0, slow, 7, func(h *Host) { // 20 s each, and 5 s between them
 		began := time.Now()
@@ -100,7 +101,7 @@ func TestBootAfterAPowerCut(t *testing.T) {
 
 // LVM 2.03.34 and later start a VG's persistent reservations only with --lockopt auto.
 func TestBootWithPersistentReservations(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	refusal := san.Fault{
 		Kind: san.FaultExit, Tool: "vgchange", Match: "--lockstart vg_san",
 		Stderr: "  VG vg_san PR should be started before locking (vgchange --persist start)\n",
@@ -113,7 +114,7 @@ func TestBootWithPersistentReservations(t *testing.T) {
 
 // It does not wait for ever, and is told what to do.
 func TestBootWithoutLockspace(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	booting(t, time.Minute, noLink(), 1000, func(h *Host) {
 		began := time.Now()
 		err := h.Virt.Start(ctx, vm1)
@@ -125,7 +126,7 @@ func TestBootWithoutLockspace(t *testing.T) {
 
 // A daemon that is first started long after the boot leaves a stopped lockspace alone.
 func TestLongAfterBoot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	booting(t, 11*time.Minute, noLink(), 0, func(h *Host) {
 		began := time.Now()
 		require.ErrorContains(t, h.Virt.Start(ctx, vm1), "run 'vgchange --lockstart vg_san'")
@@ -138,7 +139,7 @@ func TestLongAfterBoot(t *testing.T) {
 // A volume group that is seen late, because its storage is: iSCSI logs in, a path comes up. Its
 // lockspace is started all the same, but not again when somebody stops it.
 func TestBootWithLateStorage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
 	booting(t, time.Minute, none, 10, func(h *Host) {
 		time.Sleep(2 * time.Minute)
@@ -152,7 +153,7 @@ func TestBootWithLateStorage(t *testing.T) {
 // A guest that starts with its host waits for such a group, too: it would be let pass as one without a
 // volume of ours, libvirt would find no disk, and not try again.
 func TestBootOfAGuestWithLateStorage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
 	booting(t, time.Minute, none, 10, func(h *Host) {
 		fault(t, h.c, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6, Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n"})
@@ -163,7 +164,7 @@ func TestBootOfAGuestWithLateStorage(t *testing.T) {
 
 // What only looks like a volume is not waited for once its device is there, nor is a group that is none of ours.
 func TestBootOfAGuestWithAnotherDevice(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, ours := range map[string]bool{"crypt-disk": true, "foreign-disk": false} {
 		t.Run(name, func(t *testing.T) {
 			booting(t, time.Minute, san.Fault{}, 0, func(h *Host) {
@@ -186,7 +187,7 @@ func TestBootOfAGuestWithAnotherDevice(t *testing.T) {
 
 // The array returns an hour after the host. Neither that nor an administrator's stop is forgotten when the daemon restarts.
 func TestStorageAfterTheBootWindow(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
 	booting(t, time.Minute, none, 10_000, func(h *Host) {
 		restart := func() {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -48,7 +49,7 @@ func shared(t *testing.T, c *Cluster, a, b *Host) {
 
 // The network comes 20 s after libvirt.
 func TestBootBeforeTheNetwork(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	bootsBeside(t, func(c *Cluster, a, b *Host) { shared(t, c, a, b) }, func(c *Cluster, _, b *Host) {
 		began := time.Now()
 		c.Cut.Set(func(_, _, _ string) bool { return time.Since(began) < 20*time.Second })
@@ -58,7 +59,7 @@ func TestBootBeforeTheNetwork(t *testing.T) {
 
 // A power cut has taken both hosts, and kvm-a is back later.
 func TestBootBeforeTheOthers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, test := range map[string]struct {
 		before func(c *Cluster, a, b *Host)
 		guest  string
@@ -87,7 +88,7 @@ func TestBootBeforeTheOthers(t *testing.T) {
 // kvm-a keeps the volume for nobody, and sanlock here cannot say yet that it lives. Storage may have
 // come so late that the host is no longer young when the lockspace starts.
 func TestBootWhereAnotherRetains(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, test := range map[string]struct {
 		lateBy int           // times 20 s
 		begins time.Duration // after the boot
@@ -114,7 +115,7 @@ func TestBootWhereAnotherRetains(t *testing.T) {
 
 // A guest is migrated back to a host as soon as libvirt answers there.
 func TestMigrateToAHostThatBoots(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	slow := san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: 3} // sanlock lets it in late
 	late := []san.Fault{
 		{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`, Times: 10},

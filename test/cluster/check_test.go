@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -35,7 +36,7 @@ func conditionOf(t *testing.T, h *Host, vg string) (status.Condition, map[string
 }
 
 func TestConditions(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a := c.Hosts["kvm-a"]
 	for _, lv := range []san.LVSpec{{Name: "vm1"}, {Name: "loose"}, {Name: "r1", Type: "raid1"}, {Name: "pool", Type: "thin-pool"}, {Name: "t1", Type: "thin", Pool: "pool"}} {
@@ -72,7 +73,7 @@ func TestConditions(t *testing.T) {
 }
 
 func TestRepair(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	off := func(ctx context.Context) error {
@@ -109,7 +110,7 @@ func TestRepair(t *testing.T) {
 
 // A device goes by its dm uuid, and only while nothing has it open.
 func TestRepairRemovesOneDevice(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	for _, lv := range []string{"one", "two"} {

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 )
 
 // fencedInError makes kvm-a run vm1, unreachable from kvm-b, where it is declared off all
@@ -37,7 +38,7 @@ func stillCounts(t *testing.T, b *Host, cut func()) {
 
 // A refusal is an answer, too: that host is not off.
 func TestClaimsOfAFencedHostThatRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	a, b, heal, cut := fencedInError(t)
 	a.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
 	heal()
@@ -47,7 +48,7 @@ func TestClaimsOfAFencedHostThatRefuses(t *testing.T) {
 
 // So is that it cannot tell yet: its daemon has just been started.
 func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, b, heal, cut := fencedInError(t)
 	b.c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.CallClaims.Path {
@@ -62,7 +63,7 @@ func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
 
 // And a question, also one that is refused.
 func TestClaimsOfAFencedHostThatAsks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	a, b, heal, cut := fencedInError(t)
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	a.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
@@ -74,7 +75,7 @@ func TestClaimsOfAFencedHostThatAsks(t *testing.T) {
 // Nor is one declared that asks in the moment that it is being declared: what it was told since
 // then it may go by.
 func TestClaimsOfAHostThatAsksMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	b := hosts[1]
 	c.Cut.Set(func(_, to, path string) bool {
@@ -93,7 +94,7 @@ func TestClaimsOfAHostThatAsksMeanwhile(t *testing.T) {
 
 // Also where it has asked, and has gone again before that is written down.
 func TestClaimsOfAFencedHostThatHangsUp(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, b, _, cut := fencedInError(t)
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
@@ -104,7 +105,7 @@ func TestClaimsOfAFencedHostThatHangsUp(t *testing.T) {
 // A host that was down itself does not know what became of the one that it had declared off:
 // both declarations were true, one after the other.
 func TestClaimsDeclaredBeforeAReboot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	declare := func(on *Host, off string) {
@@ -134,7 +135,7 @@ func TestClaimsDeclaredBeforeAReboot(t *testing.T) {
 
 // What is no answer says nothing, least of all that a volume is free.
 func TestClaimsThatMakeNoSense(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, garbage := range map[string]any{
 		"empty":           struct{}{},
 		"null":            nil,
@@ -159,7 +160,7 @@ func TestClaimsThatMakeNoSense(t *testing.T) {
 
 // A host that was installed as a copy of another one bears its name: neither asks the other.
 func TestClaimsOfTwoHostsWithOneName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -189,7 +190,7 @@ func TestClaimsOfTwoHostsWithOneName(t *testing.T) {
 // Two requests of operators at once, both refused, leave nothing: each would take the
 // other's intent for one that was there before.
 func TestClaimsOfTwoOperatorsAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -233,7 +234,7 @@ func TestClaimsOfTwoOperatorsAtOnce(t *testing.T) {
 // Both daemons die with an operator's intent written and nothing granted: when they are
 // back neither refuses the other for ever.
 func TestClaimsLeftByDeadDaemons(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	var mu sync.Mutex
 	dying := map[string]bool{"kvm-a": true, "kvm-b": true}

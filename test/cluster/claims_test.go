@@ -16,6 +16,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -63,7 +64,7 @@ func cutOff(c *Cluster, host string) (instead func(host string)) {
 }
 
 func TestClaimsKeepOthersAway(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -83,7 +84,7 @@ func TestClaimsKeepOthersAway(t *testing.T) {
 }
 
 func TestClaimsNotOptedIn(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	for _, h := range c.Hosts {
 		h.members = nil
@@ -98,7 +99,7 @@ func TestClaimsNotOptedIn(t *testing.T) {
 
 // Activated by hand, or by the boot of that host.
 func TestClaimsSeeWhatIsActive(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	_, err := b.Run("lvchange", "-ay", "vg_plain/vm1")
@@ -115,7 +116,7 @@ func TestClaimsSeeWhatIsActive(t *testing.T) {
 }
 
 func TestClaimsNeedTheSameMembers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	b.setMembers("vg_plain", "kvm-a", "kvm-b")
@@ -132,7 +133,7 @@ func TestClaimsNeedTheSameMembers(t *testing.T) {
 }
 
 func TestClaimsSilenceAndFencing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := hosts[0], hosts[1], hosts[2]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -181,7 +182,7 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 
 // Declared off by mistake: that it is heard of is enough.
 func TestClaimsOfAHostFencedInError(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -197,9 +198,9 @@ func TestClaimsOfAHostFencedInError(t *testing.T) {
 }
 
 func TestClaimsBothAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	rounds := 200
-	if testing.Short() || sampled() {
+	if testing.Short() || suite.Sampled(t) {
 		rounds = 20
 	}
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
@@ -229,7 +230,7 @@ func TestClaimsBothAtOnce(t *testing.T) {
 
 // kvm-a would win a tie by its name, but withdraws because kvm-b already has a volume.
 func TestClaimsTieGoesToTheHolder(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	activate := func(mode string) func(*Host) error {
 		return func(h *Host) error {
 			_, err := h.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1", Mode: mode}, "operator uid 0")
@@ -279,7 +280,7 @@ func TestClaimsTieGoesToTheHolder(t *testing.T) {
 }
 
 func TestClaimsMigrate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := hosts[0], hosts[1], hosts[2]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -317,7 +318,7 @@ func TestClaimsMigrate(t *testing.T) {
 }
 
 func TestClaimsOutliveTheDaemon(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -331,7 +332,7 @@ func TestClaimsOutliveTheDaemon(t *testing.T) {
 
 // A guest that ran before virtlvm did claims what it has, if nobody else has it.
 func TestClaimsOfAnAdoptedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	a.glass.Store(true)
@@ -346,7 +347,7 @@ func TestClaimsOfAnAdoptedGuest(t *testing.T) {
 }
 
 func TestClaimsChangeNoMetadata(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a := hosts[0]
 	_, err := a.Engine().Create(ctx, activation.Work{Key: "one"}, "vg_plain/new", 4<<20)
@@ -373,7 +374,7 @@ func (n measured) Call(ctx context.Context, from, to, path string, body []byte) 
 // A volume group of hundreds of volumes is asked about in parts: what is larger than the
 // server takes would be refused each time.
 func TestClaimsOfManyVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	for i := range 600 {
@@ -399,7 +400,7 @@ func TestClaimsOfManyVolumes(t *testing.T) {
 
 // Hosts that have neither lvmlockd nor sanlock need none of them for it.
 func TestClaimsWithoutLvmlockd(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	for _, h := range hosts {
@@ -427,7 +428,7 @@ func TestClaimsWithoutLvmlockd(t *testing.T) {
 // A third member that is silent keeps the destination from claiming what would be lent: so
 // nothing is lent, and the source keeps it to itself.
 func TestClaimsMigrateBesideASilentMember(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))

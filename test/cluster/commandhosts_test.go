@@ -8,11 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // Otherwise, its commands stay open until their deadline, and their guests cannot be started.
 func TestExecutorIsDeadAfterOneOfItsVGsWasRemoved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	var hosts command.Hosts
 	listVGs := func() {

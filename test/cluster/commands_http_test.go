@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/daemon/server"
+	"virtlvm/test/cluster/suite"
 )
 
 // door is the real server before the commands of host a: what came by a socket is all that
@@ -124,7 +125,7 @@ func (d *door) refused(status int, want string, ask func() (int, string)) {
 
 // What the table of states does not allow cannot be had over the API, whoever asks.
 func TestIllegalTransitionsOverTheAPI(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.c.Cut.Set(func(_, _, path string) bool { return path == api.CallCommandNotice.Path }) // the test is the origin
 	gate := make(chan struct{})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -209,7 +210,7 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 // journal, each LVM command, each call of the other host and each answer. The points are
 // not listed here: they are those of a run that nothing disturbs. A sample is every 15th.
 func TestCrashAtEveryLine(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for _, row := range crashRows() {
 		for _, victim := range row.victims {
 			t.Run(row.name+" "+victim, func(t *testing.T) {
@@ -228,14 +229,14 @@ func TestCrashAtEveryLine(t *testing.T) {
 					return died
 				}
 				stride := 1
-				if sampled() {
+				if suite.Sampled(t) {
 					stride = 15
 				}
 				count := 0
 				for n := 1; !t.Failed() && kill(func(m int, _ Point) bool { return m == n }); n += stride {
 					count++
 				}
-				if sampled() {
+				if suite.Sampled(t) {
 					return
 				}
 				// Two runs are not quite the same: what they came to at other places.

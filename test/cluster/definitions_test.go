@@ -11,12 +11,13 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/test/cluster/suite"
 )
 
 const keepsClusters = "discard_no_unref"
 
 func TestMoveIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.editDefinitions(`device=.disk.`, "device='lun'")
 	r.rejects(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "qcow2"}, "must use 'raw' format")
@@ -24,7 +25,7 @@ func TestMoveIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
 }
 
 func TestMergeIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withSnapshot(r)
 	r.a.Virt.Reject("/dev/vg_san/vm1")
@@ -33,14 +34,14 @@ func TestMergeIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
 }
 
 func TestMigrationWithVolumesIsRefusedIfLibvirtWouldRefuseItsResult(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.a.Virt.Reject("/dev/vg_two/vm1")
 	r.rejects(api.KindGuestMove, withVolumes, "unsupported configuration: disk /dev/vg_two/vm1")
 }
 
 func TestRevertRestoresTheBootOrderOfAnExcludedDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "data"})
@@ -57,7 +58,7 @@ func TestRevertRestoresTheBootOrderOfAnExcludedDisk(t *testing.T) {
 }
 
 func TestStartRepairsTheRecord(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/vm1", Size: 1 << 20, Format: "raw"})
 		define(t, s.a, "vm1", 1, Disk{Path: "vm1"})
@@ -77,7 +78,7 @@ func TestStartRepairsTheRecord(t *testing.T) {
 }
 
 func TestUntaggedThinVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const virtual = 64 << 30
 	r := newRig(t)
 	r.images = &realImages{r: r}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -25,7 +26,7 @@ func qcow2Drive(kind, source string) string {
 
 // The hook and adoption take the same locks.
 func TestDeviceLocks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct{ xml, modes string }{
 		"nvdimm":    {"<devices><memory model='nvdimm'><source><path>/dev/vg_san/x</path></source></memory></devices>", "ex un"},
 		"tpm":       {"<devices><tpm><backend type='emulator'><source type='file' path='/dev/vg_san/x'/></backend></tpm></devices>", "ex un"},
@@ -64,13 +65,13 @@ func TestDeviceLocks(t *testing.T) {
 }
 
 func TestOptionalDiskInUseIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, _, b := two(t)
 	assert.Contains(t, prepareWith(b, qcow2Drive("block", "dev='/dev/vg_san/vm1' startupPolicy='optional'")).Message, "held exclusively by kvm-a")
 }
 
 func TestUnknownPoolWithActiveVolumeIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a := one(t)
 	_, err := a.Run("lvchange", "-asy", "vg_san/vm1")
 	require.NoError(t, err)
@@ -78,14 +79,14 @@ func TestUnknownPoolWithActiveVolumeIsRefused(t *testing.T) {
 }
 
 func TestUnmanagedGuestStartsWithoutLVM(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a := one(t)
 	fault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
 	assert.Empty(t, prepareWith(a, qcow2Drive("block", "dev='/dev/vg_plain/x'")).Message)
 }
 
 func TestUnresolvedPathKeepsOpenVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := two(t)
 		reconcile(a)
@@ -97,7 +98,7 @@ func TestUnresolvedPathKeepsOpenVolume(t *testing.T) {
 }
 
 func TestLibvirtSnapshotPreventsMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := two(t)
 		rewriteStatus(t, a, vm1With(`<os><nvram>/var/vars.fd</nvram></os><devices><tpm><backend type='emulator'/></tpm>

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster/suite"
 )
 
 var (
@@ -26,9 +27,9 @@ var (
 // TestDiskProperty runs random commands on real images. The disk, each snapshot and each backup must have the content
 // of a byte array that received the same writes. A sample is the start of one seed.
 func TestDiskProperty(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	runs, steps := *diskRuns, *diskSteps
-	if sampled() {
+	if suite.Sampled(t) {
 		runs, steps = 1, steps/4
 	}
 	for seed := *diskSeed; seed < *diskSeed+runs; seed++ {
@@ -141,7 +142,7 @@ func (w *diskWalk) restore(b modelBackup) {
 
 // A restore replaces the disk of a guest. The snapshots of the previous disk must remain usable.
 func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	w := &diskWalk{diskModel: newDiskModel(newRig(t), "raw"), dir: t.TempDir()}
 	w.snapshot("one")
 	w.backUp()
@@ -163,7 +164,7 @@ func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
 
 // Creating, resizing or transferring a volume leaves it locked on a host that need not run the guest's next command.
 func TestGuestCommandsTakeRetainedLocks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, run := range map[string]func(*diskWalk){
 		"backup":  (*diskWalk).backUp,
 		"restore": func(w *diskWalk) { w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir}) },

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/seed"
+	"virtlvm/test/cluster/suite"
 )
 
 // diskIdentity returns the identity of a volume, which must be the only current one of its disk.
@@ -31,7 +32,7 @@ func (s *backupSim) addDisk(volume, owner string) model.Disk {
 }
 
 func TestDiskKeepsItsIdentity(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		want := []model.Disk{s.diskIdentity("vg_san/vm1"), s.addDisk("vg_san/data", UUID(1))}
@@ -62,7 +63,7 @@ func TestDiskKeepsItsIdentity(t *testing.T) {
 }
 
 func TestRestoreSparesADiskThatHasTakenATarget(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		first := s.addDisk("vg_san/first", model.DiskIndependent)
@@ -77,7 +78,7 @@ func TestRestoreSparesADiskThatHasTakenATarget(t *testing.T) {
 }
 
 func TestGuestDeleteFollowsOwners(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for selects, kept := range map[bool]string{false: "vg_san/detached", true: "vg_san/plain"} {
 		withBackupSim(t, func(t *testing.T, s *backupSim) {
 			before := s.volumeNames()
@@ -101,7 +102,7 @@ func TestGuestDeleteFollowsOwners(t *testing.T) {
 }
 
 func TestGuestSetChangesOnePartOfTheSeed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		read := func() seed.Content {
 			c, err := seed.Parse(s.content("vg_san/web-vdb")[:seed.Size])

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 // diskOfDownHost leaves vg_san/data as the disk of a guest that only the failed kvm-b defines.
@@ -23,7 +24,7 @@ func diskOfDownHost(t *testing.T) *rig {
 }
 
 func TestDownHostKeepsItsVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := diskOfDownHost(t)
 	r.volume("vg_san", "unrelated", rigSize)
 	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/unrelated"})
@@ -37,7 +38,7 @@ func TestDownHostKeepsItsVolume(t *testing.T) {
 }
 
 func TestDownHostKeepsAVolumeOfAnOutdatedDefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := diskOfDownHost(t)
 	define(t, r.a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
 	r.completes(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 var (
@@ -79,7 +80,7 @@ func (s *backupSim) checkPopulation(vg string) {
 }
 
 func TestReplaceVolumeGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, running := range []bool{true, false} {
 		withBackupSim(t, func(t *testing.T, s *backupSim) {
 			s.populate()
@@ -103,7 +104,7 @@ func TestReplaceVolumeGroup(t *testing.T) {
 }
 
 func TestReduceKeepsNames(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.populate()
 		before := sortedKeys(s.volumes())
@@ -116,7 +117,7 @@ func TestReduceKeepsNames(t *testing.T) {
 }
 
 func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
@@ -138,7 +139,7 @@ func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
 }
 
 func TestGuestMoveTakesItsImagesAlong(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.populate()
 		assert.Contains(t, s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}).Outcome, "the record is in vg_two")
@@ -151,7 +152,7 @@ func TestGuestMoveTakesItsImagesAlong(t *testing.T) {
 }
 
 func TestEvacuationNamesWhatStays(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.populate()
 		require.NoError(t, s.c.SAN.ResizeVG("vg_two", 260<<20-lunSize))
@@ -173,9 +174,9 @@ var relocationStride = flag.Int("relocation.stride", 13, "distance between the c
 
 // The daemon or the host dies while vm1 moves. Whatever the guest then writes on the other host must survive.
 func TestRelocationCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	stride := *relocationStride
-	if sampled() {
+	if suite.Sampled(t) {
 		stride *= 3
 	}
 	for _, fault := range []string{"daemon", "host", "host, stopped guest"} {
@@ -245,7 +246,7 @@ func (s *backupSim) crashRelocation(at int, powerCut bool) (written byte) {
 }
 
 func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		for name, backing := range map[string]string{"base": "", "mid": "/dev/vg_san/base", "top": "/dev/vg_san/mid"} {
 			s.volume("vg_san", name, rigSize)
@@ -267,7 +268,7 @@ func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
 }
 
 func TestCancelledMovesCanBeRepeated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		cancelAndRepeat := func(kind string, args any) {
 			doc, err := json.Marshal(args)

@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/growth"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -54,7 +55,7 @@ func (r extensionRig) migrateWith(at fakevirt.Step, do func() error) error {
 }
 
 func TestExtensionBypassesTheQueueAndTakesTheLastExtents(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newExtensionRig(t)
 	unlock, err := r.a.Engine().Engine.Queues.Lock(ctx, "vg_san")
 	require.NoError(t, err)
@@ -67,7 +68,7 @@ func TestExtensionBypassesTheQueueAndTakesTheLastExtents(t *testing.T) {
 }
 
 func TestExtensionSurvivesCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, after := range []bool{false, true} {
 		r := newExtensionRig(t)
 		r.mortal()
@@ -83,7 +84,7 @@ func TestExtensionSurvivesCrashes(t *testing.T) {
 }
 
 func TestExtensionDuringAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range []fakevirt.Step{fakevirt.StepBegun, fakevirt.StepMigrateHook, fakevirt.StepPerforming} {
 		t.Run(string(step), func(t *testing.T) {
 			r := newExtensionRig(t)
@@ -98,7 +99,7 @@ func TestExtensionDuringAMigration(t *testing.T) {
 }
 
 func TestExtensionWhenTheDestinationFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newExtensionRig(t)
 	require.Error(t, r.migrateWith(fakevirt.StepPerforming, func() error {
 		_, err := r.b.Engine().Engine.Extender.Extend(ctx, r.v, 3*r.v.Size) // a request whose answer was lost
@@ -115,7 +116,7 @@ func TestExtensionWhenTheDestinationFails(t *testing.T) {
 }
 
 func TestExtensionRequestsOfPeers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newExtensionRig(t)
 	ask := func(h *Host, q api.ExtendRequest) (api.ExtendAnswer, error) {
 		q.UUID, q.VGUUID, q.Volume, q.Size = UUID(1), r.v.ID.VG, r.v.Name(), 2*r.v.Size
@@ -135,7 +136,7 @@ func TestExtensionRequestsOfPeers(t *testing.T) {
 }
 
 func TestExtensionIsRequiredOfADestination(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const refusal = "kvm-b is too old to extend the thin volume vg_san/vm1"
 	r := newExtensionRig(t)
 	require.ErrorContains(t, r.migrateWith(fakevirt.StepBegun, func() error {

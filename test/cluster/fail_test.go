@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -41,7 +42,7 @@ func refused(t *testing.T, h *Host, text string) {
 }
 
 func TestToolsMisbehave(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, f := range map[string]struct {
 		san.Fault
 		text string // "" : the start succeeds all the same
@@ -94,7 +95,7 @@ func ended(t *testing.T, h *Host) {
 }
 
 func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
 		require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
@@ -136,7 +137,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 // Of two commands that hang on a volume group the one that was given up last ends first: the other
 // one may still activate something.
 func TestStuckByTwoCommands(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
@@ -159,7 +160,7 @@ func TestStuckByTwoCommands(t *testing.T) {
 }
 
 func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Tool: "lvchange", Match: "-an"})
@@ -176,7 +177,7 @@ func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
 }
 
 func TestOpenVolumeIsKept(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	require.NoError(t, h.LVM.Open("vg_san", "vm1", 1)) // a backup, say
@@ -200,7 +201,7 @@ func TestOpenVolumeIsKept(t *testing.T) {
 }
 
 func TestLockdDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.LVM.StopLvmlockd())
 	refused(t, h, "lvmlockd is not running on this host")
@@ -223,7 +224,7 @@ func TestLockdDown(t *testing.T) {
 
 // That lvmlockd runs again is seen by the next look of any kind, not by the next one at everything.
 func TestLockdIsBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, h := one(t)
 		require.NoError(t, h.Virt.Start(ctx, "vm1"))
@@ -239,7 +240,7 @@ func TestLockdIsBack(t *testing.T) {
 }
 
 func TestLockspaceNotStarted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.LVM.LockStop("vg_san"))
 	refused(t, h, "run 'vgchange --lockstart vg_san'")
@@ -248,7 +249,7 @@ func TestLockspaceNotStarted(t *testing.T) {
 }
 
 func TestUnknownStatusFileKeepsEverything(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	path := filepath.Join(h.Virt.RunDir(), "vm1.xml")
@@ -265,7 +266,7 @@ func TestUnknownStatusFileKeepsEverything(t *testing.T) {
 }
 
 func TestDatabaseUnwritable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	lvs(t, h.c, "vm2")
@@ -309,7 +310,7 @@ func (h *Host) mendDatabase(t *testing.T) {
 }
 
 func TestDatabaseLost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, how := range []string{"missing", "corrupt"} {
 		t.Run(how, func(t *testing.T) {
 			_, h := one(t)
@@ -332,7 +333,7 @@ func TestDatabaseLost(t *testing.T) {
 }
 
 func TestBadDomains(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	for name, xml := range map[string]string{
 		"empty": "", "truncated": "<domain type='kvm'><name>vm1</na", "not XML": "\xff\xfe\x00", "entities": "<!DOCTYPE d [<!ENTITY x 'y'>]><domain><name>&x;</name></domain>",

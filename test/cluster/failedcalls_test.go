@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 var (
@@ -39,7 +40,7 @@ var callSample = map[string]string{
 // TestFailedCalls fails each call of each command type to LVM, libvirt, a record or a peer once. The command must fail,
 // warn, or store the same as without the fault.
 func TestFailedCalls(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, kind := range sortedKeys(all.All(deps.Deps{})) {
 		match := *failedCalls
 		if match == "" {

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -59,7 +60,7 @@ func (f *fleet) shutDownHost(h *Host) api.Command {
 }
 
 func TestGuestsStayUnlessAnotherHostHasTheirNetwork(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.calls("")
 		untouched := func(event string) {
@@ -93,7 +94,7 @@ func TestGuestsStayUnlessAnotherHostHasTheirNetwork(t *testing.T) {
 }
 
 func TestGuestsMigrateAwayFromALostUplinkAndDoNotReturn(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.enableFailover()
 		f.hosts[2].setUplink(false)
@@ -114,7 +115,7 @@ func TestGuestsMigrateAwayFromALostUplinkAndDoNotReturn(t *testing.T) {
 }
 
 func TestGuestsOfAnIsolatedHostRestartInOrder(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(_ *testing.T, f *fleet) {
 		f.enableFailover()
 		f.calls("")
@@ -134,7 +135,7 @@ func (brokenQEMU) Start(context.Context, string) error {
 }
 
 func TestAGuestThatStartsNowhereElseIsRebootedOnce(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.enableFailover()
 		synctest.Wait()
@@ -152,7 +153,7 @@ func TestAGuestThatStartsNowhereElseIsRebootedOnce(t *testing.T) {
 }
 
 func TestPlacementAvoidsALostUplink(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.hosts[1].setUplink(false)
 		f.hosts[2].setUplink(false)
@@ -170,7 +171,7 @@ func TestPlacementAvoidsALostUplink(t *testing.T) {
 }
 
 func TestARequestReachesAnIsolatedHost(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.add("deaf", 11)
 		f.add("private", 12)
@@ -193,7 +194,7 @@ func TestARequestReachesAnIsolatedHost(t *testing.T) {
 }
 
 func TestAnUnansweredRequestHasNoLaterEffect(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		args := api.EvacuateHostArgs{Host: "kvm-a"}
 		f.stop[f.a]()
@@ -211,7 +212,7 @@ func TestAnUnansweredRequestHasNoLaterEffect(t *testing.T) {
 }
 
 func TestAStopDuringAnEvacuationIsDeliberate(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.addDeaf()
 		f.submitOn(f.hosts[2], api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"})
@@ -225,7 +226,7 @@ func TestAStopDuringAnEvacuationIsDeliberate(t *testing.T) {
 }
 
 func TestAHostMigratesItsGuestsAtShutdownAndTakesThemBack(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		assert.Contains(t, f.submit(api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Shutdown: true}).Error, "is not shutting down")
 		f.hosts[2].goingDown.Store(true)
@@ -245,7 +246,7 @@ func TestAHostMigratesItsGuestsAtShutdownAndTakesThemBack(t *testing.T) {
 }
 
 func TestAShutdownEndsItsMigrationsAtTheDeadline(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.step = func(fakevirt.Step) error {
 			time.Sleep(30 * time.Second)
@@ -259,7 +260,7 @@ func TestAShutdownEndsItsMigrationsAtTheDeadline(t *testing.T) {
 }
 
 func TestOlderHostsAreNamed(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.a.release.Set("24c8fcac")
 		assert.Equal(t, api.HAHostOutdated, f.haStatus().Hosts[0].State)
@@ -269,7 +270,7 @@ func TestOlderHostsAreNamed(t *testing.T) {
 }
 
 func TestAHungGuestIsRestartedWithinItsLimit(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.must(api.KindHAEnable, api.HAArgs{Guest: "db", MaxRestarts: new(2), Hosts: &[]string{"kvm-a"}})
 		hangs, written := f.a.Node().Hangs(probeVirt{f.a}), int64(0)

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -37,9 +38,11 @@ type boot struct {
 // fleetDelay follows the start of the guests of the highest priority.
 const fleetDelay = 45 * time.Second
 
-// withFleet runs a test on a fleet whose guests all run on kvm-a.
+// withFleet runs a test on a fleet whose guests all run on kvm-a. The test must be a sweep, because a fleet runs the loops
+// of three hosts for many simulated minutes.
 func withFleet(t *testing.T, test func(*testing.T, *fleet), adapt ...func(*Host, *deps.Deps)) {
 	t.Helper()
+	suite.RequireSweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		names := []string{"kvm-a", "kvm-b", "kvm-c"}
 		f := &fleet{adminSim: newAdminSim(t, names, adapt...), policies: []api.HAArgs{

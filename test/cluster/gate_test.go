@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -117,7 +118,7 @@ var switchoverDisturbances = map[string]func(*switchover){
 }
 
 func TestGateKeepsAStaleSourcePaused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, disturb := range switchoverDisturbances {
 		runSwitchover(t, name, func(s *switchover) {
 			s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, disturb)
@@ -144,7 +145,7 @@ func TestGateKeepsAStaleSourcePaused(t *testing.T) {
 }
 
 func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, disturb := range switchoverDisturbances {
 		if name == "partitioned without journals" {
 			// Nothing would tell the destination to release its volumes.
@@ -197,7 +198,7 @@ func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
 }
 
 func TestGateCausesNoOutage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, disturb := range switchoverDisturbances {
 		runSwitchover(t, "a failure before the switchover, "+name, func(s *switchover) {
 			s.fail(fakevirt.StepPaused, fakevirt.ErrAborted, disturb)
@@ -223,7 +224,7 @@ func TestGateCausesNoOutage(t *testing.T) {
 }
 
 func TestGateBesideAHostWithoutIt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	runSwitchover(t, "the silence of such a destination proves nothing", func(s *switchover) {
 		s.b.ungated.Store(true)
 		s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, (*switchover).partition)

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -13,7 +14,7 @@ import (
 // A vgremove that hangs on another host keeps LVM's global lock for as long: guests start
 // and move as ever, also where the daemon has come up since.
 func TestGlobalLockHeldElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	id := fault(t, c, san.Fault{Kind: san.FaultGlobalLock})
 	for _, h := range []*Host{a, b} {

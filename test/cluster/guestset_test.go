@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/cluster/suite"
 )
 
 func (virtOf) EditLive(context.Context, string, derive.Edit) error { return nil }
@@ -42,7 +43,7 @@ func addBridge(t *testing.T, h *Host, filtering string) {
 }
 
 func TestGuestSetReachesEveryHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.must(api.KindGuestCreate, s.newGuestNamed("", "web", "vg_san").Args)
 		s.must(api.KindHAEnable, api.HAArgs{Guest: "web"})
@@ -81,7 +82,7 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 }
 
 func TestDeleteProtectionSurvivesOtherCommands(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
@@ -100,7 +101,7 @@ func TestDeleteProtectionSurvivesOtherCommands(t *testing.T) {
 }
 
 func TestResizeEnlargesTheMetadataCache(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.must(api.KindGuestCreate, s.newGuestNamed("", "web", "vg_san").Args)
 		s.must(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/web-vda", Size: 1 << 40})
@@ -113,7 +114,7 @@ func TestResizeEnlargesTheMetadataCache(t *testing.T) {
 }
 
 func TestWindowsGetsTheFeaturesOfAllHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	r.addTemplate()
 	r.adapt = func(h *Host, d *deps.Deps) {
@@ -133,7 +134,7 @@ func TestWindowsGetsTheFeaturesOfAllHosts(t *testing.T) {
 
 // An edit that stays on one host would conflict with the definition that the holder of the record stores, as in a revert.
 func TestEditsAreRefusedWhileAnotherHostHoldsTheRecord(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindGuestRegister, map[string]string{"guest": "vm1"})

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/ha"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -63,7 +64,7 @@ func (r *rig) haStatus(h *Host) api.ClusterGuest {
 }
 
 func TestHAPowerCut(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a", "kvm-c"}})
 	r.putFile(r.a, vm1TPM, "newest")
 	r.supervise(time.Second)
@@ -86,7 +87,7 @@ func TestHAPowerCut(t *testing.T) {
 }
 
 func TestHARestarts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, fail := range map[string]func(r *rig){
 		"crashed QEMU": func(r *rig) { require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1")) },
 		"quick reboot": func(r *rig) { r.a.PowerCut(); r.a.Boot(); r.sync() },
@@ -140,7 +141,7 @@ func destroyAfterSwitchover(r *rig) {
 }
 
 func TestHALeavesAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct {
 		event func(r *rig)
 		want  string
@@ -190,7 +191,7 @@ func TestHALeavesAlone(t *testing.T) {
 
 // Terminating the destination's QEMU aborts a migration, but does not stop the guest.
 func TestHASurvivesAnAbortedArrival(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{})
 	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 		if step != fakevirt.StepPerforming {
@@ -206,7 +207,7 @@ func TestHASurvivesAnAbortedArrival(t *testing.T) {
 }
 
 func TestHAIgnoresAPartition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{})
 	r.c.Cut.Set(func(_, _, _ string) bool { return true })
 	r.supervise(5 * time.Minute)
@@ -215,7 +216,7 @@ func TestHAIgnoresAPartition(t *testing.T) {
 }
 
 func TestHAWaitsForAFailedHostThatSharesAVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	lvs(t, r.c, "common")
 	common := Disk{Path: "common", Extra: "<readonly/>"}
@@ -236,7 +237,7 @@ func TestHAWaitsForAFailedHostThatSharesAVolume(t *testing.T) {
 }
 
 func TestHARetriesFailedStartsWithoutALimit(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{MaxRestarts: new(2)})
 	tries := map[string]int{}
 	r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
@@ -260,7 +261,7 @@ func TestHARetriesFailedStartsWithoutALimit(t *testing.T) {
 }
 
 func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
 	for range 3 {
 		require.NoError(t, r.runner().Virt.Crash(ctx, "vm1"))
@@ -275,7 +276,7 @@ func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
 }
 
 func TestHAEnableRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	args := api.HAArgs{Guest: "vm1"}
 	r.rejects(api.KindHAEnable, args, "is not registered")

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -29,7 +30,7 @@ func (f *fleet) critical() (all []string) {
 }
 
 func TestAHungQEMUIsReportedAndNotKilled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.calls("")
 		f.a.frozen.Store(UUID(3), time.Now())
@@ -44,7 +45,7 @@ func TestAHungQEMUIsReportedAndNotKilled(t *testing.T) {
 }
 
 func TestAQEMUThatHangsInAJobIsReported(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.a.frozen.Store(UUID(3), rpc.InJob)
 		time.Sleep(40 * time.Second)
@@ -55,7 +56,7 @@ func TestAQEMUThatHangsInAJobIsReported(t *testing.T) {
 }
 
 func TestAHostWhoseLibvirtDoesNotAnswerIsNotReady(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.a.libvirtFault.Set(errLibvirtFails)
 		assert.Equal(t, api.HAHostDegraded, f.haStatus().Hosts[0].State)
@@ -67,7 +68,7 @@ func TestAHostWhoseLibvirtDoesNotAnswerIsNotReady(t *testing.T) {
 }
 
 func TestAGuestThatDiesUnderAHungLibvirtRestartsElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.a.libvirtFault.Set(errLibvirtHangs)
 		require.NoError(t, f.a.Virt.KillQEMU(ctx, "db"))
@@ -88,7 +89,7 @@ func TestAGuestThatDiesUnderAHungLibvirtRestartsElsewhere(t *testing.T) {
 }
 
 func TestAGuestThatStaysDownHasACriticalAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	causes := map[string]func(*fleet){
 		"host/kvm-a guests-unwatched": func(f *fleet) {
 			f.a.StopDaemon()
@@ -113,7 +114,7 @@ func TestAGuestThatStaysDownHasACriticalAlarm(t *testing.T) {
 }
 
 func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		for _, guest := range []string{"dc1", "dc2", "web1", "web2"} {
 			f.must(api.KindGuestStop, api.StopArgs{Guest: guest})
@@ -137,7 +138,7 @@ func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
 }
 
 func TestNoGuestIsPoweredOffForHostsThatHaveRefusedIt(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		for _, h := range f.hosts[1:] {
 			h.qemus.FailNext.Store(true)
@@ -150,7 +151,7 @@ func TestNoGuestIsPoweredOffForHostsThatHaveRefusedIt(t *testing.T) {
 }
 
 func TestAShutdownWaitsForASilentDestination(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.a.goingDown.Store(true)
 		f.a.isolate()

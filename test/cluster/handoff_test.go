@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -46,7 +47,7 @@ func told(t *testing.T, c *Cluster, h *Host) api.Migration {
 }
 
 func TestHandoffIsToldStepByStep(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	_, err := a.Engine().Handoff(ctx, "vm1")
 	require.Error(t, err)
@@ -109,7 +110,7 @@ func TestHandoffIsToldStepByStep(t *testing.T) {
 }
 
 func TestHandoffThatFailsIsTold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		at                  fakevirt.Step
 		source, destination string
@@ -143,7 +144,7 @@ func TestHandoffThatFailsIsTold(t *testing.T) {
 }
 
 func TestHandoffThatIsRefusedIsTold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{CopyStorageAll: true}))
 	m := told(t, c, b)
@@ -158,7 +159,7 @@ func TestHandoffThatIsRefusedIsTold(t *testing.T) {
 }
 
 func TestHandoffThatIsDeniedIsTold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	c.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.CallGrant.Path {
@@ -176,7 +177,7 @@ func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 
 // The destination's daemon dies before it has taken anything, and is not there again in time.
 func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	c.At.Set(func(_ context.Context, d *Daemon, p Point) {
 		if d.Host == b && p == (Point{Kind: "change", What: "lvchange -asy vg_san/vm1"}) {
@@ -191,7 +192,7 @@ func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
 
 // The other host cannot be asked: what this one knows is told all the same.
 func TestHandoffToldWithoutTheOtherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	told(t, c, a)
@@ -206,7 +207,7 @@ func TestHandoffToldWithoutTheOtherHost(t *testing.T) {
 
 // The daemon dies between the question and the answer, and at each later step: the story goes on.
 func TestHandoffIsToldAcrossRestarts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
@@ -230,7 +231,7 @@ func TestHandoffIsToldAcrossRestarts(t *testing.T) {
 
 // Nobody is told another's migrations by asking under its own name.
 func TestHandoffIsToldToItsOwnPeer(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	told(t, c, a)
@@ -244,7 +245,7 @@ func TestHandoffIsToldToItsOwnPeer(t *testing.T) {
 
 // The calls that hand over locks are in the journal of both hosts. The gate's announcements need no journal on the source.
 func TestCallsBetweenHostsAreJournalled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	ends(t, a, "un")

@@ -13,15 +13,17 @@ import (
 	"virtlvm/internal/command/all"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 var cutVariants = flag.Int("cuts.variants", 0, "run TestPowerCuts at every point, with this many variants of each command")
 
 // TestHostileDay runs commands at once, with cancellations and power cuts.
 func TestHostileDay(t *testing.T) {
-	t.Parallel()
+	suite.Shortened(t)
 	tally := admin.Tally{}
-	for seed := *adminSeed; seed < *adminSeed+*adminSequences; seed++ {
+	sequences := sequenceCount(t)
+	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			story, err := onSimulatedHosts(t, seed, func(sim *adminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, tally) })
 			if err != nil {
@@ -33,7 +35,7 @@ func TestHostileDay(t *testing.T) {
 		})
 	}
 	t.Logf("\n%s", tally)
-	if *adminSequences > 5 {
+	if sequences > 5 {
 		assert.NotZero(t, tally[admin.Restarts].Succeeded, "no guest was restarted automatically")
 	}
 }
@@ -41,9 +43,9 @@ func TestHostileDay(t *testing.T) {
 // TestPowerCuts cuts the power during each command type. It fails if a type is always refused. By default, it tests one
 // crash point per type. With -sweeps.sample, it tests only every fourth type.
 func TestPowerCuts(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for n, kind := range sortedKeys(all.All(deps.Deps{})) {
-		if sampled() && n%4 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
+		if suite.Sampled(t) && n%4 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {

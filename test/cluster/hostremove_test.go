@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -34,7 +35,7 @@ func listedHosts(t *testing.T, h *Host) (names []string) {
 }
 
 func TestHostRemove(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.b = f.hosts[1]
 		c, args := f.hosts[2], api.HostRemoveArgs{Host: "kvm-c"}
@@ -82,7 +83,7 @@ func TestHostRemove(t *testing.T) {
 }
 
 func TestHostRemoveCoversOneGeneration(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.Fail("kvm-c")
 		f.must(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-c"})
@@ -94,7 +95,7 @@ func TestHostRemoveCoversOneGeneration(t *testing.T) {
 }
 
 func TestHostRemoveRefusesAHostWithoutStorage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	for _, vg := range []string{"vg_san", "vg_two"} {
 		require.NoError(t, r.b.LVM.LockStop(vg))
@@ -105,7 +106,7 @@ func TestHostRemoveRefusesAHostWithoutStorage(t *testing.T) {
 }
 
 func TestHostRemoveChecksANewVolumeGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addDeadHost()
 	args := api.HostRemoveArgs{Host: "kvm-x"}
@@ -127,7 +128,7 @@ func TestHostRemoveChecksANewVolumeGroup(t *testing.T) {
 }
 
 func TestHostRemoveCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		r.a.Engine().Survey(ctx)
 		r.addDeadHost()

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/test/cluster/suite"
 )
 
 // inputs returns a directory with the descriptors of testdata/import, and small disks for them.
@@ -24,7 +25,7 @@ func inputs(t *testing.T) string {
 }
 
 func TestImportKeepsASettingOrSaysSo(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newImportRig(t), inputs(t)
 	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan", "prod")
 	addBridge(t, r.a, "1")
@@ -54,7 +55,7 @@ func TestImportKeepsASettingOrSaysSo(t *testing.T) {
 }
 
 func TestImportFindsProxmoxVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newImportRig(t), t.TempDir()
 	plan := func(lines string) (string, error) {
 		writeFiles(t, dir, map[string]string{"9.conf": "memory: 64\nvirtio0: fast:vm-9-disk-0\n" + lines})
@@ -80,7 +81,7 @@ func TestImportFindsProxmoxVolumes(t *testing.T) {
 }
 
 func TestImportDecompressesDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newImportRig(t), inputs(t)
 	a := api.GuestImportArgs{Source: dir + "/gzip-disk.ovf", VG: "vg_san"}
 	qemuTool(t, "qemu-io", "-c", "write -P 7 512k 64k", dir+"/a.vmdk")

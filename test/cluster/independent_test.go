@@ -11,11 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/engine/hold"
+	"virtlvm/test/cluster/suite"
 )
 
 // Whichever LVM command blocks on one VG, repeated passes keep adopting and converting in another.
 func TestSlowVGDoesNotDelayOthers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, slow := range []string{"^lvchange .*vg_san", "^lvs .*vg_san", "^vgs "} {
 		t.Run(slow, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

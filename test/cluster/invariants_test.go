@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -58,7 +59,7 @@ func whenBroken(t *testing.T, o Options, test func(c *Cluster)) (unsettled []str
 }
 
 func TestSharedForEverIsSeen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Peers = alwaysGood{deps.Peers} }}
 	bad := whenBroken(t, o, func(c *Cluster) {
 		require.Error(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, errors.New("refused"))}))
@@ -68,7 +69,7 @@ func TestSharedForEverIsSeen(t *testing.T) {
 }
 
 func TestLockLostUnderAGuestIsSeen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	bad := ""
 	whenBroken(t, Options{}, func(c *Cluster) {
 		a := c.Hosts["kvm-a"]
@@ -81,7 +82,7 @@ func TestLockLostUnderAGuestIsSeen(t *testing.T) {
 }
 
 func TestGuestThatIsNotSeenIsSeenToBeMissing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	o := Options{Break: func(_ *Daemon, deps *engine.Deps) { deps.Guests = blind{} }}
 	bad := whenBroken(t, o, func(*Cluster) { time.Sleep(2 * time.Minute) })
 	require.NotEmpty(t, bad)
@@ -89,7 +90,7 @@ func TestGuestThatIsNotSeenIsSeenToBeMissing(t *testing.T) {
 }
 
 func TestExclusiveIsAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	ex, sh := san.Held{Volume: "v/l", Lock: "ex", Active: true}, san.Held{Volume: "v/l", Lock: "sh", Active: true}
 	orphan := san.Held{Volume: "v/l", Lock: "orphan ex"}
 	for _, tt := range []struct {

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -64,7 +65,7 @@ func (r *rig) notAttached() {
 }
 
 func TestGuestAttach(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	// Another host only retains it.
@@ -92,7 +93,7 @@ func (r *rig) retain(name string) api.RetainRequest {
 }
 
 func TestGuestAttachCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, withData, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -101,7 +102,7 @@ func TestGuestAttachCrashes(t *testing.T) {
 }
 
 func TestGuestDetachCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		withData(r)
 		require.Equal(r.t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
@@ -115,7 +116,7 @@ func TestGuestDetachCrashes(t *testing.T) {
 
 // libvirt attaches the disk when it was asked once more already, and then refuses that.
 func TestGuestAttachLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	r.slow = true
@@ -126,7 +127,7 @@ func TestGuestAttachLate(t *testing.T) {
 
 // What fails is undone, in the definition as well.
 func TestGuestAttachFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		withData(r)
 		fault(r.t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data", Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n"})
@@ -139,7 +140,7 @@ func TestGuestAttachFails(t *testing.T) {
 }
 
 func TestGuestAttachCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, withData, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestAttach, attachArgs)
 		w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
@@ -154,7 +155,7 @@ func TestGuestAttachCancelled(t *testing.T) {
 
 // An image comes with what is below it.
 func TestGuestAttachImage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.template(san.Qcow2Image(3<<20, "", ""))
@@ -175,7 +176,7 @@ func TestGuestAttachImage(t *testing.T) {
 
 // A guest can write any header to its disk: QEMU opens what that names, and the guest could read it.
 func TestGuestAttachImageAboveAFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	r.volume("vg_two", "mid", rigSize)
@@ -201,7 +202,7 @@ func TestGuestAttachImageAboveAFile(t *testing.T) {
 
 // A guest that does not let go keeps the disk and its lock, and its definition.
 func TestGuestDetachClings(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
@@ -221,7 +222,7 @@ func TestGuestDetachClings(t *testing.T) {
 // What the guest has cannot be told just after it has let go of the disk: that is no failure, and
 // its definition follows.
 func TestGuestDetachUnseen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
@@ -235,7 +236,7 @@ func TestGuestDetachUnseen(t *testing.T) {
 }
 
 func TestGuestAttachRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	r.template(san.Qcow2Image(3<<20, "", ""))
@@ -273,7 +274,7 @@ func TestGuestAttachRefuses(t *testing.T) {
 // status until the volume is active; one that somebody has activated is held from then on, and
 // given up when it is detached.
 func TestPlainAttachDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	r.volume("vg_san", "data", rigSize)

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/hostfile"
+	"virtlvm/test/cluster/suite"
 )
 
 func (v virtOf) ForgetCheckpoints(_ context.Context, uuid, _ string) error {
@@ -68,7 +69,7 @@ func onFiles(h *Host, argv []string) (args []string) {
 }
 
 func TestBackupCreateOfStoppedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, b := newRig(t), new(newBackup)
 	r.images = &realImages{r: r}
 	b.stopped(r)
@@ -81,7 +82,7 @@ func TestBackupCreateOfStoppedGuest(t *testing.T) {
 }
 
 func TestBackupCreateFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, b := newRig(t), new(newBackup)
 	b.stopped(r)
 	planned := r.mustAsk(r.a, api.KindBackupCreate, b)
@@ -105,7 +106,7 @@ func TestBackupCreateFails(t *testing.T) {
 }
 
 func TestBackupCreateCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	b := new(newBackup)
 	eachCrash(t, b.running, func(t *testing.T, r *rig) {
 		if v := r.mustAsk(r.a, api.KindBackupCreate, b).end(); v.Outcome == command.Done {

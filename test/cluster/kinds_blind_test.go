@@ -9,13 +9,14 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
 // Each listing of the volumes fails in turn. A command that reports failure has had no effect, and names and deactivates
 // what it has left.
 func TestALookFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	old := func(r *rig) { r.volume("vg_two", "old", rigSize) }
 	for name, tt := range map[string]struct {
 		kind   string
@@ -40,7 +41,7 @@ func TestALookFails(t *testing.T) {
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				for nth, hit := 1, true; hit; nth++ {
-					if sampled() && nth%4 != 1 {
+					if suite.Sampled(t) && nth%4 != 1 {
 						continue
 					}
 					r := newRig(t)

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -72,7 +73,7 @@ func (r *rig) cloned(want bool, volumes ...string) {
 }
 
 func TestCloneKeepsSharedDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "iso", rigSize)
 	r.volume("vg_san", "quorum", rigSize)
@@ -87,7 +88,7 @@ func TestCloneKeepsSharedDisks(t *testing.T) {
 }
 
 func TestTemplateAndLinkedClone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.cloneSource()
 	r.rejects(api.KindGuestClone, linkedArgs, "'virtlvm volume template vg_san/vm1'")
@@ -111,7 +112,7 @@ func TestTemplateAndLinkedClone(t *testing.T) {
 }
 
 func TestTemplateSurvivesCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		r.completes(api.KindVolumeTemplate, templateArgs)
 		assert.ElementsMatch(t, []string{model.TagShared, "virtlvm.format=raw"}, r.tags("vg_san/vm1"))
@@ -120,7 +121,7 @@ func TestTemplateSurvivesCrashes(t *testing.T) {
 }
 
 func TestCloneRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.rejects(api.KindGuestClone, cloneArgs, "is running on kvm-a")
@@ -144,7 +145,7 @@ func TestCloneRefusals(t *testing.T) {
 }
 
 func TestCloneRollsBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for message, disturb := range map[string]func(*rig, *work){
 		"cancelled":                       func(_ *rig, w *work) { w.cancel("test") },
 		"definition of guest vm1 changed": func(r *rig, _ *work) { r.cloneSource(Disk{Path: "other"}) },
@@ -171,7 +172,7 @@ func TestCloneRollsBack(t *testing.T) {
 }
 
 func TestCloneIsAllOrNothing(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		r.volume("vg_two", "data", rigSize)
 		r.cloneSource(Disk{Path: "/dev/vg_two/data"})
@@ -183,7 +184,7 @@ func TestCloneIsAllOrNothing(t *testing.T) {
 }
 
 func TestCloneCopiesAFileToAVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := t.TempDir() + "/disk.qcow2"

@@ -15,10 +15,11 @@ import (
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/test/cluster/suite"
 )
 
 func TestColdStart(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for name, tt := range map[string]struct {
 		back []int
 		want []int
@@ -46,7 +47,7 @@ func TestColdStart(t *testing.T) {
 }
 
 func TestRestartPrefersTogetherToDown(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.hosts[2].unguarded.Store(true)
 		f.cut(f.a)
@@ -57,7 +58,7 @@ func TestRestartPrefersTogetherToDown(t *testing.T) {
 }
 
 func TestKeepApart(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.setMemory(f.hosts[1], 4096)
 		f.must(api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
@@ -75,7 +76,7 @@ func TestKeepApart(t *testing.T) {
 }
 
 func TestClusterBalance(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.calls("")
 		f.must(api.KindClusterBalance, api.BalanceArgs{})
@@ -95,7 +96,7 @@ func (oldQEMU) Provides(_ context.Context, v platform.Virtual) error {
 }
 
 func TestPlacementByHardware(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.must(api.KindClusterBalance, api.BalanceArgs{})
 		assert.Equal(t, []int{2, 3}, f.counts())
@@ -119,7 +120,7 @@ func TestPlacementByHardware(t *testing.T) {
 }
 
 func TestClusterShutdownAndStart(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.must(api.KindClusterBalance, api.BalanceArgs{})
 		f.add("deaf", 8)
@@ -149,7 +150,7 @@ func TestClusterShutdownAndStart(t *testing.T) {
 
 // A restart that no host can carry out would otherwise happen after the shutdown.
 func TestClusterShutdownCancelsRestarts(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.hosts[1].unguarded.Store(true)
 		f.hosts[2].unguarded.Store(true)
@@ -165,7 +166,7 @@ func TestClusterShutdownCancelsRestarts(t *testing.T) {
 }
 
 func TestClusterShutdownSurvivesItsDaemon(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		before, h := f.places(), f.hosts[2]
 		for _, kind := range []string{api.KindClusterShutdown, api.KindClusterStart} {

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -134,7 +135,7 @@ func (w *work) endsAs(want command.Outcome) string {
 }
 
 func TestColdMoveAndBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	assert.Contains(t, r.plan(r.a, api.KindGuestMove, coldMove), api.PlannedVolume{
 		Volume: coldTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
@@ -155,7 +156,7 @@ func TestColdMoveAndBack(t *testing.T) {
 }
 
 func TestColdMoveLocations(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for path, device := range map[string]string{
 		coldTPMDir + "/tpm1.2/tpm-00.permall":     "<tpm><backend type='emulator' version='1.2'/></tpm>",
 		"/srv/tpm/file":                           emulatedTPM("<source type='file' path='/srv/tpm/file'/>"),
@@ -173,7 +174,7 @@ func TestColdMoveLocations(t *testing.T) {
 }
 
 func TestColdMoveLeavesSharedState(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	r.volume("vg_san", "vars", rigSize)
 	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_san/vars'/></nvram>", emulatedTPM(""))
@@ -185,7 +186,7 @@ func TestColdMoveLeavesSharedState(t *testing.T) {
 }
 
 func TestColdMoveCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for _, cancelled := range []bool{false, true} {
 		eachCrash(t, withGuestState, func(t *testing.T, r *rig) {
 			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -213,7 +214,7 @@ func TestColdMoveCrashes(t *testing.T) {
 
 // Each event happens while the source's daemon is down, just before or after the state was first sent.
 func TestColdMoveInterrupted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	startOnB := func(r *rig) {
 		require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
 		r.putFile(r.b, coldTPM, "newer")
@@ -250,7 +251,7 @@ func TestColdMoveInterrupted(t *testing.T) {
 }
 
 func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	r.c.Cut.Set(func(_, _, path string) bool { return path == "/v1/peer/guest/state" })
 	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -266,7 +267,7 @@ func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 }
 
 func TestColdMoveToOlderRelease(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	r.b.release.Set(firstRelease)
 	_, err := r.ask(r.a, api.KindGuestMove, coldMove)
@@ -278,7 +279,7 @@ func TestColdMoveToOlderRelease(t *testing.T) {
 }
 
 func TestColdMovePlannedByOlderRelease(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	for _, want := range []command.Outcome{notDone, done} {
 		w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
@@ -292,7 +293,7 @@ func TestColdMovePlannedByOlderRelease(t *testing.T) {
 }
 
 func TestColdStateRouteRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	for request, want := range map[string]string{
 		`{"uuid":"` + UUID(2) + `","command":"k-1"}`:                                        "is not defined",
@@ -306,7 +307,7 @@ func TestColdStateRouteRefuses(t *testing.T) {
 }
 
 func TestMigrationPrerequisites(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	disk := func(device, children string) string {
 		return "<disk type='file' device='" + device + "'>" + children + "<target dev='sdb'/></disk>"
 	}
@@ -375,7 +376,7 @@ func TestMigrationPrerequisites(t *testing.T) {
 }
 
 func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	r.startVM1()
 	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
@@ -398,7 +399,7 @@ func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 }
 
 func TestColdMoveFollowsImageHeaders(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
 	r.putFile(r.a, "/srv/base", "1")

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -36,7 +37,7 @@ func (r *rig) copied(dst string) {
 }
 
 func TestVolumeCopy(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
 	assert.Equal(t, []command.Target{
@@ -68,7 +69,7 @@ func TestVolumeCopy(t *testing.T) {
 }
 
 func TestVolumeCopyCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs).end()
 		if v.Outcome == command.Done {
@@ -86,7 +87,7 @@ func TestVolumeCopyCrashes(t *testing.T) {
 
 // The copy fails, as where the disk is full or broken: what was made goes.
 func TestVolumeCopyFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs).end()
@@ -101,7 +102,7 @@ func TestVolumeCopyFails(t *testing.T) {
 }
 
 func TestVolumeCopyCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeCopy, copyArgs)
@@ -119,7 +120,7 @@ func TestVolumeCopyCancelled(t *testing.T) {
 
 // What reads differently from what was written is not a copy.
 func TestVolumeCopyDiffers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step == 2 {
@@ -140,7 +141,7 @@ func TestVolumeCopyDiffers(t *testing.T) {
 // The unit was killed, or the host rebooted: two samples of a copy that does not go on are
 // one that has vanished.
 func TestVolumeCopyVanishes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, why := range []job.Why{job.Lost, job.Rebooted} {
 		t.Run(string(why), func(t *testing.T) {
 			r := newRig(t)
@@ -170,7 +171,7 @@ func TestVolumeCopyVanishes(t *testing.T) {
 
 // A start that systemd carries out late, after its failure was taken for one, does nothing.
 func TestVolumeCopyStartedLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.jobs["kvm-a"].StartError = func(string) (bool, error) {
 		return true, api.NewError(api.KindUnknown, "systemd has not said in time that it is started")
@@ -188,7 +189,7 @@ func TestVolumeCopyStartedLate(t *testing.T) {
 // A destination that was there is never removed; while its content is neither the old nor
 // the new one it carries a tag, and no guest is started from it.
 func TestVolumeCopyOverwrites(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	args := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2", Overwrite: true}
 	rig := func(t *testing.T, size int64) *rig {
 		r := newRig(t)
@@ -262,7 +263,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 }
 
 func TestVolumeCopyFormats(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/q", ToFormat: "qcow2"}).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -286,7 +287,7 @@ func TestVolumeCopyFormats(t *testing.T) {
 }
 
 func TestVolumeCopyRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "vm2", rigSize)
 	for _, tt := range []struct {
@@ -332,7 +333,7 @@ func TestVolumeCopyRefuses(t *testing.T) {
 // A template that guests on both hosts read is copied shared; a disk that a guest writes is
 // not, whatever is said.
 func TestVolumeCopyShared(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	args := copyArgs
 	args.Shared = true
@@ -355,7 +356,7 @@ func TestVolumeCopyShared(t *testing.T) {
 
 // What was made is not removed where somebody else may need it.
 func TestHalfMadeVolumeStays(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		need func(*rig)
 		want string
@@ -409,7 +410,7 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 
 // The origin finds out what became of a copy from the tags, without the host that ran it.
 func TestVolumeCopyInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	investigate := func(r *rig, w *work) command.Verdict {
 		v, err := r.kind(r.b, api.KindVolumeCopy).Investigate(ctx, w.c)
 		require.NoError(r.t, err)
@@ -449,7 +450,7 @@ func (r *rig) expire() { r.c.Advance(200e9) }
 
 // What was copied over an old volume is not old; zeros are no content that a guest may start from.
 func TestSupersededWrittenOver(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -38,7 +39,7 @@ func (r *rig) leftHere(name string) {
 }
 
 func TestVolumeCreate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}).end()
 	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a" + notZeroed}, v)
@@ -59,7 +60,7 @@ func TestVolumeCreate(t *testing.T) {
 }
 
 func TestVolumeCreateOnTemplate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.template(san.Qcow2Image(3<<20, "", ""))
 	w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"})
@@ -105,7 +106,7 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 
 // Killed wherever it may be: the next daemon makes what is missing, or nothing is there.
 func TestVolumeCreateCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for name, args := range map[string]api.CreateArgs{
 		"raw":   {Volume: "vg_two/new", Size: rigSize},
 		"qcow2": {Volume: "vg_two/new", Backing: "vg_san/base"},
@@ -126,7 +127,7 @@ func TestVolumeCreateCrashes(t *testing.T) {
 
 // What fails is undone, wherever the daemon is killed on the way.
 func TestVolumeCreateFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) { r.template(san.Qcow2Image(3<<20, "", "")) }, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "create", ExitCode: 1, Stderr: "qemu-img: /dev/vg_two/new: Input/output error\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/base"}).end()
@@ -140,7 +141,7 @@ func TestVolumeCreateFails(t *testing.T) {
 }
 
 func TestVolumeCreateCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Format: "qcow2", Size: 3 << 20})
 		w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
@@ -158,7 +159,7 @@ func TestVolumeCreateCancelled(t *testing.T) {
 // What is made and can be neither taken nor removed is off, not active for nobody: others may
 // need it.
 func TestVolumeCreateLeavesNothingActive(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	key := "kvm-a-7"
 	made := strings.Join(lvm.CreateCmd("vg_two/new", rigSize, model.TagCommand+key, model.TagIncomplete+key).Argv(), " ")
 	for name, tt := range map[string]struct {
@@ -197,7 +198,7 @@ func TestVolumeCreateLeavesNothingActive(t *testing.T) {
 }
 
 func TestVolumeCreateRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.template(san.Qcow2Image(3<<20, "", ""))
 	for _, tt := range []struct {
@@ -262,7 +263,7 @@ func TestVolumeCreateRefuses(t *testing.T) {
 
 // The origin finds out from the tags what became of it.
 func TestVolumeCreateInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize})
 	investigate := func() command.Verdict {

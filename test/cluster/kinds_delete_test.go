@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -95,7 +96,7 @@ func (r *rig) returns(h *Host) {
 }
 
 func TestGuestDelete(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, before := range map[string]func(*rig){
 		"plain":      func(r *rig) { r.runOnce(r.b) },
 		"snapshots":  withBranches,
@@ -134,7 +135,7 @@ func TestGuestDelete(t *testing.T) {
 }
 
 func TestGuestDeleteKeepsWhatIsNotItsOwn(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	for _, lv := range []string{"both", "cluster", "iso", "medium", "shared-medium", "template", "base", "only-a"} {
 		r.volume("vg_san", lv, rigSize)
@@ -181,7 +182,7 @@ func TestGuestDeleteKeepsWhatIsNotItsOwn(t *testing.T) {
 
 // Without a definition, a restore knows the previous volume only by its name, which another volume may have by now.
 func TestGuestDeleteKeepsANamesakeOfARestoredDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.Add(t, 1)
@@ -193,7 +194,7 @@ func TestGuestDeleteKeepsANamesakeOfARestoredDisk(t *testing.T) {
 }
 
 func TestGuestDeleteAccountsForWhatARevertOrRestoreDropped(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	attach := func(r *rig) {
 		r.volume("vg_san", "data", rigSize)
 		r.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Format: "raw"})
@@ -228,7 +229,7 @@ func TestGuestDeleteAccountsForWhatARevertOrRestoreDropped(t *testing.T) {
 }
 
 func TestGuestDeleteRemovesItsEjectedMedium(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	iso := t.TempDir() + "/install.iso"
@@ -240,7 +241,7 @@ func TestGuestDeleteRemovesItsEjectedMedium(t *testing.T) {
 }
 
 func TestGuestDeleteKeepsTheChainOfAnotherGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withSnapshot(r)
 	r.completes(api.KindSnapshotCreate, ofVM1("two"))
@@ -258,7 +259,7 @@ func TestGuestDeleteKeepsTheChainOfAnotherGuest(t *testing.T) {
 }
 
 func TestGuestDeleteKeepsVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withEverything(r)
 	chain := r.declared(r.a)[0]
@@ -279,7 +280,7 @@ func TestGuestDeleteKeepsVolumes(t *testing.T) {
 }
 
 func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.undefine(r.b)
 	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + UUID(7) + "'/></encryption>"})
@@ -299,7 +300,7 @@ func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte)
 }
 
 func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.c.Net.Set(olderUses{direct{r.c}})
 	r.b.release.Set(firstRelease)
@@ -313,7 +314,7 @@ func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
 
 // A host that cannot apply a notice says so, and tries again.
 func TestNoticeWaitsForARunningGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.fails(r.b)
 	r.completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
@@ -328,7 +329,7 @@ func TestNoticeWaitsForARunningGuest(t *testing.T) {
 }
 
 func TestGuestDeleteRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct {
 		before func(*rig)
 		args   api.GuestDeleteArgs
@@ -362,7 +363,7 @@ func TestGuestDeleteRefuses(t *testing.T) {
 }
 
 func TestGuestDeleteChecksAgainUnderTheLocks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, meanwhile := range map[string]func(*rig){
 		"started":  func(r *rig) { r.startOn(r.b) },
 		"shared":   func(r *rig) { define(r.t, r.b, "other", 2, Disk{Path: "vm1"}) },
@@ -394,7 +395,7 @@ func TestGuestDeleteChecksAgainUnderTheLocks(t *testing.T) {
 }
 
 func TestGuestDeleteWhileAHostIsDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			t.Parallel()
@@ -427,7 +428,7 @@ func TestGuestDeleteWhileAHostIsDown(t *testing.T) {
 
 // A guest that is restored with its UUID must survive the notice for the host that missed its deletion.
 func TestGuestReturnsAfterItsDeletion(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.fails(r.b)
 	r.completes(api.KindGuestDelete, deleteVM1)
@@ -442,7 +443,7 @@ func TestGuestReturnsAfterItsDeletion(t *testing.T) {
 }
 
 func TestGuestDeleteInAFullVolumeGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	_, free, err := r.a.Engine().ExtentSize(ctx, "vg_san")
 	require.NoError(t, err)
@@ -454,7 +455,7 @@ func TestGuestDeleteInAFullVolumeGroup(t *testing.T) {
 }
 
 func TestGuestDeleteDiscards(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	data, err := os.Open(r.data("vg_san/vm1")) // remains readable after the removal
 	require.NoError(t, err)
@@ -470,7 +471,7 @@ func TestGuestDeleteDiscards(t *testing.T) {
 }
 
 func TestGuestDeleteZeroes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.zeroFirst = "vg_san"
 	data, err := os.Open(r.data("vg_san/vm1")) // remains readable after the removal
@@ -499,7 +500,7 @@ func TestGuestDeleteZeroes(t *testing.T) {
 }
 
 func TestGuestDeleteCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	before := func(r *rig) {
 		withGuestState(r)
 		r.completes(api.KindGuestRegister, vm1Args)
@@ -535,7 +536,7 @@ func TestGuestDeleteCrashes(t *testing.T) {
 
 // The executor fails for good at each step. Another host reports the truth, and finishes the deletion.
 func TestGuestDeleteIsRepeatedElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		r.completes(api.KindGuestRegister, vm1Args)
 		withSnapshot(r)
@@ -558,7 +559,7 @@ func TestGuestDeleteIsRepeatedElsewhere(t *testing.T) {
 
 // A command that continues after an outage must not remove a guest that was rescued meanwhile.
 func TestGuestDeleteSparesARescuedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindGuestDelete, deleteVM1)
 	require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))

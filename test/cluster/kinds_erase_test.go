@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -54,7 +55,7 @@ func brokenStep(n int) san.Fault {
 }
 
 func TestVolumeErase(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	data := r.data("vg_san/old")
@@ -77,7 +78,7 @@ func TestVolumeErase(t *testing.T) {
 func sorted(all []string) []string { return slices.Sorted(slices.Values(all)) }
 
 func TestVolumeDelete(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		args      api.DeleteArgs
 		zeroFirst string
@@ -114,7 +115,7 @@ func TestVolumeDelete(t *testing.T) {
 }
 
 func TestVolumeEraseCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs).end()
 		r.released(r.a)
@@ -132,7 +133,7 @@ func TestVolumeEraseCrashes(t *testing.T) {
 }
 
 func TestVolumeDeleteCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for name, args := range map[string]api.DeleteArgs{"zeroed": deleteArgs, "as it is": {Volume: "vg_san/old"}} {
 		t.Run(name, func(t *testing.T) {
 			eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
@@ -160,7 +161,7 @@ func TestVolumeDeleteCrashes(t *testing.T) {
 
 // The disk breaks: the error is told, the volume kept, marked, and not removed.
 func TestVolumeDeleteFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
 		fault(t, r.c, brokenStep(4))
 		v := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs).end()
@@ -189,7 +190,7 @@ func (d stepDevice) ReadAt(into []byte, offset int64) (int, error) {
 
 // Another host goes on where the first one has come to.
 func TestVolumeEraseResumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	broken := func(t *testing.T) *rig {
 		r := newRig(t)
 		eraseRig(r)
@@ -250,7 +251,7 @@ func TestVolumeEraseResumes(t *testing.T) {
 var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cancelled: operator uid 1000; (0 B|[12].00 MiB) of 8.00 MiB were zeroed`)
 
 func TestVolumeEraseCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, eraseRig, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
 		w := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs)
@@ -275,7 +276,7 @@ func TestVolumeEraseCancelled(t *testing.T) {
 
 // The host goes down in the midst of it: what it had written down counts, there and elsewhere.
 func TestVolumeEraseRebooted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard", Match: fmt.Sprint("--offset ", 2*eraseStep)})
@@ -309,7 +310,7 @@ func TestVolumeEraseRebooted(t *testing.T) {
 // The host goes down when all is zeros and the volume not removed yet. Until it is back somebody
 // has put something else on it: that is not removed.
 func TestVolumeDeleteComesTooLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	w := r.mustAsk(r.a, api.KindVolumeDelete, deleteArgs)
@@ -332,7 +333,7 @@ func TestVolumeDeleteComesTooLate(t *testing.T) {
 // The offset is written down at most every 30 seconds, and at once by a daemon that has not
 // written it yet.
 func TestVolumeEraseMarks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	w := r.mustAsk(r.a, api.KindVolumeErase, eraseArgs)
@@ -368,7 +369,7 @@ func TestVolumeEraseMarks(t *testing.T) {
 }
 
 func TestVolumeEraseRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	both := func(want string, volume string) {
@@ -451,7 +452,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 
 // What changes while it is zeroed keeps the volume.
 func TestVolumeDeleteIsOvertaken(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		meanwhile func(*rig) error
 		want      string
@@ -524,7 +525,7 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 
 // A volume is removed, and then nobody can tell what this host has: it is removed all the same.
 func TestVolumeDeleteAndNobodyCanLook(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	blind := 0

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/test/cluster/suite"
 )
 
 var flattenArgs = api.FlattenArgs{Volume: "vg_san/top"}
@@ -72,7 +73,7 @@ func (m *diskModel) verifyFlat() {
 }
 
 func TestFlattenLinkedClone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, thin := range []bool{false, true} {
 		stoppedAndRunning(t, fmt.Sprint("thin=", thin), func(t *testing.T, live bool) {
 			m := linkedClone(newRig(t), thin)
@@ -99,7 +100,7 @@ func TestFlattenLinkedClone(t *testing.T) {
 
 // The record of the snapshots is lost, so their layers keep tags that nothing else removes.
 func TestFlattenLeftoverLayers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, kind := range []string{"raw", "thin", storage.LUKS} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
 			m := twoSnapshots(newRig(t), kind)
@@ -125,7 +126,7 @@ func TestFlattenLeftoverLayers(t *testing.T) {
 }
 
 func TestFlattenUnattachedVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	m.undefine(m.a)
 	m.undefine(m.b)
@@ -135,7 +136,7 @@ func TestFlattenUnattachedVolume(t *testing.T) {
 }
 
 func TestFlattenOverFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	overlay := func(file string) {
 		qemuTool(t, "qemu-img", "rebase", "-u", "-F", "raw", "-b", file, m.data("vg_san/top"))
@@ -150,7 +151,7 @@ func TestFlattenOverFile(t *testing.T) {
 }
 
 func TestFlattenRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	top := api.Image{Path: "/dev/vg_san/top", Format: "qcow2"}
 	m.volume("vg_san", "other", rigSize)
@@ -174,7 +175,7 @@ func TestFlattenRefusals(t *testing.T) {
 }
 
 func TestFlattenInterrupted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for reason, interrupt := range map[string]func(*diskModel, *work){
 		"it was cancelled": func(_ *diskModel, w *work) { w.cancel("by the operator") },
 		"stopped running":  func(m *diskModel, _ *work) { m.power(false) },
@@ -196,7 +197,7 @@ func TestFlattenInterrupted(t *testing.T) {
 
 // QEMU removes the backing image from the header before it writes the tables of what it has pulled.
 func TestFlattenWhoseGuestCrashesAtTheEnd(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
@@ -214,7 +215,7 @@ func TestFlattenWhoseGuestCrashesAtTheEnd(t *testing.T) {
 
 // Without the tag, the former backing volume may have been deleted or reused.
 func TestFlattenDoesNotRelinkAReleasedImage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
@@ -229,7 +230,7 @@ func TestFlattenDoesNotRelinkAReleasedImage(t *testing.T) {
 
 // virsh leaves the tag and the definitions on other hosts behind.
 func TestFlattenAfterVirshBlockPull(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.power(true)
 	require.NoError(t, m.blockPull(m.a, "vm1", "vda"))
@@ -240,7 +241,7 @@ func TestFlattenAfterVirshBlockPull(t *testing.T) {
 
 // A host has missed the command, and the former backing volume has other content by now.
 func TestFlattenIgnoresOutdatedChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	require.NoError(t, os.WriteFile(m.data("vg_san/vm1"), make([]byte, rigSize), 0o600))
 	m.want = m.read("vm1")
@@ -253,7 +254,7 @@ func TestFlattenIgnoresOutdatedChain(t *testing.T) {
 }
 
 func TestFlattenChainThatOnlyDefinitionsName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), true)
 	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
 	m.changeLV("--deltag", model.TagBacking+m.lookUp("vg_san/vm1").ID.LV, "vg_san/top")
@@ -261,7 +262,7 @@ func TestFlattenChainThatOnlyDefinitionsName(t *testing.T) {
 }
 
 func TestFlattenSurvivesCrash(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		var m *diskModel
 		eachCrash(t, func(r *rig) {
@@ -279,7 +280,7 @@ func TestFlattenSurvivesCrash(t *testing.T) {
 }
 
 func TestFlattenRegisteredGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		m := linkedClone(newRig(t), true)
 		m.undefine(m.b)

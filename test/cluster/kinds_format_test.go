@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -29,7 +30,7 @@ func undefine(t *testing.T, h *Host) {
 
 // Only the definition says that a disk is an image, as of every guest that was made before virtlvm came.
 func TestImageByDefinitionAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	shrink := api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize / 4, Shrink: true}
 	for name, on := range map[string]string{"here": "kvm-a", "on another host": "kvm-b"} {
 		t.Run("made smaller, defined "+name, func(t *testing.T) {
@@ -120,7 +121,7 @@ func TestImageByDefinitionAlone(t *testing.T) {
 
 // A guest that is still defined elsewhere with a volume that was moved must not start from what is copied there next.
 func TestSupersededAndStillNamed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "monday", rigSize)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end().Outcome)
@@ -136,7 +137,7 @@ func TestSupersededAndStillNamed(t *testing.T) {
 
 // A snapshot of what was moved away would be as old for ever.
 func TestSnapshotOfASuperseded(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end().Outcome)
 	_, err := r.ask(r.a, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_san/snap"})
@@ -145,7 +146,7 @@ func TestSnapshotOfASuperseded(t *testing.T) {
 
 // A guest that does not let go of a disk migrates with it.
 func TestGuestDetachAndItMigrates(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
@@ -161,7 +162,7 @@ func TestGuestDetachAndItMigrates(t *testing.T) {
 
 // It is shut down, since it does not let go: its definition follows.
 func TestGuestDetachAndItEnds(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
@@ -177,7 +178,7 @@ func TestGuestDetachAndItEnds(t *testing.T) {
 
 // Where the volume cannot be tagged the disk goes all the same.
 func TestGuestDetachImageWithoutTags(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.image("vg_san/data")

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -119,7 +120,7 @@ func (r *programRig) provisionStory() {
 }
 
 func TestGuestCreateFromEachSource(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	file := t.TempDir() + "/disk.img"
 	require.NoError(t, os.WriteFile(file, patternData, 0o600))
 	for name, change := range map[string]func(*api.GuestCreateArgs){
@@ -144,7 +145,7 @@ func TestGuestCreateFromEachSource(t *testing.T) {
 }
 
 func TestGuestCreateCopiesTheInstallationMedium(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	iso := t.TempDir() + "/install.iso"
@@ -160,7 +161,7 @@ func TestGuestCreateCopiesTheInstallationMedium(t *testing.T) {
 }
 
 func TestGuestCreateFitsAllHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addTemplate()
 	r.setPlatform(r.b, func(h *platform.Host) {
@@ -176,7 +177,7 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 }
 
 func TestNewGuestHardwareChoices(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addTemplate()
 	r.setPlatform(r.b, func(h *platform.Host) { h.Deprecated = []string{"pc-i440fx-10.0"} }, "default")
@@ -203,7 +204,7 @@ func (strictComparison) Provides(_ context.Context, needs platform.Virtual) erro
 }
 
 func TestStartIsTriedIfEveryHostFailsOnlyTheCPUComparison(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addTemplate()
 	r.completes(api.KindGuestCreate, createArgs())
@@ -223,7 +224,7 @@ func TestStartIsTriedIfEveryHostFailsOnlyTheCPUComparison(t *testing.T) {
 }
 
 func TestGuestCreateRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addTemplate()
 	r.defineOn(r.b, XML("remote", UUID(2)))
@@ -272,7 +273,7 @@ func TestGuestCreateRefusals(t *testing.T) {
 }
 
 func TestGuestCreateRollsBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for message, disturb := range map[string]func(*rig, *work){
 		"cancelled":               func(_ *rig, w *work) { w.cancel("test") },
 		"already exists on kvm-b": func(r *rig, _ *work) { r.defineOn(r.b, XML("web", UUID(2))) },
@@ -296,7 +297,7 @@ func TestGuestCreateRollsBack(t *testing.T) {
 }
 
 func TestGuestCreateIsAllOrNothing(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, (*rig).addTemplate, func(_ *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestCreate, createArgs()).end()
 		r.created(v.Outcome == command.Done || r.kill.hit == "", "web", "vg_san/web-vda", "vg_san/web-vdb")
@@ -304,7 +305,7 @@ func TestGuestCreateIsAllOrNothing(t *testing.T) {
 }
 
 func TestCloneGetsANewInstanceID(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.addTemplate()
@@ -321,7 +322,7 @@ func TestCloneGetsANewInstanceID(t *testing.T) {
 
 // The command is submitted on one host, runs on the other, and is followed by ha.enable and guest.start.
 func TestUserDataReachesOnlyTheSeed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		const password = "correct-horse"
 		r := &programRig{rig: newRig(t)}
@@ -370,7 +371,7 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 }
 
 func TestGuestCreateStartsWithoutKVM(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.addTemplate()
 	r.setMemory(r.a, 100)

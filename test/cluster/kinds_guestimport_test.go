@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/platform"
+	"virtlvm/test/cluster/suite"
 )
 
 const (
@@ -119,7 +120,7 @@ func devicesOf(t *testing.T, definition string) string {
 }
 
 func TestGuestImportOVA(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	a := packOVA(t, intact)
 	p, w, err := r.planImport(a, false)
@@ -156,7 +157,7 @@ func (r *rig) fakePrograms(answer func(h *Host, argv []string, stdout io.Writer)
 }
 
 func TestGuestImportChoosesDevices(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newImportRig(t), t.TempDir()
 	qemuTool(t, "qemu-img", "create", "-f", "vmdk", dir+"/image", "1M")
 	r.fakePrograms(func(h *Host, argv []string, stdout io.Writer) (int, bool) {
@@ -191,7 +192,7 @@ func TestGuestImportChoosesDevices(t *testing.T) {
 }
 
 func TestGuestImportKeepsFirmwareAndTakesNothingElseFromADefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	a := rawSource(t, `<emulator>/hostile</emulator><tpm><backend type='passthrough'><device path='/hostile'/></backend></tpm>
 		<serial type='file'><source path='/hostile'/></serial><hostdev><source><block>/hostile</block></source></hostdev></devices>
@@ -208,7 +209,7 @@ func TestGuestImportKeepsFirmwareAndTakesNothingElseFromADefinition(t *testing.T
 }
 
 func TestGuestImportMapsNetworks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan")
 	a := rawSource(t, nicWith(importedMAC, "lan")+nicWith("00:50:56:00:00:02", "VLAN=7, prod"))
@@ -232,7 +233,7 @@ func TestGuestImportMapsNetworks(t *testing.T) {
 }
 
 func TestGuestImportRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	ova, cut := packOVA(t, intact), packOVA(t, intact)
 	require.NoError(t, os.Truncate(cut.Source, 20000))
@@ -266,7 +267,7 @@ func TestGuestImportRefusals(t *testing.T) {
 }
 
 func TestGuestImportRollsBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	fails := func(a api.GuestImportArgs, at int, disturb func(job string) error, want string) {
 		r.jobs["kvm-a"].Gate = func(job string, step int) {
@@ -294,7 +295,7 @@ func TestGuestImportRollsBack(t *testing.T) {
 }
 
 func TestGuestImportCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	w := r.mustAsk(r.a, api.KindGuestImport, packOVA(t, intact))
 	w.begun = true
@@ -305,7 +306,7 @@ func TestGuestImportCancelled(t *testing.T) {
 }
 
 func TestGuestImportIsAllOrNothing(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	a := rawSource(t, nicWith(importedMAC, "default"))
 	eachCrash(t, func(r *rig) { r.images = &realImages{r: r} }, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestImport, a).end()
@@ -317,7 +318,7 @@ func TestGuestImportIsAllOrNothing(t *testing.T) {
 }
 
 func TestGuestImportConverts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newImportRig(t)
 	r.fakePrograms(func(_ *Host, argv []string, _ io.Writer) (int, bool) { return 0, argv[0] == "virt-v2v-in-place" })
 	a := packOVA(t, intact)

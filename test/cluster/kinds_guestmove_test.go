@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -75,7 +76,7 @@ func (r *rig) allCatchUp(s command.Status) {
 }
 
 func TestGuestMoveOff(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
@@ -93,7 +94,7 @@ func TestGuestMoveOff(t *testing.T) {
 }
 
 func TestGuestMoveOffCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, (*rig).threeDisks, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
 		if v.Outcome != command.Done {
@@ -105,7 +106,7 @@ func TestGuestMoveOffCrashes(t *testing.T) {
 
 // The second of two disks cannot be copied: the first stays where it was, too.
 func TestGuestMoveOffFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1, Stderr: "qemu-img: error while reading at byte 0: Input/output error\n"})
@@ -117,7 +118,7 @@ func TestGuestMoveOffFails(t *testing.T) {
 
 // The guest record moves with the disks, in a second part that the failure aborts.
 func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: "vg_two", Stderr: "  Insufficient free space\n"})
 	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
@@ -128,7 +129,7 @@ func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
 
 // Hours after the volumes were made the name of the second one is another volume's: that is not written over.
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
@@ -149,7 +150,7 @@ func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 }
 
 func TestGuestMoveRunning(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	r.startVM1()
@@ -176,7 +177,7 @@ func TestGuestMoveRunning(t *testing.T) {
 }
 
 func TestGuestMoveRunningCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 		w.tick = r.allCatchUp
@@ -192,7 +193,7 @@ func TestGuestMoveRunningCrashes(t *testing.T) {
 }
 
 func TestGuestMoveRunningCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
 		w.tick = func(command.Status) { w.cancel("operator uid 0") }
@@ -204,7 +205,7 @@ func TestGuestMoveRunningCancelled(t *testing.T) {
 
 // The copy of one disk is aborted: that of the other has no use any more.
 func TestGuestMoveRunningAborted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	r.startVM1()
@@ -236,7 +237,7 @@ func (r *rig) plan(h *Host, kind string, args any) []api.PlannedVolume {
 }
 
 func TestPlans(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	off := "another volume group; the guest is shut off: qemu-img copies and verifies the data"
@@ -270,7 +271,7 @@ func TestPlans(t *testing.T) {
 }
 
 func TestGuestMoveRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	for _, tt := range []struct {
@@ -293,7 +294,7 @@ func TestGuestMoveRefuses(t *testing.T) {
 
 // Two disks of one name in different volume groups cannot both keep it.
 func TestGuestMoveOntoOneName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.NoError(t, r.c.SAN.AddVG(san.VGSpec{Name: "vg_three"}))
 	r.volume("vg_three", "vm1", rigSize)
@@ -306,7 +307,7 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody
 // but a person can tell what shall become of that.
 func TestGuestMoveOffHalfDecided(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, written := range map[string]bool{"the daemon dies": false, "the host dies": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -340,7 +341,7 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 
 // It dies when the first copy is called complete: by then all sources were given up, and the second one is removed.
 func TestGuestMoveOffAndASourceGoes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.threeDisks()
 	r.mortal()
@@ -373,7 +374,7 @@ func (r *rig) isDefined(h *Host) bool {
 
 // A guest that is off goes with the lock that its host has kept.
 func TestGuestMoveToHostOff(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		require.Equal(r.t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).end().Outcome)
 		require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
@@ -401,7 +402,7 @@ func TestGuestMoveToHostOff(t *testing.T) {
 }
 
 func TestGuestMigrateOffline(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	offline := api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}
 	require.NoError(t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -81,7 +82,7 @@ func (r *rig) linearSnapshots(h *Host, n int) {
 }
 
 func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	const name = `a <b> & "c"/$(d)`
 	r.cloneSource()
@@ -123,7 +124,7 @@ func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
 }
 
 func TestGuestSnapshotOfRunningGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.withAgent()
 	r.startVM1()
@@ -139,7 +140,7 @@ func TestGuestSnapshotOfRunningGuest(t *testing.T) {
 }
 
 func TestGuestSnapshotRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.rejects(api.KindSnapshotCreate, ofVM1("a\nb"), "invalid snapshot name")
 	r.rejects(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "other"}, "not defined")
@@ -167,7 +168,7 @@ func TestGuestSnapshotRefusals(t *testing.T) {
 }
 
 func TestGuestSnapshotAfterManualCommit(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withSnapshot(r)
 	r.tag("vg_san/vm1", model.TagModified)
@@ -179,7 +180,7 @@ func TestGuestSnapshotAfterManualCommit(t *testing.T) {
 }
 
 func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_two", "data", rigSize)
 	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
@@ -203,7 +204,7 @@ func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
 }
 
 func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	first, second := r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")), r.mustAsk(r.b, api.KindSnapshotCreate, ofVM1("two"))
 	first.begun = true
@@ -215,7 +216,7 @@ func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 }
 
 func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := r.data("vg_san/vm1")
@@ -238,7 +239,7 @@ func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
 
 // The daemon is killed at each step. It either restarts, or its host stays down until the other has repaired the guest.
 func TestGuestSnapshotSurvivesCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for name, c := range map[string]struct {
 		kind     string
 		before   func(*rig)

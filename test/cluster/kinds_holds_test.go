@@ -12,13 +12,14 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // The journal of kvm-a is found corrupt while a job works there for kvm-c: the volumes stay the
 // command's until the job has ended, and no longer. Only then kvm-c can find out what has become of
 // it, without a person.
 func TestHoldsOfALostRow(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, name := range []string{"copy", "erase", "move, off", "snapshot"} {
 		k := longKinds()[name]
 		k.after = func(r *rig) {
@@ -61,7 +62,7 @@ func moveRunning(t *testing.T, then func(*rig, *manager, api.Command)) {
 
 // libvirt copies on for a command that nobody knows any more: the guest has both volumes itself.
 func TestHoldsOfALostMove(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	moveRunning(t, func(r *rig, _ *manager, _ api.Command) {
 		r.a.loseJournal()
 		time.Sleep(10 * time.Minute)
@@ -75,7 +76,7 @@ func TestHoldsOfALostMove(t *testing.T) {
 
 // After a manual pivot, only the administrator knows the current volume. Resolving the command releases its holds.
 func TestHoldsOfAResolvedCommand(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	moveRunning(t, func(r *rig, m *manager, c api.Command) {
 		synctest.Wait()
 		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))

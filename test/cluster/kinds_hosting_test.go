@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -154,7 +155,7 @@ func (f *fakeRegistry) SetStopped(context.Context, string) error {
 }
 
 func TestHostingStartAndStop(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "deaf")
 	start := func(a api.StartArgs) string { return r.do(r.third, api.KindGuestStart, a) }
 	stop := func(a api.StopArgs) string { return r.do(r.third, api.KindGuestStop, a) }
@@ -181,7 +182,7 @@ func TestHostingStartAndStop(t *testing.T) {
 }
 
 func TestHostingWithASilentHostAndARegistry(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	registry := &fakeRegistry{allowed: []string{"kvm-b"}}
 	r.registry = registry
@@ -204,7 +205,7 @@ func TestHostingWithASilentHostAndARegistry(t *testing.T) {
 }
 
 func TestHostingDrainAndRestore(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "vm1", "vm2", "vm3", "vm4")
 	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir+"/state")
 	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
@@ -232,7 +233,7 @@ func TestHostingDrainAndRestore(t *testing.T) {
 }
 
 func TestHostingDrainRetriesOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for failures, want := range map[int32]string{1: "^kvm-a is drained", 2: `^failed: .*not migrated: vm2 \(.*migrated vm1 to kvm-b`} {
 		r := newHostingRig(t, "vm1", "vm2")
 		var tries atomic.Int32
@@ -247,7 +248,7 @@ func TestHostingDrainRetriesOnce(t *testing.T) {
 }
 
 func TestHostingDrainInterrupted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		disturb func(r *hostingRig, id int64, open func())
 		want    string
@@ -281,7 +282,7 @@ func TestHostingDrainInterrupted(t *testing.T) {
 
 // The power fails between the acceptance of a drain and its first step.
 func TestHostingInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "vm1", "vm2")
 	drain := r.mustAsk(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
 	restore := r.mustAsk(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})

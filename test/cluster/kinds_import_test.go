@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // withImageFile points the arguments of an import at a new raw image, or those of an export at an unused name.
@@ -51,7 +52,7 @@ func (r *rig) importAsRoot(a api.ImportArgs) string {
 }
 
 func TestVolumeImportImages(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	dir := t.TempDir() + "/"
@@ -111,7 +112,7 @@ func TestVolumeImportImages(t *testing.T) {
 }
 
 func TestVolumeImportInterrupted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	var a api.ImportArgs
 	withImageFile(&a)(r)
@@ -135,7 +136,7 @@ func TestVolumeImportInterrupted(t *testing.T) {
 }
 
 func TestVolumeImportCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	var a api.ImportArgs
 	eachCrash(t, withImageFile(&a), func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
@@ -148,7 +149,7 @@ func TestVolumeImportCrashes(t *testing.T) {
 }
 
 func TestVolumeExportFormat(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	file := t.TempDir() + "/vm1"

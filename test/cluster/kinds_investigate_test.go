@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job/jobtest"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -117,7 +118,7 @@ func image(r *rig) {
 // The executor's host dies when it is done, or before it has begun; its origin may have heard
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range lostKinds(t.TempDir()) {
 		for _, ended := range []bool{true, false} {
 			t.Run(name+map[bool]string{true: " done", false: " never begun"}[ended], func(t *testing.T) {
@@ -176,7 +177,7 @@ func unseen(t *testing.T, c *Cluster, host, vg string) {
 
 // An executor that lives and has lost its journal: its guest has not ended with it.
 func TestInvestigatedOfAHostThatLives(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_two", "data", rigSize)
 	r.startVM1()
@@ -203,7 +204,7 @@ func TestInvestigatedOfAHostThatLives(t *testing.T) {
 
 // The same of a resize, which may be under way for as long as that host has the volume.
 func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	investigate := func() command.Verdict {
@@ -224,7 +225,7 @@ func TestResizeInvestigatedOfAHostThatLives(t *testing.T) {
 
 // A volume that a guest holds on another host is no sign that the executor is still at work.
 func TestInvestigatedWhileAnotherHostHoldsTheVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t, "kvm-c")
 	r.startOn(r.b)
 	args := json.RawMessage(`{"volume":"vg_san/vm1"}`)
@@ -247,7 +248,7 @@ func TestInvestigatedWhileAnotherHostHoldsTheVolume(t *testing.T) {
 // Without lvmlockd no lease tells which hosts are alive: a destination that does not answer may
 // run the guest, until somebody has said that it is off.
 func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, VGs: []san.VGSpec{{Name: "vg_plain", LockType: san.LockNone}}})
 	c.Members("vg_plain")
 	r := &rig{t: t, c: c, a: c.Hosts["kvm-a"], b: c.Hosts["kvm-b"], jobs: map[string]*jobtest.InProcess{"kvm-a": {}}, kill: &killer{}}
@@ -274,7 +275,7 @@ func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 
 // A host of a lockspace that cannot be read is not asked, and may run the guest.
 func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	investigate := func() command.Verdict {
 		v, err := r.kind(r.a, api.KindGuestMigrate).Investigate(ctx, command.Command{

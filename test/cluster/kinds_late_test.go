@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -34,7 +35,7 @@ func (w *work) comesBack(meanwhile func()) command.Verdict {
 // A host goes down when a copy is compared, and its origin says that it has failed. When it is
 // back somebody copies once more, as was said: the volume is incomplete until that is at its end.
 func TestVolumeCopyComesTooLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	again := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/copy", Overwrite: true}
 	for name, there := range map[string]bool{"made by it": false, "there before": true} {
 		t.Run(name, func(t *testing.T) {
@@ -82,7 +83,7 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 
 // The same of a snapshot, which it has made itself.
 func TestVolumeSnapshotComesTooLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	var next *work
 	v := r.mustAsk(r.a, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_san/copy"}).comesBack(func() {
@@ -98,7 +99,7 @@ func TestVolumeSnapshotComesTooLate(t *testing.T) {
 
 // The same of an erasure: what the volume carries since then is not what it has to tell.
 func TestVolumeEraseComesTooLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	toQcow2 := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true, Format: "raw", ToFormat: "qcow2"}
 	large := func(r *rig) {
 		r.volume("vg_san", "old", 2*rigSize)
@@ -155,7 +156,7 @@ func TestVolumeEraseComesTooLate(t *testing.T) {
 // A host goes down when it is to make a volume smaller. When it is back, days later, somebody else may have
 // made that larger, or filled it: it is not cut.
 func TestVolumeResizeComesTooLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	half := api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize / 2, Shrink: true}
 	for name, tt := range map[string]struct {
 		args      api.ResizeArgs
@@ -188,7 +189,7 @@ func TestVolumeResizeComesTooLate(t *testing.T) {
 // Where a volume that is to be deleted was zeroed by an earlier command, and has changed since
 // this one was asked for, it is not removed unzeroed.
 func TestVolumeDeleteOfAnErased(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	_, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-6", "--addtag", "virtlvm.erased=kvm-a-6:8388608", "vg_san/old")
@@ -203,7 +204,7 @@ func TestVolumeDeleteOfAnErased(t *testing.T) {
 
 // A volume that is all zeros already only loses its tags when it is erased.
 func TestVolumeEraseOfAnErased(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "blkdiscard", Nth: 9, ExitCode: 1, Stderr: "blkdiscard: BLKDISCARD ioctl failed: Operation not supported\n"})
@@ -220,7 +221,7 @@ func TestVolumeEraseOfAnErased(t *testing.T) {
 // A deletion that is tried again, since another host does not answer, keeps the volume from
 // everybody else. One that has lost it removes nothing: somebody may have written to it.
 func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	remove, over := api.DeleteArgs{Volume: "vg_san/old"}, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}
 	t.Run("tried again", func(t *testing.T) {
 		r := newRig(t)
@@ -258,7 +259,7 @@ func TestVolumeDeleteKeepsOthersOut(t *testing.T) {
 
 // What runs inside of the daemon and was cancelled before it had done anything does nothing.
 func TestCancelledInside(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		kind string
 		args any
@@ -291,7 +292,7 @@ func TestCancelledInside(t *testing.T) {
 // A host fails during a copy, and an administrator starts to overwrite the incomplete destination. When the host returns,
 // no command may remove that volume.
 func TestFailedCommandsKeepADestinationThatAnotherHasWritten(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for kind, tt := range map[string]struct {
 		args any
 		to   string
@@ -314,7 +315,7 @@ func TestFailedCommandsKeepADestinationThatAnotherHasWritten(t *testing.T) {
 
 // An erase removes the incomplete tag of one disk. That must not look as if the clone had passed its commit point.
 func TestFailedCloneIsNotCompletedAfterAnErase(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	for _, h := range r.c.Hosts {
@@ -331,7 +332,7 @@ func TestFailedCloneIsNotCompletedAfterAnErase(t *testing.T) {
 
 // An idle volume is removed without being activated, so lvremove itself must notice what has happened since the checks.
 func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		meanwhile []string
 		refusal   string

@@ -8,13 +8,14 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
 // libvirtd is restarted on either host in the middle of a migration: libvirt gives that up,
 // and where the guest is decides.
 func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, at := range []fakevirt.Step{fakevirt.StepMigrateHook, fakevirt.StepLaunched, fakevirt.StepPerforming} {
 		for _, host := range []string{"kvm-a", "kvm-b"} {
 			t.Run(string(at)+" "+host, func(t *testing.T) {
@@ -44,7 +45,7 @@ func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
 
 // A block copy goes on while libvirtd is restarted: it is QEMU's.
 func TestVolumeMoveAndLibvirtRestarts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -38,7 +39,7 @@ func (r *rig) notMovedToX(v command.Verdict) {
 }
 
 func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
 	r.movesAway("vg_san/vm1")
@@ -51,7 +52,7 @@ func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 
 // The host goes down while it copies, and another one moves the volume: that tag is not this move's.
 func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "vg_two/x"})
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
@@ -71,7 +72,7 @@ func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
 
 // The same with the disk of a running guest: the host that comes back does not take away another move's tag.
 func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -86,7 +87,7 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 }
 
 func TestGuestAttachMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for want, change := range map[string]func(r *rig){
 		"moved to another volume":        func(r *rig) { r.movesAway("vg_san/data") },
 		"is tagged virtlvm.shared":       func(r *rig) { r.tag("vg_san/data", model.TagShared) },
@@ -120,7 +121,7 @@ func (r *rig) tag(volume, tag string) {
 
 // What has become of a volume since it was asked for is looked at again when the command has it.
 func TestTaggedMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	half := model.TagIncomplete + "kvm-b-3"
 	for name, tt := range map[string]struct {
 		kind string
@@ -167,7 +168,7 @@ func (w *work) endWhile(f san.Fault, meanwhile func()) command.Verdict {
 // LVM on this host waits while another one moves the volume away: its tag is newer than what was seen
 // before the lock.
 func TestMovedAwayWhileTaken(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.volume("vg_san", "data", rigSize)
@@ -182,7 +183,7 @@ func TestMovedAwayWhileTaken(t *testing.T) {
 // A guest is started while another host ends the move of its volume: refused first, asked for once more
 // when that host has let go.
 func TestStartWhileMovedAway(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.b, api.KindVolumeMove, moveArgs)
 	v, _ := w.once()
@@ -202,7 +203,7 @@ func TestStartWhileMovedAway(t *testing.T) {
 
 // The same where it was over before the start came to the lock, which had to wait.
 func TestStartAfterMovedAway(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	hang := fault(t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
 	started := make(chan error)

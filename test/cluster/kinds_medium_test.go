@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/cluster/suite"
 )
 
 func (v virtOf) Drive(ctx context.Context, uuid, target string, where rpc.Where) (element string, err error) {
@@ -55,7 +56,7 @@ func withCDDrives(r *rig) {
 var replaceMedium = api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", Target: "hdc", Live: true, Config: true}
 
 func TestMediumInsertAndEject(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withCDDrives(r)
 	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", CDROM: true, Live: true, Config: true}).end()
@@ -82,7 +83,7 @@ func TestMediumInsertAndEject(t *testing.T) {
 }
 
 func TestMediumReplaceCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, withCDDrives, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestAttach, replaceMedium).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
@@ -94,7 +95,7 @@ func TestMediumReplaceCrashes(t *testing.T) {
 }
 
 func TestMediumRestoredOnFailure(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withCDDrives(r)
 	r.ignoresDetach = true
@@ -106,7 +107,7 @@ func TestMediumRestoredOnFailure(t *testing.T) {
 }
 
 func TestMediumOutsideLVMAndOtherDevices(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_two", "vars", rigSize)
 	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_two/vars'/></nvram>",

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/test/cluster/suite"
 )
 
 // twoSnapshots gives vm1 the snapshots one and two, with overlapping writes in all three layers.
@@ -60,8 +61,8 @@ func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live b
 }
 
 func TestMergeAfterResizeAndRevert(t *testing.T) {
-	t.Parallel()
-	withoutRace(t)
+	suite.Shortened(t)
+	suite.SkipWithRace(t)
 	for kind, live := range map[string]bool{"raw": true, "thin": true, "luks": false} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -107,7 +108,7 @@ func TestMergeAfterResizeAndRevert(t *testing.T) {
 func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 	stoppedAndRunning(t, "guest", func(t *testing.T, live bool) {
 		first := 1
-		if sampled() {
+		if suite.Sampled(t) {
 			first = 50
 		}
 		for place, more := first, true; more; place++ {
@@ -138,7 +139,7 @@ func mergeCrashes(t *testing.T, restart func(m *diskModel, w *work)) {
 				}
 				require.ErrorContains(t, m.a.Virt.Resume(ctx, "vm1"), "already running")
 				m.verifyClean()
-				more = r.kill.hit != "" && !sampled()
+				more = r.kill.hit != "" && !suite.Sampled(t)
 			})
 		}
 	})
@@ -161,7 +162,7 @@ func (w *work) killed() (killed bool) {
 }
 
 func TestMergeSurvivesDaemonCrash(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	mergeCrashes(t, func(m *diskModel, w *work) {
 		m.a.StartDaemon()
 		if v := w.end(); v.Outcome != command.Done {
@@ -171,7 +172,7 @@ func TestMergeSurvivesDaemonCrash(t *testing.T) {
 }
 
 func TestMergeResumesOnAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	mergeCrashes(t, func(m *diskModel, _ *work) {
 		m.a.PowerCut()
 		m.expire()
@@ -185,7 +186,7 @@ func TestMergeResumesOnAnotherHost(t *testing.T) {
 }
 
 func TestMergeCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "thin")
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
@@ -204,7 +205,7 @@ func TestMergeCancelled(t *testing.T) {
 }
 
 func TestMergeContinuesAfterShutdown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "raw")
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindSnapshotDelete, ofVM1("two"))
@@ -216,7 +217,7 @@ func TestMergeContinuesAfterShutdown(t *testing.T) {
 }
 
 func TestMergeInFullVolumeGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "thin")
 	m.snapshot("one")
 	m.write(1, 0, rigSize)
@@ -233,7 +234,7 @@ func TestMergeInFullVolumeGroup(t *testing.T) {
 }
 
 func TestMergeRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "raw")
 	m.rejects(api.KindSnapshotDelete, ofVM1(""), "specify the snapshot")
 	m.rejects(api.KindSnapshotDelete, ofVM1("three"), "has no snapshot")
@@ -248,8 +249,8 @@ func TestMergeRefusals(t *testing.T) {
 }
 
 func TestMergeBitmaps(t *testing.T) {
-	t.Parallel()
-	withoutRace(t)
+	suite.Shortened(t)
+	suite.SkipWithRace(t)
 	for kind, kept := range map[string][]string{"raw": nil, "thin": {"virtlvm-new"}} {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
 			m := twoSnapshots(newRig(t), kind)
@@ -271,7 +272,7 @@ func TestMergeBitmaps(t *testing.T) {
 }
 
 func TestMergeKilledDuringPivot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, place := range []string{"paused true", "pivot", "pivot and manual resume"} {
 		t.Run(place, func(t *testing.T) {
 			r := newRig(t)
@@ -299,7 +300,7 @@ func TestMergeKilledDuringPivot(t *testing.T) {
 }
 
 func TestMergeTwoDisksAboveTemplate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_two", "data", rigSize)
 	m.redefineVM1(Disk{Path: "top", Format: "qcow2"}, Disk{Path: "/dev/vg_two/data"})
@@ -333,7 +334,7 @@ func (refusedCommits) BlockCommit(context.Context, string, string, int) error {
 }
 
 func TestRefusedMergeKeepsTheSnapshot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "thin")
 	m.snapshot("three")
 	m.power(true)

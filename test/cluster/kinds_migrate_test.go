@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -53,7 +54,7 @@ func (r *rig) guestState(h *Host) string {
 }
 
 func TestGuestMigrate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
@@ -83,7 +84,7 @@ func TestGuestMigrate(t *testing.T) {
 // The daemon of either host dies at any step of the migration, or that of the source at a
 // line of its own: the verdict is where the guest is. A sample is every fourth step.
 func TestGuestMigrateCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	judged := func(t *testing.T, r *rig, v command.Verdict) {
 		t.Helper()
 		if v.Outcome == command.Done {
@@ -111,7 +112,7 @@ func TestGuestMigrateCrashes(t *testing.T) {
 		}
 	}
 	for i, at := range fakevirt.Steps() {
-		if sampled() && i%4 != 0 {
+		if suite.Sampled(t) && i%4 != 0 {
 			continue
 		}
 		for _, host := range []string{"kvm-a", "kvm-b"} {
@@ -139,7 +140,7 @@ func TestGuestMigrateCrashes(t *testing.T) {
 // A migration goes on without the daemon; the next one finds it out: just before the end,
 // and when it has ended in between.
 func TestGuestMigrateWhileTheDaemonIsDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
@@ -164,7 +165,7 @@ func TestGuestMigrateWhileTheDaemonIsDown(t *testing.T) {
 // virsh has seen the guest arrive. What has become of it there before anybody looked is no failure of the
 // migration.
 func TestGuestMigrateAndLeavesAgain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, leave := range map[string]func(*rig) error{
 		"stopped": func(r *rig) error { return r.b.Virt.Destroy(ctx, "vm1") },
 		"back":    func(r *rig) error { return fakevirt.Migrate(ctx, r.b.Virt, r.a.Virt, "vm1", fakevirt.MigrateOptions{}) },
@@ -184,7 +185,7 @@ func TestGuestMigrateAndLeavesAgain(t *testing.T) {
 }
 
 func TestGuestMigrateFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		step func(*rig, fakevirt.Step) error
 		want string
@@ -220,7 +221,7 @@ func TestGuestMigrateFails(t *testing.T) {
 }
 
 func TestGuestMigrateCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
@@ -240,7 +241,7 @@ func TestGuestMigrateCancelled(t *testing.T) {
 // virsh is killed between the switch and its confirmation: the guest runs on the
 // destination and is paused on the source. Nothing is decided until somebody ends that.
 func TestGuestMigrateLeavesBoth(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.step = func(s fakevirt.Step) error {
@@ -265,7 +266,7 @@ func TestGuestMigrateLeavesBoth(t *testing.T) {
 
 // A guest that was paused arrives paused; one that ran and is paused there has not arrived.
 func TestGuestMigratePaused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
@@ -300,7 +301,7 @@ func TestGuestMigratePaused(t *testing.T) {
 // The source dies in the middle: its daemon finds out when it is back, and the origin, had
 // it been another host, does before.
 func TestGuestMigrateAndTheSourceDies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		at   fakevirt.Step
 		want command.Outcome
@@ -341,7 +342,7 @@ func TestGuestMigrateAndTheSourceDies(t *testing.T) {
 // The destination does not answer after a failure. That the source has the volumes
 // exclusively says that nobody else runs with them.
 func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	var silent atomic.Bool // the daemons ask each other all the time
 	r.c.Cut.Set(func(string, string, string) bool { return silent.Load() })
@@ -363,7 +364,7 @@ func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
 }
 
 func TestGuestMigrateRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	var silent atomic.Bool
 	r.c.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
@@ -403,7 +404,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 
 // The unit has vanished without a trace, and the migration has succeeded all the same.
 func TestGuestMigrateWhoseUnitVanishes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -74,7 +75,7 @@ func (r *rig) startVM1() {
 }
 
 func TestVolumeMove(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -104,7 +105,7 @@ func TestVolumeMove(t *testing.T) {
 }
 
 func TestVolumeMoveCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 		w.tick = r.catchUp
@@ -127,7 +128,7 @@ func TestVolumeMoveCrashes(t *testing.T) {
 }
 
 func TestVolumeMoveCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 		w.tick = func(command.Status) { w.cancel("operator uid 0") }
@@ -142,7 +143,7 @@ func TestVolumeMoveCancelled(t *testing.T) {
 
 // Somebody aborts the job in libvirt, or the disk is full: the guest goes on as it was.
 func TestVolumeMoveAborted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -159,7 +160,7 @@ func TestVolumeMoveAborted(t *testing.T) {
 
 // libvirt is down while the copy has caught up: nothing is decided until it is back.
 func TestVolumeMoveWhileLibvirtIsDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -180,7 +181,7 @@ func TestVolumeMoveWhileLibvirtIsDown(t *testing.T) {
 }
 
 func TestVolumeMoveRefusedByLibvirt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.away = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
@@ -193,7 +194,7 @@ func TestVolumeMoveRefusedByLibvirt(t *testing.T) {
 
 // libvirt does not say in time whether it copies. What it begins late is this move's all the same.
 func TestVolumeMoveBeginsLate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.slow = true
@@ -205,7 +206,7 @@ func TestVolumeMoveBeginsLate(t *testing.T) {
 }
 
 func TestVolumeMoveNeverBegins(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.unresponsive.Store(true)
@@ -221,7 +222,7 @@ func TestVolumeMoveNeverBegins(t *testing.T) {
 
 // The guest ends in the middle. Its definition tells where its disk is.
 func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	t.Run("while it is copied", func(t *testing.T) {
 		r := newRig(t)
 		r.startVM1()
@@ -306,7 +307,7 @@ func TestVolumeMoveAndTheGuestEnds(t *testing.T) {
 
 // libvirtd dies between the pivot and its definition: it is changed by us.
 func TestVolumeMoveRepairsTheDefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	r.startVM1()
@@ -323,7 +324,7 @@ func TestVolumeMoveRepairsTheDefinition(t *testing.T) {
 
 // What guests leave is kept for them where that is wanted, but not what a guest that runs has left.
 func TestVolumeMoveWhereLocksAreRetained(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.a.retain.Store(true)
 	r.startVM1()
@@ -335,7 +336,7 @@ func TestVolumeMoveWhereLocksAreRetained(t *testing.T) {
 }
 
 func TestVolumeMoveQcow2(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize/2, "", ""), 0o600))
 	require.NoError(t, os.Truncate(r.data("vg_san/vm1"), rigSize))
@@ -352,7 +353,7 @@ func TestVolumeMoveQcow2(t *testing.T) {
 }
 
 func TestVolumeMoveRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "base", rigSize)
 	r.volume("vg_san", "top", rigSize)
@@ -393,7 +394,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 // A guest that has ended, or gone elsewhere, after its disk had moved has moved all the same:
 // the daemon may have been killed before it wrote that down.
 func TestVolumeMoveFinishedAgain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	finished := func(t *testing.T) (*rig, *work) {
 		r := newRig(t)
 		r.startVM1()
@@ -443,7 +444,7 @@ func TestVolumeMoveFinishedAgain(t *testing.T) {
 
 // The origin finds out what became of a move from the tags.
 func TestVolumeMoveInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -462,7 +463,7 @@ func TestVolumeMoveInvestigated(t *testing.T) {
 
 // The host dies while the disk is copied: the source is the real one, and stays.
 func TestVolumeMoveAndTheHostDies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)

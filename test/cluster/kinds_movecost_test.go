@@ -12,11 +12,13 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // TestMoveCost is for `make bench`: what a move costs that copies nothing, by the size of the
 // volume. There it prints "SIZE MILLISECONDS" of the median.
 func TestMoveCost(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	rounds, bench := 1, os.Getenv("VIRTLVM_BENCH") != ""
 	if bench {
 		rounds = 15

@@ -13,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 var fileToVG = api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda"}}
@@ -127,7 +128,7 @@ func eachFileMove(t *testing.T, test func(t *testing.T, name string)) {
 }
 
 func TestMoveFileCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachFileMove(t, func(t *testing.T, name string) {
 		var m fileMove
 		eachCrash(t, func(r *rig) { m = newFileMove(r, name) }, func(t *testing.T, r *rig) {
@@ -139,7 +140,7 @@ func TestMoveFileCrashes(t *testing.T) {
 }
 
 func TestMoveFileCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	eachFileMove(t, func(t *testing.T, name string) {
 		m := newFileMove(newRig(t), name)
 		w := m.copied()
@@ -161,7 +162,7 @@ func (m fileMove) copied() *work {
 }
 
 func TestMoveFileDisturbed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	vanish := func(m fileMove) { require.NoError(m.t, os.RemoveAll(m.args.ToDir)) }
 	for reason, tt := range map[string]struct {
 		move    string
@@ -190,7 +191,7 @@ func TestMoveFileDisturbed(t *testing.T) {
 }
 
 func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newFileMove(newRig(t), "volume to file")
 	w := m.copied()
 	require.NoError(t, os.WriteFile(m.to, nil, 0o600))
@@ -202,7 +203,7 @@ func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
 
 // The host fails after QEMU has pivoted, and before libvirt has stored the definition.
 func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	m := newFileMove(r, "file to file, running")
@@ -217,7 +218,7 @@ func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
 }
 
 func TestMoveFilePlan(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	refused := func(args api.GuestMoveArgs, text string) {
 		t.Helper()
@@ -255,7 +256,7 @@ func TestMoveFilePlan(t *testing.T) {
 }
 
 func TestMoveFileOfOddSize(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	const size = 5<<20 + 100
 	r.images = &realImages{r: r}
@@ -265,7 +266,7 @@ func TestMoveFileOfOddSize(t *testing.T) {
 }
 
 func TestMoveFileWithRelativeBacking(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	base := r.vm1InFile("base.img")
@@ -278,7 +279,7 @@ func TestMoveFileWithRelativeBacking(t *testing.T) {
 }
 
 func TestMoveFileTruncated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	raw := r.vm1InFile("vm1")

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -44,7 +45,7 @@ func (r *rig) notMovedOff() {
 }
 
 func TestVolumeMoveOff(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
 	names := []string{}
@@ -72,7 +73,7 @@ func TestVolumeMoveOff(t *testing.T) {
 }
 
 func TestVolumeMoveOffCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
 		require.LessOrEqual(t, r.jobs["kvm-a"].Begun(), 1)
@@ -86,7 +87,7 @@ func TestVolumeMoveOffCrashes(t *testing.T) {
 }
 
 func TestVolumeMoveOffFails(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
 		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
@@ -99,7 +100,7 @@ func TestVolumeMoveOffFails(t *testing.T) {
 }
 
 func TestVolumeMoveOffCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
 		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
 		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -115,7 +116,7 @@ func TestVolumeMoveOffCancelled(t *testing.T) {
 
 // What reads differently from what was written is no move.
 func TestVolumeMoveOffDiffers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step == 3 { // compare
@@ -135,7 +136,7 @@ func TestVolumeMoveOffDiffers(t *testing.T) {
 // The host dies after the copy and before the move is decided; meanwhile the guest has run
 // elsewhere: what was copied is old, and the source stays the real one.
 func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -165,7 +166,7 @@ func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
 // It dies when the move is decided: it is taken to its end, and until then nobody starts
 // from the source.
 func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -188,7 +189,7 @@ func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
 // It dies when the move is decided, and others are told so: they need the source no more. What was
 // copied is all there is then.
 func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	tagged := "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []"
 	remove := func(r *rig) {
 		out, err := r.b.Run("lvremove", "-y", "vg_san/vm1")
@@ -246,7 +247,7 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 }
 
 func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.unresponsive.Store(true)
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -263,7 +264,7 @@ func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 }
 
 func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	args := moveArgs
 	args.Format = "qcow2"
@@ -286,7 +287,7 @@ func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
 
 // A running guest's disk changes its format on the way, too.
 func TestVolumeMoveToQcow2(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	args := moveArgs
@@ -319,7 +320,7 @@ func (r *rig) definition() *domain.Domain {
 
 // A volume that no guest has moves as well.
 func TestVolumeMoveOfNobody(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "idle", rigSize)
 	require.NoError(t, os.WriteFile(r.data("vg_san/idle"), pattern(), 0o600))
@@ -334,7 +335,7 @@ func TestVolumeMoveOfNobody(t *testing.T) {
 }
 
 func TestVolumeMoveToHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	to := api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}
 	t.Run("free", func(t *testing.T) {
 		r := newRig(t)
@@ -375,7 +376,7 @@ func TestVolumeMoveToHost(t *testing.T) {
 }
 
 func TestVolumeMoveRefusesContent(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	for tag, want := range map[string]string{
 		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'",
@@ -393,7 +394,7 @@ func TestVolumeMoveRefusesContent(t *testing.T) {
 // The daemon is down when the copy has ended, an operator takes the locks, and the guest runs elsewhere: what it wrote
 // there counts.
 func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, lose := range map[string]func(*rig){
 		"by an operator": func(r *rig) {
 			for _, name := range []string{"vg_san/vm1", "vg_two/vm1"} {
@@ -434,7 +435,7 @@ func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
 // The host dies before its move is decided, and another host moves the volume elsewhere: that the source is old does
 // not make this copy the real one.
 func TestVolumeMoveOffAndAnotherMovesIt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
@@ -458,7 +459,7 @@ func TestVolumeMoveOffAndAnotherMovesIt(t *testing.T) {
 
 // The daemon dies when the volume has moved, and what is left of it is used for something else before it is back.
 func TestVolumeMoveOffAndTheSourceIsUsedAgain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)

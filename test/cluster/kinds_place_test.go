@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // place is where a request that a host is asked for, without --host, runs; "": there.
@@ -40,7 +41,7 @@ func (r *rig) undefineElsewhere() {
 
 // A guest's commands run where it runs, else where it is defined; a volume's where it is held.
 func TestPlace(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t, "kvm-c")
 	c := r.c.Hosts["kvm-c"]
 	r.volume("vg_two", "data", rigSize)
@@ -138,7 +139,7 @@ func (r *rig) renamed() {
 
 // The lightweight tier: the same volume by another name.
 func TestVolumeMoveToPool(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, arm := range map[string]func(*killer){
 		"":              func(*killer) {},
 		"killed before": func(k *killer) { k.arm(1, "", false) },
@@ -164,7 +165,7 @@ func TestVolumeMoveToPool(t *testing.T) {
 
 // A guest that runs goes on as it is, and takes the name at its next start.
 func TestVolumeMoveToPoolRunning(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.pools()
 	r.startVM1()
@@ -184,7 +185,7 @@ func TestVolumeMoveToPoolRunning(t *testing.T) {
 }
 
 func TestVolumeMoveToPoolRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.pools()
 	r.volume("vg_san", "idle", rigSize)
@@ -213,7 +214,7 @@ func TestVolumeMoveToPoolRefuses(t *testing.T) {
 // The volume group is full when it is asked for, or only when the new volume is made: nothing
 // has happened then.
 func TestVolumeMoveIntoAFullGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, running := range map[string]bool{"off": false, "running": true} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

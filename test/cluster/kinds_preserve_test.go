@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -45,7 +46,7 @@ func (r *rig) staysTuned(h *Host) {
 }
 
 func TestCommandsKeepTagsAndSettings(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	thin := api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Thin: true}
 	for name, tt := range map[string]struct {
 		kind string
@@ -82,7 +83,7 @@ func TestCommandsKeepTagsAndSettings(t *testing.T) {
 }
 
 func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.XML = tunedVM1()
@@ -99,7 +100,7 @@ func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 }
 
 func TestRestoreNamesTheBaseOfAReplacedVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.Add(t, 1)
@@ -110,7 +111,7 @@ func TestRestoreNamesTheBaseOfAReplacedVolume(t *testing.T) {
 }
 
 func TestReplacedVolumeStaysReadable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	s.Add(t, 1)
@@ -141,7 +142,7 @@ func TestReplacedVolumeStaysReadable(t *testing.T) {
 
 // Only the record names the volume: the hosts that define the guest are down.
 func TestRecordProtectsVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	r.a.PowerCut()
 	r.expire()
@@ -162,7 +163,7 @@ func TestRecordProtectsVolumes(t *testing.T) {
 }
 
 func TestSnapshotDefinitionProtectsVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_two", "iso", rigSize)
 	m.undefine(m.b)
@@ -175,7 +176,7 @@ func TestSnapshotDefinitionProtectsVolumes(t *testing.T) {
 }
 
 func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
@@ -189,7 +190,7 @@ func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
 }
 
 func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/overlay", Backing: "vg_san/vm1"})
 	doc := guestXML("vm1", 1, "", strings.Replace(diskXML("top", "qcow2", ""), "<target", "<backingStore/><target", 1))
@@ -200,7 +201,7 @@ func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
 }
 
 func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	image := r.data("vg_san/vm1")
@@ -217,7 +218,7 @@ func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {
 }
 
 func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "layer", rigSize)
 	r.changeLV("--addtag", model.TagFrozen, "--addtag", model.TagShared, "--addtag", model.TagLayer+UUID(9), "vg_san/layer")
@@ -227,7 +228,7 @@ func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
 }
 
 func TestLiveMoveKeepsActivationSkip(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.changeLV("--setactivationskip", "y", "--readahead", "none", "vg_san/vm1")
@@ -239,7 +240,7 @@ func TestLiveMoveKeepsActivationSkip(t *testing.T) {
 
 // The disk was attached to the running guest only, so no definition has it.
 func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.volume("vg_two", "other", rigSize)
@@ -258,7 +259,7 @@ func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
 }
 
 func TestDetachedVolumeStaysThin(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "thin")
 	before := m.tags("vg_two/thin")
 	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -105,7 +106,7 @@ var budgets = map[string]cost{
 // Each LVM program takes cluster-wide locks, so their number decides how long a command takes. The hooks that libvirt calls
 // during a command have tests of their own.
 func TestProgramsOfCommands(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	few, many := countPrograms(t, 1), countPrograms(t, 3)
 	for _, name := range slices.Sorted(maps.Keys(few)) {
 		got, most := few[name], budgets[name]

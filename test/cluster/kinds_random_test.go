@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/engine/lifecycle"
+	"virtlvm/test/cluster/suite"
 )
 
 // mishap is what happens to a command when it has been looked at so often.
@@ -40,14 +41,14 @@ func mishaps() *rapid.Generator[mishap] {
 // are rebooted and wishes to cancel. Every command ends, or says what only a person can tell;
 // nothing is held for it any more, and what is not complete is named. A sample is 15 stories.
 func TestRandomKinds(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	all := lostKinds(t.TempDir())
 	names := slices.Sorted(maps.Keys(all))
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		name := rapid.SampledFrom(names).Draw(rt, "kind")
 		story := rapid.SliceOfN(mishaps(), 1, 4).Draw(rt, "mishaps")
-		if run++; sampled() && run > 15 {
+		if run++; suite.Sampled(t) && run > 15 {
 			return
 		}
 		if !t.Run(fmt.Sprint(run, " ", name), func(t *testing.T) { live(t, all[name], story) }) {

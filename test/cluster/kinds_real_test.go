@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/all"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -209,7 +210,7 @@ func longKinds() map[string]longKind {
 // Each kind under the real framework: the daemon is killed while the backend works, and
 // the next one adopts it.
 func TestKindsAreAdopted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range longKinds() {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 var renameVM1 = api.GuestRenameArgs{Guest: "vm1", Name: "web <&>"}
@@ -40,7 +41,7 @@ func (r *rig) hasNewName() {
 }
 
 func TestGuestRename(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		for _, down := range []bool{false, true} {
 			t.Run(fmt.Sprint("registered=", registered, " down=", down), func(t *testing.T) {
@@ -77,7 +78,7 @@ func TestGuestRename(t *testing.T) {
 }
 
 func TestGuestRenameMovesKeptNVRAM(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			t.Parallel()
@@ -103,7 +104,7 @@ func TestGuestRenameMovesKeptNVRAM(t *testing.T) {
 }
 
 func TestGuestRenameLeavesNoRecord(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withNVRAM(r)
 	r.fails(r.b)
@@ -115,7 +116,7 @@ func TestGuestRenameLeavesNoRecord(t *testing.T) {
 }
 
 func TestGuestRenameRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct {
 		before     func(*rig)
 		name, want string
@@ -142,7 +143,7 @@ func TestGuestRenameRefuses(t *testing.T) {
 }
 
 func TestGuestRenameFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, meanwhile := range map[string]func(*rig, *work){
 		"cancelled": func(_ *rig, w *work) { w.cancel("test") },
 		"started":   func(r *rig, _ *work) { r.startOn(r.b) },
@@ -161,7 +162,7 @@ func TestGuestRenameFails(t *testing.T) {
 }
 
 func TestGuestRenameCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			t.Parallel()
@@ -180,7 +181,7 @@ func TestGuestRenameCrashes(t *testing.T) {
 }
 
 func TestBackupsFollowTheGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newDiskModel(newRig(t), "thin").rig
 	dir := t.TempDir()
 	backUp := func(guest string) api.Backup {

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -34,7 +35,7 @@ func (r *rig) sees() int64 {
 }
 
 func TestVolumeResize(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).end()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB" + notZeroed}, v)
@@ -47,7 +48,7 @@ func TestVolumeResize(t *testing.T) {
 }
 
 func TestVolumeResizeRunning(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * rigSize})
@@ -66,7 +67,7 @@ func TestVolumeResizeRunning(t *testing.T) {
 }
 
 func TestVolumeResizeQcow2(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 6 * mib, Format: "qcow2"}).end().Outcome)
 	resize := func(args api.ResizeArgs) command.Verdict {
@@ -108,7 +109,7 @@ func TestVolumeResizeQcow2(t *testing.T) {
 }
 
 func TestVolumeResizeCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
 	t.Run("running", func(t *testing.T) {
 		eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
@@ -147,7 +148,7 @@ func TestVolumeResizeCrashes(t *testing.T) {
 
 // What size an image has only the image says: its volume stays as it is.
 func TestVolumeResizeQcow2Crashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	for _, cancelled := range []bool{false, true} {
 		eachCrash(t, func(r *rig) {
 			require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 8 * mib, Format: "qcow2"}).end().Outcome)
@@ -168,7 +169,7 @@ func TestVolumeResizeQcow2Crashes(t *testing.T) {
 }
 
 func TestVolumeResizeFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
 	t.Run("LVM refuses", func(t *testing.T) {
 		r := newRig(t)
@@ -206,7 +207,7 @@ func TestVolumeResizeFails(t *testing.T) {
 
 // A volume has grown between the look of a command and its turn: what was to grow is not cut.
 func TestVolumeResizeOfAnotherSize(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	w := activation.Work{Key: "kvm-a-7"}
 	v, err := r.a.Engine().Acquire(ctx, w, "vg_san/vm1", model.RoleWritable)
@@ -219,7 +220,7 @@ func TestVolumeResizeOfAnotherSize(t *testing.T) {
 }
 
 func TestVolumeResizeRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.template(san.Qcow2Image(3<<20, "", ""))
 	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"}).end().Outcome)

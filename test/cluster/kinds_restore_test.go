@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 // backupSeries prepares backups of vm1 whose disk and UEFI variables differ from the current ones.
@@ -104,7 +105,7 @@ func (r *rig) notRestored() {
 }
 
 func TestBackupRestoreToANewGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, tt := range []struct {
 		format, options string
 		thin, encrypted bool
@@ -131,7 +132,7 @@ func TestBackupRestoreToANewGuest(t *testing.T) {
 }
 
 func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	ids := s.Add(t, 2)
@@ -153,7 +154,7 @@ func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
 }
 
 func TestBackupRestoreRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	s, args := r.backupSeries()
 	r.rejects(api.KindBackupRestore, args, "contains no backup of guest vm1")
@@ -189,7 +190,7 @@ func TestBackupRestoreRefusals(t *testing.T) {
 }
 
 func TestBackupRestoreIsAllOrNothing(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	s, args := newRig(t).backupSeries()
 	id := s.Add(t, 1)[0]
 	eachCrash(t, func(r *rig) { r.backupSeries() }, func(t *testing.T, r *rig) {

@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/test/cluster/suite"
 )
 
 // resultOf runs a command on host a and decodes its typed result.
@@ -22,7 +23,7 @@ func resultOf[T any](r *rig, kind string, args any) (result T) {
 }
 
 func TestCommandResults(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	const name = "vg_san/new"
 	created := resultOf[api.VolumeResult](r, api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: rigSize - 1})

@@ -37,6 +37,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/running"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -822,7 +823,7 @@ func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
 	crashes := 2 * run(never, false)
 	require.Greater(t, crashes, 2, "the story has no crash points")
 	runs := crashes
-	if sampled() {
+	if suite.Sampled(t) {
 		runs = max(3, crashes/20)
 	}
 	for i := 0; i < runs && !t.Failed(); i++ {

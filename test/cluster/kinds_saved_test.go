@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 // save gives vm1 a managed-save image on a host.
@@ -25,7 +26,7 @@ func (r *rig) save(h *Host) (image string) {
 // The memory of a guest with a managed-save image goes on with its volumes as they are: on
 // whatever host it is, nothing changes them, their size or their place.
 func TestManagedSave(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "monday", rigSize)
 	requests := map[string]any{
@@ -50,7 +51,7 @@ func TestManagedSave(t *testing.T) {
 
 // A guest that is saved after it was asked for stops what has not begun.
 func TestSavedMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for kind, args := range map[string]any{
 		api.KindVolumeResize: api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true},
 		api.KindVolumeErase:  api.EraseArgs{Volume: "vg_san/vm1"},
@@ -75,7 +76,7 @@ func TestSavedMeanwhile(t *testing.T) {
 // What image is on a copy its tags say, those of what was there before are gone, and how far it
 // was erased counts no more.
 func TestVolumeCopyTags(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	run := func(args api.CopyArgs) {
 		t.Helper()
@@ -108,7 +109,7 @@ func TestVolumeCopyTags(t *testing.T) {
 
 // A half-erased volume that was to be written over is erased from its beginning.
 func TestVolumeCopyOfAnErasedFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	eraseRig(r)
 	_, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-b-3", "--addtag", "virtlvm.erased=kvm-b-3:4194304", "vg_san/old")
@@ -124,7 +125,7 @@ func TestVolumeCopyOfAnErasedFails(t *testing.T) {
 }
 
 func TestVolumeCopyOverATemplate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "base", rigSize)
 	r.volume("vg_two", "child", rigSize)

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -48,7 +49,7 @@ func (r *rig) goesOn() {
 }
 
 func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, to := range map[string]struct {
 		args   api.SnapshotArgs
 		format string
@@ -102,7 +103,7 @@ func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
 }
 
 func TestVolumeSnapshotCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	var was []byte
 	before := func(r *rig) { was = r.startGuest(); r.duringBackup = func(context.Context) error { return r.writes() } }
 	t.Run("of a running guest", func(t *testing.T) {
@@ -161,7 +162,7 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 }
 
 func TestVolumeSnapshotToAFileFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	dir := t.TempDir()
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap.img")}
@@ -196,7 +197,7 @@ func (r *rig) withAgent() {
 }
 
 func TestFreezingCanBeTurnedOff(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.withAgent()
 	r.startGuest()
@@ -206,7 +207,7 @@ func TestFreezingCanBeTurnedOff(t *testing.T) {
 
 // The guest's file systems are thawed by the daemon where the job that has frozen them is gone.
 func TestVolumeSnapshotThaws(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.withAgent()
 	r.startGuest()
@@ -231,7 +232,7 @@ func TestVolumeSnapshotThaws(t *testing.T) {
 }
 
 func TestVolumeSnapshotRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_two", "there", rigSize)
 	dir := t.TempDir()
@@ -265,7 +266,7 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 
 // The job could not thaw the guest, and libvirt is still away when it has ended.
 func TestVolumeSnapshotStillFrozen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, ended := range []bool{false, true} {
 		r := newRig(t)
 		r.withAgent()
@@ -293,7 +294,7 @@ func TestVolumeSnapshotStillFrozen(t *testing.T) {
 
 // The agent never answers again: the snapshot is good all the same, and who asked for it hears what to do.
 func TestVolumeSnapshotStaysFrozen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.withAgent()
 	r.startGuest()
@@ -311,7 +312,7 @@ func TestVolumeSnapshotStaysFrozen(t *testing.T) {
 
 // vfat and exFAT know no second name of a file.
 func TestVolumeSnapshotWithoutLinks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.link = func(_, to string) error { return &os.LinkError{Op: "link", New: to, Err: syscall.EPERM} }
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(t.TempDir(), "snap.img")}
@@ -338,7 +339,7 @@ func TestVolumeSnapshotWithoutLinks(t *testing.T) {
 }
 
 func TestVolumeSnapshotDirectory(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	dir, links := t.TempDir(), t.TempDir()
 	require.NoError(t, os.Symlink(dir, links+"/inside"))

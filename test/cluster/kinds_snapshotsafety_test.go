@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster/suite"
 )
 
 // pivotToBase leaves what 'virsh blockcommit vm1 vda --active --pivot' on host a and further writes leave.
@@ -39,7 +40,7 @@ func (m mortalVirt) commitAsAdministrator(guest string) error {
 }
 
 func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, remove := range map[string]func(m *diskModel){
 		"submitted on the other host": func(m *diskModel) {
 			m.submitted(m.b, api.KindSnapshotDelete, ofVM1("one"))
@@ -73,7 +74,7 @@ func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "raw")
 	m.power(true)
 	require.NoError(t, mortalVirt{virtOf{m.a, m.rig}, &killer{}}.commitAsAdministrator("vm1"))
@@ -88,7 +89,7 @@ func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
 }
 
 func TestSnapshotDeleteRefusesAThawedBase(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	mergeable(r)
 	r.changeLV("--deltag", model.TagFrozen, "--deltag", model.TagShared, "vg_san/vm1")
@@ -96,7 +97,7 @@ func TestSnapshotDeleteRefusesAThawedBase(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsADataVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.volume("vg_san", "data", rigSize)
 	require.NoError(t, os.WriteFile(m.data("vg_san/data"), pattern(), 0o600))
@@ -113,7 +114,7 @@ func TestSnapshotDeleteKeepsADataVolume(t *testing.T) {
 }
 
 func TestSnapshotDeleteAfterBlockPull(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	m.write(1, 0, 4096)
@@ -149,7 +150,7 @@ func (m *diskModel) pushOwnOverlay() {
 }
 
 func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.addOwnOverlay()
 	assert.Contains(t, m.tags("vg_san/own"), model.TagFormat+storage.Qcow2)
@@ -159,7 +160,7 @@ func TestOwnOverlayProtectsItsBackingImage(t *testing.T) {
 }
 
 func TestSnapshotDeleteAfterTheDiskHasLeftItsLayers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, before := range map[string]func(*diskModel){"pivoted": (*diskModel).pivotToBase, "untouched": func(*diskModel) {}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,7 +179,7 @@ func TestSnapshotDeleteAfterTheDiskHasLeftItsLayers(t *testing.T) {
 }
 
 func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	m.addOwnOverlay()
@@ -202,7 +203,7 @@ func (r *rig) editDefinitions(pattern, replacement string) {
 func (r *rig) exclude() { r.editDefinitions(`(?s)(</disk>.*?<disk) `, "$1 snapshot='no' ") }
 
 func TestSnapshotOmitsAnExcludedDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "data"})
@@ -219,7 +220,7 @@ func TestSnapshotOmitsAnExcludedDisk(t *testing.T) {
 }
 
 func TestRevertSparesADiskThatWasExcludedLater(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "data", rigSize)
 	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "data"})
@@ -235,7 +236,7 @@ func TestRevertSparesADiskThatWasExcludedLater(t *testing.T) {
 }
 
 func TestRevertChangesTheGenerationID(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const first = "43dc0cf8-809b-4adb-9bea-a9abb5f3d90d"
 	r := newRig(t)
 	r.editDefinitions("</uuid>", "</uuid><genid>"+first+"</genid>")
@@ -251,7 +252,7 @@ func TestRevertChangesTheGenerationID(t *testing.T) {
 }
 
 func TestSnapshotDeleteMergesAnOrphanedChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.snapshot("one")
 	detached := m.declared(m.a)[0][0]
@@ -271,7 +272,7 @@ func TestSnapshotDeleteMergesAnOrphanedChain(t *testing.T) {
 }
 
 func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withSnapshot(r)
 	layer := r.declared(r.a)[0][0]
@@ -289,7 +290,7 @@ func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
 
 // The command is submitted before the daemon has noticed the overlay.
 func TestSnapshotRightAfterOwnOverlay(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newDiskModel(newRig(t), "raw")
 	m.pushOwnOverlay()
 	m.snapshot("one")

@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -88,7 +89,7 @@ func liveAndCold(t *testing.T, test func(t *testing.T, live bool, prepare func(*
 }
 
 func TestStorageMigrationCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
 		eachCrash(t, prepare, func(t *testing.T, r *rig) {
 			v := r.mustAsk(r.a, api.KindGuestMove, withVolumes).end()
@@ -99,7 +100,7 @@ func TestStorageMigrationCrashes(t *testing.T) {
 }
 
 func TestStorageMigrationCancelled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
 		for steps := range 4 {
 			r := newRig(t)
@@ -115,7 +116,7 @@ func TestStorageMigrationCancelled(t *testing.T) {
 }
 
 func TestStorageMigrationFailsInLibvirt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, at := range []fakevirt.Step{fakevirt.StepMigrateHook, fakevirt.StepLaunched, fakevirt.StepPerformed} {
 		r := newRig(t)
 		r.startVM1()
@@ -128,7 +129,7 @@ func TestStorageMigrationFailsInLibvirt(t *testing.T) {
 
 // If the guest has run on both sets of disks, neither is removed until the administrator has chosen.
 func TestStorageMigrationKeepsDivergedDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.c.WithoutGate()
 	r.startVM1()
@@ -147,7 +148,7 @@ func TestStorageMigrationKeepsDivergedDisks(t *testing.T) {
 }
 
 func TestStorageMigrationDestinationDies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, steps := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
@@ -169,7 +170,7 @@ func TestStorageMigrationDestinationDies(t *testing.T) {
 }
 
 func TestStorageMigrationHandsOverSharedDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
 		r := newRig(t)
 		r.volume("vg_san", "data", rigSize)
@@ -185,7 +186,7 @@ func TestStorageMigrationHandsOverSharedDisks(t *testing.T) {
 }
 
 func TestStorageMigrationCopiesTemplateOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "base", rigSize)
 	for i, want := range []string{"was copied to vg_two/base", "was reused", "already exists and differs"} {
@@ -202,7 +203,7 @@ func TestStorageMigrationCopiesTemplateOnce(t *testing.T) {
 }
 
 func TestStorageMigrationToDirectory(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, args := newRig(t), withVolumes
 	args.ToVG, args.ToDir = "", t.TempDir()
 	files := func() []string { all, _ := filepath.Glob(args.ToDir + "/*"); return all }
@@ -221,7 +222,7 @@ func TestStorageMigrationToDirectory(t *testing.T) {
 }
 
 func TestStorageMigrationRefusals(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for want, change := range map[string]func(*rig, *api.GuestMoveArgs){
 		"lacks the feature thin-volumes": func(r *rig, _ *api.GuestMoveArgs) { r.b.release.Set(firstRelease) },
 		"vg_two/vm1 already exists":      func(r *rig, _ *api.GuestMoveArgs) { r.volume("vg_two", "vm1", rigSize) },
@@ -242,7 +243,7 @@ func TestStorageMigrationRefusals(t *testing.T) {
 }
 
 func TestStorageMigrationAcquiresUndeclaredTemplate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.volume("vg_san", "base", rigSize)
@@ -258,7 +259,7 @@ func TestStorageMigrationAcquiresUndeclaredTemplate(t *testing.T) {
 
 // Neither host sees the other's volume group, or is in its lockspace.
 func TestStorageMigrationWithoutSharedStorage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	liveAndCold(t, func(t *testing.T, live bool, prepare func(*rig)) {
 		r, args := newRig(t), withVolumes
 		args.Disks = nil
@@ -291,7 +292,7 @@ func (r *rig) vm1InLocalFile(name string) string {
 }
 
 func TestStorageMigrationOfAFileCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	liveAndCold(t, func(t *testing.T, _ bool, prepare func(*rig)) {
 		var path string
 		eachCrash(t, func(r *rig) { path = r.vm1InLocalFile("vm1.raw"); prepare(r) }, func(t *testing.T, r *rig) {
@@ -312,7 +313,7 @@ func TestStorageMigrationOfAFileCrashes(t *testing.T) {
 
 // No lock keeps a guest from starting from a file between the last check and the removal of its definition.
 func TestStorageMigrationOfAFileWrittenAtTheSwitch(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	path := r.vm1InLocalFile("vm1.raw")
 	r.beforeUndefine = func() { require.NoError(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0))) }
@@ -325,7 +326,7 @@ func TestStorageMigrationOfAFileWrittenAtTheSwitch(t *testing.T) {
 
 // The name of a template's copy must not depend on the guest.
 func TestStorageMigrationCopiesTemplateFileOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for file, volume := range map[string]string{"base.img": "base", "Debian 13 (amd64).raw": "image-Debian_13_amd64_", "snapshot.raw": "image-snapshot"} {
 		r := newRig(t)
 		base := r.vm1InLocalFile(file)

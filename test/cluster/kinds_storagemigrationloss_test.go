@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/recovery"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -45,7 +46,7 @@ func recoverVM1(h *Host) error {
 }
 
 func TestStorageMigrationSourceDiesAfterSwitchover(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, "", nil)
 	third := r.c.Hosts["kvm-c"]
 	r.a.PowerCut()
@@ -63,7 +64,7 @@ func TestStorageMigrationSourceDiesAfterSwitchover(t *testing.T) {
 
 // A guest that is restarted on the destination from its old disk has not arrived there.
 func TestStorageMigrationSourceDiesBeforeSwitchover(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, fakevirt.StepPerforming, fakevirt.ErrAborted)
 	require.Error(t, recoverVM1(r.b), "the guest still runs")
 	r.a.PowerCut()
@@ -77,7 +78,7 @@ func TestStorageMigrationSourceDiesBeforeSwitchover(t *testing.T) {
 }
 
 func TestStorageMigrationBothHostsDie(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, "", nil)
 	third := r.c.Hosts["kvm-c"]
 	r.a.PowerCut()
@@ -101,7 +102,7 @@ func TestStorageMigrationBothHostsDie(t *testing.T) {
 }
 
 func TestStorageMigrationOfARegisteredGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.completes(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 	r.startVM1()
@@ -112,7 +113,7 @@ func TestStorageMigrationOfARegisteredGuest(t *testing.T) {
 
 // The source shares no lock with the destination, so only the gate keeps it from continuing on the old disk.
 func TestStorageMigrationLosesTheReply(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, fakevirt.StepSwitched, fakevirt.ErrReplyLost)
 	assert.Contains(t, w.tries(1).Reason, "kvm-a (paused) and kvm-b (running)")
 	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
@@ -120,7 +121,7 @@ func TestStorageMigrationLosesTheReply(t *testing.T) {
 }
 
 func TestStorageMigrationLosesTheFinishCall(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrReplyLost)
 	r.oneSetOfDisks(w.failsEventually(), true)
 }
@@ -137,7 +138,7 @@ func (w *work) failsEventually() command.Verdict {
 
 // libvirt leaves a definition with the copies on the destination, although the guest continues on the source.
 func TestStorageMigrationFailsAfterStoringTheDefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrDiesInFinish)
 	r.oneSetOfDisks(w.failsEventually(), true)
 	assert.False(t, r.isDefined(r.b))
@@ -145,7 +146,7 @@ func TestStorageMigrationFailsAfterStoringTheDefinition(t *testing.T) {
 
 // That definition must not become a registered guest's, even if the source fails before the command has ended.
 func TestStorageMigrationKeepsWritesAfterAFailedFinish(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	register := func(r *rig) { r.completes(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"}) }
 	r, w := unfinishedMove(t, fakevirt.StepPerformed, fakevirt.ErrDiesInFinish, register)
 	r.until("the source continues", func() bool { return r.guestState(r.a) == "running" })

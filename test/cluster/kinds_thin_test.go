@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -63,8 +64,8 @@ func compacted(r *rig) {
 }
 
 func TestThinCopies(t *testing.T) {
-	t.Parallel()
-	withoutRace(t)
+	suite.Shortened(t)
+	suite.SkipWithRace(t)
 	raw := func(r *rig) { r.sparseDisk("raw") }
 	thin := func(r *rig) { sparseImage(r); r.completes(api.KindVolumeCompact, compactArgs) }
 	running := func(r *rig) { thin(r); r.startVM1() }
@@ -109,7 +110,7 @@ func TestThinCopies(t *testing.T) {
 }
 
 func TestThinLifeCycle(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	const name = "vg_two/thin"
@@ -134,7 +135,7 @@ func TestThinLifeCycle(t *testing.T) {
 }
 
 func TestCompactKeepsOverlayAndBitmap(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.sparseDisk("raw")
 	r.completes(api.KindVolumeTemplate, templateArgs)
@@ -150,7 +151,7 @@ func TestCompactKeepsOverlayAndBitmap(t *testing.T) {
 }
 
 func TestCompactKeepsInternalSnapshots(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	qemuTool(t, "qemu-img", "snapshot", "-c", "s", r.data("vg_san/vm1"))
@@ -162,7 +163,7 @@ func TestCompactKeepsInternalSnapshots(t *testing.T) {
 }
 
 func TestCompactSurvivesCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, sparseImage, func(t *testing.T, r *rig) {
 		if v := r.mustAsk(r.a, api.KindVolumeCompact, compactArgs).end(); v.Outcome != command.Done {
 			require.Contains(t, v.Reason, "before the job started")
@@ -179,7 +180,7 @@ func TestCompactSurvivesCrashes(t *testing.T) {
 
 // The host of a compaction has failed while it overwrote the image.
 func TestCompactResumesOnAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	scratch := "virtlvm-compact-" + r.lookUp("vg_san/vm1").ID.LV
@@ -198,7 +199,7 @@ func TestCompactResumesOnAnotherHost(t *testing.T) {
 }
 
 func TestBackupBitmapsDoNotObstruct(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	qemuTool(t, "qemu-img", "bitmap", "--add", r.data("vg_san/vm1"), "virtlvm-1")

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -45,7 +46,7 @@ func outdated(t *testing.T, h *Host) string {
 }
 
 func TestLayersFollowTheChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for chains, want := range map[string]string{
 		"other top mid base":                                 "top.frozen",
 		"file other top mid base":                            "other.frozen top.frozen",
@@ -76,7 +77,7 @@ func TestLayersFollowTheChain(t *testing.T) {
 }
 
 func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withJobRig(t, "pivot", func(r *jobRig) {
 		r.lvchange(r.a, "--addtag", model.TagSuperseded, "vg_san/other")
 		r.run("", "<mirror type='block' job='copy'>"+jobChain("other")+"</mirror>")
@@ -88,7 +89,7 @@ func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
 }
 
 func TestLayersOfSnapshots(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withJobRig(t, "a command sets its own tags", func(r *jobRig) {
 		_, err := record.Store{Engine: r.a.Engine(), Root: r.a.dir}.Open(ctx, activation.Work{Key: "k", Guest: UUID(1)}, UUID(1), "vm1", "vg_san")
 		require.NoError(r, err)
@@ -105,7 +106,7 @@ func TestLayersOfSnapshots(t *testing.T) {
 }
 
 func TestLayersOfAStoppedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	overlay := Disk{Path: "spare", Format: "qcow2"}
 	for name, snapshot := range map[string]func(*testing.T, *Cluster, *Host){
 		"run": func(t *testing.T, _ *Cluster, a *Host) {
@@ -164,7 +165,7 @@ func TestLayersOfAStoppedGuest(t *testing.T) {
 }
 
 func TestLayersIgnoreAnEditedDefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, _ := toolHosts(t)
 	require.NoError(t, startTool(a, firstTool, wholeGuest))
 	define(t, a, "vm1", 1, Disk{Path: "base"})

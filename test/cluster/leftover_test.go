@@ -15,6 +15,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -97,7 +98,7 @@ const (
 )
 
 func TestLeftOverIsIsolated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := twoWithoutGate(t)
 	lvs(t, c, "vm2")
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
@@ -142,7 +143,7 @@ func TestLeftOverIsIsolated(t *testing.T) {
 // What is left here is out of date once the guest has run there: it does not get its
 // volumes back when that one ends.
 func TestIsolatedLeftOverStaysSo(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := twoWithoutGate(t)
 	leftOver(t, a, b)
 	problem(t, a, "isolated from its volumes")
@@ -167,7 +168,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 // With leftover = "report" it keeps its shared lock and is reported until it is destroyed: resuming it would write
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const outOfDate = "ran on kvm-b and is no longer running there" + destroyIt
 	stays := func(t *testing.T, a, b *Host) {
 		t.Helper()
@@ -204,7 +205,7 @@ func TestLeftOverIsOutOfDate(t *testing.T) {
 }
 
 func TestLeftOverIsLeftAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	t.Run("if so configured", func(t *testing.T) {
 		_, a, b := twoWithoutGate(t)
 		a.report.Store(true)
@@ -247,7 +248,7 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 
 // A volume with an error table is no disk for anybody.
 func TestStartOnAVolumeThatIsCutOff(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a := one(t)
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm1")
 	require.NoError(t, err)
@@ -261,7 +262,7 @@ func TestStartOnAVolumeThatIsCutOff(t *testing.T) {
 
 // Where the destination cannot tell whether the guest has run there, nobody gets the volumes.
 func TestLeftOverThatMayHaveRun(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	stays := func(t *testing.T, a *Host, text string) {
 		t.Helper()
 		problem(t, a, text)
@@ -294,6 +295,7 @@ func TestLeftOverThatMayHaveRun(t *testing.T) {
 // The answer about a migration comes when the next one of the guest is under way: that one's volumes stay
 // lent.
 func TestLeftOverOfTheMigrationBefore(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 	c.WithoutGate()
@@ -335,6 +337,7 @@ func TestLeftOverOfTheMigrationBefore(t *testing.T) {
 // The power of the destination's host fails before its daemon has seen the guest run. What libvirt says of
 // the next start there, which is refused, says nothing of the migration.
 func TestLeftOverAndAPowerCut(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	for name, back := range map[string]time.Duration{"": 0, "its clock goes back": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			_, a, b := twoWithoutGate(t)
@@ -356,7 +359,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 
 // The journal is lost, and with it that the volumes of a paused guest are lent.
 func TestLeftOverWithoutAJournal(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := twoWithoutGate(t)
 	a.report.Store(true)
 	leftOver(t, a, b)
@@ -380,7 +383,7 @@ func TestLeftOverWithoutAJournal(t *testing.T) {
 // A guest that its user has paused, on volumes that were shared by hand before virtlvm came: no migration has
 // left it over.
 func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -404,7 +407,7 @@ func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
 
 // A guest that had crashed, or slept, before its migration is left over in that state.
 func TestLeftOverOfAPanickedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := twoWithoutGate(t)
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	leftOver(t, a, b)

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/lockdriver"
+	"virtlvm/test/cluster/suite"
 )
 
 // configureLockDriver writes the files that name libvirt's lock driver. The fake libvirt does not read them.
@@ -24,7 +25,7 @@ func (h *Host) configureLockDriver(name string, gate bool) {
 }
 
 func TestOtherLockDriversGetNoImageDuringAPause(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newAdminSim(t, []string{"kvm-a", "kvm-b"})
 		failure := func(kind string, args any) string { return s.Submit("kvm-a", kind, args).Error }

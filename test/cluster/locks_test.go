@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -72,7 +73,7 @@ func refusedMove(t *testing.T, on *Host, to, volume string, kind api.Kind, text 
 
 // The answer from another host is the truth at each step of a migration.
 func TestLockShowThroughAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	assert.Equal(t, "lease:", shown(t, o, "vg_san/vm1"))
@@ -118,7 +119,7 @@ func TestLockShowThroughAMigration(t *testing.T) {
 }
 
 func TestLocksOfACluster(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base", "free", "hand")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
 	define(t, b, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
@@ -186,7 +187,7 @@ func TestLocksOfACluster(t *testing.T) {
 
 // A device that is active without its lock shows where everybody is asked.
 func TestLocksShowsDeviceWithoutLock(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _, o := three(t, "vm1")
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm1")
 	require.NoError(t, err)
@@ -199,7 +200,7 @@ func TestLocksShowsDeviceWithoutLock(t *testing.T) {
 }
 
 func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _, o := three(t)
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "pool", Type: "thin-pool"})
 	require.NoError(t, err)
@@ -212,7 +213,7 @@ func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
 }
 
 func TestTransferRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "hand", "open", "tagged")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -260,6 +261,7 @@ func TestTransferRefused(t *testing.T) {
 }
 
 func TestTransferDeadHolderAndTarget(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c, a, b, o := three(t, "vm1")
 	move(t, o, "kvm-a", "vg_san/vm1")
 	a.PowerCut()
@@ -292,7 +294,7 @@ func TestTransferDeadHolderAndTarget(t *testing.T) {
 
 // The target fails: the old holder takes it back, as what it was.
 func TestTransferTakenBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, operator := range map[string]bool{"retained": false, "an operator's": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -322,7 +324,7 @@ func TestTransferTakenBack(t *testing.T) {
 
 // An answer that is lost on its way is looked up in the lease.
 func TestTransferAnswerLost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, route := range []string{api.CallRelease.Path, api.CallRetain.Path} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()
@@ -340,7 +342,7 @@ func TestTransferAnswerLost(t *testing.T) {
 // Two transfers of one volume at once, told by several hosts: one holder in the end, never
 // two, and each answer true when it is given.
 func TestTransfersAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b, o := three(t, "vm1", "d1", "d2", "d3")
 	hosts := []*Host{a, b, o}
 	move(t, o, "kvm-a", "vg_san/vm1")
@@ -378,7 +380,7 @@ func TestTransfersAtOnce(t *testing.T) {
 
 // A transfer while a guest starts: the guest has the volume, or the transfer; never both.
 func TestTransferWhileAGuestStarts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b, o := three(t, "vm1")
 	define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	for range 10 {
@@ -403,7 +405,7 @@ func TestTransferWhileAGuestStarts(t *testing.T) {
 }
 
 func TestTransferOfAGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "data", "other")
 	a.retain.Store(true)
 	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})

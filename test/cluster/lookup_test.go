@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 )
 
 func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h.Daemon(), &killer{}).Lookup() }
@@ -71,7 +72,7 @@ func (r *rig) currentHosts() (hosts []string) {
 }
 
 func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.secondDiskOnA()
 	r.runOnce(r.b)
@@ -87,7 +88,7 @@ func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
 }
 
 func TestGuestWithoutRecordedRuns(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
 	r := newRig(t)
 	r.runOnce(r.b)
@@ -101,7 +102,7 @@ func TestGuestWithoutRecordedRuns(t *testing.T) {
 }
 
 func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.secondDiskOnA()
@@ -122,7 +123,7 @@ func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
 }
 
 func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	mergeable(r)
 	r.runOnce(r.b)
@@ -135,7 +136,7 @@ func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
 }
 
 func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	survey := func(h *Host) []string {
 		problems, err := r.lookupOn(h).Survey(ctx)
@@ -165,7 +166,7 @@ func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
 }
 
 func TestDiskChangesReachAllHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			r := newRig(t, "kvm-c")
@@ -188,7 +189,7 @@ func TestDiskChangesReachAllHosts(t *testing.T) {
 }
 
 func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.runOnce(r.b)
 	r.secondDiskOnA()
@@ -198,7 +199,7 @@ func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
 }
 
 func TestNamesakesAndRenamedGuests(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.runOnce(r.a)
 	r.domrename(r.a, "new")
@@ -216,7 +217,7 @@ func TestNamesakesAndRenamedGuests(t *testing.T) {
 }
 
 func TestCommandsKeepASavedGuestResumable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	r.startVM1()
@@ -243,7 +244,7 @@ func TestCommandsKeepASavedGuestResumable(t *testing.T) {
 }
 
 func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		r := newRig(t)
 		if registered {
@@ -280,7 +281,7 @@ func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
 }
 
 func TestFreeLeaseProvesAGuestStopped(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.b.StopDaemon()
 	g, err := r.lookupOn(r.a).Resolve(ctx, "vm1")

@@ -5,10 +5,12 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster/suite"
 )
 
 func TestLVMFlagsAndSettings(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct{ flag, list, refusal string }{
 		"activation skip": {flag: "-ky"},
 		"read-only":       {flag: "-pr", refusal: "vg_san/vm1 is not writable on kvm-a: its LVM permission is read-only"},

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 )
 
 // property is a state of vg_san/vm1, the volume that every command of the matrix is applied to.
@@ -307,7 +308,7 @@ func documentedMatrix(t *testing.T) map[string][]string {
 // Every command preserves each property or refuses, as the manual says. Under the race detector each row runs one
 // command; make test runs all of them without it.
 func TestStorageMatrix(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	_, err := exec.LookPath("qemu-img")
 	require.NoError(t, err, "install the package qemu-utils")
 	matrix := documentedMatrix(t)
@@ -316,7 +317,7 @@ func TestStorageMatrix(t *testing.T) {
 			image, overlay := p.build(t)
 			require.NotEmpty(t, matrix[p.name])
 			for column, name := range matrix["Property"] {
-				if sampled() && column != row {
+				if suite.Sampled(t) && column != row {
 					continue
 				}
 				t.Run(name, func(t *testing.T) {

@@ -16,13 +16,14 @@ import (
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
 // TestMemoryIsAsTheDatabase does the same to both journals, whatever it is, and wants the
 // same of them: what they say of open commands and of holds, and what they refuse.
 func TestMemoryIsAsTheDatabase(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	dir := scratch(t)
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -134,7 +135,7 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 
 // TestDevicesAreAsInSys: what the SAN says of devices is what the engine would read in /sys.
 func TestDevicesAreAsInSys(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}})
 	a := c.Hosts["kvm-a"]
 	for _, lv := range []san.LVSpec{{Name: "a-b"}, {Name: "pool", Type: "thin-pool"}, {Name: "thin", Type: "thin", Pool: "pool"}, {Name: "snap", Type: "snapshot", Origin: "a-b"}} {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -58,6 +59,7 @@ func neverTwice(t *testing.T, a, b *Host) func(fakevirt.Step) error {
 // What the source lets go of is taken at once: other hints wait for more of them, here for
 // ever, and this one does not.
 func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, After: func(_ *Daemon, pause time.Duration) <-chan time.Time {
 		if pause == 50*time.Millisecond {
 			return nil
@@ -93,7 +95,7 @@ func failAt(at fakevirt.Step, err error) func(fakevirt.Step) error {
 // Rows b to d: whatever fails before the switch, the source ends with EX and the
 // destination with nothing.
 func TestRowsBToD(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		if step == fakevirt.StepSwitched {
 			break
@@ -112,7 +114,7 @@ func TestRowsBToD(t *testing.T) {
 }
 
 func TestRowBTypeThatCannotBeShared(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "raid1"})
@@ -128,7 +130,7 @@ func TestRowBTypeThatCannotBeShared(t *testing.T) {
 
 // e: the daemon of either side dies at every step and comes back.
 func TestRowE(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		for _, victim := range []string{"kvm-a", "kvm-b"} {
 			t.Run(fmt.Sprintf("%s %s", step, victim), func(t *testing.T) {
@@ -157,7 +159,7 @@ func TestRowE(t *testing.T) {
 // f: the relay is cut between any two steps: refused before memory moves; after that both
 // ends finish by themselves.
 func TestRowF(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
@@ -196,6 +198,7 @@ func TestRowF(t *testing.T) {
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
 func TestRowGIsEnded(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepPerforming {
@@ -217,7 +220,7 @@ func TestRowGIsEnded(t *testing.T) {
 
 // g: libvirt does not do what it is told.
 func TestRowGIsReported(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s != fakevirt.StepPerforming {
@@ -248,7 +251,7 @@ func aborts(t *testing.T, h *Host) (all []api.Command) {
 
 // A saved guest gives its volumes up, and gets them back where it is restored; nowhere else.
 func TestSaveAndRestore(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := two(t)
 	require.NoError(t, a.Virt.Save(ctx, "vm1"))
 	ends(t, a, "un")
@@ -263,7 +266,7 @@ func TestSaveAndRestore(t *testing.T) {
 
 // i: ten guests at once, in both directions.
 func TestRowITogether(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	at := map[string][2]*Host{}
@@ -292,7 +295,7 @@ func TestRowITogether(t *testing.T) {
 
 // n: the operator's virsh dies between the switch and its confirmation.
 func TestRowN(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrClientGone)})
 	require.ErrorIs(t, err, fakevirt.ErrClientGone)
@@ -312,6 +315,7 @@ func TestRowN(t *testing.T) {
 // libvirt on the destination ends a guest whose migration was given up, which takes a while: its job has gone
 // already, and the guest never ran there.
 func TestGivenUpAndNotGoneYet(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	_, a, b := two(t)
 	isSeen(t, a)
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -340,6 +344,7 @@ func TestGivenUpAndNotGoneYet(t *testing.T) {
 // libvirt on the destination could not kill the QEMU of a migration that was given up, and knows nothing of it any
 // more: it has not arrived.
 func TestGivenUpAndCannotBeKilled(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	_, a, b := two(t)
 	isSeen(t, a)
 	looks := func() {
@@ -370,7 +375,7 @@ func TestGivenUpAndCannotBeKilled(t *testing.T) {
 // Rule 7: a reader must not slip in while a writer is lent. A host that has just joined cannot
 // tell yet whether the others live: unknown is not gone.
 func TestReaderDuringAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, justBooted := range map[string]bool{"": false, "just after a boot": true} {
 		t.Run(name, func(t *testing.T) {
 			c := New(t, "kvm-a", "kvm-b", "kvm-c")
@@ -400,6 +405,7 @@ func TestReaderDuringAMigration(t *testing.T) {
 // The guest ends on the source at each place where its daemon touches the world while it lends:
 // what has been taken off by then is not activated again.
 func TestGuestEndsWhileItIsLent(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	for n, more := 0, true; more; n++ {
 		if !t.Run(fmt.Sprint(n), func(t *testing.T) { more = guestEndsAt(t, n) }) {
 			return
@@ -447,7 +453,7 @@ func guestEndsAt(t *testing.T, n int) bool {
 }
 
 func TestLendRefusesWithoutAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, _ := two(t)
 	answer, err := a.Engine().Share(ctx, "kvm-b", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
 	require.NoError(t, err)
@@ -461,6 +467,7 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 // The connection between the libvirtds breaks between the switch and its confirmation: libvirt
 // lets the guest run on both hosts. With leftover = "report", nobody gets it alone, and both hosts say so.
 func TestGuestRunsTwice(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c, a, b := twoWithoutGate(t)
 	a.report.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
@@ -519,7 +526,7 @@ func TestGuestRunsTwice(t *testing.T) {
 // With many volumes the leases of the newest lie beyond what a host has of the volume with the leases, until it takes
 // the lock of one of them.
 func TestMigrateToWhereTheLeaseIsNotSeen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, unseen := range map[string]san.Fault{
 		"alone": {Kind: san.FaultExit, ExitCode: 1, Stderr: "Cannot find sector_size and align_size, set with -A and -Z.\n"},
 		// Leases that lie together are read at once, up to the end.

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 )
 
 // monitored runs the sources about guests on all hosts, and returns their alarms.
@@ -50,7 +51,7 @@ func (r *rig) alarmed(cause string) (a api.Alarm) {
 }
 
 func TestAGuestThatIsDownRaisesAnAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	rigs := map[string]func(*testing.T) *rig{
 		"unregistered": func(t *testing.T) *rig { return newRig(t) },
 		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
@@ -83,7 +84,7 @@ func TestAGuestThatIsDownRaisesAnAlarm(t *testing.T) {
 }
 
 func TestAProtectedGuestWithoutASecondHostRaisesAnAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
 	assert.Equal(t, []string{"vm1"}, r.alarmed("no-takeover").Causes["no-takeover"])
 	r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{}})
@@ -91,7 +92,7 @@ func TestAProtectedGuestWithoutASecondHostRaisesAnAlarm(t *testing.T) {
 }
 
 func TestADefinitionThatCannotStartRaisesAnAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	broken := XML("vm1", UUID(1), Disk{Path: "missing"})
 	r.defineOn(r.a, broken)
@@ -113,7 +114,7 @@ func (e overtaken) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.
 }
 
 func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	assert.Empty(t, r.monitored())
 	alarms := func(change func()) []api.Alarm {
@@ -129,7 +130,7 @@ func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
 }
 
 func TestClocksThatDifferRaiseAnAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		differing := func(skew time.Duration) (hosts []string) {
 			f.hosts[1].Skew.Set(skew)

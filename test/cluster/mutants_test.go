@@ -15,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster/suite"
 )
 
 var withMutants = flag.String("mutants", "", "break rules of the engine and see that the simulation notices; how many schedules each")
@@ -187,7 +189,7 @@ func overlayOf(t *testing.T, all ...mutant) string {
 
 // The rules that make mutants takes away are where it looks for them.
 func TestMutantsAreFound(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, m := range slices.Concat(mutants, claimMutants) {
 		overlayOf(t, m)
 	}
@@ -200,7 +202,7 @@ func TestMutantsAreFound(t *testing.T) {
 // cannot fail is worth nothing. It compiles each of them, so it is not part of make test;
 // see make mutants.
 func TestMutants(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	if *withMutants == "" {
 		t.Skip("only with -mutants")
 	}

@@ -6,14 +6,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
 // The host fails after a pull has ended, and before its daemon has seen the overlay in a status file.
 func TestUnseenPullIntoANewOverlayRefusesTheStart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, snapshot := range map[string]bool{"snapshot": true, "hot-plug": false} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := switchRig(t)
 			if !snapshot {
 				qcow2(t, r.c, "next", "/dev/vg_san/base", "raw")
@@ -31,7 +33,7 @@ func TestUnseenPullIntoANewOverlayRefusesTheStart(t *testing.T) {
 
 // libvirt announces neither the pivot nor the pull, so the new top image must have its link before either.
 func TestTargetOfAPivotHasItsLink(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, begin := range map[string]func(*rig) error{
 		"shallow copy": func(r *rig) error {
 			r.redefineVM1(Disk{Path: "top", Format: "qcow2"})
@@ -67,7 +69,7 @@ func TestTargetOfAPivotHasItsLink(t *testing.T) {
 
 // A link that stayed in force would put the former backing image under any image that is later written to the volume.
 func TestHeaderOverrulesTheLinkOfAClosedVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct{ open, end func(*rig) error }{
 		"target of a copy": {
 			open: func(r *rig) error { return r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "qcow2") },
@@ -81,6 +83,7 @@ func TestHeaderOverrulesTheLinkOfAClosedVolume(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := switchRig(t)
 			r.volume("vg_san", "base", rigSize)
 			_, err := r.a.Run("lvchange", "-asy", "vg_san/base")
@@ -99,7 +102,7 @@ func TestHeaderOverrulesTheLinkOfAClosedVolume(t *testing.T) {
 }
 
 func TestCommitBelowAFileIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "low", rigSize)
 	r.volume("vg_san", "mid", rigSize)
@@ -117,7 +120,7 @@ func TestCommitBelowAFileIsRefused(t *testing.T) {
 }
 
 func TestCommitIntoAVolumeBelowTwoFilesIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_san", "low", rigSize)
 	qcow2(t, r.c, "low", "/dev/vg_san/vm1", "raw")
@@ -136,7 +139,7 @@ func TestCommitIntoAVolumeBelowTwoFilesIsRefused(t *testing.T) {
 }
 
 func TestProvisionalLinkEndsWithItsOperation(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, operation := range map[string]func(*rig) error{
 		"snapshot":        func(r *rig) error { return r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", nextDevice) },
 		"failed snapshot": func(r *rig) error { return r.a.Virt.AskForImage(ctx, "vm1", nextDevice, true, func() {}) },
@@ -145,6 +148,7 @@ func TestProvisionalLinkEndsWithItsOperation(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := switchRig(t)
 			qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
 			require.NoError(t, operation(r))

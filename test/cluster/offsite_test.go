@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 func (s *backupSim) restoreCluster(a api.ClusterRestoreArgs) (r api.ClusterRestoreResult, c api.Command) {
@@ -31,7 +32,7 @@ func (s *backupSim) restoreCluster(a api.ClusterRestoreArgs) (r api.ClusterResto
 func (s *backupSim) alarms() string { return fmt.Sprint(s.b.Engine().Reporter.Health.Problems()) }
 
 func TestOffsiteCopyBringsTheSiteBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		remote := t.TempDir()
 		_, err := s.b.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: "[far]\ntype = alias\nremote = " + remote + "\n"})
@@ -90,7 +91,7 @@ func TestOffsiteCopyBringsTheSiteBack(t *testing.T) {
 }
 
 func TestAbsentRemoteDelaysNothingAndIsReported(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		remote := t.TempDir() + "/far"
 		require.NoError(t, os.WriteFile(remote, nil, 0o600))
@@ -120,7 +121,7 @@ func TestAbsentRemoteDelaysNothingAndIsReported(t *testing.T) {
 }
 
 func TestClusterRestoreFromDirectory(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		for n := range 2 {
 			s.addGuest(n + 1)
@@ -165,7 +166,7 @@ func TestClusterRestoreFromDirectory(t *testing.T) {
 }
 
 func TestClusterRestoreSparesTheGuestsOfAFailedHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.newBackup()
@@ -190,7 +191,7 @@ func (e unreadable) Lookup(ctx context.Context, name string) (model.Volume, erro
 }
 
 func TestClusterRestoreDoesNotTakeUnreadableVolumesForLost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.newBackup()

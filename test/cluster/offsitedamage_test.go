@@ -12,11 +12,11 @@ import (
 	"virtlvm/internal/api"
 	backupremote "virtlvm/internal/command/backup/remote"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 // withCopiedGuest runs a test after a policy has uploaded vm1 to a directory.
 func withCopiedGuest(t *testing.T, test func(t *testing.T, s *backupSim, remote string)) {
-	t.Parallel()
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		remote := t.TempDir() + "/far"
 		s.addGuest(1)
@@ -36,6 +36,7 @@ func lastCopy(t *testing.T, remote, pattern string) string {
 }
 
 func TestOffsiteDamageIsReportedAndReplaced(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		backupfixture.Flip(t, lastCopy(t, remote, "*.qcow2"))
 		verify := api.BackupVerifyArgs{Guest: "vm1", Backup: s.backups("vm1")[0].ID, FromRemote: api.FromRemote{Remote: remote}}
@@ -55,6 +56,7 @@ func TestOffsiteDamageIsReportedAndReplaced(t *testing.T) {
 }
 
 func TestOffsiteReplacementMustBeAccepted(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		require.NoError(t, os.RemoveAll(remote))
 		s.after(oneDay)
@@ -70,7 +72,7 @@ func TestOffsiteReplacementMustBeAccepted(t *testing.T) {
 }
 
 func TestOffsiteConfigurationIsTried(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		config := "[far]\ntype = crypt\nremote = " + t.TempDir() + "\npassword = cGFzc3dvcmQgb2YgdGhlIHRlc3Rz"
 		warnings := func(config string) []string {
@@ -87,6 +89,7 @@ func TestOffsiteConfigurationIsTried(t *testing.T) {
 }
 
 func TestOffsiteDamageThatARestoreFindsIsReplaced(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		backupfixture.Flip(t, lastCopy(t, remote, "*.sums"))
 		restore := api.BackupRestoreArgs{Guest: "vm1", Name: "copy", FromRemote: api.FromRemote{Remote: remote}}
@@ -100,6 +103,7 @@ func TestOffsiteDamageThatARestoreFindsIsReplaced(t *testing.T) {
 }
 
 func TestOffsiteAbsenceIsNoLoss(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		require.NoError(t, os.Rename(remote, remote+".unmounted"))
 		verify := api.BackupVerifyArgs{FromRemote: api.FromRemote{Remote: remote}}
@@ -113,6 +117,7 @@ func TestOffsiteAbsenceIsNoLoss(t *testing.T) {
 }
 
 func TestOffsiteDamageThatRefusesARestoreIsReplaced(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		image := lastCopy(t, remote, "*.qcow2")
 		content, err := os.ReadFile(image)
@@ -129,6 +134,7 @@ func TestOffsiteDamageThatRefusesARestoreIsReplaced(t *testing.T) {
 }
 
 func TestOffsiteAliasKeepsTheChainsOfItsPolicy(t *testing.T) {
+	suite.Ordinary(t)
 	withCopiedGuest(t, func(t *testing.T, s *backupSim, remote string) {
 		_, err := s.a.Node().Alarms.SetRemotes(ctx, api.BackupRemotesRequest{Config: "[far]\ntype = alias\nremote = " + remote})
 		require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 // run plans and completes a command, validates its result and returns its path.
@@ -45,7 +46,7 @@ func (s *specServer) query() {
 }
 
 func TestOpenAPIConformance(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.images = &realImages{r: r}
 	s := newSpecServer(t, r)
@@ -117,7 +118,7 @@ func TestOpenAPIConformance(t *testing.T) {
 }
 
 func TestGeneratedClient(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goCommand := func(args ...string) string {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(t.Context(), "go", args...)

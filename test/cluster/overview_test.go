@@ -8,10 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 func TestOverviewOfAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "only")
 	o := r.b.Node().Overview()
 	describe := func() api.GuestResources {
@@ -42,7 +43,7 @@ func TestOverviewOfAnotherHost(t *testing.T) {
 }
 
 func TestOverviewListsACommandOnceAndCancelsIt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "vm1")
 	o := r.third.Node().Overview()
 	require.Contains(t, r.do(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"}), "stopped on kvm-a")
@@ -69,7 +70,7 @@ func TestOverviewListsACommandOnceAndCancelsIt(t *testing.T) {
 }
 
 func TestOverviewFindsTheBackupsOfADeletedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, dir := newHostingRig(t), t.TempDir()
 	r.images = &realImages{r: r.rig}
 	r.on[r.a].stop()

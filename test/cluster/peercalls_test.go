@@ -11,12 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 // testdata/peer-calls.txt records the released protocol: each path, its first release and the size limit of a request.
 // Append a new call to it, and never change a line.
 func TestPeerProtocolIsKept(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	features := api.Features()
 	releases := []api.Version{
 		{Commit: firstRelease},

@@ -8,10 +8,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/test/cluster/suite"
 )
 
 func TestRebootIsJudgedBeforeTheShutdown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "vm1")
 	reboot := func() string { return r.do(r.third, api.KindGuestReboot, api.StopArgs{Guest: "vm1"}) }
 	r.volume("vg_san", "data", rigSize)
@@ -28,7 +29,7 @@ func TestRebootIsJudgedBeforeTheShutdown(t *testing.T) {
 }
 
 func TestStopDoesNotWaitForAGuestWithoutACPI(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newHostingRig(t, "deaf")
 	for _, kind := range []string{api.KindGuestStop, api.KindGuestReboot} {
 		assert.Regexp(t, "^failed: .*neither ACPI nor", r.do(r.a, kind, api.StopArgs{Guest: "deaf", Timeout: 24 * 60 * 60}))
@@ -36,7 +37,7 @@ func TestStopDoesNotWaitForAGuestWithoutACPI(t *testing.T) {
 }
 
 func TestAttachAndDetachCompareBothConfigurations(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	withData(r)
 	for _, first := range []api.AttachArgs{{Live: true}, {Config: true}} {
@@ -62,7 +63,7 @@ func TestAttachAndDetachCompareBothConfigurations(t *testing.T) {
 }
 
 func TestRevertAndRestoreKeepPendingChanges(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a"})

@@ -9,6 +9,7 @@ import (
 
 	"virtlvm/internal/api"
 	storagepool "virtlvm/internal/engine/pool"
+	"virtlvm/test/cluster/suite"
 )
 
 // activateExternally returns a function that runs lvchange outside the daemon.
@@ -20,6 +21,7 @@ func activateExternally(t *testing.T, h *Host, volumes ...string) func() {
 }
 
 func TestPoolStartReleasesOnlyItsOwnIdleVolumes(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "idle", "manual", "later", "shared", "vm1", "open")
@@ -48,7 +50,7 @@ func TestPoolStartReleasesOnlyItsOwnIdleVolumes(t *testing.T) {
 }
 
 func TestPoolVolumeStartsOnAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "manual")
@@ -63,7 +65,7 @@ func TestPoolVolumeStartsOnAnotherHost(t *testing.T) {
 }
 
 func TestPoolStartWithClaims(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	require.NoError(t, hosts[0].Engine().Collector.Collect(ctx, storagepool.Command{
 		VG: "vg_plain", AwaitExit: activateExternally(t, hosts[0], "vg_plain/vm1"), AwaitIdle: func() {},

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -33,7 +34,7 @@ func guestOf(t *testing.T, h *Host) api.Guest {
 
 // The answer in `virtlvm guests` is what a migration meets then.
 func TestCanMigrate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	block := func(lv, driver, extra string) string {
 		return "<disk type='block' device='disk'><driver name='qemu' type='raw'" + driver + "/><source dev='/dev/vg_san/" + lv + "'/><target dev='vda' bus='virtio'/>" + extra + "</disk>"
 	}
@@ -145,7 +146,7 @@ func TestCanMigrate(t *testing.T) {
 
 // On the way the answer is no, and why.
 func TestCannotMigrateMeanwhile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := two(t)
 		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -175,7 +176,7 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 
 // What LVM says is read again only when devices have come or gone.
 func TestPreflightAsksLVMOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _ := two(t)
 	settled(t, a)
 	assert.True(t, guestOf(t, a).CanMigrate)

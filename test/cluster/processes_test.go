@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -49,7 +50,7 @@ func toolHosts(t *testing.T) (c *Cluster, a, b *Host) {
 func toolModes(h *Host) string { return h.Mode("vm1") + " " + h.Mode("base") + " " + h.Mode("spare") }
 
 func TestRunSelectsVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _ := toolHosts(t)
 	lvs(t, c, "blank", "dangling")
 	qcow2(t, c, "spare", "/dev/vg_san/base", "raw")
@@ -81,7 +82,7 @@ func TestRunSelectsVolumes(t *testing.T) {
 }
 
 func TestRunLastsAsLongAsTheProcess(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := toolHosts(t)
 	require.NoError(t, startTool(a, firstTool, wholeGuest))
 	a.StopDaemon()
@@ -104,7 +105,7 @@ func TestRunLastsAsLongAsTheProcess(t *testing.T) {
 }
 
 func TestRunKeepsAnOpenVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, _ := toolHosts(t)
 	require.NoError(t, startTool(a, firstTool, wholeGuest))
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
@@ -118,7 +119,7 @@ func TestRunKeepsAnOpenVolume(t *testing.T) {
 }
 
 func TestRunWithAGuestStart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := toolHosts(t)
 	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Shared: true}))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "wait for that program to exit")
@@ -147,7 +148,7 @@ func TestRunWithAGuestStart(t *testing.T) {
 }
 
 func TestRunWithOperatorHolds(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := toolHosts(t)
 	activateAsOperator(t, a, "spare", "ex")
 	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}))
@@ -158,7 +159,7 @@ func TestRunWithOperatorHolds(t *testing.T) {
 }
 
 func TestRunAndTakeoverWithClaims(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "operator uid 0")

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -63,7 +64,7 @@ func atMost(t *testing.T, h *Host, op string, most map[string]int) {
 
 // Each program that a hook call runs is waited for by libvirt.
 func TestProgramsOfAStartAndAStop(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, _ := many(t, n)
@@ -85,7 +86,7 @@ func TestProgramsOfAStartAndAStop(t *testing.T) {
 // A guest without a volume of ours costs one look at its volume group, and one without any
 // volume nothing.
 func TestProgramsOfAnUnmanagedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "local"})
@@ -111,7 +112,7 @@ func TestProgramsOfAnUnmanagedGuest(t *testing.T) {
 
 // The programs that a migration runs do not grow with the volumes of the guest.
 func TestProgramsOfAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, b := many(t, n)
@@ -216,7 +217,7 @@ func (w *onTheWay) take() map[string]int {
 // release of its source on. Each program costs some 10 ms there, and a second on a busy host: who
 // adds one finds it here. The numbers are the same for each size of a guest.
 func TestProgramsOnTheWay(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, n := range []int{1, 8, 32} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

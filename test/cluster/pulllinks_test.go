@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster/suite"
 )
 
 const stillNeeded = "still needs its backing image"
@@ -52,7 +53,7 @@ func (m *diskModel) runsWith(h *Host, images int) {
 }
 
 func TestUnflushedPullIsUndoneOnAnotherHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, declared := range []bool{true, false} {
 		t.Run(fmt.Sprint("declared=", declared), func(t *testing.T) {
 			m := linkedClone(newRig(t), false)
@@ -73,7 +74,7 @@ func TestUnflushedPullIsUndoneOnAnotherHost(t *testing.T) {
 
 // The header has long been repaired when the definition is used.
 func TestDefinitionAheadOfAPullIsRefusedAndRepaired(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.losePull()
 	require.NoError(t, m.b.Virt.Start(ctx, "vm1"))
@@ -86,7 +87,7 @@ func TestDefinitionAheadOfAPullIsRefusedAndRepaired(t *testing.T) {
 }
 
 func TestUnflushedPullOfSnapshotLayers(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, kind := range []string{"raw", storage.LUKS} {
 		t.Run(kind, func(t *testing.T) {
 			m := twoSnapshots(newRig(t), kind)
@@ -104,7 +105,7 @@ func TestUnflushedPullOfSnapshotLayers(t *testing.T) {
 }
 
 func TestCommandsRespectAnUnflushedPull(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
 	m.losePull()
@@ -116,7 +117,7 @@ func TestCommandsRespectAnUnflushedPull(t *testing.T) {
 }
 
 func TestFlushedPullIsKept(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, flush := range map[string]func(*diskModel){
 		"by a proper stop": func(m *diskModel) {
 			require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
@@ -140,7 +141,7 @@ func TestFlushedPullIsKept(t *testing.T) {
 
 // QEMU's monitor does not report that a flush has failed.
 func TestLinkOutlastsAFlushWithoutEffect(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.pullUnseen()
 	require.NoError(t, m.a.Virt.LoseUnflushed("vm1"))
@@ -151,7 +152,7 @@ func TestLinkOutlastsAFlushWithoutEffect(t *testing.T) {
 }
 
 func TestAdministratorGetsARepairedImageAndMayReplaceIt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.losePull()
 	_, err := m.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/top"}, "root")
@@ -164,7 +165,7 @@ func TestAdministratorGetsARepairedImageAndMayReplaceIt(t *testing.T) {
 }
 
 func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
 	m.power(true)
@@ -176,7 +177,7 @@ func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
 }
 
 func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.power(true)
 	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
@@ -198,7 +199,7 @@ func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
 }
 
 func TestStopRightAfterAPullFreesTheChain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := linkedClone(newRig(t), false)
 	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
 	m.power(true)

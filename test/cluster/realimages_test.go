@@ -114,15 +114,6 @@ func qemuTool(t *testing.T, argv ...string) []byte {
 	return out
 }
 
-// withoutRace skips a test of image contents under the race detector. A shorter test must cover the same
-// goroutines.
-func withoutRace(t *testing.T) {
-	t.Helper()
-	if raceOn {
-		t.Skip("make test runs it without the race detector")
-	}
-}
-
 // imageInfo is what the real qemu-img reports of an image.
 type imageInfo struct {
 	Size        int64  `json:"virtual-size"`

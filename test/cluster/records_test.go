@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 )
 
 func recordsOn(h *Host) record.Store { return record.Store{Engine: h.Engine(), Root: h.dir} }
@@ -21,7 +22,7 @@ func openRecord(h *Host, key string) (*record.Writer, error) {
 }
 
 func TestRecordLifeCycle(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	_, err := recordsOn(r.b).Find(ctx, "web 9")
 	require.ErrorIs(t, err, record.ErrNone)
@@ -55,7 +56,7 @@ func TestRecordLifeCycle(t *testing.T) {
 }
 
 func TestRecordAndLayersAreProtected(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	wr, err := openRecord(r.a, "k")
 	require.NoError(t, err)

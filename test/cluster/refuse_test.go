@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -24,7 +25,7 @@ func refusedIn(t *testing.T, c *Cluster, from, to string, most time.Duration, te
 
 // Straight back, while a backup has the volume open on the destination.
 func TestMigrateBackWhileItIsOpenThere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		require.NoError(t, a.LVM.Open("vg_san", "vm1", 1))
@@ -35,7 +36,7 @@ func TestMigrateBackWhileItIsOpenThere(t *testing.T) {
 }
 
 func TestLendWithoutLvmlockd(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		require.NoError(t, a.LVM.StopLvmlockd())
@@ -46,7 +47,7 @@ func TestLendWithoutLvmlockd(t *testing.T) {
 
 // The source cannot have its volumes exclusively, whatever it tries.
 func TestLendWhatIsNotExclusive(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  no"})
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
@@ -57,7 +58,7 @@ func TestLendWhatIsNotExclusive(t *testing.T) {
 
 // Both hosts have something to wait for, one after the other: the reason comes all the same.
 func TestMigrateBackWhileBothWait(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		require.NoError(t, a.LVM.Open("vg_san", "vm1", 1))
@@ -71,7 +72,7 @@ func TestMigrateBackWhileBothWait(t *testing.T) {
 
 // The source does not manage the volume group any more, and would never let go of what it lends.
 func TestLendOutOfScope(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	a.StopDaemon()
 	a.scope.Set(func(string) bool { return false })
@@ -83,7 +84,7 @@ func TestLendOutOfScope(t *testing.T) {
 // A guest reads the volume of one that migrates. Its host has looked who shares the volume before the destination
 // has, and asks the source when that has just let go.
 func TestReaderBesideAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		b := c.Hosts["kvm-b"]
 		define(t, b, "reader", 3, Disk{Path: vm1, Extra: "<readonly/>"})
@@ -111,7 +112,7 @@ func TestReaderBesideAMigration(t *testing.T) {
 // Another hook prints the domain as it was before ours: the grant is lost, and with it all that tells
 // the migration from a second start of the guest.
 func TestAnotherHookDropsTheGrant(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		c.o.Tamper = func(_ *Host, call *api.HookCall) {
 			if call.Op == "prepare" {
@@ -143,7 +144,7 @@ func slowly(t *testing.T, c *Cluster, h *Host, guest, volume string, meanwhile f
 
 // Two guests read one image. While the second one starts, and is refused for another disk, the first one ends.
 func TestRefusedWhileTheOtherReaderEnds(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "base")
@@ -163,6 +164,7 @@ func TestRefusedWhileTheOtherReaderEnds(t *testing.T) {
 
 // While a start waits its volume is removed, and its name given to another one: that is not touched.
 func TestANameThatChangesDuringAStart(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "slow")

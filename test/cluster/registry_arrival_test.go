@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -38,7 +39,7 @@ func (r *rig) allHaveVars(want string) {
 
 // In these tests, the guest stops before the destination's registry has seen it running.
 func TestStateOfAGuestThatStopsOnArrival(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	resumed := map[fakevirt.Step]string{fakevirt.StepSwitched: "destination"}
 	for name, run := range map[string]func(r *rig, c *Host){
 		"at once": func(r *rig, _ *Host) {
@@ -96,7 +97,7 @@ func TestStateOfAGuestThatStopsOnArrival(t *testing.T) {
 
 // QEMU writes the NVRAM only when it resumes the guest. Until then, the file is libvirt's copy of the template.
 func TestStateOfAGuestThatWasNeverResumed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := uefiRig(t)
 	r.startOn(r.a)
 	r.putFile(r.a, vm1Vars, "source")
@@ -107,7 +108,7 @@ func TestStateOfAGuestThatWasNeverResumed(t *testing.T) {
 
 // libvirt before 10.5 does not tell the release hook that the guest was migrated.
 func TestStateLeftBehindWithoutAReason(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := uefiRig(t)
 	r.a.hidesReasons.Store(true)
 	r.startOn(r.a)
@@ -124,7 +125,7 @@ func TestStateLeftBehindWithoutAReason(t *testing.T) {
 }
 
 func TestStateOfAFailedMigrationIsNotStored(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	r.startOn(r.a)
 	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {

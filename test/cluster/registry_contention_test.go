@@ -11,11 +11,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
 func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	commands, update := r.a.Daemon().engine.Commands, activation.Work{Key: model.RegistryKey(UUID(1)), Guest: UUID(1)}
 	_, err := commands.Acquire(ctx, update, vm1Record, model.RoleMirror)
@@ -36,7 +37,7 @@ func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 }
 
 func TestStartRetriesIfTheHolderHasJustReleased(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	_, err := r.c.SAN.AddFault(san.Fault{
 		Kind: san.FaultExit, Host: r.b.Name, Tool: "lvchange", Match: "-aey", Times: 1, Stderr: "  LV locked by other host: " + vm1Record + "\n",

@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 )
 
 const vm1Definition = "/etc/libvirt/qemu/vm1.xml"
@@ -32,7 +33,7 @@ func keptOn(h *Host) (all string) {
 }
 
 func TestRestoredHostReplacesNothing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, note := range []string{"none", "old", "current"} {
 		for _, age := range []time.Duration{30 * 24 * time.Hour, 0} {
 			for _, author := range []bool{true, false} {
@@ -77,7 +78,7 @@ func TestRestoredHostReplacesNothing(t *testing.T) {
 
 // The running host has stored the first edit, but its author has not seen that yet.
 func TestRegisteredEditIsUndoneAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.edit(r.a, 51)
 	require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "does not have its newest definition")
@@ -96,7 +97,7 @@ func (r *rig) domrename(h *Host, to string) {
 }
 
 func TestRegisteredRename(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, c := range map[string]struct {
 		prepare func(r *rig)
 		want    string
@@ -120,7 +121,7 @@ func TestRegisteredRename(t *testing.T) {
 }
 
 func TestRegisteredRenameToATakenName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	define(t, r.b, "new", 7)
 	r.domrename(r.a, "new")
@@ -133,7 +134,7 @@ func TestRegisteredRenameToATakenName(t *testing.T) {
 }
 
 func TestRecordRemoved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.sync()
 	_, err := r.a.Run("lvremove", "-f", vm1Record)
@@ -145,7 +146,7 @@ func TestRecordRemoved(t *testing.T) {
 }
 
 func TestRecordVGRemoved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.sync()
 	for _, h := range r.c.Hosts {
@@ -173,7 +174,7 @@ func TestRecordVGRemoved(t *testing.T) {
 }
 
 func TestUnreachableRecordIsNotAbandoned(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	r.sync()
 	err := r.a.Node().Registry.Abandon(ctx, UUID(1), "vg_san")

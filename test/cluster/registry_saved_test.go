@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 func vm1Image(h *Host) string { return filepath.Join(h.savedDir(), "vm1.save") }
@@ -32,7 +33,7 @@ func (r *rig) resumeVM1(h *Host) {
 func (r *rig) savedOn(asked *Host) string { return r.registration(asked).Run.SavedOn() }
 
 func TestSavedGuestStartsNowhereElse(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, prepare := range map[string]func(t *testing.T) *rig{
 		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
 		"unregistered": func(t *testing.T) *rig { return newRig(t) },
@@ -57,7 +58,7 @@ func TestSavedGuestStartsNowhereElse(t *testing.T) {
 }
 
 func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.a)
 	r.saveVM1(r.a)
@@ -69,7 +70,7 @@ func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
 }
 
 func TestRecordFollowsTheImage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	require.NoError(t, r.b.Virt.Save(ctx, "vm1"))
@@ -92,7 +93,7 @@ func TestRecordFollowsTheImage(t *testing.T) {
 }
 
 func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.b)
 	r.saveVM1(r.b)
@@ -105,7 +106,7 @@ func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
 }
 
 func TestHARestartsAGuestSavedAtShutdown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{})
 	r.a.goingDown.Store(true)
 	r.saveVM1(r.a)
@@ -127,7 +128,7 @@ func hostFileMissing(path string) bool {
 }
 
 func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
 	r.a.goingDown.Store(true)
 	r.saveVM1(r.a)
@@ -140,7 +141,7 @@ func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
 }
 
 func TestHALeavesASavedGuestAlone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := haRig(t, api.HAArgs{})
 	r.saveVM1(r.a)
 	r.a.PowerCut()
@@ -151,7 +152,7 @@ func TestHALeavesASavedGuestAlone(t *testing.T) {
 }
 
 func TestGuestStartOfASavedGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		r := newHostingRig(t)
 		if registered {
@@ -175,7 +176,7 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 }
 
 func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, fail := range map[string]func(*rig, *Host){
 		"dead":   (*rig).fails,
 		"silent": func(r *rig, h *Host) { r.c.Cut.Set(func(_, to, _ string) bool { return to == h.Name }) },
@@ -194,7 +195,7 @@ func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
 }
 
 func TestDiscardTheImageOfAFailedHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.putFile(r.a, "/usr/bin/swtpm", "")
 	r.setMemory(r.a, 100)

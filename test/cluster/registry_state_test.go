@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/test/cluster/suite"
 )
 
 const vm1Vars = gueststate.LibvirtDir + "/qemu/nvram/vm1_VARS.fd"
@@ -46,7 +47,7 @@ func uefiRig(t *testing.T) (r *rig, c *Host) {
 }
 
 func TestStateEndsWithTheRegistration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	c.StopDaemon()
 	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
@@ -62,7 +63,7 @@ func TestStateEndsWithTheRegistration(t *testing.T) {
 }
 
 func TestStateDoesNotPassToANamesake(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	c.StopDaemon()
 	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
@@ -82,7 +83,7 @@ func TestStateDoesNotPassToANamesake(t *testing.T) {
 }
 
 func TestNVRAMBelongsToOneFirmware(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, running := range []bool{false, true} {
 		for _, vars := range []string{vm1Vars, vm1Vars + ".4M"} {
 			t.Run(fmt.Sprint(running, filepath.Base(vars)), func(t *testing.T) {
@@ -114,7 +115,7 @@ func TestNVRAMBelongsToOneFirmware(t *testing.T) {
 }
 
 func TestConvertedNVRAMIsAnEdit(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	r.putFile(r.a, vm1Vars+".4M", "converted")
 	r.defineUEFI(r.a, 1, "4M", vm1Vars+".4M")
@@ -127,7 +128,7 @@ func TestConvertedNVRAMIsAnEdit(t *testing.T) {
 
 // libvirt copies the template after the prepare hook.
 func TestNVRAMResetByLibvirt(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	r.startOn(r.b)
 	r.putFile(r.b, vm1Vars, "template")
@@ -139,7 +140,7 @@ func TestNVRAMResetByLibvirt(t *testing.T) {
 }
 
 func TestResetState(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	args := api.ResetStateArgs{Guest: "vm1", NVRAM: true}
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1"}, "--nvram, --tpm or both")
@@ -162,7 +163,7 @@ func TestResetState(t *testing.T) {
 }
 
 func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "it has no emulated TPM")
 	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", NVRAM: true}, "it does not use UEFI")
@@ -184,7 +185,7 @@ func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
 }
 
 func TestStateThatCannotBeInstalled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for want, obstruct := range map[string]func(r *rig){
 		"guest other uses that path": func(r *rig) { define(r.t, r.b, "other", 7, Disk{Path: vm1Vars}) },
 		"not a directory": func(r *rig) {

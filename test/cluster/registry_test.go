@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -92,7 +93,7 @@ func (r *rig) startOn(h *Host) {
 func problemsOf(h *Host) string { return strings.Join(h.Engine().Status(ctx).Problems, "\n") }
 
 func TestRegisteredGuestStartsAnywhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.hasVersion(50, r.b, c)
 	assert.Equal(t, "off", r.state(r.a, vm1Record))
@@ -112,7 +113,7 @@ func TestRegisteredGuestStartsAnywhere(t *testing.T) {
 }
 
 func TestRegisteredEditIsNeverIgnored(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, between := range map[string]func(r *rig){
 		"before the editor has stored it": func(*rig) {},
 		"before the starter has read it": func(r *rig) {
@@ -138,7 +139,7 @@ func TestRegisteredEditIsNeverIgnored(t *testing.T) {
 }
 
 func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	r.edit(r.a, 51)
@@ -161,7 +162,7 @@ func TestRegisteredEditWhileRunningElsewhere(t *testing.T) {
 
 // The host that runs the guest has listed the record before the overruled host returned.
 func TestRegisteredEditOfAHostThatWasOverruled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.startOn(r.b)
 	_, err := r.b.Run("lvchange", "--addtag", model.TagOverruled+"kvm-a", vm1Record)
@@ -177,7 +178,7 @@ func TestRegisteredEditOfAHostThatWasOverruled(t *testing.T) {
 }
 
 func TestRegisteredConflictKeepsBoth(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for keep, want := range map[string]int{"kvm-b": 62, api.KeepStored: 61, "kvm-a": 61} {
 		t.Run(keep, func(t *testing.T) {
 			r, c := registeredRig(t)
@@ -200,7 +201,7 @@ func TestRegisteredConflictKeepsBoth(t *testing.T) {
 }
 
 func TestRegistrationKeepsOtherCopies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.edit(r.b, 40)
 	r.putFile(r.b, vm1TPM, "old")
@@ -219,7 +220,7 @@ func TestRegistrationKeepsOtherCopies(t *testing.T) {
 }
 
 func TestRegisteredGuestReturnsToAFreshHost(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.a.PowerCut()
 	r.b.PowerCut()
@@ -235,7 +236,7 @@ func TestRegisteredGuestReturnsToAFreshHost(t *testing.T) {
 }
 
 func TestUndefineDoesNotDeleteRegisteredState(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.undefine(r.a)
 	require.NoError(t, os.RemoveAll(r.a.dir+gueststate.LibvirtDir+"/swtpm"))
@@ -249,7 +250,7 @@ func TestUndefineDoesNotDeleteRegisteredState(t *testing.T) {
 }
 
 func TestRegisteredGuestMigrates(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.startOn(r.a)
 	require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
@@ -264,7 +265,7 @@ func TestRegisteredGuestMigrates(t *testing.T) {
 }
 
 func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	r.startOn(r.a)
 	r.a.StopDaemon()
@@ -282,7 +283,7 @@ func TestRegisteredGuestStopsWithoutDaemon(t *testing.T) {
 }
 
 func TestDamagedRecord(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	data := r.content(vm1Record)
 	copy(data[4096+100:], "damage")
@@ -299,7 +300,7 @@ func TestDamagedRecord(t *testing.T) {
 }
 
 func TestUnregister(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, running := range []bool{false, true} {
 		r, c := registeredRig(t)
 		r.startOn(r.b)
@@ -319,7 +320,7 @@ func TestUnregister(t *testing.T) {
 }
 
 func TestRegisterRefuses(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.rejects(api.KindGuestRegister, api.RegisterArgs{Guest: "nobody"}, "neither running nor defined")
 	r.b.release.Set(firstRelease)
@@ -337,7 +338,7 @@ func TestRegisterRefuses(t *testing.T) {
 }
 
 func TestRegisterCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	// The registry bypasses the killer's engine, so the daemon dies at its LVM commands.
 	eachCrash(t, func(r *rig) { r.edit(r.a, 50) }, func(_ *testing.T, r *rig) {
 		v := r.mustAsk(r.a, api.KindGuestRegister, vm1Args).end()
@@ -352,7 +353,7 @@ func TestRegisterCrashes(t *testing.T) {
 
 // A snapshot and the registry write different sections of one record.
 func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	r.succeedsOn(r.a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
 	r.sync()
@@ -370,7 +371,7 @@ func TestRegisteredSnapshotRevertsEverywhere(t *testing.T) {
 }
 
 func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := registeredRig(t)
 	r.startOn(r.a)
 	require.ErrorContains(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) (err error) {
@@ -383,7 +384,7 @@ func TestRegisteredGuestStaysOffOlderHosts(t *testing.T) {
 
 // The record tells any host what became of a command whose executor is lost.
 func TestRegistrationInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	investigate := func(kind string, args any) {
 		w := r.mustAsk(r.a, kind, args)
@@ -407,7 +408,7 @@ func TestRegistrationInvestigated(t *testing.T) {
 }
 
 func TestRegisteredGuestsAreUnknownWithoutALockspace(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, c := registeredRig(t)
 	c.StopDaemon()
 	require.NoError(t, c.LVM.LockStop("vg_san"))

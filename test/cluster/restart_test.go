@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -18,7 +19,7 @@ import (
 // A release that lay in the spool must not end the hold of the guest that was started
 // again meanwhile.
 func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.StopDaemon()
@@ -43,7 +44,7 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 
 // Between the answer to `prepare` and the first sight of QEMU a stale release ends nothing.
 func TestStaleReleaseDuringAStart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	old := api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", SubOp: "end", Extra: "destroyed", Stamp: h.stamp()}
 	h.c.Advance(time.Second)
@@ -60,6 +61,7 @@ func TestStaleReleaseDuringAStart(t *testing.T) {
 }
 
 func TestStartThatNeverBecomesAGuest(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
 	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()}).Allow)
@@ -73,7 +75,7 @@ func TestStartThatNeverBecomesAGuest(t *testing.T) {
 }
 
 func TestLibvirtdThatAskedIsGone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
 	stamp := h.stamp()
@@ -85,7 +87,7 @@ func TestLibvirtdThatAskedIsGone(t *testing.T) {
 
 // The hook gives up while its start waits: what was done for it is undone.
 func TestHookGoneBeforeTheVerdict(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
 		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
@@ -102,7 +104,7 @@ func TestHookGoneBeforeTheVerdict(t *testing.T) {
 }
 
 func TestRebootDropsTheHolds(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.PowerCut()
@@ -113,7 +115,7 @@ func TestRebootDropsTheHolds(t *testing.T) {
 }
 
 func TestDeadHolder(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -131,7 +133,7 @@ func TestDeadHolder(t *testing.T) {
 }
 
 func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -157,7 +159,7 @@ func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
 
 // Somebody drops the lock under a running guest: it is taken again.
 func TestLostLockIsTakenAgain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	_, err := h.Run("lvchange", "-asy", "vg_san/vm1")
@@ -167,7 +169,7 @@ func TestLostLockIsTakenAgain(t *testing.T) {
 }
 
 func TestOperator(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "other")
@@ -204,7 +206,7 @@ func TestOperator(t *testing.T) {
 
 // Somebody removes by hand what an operator has activated: nobody can give that up any more.
 func TestOperatorsVolumeIsRemoved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "image")
@@ -218,7 +220,7 @@ func TestOperatorsVolumeIsRemoved(t *testing.T) {
 // A guest that has ignored a `virsh reboot`: libvirt writes its status file, without a process, before
 // the `prepare` hook of its next start.
 func TestStartAfterAnIgnoredReboot(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, IgnoredReboot: true})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
@@ -235,7 +237,7 @@ func TestStartAfterAnIgnoredReboot(t *testing.T) {
 
 // Somebody removes a whole volume group in which an operator has a volume.
 func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "image")
@@ -257,7 +259,7 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 
 // A disk on a volume that an operator has activated passes to the guest.
 func TestAttachOfAnOperatorsVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	lvs(t, c, "data")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0")
@@ -272,7 +274,7 @@ func TestAttachOfAnOperatorsVolume(t *testing.T) {
 
 // With on_crash "preserve" a guest whose system has crashed stays, with its disks open.
 func TestPanickedGuestKeepsItsVolumes(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := two(t)
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	c.Advance(10 * time.Minute)

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -65,7 +66,7 @@ func lvchanges(t *testing.T, h *Host) int {
 }
 
 func TestRetain(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := retaining(t)
 	runAndStop(t, a)
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -104,7 +105,7 @@ func TestRetain(t *testing.T) {
 
 // What is retained is never taken by force, and the one who has it says why not.
 func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := retaining(t)
 	runAndStop(t, a)
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
@@ -134,7 +135,7 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 
 // A start that fails gives a retained volume back to nobody, not to the void.
 func TestRetainedSurvivesAFailedStart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := retaining(t)
 	lvs(t, c, "more")
 	runAndStop(t, a)
@@ -153,7 +154,7 @@ func TestRetainedSurvivesAFailedStart(t *testing.T) {
 }
 
 func TestRetainEndsWithEveryOtherEnd(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b := retaining(t)
 	// Migrated away.
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
@@ -196,7 +197,7 @@ func TestRetainEndsWithEveryOtherEnd(t *testing.T) {
 
 // A host that goes down gives up what it retains, and retains nothing more.
 func TestRetainedAtShutdown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _ := retaining(t)
 	lvs(t, c, "vm2")
 	define(t, a, "vm2", 2, Disk{Path: "vm2"})
@@ -212,7 +213,7 @@ func TestRetainedAtShutdown(t *testing.T) {
 
 // Two hosts start the guest that one of them retains: one of them gets it, never both.
 func TestRetainAndStartsAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := retaining(t)
 	for range 10 {
 		runAndStop(t, a)
@@ -236,7 +237,7 @@ func TestRetainAndStartsAtOnce(t *testing.T) {
 
 // A pool has one lock: what is kept of it for nobody gives way also to a guest on another volume of it.
 func TestRetainedThinVolumeGivesWay(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	for _, cmd := range []string{

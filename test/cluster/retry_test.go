@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -29,7 +30,7 @@ func givenUp(t *testing.T, c *Cluster) {
 // A script tries again at once. The source must not take the new migration for the old one, whose
 // volumes the destination still has.
 func TestMigrateAgainAtOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, to := range []string{"kvm-b", "kvm-c"} {
 		for _, gap := range []time.Duration{0, 200 * time.Millisecond, 3 * time.Second} {
 			t.Run(to+" after "+gap.String(), func(t *testing.T) {
@@ -48,7 +49,7 @@ func TestMigrateAgainAtOnce(t *testing.T) {
 // What the source has said of the migration before comes late, while the next one is between its `migrate` and its
 // `prepare`.
 func TestLateAnswerAboutTheMigrationBefore(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		late := make(chan struct{})
 		var held atomic.Bool
@@ -73,7 +74,7 @@ func TestLateAnswerAboutTheMigrationBefore(t *testing.T) {
 
 // A guest that its operator has paused goes to another host right after a failed try.
 func TestPausedGuestGoesElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, at := range []fakevirt.Step{fakevirt.StepMigrateHook, fakevirt.StepPrepareHook, fakevirt.StepPerforming} {
 		t.Run(string(at), func(t *testing.T) {
 			inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/recovery"
+	"virtlvm/test/cluster/suite"
 )
 
 // cutAtPivot cuts the power when libvirt has switched the definition, and calls meanwhile with the result of kvm-b's recovery.
@@ -28,7 +29,7 @@ func (m fileMove) cutAtPivot(meanwhile func(recovered error)) command.Verdict {
 }
 
 func TestReturningHostDoesNotCompleteAnUndoneMoveToAFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.completes(api.KindGuestRegister, vm1Args)
 	r.sync()
@@ -43,7 +44,7 @@ func TestReturningHostDoesNotCompleteAnUndoneMoveToAFile(t *testing.T) {
 }
 
 func TestUnregisteredGuestWaitsForTheHostThatMovedItToAFile(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	m := newFileMove(newRig(t), "volume to file, running")
 	v := m.cutAtPivot(func(recovered error) {
 		require.ErrorContains(t, recovered, "wait for that host")
@@ -53,7 +54,7 @@ func TestUnregisteredGuestWaitsForTheHostThatMovedItToAFile(t *testing.T) {
 }
 
 func TestReturningHostDoesNotCompleteARestoreAfterALaterRun(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, registered := range map[string]bool{"registered": true, "unregistered": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

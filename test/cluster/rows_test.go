@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -59,7 +60,7 @@ func migrate(c *Cluster, from, to string, o fakevirt.MigrateOptions) error {
 
 // l: each hook is called twice.
 func TestRowLHooksTwice(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		b := c.Hosts["kvm-b"]
 		var migrating []byte // the domain as the migration's own `migrate` made it
@@ -100,7 +101,7 @@ func TestRowLHooksTwice(t *testing.T) {
 
 // i: straight back, before the source's daemon, which was down at the end, has had its first look.
 func TestRowIBackBeforeTheFirstLook(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		a.c.o.Patience = time.Second
@@ -120,7 +121,7 @@ func TestRowIBackBeforeTheFirstLook(t *testing.T) {
 
 // l: what a daemon was not there to be told is told later, after the guest has come back.
 func TestRowLSpoolAfterTheGuestIsBack(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		a.c.o.Patience = time.Second
@@ -153,7 +154,7 @@ func TestRowLSpoolAfterTheGuestIsBack(t *testing.T) {
 
 // l: events in any order, of a guest that runs: they make us look, and nothing else.
 func TestRowLOutOfOrder(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		xml := XML(vm1, UUID(1), Disk{Path: vm1})
@@ -168,7 +169,7 @@ func TestRowLOutOfOrder(t *testing.T) {
 
 // l: both daemons are replaced by others, as in an upgrade, between any two steps.
 func TestRowLUpgrade(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
@@ -190,7 +191,7 @@ func TestRowLUpgrade(t *testing.T) {
 // m: libvirtd is restarted on either side at any step: `reconnect` always passes, and the
 // guest ends on one host, or libvirt has killed it.
 func TestRowM(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		for _, host := range pair() {
 			t.Run(string(step)+" "+host, func(t *testing.T) {
@@ -225,7 +226,7 @@ func TestRowM(t *testing.T) {
 // p: the network fails while a post-copy migration has its memory on both hosts: both wait,
 // and nothing is given away.
 func TestRowP(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{PostCopy: true, Step: safely(c, fakevirt.StepPostCopy, func() error {
@@ -255,7 +256,7 @@ func TestRowP(t *testing.T) {
 
 // A host that is not the destination of a migration can at most make it be refused.
 func TestStrangerAsksForTheGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		var granted api.LendAnswer
@@ -288,7 +289,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 // Two hosts have one host id: sanlock lets the second one in no lockspace, and so it starts
 // nothing.
 func TestTwoHostsWithOneID(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		b := c.Hosts["kvm-b"]
 		b.StopDaemon()

@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/journal"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -58,7 +59,7 @@ func commandsWith(t *testing.T, h *Host, words string) (found []string) {
 // An operator who looks at a volume on a third host must not read it while its guest writes, shared
 // between two for its migration, nor keep the destination from having it alone.
 func TestSafetySharedByAnOperatorWhileItMoves(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 	lvs(t, c, "vm1")
@@ -78,7 +79,7 @@ func TestSafetySharedByAnOperatorWhileItMoves(t *testing.T) {
 // libvirt removes the status file even where it could not kill the QEMU (it hangs in the
 // kernel on storage that does not answer) and then lets the guest be started again.
 func TestSafetyStartOverALivingQEMU(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1")
@@ -94,6 +95,7 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 // A pass goes on with the snapshot it made before it waited for lvs: a guest that stopped
 // meanwhile is adopted again, and its lock taken back.
 func TestSafetyStaleLookTakesALockBack(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -113,7 +115,7 @@ func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 // The same with the snapshot older than a minute (a hung lvs takes 70 s): the hold of a
 // guest that started meanwhile is ended while the guest runs.
 func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1", "vm2")
@@ -131,7 +133,7 @@ func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 
 // One disk that cannot be judged costs a running guest the protection of all its others.
 func TestSafetyAdoptionIsAllOrNothing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "good", "bad")
@@ -151,7 +153,7 @@ func TestSafetyAdoptionIsAllOrNothing(t *testing.T) {
 
 // A volume that something on this host has open, which is no guest of ours, is handed out.
 func TestSafetyOpenedBySomebodyHere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -165,7 +167,7 @@ func TestSafetyOpenedBySomebodyHere(t *testing.T) {
 // An exclusive lock that somebody else relies on (the volume is mounted here) is turned
 // into a shared one, without a word, when a guest names the volume read-only.
 func TestSafetyForeignExclusiveLockIsDowngraded(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -180,7 +182,7 @@ func TestSafetyForeignExclusiveLockIsDowngraded(t *testing.T) {
 // A VG that LVM does not see for a moment (devices file, path lost) makes its volumes
 // "something else", although the device is there with an LVM uuid.
 func TestSafetyVanishedVGIsTakenForUnmanaged(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "disk")
@@ -199,7 +201,7 @@ func TestSafetyVanishedVGIsTakenForUnmanaged(t *testing.T) {
 // Between prepare and start the lock is lost to SH (the other hook of the field does just
 // that): start and started look at the device only.
 func TestSafetyStartLooksAtTheLock(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "disk")
@@ -215,7 +217,7 @@ func TestSafetyStartLooksAtTheLock(t *testing.T) {
 
 // sanlock is dead: lvmlockd still lists the lock, but it protects nothing for long.
 func TestSafetySanlockDead(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -228,6 +230,7 @@ func TestSafetySanlockDead(t *testing.T) {
 
 // A database that could not be read when the daemon started is emptied when it works again.
 func TestSafetyHoldsSurviveAnUnreadableDatabase(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -276,6 +279,7 @@ func (h *Host) loseJournal() {
 // The database is found corrupt while in use and begun anew: what memory holds is never
 // written to the new one.
 func TestSafetyNewDatabaseGetsTheHolds(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -292,7 +296,7 @@ func TestSafetyNewDatabaseGetsTheHolds(t *testing.T) {
 // The hook went before the verdict: what was done is undone, and then the verdict's
 // transaction writes the holds again.
 func TestSafetyAbandonedStartLeavesNoHold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -316,7 +320,7 @@ func TestSafetyAbandonedStartLeavesNoHold(t *testing.T) {
 // Two prepares of one guest (libvirtd was restarted in the middle of the first): the
 // first, refused late, takes away what the second was granted.
 func TestSafetyLateRefusalSparesANewerStart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, "kvm-a", "kvm-b")
 		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
@@ -344,7 +348,7 @@ func TestSafetyLateRefusalSparesANewerStart(t *testing.T) {
 
 // [lvm] timeout is not applied to commands that look: a hung lvs outlasts every hook.
 func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, "kvm-a")
 		a := c.Hosts["kvm-a"]
@@ -366,6 +370,7 @@ func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
 
 // A VG that the administrator takes out of scope while guests run is still worked on.
 func TestSafetyVGTakenOutOfScope(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -386,7 +391,7 @@ func TestSafetyVGTakenOutOfScope(t *testing.T) {
 // The last thin volume goes off, its pool's lock stays (exit code 0): nobody notices, and
 // no other host can use any volume of the pool.
 func TestSafetyThinPoolLockLeftBehind(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "pool", Type: "thin-pool"})
@@ -404,6 +409,7 @@ func TestSafetyThinPoolLockLeftBehind(t *testing.T) {
 
 // Active block commit: the status file names the base as backing and as mirror.
 func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "top", "base")
@@ -428,7 +434,7 @@ func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
 
 // Without a database an operator cannot give a volume up.
 func TestSafetyOperatorReleasesWithoutDatabase(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -445,7 +451,7 @@ func TestSafetyOperatorReleasesWithoutDatabase(t *testing.T) {
 // A volume whose guest is gone but that something still has open must not go to another
 // guest: the hold that ends has not ended.
 func TestSafetyEndingButOpen(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -461,6 +467,7 @@ func TestSafetyEndingButOpen(t *testing.T) {
 // kill -9 between the start of an lvchange and the write of its pid: the next daemon must
 // not look before that command has ended, whatever it hears of the guest meanwhile.
 func TestSafetyLeftoverWithoutPid(t *testing.T) {
+	suite.Ordinary(t, suite.Alone)
 	later := func(end func()) { time.AfterFunc(500*time.Millisecond, end) }
 	t.Run("nobody tells", func(t *testing.T) { leftoverWithoutPid(t, func(_ *Host, end func()) { later(end) }) })
 	t.Run("its guest is released", func(t *testing.T) {
@@ -555,7 +562,7 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 // A hold is ended by mistake while its guest runs (see the stale look): the kernel keeps
 // the device, but nothing keeps a reader from turning the writer's lock into a shared one.
 func TestSafetyEndingWriterLosesItsExclusiveLock(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -572,7 +579,7 @@ func TestSafetyEndingWriterLosesItsExclusiveLock(t *testing.T) {
 // Both hosts have the volume shared: LVM would refuse to make it exclusive, and disturb the
 // other's lease in trying (rule 6). The lease is read first.
 func TestSafetyNoConvertBesideASharer(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "disk")
@@ -594,7 +601,7 @@ func TestSafetyNoConvertBesideASharer(t *testing.T) {
 // A host whose first look has failed knows no other host yet: it must not take that for nobody
 // who could say that the volume is a disk of a guest.
 func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "disk")
@@ -625,7 +632,7 @@ func (o opens) OpenCommands(ctx context.Context) ([]journal.OpenCommand, error) 
 // A look in the moment between the intent of a command and its start would take it for one that
 // an earlier daemon has left, and write that it has ended: after kill -9 nobody would wait for it.
 func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	var asked atomic.Int64
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}, Break: func(_ *Daemon, deps *engine.Deps) { deps.Journal = opens{deps.Journal, &asked} }})
 	a := c.Hosts["kvm-a"]
@@ -651,7 +658,7 @@ func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 
 // Two guests read one volume, and one of them gets another: what the other one has open says nothing.
 func TestSafetyMediumIsExchanged(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "one", "two")
@@ -676,7 +683,7 @@ func TestSafetyMediumIsExchanged(t *testing.T) {
 
 // A disk is taken out while a backup runs, and another volume of its name put in: that is no renaming.
 func TestSafetyDiskIsExchanged(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _ := two(t)
 	lvs(t, c, "data")
 	data := fakevirt.Device{Path: "/dev/vg_san/data", Target: "vdb", Format: "raw"}
@@ -710,7 +717,7 @@ func TestSafetyDiskIsExchanged(t *testing.T) {
 // A QEMU that libvirt could not kill and has forgotten: the next daemon does not know it, but its volume is
 // open.
 func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, _ := two(t)
 	isSeen(t, a)
 	require.NoError(t, os.Remove(filepath.Join(a.Virt.RunDir(), "vm1.xml")))
@@ -724,7 +731,7 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 
 // A volume group whose look hangs costs the others no time, and no more than one process.
 func TestSafetyListingThatHangs(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: pair(), Timeout: 2 * time.Second})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
@@ -749,7 +756,7 @@ func TestSafetyListingThatHangs(t *testing.T) {
 // The volume of a running guest is renamed, and another one gets its name: the guest goes on with the first, and
 // would write over the other one after a migration.
 func TestSafetyRenamedUnderAGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, restarted := range []bool{false, true} {
 		c, a, b := two(t)
 		isSeen(t, a)
@@ -776,7 +783,7 @@ func TestSafetyRenamedUnderAGuest(t *testing.T) {
 
 // A guest ends after one of its VGs was taken out of scope: that stands in nobody's way.
 func TestEndedOutOfScope(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")
@@ -800,7 +807,7 @@ func TestEndedOutOfScope(t *testing.T) {
 
 // A volume was active without its lock, so that others could change it: its device is loaded anew.
 func TestActiveWithoutItsLock(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1")

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -49,7 +50,7 @@ func memoryWarned(h *Host) bool {
 }
 
 func TestSavedMemoryResumesOnce(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, prepare := range map[string]func(*rig){
 		"unregistered": func(*rig) {},
 		"registered": func(r *rig) {
@@ -84,7 +85,7 @@ func TestSavedMemoryResumesOnce(t *testing.T) {
 }
 
 func TestSavedMemoryIsOutdatedByEveryWriter(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, write := range map[string]func(*rig){
 		"boot": func(r *rig) { r.runOnce(r.b) },
 		"another guest": func(r *rig) {
@@ -125,7 +126,7 @@ func TestSavedMemoryIsOutdatedByEveryWriter(t *testing.T) {
 }
 
 func TestSavedMemoryWithoutADaemon(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.a)
 	r.stampVM1(r.a)
@@ -139,7 +140,7 @@ func TestSavedMemoryWithoutADaemon(t *testing.T) {
 }
 
 func TestSavedMemoryOfASnapshotIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.a)
 	r.stampVM1(r.a)
@@ -151,7 +152,7 @@ func TestSavedMemoryOfASnapshotIsRefused(t *testing.T) {
 }
 
 func TestSavedMemoryOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.NoError(t, r.a.Virt.Restore(ctx, "vm1")) // neither a stamp nor a mark
 	assert.True(t, memoryWarned(r.a))
@@ -160,7 +161,7 @@ func TestSavedMemoryOfAnEarlierRelease(t *testing.T) {
 }
 
 func TestSavedMemoryAfterAHostWithAnEarlierRelease(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.b.release.Set(firstRelease)
 	r.startOn(r.a)
@@ -173,7 +174,7 @@ func TestSavedMemoryAfterAHostWithAnEarlierRelease(t *testing.T) {
 }
 
 func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.a)
 	image := r.imageOfVM1(r.a)
@@ -184,7 +185,7 @@ func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
 }
 
 func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startOn(r.a)
 	r.changeLV("--addtag", model.TagMemory+"1:saved:"+UUID(2)+":A.1:1:2", "vg_san/vm1")
@@ -196,7 +197,7 @@ func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {
 
 // A compaction locks the volume exclusively.
 func TestSavedMemorySurvivesACompaction(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	sparseImage(r)
 	r.startOn(r.a)

@@ -17,6 +17,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 )
 
 // scene is a long-running command that kvm-c was asked for and kvm-a runs.
@@ -135,7 +136,7 @@ func (s *scene) path(host string) (all []string) {
 // with each kind: in the middle of its work something is lost, and nothing is guessed. In a
 // sample, each kind has one of them.
 func TestScenarios(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
 	scenarios := map[string]func(s *scene, goOn func()){
@@ -203,7 +204,7 @@ func TestScenarios(t *testing.T) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
 			happens, k := scenarios[name], longKinds()[kind] // a set-up may write to its arguments
 			// The hook of a test's guest would start the daemon, which the simulation cannot.
-			if sampled() && (i+j)%len(scenarios) != 0 || k.kind == api.KindBackupTest && name == "2 daemon killed" {
+			if suite.Sampled(t) && (i+j)%len(scenarios) != 0 || k.kind == api.KindBackupTest && name == "2 daemon killed" {
 				continue
 			}
 			t.Run(name+" "+kind, func(t *testing.T) {
@@ -288,7 +289,7 @@ func shortKinds() map[string]longKind {
 // TestScenariosInside are the same with commands that run inside of the daemon: a restart
 // interrupts them, and they go on. As long as kvm-a lives, nobody else judges.
 func TestScenariosInside(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
 	// known: kvm-c has the outcome, which it had to find out if it asked in the meantime.

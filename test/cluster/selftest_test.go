@@ -26,6 +26,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 // numberWriter stands in for the boot sector of the self-test's guest, and for the monitor of its thin volume. The guest
@@ -127,7 +128,7 @@ func (s *adminSim) lastSelftest() api.SelftestResult {
 }
 
 func TestSelftestMigratesBetweenAllHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withSelftest(t, unchanged, func(s *adminSim) {
 		assert.Empty(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error)
 		r := s.lastSelftest()
@@ -144,7 +145,7 @@ func TestSelftestMigratesBetweenAllHosts(t *testing.T) {
 }
 
 func TestSelftestNamesTheCauseOfAFailure(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	blocked := func(_ *Host, d *deps.Deps) {
 		d.TestPorts = func(context.Context, []string) ports.Result {
 			return ports.Result{Blocked: []ports.Blocked{{Problem: "a closed port", Fix: "open it"}}}
@@ -165,7 +166,7 @@ func TestSelftestNamesTheCauseOfAFailure(t *testing.T) {
 }
 
 func TestSelftestEndsAtOnceIfItCannotCreateItsGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withSelftest(t, unchanged, func(s *adminSim) {
 		s.c.Hosts["kvm-b"].StopDaemon()
 		defer s.c.Hosts["kvm-b"].StartDaemon()
@@ -177,7 +178,7 @@ func TestSelftestEndsAtOnceIfItCannotCreateItsGuest(t *testing.T) {
 }
 
 func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	reached := make(chan struct{}, 1)
 	signal := func(_ *Host, d *deps.Deps) {
 		d.TestPorts = func(ctx context.Context, _ []string) ports.Result {
@@ -221,7 +222,7 @@ func (j hungJobs) Status(ctx context.Context, id string) (job.Report, error) {
 }
 
 func TestSelftestGivesUpOnAHungCommand(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Bool
 		hung.Store(true)

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/peer"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/service/check"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -237,7 +238,7 @@ func accidents() []broken {
 // A host that is set up right has no WARN and no FAIL; each thing that is broken has its
 // line, on the fake SAN as on a real one.
 func TestCheckFindsWhatIsBroken(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a := c.Hosts["kvm-a"]
 	for lv, kind := range map[string]string{"vm1": "", "vm2": "", "r1": "raid1"} {
@@ -275,7 +276,7 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 
 // A repair is offered, run and verified; the second time there is nothing to repair.
 func TestCheckRepairs(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	s := a.setUp()

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/journal"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -42,7 +43,7 @@ func lockspaces(t *testing.T, h *Host) string {
 // A guest that systemd had to kill, after which libvirt ended without calling a hook: its
 // status file is still there. Its lease must not outlive the host's shutdown.
 func TestHostGoesDown(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := two(t)
 	require.NoError(t, a.Virt.KillQEMU(ctx, "vm1"))
 	a.Engine().Shutdown(ctx)
@@ -53,7 +54,7 @@ func TestHostGoesDown(t *testing.T) {
 
 // What somebody else has activated stays as it is, and its lockspace with it.
 func TestHostGoesDownWithAnothersVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, _ := two(t)
 	lvs(t, c, "vm2")
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm2")
@@ -67,7 +68,7 @@ func TestHostGoesDownWithAnothersVolume(t *testing.T) {
 
 // Where nothing makes systemd end the guests before libvirt, the daemon may be told first.
 func TestHostGoesDownBeforeItsGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, _ *Cluster, a, b *Host) {
 		time.AfterFunc(10*time.Second, func() { assert.NoError(t, a.Virt.KillQEMU(ctx, vm1)) })
 		began := time.Now()
@@ -81,7 +82,7 @@ func TestHostGoesDownBeforeItsGuest(t *testing.T) {
 
 // A guest that still runs is never left without its volume, nor waited for for ever.
 func TestHostGoesDownUnderAGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, _ *Cluster, a, _ *Host) {
 		began := time.Now()
 		a.Engine().Shutdown(ctx)
@@ -94,7 +95,7 @@ func TestHostGoesDownUnderAGuest(t *testing.T) {
 // What an operator has activated would keep the lockspace, and with it sanlock, from stopping.
 // What is open is left alone.
 func TestHostGoesDownWithAnOperatorsVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *Cluster, a, _ *Host) {
 		lvs(t, c, "image", "mounted")
 		for _, lv := range []string{"image", "mounted"} {
@@ -115,7 +116,7 @@ func TestHostGoesDownWithAnOperatorsVolume(t *testing.T) {
 // A migration that had only asked: libvirt has ended, and nothing of it comes any more. Kept
 // shared, the volume would stay so for its source until this host is declared dead.
 func TestHostGoesDownUnderAMigration(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *Cluster, a, b *Host) {
 		_ = migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepMigrateHook, func() error {
 			b.Engine().Shutdown(ctx)
@@ -161,7 +162,7 @@ func shutdown(h *Host) time.Duration {
 
 // A volume group whose storage hangs costs the others nothing, and two cost no more time than one.
 func TestHostGoesDownWithStorageThatHangs(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct{ volume, stopped string }{
 		"one":  {"vg_san/vm1", "vg_two"},
 		"both": {"", ""},
@@ -186,7 +187,7 @@ func TestHostGoesDownWithStorageThatHangs(t *testing.T) {
 
 // Nor does a command of the last daemon that hangs.
 func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDownWithTwo(t, func(t *testing.T, _ *Cluster, a *Host) {
 		argv := []string{"lvchange", "-an", "vg_san/vm1"}
 		_, err := a.Store().Begin(ctx, journal.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.bootID()}, journal.HoldChange{})
@@ -215,7 +216,7 @@ func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 
 // A guest that still runs is waited for where its volumes are.
 func TestHostGoesDownUnderAGuestOfOneVolumeGroup(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDownWithTwo(t, func(t *testing.T, _ *Cluster, a *Host) {
 		require.NoError(t, a.Virt.KillQEMU(ctx, "vm2"))
 		time.AfterFunc(5*time.Second, func() {
@@ -229,7 +230,7 @@ func TestHostGoesDownUnderAGuestOfOneVolumeGroup(t *testing.T) {
 
 // Volumes of a volume group that has left the scope are not ours to give up: nobody waits for them.
 func TestHostGoesDownWithAHoldOutOfScope(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, _ *Cluster, a, _ *Host) {
 		require.NoError(t, a.LVM.Open("vg_san", vm1, 4711))
 		require.NoError(t, a.Virt.Destroy(ctx, vm1))
@@ -243,7 +244,7 @@ func TestHostGoesDownWithAHoldOutOfScope(t *testing.T) {
 
 // One look that fails costs the lockspaces nothing that are known.
 func TestHostGoesDownWithALookThatFails(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}}})
 	a := c.Hosts["kvm-a"]
 	a.StartDaemon()
@@ -256,7 +257,7 @@ func TestHostGoesDownWithALookThatFails(t *testing.T) {
 
 // Systemd ends the unit of a command before the daemon: its volume must not keep the lockspace.
 func TestHostGoesDownUnderACommand(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *Cluster, a, _ *Host) {
 		lvs(t, c, "copy")
 		_, err := a.Engine().Acquire(ctx, activation.Work{Key: "1"}, "vg_san/copy", model.RoleWritable)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -21,10 +22,8 @@ var showStory = flag.Bool("sim.story", false, "print what happens in each schedu
 
 // TestSim runs random schedules; see sim. rapid prints how to run one again that fails.
 func TestSim(t *testing.T) {
-	t.Parallel()
-	if raceOn {
-		t.Skip("slow with the race detector: make test runs this without; TestSimReplays runs some with it")
-	}
+	suite.Shortened(t)
+	suite.SkipWithRace(t) // TestSimReplays runs some schedules with it
 	for _, size := range []struct {
 		name        string
 		least, most int
@@ -128,7 +127,7 @@ var randomTag = regexp.MustCompile(`(virtlvm\.(link|memory|resumed)=)\S+`)
 
 // TestSimReplays: the same draws make the same run, so that a failure can be looked at.
 func TestSimReplays(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for seed := range uint64(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -154,6 +153,7 @@ func TestSimReplays(t *testing.T) {
 // TestSimClaims runs schedules with a VG without lvmlockd: partitions, member lists that
 // differ, hosts that die and are declared fenced, starts on all hosts at once.
 func TestSimClaims(t *testing.T) {
+	suite.Shortened(t)
 	s := newSchedule()
 	s.claims = true
 	s.drawSchedules(t)
@@ -161,6 +161,7 @@ func TestSimClaims(t *testing.T) {
 
 // TestSimWithoutGate runs schedules in which some hosts have only fencing.
 func TestSimWithoutGate(t *testing.T) {
+	suite.Shortened(t)
 	s := newSchedule()
 	s.ungated = true
 	s.drawSchedules(t)
@@ -168,10 +169,7 @@ func TestSimWithoutGate(t *testing.T) {
 
 // drawSchedules runs random schedules on two to four hosts.
 func (c schedule) drawSchedules(t *testing.T) {
-	if raceOn {
-		t.Skip("as TestSim")
-	}
-	t.Parallel()
+	suite.SkipWithRace(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		s := c
 		s.hosts = rapid.IntRange(2, 4).Draw(rt, "hosts")

@@ -25,6 +25,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -46,9 +47,9 @@ const fleetShare = 40
 // keep it down, a critical alarm is delivered. On a fleet, the test
 // also checks priorities and keep-apart groups, and interrupts real drains and merges.
 func TestSimHA(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	batches, seed := (*haSchedules+haBatch-1)/haBatch, *haSeed
-	if sampled() {
+	if suite.Sampled(t) {
 		batches = 1
 	}
 	if seed == 0 {

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/suite"
 )
 
 // accounts runs cluster.restore, which may fail, and returns the state and backup of each guest by UUID.
@@ -43,7 +44,7 @@ func (s *backupSim) loseGuests(names ...string) {
 }
 
 func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		for n := range 4 {
 			s.addGuest(n + 1)
@@ -63,7 +64,7 @@ func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 }
 
 func TestClusterRestoreDoesNotStartLaterData(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.startOn(s.a)
@@ -79,7 +80,7 @@ func TestClusterRestoreDoesNotStartLaterData(t *testing.T) {
 }
 
 func TestClusterRestoreFallsBackInARemote(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		remote := t.TempDir()
 		s.addGuest(1)
@@ -99,7 +100,7 @@ func TestClusterRestoreFallsBackInARemote(t *testing.T) {
 }
 
 func TestClusterRestoreDoesNotTakeARenamedGuestForDeleted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		remote := t.TempDir()
 		rename := func(guest, name string) { s.must(api.KindGuestRename, api.GuestRenameArgs{Guest: guest, Name: name}) }

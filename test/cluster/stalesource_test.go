@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
@@ -46,7 +47,7 @@ func loseReply(t *testing.T, from, to *Host, before func()) {
 }
 
 func TestResumedSourceIsFenced(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	t.Run("until it is destroyed", func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
 		loseReply(t, a, b, func() {})
@@ -130,7 +131,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 
 // The destination's shared lock outlasts a failed migration, which must not count as a takeover.
 func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
 		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
@@ -147,7 +148,7 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 
 // A paused source asks again without waiting for the periodic pass, and is isolated although the guest has ended there.
 func TestLeftOverIsIsolatedPromptly(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
 		var down atomic.Bool

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -54,7 +55,7 @@ func qcow2(t *testing.T, c *Cluster, lv, backing, format string) {
 }
 
 func TestRawDiskIsNeverRead(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "raw", "victim")
@@ -65,7 +66,7 @@ func TestRawDiskIsNeverRead(t *testing.T) {
 }
 
 func TestChainWithCycle(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "one", "two")
@@ -80,7 +81,7 @@ func TestChainWithCycle(t *testing.T) {
 }
 
 func TestOneOfEightIsHeldElsewhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	var disks []Disk
@@ -102,7 +103,7 @@ func TestOneOfEightIsHeldElsewhere(t *testing.T) {
 }
 
 func TestAnotherVolumeGroupAtFault(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "zz-2"}))
@@ -123,7 +124,7 @@ func TestAnotherVolumeGroupAtFault(t *testing.T) {
 }
 
 func TestUnmanagedDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "local"})
@@ -137,7 +138,7 @@ func TestUnmanagedDisks(t *testing.T) {
 }
 
 func TestMissingVolume(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	define(t, a, "vm1", 1, Disk{Path: "nosuch"})
@@ -147,7 +148,7 @@ func TestMissingVolume(t *testing.T) {
 }
 
 func TestSameVolumeTwice(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "disk")
@@ -161,7 +162,7 @@ func TestSameVolumeTwice(t *testing.T) {
 }
 
 func TestHundredDisks(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	var disks []Disk
@@ -189,7 +190,7 @@ func TestHundredDisks(t *testing.T) {
 
 // LVM cannot share a thin volume: who only reads it has it exclusively, with others on the same host.
 func TestReaderOfWhatCannotBeShared(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	_, err := a.Run("lvcreate", "--type", "thin-pool", "-L", "1g", "-n", "pool", "vg_san")

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 // addDeaf adds a protected guest on kvm-a that ignores the request to shut down.
@@ -23,7 +24,7 @@ func (f *fleet) addDeaf() {
 }
 
 func TestARequestedStopStaysAStop(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	ends := map[string]func(*fleet){
 		"power cut": func(f *fleet) { f.cut(f.a) },
 		"crash":     func(f *fleet) { require.NoError(f.t, f.a.Virt.Crash(ctx, "deaf")) },
@@ -50,7 +51,7 @@ func TestARequestedStopStaysAStop(t *testing.T) {
 }
 
 func TestAGuestThatIgnoresItsStopIsProtectedAgain(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.addDeaf()
 		assert.Contains(t, f.submit(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
@@ -60,7 +61,7 @@ func TestAGuestThatIgnoresItsStopIsProtectedAgain(t *testing.T) {
 }
 
 func TestAStopThatTimesOutLeavesAnotherInForce(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.addDeaf()
 		f.submitOn(f.a, api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 600})

@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -30,7 +31,7 @@ func (r *rig) completes(kind string, args any) string {
 
 // What depends on vg_san/old is found wherever it is named, and nothing else blocks its deletion.
 func TestDependents(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	overlay := func(r *rig, spec san.LVSpec, backing, format string) {
 		_, err := r.c.SAN.AddLV("vg_san", spec)
 		require.NoError(r.t, err)
@@ -91,7 +92,7 @@ func TestDependents(t *testing.T) {
 }
 
 func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	require.NoError(t, os.WriteFile(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"), guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
 	for kind, args := range map[string]any{api.KindVolumeMove: moveArgs, api.KindVolumeCopy: copyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"}} {
@@ -101,7 +102,7 @@ func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
 }
 
 func TestMoveConvertsByRemoteDefinition(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.image("vg_san/vm1")
 	undefine(t, r.a)
@@ -114,7 +115,7 @@ func TestMoveConvertsByRemoteDefinition(t *testing.T) {
 }
 
 func TestMoveNamesUnreachableHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.startVM1()
 	r.b.StopDaemon()
@@ -122,7 +123,7 @@ func TestMoveNamesUnreachableHosts(t *testing.T) {
 }
 
 func TestOverwriteKeepsTheGuestStartable(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.volume("vg_two", "plain", rigSize/2)
 	restore := api.CopyArgs{Source: "vg_two/plain", Destination: "vg_san/vm1", Overwrite: true, ToFormat: "qcow2"}

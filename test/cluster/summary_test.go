@@ -9,11 +9,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/engine/health"
+	"virtlvm/test/cluster/suite"
 )
 
 // The metrics summary counts holds, changes and passes.
 func TestSummary(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, a, b := two(t) // vm1 runs on A
 	s := a.Engine().Summary()
 	assert.True(t, s.Ready)
@@ -32,7 +33,7 @@ func TestSummary(t *testing.T) {
 }
 
 func TestStatusCountsVolumesImmediately(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	count := func() (n int) {
 		for _, vg := range r.a.Engine().Status(ctx).VGs {

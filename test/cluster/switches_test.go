@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
@@ -47,7 +48,6 @@ func (r *rig) withNextVolume(tags ...string) {
 // switchRig runs the unregistered vm1 on kvm-a, beside nextVolume.
 func switchRig(t *testing.T, tags ...string) *rig {
 	t.Helper()
-	t.Parallel()
 	r := newRig(t)
 	r.startOn(r.a)
 	r.withNextVolume(tags...)
@@ -79,7 +79,7 @@ func (r *rig) failAfterPivot() {
 }
 
 func TestSwitchOfACopy(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, test := range map[string]func(*testing.T, *rig){
 		"pivoted": func(t *testing.T, r *rig) {
 			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
@@ -117,6 +117,7 @@ func TestSwitchOfACopy(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			r := switchRig(t)
 			require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
 			require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
@@ -127,6 +128,7 @@ func TestSwitchOfACopy(t *testing.T) {
 }
 
 func TestSwitchOfACommit(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
 	require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", nextDevice))
@@ -142,6 +144,7 @@ func TestSwitchOfACommit(t *testing.T) {
 }
 
 func TestSwitchOfAHotPlug(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	require.NoError(t, r.a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: nextDevice, Target: "vdb", Format: "raw"}, false))
 	assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2)
@@ -150,6 +153,7 @@ func TestSwitchOfAHotPlug(t *testing.T) {
 }
 
 func TestSwitchThatNeverHappens(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	require.NoError(t, r.a.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() {
 		require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
@@ -162,6 +166,7 @@ func TestSwitchThatNeverHappens(t *testing.T) {
 }
 
 func TestSwitchBetweenFileOverlays(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
 	for _, file := range []string{"/srv/first overlay", "/srv/second"} {
@@ -179,7 +184,7 @@ func TestSwitchBetweenFileOverlays(t *testing.T) {
 }
 
 func TestSwitchOfASnapshotAtARestart(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, reused := range map[string]bool{"a new overlay is taken": false, "an earlier overlay proves nothing": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -208,6 +213,7 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 
 // Between the two, a host failure would leave nothing that names the new image.
 func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	r.completes(api.KindGuestRegister, vm1Args)
 	r.sync()
@@ -220,7 +226,7 @@ func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
 }
 
 func TestSwitchIsRefused(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for tag, reason := range map[string]string{
 		model.TagShared:           "template",
 		model.TagFrozen:           "frozen",
@@ -228,6 +234,7 @@ func TestSwitchIsRefused(t *testing.T) {
 		model.TagSwitching + "2":  inDoubt,
 	} {
 		t.Run(tag, func(t *testing.T) {
+			t.Parallel()
 			r := switchRig(t, tag)
 			require.ErrorContains(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"), reason)
 			assert.False(t, r.switching())
@@ -235,6 +242,7 @@ func TestSwitchIsRefused(t *testing.T) {
 		})
 	}
 	t.Run("a commit into a template", func(t *testing.T) {
+		t.Parallel()
 		r := switchRig(t, model.TagShared)
 		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
 		qcow2(t, r.c, "vm1", nextDevice, "raw")
@@ -255,6 +263,7 @@ func TestSwitchIsRefused(t *testing.T) {
 }
 
 func TestSwitchBarsAManualResume(t *testing.T) {
+	suite.Ordinary(t)
 	r := switchRig(t)
 	d := r.deps(r.a.Daemon(), r.kill)
 	_, err := d.Engine.Acquire(ctx, activation.Work{Key: "k", Guest: UUID(1)}, nextVolume, model.RoleMirror)
@@ -272,7 +281,7 @@ func TestSwitchBarsAManualResume(t *testing.T) {
 }
 
 func TestSwitchOnAReturningHostIsOverruled(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{})
 	r.c.WithoutGate()
 	r.withNextVolume()
@@ -286,7 +295,7 @@ func TestSwitchOnAReturningHostIsOverruled(t *testing.T) {
 
 // A command that took the guest for unregistered would edit this host's definition, and cause a conflict.
 func TestGuestIsRegisteredBeforeTheFirstScan(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.completes(api.KindGuestRegister, vm1Args)
 	r.sync()
@@ -297,7 +306,7 @@ func TestGuestIsRegisteredBeforeTheFirstScan(t *testing.T) {
 }
 
 func TestOtherEditOnAReturningHostStands(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r, _ := haRig(t, api.HAArgs{})
 	r.failUnseen(func() error {
 		r.edit(r.a, 51)

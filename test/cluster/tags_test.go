@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/test/cluster/suite"
 )
 
 func (s *backupSim) tag(guest string, tags ...string) {
@@ -28,7 +29,7 @@ func (s *backupSim) listedTags() map[string][]string {
 }
 
 func TestTagsSurviveCloneRevertAndRestore(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		withBackupSim(t, func(t *testing.T, s *backupSim) {
 			if s.addGuest(1); registered {
@@ -59,7 +60,7 @@ func TestTagsSurviveCloneRevertAndRestore(t *testing.T) {
 }
 
 func TestInvalidTagsChangeNothing(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		var many []string
@@ -80,7 +81,7 @@ func TestInvalidTagsChangeNothing(t *testing.T) {
 }
 
 func TestPolicySelectsByTag(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.addGuest(2)
@@ -102,7 +103,7 @@ func TestPolicySelectsByTag(t *testing.T) {
 }
 
 func TestOlderHostRefusesTagsInPolicies(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.b.release.Set(secondRelease)
 		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.dir, Tags: []string{"prod"}})
@@ -111,7 +112,7 @@ func TestOlderHostRefusesTagsInPolicies(t *testing.T) {
 }
 
 func TestOlderHostRefusesTagsInARestoredPolicy(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.tag("vm1", "prod")

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/test/cluster/suite"
 )
 
 func activateAsOperator(t *testing.T, h *Host, lv, mode string) {
@@ -17,7 +18,7 @@ func activateAsOperator(t *testing.T, h *Host, lv, mode string) {
 }
 
 func TestTakeover(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
 	lvs(t, c, "vm1")
@@ -41,7 +42,7 @@ func TestTakeover(t *testing.T) {
 }
 
 func TestRefusedTakeoverKeepsTheOperatorsHold(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	lvs(t, c, "vm1", "data")

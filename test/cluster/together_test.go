@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command"
 	"virtlvm/test/admin"
+	"virtlvm/test/cluster/suite"
 )
 
 func (s *backupSim) newGuestNamed(host, name, vg string) admin.Request {
@@ -26,7 +27,7 @@ func (s *backupSim) newGuestNamed(host, name, vg string) admin.Request {
 }
 
 func TestSimultaneousCommandsKeepNamesUnique(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		for seed := range uint64(3) {
 			name, old := fmt.Sprint("web", seed), fmt.Sprint("vm", seed+1)
@@ -44,7 +45,7 @@ func TestSimultaneousCommandsKeepNamesUnique(t *testing.T) {
 }
 
 func TestUnrelatedGuestsLiveSideBySide(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		const guests = 6
 		for round := range 4 + guests/2 - 1 { // two more guests begin in each round
@@ -71,7 +72,7 @@ func TestUnrelatedGuestsLiveSideBySide(t *testing.T) {
 
 // The record of one guest vanishes between the listing and the reading by the deletion of another.
 func TestVanishedRecordIsNoError(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
 	v, err := r.b.Engine().Lookup(ctx, record.VolumeName("vg_san", UUID(1)))
@@ -82,7 +83,7 @@ func TestVanishedRecordIsNoError(t *testing.T) {
 }
 
 func TestAttachBetweenTheCheckAndTheRemoval(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.volume("vg_two", "data", rigSize)
@@ -100,7 +101,7 @@ func TestAttachBetweenTheCheckAndTheRemoval(t *testing.T) {
 }
 
 func TestRenameFreesTheName(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		create := s.newGuestNamed("kvm-a", "web", "vg_san")
 		s.must(create.Kind, create.Args)
@@ -117,7 +118,7 @@ func TestRenameFreesTheName(t *testing.T) {
 }
 
 func TestLeftoversGoWithTheirGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindSnapshotCreate, ofVM1("one"))
@@ -130,7 +131,7 @@ func TestLeftoversGoWithTheirGuest(t *testing.T) {
 }
 
 func TestDestroyedLayerCanBeDeleted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindSnapshotCreate, ofVM1("one"))
@@ -147,7 +148,7 @@ func TestDestroyedLayerCanBeDeleted(t *testing.T) {
 
 // The steps are those of the manual for a record that is damaged for good.
 func TestSnapshotsWithoutARecordCanBeDiscarded(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindSnapshotCreate, ofVM1("one"))
@@ -159,7 +160,7 @@ func TestSnapshotsWithoutARecordCanBeDiscarded(t *testing.T) {
 }
 
 func TestAbandonedRestoreCanBeDeleted(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		require.Empty(t, s.backUp().Error)
@@ -180,7 +181,7 @@ func TestAbandonedRestoreCanBeDeleted(t *testing.T) {
 }
 
 func TestLiveOnlyChangesAreReported(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.addGuest(1)
 		s.must(api.KindGuestRegister, vm1Args)
@@ -208,7 +209,7 @@ func TestLiveOnlyChangesAreReported(t *testing.T) {
 }
 
 func TestGuestDeleteSparesADetachedDisk(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for _, persistent := range []bool{false, true} {
 		withBackupSim(t, func(t *testing.T, s *backupSim) {
 			s.addGuest(1)
@@ -225,7 +226,7 @@ func TestGuestDeleteSparesADetachedDisk(t *testing.T) {
 }
 
 func TestWarningsReachTheParent(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.Fail("kvm-b")
 		args := s.newGuestNamed("kvm-a", "web", "vg_san").Args.(api.GuestCreateArgs)
@@ -237,10 +238,10 @@ func TestWarningsReachTheParent(t *testing.T) {
 
 // The hook cannot finish a command, but has the daemon do so for the next start. The guest has no record of its own.
 func TestVirshStartAfterAnInterruptedMove(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	refusals := 0
 	for point := 5; point < 20; point++ {
-		if sampled() && point%4 != 0 {
+		if suite.Sampled(t) && point%4 != 0 {
 			continue
 		}
 		withBackupSim(t, func(t *testing.T, s *backupSim) {
@@ -267,7 +268,7 @@ func TestVirshStartAfterAnInterruptedMove(t *testing.T) {
 }
 
 func TestInterruptedExtensionCanBeRepeated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	_, err := r.b.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-x-1", "--addtag", "virtlvm.extending=kvm-x-1", "vg_san/vm1")
 	require.NoError(t, err)

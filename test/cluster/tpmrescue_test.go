@@ -8,11 +8,12 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
 
 func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := coldRig(t)
 	options := fakevirt.MigrateOptions{Offline: true, Persistent: true, UndefineSource: true}
 	r.a.StopDaemon()
@@ -23,7 +24,7 @@ func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
 }
 
 func TestTPMStateReturnsFromATransientRun(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for want, age := range map[string]time.Duration{"new key": time.Hour, "seed": -time.Hour} {
 		r := coldRig(t)
 		require.NoError(t, os.Chtimes(r.a.dir+coldTPM, time.Time{}, time.Now().Add(-age)))

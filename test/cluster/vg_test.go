@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/vg"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -42,7 +43,7 @@ func (r *rig) storageStory(run func(kind string, args any)) {
 }
 
 func TestStorageInvestigated(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.storageStory(func(kind string, args any) {
 			c := s.mustAsk(s.a, kind, args).c
@@ -62,7 +63,7 @@ func TestStorageInvestigated(t *testing.T) {
 }
 
 func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		refused := func(kind string, args any, want string) {
 			t.Helper()
@@ -96,7 +97,7 @@ func TestLUNMustBeTheSameOnAllHosts(t *testing.T) {
 }
 
 func TestReturningHostReportsAMissingLUN(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {
 		s.array.edit(spareLUN, func(l *arrayLUN) { l.unmapped = "kvm-b" })
 		s.Fail("kvm-b")
@@ -113,7 +114,7 @@ func TestReturningHostReportsAMissingLUN(t *testing.T) {
 }
 
 func TestManualPVMoveIsReported(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm2", Size: rigSize, Moving: true})
 	require.NoError(t, err)
@@ -123,7 +124,7 @@ func TestManualPVMoveIsReported(t *testing.T) {
 }
 
 func TestVGChangesCrash(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) {
 		r.array.edit(spareLUN, func(*arrayLUN) { r.array.global = "vg_two" })
 		r.noSteps()
@@ -142,7 +143,7 @@ func TestVGChangesCrash(t *testing.T) {
 }
 
 func TestVGRemoveSkipsTheLockOnlyWhereLVMHangs(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for version, skips := range map[string]bool{"2.03.16": false, "2.03.31": true, "2.03.32": true, "2.03.33": false} {
 		r := newRig(t)
 		r.noSteps()
@@ -154,7 +155,7 @@ func TestVGRemoveSkipsTheLockOnlyWhereLVMHangs(t *testing.T) {
 }
 
 func TestLastMetadataSpaceIsKeptForGrowthAndDeletion(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	fill := func(from, toKB int) {
 		argv := []string{"vgchange"}

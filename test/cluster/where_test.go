@@ -12,11 +12,12 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
 func TestWhere(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base", "free")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
 	define(t, o, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
@@ -62,7 +63,7 @@ func TestWhere(t *testing.T) {
 }
 
 func TestHostList(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base")
 	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -132,7 +133,7 @@ func (l *lazy) String() string { return strings.Join(*l.texts, "\n") }
 
 // What somebody does by hand is noticed; what we do ourselves is not.
 func TestHandmadeChanges(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	look := func() { h.Engine().DevicesChanged(ctx) }
 	lvs(t, h.c, "x", "y", "z")
@@ -172,7 +173,7 @@ func TestHandmadeChanges(t *testing.T) {
 
 // A running guest's volume is named with its guest.
 func TestHandmadeUnderAGuest(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	_, h := one(t)
 	h.Engine().DevicesChanged(ctx)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
@@ -190,7 +191,7 @@ func TestHandmadeUnderAGuest(t *testing.T) {
 
 // What a command makes is ours from the moment in which it is there, before its uuid is known.
 func TestMadeIsNotHandmade(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}})
 	h := c.Hosts["kvm-a"]
 	looked := 0

@@ -12,6 +12,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
+	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
 
@@ -23,7 +24,7 @@ func (r *rig) hasOldData(name string) bool {
 }
 
 func TestNewSpaceIsZeroed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
 		api.Zeroing
 		offload, old, warning bool
@@ -57,7 +58,7 @@ var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Zeroing
 
 // Once the guest has the new size it may write there: no retry zeroes that again.
 func TestVolumeResizeZeroedCrashes(t *testing.T) {
-	t.Parallel()
+	suite.Sweep(t)
 	eachCrash(t, func(r *rig) { r.c.SAN.OldData = "OLDSECRET"; r.startVM1() }, func(t *testing.T, r *rig) {
 		w, want := r.mustAsk(r.a, api.KindVolumeResize, growZeroed), append(r.content("vg_san/vm1"), make([]byte, rigSize)...)
 		w.restart = func() {
@@ -76,7 +77,7 @@ func TestVolumeResizeZeroedCrashes(t *testing.T) {
 }
 
 func TestSpaceInUseIsNotZeroed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	r.mortal()
 	r.startVM1()
@@ -90,7 +91,7 @@ func TestSpaceInUseIsNotZeroed(t *testing.T) {
 }
 
 func TestCancelledZeroingIsUndone(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	r := newRig(t)
 	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
 	large := growZeroed
@@ -109,7 +110,7 @@ func TestCancelledZeroingIsUndone(t *testing.T) {
 }
 
 func TestFailedCopyIsZeroed(t *testing.T) {
-	t.Parallel()
+	suite.Ordinary(t)
 	for kind, tt := range map[string]struct {
 		args any
 		copy string

@@ -1,5 +1,5 @@
 //go:build !race
 
-package cluster
+package suite
 
 const raceOn = false
