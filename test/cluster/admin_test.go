@@ -85,7 +85,7 @@ func setFlag(t *testing.T, name string, value any) {
 // TestAdministrator runs the random administrator of package admin. Each seed is a subtest, so that a long run
 // continues after a failure.
 func TestAdministrator(t *testing.T) {
-	suite.Shortened(t)
+	suite.Shortened(t, suite.Alone) // it changes the flags of rapid, which other tests read
 	tally := admin.Tally{}
 	if *adminReplay != "" {
 		s, err := admin.ParseSequence(*adminReplay)
