@@ -92,9 +92,9 @@ func failAt(at fakevirt.Step, err error) func(fakevirt.Step) error {
 	}
 }
 
-// Rows b to d: whatever fails before the switch, the source ends with EX and the
+// Whatever fails before the switch, the source ends with EX and the
 // destination with nothing.
-func TestRowsBToD(t *testing.T) {
+func TestMigrationThatFailsBeforeTheSwitchoverLeavesTheLockOnTheSource(t *testing.T) {
 	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		if step == fakevirt.StepSwitched {
@@ -113,7 +113,7 @@ func TestRowsBToD(t *testing.T) {
 	}
 }
 
-func TestRowBTypeThatCannotBeShared(t *testing.T) {
+func TestMigrationOfAVolumeThatCannotBeSharedIsRefused(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
@@ -128,8 +128,8 @@ func TestRowBTypeThatCannotBeShared(t *testing.T) {
 	ends(t, a, "ex")
 }
 
-// e: the daemon of either side dies at every step and comes back.
-func TestRowE(t *testing.T) {
+// The daemon of either side dies at every step and comes back.
+func TestMigrationWhileADaemonDiesAtEachStep(t *testing.T) {
 	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		for _, victim := range []string{"kvm-a", "kvm-b"} {
@@ -156,9 +156,9 @@ func TestRowE(t *testing.T) {
 	}
 }
 
-// f: the relay is cut between any two steps: refused before memory moves; after that both
+// The relay is cut between any two steps: refused before memory moves; after that both
 // ends finish by themselves.
-func TestRowF(t *testing.T) {
+func TestMigrationWhoseRelayIsCutAtEachStep(t *testing.T) {
 	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestRowF(t *testing.T) {
 }
 
 // Until libvirt notices that takes a quarter of an hour: the source ends the migration itself.
-func TestRowGIsEnded(t *testing.T) {
+func TestMigrationToAFailedDestinationIsEnded(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -218,8 +218,8 @@ func TestRowGIsEnded(t *testing.T) {
 	require.Eventually(t, func() bool { a.Engine().Kick(); return len(a.Engine().Status(ctx).Problems) == 0 }, patience, 20*time.Millisecond)
 }
 
-// g: libvirt does not do what it is told.
-func TestRowGIsReported(t *testing.T) {
+// libvirt does not do what it is told.
+func TestMigrationToAFailedDestinationIsReportedIfItDoesNotEnd(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
@@ -264,8 +264,8 @@ func TestSaveAndRestore(t *testing.T) {
 	assert.Equal(t, "un", b.Mode("vm1"))
 }
 
-// i: ten guests at once, in both directions.
-func TestRowITogether(t *testing.T) {
+// Ten guests at once, in both directions.
+func TestMigrationsInBothDirectionsAtOnce(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
@@ -293,8 +293,8 @@ func TestRowITogether(t *testing.T) {
 	}
 }
 
-// n: the operator's virsh dies between the switch and its confirmation.
-func TestRowN(t *testing.T) {
+// The operator's virsh dies between the switch and its confirmation.
+func TestMigrationWhoseClientDiesAtTheSwitchover(t *testing.T) {
 	suite.Ordinary(t)
 	_, a, b := two(t)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrClientGone)})

@@ -58,8 +58,8 @@ func migrate(c *Cluster, from, to string, o fakevirt.MigrateOptions) error {
 	return fakevirt.Migrate(ctx, c.Hosts[from].Virt, c.Hosts[to].Virt, vm1, o)
 }
 
-// l: each hook is called twice.
-func TestRowLHooksTwice(t *testing.T) {
+// Each hook is called twice.
+func TestMigrationWithDuplicateHookCalls(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		b := c.Hosts["kvm-b"]
@@ -99,8 +99,8 @@ func TestRowLHooksTwice(t *testing.T) {
 	})
 }
 
-// i: straight back, before the source's daemon, which was down at the end, has had its first look.
-func TestRowIBackBeforeTheFirstLook(t *testing.T) {
+// Straight back, before the source's daemon, which was down at the end, has had its first look.
+func TestMigrationBackBeforeTheSourcesFirstScan(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
@@ -119,8 +119,8 @@ func TestRowIBackBeforeTheFirstLook(t *testing.T) {
 	})
 }
 
-// l: what a daemon was not there to be told is told later, after the guest has come back.
-func TestRowLSpoolAfterTheGuestIsBack(t *testing.T) {
+// What a daemon was not there to be told is told later, after the guest has come back.
+func TestSpooledHookCallsArriveAfterTheGuestIsBack(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
@@ -152,8 +152,8 @@ func TestRowLSpoolAfterTheGuestIsBack(t *testing.T) {
 	})
 }
 
-// l: events in any order, of a guest that runs: they make us look, and nothing else.
-func TestRowLOutOfOrder(t *testing.T) {
+// Events in any order, of a guest that runs: they make us look, and nothing else.
+func TestReorderedHookCallsChangeNothing(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
@@ -167,8 +167,8 @@ func TestRowLOutOfOrder(t *testing.T) {
 	})
 }
 
-// l: both daemons are replaced by others, as in an upgrade, between any two steps.
-func TestRowLUpgrade(t *testing.T) {
+// Both daemons are replaced by others, as in an upgrade, between any two steps.
+func TestMigrationWhileBothDaemonsAreReplaced(t *testing.T) {
 	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		t.Run(string(step), func(t *testing.T) {
@@ -188,9 +188,9 @@ func TestRowLUpgrade(t *testing.T) {
 	}
 }
 
-// m: libvirtd is restarted on either side at any step: `reconnect` always passes, and the
+// libvirtd is restarted on either side at any step: `reconnect` always passes, and the
 // guest ends on one host, or libvirt has killed it.
-func TestRowM(t *testing.T) {
+func TestMigrationWhileLibvirtRestartsAtEachStep(t *testing.T) {
 	suite.Ordinary(t)
 	for _, step := range fakevirt.Steps() {
 		for _, host := range pair() {
@@ -223,9 +223,9 @@ func TestRowM(t *testing.T) {
 	}
 }
 
-// p: the network fails while a post-copy migration has its memory on both hosts: both wait,
+// The network fails while a post-copy migration has its memory on both hosts: both wait,
 // and nothing is given away.
-func TestRowP(t *testing.T) {
+func TestPostCopyMigrationLosesItsNetwork(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
