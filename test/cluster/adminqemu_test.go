@@ -345,3 +345,8 @@ func (l qemuSteps) DefineCheckpoint(_ context.Context, uuid, target, name string
 func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string, _ ...string) error {
 	return l.q.removeBitmap(uuid, target, name)
 }
+
+// layersOn returns the chain of a disk of a guest on a host, top first.
+func (s *adminSim) layersOn(h *Host, guest, target string) []storage.Layer {
+	return qemuHost{h, s}.layers(guest, target)
+}

@@ -104,7 +104,7 @@ func (s *adminSim) launch(h *Host) {
 	h.StartDaemon()
 	d := h.Daemon()
 	s.daemons = append(s.daemons, d)
-	m := s.manageOn(h, peers{d}, time.After)
+	m := s.manageOn(h, d.Peers(), time.After)
 	loops, cancel := context.WithCancel(ctx)
 	go func() {
 		<-d.dead

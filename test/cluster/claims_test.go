@@ -356,7 +356,7 @@ func TestClaimsChangeNoMetadata(t *testing.T) {
 
 // measured is a network that notes how many volumes one question is about.
 type measured struct {
-	direct
+	Net
 	most *atomic.Int64
 }
 
@@ -368,7 +368,7 @@ func (n measured) Call(ctx context.Context, from, to, path string, body []byte) 
 		}
 		n.most.Store(max(n.most.Load(), int64(len(q.LVs))))
 	}
-	return n.direct.Call(ctx, from, to, path, body)
+	return n.Net.Call(ctx, from, to, path, body)
 }
 
 // A volume group of hundreds of volumes is asked about in parts: what is larger than the
@@ -383,7 +383,7 @@ func TestClaimsOfManyVolumes(t *testing.T) {
 	}
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	var most atomic.Int64
-	c.Net.Set(measured{direct{c}, &most})
+	c.Net.Set(measured{c.Direct(), &most})
 	vols, err := a.Engine().Volumes(ctx, "vg_plain")
 	require.NoError(t, err)
 	assert.Len(t, vols, 601)

@@ -129,7 +129,7 @@ func crashRows() []crashRow {
 	}
 }
 
-// manyVolumes is row k: a chain, a shareable disk, two volume groups.
+// manyVolumes has a chain, a shareable disk, two volume groups.
 func manyVolumes(t *testing.T, c *Cluster) {
 	t.Helper()
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))

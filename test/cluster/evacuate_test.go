@@ -56,7 +56,7 @@ func (s *backupSim) reads(guest, vg string, want ...byte) {
 				for i, value := range want {
 					args = append(args, "-c", fmt.Sprintf("read -P %d %d 512", value, i*clusterBytes))
 				}
-				s.asQEMU(qemuHost{s.c.Hosts[host], s.adminSim}.layers(guest, "vda"), args...)
+				s.asQEMU(s.layersOn(s.c.Hosts[host], guest, "vda"), args...)
 				return
 			}
 		}

@@ -273,7 +273,7 @@ func TestAHungGuestIsRestartedWithinItsLimit(t *testing.T) {
 	suite.Sweep(t)
 	withFleet(t, func(t *testing.T, f *fleet) {
 		f.must(api.KindHAEnable, api.HAArgs{Guest: "db", MaxRestarts: new(2), Hosts: &[]string{"kvm-a"}})
-		hangs, written := f.a.Node().Hangs(probeVirt{f.a}), int64(0)
+		hangs, written := f.a.Node().Hangs(f.a.Probes()), int64(0)
 		hangs.Load = func(context.Context) (map[string]api.LoadCounters, error) {
 			return map[string]api.LoadCounters{UUID(3): {Disk: &api.Traffic{Out: written}}}, nil
 		}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"os"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
@@ -122,4 +123,25 @@ func (h *Host) stamp() api.Stamp {
 		BootID: h.bootID(), UptimeMillis: h.uptime().Milliseconds() / 10 * 10,
 		LibvirtdPID: os.Getpid(), LibvirtdStart: h.libvirtdStart(),
 	}
+}
+
+// Spooled returns the hook calls that wait for the daemon.
+func (h *Host) Spooled() []api.HookCall {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.spool)
+}
+
+// SetSpool replaces the hook calls that wait for the daemon.
+func (h *Host) SetSpool(calls []api.HookCall) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.spool = slices.Clone(calls)
+}
+
+// AddToSpool adds hook calls that wait for the daemon.
+func (h *Host) AddToSpool(calls []api.HookCall) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.spool = append(h.spool, calls...)
 }

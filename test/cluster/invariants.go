@@ -234,3 +234,10 @@ func sortedKeys[V any](in map[string]V) []string {
 	sort.Strings(keys)
 	return keys
 }
+
+// LastChange returns the latest change of a guest's status file on a host.
+func (c *Cluster) LastChange(host, guest string) fakevirt.Change {
+	c.watch.Lock()
+	defer c.watch.Unlock()
+	return c.runs[host][guest]
+}

@@ -301,7 +301,7 @@ func TestColdStateRouteRefuses(t *testing.T) {
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"/srv/other":{"digest":"1"}}}`: "has no file",
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"tpm":{"digest":"1"}}}`:        "cannot write",
 	} {
-		require.ErrorContains(t, peers{r.b.Daemon()}.Call(ctx, "kvm-a", "/v1/peer/guest/state", json.RawMessage(request), &struct{}{}), want)
+		require.ErrorContains(t, r.b.Daemon().Peers().Call(ctx, "kvm-a", "/v1/peer/guest/state", json.RawMessage(request), &struct{}{}), want)
 	}
 	r.hasGuest(r.a)
 }

@@ -191,14 +191,14 @@ func TestVolumeCopyStartedLate(t *testing.T) {
 func TestVolumeCopyOverwrites(t *testing.T) {
 	suite.Ordinary(t)
 	args := api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2", Overwrite: true}
-	rig := func(t *testing.T, size int64) *rig {
+	withDestination := func(t *testing.T, size int64) *rig {
 		r := newRig(t)
 		r.volume("vg_san", "vm2", size)
 		define(t, r.a, "vm2", 2, Disk{Path: "vm2"})
 		return r
 	}
 	t.Run("larger", func(t *testing.T) {
-		r := rig(t, 2*rigSize)
+		r := withDestination(t, 2*rigSize)
 		v := r.mustAsk(r.a, api.KindVolumeCopy, args).end()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
 		assert.Equal(t, pattern(), r.content("vg_san/vm2")[:rigSize])
@@ -206,12 +206,12 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	})
 	t.Run("too small", func(t *testing.T) {
-		r := rig(t, rigSize/2)
+		r := withDestination(t, rigSize/2)
 		_, err := r.ask(r.a, api.KindVolumeCopy, args)
 		require.EqualError(t, err, "vg_san/vm2 is too small (4.00 MiB, but 8.00 MiB required); extend it with 'lvextend -L 8388608b vg_san/vm2'")
 	})
 	t.Run("fails half-way", func(t *testing.T) {
-		r := rig(t, rigSize)
+		r := withDestination(t, rigSize)
 		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
 		v := r.mustAsk(r.a, api.KindVolumeCopy, args).end()
 		assert.Equal(t, command.NotDone, v.Outcome)
@@ -231,7 +231,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
 	})
 	t.Run("power cut", func(t *testing.T) {
-		r := rig(t, rigSize)
+		r := withDestination(t, rigSize)
 		w := r.mustAsk(r.a, api.KindVolumeCopy, args)
 		// How far the job had come was not on the disk yet.
 		r.jobs["kvm-a"].Gate = func(id string, _ int) { r.jobs["kvm-a"].Lose(id, job.Rebooted) }
@@ -242,7 +242,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "vg_san/vm2 is incomplete")
 	})
 	t.Run("asked again", func(t *testing.T) {
-		r := rig(t, rigSize)
+		r := withDestination(t, rigSize)
 		// The host has lost its journal and its jobs half-way, and is asked once more by the host that had asked.
 		out, err := r.a.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-7", "vg_san/vm2")
 		require.NoError(t, err, out)
@@ -253,7 +253,7 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 		require.ErrorContains(t, r.a.Virt.Start(ctx, "vm2"), "vg_san/vm2 is incomplete")
 	})
 	t.Run("never begins", func(t *testing.T) {
-		r := rig(t, rigSize)
+		r := withDestination(t, rigSize)
 		r.jobs["kvm-a"].StartError = func(string) (bool, error) { return false, api.NewError(api.KindInternal, "no bus") }
 		v := r.mustAsk(r.a, api.KindVolumeCopy, args).end()
 		assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot copy vg_san/vm1 to vg_san/vm2: no bus"}, v)

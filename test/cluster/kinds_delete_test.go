@@ -289,10 +289,10 @@ func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
 }
 
 // olderUses answers like the releases that do not say which volume a use refers to.
-type olderUses struct{ direct }
+type olderUses struct{ Net }
 
 func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
-	answer, err := n.direct.Call(ctx, from, to, path, body)
+	answer, err := n.Net.Call(ctx, from, to, path, body)
 	if path == api.CallNamed.Path {
 		answer = regexp.MustCompile(`\{"volume":"[^"]*","host"`).ReplaceAll(answer, []byte(`{"host"`))
 	}
@@ -302,7 +302,7 @@ func (n olderUses) Call(ctx context.Context, from, to, path string, body []byte)
 func TestGuestDeleteAsksAnOlderHostAboutEachVolume(t *testing.T) {
 	suite.Ordinary(t)
 	r := newRig(t)
-	r.c.Net.Set(olderUses{direct{r.c}})
+	r.c.Net.Set(olderUses{r.c.Direct()})
 	r.b.release.Set(firstRelease)
 	r.undefine(r.b)
 	r.volume("vg_san", "both", rigSize)

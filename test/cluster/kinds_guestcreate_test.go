@@ -325,28 +325,29 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		const password = "correct-horse"
-		r := &programRig{rig: newRig(t)}
+		r := newRig(t)
 		r.addTemplate()
+		var m *manager
 		for _, h := range []*Host{r.b, r.a} {
 			r.setMemory(h, 1000)
-			r.manager = r.manageOn(h, peers{h.Daemon()}, time.After)
-			defer r.manager.stop()
+			m = r.manageOn(h, h.Daemon().Peers(), time.After)
+			defer m.stop()
 		}
 		request := func(userData string) api.CommandRequest {
 			doc, err := json.Marshal(createArgs(func(a *api.GuestCreateArgs) { a.UserData, a.HA, a.Start = userData, true, true }))
 			require.NoError(t, err)
 			return api.CommandRequest{Kind: api.KindGuestCreate, Args: doc, Executor: "kvm-b", IdempotencyKey: fmt.Sprint(len(userData))}
 		}
-		_, err := r.manager.Request(ctx, request("#cloud-config\n- "+password), "operator uid 0")
+		_, err := m.Request(ctx, request("#cloud-config\n- "+password), "operator uid 0")
 		require.ErrorContains(t, err, "invalid user-data")
 		valid := request("#cloud-config\npassword: " + password)
-		plan, err := r.manager.Preview(ctx, valid)
+		plan, err := m.Preview(ctx, valid)
 		require.NoError(t, err)
 		assert.Contains(t, plan.Definition, "<name>web</name>")
-		c, err := r.manager.Request(ctx, valid, "operator uid 0")
+		c, err := m.Request(ctx, valid, "operator uid 0")
 		require.NoError(t, err)
-		r.manager.AwaitEnd(ctx, c.ID)
-		c, err = r.manager.View(ctx, c.ID, false)
+		m.AwaitEnd(ctx, c.ID)
+		c, err = m.View(ctx, c.ID, false)
 		require.NoError(t, err)
 		assert.Regexp(t, "was created and registered.*is restarted automatically.*was started on", c.Outcome, c.Error)
 		assert.Contains(t, string(c.Args), api.Redacted)

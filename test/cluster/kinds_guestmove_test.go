@@ -31,7 +31,7 @@ func (r *rig) threeDisks() {
 	}
 }
 
-// disksOf vm1 in its definition on host a.
+// paths returns the disks of vm1 in its definition on host a.
 func (r *rig) paths() []string {
 	r.t.Helper()
 	var all []string

@@ -48,7 +48,7 @@ func moveRunning(t *testing.T, then func(*rig, *manager, api.Command)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.startVM1()
-		m := r.manageOn(r.a, peers{r.a.Daemon()}, time.After)
+		m := r.manageOn(r.a, r.a.Daemon().Peers(), time.After)
 		defer m.stop()
 		args, err := json.Marshal(moveArgs)
 		require.NoError(t, err)

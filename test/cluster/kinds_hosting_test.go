@@ -79,7 +79,7 @@ func newHostingRig(t *testing.T, running ...string) *hostingRig {
 }
 
 func (r *hostingRig) startManager(h *Host) {
-	r.on[h] = r.manageOn(h, peers{h.Daemon()}, func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
+	r.on[h] = r.manageOn(h, h.Daemon().Peers(), func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
 	r.t.Cleanup(r.on[h].stop)
 }
 

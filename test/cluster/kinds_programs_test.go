@@ -153,7 +153,7 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 		}
 		for _, h := range []*Host{r.b, r.a} {
 			r.setMemory(h, 1000)
-			r.manager = r.manageOn(h, peers{h.Daemon()}, time.After)
+			r.manager = r.manageOn(h, h.Daemon().Peers(), time.After)
 			defer r.manager.stop()
 		}
 		for i := range n {

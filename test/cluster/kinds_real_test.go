@@ -35,7 +35,7 @@ func (noHosts) Dead(context.Context, string, string) bool { return false }
 
 func (r *rig) manage() *manager {
 	r.t.Helper()
-	return r.manageOn(r.a, peers{r.a.Daemon()}, func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
+	return r.manageOn(r.a, r.a.Daemon().Peers(), func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
 }
 
 // manageOn is manage for any host whose daemon runs.

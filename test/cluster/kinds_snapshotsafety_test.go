@@ -20,23 +20,23 @@ import (
 func (m *diskModel) pivotToBase() {
 	m.power(true)
 	for len(m.layerFiles("vm1")) > 1 {
-		require.NoError(m.t, mortalVirt{virtOf{m.a, m.rig}, &killer{}}.commitAsAdministrator("vm1"))
+		require.NoError(m.t, m.commitAsAdministrator(m.a, "vm1"))
 		require.NoError(m.t, m.a.Engine().Settle(ctx, UUID(1)))
 	}
 	m.power(false)
 	m.write(9, 0, 5<<16)
 }
 
-func (m mortalVirt) commitAsAdministrator(guest string) error {
-	m.r.images.pivoted = func() {}
-	m.r.asQEMU(m.r.layerFiles(guest), "qemu-img", "commit", "-d", "-t", "unsafe")
-	if err := commitWithoutGate(m.h, guest, "vda"); err != nil {
+func (r *rig) commitAsAdministrator(h *Host, guest string) error {
+	r.images.pivoted = func() {}
+	r.asQEMU(r.layerFiles(guest), "qemu-img", "commit", "-d", "-t", "unsafe")
+	if err := commitWithoutGate(h, guest, "vda"); err != nil {
 		return err
 	}
-	if err := m.h.Virt.CatchUp(ctx, guest, "vda"); err != nil {
+	if err := h.Virt.CatchUp(ctx, guest, "vda"); err != nil {
 		return err
 	}
-	return m.h.Virt.Pivot(ctx, guest, "vda")
+	return h.Virt.Pivot(ctx, guest, "vda")
 }
 
 func TestSnapshotDeleteAfterManualPivot(t *testing.T) {
@@ -77,7 +77,7 @@ func TestSnapshotDeleteKeepsADetachedDiskAfterAPivot(t *testing.T) {
 	suite.Ordinary(t)
 	m := twoSnapshots(newRig(t), "raw")
 	m.power(true)
-	require.NoError(t, mortalVirt{virtOf{m.a, m.rig}, &killer{}}.commitAsAdministrator("vm1"))
+	require.NoError(t, m.commitAsAdministrator(m.a, "vm1"))
 	require.NoError(t, m.a.Engine().Settle(ctx, UUID(1)))
 	m.power(false)
 	m.write(9, 0, 4096) // into the layer of snapshot two

@@ -148,7 +148,7 @@ func TestDevicesAreAsInSys(t *testing.T) {
 		t.Helper()
 		want, err := files.Devices()
 		require.NoError(t, err)
-		got, err := devices{files, a.LVM}.Devices()
+		got, err := devices{LVM: files, host: a.LVM}.Devices()
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		seen[len(got)] = true

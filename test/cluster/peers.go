@@ -22,6 +22,9 @@ type Net interface {
 // peers is the peer transport of one daemon process.
 type peers struct{ d *Daemon }
 
+// Peers returns the transport through which the daemon calls other hosts.
+func (d *Daemon) Peers() api.Caller { return peers{d} }
+
 // Call implements env.Peers.
 func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 	body, err := json.Marshal(in)
@@ -51,6 +54,9 @@ func (c *Cluster) net() Net {
 
 // direct is a network without delay.
 type direct struct{ c *Cluster }
+
+// Direct returns a network without delay.
+func (c *Cluster) Direct() Net { return direct{c} }
 
 func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	host, known := n.c.Hosts[to]

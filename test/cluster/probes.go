@@ -6,10 +6,14 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/daemon/node"
 )
 
 // probeVirt is node.Probes on a fake libvirt, whose guests show one picture and always answer through their agent.
 type probeVirt struct{ h *Host }
+
+// Probes returns the probes of the host's libvirt.
+func (h *Host) Probes() node.Probes { return probeVirt{h} }
 
 func (probeVirt) Screenshot(context.Context, string) ([]byte, error) { return []byte("P6 panic"), nil }
 

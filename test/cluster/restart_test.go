@@ -24,7 +24,7 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
 	h.StopDaemon()
 	require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
-	spooled := h.spool
+	spooled := h.Spooled()
 	require.NotEmpty(t, spooled)
 	h.glass.Store(true) // the administrator breaks the glass and starts it again
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
@@ -34,7 +34,7 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 	assert.Equal(t, "ex", h.Mode("vm1"))
 	// And once more while it runs, as from a hook that had been slow.
 	h.StopDaemon()
-	h.spool = spooled
+	h.SetSpool(spooled)
 	h.StartDaemon()
 	settled(t, h)
 	assert.Equal(t, "ex", h.Mode("vm1"))

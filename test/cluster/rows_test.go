@@ -130,23 +130,19 @@ func TestSpooledHookCallsArriveAfterTheGuestIsBack(t *testing.T) {
 			a.StopDaemon()
 			return nil
 		})}))
-		spooled = append(spooled, a.spool...)
+		spooled = append(spooled, a.Spooled()...)
 		require.NotEmpty(t, spooled, "stopped and release of the source")
 		a.StartDaemon()
 		c.awaitSettled(time.Minute)
 		assert.Equal(t, "un", a.Mode(vm1))
 		a.c.o.Patience = time.Minute
 		require.NoError(t, migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepPerforming, func() error {
-			a.mu.Lock()
-			a.spool = append(a.spool, spooled...) // while it arrives,
-			a.mu.Unlock()
+			a.AddToSpool(spooled) // while it arrives,
 			time.Sleep(10 * time.Second)
 			return nil
 		})}))
 		c.awaitSettled(time.Minute)
-		a.mu.Lock()
-		a.spool = append(a.spool, spooled...) // and while it runs
-		a.mu.Unlock()
+		a.AddToSpool(spooled) // and while it runs
 		time.Sleep(10 * time.Second)
 		assert.Equal(t, "ex", a.Mode(vm1))
 	})
@@ -212,7 +208,7 @@ func TestMigrationWhileLibvirtRestartsAtEachStep(t *testing.T) {
 						require.NoError(t, h.RestartLibvirtd(ctx))
 					}
 					c.awaitSettled(5 * time.Minute)
-					if len(runsOn(c)) == 2 { // as row n: paused here, running there
+					if len(runsOn(c)) == 2 { // as after the death of the client: paused here, running there
 						require.NoError(t, c.Hosts["kvm-a"].Virt.Destroy(ctx, vm1))
 					}
 					t.Logf("migrate: %v; runs on %v", err, runsOn(c))

@@ -51,7 +51,7 @@ type line struct {
 
 func (l line) Call(ctx context.Context, host, path string, in, out any) error {
 	if !strings.HasPrefix(path, api.CallCommand.Path) {
-		return peers{l.h.Daemon()}.Call(ctx, host, path, in, out)
+		return l.h.Daemon().Peers().Call(ctx, host, path, in, out)
 	}
 	m := l.s.manager(host)
 	if m == nil || l.s.c.Cut.Get()(l.h.Name, host, path) {

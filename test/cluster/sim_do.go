@@ -692,9 +692,7 @@ func (s *sim) letTwice(m *migrating) {
 }
 
 func (s *sim) pid(host, guest string) int {
-	s.watch.Lock()
-	defer s.watch.Unlock()
-	return s.runs[host][guest].PID
+	return s.LastChange(host, guest).PID
 }
 
 // breakSomething injects or repairs a fault.

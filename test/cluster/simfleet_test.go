@@ -136,7 +136,7 @@ func (s *fleetSim) mergeAndCut() {
 		schedule{tally: s.tally}.count("fleet: merge interrupted")
 		s.insist(api.KindSnapshotDelete, snapshot)
 	}
-	layers := qemuHost{s.c.Hosts[s.places()["db"]], s.adminSim}.layers("db", "vda")
+	layers := s.layersOn(s.c.Hosts[s.places()["db"]], "db", "vda")
 	s.asQEMU(layers, "qemu-io", "-c", fmt.Sprintf("read -P %d 1M %d", s.written, admin.BlockSize))
 }
 

@@ -19,9 +19,7 @@ import (
 
 // stateOn returns libvirt's state of vm1 on a host.
 func stateOn(c *Cluster, h *Host) string {
-	c.watch.Lock()
-	defer c.watch.Unlock()
-	return c.runs[h.Name]["vm1"].State
+	return c.LastChange(h.Name, "vm1").State
 }
 
 // fenced waits until the source's copy of vm1 is isolated and paused, and checks that the destination's is intact.

@@ -24,7 +24,7 @@ const (
 )
 
 func (v virtOf) AwaitOperation(ctx context.Context, uuid string) error {
-	return engineVirt{h: v.h}.AwaitOperation(ctx, uuid)
+	return v.h.EngineVirt().AwaitOperation(ctx, uuid)
 }
 
 // commitWithoutGate begins an active commit as a host without the gate does.

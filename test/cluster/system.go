@@ -119,6 +119,9 @@ type engineVirt struct {
 	h *Host
 }
 
+// EngineVirt returns a libvirt that has only the calls which the engine makes.
+func (h *Host) EngineVirt() deps.Virt { return engineVirt{h: h} }
+
 func (v engineVirt) AbortJob(ctx context.Context, uuid string) error {
 	return v.h.abortJob.Get()(ctx, uuid)
 }
