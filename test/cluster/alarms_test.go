@@ -10,12 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/service/alarms"
 	"virtlvm/test/cluster/suite"
 )
-
-var hookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}
 
 // notifying sets a target.
 func (r *rig) notifying() *Inbox {
@@ -47,13 +44,6 @@ func (r *rig) receives(in *Inbox, events ...string) {
 	for end := time.Now().Add(patience); slices.ContainsFunc(events, missing); r.alarmRound() {
 		require.True(r.t, time.Now().Before(end), "expected %v, received %v", events, in.All())
 	}
-}
-
-func texts(problems []*alarm.Problem) (all []string) {
-	for _, a := range alarm.Render("", problems...) {
-		all = append(all, alarm.Text(a))
-	}
-	return all
 }
 
 func alarmKeys(all []api.Alarm) string {

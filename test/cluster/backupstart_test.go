@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -12,25 +11,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/backupfixture"
 	"virtlvm/test/cluster/suite"
 )
-
-const clusterBytes = 64 << 10
-
-func (s *backupSim) backUp(exclude ...string) api.Command {
-	return s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.dir, ExcludeDisks: exclude})
-}
-
-// showToGuests copies a directory below the root of each host, where the hooks and the fake libvirt look for images.
-func (r *rig) showToGuests(dir string) {
-	for _, h := range r.c.Hosts {
-		require.NoError(r.t, os.RemoveAll(h.dir+dir))
-		require.NoError(r.t, os.CopyFS(h.dir+dir, os.DirFS(dir)))
-	}
-}
 
 func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 	suite.Ordinary(t)
@@ -73,13 +56,6 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 		s.recover(s.a)
 		assert.NotContains(t, s.definitionOf(s.a, "vm1")+s.definitionOf(s.b, "vm1"), source.ID)
 	})
-}
-
-// noSteps gives commands a manager that refuses all others.
-func (r *rig) noSteps() {
-	r.adapt = func(_ *Host, d *deps.Deps) {
-		d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.b.Store(), Now: time.Now}) }
-	}
 }
 
 func TestStartedRestoreCrashes(t *testing.T) {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -58,13 +57,6 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 		h.Daemon().startLockspaces()
 		test(h)
 	})
-}
-
-// startLockspaces runs that loop for as long as the daemon lives.
-func (d *Daemon) startLockspaces() {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() { <-d.dead; cancel() }()
-	go d.engine.StartLockspaces(ctx)
 }
 
 // noLink is what lvmlockd says at boot, before udev has made the link of the lease volume.

@@ -20,11 +20,6 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-var (
-	evacuateSAN = api.VGEvacuateArgs{VG: "vg_san", ToVG: "vg_two"}
-	relocateVM1 = api.RelocateArgs{Guest: "vm1", FromVG: "vg_san", ToVG: "vg_two"}
-)
-
 // populate creates two linked clones of a template. vm1 runs on kvm-a, is registered, and has two snapshots. vm2 runs on kvm-b.
 func (s *backupSim) populate() {
 	s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/base", Size: 1 << 20, Thin: true})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
 	"virtlvm/test/cluster/suite"
@@ -23,13 +22,6 @@ func one(t *testing.T) (*Cluster, *Host) {
 	lvs(t, c, "vm1")
 	define(t, c.Hosts["kvm-a"], "vm1", 1, Disk{Path: "vm1"})
 	return c, c.Hosts["kvm-a"]
-}
-
-func fault(t *testing.T, c *Cluster, f san.Fault) int {
-	t.Helper()
-	id, err := c.SAN.AddFault(f)
-	require.NoError(t, err)
-	return id
 }
 
 // refused starts vm1, which must fail with a text, and nothing may be left of it.
@@ -286,27 +278,6 @@ func TestDatabaseUnwritable(t *testing.T) {
 	settled(t, h)
 	assert.Equal(t, "ex", h.Mode("vm2"))
 	assert.Equal(t, 1, h.Engine().Status(ctx).Holds.Exclusive)
-}
-
-// breakDatabase makes every write fail, as on a full or read-only disk.
-func (h *Host) breakDatabase(t *testing.T) {
-	t.Helper()
-	require.NoError(t, os.WriteFile(filepath.Join(h.dir, "state.away"), nil, 0o600))
-	h.swapState(t)
-	require.NoError(t, h.Store().Close())
-}
-
-// swapState exchanges the state directory and a file in one step, because the daemon would recreate a missing directory.
-func (h *Host) swapState(t *testing.T) {
-	t.Helper()
-	state := filepath.Join(h.dir, "state")
-	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, state, unix.AT_FDCWD, state+".away", unix.RENAME_EXCHANGE))
-}
-
-func (h *Host) mendDatabase(t *testing.T) {
-	t.Helper()
-	h.swapState(t)
-	h.c.Advance(time.Minute)
 }
 
 func TestDatabaseLost(t *testing.T) {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,46 +16,10 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-func (f *fleet) enableFailover() {
-	f.must(api.KindHASet, api.HASetArgs{NetworkFailover: new(true)})
-	time.Sleep(2*time.Minute + 10*time.Second) // the hosts find the record, and watch their links
-}
-
-// guestsOn returns the guests that run on a host, sorted.
-func (f *fleet) guestsOn(h *Host) (guests []string) {
-	for guest, host := range f.places() {
-		if host == h.Name {
-			guests = append(guests, guest)
-		}
-	}
-	slices.Sort(guests)
-	return guests
-}
-
-// awaitEmpty waits until all guests run, and none on a host.
-func (f *fleet) awaitEmpty(h *Host) {
-	f.t.Helper()
-	for end := time.Now().Add(15 * time.Minute); len(f.guestsOn(h)) > 0 || len(f.places()) < len(f.policies); time.Sleep(5 * time.Second) {
-		require.True(f.t, time.Now().Before(end), "the guests have not left %s: %v; %s", h.Name, f.places(), f.problems())
-	}
-}
-
 func (f *fleet) haStatus() api.HAStatus {
 	s, err := f.hosts[1].Node().Failover.Status(ctx)
 	require.NoError(f.t, err)
 	return s
-}
-
-// shutDownHost does what systemd does: virtlvm-shutdown.service first, and then libvirt-guests.
-func (f *fleet) shutDownHost(h *Host) api.Command {
-	h.goingDown.Store(true)
-	defer h.goingDown.Store(false)
-	c := f.Submit(h.Name, api.KindHostDrain, api.DrainArgs{Host: h.Name, Shutdown: true})
-	for _, guest := range f.guestsOn(h) {
-		require.NoError(f.t, h.Virt.Shutdown(ctx, guest))
-	}
-	f.cut(h)
-	return c
 }
 
 func TestGuestsStayUnlessAnotherHostHasTheirNetwork(t *testing.T) {

@@ -1,12 +1,10 @@
 package cluster
 
 import (
-	"context"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,25 +13,9 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
-	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/platform"
-	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster/suite"
 )
-
-func (virtOf) EditLive(context.Context, string, derive.Edit) error { return nil }
-
-func (v virtOf) Validate(_ context.Context, xml string) error { return v.h.Virt.Validate([]byte(xml)) }
-
-func (virtOf) LibraryVersion(context.Context) (uint64, error) { return 11_003_000, nil }
-
-func (virtOf) Network(context.Context, string) (string, error) {
-	return "<network><portgroup name='dmz'/></network>", nil
-}
-
-func (virtOf) SetMaxDowntime(context.Context, string, time.Duration) error { return nil }
-
-func (virtOf) CompletedJob(context.Context, string) (rpc.Job, error) { return rpc.Job{}, nil }
 
 // addBridge gives a host the Linux bridge br0.
 func addBridge(t *testing.T, h *Host, filtering string) {

@@ -8,60 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/cluster/ha"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
-
-// haRig is a registeredRig in which vm1 runs on kvm-a with automatic restart.
-func haRig(t *testing.T, a api.HAArgs) (r *rig, c *Host) {
-	t.Helper()
-	r, c = registeredRig(t)
-	r.startOn(r.a)
-	a.Guest = "vm1"
-	r.succeedsOn(r.a, api.KindHAEnable, a)
-	r.sync()
-	return r, c
-}
-
-// supervise lets time pass for the registries and supervisors.
-func (r *rig) supervise(d time.Duration) {
-	const step = 10 * time.Second
-	for ; d > 0; d -= step {
-		for _, name := range sortedKeys(r.c.Hosts) {
-			if d := r.c.Hosts[name].Daemon(); d != nil {
-				d.engine.Kick()
-				d.Node.Registry.Flush(ctx)
-				d.Node.Supervisor.Pass(ctx)
-			}
-		}
-		r.c.Advance(step)
-	}
-}
-
-// runner returns the host on which vm1 runs, or nil.
-func (r *rig) runner() (host *Host) {
-	r.t.Helper()
-	for _, h := range r.c.Hosts {
-		if h.Daemon() != nil && r.guestState(h) == "running" {
-			require.Nil(r.t, host, "vm1 runs twice")
-			host = h
-		}
-	}
-	return host
-}
-
-func (r *rig) restarted() *Host {
-	r.t.Helper()
-	for end := time.Now().Add(patience); r.runner() == nil; r.supervise(time.Second) {
-		require.True(r.t, time.Now().Before(end), "vm1 is not restarted")
-	}
-	return r.runner()
-}
-
-func (r *rig) haStatus(h *Host) api.ClusterGuest {
-	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}).Guests[0]
-}
 
 func TestHAPowerCut(t *testing.T) {
 	suite.Ordinary(t)

@@ -14,9 +14,6 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// alarmTime is the time within which a guest without progress has a critical alarm.
-const alarmTime = 3 * time.Minute
-
 // critical returns the critical alarms that the last host lists, as "KEY CAUSE".
 func (f *fleet) critical() (all []string) {
 	for _, a := range f.hosts[2].Node().Alarms.Alarms(ctx) {

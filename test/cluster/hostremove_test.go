@@ -14,16 +14,6 @@ import (
 	"virtlvm/test/san"
 )
 
-// addDeadHost adds kvm-x, which has joined the lockspaces, and left them again.
-func (r *rig) addDeadHost() {
-	h, err := r.c.SAN.AddHost("kvm-x")
-	require.NoError(r.t, err)
-	r.a.Engine().Survey(ctx)
-	for _, vg := range r.a.Engine().KnownVGs() {
-		require.NoError(r.t, h.LockStop(vg))
-	}
-}
-
 func listedHosts(t *testing.T, h *Host) (names []string) {
 	t.Helper()
 	hosts, err := h.Locks().HostList(ctx)

@@ -12,32 +12,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
-
-var attachArgs = api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true, Config: true}
-
-func withData(r *rig) {
-	r.startVM1()
-	r.volume("vg_two", "data", rigSize)
-}
-
-// disks of vm1 in its definition on host a, by target.
-func (r *rig) disks() map[string]string {
-	r.t.Helper()
-	doc, err := os.ReadFile(filepath.Join(r.a.dir, "etc/libvirt/qemu/vm1.xml"))
-	require.NoError(r.t, err)
-	d, err := domain.Parse(doc)
-	require.NoError(r.t, err)
-	all := map[string]string{}
-	for _, disk := range d.Disks {
-		all[disk.Target] = disk.Source.Path
-	}
-	return all
-}
 
 // attached: vm1 runs with the volume, holds it itself, and will start with it.
 func (r *rig) attached() {

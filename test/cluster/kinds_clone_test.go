@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"context"
-	"fmt"
 	"os"
 	"testing"
 
@@ -14,63 +12,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
-	"virtlvm/test/san"
 )
-
-func (m mortalVirt) Define(ctx context.Context, xml string) error {
-	return guardedErr(m.k, "define", func() error {
-		return m.call("", func(string) error {
-			_, err := m.h.Virt.Define(ctx, []byte(xml))
-			return err
-		})
-	})
-}
-
-var (
-	cloneArgs    = api.CloneArgs{Guest: "vm1", Name: "new"}
-	linkedArgs   = api.CloneArgs{Guest: "vm1", Name: "new", Linked: true}
-	templateArgs = api.TemplateArgs{Volume: "vg_san/vm1"}
-	undoArgs     = api.TemplateArgs{Volume: "vg_san/vm1", Undo: true}
-)
-
-func (r *rig) rejects(kind string, args any, message string) {
-	r.t.Helper()
-	_, err := r.ask(r.a, kind, args)
-	require.ErrorContains(r.t, err, message)
-}
-
-// cloneSource gives vm1 UEFI variables and further disks.
-func (r *rig) cloneSource(more ...Disk) {
-	doc := XML("vm1", UUID(1), append([]Disk{{Path: "vm1"}}, more...)...)
-	_, err := r.a.Virt.Define(ctx, bytes.Replace(doc, []byte("</os>"), []byte("<nvram>/vm1_VARS.fd</nvram></os>"), 1))
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.a.dir+"/vm1_VARS.fd", []byte("variables"), 0o600))
-}
-
-// taggingHangs lets every attempt to add a tag time out.
-func taggingHangs(r *rig) (open func(), there func() bool) {
-	fault(r.t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "--addtag"})
-	return func() { require.NoError(r.t, r.c.SAN.ClearFaults()) }, func() bool { return true }
-}
-
-// cloned checks that the clone exists completely or not at all, and that the source is intact.
-func (r *rig) cloned(want bool, volumes ...string) {
-	r.t.Helper()
-	doc, err := os.ReadFile(r.a.dir + "/etc/libvirt/qemu/new.xml")
-	assert.Equal(r.t, want, err == nil)
-	assert.NotContains(r.t, string(doc), UUID(1))
-	variables, _ := os.ReadFile(r.a.dir + "/new_VARS.fd")
-	assert.Equal(r.t, want, string(variables) == "variables")
-	for _, name := range volumes {
-		if require.Equal(r.t, want, r.exists(name), name); want {
-			assert.Contains(r.t, string(doc), "/dev/"+name)
-			assert.NotContains(r.t, fmt.Sprint(r.tags(name)), model.TagIncomplete)
-			assert.Equal(r.t, "off", r.state(r.a, name))
-		}
-	}
-	assert.Empty(r.t, r.a.Engine().Holding())
-	assert.True(r.t, bytes.Equal(pattern(), r.content("vg_san/vm1")))
-}
 
 func TestCloneKeepsSharedDisks(t *testing.T) {
 	suite.Ordinary(t)

@@ -1,13 +1,9 @@
 package cluster
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -15,124 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/run"
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
 
-func (virtOf) ActiveNetworks(context.Context) ([]string, error) { return []string{"default"}, nil }
-
-func (v virtOf) ActivePools(context.Context) ([]string, error) {
-	names, err := filepath.Glob(v.h.dir + "/etc/libvirt/storage/*.xml")
-	for i, name := range names {
-		names[i] = strings.TrimSuffix(filepath.Base(name), ".xml")
-	}
-	return names, err
-}
-
-// FindSecret reads the file secrets/ID of the host.
-func (v virtOf) FindSecret(_ context.Context, id string) ([]byte, error) {
-	value, err := os.ReadFile(filepath.Join(v.h.dir, "secrets", id))
-	if err != nil {
-		return nil, api.NewError(api.KindNotFound, err.Error())
-	}
-	return value, nil
-}
-
-func (v virtOf) Active(_ context.Context, uuid string) (bool, error) {
-	return v.h.Virt.Active(nameOf(v.h, uuid))
-}
-
-// Run stands in for virsh.
-func (v virtOf) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
-	var stderr strings.Builder
-	if v.r.program(v.h)(ctx, cmd.Argv(), io.Discard, &stderr) != 0 {
-		return run.Result{}, errors.New(stderr.String())
-	}
-	return run.Result{}, nil
-}
-
-func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
-	if m.r.beforeUndefine != nil {
-		m.r.beforeUndefine()
-	}
-	return guardedErr(m.k, "undefine", func() error {
-		if name := nameOf(m.h, uuid); name != "" {
-			return m.h.Virt.UndefineStopped(ctx, name)
-		}
-		return nil
-	})
-}
-
-type mortalPeers struct {
-	api.Caller
-	k *killer
-}
-
-func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) error {
-	if path != "/v1/peer/guest/state" && path != "/v1/peer/guest/withdraw" {
-		return m.Caller.Call(ctx, host, path, in, out)
-	}
-	return guardedErr(m.k, path, func() error { return m.Caller.Call(ctx, host, path, in, out) })
-}
-
-const (
-	coldNVRAM  = "/var/lib/libvirt/qemu/nvram/vm1_VARS.qcow2"
-	coldTPMDir = "/var/lib/libvirt/swtpm/11111111-2222-4333-8444-000000000001"
-	coldTPM    = coldTPMDir + "/tpm2/tpm2-00.permall"
-)
-
 var coldMove = api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}
-
-func emulatedTPM(children string) string {
-	return "<tpm><backend type='emulator' version='2.0'>" + children + "</backend></tpm>"
-}
-
-func (r *rig) putFile(h *Host, path, content string) {
-	r.t.Helper()
-	require.NoError(r.t, os.MkdirAll(filepath.Dir(h.dir+path), 0o700))
-	require.NoError(r.t, os.WriteFile(h.dir+path, []byte(content), 0o600))
-}
-
-// hostFile returns the content of a file, or "" if it is missing.
-func hostFile(h *Host, path string) string {
-	data, _ := os.ReadFile(h.dir + path)
-	return string(data)
-}
-
-// withGuestState defines vm1 on host a only, with NVRAM and TPM state.
-func withGuestState(r *rig) {
-	require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1"))
-	r.extendVM1(r.a, "<nvram format='qcow2'>"+coldNVRAM+"</nvram>", emulatedTPM(""))
-	r.putFile(r.a, coldNVRAM, "variables")
-	r.putFile(r.a, coldTPM, "seed")
-	r.putFile(r.a, "/usr/bin/swtpm", "")
-	r.putFile(r.b, "/usr/bin/swtpm", "")
-}
-
-func coldRig(t *testing.T) *rig {
-	r := newRig(t)
-	withGuestState(r)
-	return r
-}
-
-// hasGuest asserts that vm1 is defined on a host, with its NVRAM and its TPM state.
-func (r *rig) hasGuest(h *Host) {
-	const tpm = "seed"
-	r.t.Helper()
-	assert.True(r.t, r.isDefined(h))
-	assert.Equal(r.t, "variables", hostFile(h, coldNVRAM))
-	assert.Equal(r.t, tpm, hostFile(h, coldTPM))
-}
-
-func (w *work) endsAs(want command.Outcome) string {
-	w.r.t.Helper()
-	v := w.end()
-	require.Equal(w.r.t, want, v.Outcome, v.Reason)
-	return v.Reason
-}
 
 func TestColdMoveAndBack(t *testing.T) {
 	suite.Ordinary(t)

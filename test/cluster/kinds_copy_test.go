@@ -16,17 +16,6 @@ import (
 	"virtlvm/test/san"
 )
 
-var copyArgs = api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/copy"}
-
-// sourceIntact: nothing has happened to the source, and vm1 starts from it.
-func (r *rig) sourceIntact() {
-	r.t.Helper()
-	require.Equal(r.t, pattern(), r.content("vg_san/vm1"))
-	require.Empty(r.t, r.tags("vg_san/vm1"))
-	require.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
-	require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
-}
-
 // copied: the copy is complete, held by nobody, and says so.
 func (r *rig) copied(dst string) {
 	r.t.Helper()
@@ -444,9 +433,6 @@ func TestVolumeCopyInvestigated(t *testing.T) {
 		assert.Contains(t, v.Reason, "these volumes are incomplete: vg_two/copy;")
 	})
 }
-
-// expire lets the leases of a silent host be freed.
-func (r *rig) expire() { r.c.Advance(200e9) }
 
 // What was copied over an old volume is not old; zeros are no content that a guest may start from.
 func TestSupersededWrittenOver(t *testing.T) {

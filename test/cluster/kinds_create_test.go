@@ -18,14 +18,6 @@ import (
 	"virtlvm/test/san"
 )
 
-// template makes vg_san/base one, with an image on it.
-func (r *rig) template(image []byte) {
-	r.t.Helper()
-	_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "base", Size: rigSize, Tags: []string{model.TagShared}})
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.data("vg_san/base"), image, 0o600))
-}
-
 // leftHere: the volume is exclusive on host a, for nobody.
 func (r *rig) leftHere(name string) {
 	r.t.Helper()

@@ -24,25 +24,6 @@ import (
 	"virtlvm/test/san"
 )
 
-var (
-	deleteVM1 = api.GuestDeleteArgs{Guest: "vm1"}
-	keepVM1   = api.GuestDeleteArgs{Guest: "vm1", KeepVolumes: true}
-)
-
-// volumeNames lists the volumes of the managed VGs.
-func (r *rig) volumeNames() (names []string) {
-	r.t.Helper()
-	all, err := r.c.SAN.Volumes()
-	require.NoError(r.t, err)
-	for _, v := range all {
-		if v.VG != "vg_plain" && v.Name != "lvmlock" {
-			names = append(names, v.VG+"/"+v.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 // traces lists the files of a host that are named after vm1 or its UUID.
 func traces(h *Host) (paths []string) {
 	for _, dir := range []string{"etc", "var/lib/libvirt", "state"} {

@@ -24,27 +24,7 @@ import (
 	"virtlvm/test/san"
 )
 
-// With a throttle of 1 MiB/s a step has 1 MiB: there are eight.
-var (
-	eraseArgs  = api.EraseArgs{Volume: "vg_san/old", Throttle: 1}
-	deleteArgs = api.DeleteArgs{Volume: "vg_san/old", Zero: true, Throttle: 1}
-)
-
 const eraseStep = 1 << 20
-
-// eraseRig has vg_san/old, full of old data, which no guest names.
-func eraseRig(r *rig) {
-	r.volume("vg_san", "old", rigSize)
-	require.NoError(r.t, os.WriteFile(r.data("vg_san/old"), pattern(), 0o600))
-}
-
-// zeros: vg_san/old is zeros up to an offset and old from there on.
-func (r *rig) zeros(to int64) {
-	r.t.Helper()
-	have := r.content("vg_san/old")
-	require.Equal(r.t, int64(-1), int64(len(bytes.TrimLeft(have[:to], "\x00")))-1, "zeros up to %d", to)
-	require.Equal(r.t, pattern()[to:], have[to:], "old from %d on", to)
-}
 
 // fault that ends the nth step.
 func brokenStep(n int) san.Fault {
@@ -177,15 +157,6 @@ func TestVolumeDeleteFails(t *testing.T) {
 		require.Equal(t, []string{"virtlvm.erased=kvm-a-7:3145728", "virtlvm.incomplete=kvm-a-7"}, sorted(r.tags("vg_san/old")))
 		r.zeros(3 * eraseStep)
 	})
-}
-
-func (d stepDevice) ReadAt(into []byte, offset int64) (int, error) {
-	f, err := os.Open(d.h.dir + d.path)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	return f.ReadAt(into, offset)
 }
 
 // Another host goes on where the first one has come to.

@@ -15,37 +15,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
-	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/test/cluster/suite"
 )
-
-var flattenArgs = api.FlattenArgs{Volume: "vg_san/top"}
-
-// linkedClone makes vm1 use vg_san/top above the template vg_san/vm1. All definitions declare the chain.
-func linkedClone(r *rig, thin bool) *diskModel {
-	m := newDiskModel(r, "raw")
-	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
-	m.completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/vm1", Format: "raw"})
-	m.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/top", Backing: "vg_san/vm1", Format: "qcow2", Thin: thin})
-	m.declareChain(api.Image{Path: "/dev/vg_san/top", Format: "qcow2"}, api.Image{Path: "/dev/vg_san/vm1", Format: "raw"})
-	m.write(1, 512, 1<<16)
-	return m
-}
-
-func (r *rig) declareChain(images ...api.Image) {
-	doc, err := derive.WithChains(XML("vm1", UUID(1), Disk{Path: "top"}), "vm1", map[string][]api.Image{"vda": images})
-	require.NoError(r.t, err)
-	for _, h := range r.c.Hosts {
-		_, err := h.Virt.Define(ctx, doc)
-		require.NoError(r.t, err)
-	}
-}
-
-func (r *rig) changeLV(args ...string) {
-	r.t.Helper()
-	out, err := r.a.Run(append([]string{"lvchange"}, args...)...)
-	require.NoError(r.t, err, out)
-}
 
 // flattening plans a command whose block pull makes progress.
 func (m *diskModel) flattening(volume string) *work {

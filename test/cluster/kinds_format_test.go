@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -14,19 +12,6 @@ import (
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
-
-// image puts a qcow2 image for half of the size on a volume, of which no tag tells.
-func (r *rig) image(name string) {
-	r.t.Helper()
-	require.NoError(r.t, os.WriteFile(r.data(name), san.Qcow2Image(rigSize/2, "", ""), 0o600))
-	require.NoError(r.t, os.Truncate(r.data(name), rigSize))
-}
-
-// undefine takes vm1 out of a host, as `virsh undefine`.
-func undefine(t *testing.T, h *Host) {
-	t.Helper()
-	require.NoError(t, os.Remove(filepath.Join(h.dir, "etc/libvirt/qemu/vm1.xml")))
-}
 
 // Only the definition says that a disk is an image, as of every guest that was made before virtlvm came.
 func TestImageByDefinitionAlone(t *testing.T) {

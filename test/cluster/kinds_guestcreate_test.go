@@ -25,21 +25,6 @@ import (
 	"virtlvm/test/san"
 )
 
-func (v virtOf) Platform(context.Context) (platform.Host, error) {
-	return platform.Host{
-		Type: "kvm", QEMU: 10_000_000, CPU: "<cpu><model>Skylake</model></cpu>", Models: []string{"Nehalem"}, MaxCPUs: 255, UEFI: true, TPM: true,
-		Machines: map[string]string{"q35": "pc-q35-10.0", "pc-q35-10.0": "pc-q35-10.0", "pc-q35-7.2": "pc-q35-7.2", "pc": "pc-i440fx-10.0", "pc-i440fx-10.0": "pc-i440fx-10.0"},
-	}, nil
-}
-
-func (virtOf) Provides(context.Context, platform.Virtual) error { return nil }
-
-func (v virtOf) TryStart(context.Context, platform.Virtual) error { return v.h.libvirtFault.Get() }
-
-func (v virtOf) Addresses(context.Context, string) ([]api.GuestAddress, error) {
-	return []api.GuestAddress{{Address: "192.0.2.1", Interface: v.h.Name, Source: "agent"}}, nil
-}
-
 // otherPlatform changes what a host offers.
 type otherPlatform struct {
 	deps.Virt
@@ -71,28 +56,6 @@ func (r *rig) setPlatform(of *Host, change func(*platform.Host), networks ...str
 	}
 }
 
-const testKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA me@example"
-
-// createArgs creates the guest web from the template vg_san/base.
-func createArgs(change ...func(*api.GuestCreateArgs)) api.GuestCreateArgs {
-	a := api.GuestCreateArgs{Name: "web", Image: "vg_san/base", Linked: true, Memory: 48 << 20, SSHKeys: []string{testKey}}
-	for _, c := range change {
-		c(&a)
-	}
-	return a
-}
-
-func (r *rig) addTemplate() {
-	_, err := r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "base", Size: rigSize, Tags: []string{model.TagShared, model.TagFormat + "raw"}})
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.data("vg_san/base"), patternData, 0o600))
-}
-
-func (r *rig) definitionOf(h *Host, guest string) string {
-	doc, _ := os.ReadFile(filepath.Join(h.dir, "etc/libvirt/qemu", guest+".xml"))
-	return string(doc)
-}
-
 // created checks that a new guest exists completely, with the given volumes, or that nothing of it does.
 func (r *rig) created(want bool, guest string, volumes ...string) {
 	r.t.Helper()
@@ -111,12 +74,6 @@ func (r *rig) created(want bool, guest string, volumes ...string) {
 		}
 	}
 	assert.Empty(r.t, r.a.Engine().Holding())
-}
-
-func (r *programRig) provisionStory() {
-	r.addTemplate()
-	r.count("guest.create", createArgs())
-	r.count("guest.import", rawSource(r.t, nicWith(importedMAC, "default")))
 }
 
 func TestGuestCreateFromEachSource(t *testing.T) {

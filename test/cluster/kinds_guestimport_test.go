@@ -25,30 +25,7 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-const (
-	importedMAC = "00:50:56:00:00:01"
-	shopOVF     = `<Envelope>
-  <References><File id="f" href="shop.vmdk"/></References>
-  <DiskSection><Disk diskId="d" fileRef="f"/><Disk diskId="blank" capacity="1073741824"/></DiskSection>
-  <VirtualSystem id="shop"><VirtualHardwareSection>
-    <Item><ResourceType>3</ResourceType><VirtualQuantity>4</VirtualQuantity><CoresPerSocket>2</CoresPerSocket></Item>
-    <Item><ResourceType>4</ResourceType><VirtualQuantity>64</VirtualQuantity></Item>
-    <Item><InstanceID>1</InstanceID><ResourceType>6</ResourceType><ResourceSubType>VirtualSCSI</ResourceSubType></Item>
-    <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/d</HostResource></Item>
-    <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/blank</HostResource></Item>
-    <Item><ResourceType>10</ResourceType><ResourceSubType>VmxNet3</ResourceSubType><Address>` + importedMAC + `</Address><Connection>VM Network</Connection></Item>
-    <Item><ResourceType>35</ResourceType><ElementName>Sound</ElementName></Item>
-  </VirtualHardwareSection></VirtualSystem>
-</Envelope>`
-)
-
 var shopVolumes = []string{"vg_san/shop-sda", "vg_san/shop-sdb"}
-
-func writeFiles(t *testing.T, dir string, files map[string]string) {
-	for name, content := range files {
-		require.NoError(t, os.WriteFile(dir+"/"+name, []byte(content), 0o600))
-	}
-}
 
 // packOVA returns the arguments that import an OVA with a manifest. Its disk is also beside it, as shop.raw.
 func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
@@ -65,19 +42,6 @@ func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
 }
 
 func intact([]byte) {}
-
-// rawSource returns the arguments that import the guest wiki from a libvirt definition.
-func rawSource(t *testing.T, devices string) api.GuestImportArgs {
-	dir := t.TempDir()
-	writeFiles(t, dir, map[string]string{"disk": string(patternData), "wiki.xml": `<domain type='kvm'>
-  <name>wiki</name><memory unit='M'>48</memory><os><type>hvm</type></os>
-  <devices><disk type='file'><source file='disk'/><target dev='vda'/></disk>` + devices + `</devices></domain>`})
-	return api.GuestImportArgs{Source: dir + "/wiki.xml", VG: "vg_san"}
-}
-
-func nicWith(mac, network string) string {
-	return fmt.Sprintf("<interface type='network'><mac address='%s'/><source network='%s'/></interface>", mac, network)
-}
 
 func guestWithImportedMAC(name string) []byte {
 	return []byte(strings.Replace(string(XML(name, UUID(2))), "</devices>", nicWith(importedMAC, "default")+"</devices>", 1))

@@ -12,24 +12,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
-
-var guestMoveArgs = api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}
-
-// threeDisks gives vm1 disks: vda and vdb on vg_san, vdc on vg_two.
-func (r *rig) threeDisks() {
-	r.t.Helper()
-	r.volume("vg_san", "data", rigSize)
-	require.NoError(r.t, os.WriteFile(r.data("vg_san/data"), bytes.Repeat([]byte("data"), rigSize/4), 0o600))
-	r.volume("vg_two", "there", rigSize)
-	for _, h := range r.c.Hosts {
-		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}, Disk{Path: "/dev/vg_two/there"}))
-		require.NoError(r.t, err)
-	}
-}
 
 // paths returns the disks of vm1 in its definition on host a.
 func (r *rig) paths() []string {
@@ -66,13 +51,6 @@ func (r *rig) allMoved(moved bool) {
 	require.Equal(r.t, want, r.paths())
 	require.Empty(r.t, r.tags("vg_two/there"))
 	r.released(r.a)
-}
-
-func (r *rig) allCatchUp(s command.Status) {
-	if s.Where == command.Running {
-		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda")
-		_ = r.a.Virt.CatchUp(ctx, "vm1", "vdb")
-	}
 }
 
 func TestGuestMoveOff(t *testing.T) {
@@ -359,17 +337,6 @@ func TestGuestMoveOffAndASourceGoes(t *testing.T) {
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Equal(t, pathsAfter, r.paths())
 	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/data"))
-}
-
-func (r *rig) isDefined(h *Host) bool {
-	all, err := new(domain.Definitions).Read(filepath.Join(h.dir, "etc/libvirt/qemu"))
-	require.NoError(r.t, err)
-	for _, d := range all {
-		if d.Name == "vm1" {
-			return true
-		}
-	}
-	return false
 }
 
 // A guest that is off goes with the lock that its host has kept.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,73 +12,10 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/command/snapshot"
 	"virtlvm/internal/disk/chain"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
-
-var repairArgs = api.SnapshotRepairArgs{Guest: "vm1"}
-
-func ofVM1(name string) api.GuestSnapshotArgs { return api.GuestSnapshotArgs{Guest: "vm1", Name: name} }
-
-func withSnapshot(r *rig) { r.completes(api.KindSnapshotCreate, ofVM1("one")) }
-
-func (r *rig) listed(h *Host) []api.GuestSnapshot {
-	r.t.Helper()
-	all, err := snapshot.Lister(r.deps(h.Daemon(), &killer{}))(ctx, "vm1")
-	require.NoError(r.t, err)
-	return all
-}
-
-// declared returns the volumes of each disk in the definition of vm1, top first.
-func (r *rig) declared(h *Host) (disks [][]string) {
-	r.t.Helper()
-	doc, err := os.ReadFile(h.dir + "/etc/libvirt/qemu/vm1.xml")
-	require.NoError(r.t, err)
-	dom, err := domain.Parse(doc)
-	require.NoError(r.t, err)
-	for _, d := range dom.Disks {
-		var volumes []string
-		for _, image := range d.Images() {
-			volumes = append(volumes, strings.TrimPrefix(image.Source.Path, "/dev/"))
-		}
-		if d.Drive() {
-			disks = append(disks, volumes)
-		}
-	}
-	return disks
-}
-
-func (r *rig) succeedsOn(h *Host, kind string, args any) {
-	r.t.Helper()
-	v := r.mustAsk(h, kind, args).end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-}
-
-// linearSnapshots checks that vm1 has n snapshots in a row, and that no other volume is left.
-func (r *rig) linearSnapshots(h *Host, n int) {
-	r.t.Helper()
-	all := r.listed(h)
-	require.Len(r.t, all, n)
-	for _, s := range all {
-		assert.Empty(r.t, s.Problem)
-	}
-	disks := r.declared(h)
-	for _, volumes := range disks {
-		require.Len(r.t, volumes, n+1)
-		for i, name := range volumes {
-			v, err := h.Engine().Lookup(ctx, name)
-			require.NoError(r.t, err)
-			assert.Equal(r.t, i > 0, v.Frozen() || v.HasTag(model.TagSuperseded), name)
-		}
-	}
-	volumes, err := h.Engine().Inventory(ctx, "vg_san")
-	require.NoError(r.t, err)
-	assert.Len(r.t, volumes, len(disks)*(n+1)+min(n, 1))
-	assert.Empty(r.t, h.Engine().Holding())
-}
 
 func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
 	suite.Ordinary(t)

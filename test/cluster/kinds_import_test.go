@@ -17,28 +17,6 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-// withImageFile points the arguments of an import at a new raw image, or those of an export at an unused name.
-func withImageFile(args any) func(*rig) {
-	return func(r *rig) {
-		path := filepath.Join(r.t.TempDir(), "disk.raw")
-		switch a := args.(type) {
-		case *api.ImportArgs:
-			*a = api.ImportArgs{Source: path, Volume: "vg_two/imported"}
-			require.NoError(r.t, os.WriteFile(path, pattern(), 0o600))
-		case *api.ExportArgs:
-			*a = api.ExportArgs{Volume: "vg_san/vm1", File: path}
-		}
-	}
-}
-
-func exportedTo(a *api.ExportArgs) func(*rig) {
-	return func(r *rig) {
-		data, err := os.ReadFile(a.File)
-		require.NoError(r.t, err)
-		assert.True(r.t, bytes.Equal(pattern(), data))
-	}
-}
-
 // importAsRoot returns the reason of the refusal or of the verdict.
 func (r *rig) importAsRoot(a api.ImportArgs) string {
 	doc, err := json.Marshal(a)

@@ -20,101 +20,6 @@ import (
 	"virtlvm/test/san"
 )
 
-// lostKind is a command whose executor's host dies, and what its origin makes of it.
-type lostKind struct {
-	kind   string
-	args   any
-	before func(*rig)
-	// what the origin finds where it was done, and where it was never begun.
-	done, never command.Outcome
-	// unheard are the same where the executor has never said that it accepted it; nil: as above.
-	unheard *[2]command.Outcome
-}
-
-const notYet, notDone, done = command.NotYet, command.NotDone, command.Done
-
-func lostKinds(dir string) map[string]lostKind {
-	none, off := func(*rig) {}, func(r *rig) {
-		require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
-	}
-	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
-	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
-	in, out, toDir := new(api.ImportArgs), new(api.ExportArgs), new(api.GuestMoveArgs)
-	backups, created := new(backupCommands), new(newBackup)
-	imported := new(api.GuestImportArgs)
-	appliance := func(r *rig) { r.images, *imported = &realImages{r: r}, rawSource(r.t, "") }
-	nightly := api.BackupPolicySetArgs{Name: "nightly", Dir: dir}
-	blind := &[2]command.Outcome{notYet, notYet}
-	return map[string]lostKind{
-		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
-		"migrate, off":               {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, off, done, notDone, &[2]command.Outcome{notYet, notDone}},
-		"migrate, off, defined":      {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, none, notYet, notYet, nil},
-		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*rig).startVM1, done, notDone, &[2]command.Outcome{done, notYet}},
-		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, done, notDone, blind},
-		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, done, notDone, blind},
-		"file to group":              {api.KindGuestMove, fileToVG, func(r *rig) { r.vm1InFile("vm1.img") }, done, notDone, blind},
-		"guest to dir":               {api.KindGuestMove, toDir, toDirectory(toDir, ""), notYet, notDone, blind},
-		"with volumes":               {api.KindGuestMove, withVolumes, (*rig).startVM1, notYet, notDone, blind},
-		"with volumes, off":          {api.KindGuestMove, withVolumes, off, notYet, notDone, blind},
-		"guest snapshot, delete":     {api.KindSnapshotDelete, ofVM1("one"), mergeable, done, notDone, &[2]command.Outcome{notYet, notDone}},
-		"copy":                       {api.KindVolumeCopy, copyArgs, none, done, notDone, nil},
-		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, notYet, notYet, nil},
-		"move":                       {api.KindVolumeMove, moveArgs, none, done, notDone, nil},
-		"move, other name":           {api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, done, notDone, nil},
-		"relocate":                   {api.KindVolumeRelocate, relocateVM1, none, done, notDone, blind},
-		"move lock":                  {api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, done, notDone, nil},
-		"create":                     {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}, none, done, notDone, nil},
-		"create image":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize, Format: "qcow2"}, none, done, notDone, nil},
-		"resize":                     {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2*rigSize - 1}, none, done, notDone, nil},
-		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true}, none, done, notDone, blind},
-		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * rigSize, Format: "qcow2"}, image, notYet, notDone, nil},
-		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
-		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
-		"flatten":                    {api.KindVolumeFlatten, flattenArgs, func(r *rig) { linkedClone(r, false) }, done, notDone, nil},
-		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
-		"guest create":               {api.KindGuestCreate, createArgs(), (*rig).addTemplate, done, notDone, blind},
-		"guest import":               {api.KindGuestImport, imported, appliance, done, notDone, blind},
-		"guest delete":               {api.KindGuestDelete, deleteVM1, none, done, notDone, blind},
-		"guest delete, keep":         {api.KindGuestDelete, keepVM1, none, done, notDone, blind},
-		"guest delete, only there":   {api.KindGuestDelete, keepVM1, (*rig).undefineElsewhere, notYet, notYet, nil},
-		"guest set":                  {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, notDone, notDone, nil},
-		"guest rename":               {api.KindGuestRename, renameVM1, none, done, notDone, blind},
-		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
-		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
-		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
-		"backup copy":                {api.KindBackupCopy, &backups.upload, backups.prepare, notYet, notYet, nil},
-		"cluster restore":            {api.KindClusterRestore, &backups.site, backups.prepare, notDone, notDone, nil},
-		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
-		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.prepare, notYet, notYet, nil},
-		"backup test":                {api.KindBackupTest, &backups.test, backups.prepare, notDone, notDone, nil},
-		"backup restore":             {api.KindBackupRestore, &backups.restore, backups.prepare, done, notDone, blind},
-		"policy set":                 {api.KindBackupPolicySet, nightly, none, done, notDone, blind},
-		"policy delete":              {api.KindBackupPolicyDelete, deleteNightly, func(r *rig) { r.completes(api.KindBackupPolicySet, nightly) }, done, notDone, blind},
-		"backup exclude":             {api.KindBackupExclude, excludeVDA, none, done, notDone, blind},
-		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, done, notDone, nil},
-		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},
-		"export":                     {api.KindVolumeExport, out, withImageFile(out), notYet, notYet, nil},
-		"erase":                      {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, notYet, notYet, nil},
-		"delete":                     {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, done, notDone, nil},
-		"delete zeroed":              {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, done, notDone, nil},
-		"snapshot":                   {api.KindVolumeSnapshot, snapshotArgs, none, done, notDone, nil},
-		"snapshot, running":          {api.KindVolumeSnapshot, snapshotArgs, (*rig).startVM1, done, notDone, nil},
-		"snapshot to file":           {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")}, none, notYet, notYet, nil},
-		"guest snapshot":             {api.KindSnapshotCreate, ofVM1("one"), none, done, notDone, nil},
-		"guest snapshot, revert":     {api.KindSnapshotRevert, ofVM1("one"), withSnapshot, done, notDone, nil},
-		"guest snapshot, repair":     {api.KindSnapshotRepair, repairArgs, withSnapshot, notDone, notDone, nil},
-		"attach":                     {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, notYet, notYet, nil},
-		"detach":                     {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, notYet, notYet, nil},
-	}
-}
-
-// image makes vg_two/q with an image on it, which nobody holds.
-func image(r *rig) {
-	_, err := r.c.SAN.AddLV("vg_two", san.LVSpec{Name: "q", Size: 12 << 20, Tags: []string{"virtlvm.format=qcow2"}})
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.data("vg_two/q"), san.Qcow2Image(rigSize, "", ""), 0o600))
-}
-
 // The executor's host dies when it is done, or before it has begun; its origin may have heard
 // what it had planned, or nothing at all. What is not known is never called failed, nor done.
 func TestInvestigated(t *testing.T) {
@@ -165,14 +70,6 @@ func TestInvestigated(t *testing.T) {
 			})
 		}
 	}
-}
-
-// unseen hides a volume group from LVM on a host.
-func unseen(t *testing.T, c *Cluster, host, vg string) {
-	t.Helper()
-	fault(t, c, san.Fault{
-		Kind: san.FaultExit, Host: host, Tool: "lvs", Match: vg, Stderr: fmt.Sprintf("  Volume group %q not found\n  Cannot process volume group %s\n", vg, vg),
-	})
 }
 
 // An executor that lives and has lost its journal: its guest has not ended with it.

@@ -113,12 +113,6 @@ func TestGuestAttachMeanwhile(t *testing.T) {
 	}
 }
 
-func (r *rig) tag(volume, tag string) {
-	r.t.Helper()
-	out, err := r.b.Run("lvchange", "--addtag", tag, volume)
-	require.NoError(r.t, err, out)
-}
-
 // What has become of a volume since it was asked for is looked at again when the command has it.
 func TestTaggedMeanwhile(t *testing.T) {
 	suite.Ordinary(t)
@@ -147,22 +141,6 @@ func TestTaggedMeanwhile(t *testing.T) {
 			r.released(r.a)
 		})
 	}
-}
-
-// endWhile lets a program of host a hang while something happens.
-func (w *work) endWhile(f san.Fault, meanwhile func()) command.Verdict {
-	w.r.t.Helper()
-	f.Kind, f.Host, f.Times = san.FaultHang, "kvm-a", 1
-	id := fault(w.r.t, w.r.c, f)
-	ended := make(chan command.Verdict)
-	go func() { ended <- w.end() }()
-	require.Eventually(w.r.t, func() bool {
-		all, err := w.r.c.SAN.Faults()
-		return err == nil && len(all) == 1 && all[0].Hit == 1
-	}, 20*time.Second, time.Millisecond)
-	meanwhile()
-	require.NoError(w.r.t, w.r.c.SAN.ClearFaults(id))
-	return <-ended
 }
 
 // LVM on this host waits while another one moves the volume away: its tag is newer than what was seen

@@ -1,9 +1,6 @@
 package cluster
 
 import (
-	"bytes"
-	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -12,36 +9,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster/suite"
 )
-
-func (v virtOf) Drive(ctx context.Context, uuid, target string, where rpc.Where) (element string, err error) {
-	err = v.call(uuid, func(name string) (err error) {
-		element, err = v.h.Virt.Drive(ctx, name, target, where == rpc.InDefinition)
-		return err
-	})
-	return element, err
-}
-
-func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where rpc.Where) error {
-	return guardedErr(m.k, "update drive "+string(where), func() error {
-		return m.call(uuid, func(name string) error {
-			if m.r.ignoresDetach && where == rpc.InGuest {
-				return errors.New("the tray is locked")
-			}
-			return m.h.Virt.UpdateDrive(ctx, name, element, where == rpc.InDefinition)
-		})
-	})
-}
-
-// extendVM1 defines vm1 on a host with additional children of <os> and <devices>.
-func (r *rig) extendVM1(h *Host, firmware, devices string) {
-	r.t.Helper()
-	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte("</os>"), []byte(firmware+"</os>"), 1)
-	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte(devices+"</devices>"), 1))
-	require.NoError(r.t, err)
-}
 
 // withCDDrives starts vm1 with vg_two/old in drive hdc, an empty drive hdd and a network disk vdb.
 func withCDDrives(r *rig) {

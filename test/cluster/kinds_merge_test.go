@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -27,28 +26,6 @@ func twoSnapshots(r *rig, kind string) *diskModel {
 	m.snapshot("two")
 	m.write(3, 2<<16, 3<<16)
 	return m
-}
-
-// mergeable gives vm1 the snapshot one on real images.
-func mergeable(r *rig) { newDiskModel(r, "raw").snapshot("one") }
-
-// start starts vm1 and removes the line that the fake QEMU writes to a raw disk.
-func (m *diskModel) start() error {
-	if top := m.declared(m.a)[0][0]; m.exists(top) {
-		before := m.content(top)
-		defer func() { require.NoError(m.t, os.WriteFile(m.data(top), before, 0o600)) }()
-	}
-	return m.a.Virt.Start(ctx, "vm1")
-}
-
-func (m *diskModel) power(on bool) {
-	if on {
-		require.NoError(m.t, m.start())
-	} else {
-		require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
-		released := func() bool { return len(m.a.Engine().HoldsBy(UUID(1))) == 0 }
-		require.Eventually(m.t, released, patience, time.Millisecond)
-	}
 }
 
 func stoppedAndRunning(t *testing.T, name string, test func(t *testing.T, live bool)) {

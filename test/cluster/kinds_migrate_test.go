@@ -21,38 +21,6 @@ import (
 	"virtlvm/test/san"
 )
 
-var migrateArgs = api.MigrateArgs{Guest: "vm1", To: "kvm-b"}
-
-// runsOn: vm1 runs on one host, which has its volume exclusively, and on no other.
-func (r *rig) runsOn(h *Host) {
-	r.t.Helper()
-	require.Eventually(r.t, func() bool {
-		for _, each := range r.c.Hosts {
-			each.Engine().Kick()
-			want := "off"
-			if each == h {
-				want = "ex"
-			}
-			if r.state(each, "vg_san/vm1") != want || r.guestState(each) != map[bool]string{true: "running", false: "shut off"}[each == h] {
-				return false
-			}
-		}
-		return true
-	}, patience, 5*time.Millisecond, "vm1 should run on %s", h.Name)
-}
-
-func (r *rig) guestState(h *Host) string {
-	r.t.Helper()
-	all, err := h.Virt.List()
-	require.NoError(r.t, err)
-	for _, g := range all {
-		if g.Name == "vm1" {
-			return g.State
-		}
-	}
-	return "shut off"
-}
-
 func TestGuestMigrate(t *testing.T) {
 	suite.Ordinary(t)
 	r := newRig(t)

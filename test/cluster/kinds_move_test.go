@@ -11,30 +11,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 	"virtlvm/test/san"
 )
-
-var moveArgs = api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}
-
-// definedAt is the disk of vm1 in its definition on host a.
-func (r *rig) definedAt() string {
-	r.t.Helper()
-	doc, err := os.ReadFile(filepath.Join(r.a.dir, "etc/libvirt/qemu/vm1.xml"))
-	require.NoError(r.t, err)
-	d, err := domain.Parse(doc)
-	require.NoError(r.t, err)
-	return d.Disks[0].Source.Path
-}
-
-// catchUp is a tick: it lets the copy catch up when it is under way.
-func (r *rig) catchUp(s command.Status) {
-	if s.Where == command.Running {
-		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda") // it may be aborted meanwhile
-	}
-}
 
 // moved: vm1 runs from vg_two/vm1 and will start from there, its old volume is off.
 func (r *rig) moved(tags ...string) {
@@ -66,12 +46,6 @@ func (r *rig) notMoved() {
 	r.released(r.a)
 	require.NoError(r.t, r.a.Virt.Destroy(ctx, "vm1"))
 	require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
-}
-
-func (r *rig) startVM1() {
-	r.t.Helper()
-	require.NoError(r.t, r.a.Virt.Start(ctx, "vm1"))
-	settled(r.t, r.a)
 }
 
 func TestVolumeMove(t *testing.T) {

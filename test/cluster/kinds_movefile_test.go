@@ -16,50 +16,6 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-var fileToVG = api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda"}}
-
-// mountedDir returns a directory that every host sees under the same path.
-func (r *rig) mountedDir() string {
-	dir := r.t.TempDir()
-	for _, h := range r.c.Hosts {
-		require.NoError(r.t, os.MkdirAll(filepath.Dir(h.dir+dir), 0o700))
-		require.NoError(r.t, os.Symlink(dir, h.dir+dir))
-	}
-	return dir
-}
-
-func (r *rig) redefineVM1(disks ...Disk) {
-	for _, h := range r.c.Hosts {
-		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), disks...))
-		require.NoError(r.t, err)
-	}
-}
-
-// vm1InFile makes a file with the pattern the only disk of vm1.
-func (r *rig) vm1InFile(name string) string {
-	path := r.mountedDir() + "/" + name
-	require.NoError(r.t, os.WriteFile(path, pattern(), 0o600))
-	r.redefineVM1(Disk{Path: path})
-	return path
-}
-
-// toDirectory points the arguments at a new directory, optionally on another host.
-func toDirectory(args *api.GuestMoveArgs, host string) func(*rig) {
-	return func(r *rig) {
-		*args = api.GuestMoveArgs{Guest: "vm1", ToDir: r.mountedDir(), ToHost: host, Disks: []string{"vda"}}
-	}
-}
-
-// movedToFile checks the result of toDirectory.
-func (r *rig) movedToFile(args *api.GuestMoveArgs) {
-	files, _ := filepath.Glob(args.ToDir + "/*")
-	require.Equal(r.t, []string{args.ToDir + "/vm1.raw"}, files)
-	data, err := os.ReadFile(files[0])
-	require.NoError(r.t, err)
-	assert.True(r.t, bytes.Equal(r.content("vg_san/vm1"), data))
-	assert.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
-}
-
 // fileMove is a move of vm1's disk, with the paths of both ends.
 type fileMove struct {
 	*rig

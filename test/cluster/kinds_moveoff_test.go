@@ -12,7 +12,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
@@ -302,20 +301,6 @@ func TestVolumeMoveToQcow2(t *testing.T) {
 	assert.Greater(t, len(r.content("vg_two/vm1")), rigSize)
 	assert.Equal(t, "qcow2", r.definition().Disks[0].Source.Format)
 	assert.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
-}
-
-// definition of vm1 on host a.
-func (r *rig) definition() *domain.Domain {
-	r.t.Helper()
-	all, err := new(domain.Definitions).Read(r.a.dir + "/etc/libvirt/qemu")
-	require.NoError(r.t, err)
-	for _, d := range all {
-		if d.Name == "vm1" {
-			return d
-		}
-	}
-	r.t.Fatal("vm1 is not defined")
-	return nil
 }
 
 // A volume that no guest has moves as well.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,30 +13,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
 )
-
-// place is where a request that a host is asked for, without --host, runs; "": there.
-func (r *rig) place(h *Host, kind string, args any) (string, error) {
-	r.t.Helper()
-	doc, err := json.Marshal(args)
-	require.NoError(r.t, err)
-	p, ok := r.kind(h, kind).(command.Placer)
-	require.True(r.t, ok, kind)
-	return p.Place(ctx, doc)
-}
-
-func (r *rig) undefine(h *Host) {
-	r.t.Helper()
-	require.NoError(r.t, os.Remove(filepath.Join(h.dir, "etc/libvirt/qemu/vm1.xml")))
-}
-
-// undefineElsewhere leaves vm1 defined only on kvm-a.
-func (r *rig) undefineElsewhere() {
-	for _, h := range r.c.Hosts {
-		if h != r.a {
-			r.undefine(h)
-		}
-	}
-}
 
 // A guest's commands run where it runs, else where it is defined; a volume's where it is held.
 func TestPlace(t *testing.T) {
@@ -110,22 +85,6 @@ func TestPlace(t *testing.T) {
 	v = r.mustAsk(r.b, api.KindVolumeDelete, remove).end()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 }
-
-// pools are storage pools of libvirt on host a: one name more of vg_san, and vg_two.
-func (r *rig) pools() {
-	r.t.Helper()
-	dir := filepath.Join(r.a.dir, "etc/libvirt/storage")
-	require.NoError(r.t, os.MkdirAll(dir, 0o755))
-	for name, doc := range map[string]string{
-		"fast": "<pool type='logical'><name>fast</name><source><name>vg_san</name></source><target><path>/dev/vg_san</path></target></pool>",
-		"slow": "<pool type='logical'><name>slow</name><source><name>vg_two</name></source><target><path>/dev/vg_two</path></target></pool>",
-		"home": "<pool type='dir'><name>home</name><target><path>/srv</path></target></pool>",
-	} {
-		require.NoError(r.t, os.WriteFile(filepath.Join(dir, name+".xml"), []byte(doc), 0o600))
-	}
-}
-
-var poolArgs = api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast"}
 
 // renamed: vm1's definition names the pool, and nothing else has happened to its disk.
 func (r *rig) renamed() {

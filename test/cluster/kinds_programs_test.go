@@ -308,3 +308,9 @@ func (r *programRig) programStory() {
 	r.addDeadHost()
 	r.count("host.remove", api.HostRemoveArgs{Host: "kvm-x"})
 }
+
+func (r *programRig) provisionStory() {
+	r.addTemplate()
+	r.count("guest.create", createArgs())
+	r.count("guest.import", rawSource(r.t, nicWith(importedMAC, "default")))
+}

@@ -130,10 +130,3 @@ func live(t *testing.T, k lostKind, story []mishap) {
 		}
 	}
 }
-
-// again arms the killer once more.
-func (k *killer) again(at int, after bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.at, k.name, k.after, k.n, k.hit = at, "", after, 0, ""
-}

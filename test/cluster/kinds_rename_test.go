@@ -14,8 +14,6 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-var renameVM1 = api.GuestRenameArgs{Guest: "vm1", Name: "web <&>"}
-
 // withNVRAM gives vm1 UEFI variables on both hosts, at libvirt's default path.
 func withNVRAM(r *rig) {
 	for _, h := range []*Host{r.a, r.b} {

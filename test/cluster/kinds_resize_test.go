@@ -18,13 +18,6 @@ import (
 
 const mib = 1 << 20
 
-func (r *rig) size(name string) int64 {
-	r.t.Helper()
-	v, err := r.b.Engine().Lookup(ctx, name)
-	require.NoError(r.t, err)
-	return v.Size
-}
-
 // sees is what a guest sees of the image on vg_two/q, which is active on host a.
 func (r *rig) sees() int64 {
 	r.t.Helper()

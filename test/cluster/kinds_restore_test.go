@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"testing"
 
@@ -14,85 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/disk/hostfile"
-	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/test/backupfixture"
 	"virtlvm/test/cluster/suite"
 )
-
-// backupSeries prepares backups of vm1 whose disk and UEFI variables differ from the current ones.
-func (r *rig) backupSeries() (*backupfixture.Series, api.BackupRestoreArgs) {
-	r.images = &realImages{r: r}
-	r.cloneSource()
-	variables, err := gueststate.Capture(r.a.dir + "/vm1_VARS.fd")
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.a.dir+"/vm1_VARS.fd", []byte("later"), 0o600))
-	dir := r.t.TempDir()
-	return &backupfixture.Series{
-		Repo: backupdir.Repo{FS: &hostfile.FS{}, Path: dir + "/vm1"}, Name: "vm1", UUID: UUID(1), Key: diskPassphrase,
-		XML: []byte(r.fileOnA("etc/libvirt/qemu/vm1.xml")), State: gueststate.Bundle{gueststate.NVRAM: variables}, Content: map[string][]byte{},
-		Disk: backupdir.Disk{Target: "vda", Source: "vg_san/vm1", Format: "raw", VirtualSize: 1 << 20},
-	}, api.BackupRestoreArgs{Guest: "vm1", Dir: dir}
-}
-
-// backupCommands are the arguments of the commands that use existing backups.
-type backupCommands struct {
-	read    api.BackupListArgs
-	prune   api.BackupPruneArgs
-	restore api.BackupRestoreArgs
-	test    api.BackupTestArgs
-	remove  api.BackupDeleteArgs
-	upload  api.BackupCopyArgs
-	site    api.ClusterRestoreArgs
-}
-
-// prepare stores two backups of vm1.
-func (b *backupCommands) prepare(r *rig) {
-	s, args := r.backupSeries()
-	ids := s.Add(r.t, 2)
-	args.Name = "restored"
-	*b = backupCommands{
-		read: api.BackupListArgs{Dir: args.Dir}, prune: api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, restore: args,
-		test: api.BackupTestArgs{Guest: "vm1", Dir: args.Dir}, remove: api.BackupDeleteArgs{Guest: "vm1", Dir: args.Dir, Backup: ids[0]},
-		upload: api.BackupCopyArgs{Guest: "vm1", Dir: args.Dir, Remote: r.t.TempDir()}, site: api.ClusterRestoreArgs{From: args.Dir},
-	}
-	r.setMemory(r.a, 1024)
-}
-
-func (b *backupCommands) count(want int) func(*rig) {
-	return func(r *rig) {
-		manifests, _ := filepath.Glob(b.read.Dir + "/vm1/*.json")
-		assert.Len(r.t, manifests, want)
-	}
-}
-
-func (s *specServer) useBackups(r *rig) {
-	var b backupCommands
-	images := r.images
-	b.prepare(r)
-	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.read.Dir, Daily: new(7)})
-	s.query()
-	s.run(api.KindBackupPolicyDelete, deleteNightly)
-	r.images = images
-	define(r.t, r.a, "vm1", 1, Disk{Path: "vm1"})
-}
-
-func (r *rig) fileOnA(path string) string {
-	data, _ := os.ReadFile(filepath.Join(r.a.dir, path))
-	return string(data)
-}
-
-// restoredVolume checks that a guest is ready to start, and returns the volume of its disk.
-func (r *rig) restoredVolume(guest string) string {
-	r.t.Helper()
-	name := regexp.MustCompile(`vg_\w+/[\w-]+`).FindString(r.fileOnA("etc/libvirt/qemu/" + guest + ".xml"))
-	assert.NotContains(r.t, fmt.Sprint(r.tags(name)), model.TagIncomplete)
-	assert.Equal(r.t, "variables", r.fileOnA(guest+"_VARS.fd"))
-	return name
-}
 
 func (r *rig) notRestored() {
 	r.t.Helper()

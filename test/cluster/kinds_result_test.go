@@ -7,20 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/test/cluster/suite"
 )
-
-// resultOf runs a command on host a and decodes its typed result.
-func resultOf[T any](r *rig, kind string, args any) (result T) {
-	r.t.Helper()
-	w := r.mustAsk(r.a, kind, args)
-	v := w.end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-	require.NoError(r.t, deps.DecodeArgs(w.result, &result))
-	return result
-}
 
 func TestCommandResults(t *testing.T) {
 	suite.Ordinary(t)

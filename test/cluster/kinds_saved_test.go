@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,15 +12,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
 )
-
-// save gives vm1 a managed-save image on a host.
-func (r *rig) save(h *Host) (image string) {
-	r.t.Helper()
-	require.NoError(r.t, os.MkdirAll(h.savedDir(), 0o755))
-	image = filepath.Join(h.savedDir(), "vm1.save")
-	require.NoError(r.t, os.WriteFile(image, nil, 0o600))
-	return image
-}
 
 // The memory of a guest with a managed-save image goes on with its volumes as they are: on
 // whatever host it is, nothing changes them, their size or their place.

@@ -20,8 +20,6 @@ import (
 	"virtlvm/test/san"
 )
 
-var snapshotArgs = api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_two/snap"}
-
 // startGuest starts vm1 on host a, and returns what is on its disk then.
 func (r *rig) startGuest() []byte {
 	r.t.Helper()
@@ -37,15 +35,6 @@ func (r *rig) writes() error {
 	}
 	_, err = f.WriteAt(bytes.Repeat([]byte("later "), 1000), 1<<20)
 	return errors.Join(err, f.Close())
-}
-
-// goesOn: the guest runs as before, and nobody else holds anything.
-func (r *rig) goesOn() {
-	r.t.Helper()
-	require.Equal(r.t, "ex", r.state(r.a, "vg_san/vm1"))
-	require.Empty(r.t, r.tags("vg_san/vm1"))
-	r.released(r.a)
-	require.NoError(r.t, r.a.Virt.Destroy(ctx, "vm1"))
 }
 
 func TestVolumeSnapshotOfARunningGuest(t *testing.T) {

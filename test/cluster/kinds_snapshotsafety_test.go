@@ -189,19 +189,6 @@ func TestSnapshotDeleteKeepsTheAdministratorsOverlay(t *testing.T) {
 	assert.Equal(t, []string{model.TagSuperseded}, m.tags("vg_san/own"))
 }
 
-// editDefinitions is 'virsh edit vm1' on all hosts.
-func (r *rig) editDefinitions(pattern, replacement string) {
-	r.t.Helper()
-	for _, h := range r.c.Hosts {
-		doc, re := hostFile(h, vm1Definition), regexp.MustCompile(pattern)
-		require.Regexp(r.t, re, doc)
-		r.defineOn(h, []byte(re.ReplaceAllString(doc, replacement)))
-	}
-}
-
-// exclude marks the second disk of vm1 snapshot='no'.
-func (r *rig) exclude() { r.editDefinitions(`(?s)(</disk>.*?<disk) `, "$1 snapshot='no' ") }
-
 func TestSnapshotOmitsAnExcludedDisk(t *testing.T) {
 	suite.Ordinary(t)
 	r := newRig(t)

@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,32 +16,9 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
 )
-
-func (v virtOf) Migratable(_ context.Context, uuid string, where rpc.Where) (doc []byte, err error) {
-	err = v.call(uuid, func(name string) (err error) {
-		doc, err = v.h.Virt.Migratable(name, where == rpc.InDefinition)
-		return err
-	})
-	return doc, err
-}
-
-// withVolumes copies vg_san/vm1 although both hosts see it.
-var withVolumes = api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", ToVG: "vg_two", Disks: []string{"vda"}}
-
-func (r *rig) migratedWithVolumes() {
-	r.t.Helper()
-	assert.False(r.t, r.isDefined(r.a))
-	assert.True(r.t, bytes.Equal(pattern()[4096:], r.content("vg_two/vm1")[4096:])) // the guest writes the first sectors
-	assert.Equal(r.t, []string{model.TagSuperseded}, r.tags("vg_san/vm1"))
-	assert.NotContains(r.t, strings.Join(r.tags("vg_two/vm1"), ","), model.TagIncomplete)
-	doc, err := r.b.Virt.Migratable("vm1", true)
-	require.NoError(r.t, err)
-	assert.Contains(r.t, string(doc), "/dev/vg_two/vm1")
-}
 
 // oneSetOfDisks checks either outcome of withVolumes.
 func (r *rig) oneSetOfDisks(v command.Verdict, live bool) {
@@ -66,20 +40,6 @@ func (r *rig) oneSetOfDisks(v command.Verdict, live bool) {
 		assert.Equal(r.t, h == home, active, v.Reason)
 		assert.Empty(r.t, h.Engine().Holding())
 	}
-}
-
-// sending stalls the copy of a stopped guest's disk, which precedes the migration's job.
-func sending(r *rig) (open func(), there func() bool) {
-	var opened, stalled atomic.Bool
-	cut := r.c.Cut.Get()
-	r.c.Cut.Set(func(from, to, path string) bool {
-		if strings.HasSuffix(path, "/copy/write") && !opened.Load() {
-			stalled.Store(true)
-			return true
-		}
-		return cut != nil && cut(from, to, path)
-	})
-	return func() { opened.Store(true) }, stalled.Load
 }
 
 func liveAndCold(t *testing.T, test func(t *testing.T, live bool, prepare func(*rig))) {

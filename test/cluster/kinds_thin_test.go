@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -16,52 +15,6 @@ import (
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
-
-const thinVirtual = 64 << 20
-
-var compactArgs = api.CompactArgs{Volume: "vg_san/vm1"}
-
-func (virtOf) Written(context.Context, string, string) (int64, error) { return 0, nil }
-
-func (r *rig) lookUp(name string) model.Volume {
-	r.t.Helper()
-	v, err := r.a.Engine().Lookup(ctx, name)
-	require.NoError(r.t, err)
-	return v
-}
-
-// sparseDisk replaces the disk of vm1 with a full-size one that has 1 MiB of data behind 8 MiB of written zeros.
-func (r *rig) sparseDisk(format string) {
-	r.images = &realImages{r: r, driver: format}
-	size := map[string]int64{"raw": thinVirtual, "qcow2": thinVirtual + 4<<20}[format]
-	require.Zero(r.t, r.a.LVM.Exec(ctx, []string{"lvextend", "-L", fmt.Sprint(size, "b"), "vg_san/vm1"}, io.Discard, io.Discard))
-	file := r.data("vg_san/vm1")
-	qemuTool(r.t, "qemu-img", "create", "-f", format, file, "64M")
-	qemuTool(r.t, "qemu-io", "-f", format, "-c", "write -P 0 0 8M", "-c", "write -P 7 40M 1M", file)
-	require.NoError(r.t, os.Truncate(file, size))
-	for _, h := range r.c.Hosts {
-		_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1", Format: format}))
-		require.NoError(r.t, err)
-	}
-}
-
-func sparseImage(r *rig) { r.sparseDisk("qcow2") }
-
-// thinCopy checks that a volume is thin, takes at most mib MiB and has the data of sparseDisk.
-func (r *rig) thinCopy(name string, mib int64) {
-	r.t.Helper()
-	v := r.lookUp(name)
-	assert.Subset(r.t, v.Tags, append(model.ThinTags(thinVirtual), "virtlvm.format=qcow2"))
-	assert.NotContains(r.t, fmt.Sprint(v.Tags), model.TagIncomplete)
-	assert.LessOrEqual(r.t, v.Size, mib<<20)
-	qemuTool(r.t, "qemu-io", "-r", "-f", "qcow2", "-c", "read -P 0 0 8M", "-c", "read -P 7 40M 1M", r.data(name))
-	qemuTool(r.t, "qemu-img", "check", "-f", "qcow2", r.data(name))
-}
-
-func compacted(r *rig) {
-	r.thinCopy("vg_san/vm1", 20)
-	assert.False(r.t, r.exists("vg_san/virtlvm-compact-"+r.lookUp("vg_san/vm1").ID.LV))
-}
 
 func TestThinCopies(t *testing.T) {
 	suite.Shortened(t)

@@ -11,49 +11,10 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
-	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
 )
 
 func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h.Daemon(), &killer{}).Lookup() }
-
-// defineOn is 'virsh define' of vm1 on one host.
-func (r *rig) defineOn(h *Host, doc []byte) {
-	r.t.Helper()
-	_, err := h.Virt.Define(ctx, doc)
-	require.NoError(r.t, err)
-}
-
-func (r *rig) runOnce(h *Host) {
-	r.t.Helper()
-	require.NoError(r.t, h.Virt.Start(ctx, "vm1"))
-	require.NoError(r.t, h.Virt.Destroy(ctx, "vm1"))
-}
-
-// submit runs a command as the CLI does on a host without --host.
-func (r *rig) submit(h *Host, kind string, args any) (command.Verdict, error) {
-	r.t.Helper()
-	host, err := r.place(h, kind, args)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	if host != "" {
-		h = r.c.Hosts[host]
-	}
-	w, err := r.ask(h, kind, args)
-	if err != nil {
-		return command.Verdict{}, err
-	}
-	return w.end(), nil
-}
-
-func (r *rig) submitted(h *Host, kind string, args any) string {
-	r.t.Helper()
-	v, err := r.submit(h, kind, args)
-	require.NoError(r.t, err)
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-	return v.Reason
-}
 
 // secondDiskOnA gives vm1 the disk vg_san/data on host a only.
 func (r *rig) secondDiskOnA() {

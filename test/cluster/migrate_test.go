@@ -35,16 +35,6 @@ func two(t *testing.T) (c *Cluster, a, b *Host) {
 	return c, a, b
 }
 
-// ends waits until a host has a lock mode on vm1 and nothing is on its way.
-func ends(t *testing.T, h *Host, mode string) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		h.Engine().Kick() // rather than wait for the next try
-		return h.Mode("vm1") == mode
-	}, patience, 50*time.Millisecond, "%s should end with %s, has %s", h.Name, mode, h.Mode("vm1"))
-	settled(t, h)
-}
-
 // neverTwice checks, at each step of a migration, what LVM must never show.
 func neverTwice(t *testing.T, a, b *Host) func(fakevirt.Step) error {
 	return func(s fakevirt.Step) error {

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 
@@ -20,7 +19,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/docs"
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/daemon/server"
@@ -50,40 +48,6 @@ func (c fixedChecker) Cluster(ctx context.Context) ([]api.CheckReport, error) {
 
 func (fixedChecker) Fix(context.Context, string, string) (api.Command, error) {
 	return api.Command{}, api.NewError(api.KindNotFound, "nothing to repair")
-}
-
-// strictSpec is docs/openapi.yaml, with undocumented fields forbidden.
-var strictSpec = sync.OnceValues(func() (*openapi3.T, error) {
-	spec, err := openapi3.NewLoader().LoadFromData(docs.OpenAPI)
-	if err != nil {
-		return nil, err
-	}
-	for _, schema := range spec.Components.Schemas {
-		if len(schema.Value.Properties) > 0 {
-			schema.Value.WithoutAdditionalProperties()
-		}
-	}
-	return spec, nil
-})
-
-// checkSchemas validates the arguments and the result of a command that has succeeded. TestPowerCuts reaches it with
-// every command type.
-func checkSchemas(t *testing.T, args any, c api.Command) {
-	if c.Error != "" || len(c.Answer) == 0 {
-		return
-	}
-	spec, err := strictSpec()
-	require.NoError(t, err)
-	schemas := spec.Components.Schemas
-	variants := schemas["CommandRequest"].Value.OneOf
-	i := slices.IndexFunc(variants, func(v *openapi3.SchemaRef) bool { return v.Value.Properties["kind"].Value.Enum[0] == c.Kind })
-	variant := variants[i].Value
-	doc, err := json.Marshal([]any{args, c.Answer})
-	require.NoError(t, err)
-	var plain []any
-	require.NoError(t, json.Unmarshal(doc, &plain))
-	assert.NoError(t, variant.Properties["args"].Value.VisitJSON(plain[0]), "the arguments of %s", c.Kind)
-	assert.NoError(t, schemas[variant.Extensions["x-result"].(string)].Value.VisitJSON(plain[1]), "the result of %s", c.Kind)
 }
 
 func newSpecServer(t *testing.T, r *rig) *specServer {

@@ -137,3 +137,24 @@ func TestGeneratedClient(t *testing.T) {
 	assert.Equal(t, "created vg_san/generated\nresized 12\nresized 12\nsize 12\ndeleted true\n", out)
 	assert.False(t, r.exists("vg_san/generated"))
 }
+
+func (s *specServer) useBackups(r *rig) {
+	var b backupCommands
+	images := r.images
+	b.prepare(r)
+	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.read.Dir, Daily: new(7)})
+	s.query()
+	s.run(api.KindBackupPolicyDelete, deleteNightly)
+	r.images = images
+	define(r.t, r.a, "vm1", 1, Disk{Path: "vm1"})
+}
+
+// useSelftest fails in its first step, because no command accepts a file in the rig's directories.
+func (s *specServer) useSelftest() {
+	s.call(404, api.RouteSelftest, nil)
+	request := map[string]any{"kind": api.KindClusterSelftest, "args": api.SelftestArgs{VG: "vg_san"}}
+	var c api.Command
+	require.NoError(s.t, json.Unmarshal(s.call(202, api.RouteCommands, request), &c))
+	s.call(200, fmt.Sprintf("/v1/commands/%d?wait=60", c.ID), nil)
+	assert.Contains(s.t, string(s.call(200, api.RouteSelftest, nil)), "remove everything") // the type of the command's result
+}

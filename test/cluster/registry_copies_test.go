@@ -17,8 +17,6 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-const vm1Definition = "/etc/libvirt/qemu/vm1.xml"
-
 var vm1Note = "/state/registry/" + UUID(1) + ".json"
 
 // keptOn returns all definitions that a host has kept.

@@ -30,20 +30,6 @@ func hookCall(h *Host, op string, disks ...Disk) api.HookCall {
 	return api.HookCall{Guest: "vm1", Op: op, SubOp: "begin", Extra: "-", XML: XML("vm1", UUID(1), disks...), Stamp: h.stamp()}
 }
 
-func hit(t *testing.T, c *Cluster, id int) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		all, err := c.SAN.Faults()
-		require.NoError(t, err)
-		for _, f := range all {
-			if f.ID == id {
-				return f.Hit > 0
-			}
-		}
-		return false
-	}, patience, time.Millisecond, "the fault was not met")
-}
-
 func commandsWith(t *testing.T, h *Host, words string) (found []string) {
 	t.Helper()
 	all, err := h.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
@@ -252,28 +238,6 @@ func TestSafetyHoldsSurviveAnUnreadableDatabase(t *testing.T) {
 	assert.Len(t, holds, 1, "the operator's hold is still in the database")
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	assert.NoError(t, err, "an operator can give up what an operator took")
-}
-
-// loseJournal spoils the database of the daemon that runs, which begins a new one.
-func (h *Host) loseJournal() {
-	t := h.c.T
-	t.Helper()
-	db := filepath.Join(h.dir, "state", "virtlvm.db")
-	for _, name := range []string{db, db + "-wal"} {
-		info, err := os.Stat(name)
-		require.NoError(t, err)
-		f, err := os.OpenFile(name, os.O_WRONLY, 0)
-		require.NoError(t, err)
-		_, err = f.WriteAt([]byte(strings.Repeat("garbage!", int(info.Size()/8))), 0)
-		require.NoError(t, err)
-		require.NoError(t, f.Close())
-	}
-	require.Eventually(t, func() bool {
-		h.Engine().Kick()
-		h.c.Advance(3 * time.Second)
-		all, _ := filepath.Glob(db + ".corrupt-*")
-		return len(all) > 0 && h.Store().Health(ctx) == nil
-	}, patience, 10*time.Millisecond)
 }
 
 // The database is found corrupt while in use and begun anew: what memory holds is never

@@ -2,14 +2,8 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"math/bits"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,80 +14,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/base/run"
 	"virtlvm/internal/cluster/ports"
 	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
-	"virtlvm/test/admin"
 	"virtlvm/test/cluster/suite"
 )
-
-// numberWriter stands in for the boot sector of the self-test's guest, and for the monitor of its thin volume. The guest
-// writes whenever it is observed.
-type numberWriter struct {
-	mu   sync.Mutex
-	last map[string]lastWrite // by UUID
-	// lose is a number whose write is acknowledged, but not made.
-	lose int
-}
-
-// lastWrite has the number that a guest has written last, the host of that QEMU, and the count of its writes.
-type lastWrite struct {
-	number, count int
-	host          string
-}
-
-// observingVirsh adds suspend, resume and domblkstat to the virsh of a host.
-type observingVirsh struct {
-	virtOf
-	s *adminSim
-}
-
-func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
-	switch {
-	case slices.Contains(cmd.Args, "suspend"):
-		return run.Result{}, v.h.Virt.Suspend(ctx, cmd.Args[4])
-	case slices.Contains(cmd.Args, "resume"):
-		time.Sleep(time.Minute) // on a slow host, reconciliation sees the paused guest first
-		return run.Result{}, v.h.Virt.Resume(ctx, cmd.Args[4])
-	case !slices.Contains(cmd.Args, "domblkstat"):
-		return v.virtOf.Run(ctx, cmd)
-	}
-	h, guest, w := v.h, cmd.Args[4], &v.s.writer
-	if host, remote := strings.CutPrefix(cmd.Args[1], "qemu+ssh://"); remote {
-		h = v.s.c.Hosts[strings.TrimSuffix(host, "/system")]
-	}
-	status, err := os.ReadFile(filepath.Join(h.Virt.RunDir(), guest+".xml"))
-	if err != nil || h.Daemon() == nil {
-		return run.Result{}, fmt.Errorf("guest %s is not running on %s", guest, h.Name)
-	}
-	dom, err := admin.ParseDomain(string(status))
-	require.NoError(v.s.t, err)
-	w.mu.Lock()
-	last := w.last[dom.UUID]
-	if last.host != h.Name {
-		last.count = 0
-	}
-	first := last.number + 1
-	w.last[dom.UUID] = lastWrite{number: first + 1, count: last.count + 2, host: h.Name}
-	out := fmt.Appendf(nil, "vda wr_req %d\n", last.count+2)
-	w.mu.Unlock()
-
-	if first == 1 {
-		if _, err := h.Run("lvextend", "-L", "32M", dom.Disks[0].Layers[0].Volume); err != nil {
-			return run.Result{}, err
-		}
-	}
-	argv := []string{"qemu-io", "-t", "unsafe"}
-	for n := first; n <= first+1; n++ {
-		if n != w.lose {
-			argv = append(argv, "-c", fmt.Sprintf("write -P %d %d 1", n, 512*int(bits.RotateLeft16(uint16(n), 7))))
-		}
-	}
-	v.s.asQEMU(qemuHost{h, v.s}.layers(guest, "vda"), argv...)
-	return run.Result{Stdout: out}, nil
-}
 
 // withSelftest runs a test on three hosts, and checks that the self-tests in it have left nothing.
 func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminSim)) {
@@ -240,14 +166,4 @@ func TestSelftestGivesUpOnAHungCommand(t *testing.T) {
 		assert.Regexp(t, `not ended within 15m.*guest.create\) is still running`, r.Steps[0].Detail)
 		assert.Contains(t, r.Steps[1].Detail, "may remain")
 	})
-}
-
-// useSelftest fails in its first step, because no command accepts a file in the rig's directories.
-func (s *specServer) useSelftest() {
-	s.call(404, api.RouteSelftest, nil)
-	request := map[string]any{"kind": api.KindClusterSelftest, "args": api.SelftestArgs{VG: "vg_san"}}
-	var c api.Command
-	require.NoError(s.t, json.Unmarshal(s.call(202, api.RouteCommands, request), &c))
-	s.call(200, fmt.Sprintf("/v1/commands/%d?wait=60", c.ID), nil)
-	assert.Contains(s.t, string(s.call(200, api.RouteSelftest, nil)), "remove everything") // the type of the command's result
 }

@@ -507,38 +507,6 @@ func (s *sim) activate() {
 	})
 }
 
-// operate sends an administrator's request to the daemon.
-func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) error {
-	return h.request(ctx, func(ctx context.Context, m *Engine) error {
-		do := m.Deactivate
-		if on {
-			do = m.Activate
-		}
-		_, err := do(ctx, req, "operator")
-		return err
-	})
-}
-
-// request calls the daemon, and ends if it is killed.
-func (h *Host) request(ctx context.Context, do func(context.Context, *Engine) error) error {
-	d := h.Daemon()
-	if d == nil {
-		return errors.New("virtlvmd is down")
-	}
-	ctx, end := context.WithCancel(ctx)
-	defer end() // as in serve
-	work, back := h.c.child(ctx, "request")
-	answer := make(chan error, 1)
-	go func() { answer <- do(work, d.engine) }()
-	select {
-	case err := <-answer:
-		back()
-		return err
-	case <-d.dead:
-		return errors.New("the connection broke off")
-	}
-}
-
 // migrating is a migration that waits after a step.
 type migrating struct {
 	src, dst *Host
@@ -887,18 +855,4 @@ func (s *sim) boot(h *Host) {
 	s.mu.Unlock()
 	h.Launch()
 	s.come()
-}
-
-// giveUp deactivates a volume that an administrator has activated.
-func (h *Host) giveUp(ctx context.Context, volume string) error {
-	if err := h.operate(ctx, api.VolumeRequest{Volume: volume}, false); err == nil {
-		return nil
-	}
-	for _, q := range h.c.alive() {
-		if q.host == h && q.guest.Needs[volume] != "" {
-			return nil // it belongs to a guest
-		}
-	}
-	_, err := h.RunContext(ctx, "lvchange", "-an", volume)
-	return err
 }

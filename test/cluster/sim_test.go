@@ -18,8 +18,6 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-var showStory = flag.Bool("sim.story", false, "print what happens in each schedule")
-
 // TestSim runs random schedules; see sim. rapid prints how to run one again that fails.
 func TestSim(t *testing.T) {
 	suite.Shortened(t)

@@ -1,14 +1,11 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -19,39 +16,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/service/failover"
 )
-
-// onBridge connects a guest to br0.
-func onBridge(doc []byte) []byte {
-	return bytes.Replace(doc, []byte("</devices>"), []byte("<interface type='bridge'><source bridge='br0'/></interface></devices>"), 1)
-}
-
-// setUplink creates the bridge br0 of a host, and sets the carrier of its uplink.
-func (h *Host) setUplink(up bool) {
-	const net = "/sys/class/net/"
-	for _, dir := range []string{"br0/bridge", "br0/lower_eth0", "eth0/device"} {
-		require.NoError(h.c.T, os.MkdirAll(h.dir+net+dir, 0o755))
-	}
-	carrier := map[bool]string{true: "1", false: "0"}[up]
-	changes, _ := strconv.Atoi(hostFile(h, net+"eth0/carrier_changes"))
-	if hostFile(h, net+"eth0/carrier") != carrier {
-		changes++
-	}
-	for file, text := range map[string]string{"br0/flags": "0x1003", "eth0/carrier": carrier, "eth0/carrier_changes": strconv.Itoa(changes)} {
-		require.NoError(h.c.T, os.WriteFile(h.dir+net+file, []byte(text), 0o600))
-	}
-}
-
-// isolate cuts a host off from the others.
-func (h *Host) isolate() {
-	h.c.Cut.Set(func(from, to, _ string) bool { return from == h.Name || to == h.Name })
-}
-
-// skipNoReturn sets the wall clock of hosts ahead, so that any guest may return to them.
-func skipNoReturn(hosts []*Host) {
-	for _, h := range hosts {
-		h.Skew.Set(h.Skew.Get() + departure.NoReturn)
-	}
-}
 
 // outages is the part of an haSim that concerns hosts which stay alive.
 type outages struct {

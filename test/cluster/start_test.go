@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -14,44 +13,12 @@ import (
 	"virtlvm/test/san"
 )
 
-var ctx = context.Background()
-
-// lvs makes volumes in vg_san.
-func lvs(t *testing.T, c *Cluster, names ...string) {
-	t.Helper()
-	for _, name := range names {
-		_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: name})
-		require.NoError(t, err)
-	}
-}
-
 // secondVG makes vg_two with a volume "data".
 func secondVG(t *testing.T, c *Cluster) {
 	t.Helper()
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 	_, err := c.SAN.AddLV("vg_two", san.LVSpec{Name: "data"})
 	require.NoError(t, err)
-}
-
-func define(t *testing.T, h *Host, name string, n int, disks ...Disk) {
-	t.Helper()
-	_, err := h.Virt.Define(ctx, XML(name, UUID(n), disks...))
-	require.NoError(t, err)
-}
-
-// settled waits until nothing of a host is on its way.
-func settled(t *testing.T, h *Host) {
-	t.Helper()
-	h.Engine().Kick() // rather than wait for the next try
-	require.Eventually(t, func() bool {
-		s := h.Engine().Status(ctx)
-		return len(s.Pending) == 0 && s.Holds.Ending == 0
-	}, patience, 5*time.Millisecond, "%+v", h.Engine().Status(ctx))
-}
-
-func qcow2(t *testing.T, c *Cluster, lv, backing, format string) {
-	t.Helper()
-	require.NoError(t, writeQcow2(c.SAN, lv, backing, format))
 }
 
 func TestRawDiskIsNeverRead(t *testing.T) {

@@ -11,23 +11,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/san"
 )
-
-func alsoOnB(volume string) string {
-	return "; " + volume + " is now also in the definition of vm1 on kvm-b"
-}
-
-func (r *rig) completes(kind string, args any) string {
-	r.t.Helper()
-	w := r.mustAsk(r.a, kind, args)
-	w.tick = func(command.Status) { _ = r.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
-	v := w.end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-	return v.Reason
-}
 
 // What depends on vg_san/old is found wherever it is named, and nothing else blocks its deletion.
 func TestDependents(t *testing.T) {

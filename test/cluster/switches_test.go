@@ -23,16 +23,6 @@ const (
 	inDoubt    = "has the newest writes"
 )
 
-func (v virtOf) AwaitOperation(ctx context.Context, uuid string) error {
-	return v.h.EngineVirt().AwaitOperation(ctx, uuid)
-}
-
-// commitWithoutGate begins an active commit as a host without the gate does.
-func commitWithoutGate(h *Host, guest, target string) error {
-	defer h.ungated.Store(h.ungated.Swap(true))
-	return h.Virt.BlockCommit(ctx, guest, target, 0)
-}
-
 // withNextVolume activates a new volume on kvm-a with LVM alone.
 func (r *rig) withNextVolume(tags ...string) {
 	r.t.Helper()

@@ -6,16 +6,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/test/cluster/suite"
 )
-
-func activateAsOperator(t *testing.T, h *Host, lv, mode string) {
-	t.Helper()
-	_, err := h.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/" + lv, Mode: mode}, "operator uid 0")
-	require.NoError(t, err)
-}
 
 func TestTakeover(t *testing.T) {
 	suite.Ordinary(t)

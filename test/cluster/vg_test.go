@@ -15,33 +15,6 @@ import (
 	"virtlvm/test/san"
 )
 
-var (
-	extendSAN = api.VGDeviceArgs{VG: "vg_san", Device: spareLUN}
-	createNew = api.VGDeviceArgs{VG: "vg_new", Device: spareLUN}
-)
-
-func (r *rig) lun(wwid string) (l arrayLUN) {
-	r.array.edit(wwid, func(found *arrayLUN) { l = *found })
-	return l
-}
-
-// storageStory runs every command type for VGs, in a new one.
-func (r *rig) storageStory(run func(kind string, args any)) {
-	second := api.VGDeviceArgs{VG: "vg_new", Device: "second"}
-	r.array.edit(spareLUN, func(*arrayLUN) { r.array.luns[second.Device] = &arrayLUN{size: lunSize} })
-	run(api.KindVGCreate, createNew)
-	r.volume("vg_new", "p", rigSize)
-	r.volume("vg_new", "q", rigSize)
-	run(api.KindVGExtend, second)
-	r.array.edit(spareLUN, func(l *arrayLUN) { l.size *= 2 })
-	run(api.KindVGGrow, api.VGArgs{VG: "vg_new"})
-	run(api.KindVolumePVMove, api.PVMoveArgs{Volume: "vg_new/p", PV: r.lun(second.Device).pv.UUID})
-	run(api.KindVGReduce, second)
-	run(api.KindVolumeRelocate, api.RelocateArgs{Volume: "vg_new/p", FromVG: "vg_new", ToVG: "vg_two"})
-	run(api.KindVGEvacuate, api.VGEvacuateArgs{VG: "vg_new", ToVG: "vg_two"})
-	run(api.KindVGRemove, api.VGArgs{VG: "vg_new"})
-}
-
 func TestStorageInvestigated(t *testing.T) {
 	suite.Ordinary(t)
 	withBackupSim(t, func(t *testing.T, s *backupSim) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/service/autobackup"
 )
@@ -137,4 +138,25 @@ func (s *backupSim) flatContent(volume string) []byte {
 	content, err := os.ReadFile(raw)
 	require.NoError(s.t, err)
 	return content
+}
+
+const clusterBytes = 64 << 10
+
+func (s *backupSim) backUp(exclude ...string) api.Command {
+	return s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.dir, ExcludeDisks: exclude})
+}
+
+// showToGuests copies a directory below the root of each host, where the hooks and the fake libvirt look for images.
+func (r *rig) showToGuests(dir string) {
+	for _, h := range r.c.Hosts {
+		require.NoError(r.t, os.RemoveAll(h.dir+dir))
+		require.NoError(r.t, os.CopyFS(h.dir+dir, os.DirFS(dir)))
+	}
+}
+
+// noSteps gives commands a manager that refuses all others.
+func (r *rig) noSteps() {
+	r.adapt = func(_ *Host, d *deps.Deps) {
+		d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.b.Store(), Now: time.Now}) }
+	}
 }

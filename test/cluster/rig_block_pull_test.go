@@ -18,16 +18,6 @@ import (
 	"virtlvm/internal/san/lvm"
 )
 
-// BlockPull starts a job that runs until rig.completePull.
-func (m mortalVirt) BlockPull(ctx context.Context, uuid, target string, _ int64) error {
-	start := func(name string) error { return m.h.Virt.StartPull(ctx, name, target) }
-	return guardedErr(m.k, "block pull", func() error { return m.slowly(func() error { return m.call(uuid, start) }) })
-}
-
-func (m mortalVirt) FlushDisks(ctx context.Context, uuid string) error {
-	return m.call(uuid, func(name string) error { return m.h.Virt.FlushDisks(ctx, name) })
-}
-
 // blockPull is 'virsh blockpull GUEST TARGET --wait'.
 func (r *rig) blockPull(h *Host, guest, target string) error {
 	if err := h.Virt.StartPull(ctx, guest, target); err != nil {

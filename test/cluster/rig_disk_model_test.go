@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
@@ -56,34 +56,6 @@ func (r *rig) asQEMU(layers []storage.Layer, argv ...string) {
 	qemuTool(r.t, append(argv, "--object", "secret,id=key,data="+diskPassphrase, qemuimg.ChainName(layers[0], layers[1:]))...)
 }
 
-func (m mortalVirt) BlockCommit(ctx context.Context, uuid, target string, depth int) error {
-	commit := func(name string) error {
-		layers := m.r.layerFiles(name)
-		for _, l := range layers[max(depth-1, 0) : depth+2] {
-			assert.Equal(m.r.t, "ex", m.r.state(m.h, l.Volume), l.Volume)
-		}
-		m.r.images.pivoted = func() {}
-		m.r.asQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
-		if top := layers[depth].Header; depth > 0 {
-			m.r.asQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", top.BackingFormat, "-b", top.Backing)
-		}
-		m.r.carryBitmaps(layers[depth], layers[depth+1])
-		return m.h.Virt.BlockCommit(ctx, name, target, depth)
-	}
-	return guardedErr(m.k, "block commit", func() error { return m.slowly(func() error { return m.call(uuid, commit) }) })
-}
-
-func (m mortalVirt) SetPaused(ctx context.Context, uuid string, paused bool) error {
-	return guardedErr(m.k, fmt.Sprint("paused ", paused), func() error {
-		return m.call(uuid, func(name string) error {
-			if err := m.h.Virt.Suspend(ctx, name); err != nil || paused {
-				return err
-			}
-			return m.h.Virt.Resume(ctx, name)
-		})
-	})
-}
-
 func (r *rig) bitmapsIn(l storage.Layer) (names []string) {
 	if l.Header.Bitmaps > 0 {
 		_, info := r.images.open(l.Path, storage.Qcow2)
@@ -105,21 +77,6 @@ func (r *rig) carryBitmaps(from, to storage.Layer) {
 			r.editBitmap(to, name, "--add", "--merge", name, "-b", qemuimg.ChainName(from, nil))
 		}
 	}
-}
-
-func (m mortalVirt) DefineCheckpoint(_ context.Context, uuid, _, name string) (bool, error) {
-	return slices.Contains(m.r.bitmapsIn(m.r.layerFiles(nameOf(m.h, uuid))[0]), name), nil
-}
-
-func (m mortalVirt) RemoveBitmap(_ context.Context, uuid, _, name string, backing ...string) error {
-	for i, l := range m.r.layerFiles(nameOf(m.h, uuid)) {
-		if slices.Contains(m.r.bitmapsIn(l), name) {
-			assert.Equal(m.r.t, "ex", m.r.state(m.h, l.Volume), l.Volume)
-			assert.Equal(m.r.t, i > 0, slices.Contains(backing, deps.Device(l.Volume)), "write access to %s", l.Volume)
-			m.r.editBitmap(l, name, "--remove")
-		}
-	}
-	return nil
 }
 
 // diskModel applies operations both to the real images of vm1 and to byte arrays.
@@ -246,4 +203,23 @@ func (m *diskModel) verifyClean() {
 
 func (l *stepLibvirt) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
 	return virtOf{l.h, l.r}.Passphrase(ctx, e)
+}
+
+// start starts vm1 and removes the line that the fake QEMU writes to a raw disk.
+func (m *diskModel) start() error {
+	if top := m.declared(m.a)[0][0]; m.exists(top) {
+		before := m.content(top)
+		defer func() { require.NoError(m.t, os.WriteFile(m.data(top), before, 0o600)) }()
+	}
+	return m.a.Virt.Start(ctx, "vm1")
+}
+
+func (m *diskModel) power(on bool) {
+	if on {
+		require.NoError(m.t, m.start())
+	} else {
+		require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
+		released := func() bool { return len(m.a.Engine().HoldsBy(UUID(1))) == 0 }
+		require.Eventually(m.t, released, patience, time.Millisecond)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -326,3 +327,5 @@ func (s *adminSim) Recover(host string) {
 	s.launch(s.c.Hosts[host])
 	time.Sleep(20 * time.Second) // the other hosts see its new generation
 }
+
+var showStory = flag.Bool("sim.story", false, "print what happens in each schedule")

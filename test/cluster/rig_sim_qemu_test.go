@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,6 +22,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/step"
 	"virtlvm/internal/disk/hostfile"
@@ -349,4 +352,70 @@ func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string, _ 
 // layersOn returns the chain of a disk of a guest on a host, top first.
 func (s *adminSim) layersOn(h *Host, guest, target string) []storage.Layer {
 	return qemuHost{h, s}.layers(guest, target)
+}
+
+// numberWriter stands in for the boot sector of the self-test's guest, and for the monitor of its thin volume. The guest
+// writes whenever it is observed.
+type numberWriter struct {
+	mu   sync.Mutex
+	last map[string]lastWrite // by UUID
+	// lose is a number whose write is acknowledged, but not made.
+	lose int
+}
+
+// lastWrite has the number that a guest has written last, the host of that QEMU, and the count of its writes.
+type lastWrite struct {
+	number, count int
+	host          string
+}
+
+// observingVirsh adds suspend, resume and domblkstat to the virsh of a host.
+type observingVirsh struct {
+	virtOf
+	s *adminSim
+}
+
+func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
+	switch {
+	case slices.Contains(cmd.Args, "suspend"):
+		return run.Result{}, v.h.Virt.Suspend(ctx, cmd.Args[4])
+	case slices.Contains(cmd.Args, "resume"):
+		time.Sleep(time.Minute) // on a slow host, reconciliation sees the paused guest first
+		return run.Result{}, v.h.Virt.Resume(ctx, cmd.Args[4])
+	case !slices.Contains(cmd.Args, "domblkstat"):
+		return v.virtOf.Run(ctx, cmd)
+	}
+	h, guest, w := v.h, cmd.Args[4], &v.s.writer
+	if host, remote := strings.CutPrefix(cmd.Args[1], "qemu+ssh://"); remote {
+		h = v.s.c.Hosts[strings.TrimSuffix(host, "/system")]
+	}
+	status, err := os.ReadFile(filepath.Join(h.Virt.RunDir(), guest+".xml"))
+	if err != nil || h.Daemon() == nil {
+		return run.Result{}, fmt.Errorf("guest %s is not running on %s", guest, h.Name)
+	}
+	dom, err := admin.ParseDomain(string(status))
+	require.NoError(v.s.t, err)
+	w.mu.Lock()
+	last := w.last[dom.UUID]
+	if last.host != h.Name {
+		last.count = 0
+	}
+	first := last.number + 1
+	w.last[dom.UUID] = lastWrite{number: first + 1, count: last.count + 2, host: h.Name}
+	out := fmt.Appendf(nil, "vda wr_req %d\n", last.count+2)
+	w.mu.Unlock()
+
+	if first == 1 {
+		if _, err := h.Run("lvextend", "-L", "32M", dom.Disks[0].Layers[0].Volume); err != nil {
+			return run.Result{}, err
+		}
+	}
+	argv := []string{"qemu-io", "-t", "unsafe"}
+	for n := first; n <= first+1; n++ {
+		if n != w.lose {
+			argv = append(argv, "-c", fmt.Sprintf("write -P %d %d 1", n, 512*int(bits.RotateLeft16(uint16(n), 7))))
+		}
+	}
+	v.s.asQEMU(qemuHost{h, v.s}.layers(guest, "vda"), argv...)
+	return run.Result{Stdout: out}, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"libvirt.org/go/libvirtxml"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/run"
 )
 
@@ -25,25 +24,6 @@ const (
 	diskPassphrase = "open-sesame"
 	keyObject      = "secret,id=s,data=" + diskPassphrase
 )
-
-func (v virtOf) Capacity(_ context.Context, uuid, _ string) (size int64, err error) {
-	err = v.call(uuid, func(string) error { size = rigSize + v.r.grown; return nil })
-	return size, err
-}
-
-func (virtOf) Checkpoints(context.Context, string) (int, error) { return 0, nil }
-
-func (virtOf) SecretUUID(_ context.Context, e api.Encryption) (string, error) {
-	if e.UUID != diskSecret {
-		return "", api.NewError(api.KindNotFound, "cannot find the secret "+e.UUID)
-	}
-	return e.UUID, nil
-}
-
-func (v virtOf) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
-	_, err := v.SecretUUID(ctx, e)
-	return []byte(diskPassphrase), err
-}
 
 // realImages runs the real qemu-img on the files behind the devices of kvm-a. Only active volumes can be opened.
 type realImages struct {
