@@ -38,14 +38,14 @@ func sequenceCount(t *testing.T) uint64 {
 
 // administer runs a sequence on new hosts, and returns what it did.
 func administer(t *testing.T, s admin.Sequence, tally admin.Tally) (story string, err error) {
-	return onSimulatedHosts(t, s.Seed, func(sim *adminSim, site admin.Site) error {
+	return onSimulatedHosts(t, s.Seed, func(sim *AdminSim, site admin.Site) error {
 		site.Logf("%s", s)
 		return admin.Run(sim, site, s, tally)
 	})
 }
 
 // onSimulatedHosts calls run with two new hosts, or three for every fourth seed, and returns its log.
-func onSimulatedHosts(t *testing.T, seed uint64, run func(*adminSim, admin.Site) error) (story string, err error) {
+func onSimulatedHosts(t *testing.T, seed uint64, run func(*AdminSim, admin.Site) error) (story string, err error) {
 	var b strings.Builder
 	synctest.Test(t, func(t *testing.T) {
 		defer func() {
@@ -57,18 +57,18 @@ func onSimulatedHosts(t *testing.T, seed uint64, run func(*adminSim, admin.Site)
 		if seed%4 == 0 {
 			hosts = append(hosts, "kvm-c")
 		}
-		sim := newAdminSim(t, hosts)
-		for _, h := range sim.c.Hosts {
-			sim.putFile(h, "/usr/bin/swtpm", "")
+		sim := NewAdminSim(t, hosts)
+		for _, h := range sim.Cluster.Hosts {
+			sim.PutFile(h, "/usr/bin/swtpm", "")
 		}
 		err = run(sim, admin.Site{
-			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.dir, HotUnplug: true, SpareLUN: spareLUN,
+			Hosts: hosts, VGs: [2]string{"vg_san", "vg_two"}, Dir: sim.Dir, HotUnplug: true, SpareLUN: SpareLUN,
 			URI:  func(host string) string { return host },
 			Logf: func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) },
 		})
-		if *showStory {
+		if *ShowStory {
 			for _, host := range hosts {
-				fmt.Fprintf(&b, "log of %s:\n%s", host, sim.c.Hosts[host].log)
+				fmt.Fprintf(&b, "log of %s:\n%s", host, sim.Cluster.Hosts[host].Log)
 			}
 		}
 	})

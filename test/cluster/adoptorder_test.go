@@ -29,7 +29,7 @@ func TestOutdatedAdoptionChangesNoHold(t *testing.T) {
 
 func outdatedAdoption(t *testing.T, attach, meanwhile bool) {
 	c, a := one(t)
-	lvs(t, c, "data")
+	AddVolumes(t, c, "data")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	plug := func(attach bool) {
 		if attach {
@@ -44,7 +44,7 @@ func outdatedAdoption(t *testing.T, attach, meanwhile bool) {
 	if !attach {
 		plug(true)
 	}
-	settled(t, a)
+	AwaitSettled(t, a)
 	engine := a.Engine().Engine
 	earlier, err := engine.Tracker.Snapshot()
 	require.NoError(t, err)
@@ -72,12 +72,12 @@ func TestAdoptionDuringAPivotKeepsTheNewTopLayer(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a := one(t)
-		lvs(t, c, "top")
+		AddVolumes(t, c, "top")
 		backing := "<backingStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/><backingStore/></backingStore>"
-		define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2", Extra: backing})
+		Define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2", Extra: backing})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
-		settled(t, a)
+		AwaitSettled(t, a)
 		synctest.Wait()
 
 		require.NoError(t, a.Virt.BlockCommit(ctx, "vm1", "vda", 0))

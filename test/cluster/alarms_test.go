@@ -15,18 +15,18 @@ import (
 )
 
 // notifying sets a target.
-func (r *rig) notifying() *Inbox {
-	in := &r.c.Inbox
-	r.alarmRound()
-	_, err := r.b.Node().Alarms.Set(ctx, hookTarget)
-	require.NoError(r.t, err)
+func notifying(r *Rig) *Inbox {
+	in := &r.Cluster.Inbox
+	alarmRound(r)
+	_, err := r.B.Node().Alarms.Set(ctx, WebhookTarget)
+	require.NoError(r.T, err)
 	return in
 }
 
-func (r *rig) alarmRound() {
+func alarmRound(r *Rig) {
 	var running []*alarms.Service
-	for _, name := range sortedKeys(r.c.Hosts) {
-		if h := r.c.Hosts[name]; h.Daemon() != nil {
+	for _, name := range SortedKeys(r.Cluster.Hosts) {
+		if h := r.Cluster.Hosts[name]; h.Daemon() != nil {
 			running = append(running, h.Node().Alarms)
 		}
 	}
@@ -34,15 +34,15 @@ func (r *rig) alarmRound() {
 		s.Round(ctx)
 		s.Wait()
 	}
-	r.supervise(time.Second)
+	r.Supervise(time.Second)
 }
 
 // receives lets time pass until the events have arrived.
-func (r *rig) receives(in *Inbox, events ...string) {
-	r.t.Helper()
+func receives(r *Rig, in *Inbox, events ...string) {
+	r.T.Helper()
 	missing := func(e string) bool { return !slices.Contains(in.All(), e) }
-	for end := time.Now().Add(patience); slices.ContainsFunc(events, missing); r.alarmRound() {
-		require.True(r.t, time.Now().Before(end), "expected %v, received %v", events, in.All())
+	for end := time.Now().Add(Patience); slices.ContainsFunc(events, missing); alarmRound(r) {
+		require.True(r.T, time.Now().Before(end), "expected %v, received %v", events, in.All())
 	}
 }
 
@@ -56,43 +56,43 @@ func alarmKeys(all []api.Alarm) string {
 
 func TestAlarmsOfAPowerCut(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{})
-	in := r.notifying()
-	assert.Empty(t, alarmKeys(r.b.Node().Alarms.Alarms(ctx)))
-	r.a.PowerCut()
-	assert.Equal(t, "kvm-a is unreachable", r.b.Node().Alarms.Alarms(ctx)[0].Title)
-	r.receives(in, "raised host/kvm-a", "restarted vm1")
-	assert.Equal(t, "kvm-a is down", r.b.Node().Alarms.Alarms(ctx)[0].Title)
-	r.a.Boot()
-	require.NoError(t, r.a.LVM.LockStart("vg_two"))
-	r.receives(in, "cleared host/kvm-a")
+	r, _ := NewWithHA(t, api.HAArgs{})
+	in := notifying(r)
+	assert.Empty(t, alarmKeys(r.B.Node().Alarms.Alarms(ctx)))
+	r.A.PowerCut()
+	assert.Equal(t, "kvm-a is unreachable", r.B.Node().Alarms.Alarms(ctx)[0].Title)
+	receives(r, in, "raised host/kvm-a", "restarted vm1")
+	assert.Equal(t, "kvm-a is down", r.B.Node().Alarms.Alarms(ctx)[0].Title)
+	r.A.Boot()
+	require.NoError(t, r.A.LVM.LockStart("vg_two"))
+	receives(r, in, "cleared host/kvm-a")
 }
 
 func TestAlarmOfAGuestWithoutAHost(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
-	in := r.notifying()
-	r.a.PowerCut()
-	r.receives(in, "raised restart/vm1")
+	r, _ := NewWithHA(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
+	in := notifying(r)
+	r.A.PowerCut()
+	receives(r, in, "raised restart/vm1")
 }
 
 func TestAlarmsOfAHungSAN(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	in := r.notifying()
-	for _, h := range r.c.Hosts {
+	r := NewRig(t)
+	in := notifying(r)
+	for _, h := range r.Cluster.Hosts {
 		require.NoError(t, h.LVM.Stall())
 	}
-	r.receives(in, "raised storage/kvm-a", "raised storage/kvm-b")
+	receives(r, in, "raised storage/kvm-a", "raised storage/kvm-b")
 }
 
 func TestAlarmsOfAnOlderHost(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.b.release.Set(firstRelease)
-	s := r.a.Node().Alarms
+	r := NewRig(t)
+	r.B.Release.Set(FirstRelease)
+	s := r.A.Node().Alarms
 	assert.Equal(t, "status/kvm-b", alarmKeys(s.Alarms(ctx)))
-	stored, err := s.Set(ctx, hookTarget)
+	stored, err := s.Set(ctx, WebhookTarget)
 	require.NoError(t, err)
 	assert.Equal(t, api.Replication{Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{{Host: "kvm-b", Problem: "virtlvm on kvm-b is too old: it lacks the feature notifications; upgrade it"}}}, stored)
 }

@@ -29,24 +29,24 @@ func TestPolicyYear(t *testing.T) {
 	if suite.Sampled(t) {
 		days, want = 12, "01-01 01-03 01-10 01-11 01-12"
 	}
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		berlin, _ := time.LoadLocation("Europe/Berlin")
-		s.setClock(time.Date(2027, 1, 1, 0, 0, 0, 0, berlin))
-		s.addGuest(1)
-		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
-		s.setPolicy(api.BackupPolicySetArgs{Schedule: "02:30", TimeZone: berlin.String(), Verify: "weekly", Daily: new(3), Weekly: new(4), Monthly: new(6), Yearly: new(2)})
-		here, there := s.a, s.b
-		s.startOn(here)
+		s.SetClock(time.Date(2027, 1, 1, 0, 0, 0, 0, berlin))
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		s.SetPolicy(api.BackupPolicySetArgs{Schedule: "02:30", TimeZone: berlin.String(), Verify: "weekly", Daily: new(3), Weekly: new(4), Monthly: new(6), Yearly: new(2)})
+		here, there := s.A, s.B
+		s.StartOn(here)
 		disk, contents := make([]byte, 1<<20), map[string][]byte{}
 		for day := range days {
 			offset := day % 7 * admin.BlockSize
 			s.Write(here.Name, "vm1", "vda", int64(offset), byte(day))
 			copy(disk[offset:], bytes.Repeat([]byte{byte(day)}, admin.BlockSize))
-			s.setClock(time.Date(2027, 1, 1+day, 3, 30, 0, 0, berlin))
-			contents[s.now().In(berlin).Format("01-02")] = slices.Clone(disk)
+			s.SetClock(time.Date(2027, 1, 1+day, 3, 30, 0, 0, berlin))
+			contents[s.Now().In(berlin).Format("01-02")] = slices.Clone(disk)
 			switch day % 20 {
 			case 2, 13:
-				s.must(api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: there.Name})
+				s.Must(api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: there.Name})
 				here, there = there, here
 			case 4: // the host dies after the backup, but before it has stored the result
 				here.Node().Backups().Pass(ctx)
@@ -55,21 +55,21 @@ func TestPolicyYear(t *testing.T) {
 			case 8:
 				s.Fail(here.Name)
 				here, there = there, here
-				s.startOn(here)
+				s.StartOn(here)
 			case 6, 10:
-				s.recover(there)
+				s.RecoverHost(there)
 			}
-			s.after(0)
-			status := s.status()["vm1"]
+			s.After(0)
+			status := s.Status()["vm1"]
 			require.Equal(t, api.BackupOK, status.State, "day %d: %+v", day, status)
-			require.WithinDuration(t, s.now(), status.LastSuccess, time.Hour)
+			require.WithinDuration(t, s.Now(), status.LastSuccess, time.Hour)
 		}
-		assert.WithinDuration(t, s.now(), s.status()["vm1"].LastVerified, 7*oneDay)
+		assert.WithinDuration(t, s.Now(), s.Status()["vm1"].LastVerified, 7*oneDay)
 		var kept []string
-		for _, b := range s.backups("vm1") {
+		for _, b := range s.Backups("vm1") {
 			kept = append(kept, b.Created.In(berlin).Format("01-02"))
-			restored := s.restore(api.BackupRestoreArgs{Backup: b.ID, Name: "from" + b.ID})
-			assert.True(t, bytes.Equal(contents[kept[len(kept)-1]], s.flatContent(restored.Disks[0].To)), b.ID)
+			restored := s.Restore(api.BackupRestoreArgs{Backup: b.ID, Name: "from" + b.ID})
+			assert.True(t, bytes.Equal(contents[kept[len(kept)-1]], s.FlatContent(restored.Disks[0].To)), b.ID)
 		}
 		assert.Equal(t, "["+want+"]", fmt.Sprint(kept))
 	})
@@ -77,124 +77,124 @@ func TestPolicyYear(t *testing.T) {
 
 func TestPolicyRunsOnce(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.startOn(s.a)
-		s.setPolicy(api.BackupPolicySetArgs{Verify: api.Never})
-		assert.Equal(t, api.BackupPending, s.status()["vm1"].State)
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.StartOn(s.A)
+		s.SetPolicy(api.BackupPolicySetArgs{Verify: api.Never})
+		assert.Equal(t, api.BackupPending, s.Status()["vm1"].State)
 		for i, step := range []struct {
 			jump time.Duration
 			want int
 		}{{11 * time.Hour, 0}, {time.Hour, 1}, {-2 * time.Hour, 1}, {3 * time.Hour, 1}, {900 * oneDay, 2}, {-890 * oneDay, 3}, {time.Hour, 3}} {
-			s.after(step.jump)
-			require.Len(t, s.backups("vm1"), step.want, "step %d", i)
+			s.After(step.jump)
+			require.Len(t, s.Backups("vm1"), step.want, "step %d", i)
 		}
 
 		// Both hosts find the run due, because the guest migrates before its result is stored.
-		s.offset.Add(int64(oneDay))
-		s.a.Node().Backups().Pass(ctx)
-		s.a.Node().Backups().Wait()
-		s.must(api.KindGuestMigrate, migrateArgs)
-		s.newScheduler(s.a)
-		s.b.Node().Backups().Pass(ctx)
-		s.b.Node().Backups().Wait()
-		s.after(0)
-		assert.Len(t, s.backups("vm1"), 4)
-		assert.Equal(t, api.BackupOK, s.status()["vm1"].State)
+		s.Offset.Add(int64(oneDay))
+		s.A.Node().Backups().Pass(ctx)
+		s.A.Node().Backups().Wait()
+		s.Must(api.KindGuestMigrate, MigrateArgs)
+		s.NewScheduler(s.A)
+		s.B.Node().Backups().Pass(ctx)
+		s.B.Node().Backups().Wait()
+		s.After(0)
+		assert.Len(t, s.Backups("vm1"), 4)
+		assert.Equal(t, api.BackupOK, s.Status()["vm1"].State)
 	})
 }
 
 func TestPolicyFollowsGuests(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.addGuest(20)
-		assert.Contains(t, s.setPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1", "vm2*", "typo"}, Except: &[]string{"vm20"}}), "no guest typo")
-		s.addGuest(21)
-		s.after(oneDay)
-		assert.Equal(t, api.BackupNoPolicy, s.status()["vm20"].State)
-		assert.Len(t, s.backups(""), 2)
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.AddGuest(20)
+		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1", "vm2*", "typo"}, Except: &[]string{"vm20"}}), "no guest typo")
+		s.AddGuest(21)
+		s.After(oneDay)
+		assert.Equal(t, api.BackupNoPolicy, s.Status()["vm20"].State)
+		assert.Len(t, s.Backups(""), 2)
 
-		s.must(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
-		s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm21"})
-		s.after(oneDay)
-		assert.Equal(t, []string{"new", "vm20"}, sortedKeys(s.status()))
-		assert.Equal(t, api.BackupIncremental, s.backups("new")[1].Type)
-		assert.Len(t, s.backups("vm21"), 1)
-		assert.NotContains(t, fmt.Sprint(s.b.Engine().Reporter.Health.Problems()), "backup")
+		s.Must(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
+		s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm21"})
+		s.After(oneDay)
+		assert.Equal(t, []string{"new", "vm20"}, SortedKeys(s.Status()))
+		assert.Equal(t, api.BackupIncremental, s.Backups("new")[1].Type)
+		assert.Len(t, s.Backups("vm21"), 1)
+		assert.NotContains(t, fmt.Sprint(s.B.Engine().Reporter.Health.Problems()), "backup")
 
 		record := "vg_san/" + model.RecordLV(model.ClusterRecord)
 		assert.Contains(t, s.Submit("kvm-b", api.KindVolumeDelete, api.DeleteArgs{Volume: record}).Error, "backup policies")
-		s.must(api.KindBackupPolicyDelete, deleteNightly)
-		assert.False(t, s.exists(record))
+		s.Must(api.KindBackupPolicyDelete, DeleteNightly)
+		assert.False(t, s.Exists(record))
 	})
 }
 
 func TestPolicyProblemsAreReported(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		reported := func(state, text string) {
 			t.Helper()
-			assert.Equal(t, state, s.status()["vm1"].State)
-			assert.Contains(t, fmt.Sprint(s.b.Engine().Reporter.Health.Problems()), text)
+			assert.Equal(t, state, s.Status()["vm1"].State)
+			assert.Contains(t, fmt.Sprint(s.B.Engine().Reporter.Health.Problems()), text)
 		}
-		s.addGuest(1)
-		s.startOn(s.a)
-		s.setPolicy(api.BackupPolicySetArgs{Verify: "weekly", Last: new(9)})
-		require.NoError(t, os.Remove(s.dir))
-		s.after(12 * time.Hour)
+		s.AddGuest(1)
+		s.StartOn(s.A)
+		s.SetPolicy(api.BackupPolicySetArgs{Verify: "weekly", Last: new(9)})
+		require.NoError(t, os.Remove(s.Dir))
+		s.After(12 * time.Hour)
 		reported(api.BackupFailed, "does not exist on kvm-a")
-		require.NoError(t, os.Mkdir(s.dir, 0o700))
-		s.after(2 * time.Minute)
+		require.NoError(t, os.Mkdir(s.Dir, 0o700))
+		s.After(2 * time.Minute)
 		reported(api.BackupOK, "[]")
 
-		image := s.backups("vm1")[0].Disks[0].File
+		image := s.Backups("vm1")[0].Disks[0].File
 		backupfixture.Flip(t, image)
 		require.NoError(t, os.Chtimes(image, time.Time{}, time.Unix(1, 0)))
-		s.after(2 * oneDay)
+		s.After(2 * oneDay)
 		reported(api.BackupFailed, "checksum does not match")
-		s.setPolicy(api.BackupPolicySetArgs{Last: new(1)})
-		s.after(oneDay)
+		s.SetPolicy(api.BackupPolicySetArgs{Last: new(1)})
+		s.After(oneDay)
 		reported(api.BackupOK, "[]") // a full backup has replaced the damaged chain
 
 		s.Fail("kvm-a")
-		s.after(oneDay + 7*time.Hour)
+		s.After(oneDay + 7*time.Hour)
 		reported(api.BackupOverdue, "overdue")
-		s.recover(s.a)
-		s.startOn(s.a)
-		s.a.release.Set(secondRelease)
-		s.after(0)
+		s.RecoverHost(s.A)
+		s.StartOn(s.A)
+		s.A.Release.Set(SecondRelease)
+		s.After(0)
 		reported(api.BackupFailed, "upgrade that host")
 	})
 }
 
 func TestPolicyLimitsParallelRuns(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		for n := 1; n <= 3; n++ {
-			s.addGuest(n)
-			require.NoError(t, s.a.Virt.Start(ctx, fmt.Sprint("vm", n)))
+			s.AddGuest(n)
+			require.NoError(t, s.A.Virt.Start(ctx, fmt.Sprint("vm", n)))
 		}
-		s.setPolicy(api.BackupPolicySetArgs{})
+		s.SetPolicy(api.BackupPolicySetArgs{})
 		var started atomic.Int32
 		share := make(chan struct{}) // it hangs
-		s.jobs["kvm-a"].Gate = func(string, int) { started.Add(1); <-share }
-		s.offset.Add(int64(oneDay))
+		s.Jobs["kvm-a"].Gate = func(string, int) { started.Add(1); <-share }
+		s.Offset.Add(int64(oneDay))
 		for range 2 {
-			s.newScheduler(s.a).Pass(ctx)
+			s.NewScheduler(s.A).Pass(ctx)
 			time.Sleep(5 * time.Second)
 		}
 		assert.EqualValues(t, 2, started.Load())
-		assert.Equal(t, api.BackupOverdue, s.status()["vm1"].State)
+		assert.Equal(t, api.BackupOverdue, s.Status()["vm1"].State)
 		close(share)
-		s.after(0)
-		assert.Len(t, s.backups(""), 3)
+		s.After(0)
+		assert.Len(t, s.Backups(""), 3)
 	})
 }
 
 func TestPolicySetRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r, dir := newRig(t), t.TempDir()
+	r, dir := NewRig(t), t.TempDir()
 	for message, a := range map[string]api.BackupPolicySetArgs{
 		"invalid policy name":   {Name: "a b", Dir: dir},
 		"with --dir":            {Name: "a"},
@@ -206,22 +206,22 @@ func TestPolicySetRefuses(t *testing.T) {
 		"--keep-daily":          {Name: "a", Dir: dir, Daily: new(-2)},
 		"parallel":              {Name: "a", Dir: dir, Parallel: new(0)},
 	} {
-		r.rejects(api.KindBackupPolicySet, a, message)
+		r.Rejects(api.KindBackupPolicySet, a, message)
 	}
-	r.rejects(api.KindBackupPolicyDelete, deleteNightly, "does not exist")
-	r.rejects(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir, Scheduled: &api.ScheduledBackup{UUID: UUID(1), Mount: dir}}, "nothing is mounted")
-	_, err := r.kind(r.a, api.KindBackupPolicySet).Plan(command.WithRoot(ctx, false), []byte(`{"name":"a"}`))
+	r.Rejects(api.KindBackupPolicyDelete, DeleteNightly, "does not exist")
+	r.Rejects(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir, Scheduled: &api.ScheduledBackup{UUID: UUID(1), Mount: dir}}, "nothing is mounted")
+	_, err := r.Kind(r.A, api.KindBackupPolicySet).Plan(command.WithRoot(ctx, false), []byte(`{"name":"a"}`))
 	require.ErrorContains(t, err, "root")
 }
 
 func TestPolicySetCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: t.TempDir()}).end()
-		require.Equal(t, done, v.Outcome, v.Reason)
-		d, err := r.deps(r.b.Daemon(), &killer{}).Policies().Read(ctx)
+	EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: t.TempDir()}).End()
+		require.Equal(t, command.Done, v.Outcome, v.Reason)
+		d, err := r.Deps(r.B.Daemon(), &Killer{}).Policies().Read(ctx)
 		require.NoError(t, err)
 		assert.Contains(t, d.Policies, "nightly")
-		r.released(r.a)
+		r.Released(r.A)
 	})
 }

@@ -17,93 +17,93 @@ import (
 
 func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
-		s.must(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
-		s.startOn(s.a)
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		s.Must(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+		s.StartOn(s.A)
 		for block := range int64(3) {
-			s.Write("kvm-a", "vm1", "vda", block*clusterBytes, byte(block+1))
-			require.Empty(t, s.backUp().Error)
+			s.Write("kvm-a", "vm1", "vda", block*ClusterBytes, byte(block+1))
+			require.Empty(t, s.BackUp().Error)
 		}
-		s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
-		s.showToGuests(s.dir)
-		source := s.backups("vm1")[1]
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		s.ShowToGuests(s.Dir)
+		source := s.Backups("vm1")[1]
 		// The copy cannot begin while the backup fails its verification.
-		sums, _ := filepath.Glob(s.dir + "/vm1/" + source.ID + "*.sums")
+		sums, _ := filepath.Glob(s.Dir + "/vm1/" + source.ID + "*.sums")
 		backupfixture.Flip(t, sums[0])
-		volume := s.restore(api.BackupRestoreArgs{Backup: source.ID, Start: true}).Disks[0].To
-		s.Write("kvm-a", "vm1", "vda", 3*clusterBytes, 9)
+		volume := s.Restore(api.BackupRestoreArgs{Backup: source.ID, Start: true}).Disks[0].To
+		s.Write("kvm-a", "vm1", "vda", 3*ClusterBytes, 9)
 		time.Sleep(10 * time.Second)
-		assert.Regexp(t, "restore of guest vm1 .* checksum", fmt.Sprint(s.a.Engine().Reporter.Health.Problems()))
-		assert.Contains(t, s.Submit("kvm-a", api.KindGuestMigrate, migrateArgs).Error, "being restored")
+		assert.Regexp(t, "restore of guest vm1 .* checksum", fmt.Sprint(s.A.Engine().Reporter.Health.Problems()))
+		assert.Contains(t, s.Submit("kvm-a", api.KindGuestMigrate, MigrateArgs).Error, "being restored")
 		require.ErrorContains(t, s.Run("kvm-a", "", "virsh", "migrate", "vm1", "kvm-b"), "being restored")
-		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotCreate, ofVM1("one")).Error, "being restored")
+		assert.Contains(t, s.Submit("kvm-a", api.KindSnapshotCreate, SnapshotOfVM1("one")).Error, "being restored")
 
 		backupfixture.Flip(t, sums[0])
-		s.stop[s.a]()
-		assert.Empty(t, s.Submit("kvm-b", api.KindBackupVerify, api.BackupVerifyArgs{Dir: s.dir}).Error)
-		prune := api.BackupPruneArgs{Guest: "vm1", Dir: s.dir, Keep: 1}
+		s.StopLoops[s.A]()
+		assert.Empty(t, s.Submit("kvm-b", api.KindBackupVerify, api.BackupVerifyArgs{Dir: s.Dir}).Error)
+		prune := api.BackupPruneArgs{Guest: "vm1", Dir: s.Dir, Keep: 1}
 		assert.Contains(t, s.Submit("kvm-b", api.KindBackupPrune, prune).Outcome, "removed: 0")
 		s.Fail("kvm-a")
 		time.Sleep(3 * time.Minute)
-		require.NotContains(t, s.tags(volume), model.TagRestoring, s.b.Engine().Reporter.Health.Problems())
-		assert.Contains(t, s.must(api.KindBackupPrune, prune).Outcome, "removed: 2")
-		content := s.flatContent(volume)
+		require.NotContains(t, s.Tags(volume), model.TagRestoring, s.B.Engine().Reporter.Health.Problems())
+		assert.Contains(t, s.Must(api.KindBackupPrune, prune).Outcome, "removed: 2")
+		content := s.FlatContent(volume)
 		for block, want := range []byte{1, 2, 0, 9} {
-			assert.Equal(t, want, content[block*clusterBytes])
+			assert.Equal(t, want, content[block*ClusterBytes])
 		}
-		s.recover(s.a)
-		assert.NotContains(t, s.definitionOf(s.a, "vm1")+s.definitionOf(s.b, "vm1"), source.ID)
+		s.RecoverHost(s.A)
+		assert.NotContains(t, s.DefinitionOf(s.A, "vm1")+s.DefinitionOf(s.B, "vm1"), source.ID)
 	})
 }
 
 func TestStartedRestoreCrashes(t *testing.T) {
 	suite.Sweep(t)
-	var b backupCommands
-	eachCrash(t, func(r *rig) {
-		b.prepare(r)
-		b.restore.Start = true
-		r.showToGuests(b.read.Dir)
-		r.noSteps()
-	}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindBackupRestore, b.restore).end()
-		defer func(hit string) { r.kill.hit = hit }(r.kill.hit)
-		r.kill.again(0, false)
-		if r.exists("vg_san/restored-vda") {
+	var b BackupCommands
+	EachCrash(t, func(r *Rig) {
+		b.Prepare(r)
+		b.Restore.Start = true
+		r.ShowToGuests(b.Read.Dir)
+		r.NoSteps()
+	}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindBackupRestore, b.Restore).End()
+		defer func(hit string) { r.Kill.Hit = hit }(r.Kill.Hit)
+		r.Kill.ArmAgain(0, false)
+		if r.Exists("vg_san/restored-vda") {
 			require.Contains(t, v.Reason, "the guest remains")
-			assert.Contains(t, r.completes(api.KindBackupPrune, b.prune), "removed: 0")
-			assert.Contains(t, r.completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: r.restoredVolume("restored")}), "completely restored")
+			assert.Contains(t, r.Completes(api.KindBackupPrune, b.Prune), "removed: 0")
+			assert.Contains(t, r.Completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: r.RestoredVolume("restored")}), "completely restored")
 		}
-		assert.Contains(t, r.completes(api.KindBackupPrune, b.prune), "removed: 1")
-		r.notRestored()
+		assert.Contains(t, r.Completes(api.KindBackupPrune, b.Prune), "removed: 1")
+		notRestored(r)
 	})
 }
 
 func TestExcludedDisksAndSingleDisks(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.volume("vg_san", "scratch", rigSize)
-		s.addGuest(1, Disk{Path: "scratch"})
-		s.must(api.KindSnapshotCreate, ofVM1("one"))
-		require.Empty(t, s.backUp().Error)
-		before := s.definitionOf(s.a, "vm1")
-		single := s.restore(api.BackupRestoreArgs{Disk: "vdb"}).Disks
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddVolume("vg_san", "scratch", RigSize)
+		s.AddGuest(1, Disk{Path: "scratch"})
+		s.Must(api.KindSnapshotCreate, SnapshotOfVM1("one"))
+		require.Empty(t, s.BackUp().Error)
+		before := s.DefinitionOf(s.A, "vm1")
+		single := s.Restore(api.BackupRestoreArgs{Disk: "vdb"}).Disks
 		require.Len(t, single, 1)
 		assert.Equal(t, "raw", single[0].Format, "as before the snapshot")
-		assert.Equal(t, before, s.definitionOf(s.a, "vm1"))
+		assert.Equal(t, before, s.DefinitionOf(s.A, "vm1"))
 
-		assert.Contains(t, s.backUp("vdx").Error, `no disk "vdx"`)
-		s.must(api.KindBackupExclude, api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vdb"}})
-		assert.Contains(t, s.backUp("vda").Error, "all disks")
-		assert.Contains(t, s.backUp().Outcome, "vdb (excluded)")
-		assert.Equal(t, []string{"vdb"}, s.restore(api.BackupRestoreArgs{Name: "copy"}).Excluded)
-		assert.NotContains(t, s.definitionOf(s.a, "copy"), "scratch")
+		assert.Contains(t, s.BackUp("vdx").Error, `no disk "vdx"`)
+		s.Must(api.KindBackupExclude, api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vdb"}})
+		assert.Contains(t, s.BackUp("vda").Error, "all disks")
+		assert.Contains(t, s.BackUp().Outcome, "vdb (excluded)")
+		assert.Equal(t, []string{"vdb"}, s.Restore(api.BackupRestoreArgs{Name: "copy"}).Excluded)
+		assert.NotContains(t, s.DefinitionOf(s.A, "copy"), "scratch")
 
-		s.must(api.KindSnapshotDelete, ofVM1("one"))
-		s.restore(api.BackupRestoreArgs{})
-		assert.NotContains(t, s.definitionOf(s.a, "vm1"), "scratch-layer")
-		assert.Contains(t, s.definitionOf(s.a, "vm1"), "vg_san/scratch")
-		s.startOn(s.a)
+		s.Must(api.KindSnapshotDelete, SnapshotOfVM1("one"))
+		s.Restore(api.BackupRestoreArgs{})
+		assert.NotContains(t, s.DefinitionOf(s.A, "vm1"), "scratch-layer")
+		assert.Contains(t, s.DefinitionOf(s.A, "vm1"), "vg_san/scratch")
+		s.StartOn(s.A)
 	})
 }

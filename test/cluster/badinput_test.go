@@ -47,13 +47,13 @@ func TestLentVolumesThatDoNotMatch(t *testing.T) {
 			err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)})
 			if tt.want == "" {
 				require.NoError(t, err)
-				ends(t, b, "ex")
+				AwaitMode(t, b, "ex")
 				return
 			}
 			require.Error(t, err)
 			assert.Contains(t, err.Error(), tt.want)
-			ends(t, b, "un")
-			ends(t, a, "ex")
+			AwaitMode(t, b, "un")
+			AwaitMode(t, a, "ex")
 		})
 	}
 }
@@ -85,7 +85,7 @@ func TestGrantOfAnother(t *testing.T) {
 		assert.True(t, ask("kvm-b", UUID(1), grant).Good, "and nothing has become of it")
 		return nil
 	}}))
-	ends(t, a, "un")
+	AwaitMode(t, a, "un")
 	assert.False(t, ask("kvm-b", UUID(1), grant).Good, "it is over")
 	m := told(t, c, a)
 	assert.Equal(t, "kvm-b exclusive, kvm-a released", m.Destination.Host+" "+m.Destination.State+", "+m.Source.Host+" "+m.Source.State, "the stranger's question hides nothing")
@@ -102,19 +102,19 @@ func TestClocksHoursApart(t *testing.T) {
 	}
 	for range 2 {
 		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)}))
-		ends(t, a, "un")
-		ends(t, b, "ex")
+		AwaitMode(t, a, "un")
+		AwaitMode(t, b, "ex")
 		m := told(t, c, a)
 		assert.InDelta(t, 8*time.Hour, m.Destination.Ahead, float64(time.Minute))
 		assert.Equal(t, "exclusive", m.Destination.State)
 		require.NoError(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{Step: neverTwice(t, a, b)}))
-		ends(t, b, "un")
-		ends(t, a, "ex")
+		AwaitMode(t, b, "un")
+		AwaitMode(t, a, "ex")
 	}
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, fakevirt.ErrAborted)})
 	require.Error(t, err)
-	ends(t, b, "un")
-	ends(t, a, "ex")
+	AwaitMode(t, b, "un")
+	AwaitMode(t, a, "ex")
 }
 
 // Two hosts with one name: the one that holds the volumes cannot be asked by it.
@@ -122,12 +122,12 @@ func TestTwoHostsWithOneName(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	names, err := b.Run("sanlock", "client", "host_status", "-D")
 	require.NoError(t, err)
-	id := fault(t, c, san.Fault{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "sanlock", Match: "host_status", Stdout: strings.ReplaceAll(names, "owner_name=kvm-c", "owner_name=kvm-a")})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "sanlock", Match: "host_status", Stdout: strings.ReplaceAll(names, "owner_name=kvm-c", "owner_name=kvm-a")})
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "cannot migrate vm1: its volumes are held by kvm-a (host_id 1), but two hosts have that name")
@@ -149,7 +149,7 @@ func TestOlderPeer(t *testing.T) {
 		return answer, nil
 	})
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 	m := told(t, c, b)
 	assert.Equal(t, "exclusive", m.Destination.State)
 	assert.Equal(t, api.HandoffUnknown, m.Source.State)

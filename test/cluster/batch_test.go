@@ -27,16 +27,16 @@ func crowd(t *testing.T, n int, test func(t *testing.T, a, b *Host, all func(fun
 		require.NoError(t, err)
 		for i := range n {
 			name := fmt.Sprint("g", i)
-			lvs(t, c, name, name+"data")
-			define(t, a, name, i+1, Disk{Path: name}, Disk{Path: name + "data"}, Disk{Path: "base", Extra: "<readonly/>"})
+			AddVolumes(t, c, name, name+"data")
+			Define(t, a, name, i+1, Disk{Path: name}, Disk{Path: name + "data"}, Disk{Path: "base", Extra: "<readonly/>"})
 		}
 		a.StartDaemon()
 		b.StartDaemon()
-		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", For: 3 * time.Second})
-		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvs", For: 100 * time.Millisecond})
-		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvmlockctl", For: 30 * time.Millisecond})
+		AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", For: 3 * time.Second})
+		AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvs", For: 100 * time.Millisecond})
+		AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvmlockctl", For: 30 * time.Millisecond})
 		test(t, a, b, func(do func(string) error) map[string]error {
-			a.programs.take()
+			a.Programs.Take()
 			var wg sync.WaitGroup
 			errs := make([]error, n)
 			for i := range n {
@@ -59,26 +59,26 @@ func TestSimultaneousOperationsAreBatched(t *testing.T) {
 	suite.Ordinary(t)
 	crowd(t, 12, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
 		require.Empty(t, all(func(guest string) error { return a.Virt.Start(ctx, guest) }))
-		ran := a.programs.take()
+		ran := a.Programs.Take()
 		assert.Equal(t, 2, ran["lvchange"], "one for each lock mode")
 		assert.Less(t, ran["lvs"], 12)
 
 		require.Empty(t, all(func(guest string) error {
 			return fakevirt.Migrate(ctx, a.Virt, b.Virt, guest, fakevirt.MigrateOptions{})
 		}))
-		assert.LessOrEqual(t, a.programs.take()["lvchange"], 6, "conversions and releases")
+		assert.LessOrEqual(t, a.Programs.Take()["lvchange"], 6, "conversions and releases")
 		time.Sleep(time.Minute)
-		assert.LessOrEqual(t, b.programs.take()["lvchange"], 7, "activations and conversions")
+		assert.LessOrEqual(t, b.Programs.Take()["lvchange"], 7, "activations and conversions")
 
 		require.Empty(t, all(func(guest string) error { return b.Virt.Destroy(ctx, guest) }))
-		assert.LessOrEqual(t, b.programs.take()["lvchange"], 2)
+		assert.LessOrEqual(t, b.Programs.Take()["lvchange"], 2)
 	})
 }
 
 func TestBatchRechecksContent(t *testing.T) {
 	suite.Ordinary(t)
 	crowd(t, 4, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
-		r := &rig{t: t}
+		r := &Rig{T: t}
 		tagged := make(chan error)
 		go func() { // takes effect after the guests' listing, and before their lvchange
 			_, err := b.LVM.Runner().Run(ctx, lvm.TagAllCmd([]string{"vg_san/g2"}, []string{model.TagSuperseded}, nil))
@@ -88,25 +88,25 @@ func TestBatchRechecksContent(t *testing.T) {
 		require.NoError(t, <-tagged)
 		require.Len(t, failed, 1)
 		require.ErrorContains(t, failed["g2"], model.TagSuperseded)
-		assert.Equal(t, "off", r.state(a, "vg_san/g2data"))
+		assert.Equal(t, "off", r.State(a, "vg_san/g2data"))
 	})
 }
 
 func TestRefusalDoesNotFailItsBatch(t *testing.T) {
 	suite.Ordinary(t)
 	crowd(t, 8, func(t *testing.T, a, b *Host, all func(func(string) error) map[string]error) {
-		define(t, b, "holder", 99, Disk{Path: "g2data"})
+		Define(t, b, "holder", 99, Disk{Path: "g2data"})
 		require.NoError(t, b.Virt.Start(ctx, "holder"))
-		fault(t, a.c, san.Fault{Kind: san.FaultActivate, Volume: "vg_san/g4"})
-		define(t, a, "g6", 7, Disk{Path: "g6"}, Disk{Path: "g0"})
+		AddFault(t, a.Cluster, san.Fault{Kind: san.FaultActivate, Volume: "vg_san/g4"})
+		Define(t, a, "g6", 7, Disk{Path: "g6"}, Disk{Path: "g0"})
 		failed := all(func(guest string) error { return a.Virt.Start(ctx, guest) })
 		require.Len(t, failed, 3)
 		require.ErrorContains(t, failed["g2"], "vg_san/g2data is held exclusively by kvm-b")
 		require.ErrorContains(t, failed["g4"], "g4")
 		require.ErrorContains(t, failed["g6"], "by guest g0")
-		r := &rig{t: t}
+		r := &Rig{T: t}
 		for lv, want := range map[string]string{"g0": "ex", "g2": "off", "g3data": "ex", "g4": "off", "g4data": "off", "g6": "off", "g7": "ex", "base": "sh"} {
-			assert.Equal(t, want, r.state(a, "vg_san/"+lv), lv)
+			assert.Equal(t, want, r.State(a, "vg_san/"+lv), lv)
 		}
 	})
 }

@@ -45,16 +45,16 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 		booted := time.Now().Add(-ago)
 		c := NewWith(t, Options{Hosts: []string{"kvm-a"}, Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-a", &booted)})
 		h := c.Hosts["kvm-a"]
-		lvs(t, c, vm1)
-		define(t, h, vm1, 1, Disk{Path: vm1})
+		AddVolumes(t, c, vm1)
+		Define(t, h, vm1, 1, Disk{Path: vm1})
 		require.NoError(t, h.LVM.LockStop("vg_san"))
 		if fault.Times = times; times > 0 {
 			_, err := c.SAN.AddFault(fault)
 			require.NoError(t, err)
 		}
-		h.scope.Set(func(vg string) bool { return vg != "foreign" })
+		h.Scope.Set(func(vg string) bool { return vg != "foreign" })
 		h.StartDaemon()
-		h.Daemon().startLockspaces()
+		h.Daemon().StartLockspaces()
 		test(h)
 	})
 }
@@ -148,7 +148,7 @@ func TestBootOfAGuestWithLateStorage(t *testing.T) {
 	suite.Ordinary(t)
 	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
 	booting(t, time.Minute, none, 10, func(h *Host) {
-		fault(t, h.c, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6, Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n"})
+		AddFault(t, h.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6, Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n"})
 		require.NoError(t, h.Virt.Start(ctx, vm1))
 		assert.Equal(t, "ex", h.Mode(vm1))
 	})
@@ -162,9 +162,9 @@ func TestBootOfAGuestWithAnotherDevice(t *testing.T) {
 			booting(t, time.Minute, san.Fault{}, 0, func(h *Host) {
 				go func() {
 					time.Sleep(12 * time.Second)
-					assert.NoError(t, os.MkdirAll(filepath.Join(h.dir, "dev/mapper"), 0o755))
+					assert.NoError(t, os.MkdirAll(filepath.Join(h.Dir, "dev/mapper"), 0o755))
 					// A fifo stands for the device, and needs no root.
-					assert.NoError(t, unix.Mkfifo(filepath.Join(h.dir, "dev/mapper", name), 0o600))
+					assert.NoError(t, unix.Mkfifo(filepath.Join(h.Dir, "dev/mapper", name), 0o600))
 				}()
 				began := time.Now()
 				v := h.Engine().Hook(ctx, hookCall(h, "prepare", Disk{Path: "/dev/mapper/" + name}))
@@ -185,13 +185,13 @@ func TestStorageAfterTheBootWindow(t *testing.T) {
 		restart := func() {
 			h.StopDaemon()
 			h.StartDaemon()
-			h.Daemon().startLockspaces()
+			h.Daemon().StartLockspaces()
 			time.Sleep(time.Minute)
 		}
 		time.Sleep(time.Hour)
 		require.NotContains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
 		restart()
-		require.NoError(t, h.c.SAN.ClearFaults())
+		require.NoError(t, h.Cluster.SAN.ClearFaults())
 		time.Sleep(time.Minute)
 		require.Contains(t, lockspaces(t, h), "LS sanlock lvm_vg_san")
 		require.NoError(t, h.LVM.LockStop("vg_san"))

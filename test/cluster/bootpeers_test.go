@@ -29,7 +29,7 @@ func bootsBeside(t *testing.T, before, then func(c *Cluster, a, b *Host)) {
 		require.NoError(t, b.LVM.LockStop("vg_san"))
 		f := noLink()
 		f.Times = 1
-		fault(t, c, f)
+		AddFault(t, c, f)
 		booted = time.Now()
 		b.StartDaemon()
 		go b.Engine().StartLockspaces(ctx)
@@ -41,9 +41,9 @@ func bootsBeside(t *testing.T, before, then func(c *Cluster, a, b *Host)) {
 // shared makes g1 on kvm-a and g2 on kvm-b, which both read one volume.
 func shared(t *testing.T, c *Cluster, a, b *Host) {
 	t.Helper()
-	lvs(t, c, "own1", "own2", "iso")
-	define(t, a, "g1", 11, Disk{Path: "own1"}, Disk{Path: "iso", Extra: "<readonly/>"})
-	define(t, b, "g2", 12, Disk{Path: "own2"}, Disk{Path: "iso", Extra: "<readonly/>"})
+	AddVolumes(t, c, "own1", "own2", "iso")
+	Define(t, a, "g1", 11, Disk{Path: "own1"}, Disk{Path: "iso", Extra: "<readonly/>"})
+	Define(t, b, "g2", 12, Disk{Path: "own2"}, Disk{Path: "iso", Extra: "<readonly/>"})
 	require.NoError(t, a.Virt.Start(ctx, "g1"))
 }
 
@@ -70,7 +70,7 @@ func TestBootBeforeTheOthers(t *testing.T) {
 			_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "old"})
 			require.NoError(t, err)
 			c.Members("vg_plain")
-			define(t, b, "old", 31, Disk{Path: "/dev/vg_plain/old"})
+			Define(t, b, "old", 31, Disk{Path: "/dev/vg_plain/old"})
 		}, "old"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -97,13 +97,13 @@ func TestBootWhereAnotherRetains(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bootsBeside(t, func(c *Cluster, a, _ *Host) {
-				a.retain.Store(true)
+				a.Retain.Store(true)
 				vm1Runs(t, c)
 				time.Sleep(2 * time.Minute)
 				require.NoError(t, a.Virt.Destroy(ctx, vm1))
 				require.Equal(t, "ex", a.Mode(vm1))
 				if test.lateBy > 0 {
-					fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: test.lateBy})
+					AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: test.lateBy})
 				}
 			}, func(_ *Cluster, _, b *Host) {
 				time.Sleep(test.begins)
@@ -127,7 +127,7 @@ func TestMigrateToAHostThatBoots(t *testing.T) {
 				vm1Runs(t, c)
 				time.Sleep(time.Minute)
 				for _, f := range faults {
-					fault(t, c, f)
+					AddFault(t, c, f)
 				}
 			}, func(c *Cluster, _, b *Host) {
 				require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))

@@ -12,36 +12,38 @@ import (
 // Members enables unsafe_claims for a VG on the given hosts, with all of them as members.
 func (c *Cluster) Members(vg string) {
 	for _, h := range c.Hosts {
-		h.setMembers(vg, sortedKeys(c.Hosts)...)
+		h.SetMembers(vg, SortedKeys(c.Hosts)...)
 	}
 }
 
-func (h *Host) setMembers(vg string, members ...string) {
+// SetMembers sets the members of a VG with unsafe_claims.
+func (h *Host) SetMembers(vg string, members ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := maps.Clone(h.members)
+	all := maps.Clone(h.Members)
 	if all == nil {
 		all = map[string][]string{}
 	}
 	all[vg] = members
-	h.members = all
+	h.Members = all
 }
 
-func (h *Host) claims() map[string][]string {
+// ClaimMembers returns the members of each VG with unsafe_claims.
+func (h *Host) ClaimMembers() map[string][]string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.members
+	return h.Members
 }
 
-// table is SAN.Table, in which a host's claim counts as the lock of a volume without lvmlockd. It omits unprotected
+// Table is SAN.Table, in which a host's claim counts as the lock of a volume without lvmlockd. It omits unprotected
 // volumes.
-func (c *Cluster) table() (map[string][]san.Held, error) {
+func (c *Cluster) Table() (map[string][]san.Held, error) {
 	table, err := c.SAN.Table()
 	if err != nil {
 		return nil, err
 	}
 	for name, all := range table {
-		claims := c.Hosts[name].claims()
+		claims := c.Hosts[name].ClaimMembers()
 		table[name] = slices.DeleteFunc(all, func(held san.Held) bool {
 			vg, _, _ := strings.Cut(held.Volume, "/")
 			return !held.Leased && len(claims[vg]) == 0

@@ -40,7 +40,7 @@ func stillCounts(t *testing.T, b *Host, cut func()) {
 func TestClaimsOfAFencedHostThatRefuses(t *testing.T) {
 	suite.Ordinary(t)
 	a, b, heal, cut := fencedInError(t)
-	a.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
+	a.SetMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
 	heal()
 	startFails(t, b, "the members of vg_plain are")
 	stillCounts(t, b, cut)
@@ -50,7 +50,7 @@ func TestClaimsOfAFencedHostThatRefuses(t *testing.T) {
 func TestClaimsOfAFencedHostThatCannotTell(t *testing.T) {
 	suite.Ordinary(t)
 	_, b, heal, cut := fencedInError(t)
-	b.c.Tamper.Set(func(path string, answer any) (any, error) {
+	b.Cluster.Tamper.Set(func(path string, answer any) (any, error) {
 		if path == api.CallClaims.Path {
 			return nil, api.NewError(api.KindUnknown, "virtlvmd has not finished its initial scan of this host")
 		}
@@ -66,7 +66,7 @@ func TestClaimsOfAFencedHostThatAsks(t *testing.T) {
 	suite.Ordinary(t)
 	a, b, heal, cut := fencedInError(t)
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	a.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
+	a.SetMembers("vg_plain", "kvm-a", "kvm-b", "kvm-x")
 	heal()
 	startFails(t, a, "")
 	stillCounts(t, b, cut)

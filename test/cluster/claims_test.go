@@ -32,7 +32,7 @@ func claiming(t *testing.T, names ...string) (*Cluster, []*Host) {
 	var hosts []*Host
 	for _, name := range names {
 		h := c.Hosts[name]
-		define(t, h, "vm1", 1, Disk{Path: "/dev/vg_plain/vm1"})
+		Define(t, h, "vm1", 1, Disk{Path: "/dev/vg_plain/vm1"})
 		hosts = append(hosts, h)
 	}
 	return c, hosts
@@ -71,12 +71,12 @@ func TestClaimsKeepOthersAway(t *testing.T) {
 	assert.Equal(t, []string{"kvm-a"}, active(hosts))
 	startFails(t, b, "vg_plain/vm1 is claimed exclusively by kvm-a for guest vm1; stop the guest that uses it there, or migrate it")
 	assert.Equal(t, []string{"kvm-a"}, active(hosts))
-	settled(t, a)
+	AwaitSettled(t, a)
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	assert.Empty(t, active(hosts), "released when virsh returns")
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, []string{"kvm-b"}, active(hosts))
-	settled(t, b)
+	AwaitSettled(t, b)
 
 	rows, err := b.Store().Commands(ctx, api.CommandFilter{Limit: 100})
 	require.NoError(t, err)
@@ -87,7 +87,7 @@ func TestClaimsNotOptedIn(t *testing.T) {
 	suite.Ordinary(t)
 	c, hosts := claiming(t, "kvm-a", "kvm-b")
 	for _, h := range c.Hosts {
-		h.members = nil
+		h.Members = nil
 	}
 	a := hosts[0]
 	_, err := a.Run("lvchange", "-ay", "vg_plain/vm1")
@@ -119,14 +119,14 @@ func TestClaimsNeedTheSameMembers(t *testing.T) {
 	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
-	b.setMembers("vg_plain", "kvm-a", "kvm-b")
+	b.SetMembers("vg_plain", "kvm-a", "kvm-b")
 	startFails(t, a, "the members of vg_plain are kvm-a, kvm-b, kvm-c on kvm-a, but kvm-a, kvm-b on kvm-b; configure the same members in virtlvm.toml on all hosts")
 	startFails(t, b, "the members of vg_plain are")
 	startFails(t, hosts[2], "the members of vg_plain are")
-	b.setMembers("vg_plain", "kvm-a", "kvm-b", "kvm-c")
+	b.SetMembers("vg_plain", "kvm-a", "kvm-b", "kvm-c")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 
-	a.setMembers("vg_plain", "kvm-b", "kvm-c")
+	a.SetMembers("vg_plain", "kvm-b", "kvm-c")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"), "a stop never needs the others")
 	assert.Empty(t, active(hosts))
 	startFails(t, a, "this host (kvm-a) is not among the members of vg_plain in virtlvm.toml (kvm-b, kvm-c)")
@@ -173,9 +173,9 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 
 	// The site's own word.
-	b.fenceStatus.Set(func(string) (bool, error) { return false, errors.New("no answer from the power switch") })
+	b.FenceStatus.Set(func(string) (bool, error) { return false, errors.New("no answer from the power switch") })
 	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
-	b.fenceStatus.Set(func(host string) (bool, error) { return host == "kvm-a", nil })
+	b.FenceStatus.Set(func(host string) (bool, error) { return host == "kvm-a", nil })
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	startFails(t, a, "kvm-b, a member of vg_plain, did not report its claims")
 }
@@ -249,7 +249,7 @@ func TestClaimsTieGoesToTheHolder(t *testing.T) {
 			_, err := c.SAN.AddLV("vg_plain", san.LVSpec{Name: "data"})
 			require.NoError(t, err)
 			for _, h := range hosts {
-				define(t, h, "vm1", 1, Disk{Path: "/dev/vg_plain/vm1"}, Disk{Path: "/dev/vg_plain/data"})
+				Define(t, h, "vm1", 1, Disk{Path: "/dev/vg_plain/vm1"}, Disk{Path: "/dev/vg_plain/data"})
 			}
 			require.NoError(t, take(b))
 
@@ -303,8 +303,8 @@ func TestClaimsMigrate(t *testing.T) {
 		b.Engine().Kick()
 		return mode(a) == "off" && mode(b) == "ex"
 	}, 20*time.Second, 50*time.Millisecond)
-	settled(t, a)
-	settled(t, b)
+	AwaitSettled(t, a)
+	AwaitSettled(t, b)
 	assert.Equal(t, []string{"kvm-b"}, active(hosts))
 	startFails(t, a, "is claimed exclusively by kvm-b")
 
@@ -322,12 +322,12 @@ func TestClaimsOutliveTheDaemon(t *testing.T) {
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	settled(t, a)
+	AwaitSettled(t, a)
 	a.StopDaemon()
 	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims")
 	a.StartDaemon()
 	startFails(t, b, "is claimed exclusively by kvm-a for guest vm1")
-	settled(t, a)
+	AwaitSettled(t, a)
 }
 
 // A guest that ran before virtlvm did claims what it has, if nobody else has it.
@@ -335,14 +335,14 @@ func TestClaimsOfAnAdoptedGuest(t *testing.T) {
 	suite.Ordinary(t)
 	_, hosts := claiming(t, "kvm-a", "kvm-b")
 	a, b := hosts[0], hosts[1]
-	a.glass.Store(true)
+	a.BreakGlass.Store(true)
 	_, err := a.Run("lvchange", "-ay", "vg_plain/vm1")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	a.glass.Store(false)
+	a.BreakGlass.Store(false)
 	a.Engine().Kick()
 	require.Eventually(t, func() bool { return a.Engine().Status(ctx).Holds.Exclusive == 1 }, time.Minute, 10*time.Millisecond)
-	settled(t, a)
+	AwaitSettled(t, a)
 	startFails(t, b, "is claimed exclusively by kvm-a for guest vm1")
 }
 
@@ -422,7 +422,7 @@ func TestClaimsWithoutLvmlockd(t *testing.T) {
 		b.Engine().Kick()
 		return b.Engine().Status(ctx).Holds.Exclusive == 1 && len(b.Engine().Status(ctx).Pending) == 0 && slices.Equal(active(hosts), []string{"kvm-b"})
 	}, 20*time.Second, 50*time.Millisecond)
-	settled(t, b)
+	AwaitSettled(t, b)
 }
 
 // A third member that is silent keeps the destination from claiming what would be lent: so
@@ -432,12 +432,12 @@ func TestClaimsMigrateBesideASilentMember(t *testing.T) {
 	c, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	settled(t, a)
+	AwaitSettled(t, a)
 	cut := cutOff(c, "kvm-c")
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.ErrorContains(t, err, "kvm-c, a member of vg_plain, did not report its claims")
 	assert.Equal(t, []string{"kvm-a"}, active(hosts))
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, 1, a.Engine().Status(ctx).Holds.Exclusive)
 	cut("")
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))

@@ -67,8 +67,8 @@ type Cluster struct {
 	// Inbox receives the notifications of all hosts.
 	Inbox Inbox
 	// Net transports peer calls. If it is nil, they are delivered directly.
-	Net Setting[Net]
-	o   Options
+	Net     Setting[Net]
+	Options Options
 
 	watch  sync.Mutex
 	guests map[string]Guest                      // the watched guests, by name
@@ -112,52 +112,52 @@ type Host struct {
 	// Skew is the offset of the host's wall clock.
 	Skew Setting[time.Duration]
 
-	c        *Cluster
+	Cluster  *Cluster
 	node     Setting[*node.Node]
-	dir      string
-	qemus    *fakevirt.InProcess
+	Dir      string
+	Qemus    *fakevirt.InProcess
 	boot     int
 	libvirtd uint64 // start time of its libvirtd
-	log      *lockedBuffer
-	scope    Setting[func(string) bool]
-	// timeout of one LVM command.
-	timeout Setting[time.Duration]
-	// mortal, if not nil, wraps the side effects of the next daemon, so that a test can kill it between them.
-	mortal mortal
-	// processes contains the run.Process of each live program of `virtlvm run`.
-	processes sync.Map
-	// orphan is an LVM command that has outlived an earlier daemon, or nil.
-	orphan Setting[func() []string]
-	glass  atomic.Bool
-	retain atomic.Bool     // [locks] release = "retain"
-	alone  Setting[string] // why the host has no peers, or ""
-	report atomic.Bool     // [migration] leftover = "report"
-	// libvirtFault is the result of the probes, and of the registry's calls to libvirt.
-	libvirtFault Setting[error]
-	// diskFull fails the engine's writes to the journal, as if the reserve were used up too.
-	diskFull atomic.Bool
-	// frozen has the time at which each hung QEMU has stopped answering, by UUID.
-	frozen sync.Map
-	// ungated is set if its libvirt has no lock driver.
-	ungated atomic.Bool
-	// unguarded is set if the host has no watchdog, and goingDown while it shuts down.
-	unguarded, goingDown atomic.Bool
-	// release is the commit of an earlier release whose peer protocol it speaks, or "".
-	release Setting[string]
-	// abortJob lets a test intercept the abort of a libvirt job.
-	abortJob      Setting[func(ctx context.Context, uuid string) error]
-	abortBlockJob Setting[func(ctx context.Context, uuid, target string) error]
-	// members lists the members of each VG with unsafe_claims. fenceStatus stands for peers.fence_status.
-	members     map[string][]string
-	fenceStatus Setting[func(host string) (bool, error)]
-	programs    programs // what the daemon has run
+	Log      *lockedBuffer
+	Scope    Setting[func(string) bool]
+	// LVMTimeout of one LVM command.
+	LVMTimeout Setting[time.Duration]
+	// Mortal, if not nil, wraps the side effects of the next daemon, so that a test can kill it between them.
+	Mortal Mortal
+	// Processes contains the run.Process of each live program of `virtlvm run`.
+	Processes sync.Map
+	// Orphan is an LVM command that has outlived an earlier daemon, or nil.
+	Orphan         Setting[func() []string]
+	BreakGlass     atomic.Bool
+	Retain         atomic.Bool     // [locks] release = "retain"
+	Alone          Setting[string] // why the host has no peers, or ""
+	ReportLeftover atomic.Bool     // [migration] leftover = "report"
+	// LibvirtFault is the result of the probes, and of the registry's calls to libvirt.
+	LibvirtFault Setting[error]
+	// DiskFull fails the engine's writes to the journal, as if the reserve were used up too.
+	DiskFull atomic.Bool
+	// Frozen has the time at which each hung QEMU has stopped answering, by UUID.
+	Frozen sync.Map
+	// Ungated is set if its libvirt has no lock driver.
+	Ungated atomic.Bool
+	// Unguarded is set if the host has no watchdog, and GoingDown while it shuts down.
+	Unguarded, GoingDown atomic.Bool
+	// Release is the commit of an earlier release whose peer protocol it speaks, or "".
+	Release Setting[string]
+	// AbortJob lets a test intercept the abort of a libvirt job.
+	AbortJob      Setting[func(ctx context.Context, uuid string) error]
+	AbortBlockJob Setting[func(ctx context.Context, uuid, target string) error]
+	// Members lists the members of each VG with unsafe_claims. FenceStatus stands for peers.fence_status.
+	Members     map[string][]string
+	FenceStatus Setting[func(host string) (bool, error)]
+	Programs    programs // what the daemon has run
 	memory      *Memory  // the journal, with Options.Memory
 	mu          sync.Mutex
 	daemon      *Daemon       // nil while it is down
 	up          chan struct{} // closed when the daemon has started
 	spool       []api.HookCall
 
-	hidesReasons atomic.Bool            // its release hook gets no reason, as with libvirt before 10.5
+	HidesReasons atomic.Bool            // its release hook gets no reason, as with libvirt before 10.5
 	hiddenReason atomic.Pointer[string] // of the last such call
 }
 
@@ -183,8 +183,8 @@ func NewWith(t TB, o Options) *Cluster {
 	if o.Timeout == 0 {
 		o.Timeout = 20 * time.Second
 	}
-	c := &Cluster{T: t, Hosts: map[string]*Host{}, o: o, guests: map[string]Guest{}, runs: map[string]map[string]fakevirt.Change{}}
-	dir := scratch(t)
+	c := &Cluster{T: t, Hosts: map[string]*Host{}, Options: o, guests: map[string]Guest{}, runs: map[string]map[string]fakevirt.Change{}}
+	dir := Scratch(t)
 	var err error
 	c.SAN, err = san.Create(filepath.Join(dir, "san"), san.Options{Hosts: o.Hosts, VGs: o.VGs, Now: c.Now, Alone: true})
 	require.NoError(t, err)
@@ -196,8 +196,8 @@ func NewWith(t TB, o Options) *Cluster {
 	return c
 }
 
-// scratch returns a directory on tmpfs if possible. On a disk, the journals would spend most of the time in fsync.
-func scratch(t TB) string {
+// Scratch returns a directory on tmpfs if possible. On a disk, the journals would spend most of the time in fsync.
+func Scratch(t TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/dev/shm", "virtlvm-cluster-")
 	if err != nil {
@@ -215,58 +215,58 @@ func (c *Cluster) Now() time.Time { return time.Now().Add(time.Duration(c.skew.L
 func (c *Cluster) Advance(d time.Duration) { c.skew.Add(int64(d)) }
 
 func (c *Cluster) newHost(name string) *Host {
-	h := &Host{Name: name, c: c, boot: 1, libvirtd: 1, log: &lockedBuffer{}, up: make(chan struct{})}
-	h.timeout.Set(c.o.Timeout)
-	h.orphan.Set(func() []string { return nil })
-	h.scope.Set(func(string) bool { return true })
-	h.fenceStatus.Set(func(string) (bool, error) { return false, nil })
-	h.memory = &Memory{now: h.now}
+	h := &Host{Name: name, Cluster: c, boot: 1, libvirtd: 1, Log: &lockedBuffer{}, up: make(chan struct{})}
+	h.LVMTimeout.Set(c.Options.Timeout)
+	h.Orphan.Set(func() []string { return nil })
+	h.Scope.Set(func(string) bool { return true })
+	h.FenceStatus.Set(func(string) (bool, error) { return false, nil })
+	h.memory = &Memory{Now: h.Now}
 	var err error
 	h.LVM, err = c.SAN.Host(name)
 	require.NoError(c.T, err)
-	h.dir = h.LVM.Dir()
-	h.qemus = fakevirt.NewInProcess(filepath.Join(h.dir, "proc"))
-	o := fakevirt.Options{Name: name, Dir: h.dir, Hook: h.hook, Launcher: h.qemus, Documents: c.o.Documents, IgnoredReboot: c.o.IgnoredReboot}
+	h.Dir = h.LVM.Dir()
+	h.Qemus = fakevirt.NewInProcess(filepath.Join(h.Dir, "proc"))
+	o := fakevirt.Options{Name: name, Dir: h.Dir, Hook: h.Hook, Launcher: h.Qemus, Documents: c.Options.Documents, IgnoredReboot: c.Options.IgnoredReboot}
 	o.LockDriver = h.lockDriver
-	if c.o.Lock != nil {
-		o.Lock = func(lock string) (func(), error) { return c.o.Lock(name, lock) }
+	if c.Options.Lock != nil {
+		o.Lock = func(lock string) (func(), error) { return c.Options.Lock(name, lock) }
 	}
 	o.Changed = func(change fakevirt.Change) {
 		c.changed(name, change)
-		if c.o.Changed != nil {
-			c.o.Changed(name, change)
+		if c.Options.Changed != nil {
+			c.Options.Changed(name, change)
 		}
 	}
 	h.Virt, err = fakevirt.New(o)
 	require.NoError(c.T, err)
-	h.abortJob.Set(h.Virt.AbortJob)
-	h.abortBlockJob.Set(func(_ context.Context, uuid, target string) error {
+	h.AbortJob.Set(h.Virt.AbortJob)
+	h.AbortBlockJob.Set(func(_ context.Context, uuid, target string) error {
 		c.T.Errorf("%s unexpectedly cancelled the job on disk %s of guest %s", name, target, uuid)
 		return nil
 	})
 	c.T.Cleanup(func() {
 		h.StopDaemon()
 		if c.T.Failed() {
-			c.T.Logf("log of %s:\n%s", name, h.log.String())
+			c.T.Logf("log of %s:\n%s", name, h.Log.String())
 		}
 	})
 	return h
 }
 
-// now is the host's wall clock.
-func (h *Host) now() time.Time { return h.c.Now().Add(h.Skew.Get()) }
+// Now is the host's wall clock.
+func (h *Host) Now() time.Time { return h.Cluster.Now().Add(h.Skew.Get()) }
 
 // Engine returns the engine of the running daemon.
 func (h *Host) Engine() *Engine {
 	d := h.Daemon()
-	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
-	return d.engine
+	require.NotNil(h.Cluster.T, d, "the daemon of %s is down", h.Name)
+	return d.Engine
 }
 
 // Locks is the lock manager of the running daemon.
 func (h *Host) Locks() *holders.Locks {
 	d := h.Daemon()
-	require.NotNil(h.c.T, d, "the daemon of %s is down", h.Name)
+	require.NotNil(h.Cluster.T, d, "the daemon of %s is down", h.Name)
 	return d.Node.Locks
 }
 
@@ -283,21 +283,22 @@ func (h *Host) Daemon() *Daemon {
 	return h.daemon
 }
 
-func (h *Host) bootID() string { return fmt.Sprintf("%s-boot-%d", h.Name, h.boot) }
+// BootID identifies the current boot of the host.
+func (h *Host) BootID() string { return fmt.Sprintf("%s-boot-%d", h.Name, h.boot) }
 
 // uptime is the monotonic clock that the hooks and the daemon share. It starts long after boot.
-func (h *Host) uptime() time.Duration { return h.c.Now().Sub(time.Unix(0, 0)) }
+func (h *Host) uptime() time.Duration { return h.Cluster.Now().Sub(time.Unix(0, 0)) }
 
 // PowerCut kills the daemon and the guests, and drops the local locks. The leases remain until they expire.
 func (h *Host) PowerCut() {
 	h.StopDaemon()
-	h.qemus.EndAll()
-	require.NoError(h.c.T, h.Virt.LoseUnflushed(""))
-	require.NoError(h.c.T, h.LVM.Crash())
-	require.NoError(h.c.T, os.RemoveAll(h.Virt.RunDir()))
-	h.c.watch.Lock()
-	defer h.c.watch.Unlock()
-	delete(h.c.runs, h.Name)
+	h.Qemus.EndAll()
+	require.NoError(h.Cluster.T, h.Virt.LoseUnflushed(""))
+	require.NoError(h.Cluster.T, h.LVM.Crash())
+	require.NoError(h.Cluster.T, os.RemoveAll(h.Virt.RunDir()))
+	h.Cluster.watch.Lock()
+	defer h.Cluster.watch.Unlock()
+	delete(h.Cluster.runs, h.Name)
 }
 
 // Boot starts the host, its lockspaces and its daemon.
@@ -309,10 +310,10 @@ func (h *Host) Boot() {
 // PowerOn is Boot without the daemon.
 func (h *Host) PowerOn() {
 	h.boot++
-	require.NoError(h.c.T, h.LVM.Reboot())
-	require.NoError(h.c.T, os.MkdirAll(h.Virt.RunDir(), 0o750))
-	for _, vg := range h.c.o.VGs {
-		require.NoError(h.c.T, h.LVM.LockStart(vg.Name))
+	require.NoError(h.Cluster.T, h.LVM.Reboot())
+	require.NoError(h.Cluster.T, os.MkdirAll(h.Virt.RunDir(), 0o750))
+	for _, vg := range h.Cluster.Options.VGs {
+		require.NoError(h.Cluster.T, h.LVM.LockStart(vg.Name))
 	}
 }
 
@@ -338,10 +339,10 @@ func (h *Host) RunContext(ctx context.Context, argv ...string) (string, error) {
 // Mode returns the host's lock on a volume of vg_san: "ex", "sh", "un" or "".
 func (h *Host) Mode(lv string) string { return h.LVM.LockMode("vg_san", lv) }
 
-// mortal wraps the dependencies through which a daemon has side effects.
-type mortal interface {
-	runner(run.Runner) run.Runner
-	journal(env.Journal) env.Journal
+// Mortal wraps the dependencies through which a daemon has side effects.
+type Mortal interface {
+	Runner(run.Runner) run.Runner
+	Journal(env.Journal) env.Journal
 }
 
 // lockedBuffer collects the log of a host.

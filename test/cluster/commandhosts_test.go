@@ -14,24 +14,24 @@ import (
 // Otherwise, its commands stay open until their deadline, and their guests cannot be started.
 func TestExecutorIsDeadAfterOneOfItsVGsWasRemoved(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	var hosts command.Hosts
 	listVGs := func() {
-		r.a.StopDaemon()
-		r.a.StartDaemon()
-		r.a.Node().RenewCommands(func(o *command.Options) { hosts = o.Hosts })
+		r.A.StopDaemon()
+		r.A.StartDaemon()
+		r.A.Node().RenewCommands(func(o *command.Options) { hosts = o.Hosts })
 	}
 	listVGs()
 	generation := hosts.Generation(ctx, "kvm-b")
 	require.Contains(t, generation, "vg_two=")
-	for _, h := range []*Host{r.a, r.b} {
+	for _, h := range []*Host{r.A, r.B} {
 		require.NoError(t, h.LVM.LockStop("vg_two"))
 	}
-	require.NoError(t, r.c.SAN.RemoveVG("vg_two"))
+	require.NoError(t, r.Cluster.SAN.RemoveVG("vg_two"))
 	listVGs()
 	assert.False(t, hosts.Dead(ctx, "kvm-b", generation), "it is alive in vg_san")
-	r.b.PowerCut()
+	r.B.PowerCut()
 	assert.False(t, hosts.Dead(ctx, "kvm-b", generation), "its leases have not expired")
-	r.c.Advance(10 * time.Minute)
+	r.Cluster.Advance(10 * time.Minute)
 	assert.True(t, hosts.Dead(ctx, "kvm-b", generation))
 }

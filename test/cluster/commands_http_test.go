@@ -27,29 +27,29 @@ import (
 // they are told.
 type door struct {
 	t     *testing.T
-	r     *rig
+	r     *Rig
 	rw    *http.Client
 	peers string // the peer socket
 }
 
-func (r *rig) door() *door {
-	r.t.Helper()
-	s := server.New(r.a.Node().ServerOptions())
-	dir := r.t.TempDir()
-	d := &door{t: r.t, r: r, peers: filepath.Join(dir, "peer")}
+func newDoor(r *Rig) *door {
+	r.T.Helper()
+	s := server.New(r.A.Node().ServerOptions())
+	dir := r.T.TempDir()
+	d := &door{t: r.T, r: r, peers: filepath.Join(dir, "peer")}
 	rw := filepath.Join(dir, "rw")
 	serve := func(srv *http.Server, path string, wrap func(net.Listener) net.Listener) {
 		l, err := net.Listen("unix", path)
-		require.NoError(r.t, err)
+		require.NoError(r.T, err)
 		go func() { _ = srv.Serve(wrap(l)) }()
-		r.t.Cleanup(func() { _ = srv.Close() })
+		r.T.Cleanup(func() { _ = srv.Close() })
 	}
 	serve(s.HTTP(true), rw, func(l net.Listener) net.Listener { return l })
 	serve(s.HTTPPeer(), d.peers, server.PeerListener)
 	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", rw)
 	}}
-	r.t.Cleanup(transport.CloseIdleConnections)
+	r.T.Cleanup(transport.CloseIdleConnections)
 	d.rw = &http.Client{Transport: transport}
 	return d
 }
@@ -96,11 +96,11 @@ func (d *door) answer(resp *http.Response) (int, string) {
 // the single LVM commands that they run.
 func (d *door) journal() string {
 	d.t.Helper()
-	all, err := d.r.a.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
+	all, err := d.r.A.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
 	require.NoError(d.t, err)
 	rows := make([]api.Command, 0, len(all))
 	for _, c := range all {
-		c, err := d.r.a.Store().Command(ctx, c.ID)
+		c, err := d.r.A.Store().Command(ctx, c.ID)
 		require.NoError(d.t, err)
 		c.Progress = nil // of one that runs
 		if c.Side != "" {
@@ -126,26 +126,26 @@ func (d *door) refused(status int, want string, ask func() (int, string)) {
 // What the table of states does not allow cannot be had over the API, whoever asks.
 func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.c.Cut.Set(func(_, _, path string) bool { return path == api.CallCommandNotice.Path }) // the test is the origin
+	r := NewRig(t)
+	r.Cluster.Cut.Set(func(_, _, path string) bool { return path == api.CallCommandNotice.Path }) // the test is the origin
 	gate := make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	t.Cleanup(open)
-	r.jobs["kvm-a"].Gate = func(string, int) { <-gate }
-	m := r.manage()
-	defer m.stop()
-	d := r.door()
+	r.Jobs["kvm-a"].Gate = func(string, int) { <-gate }
+	m := r.Manage()
+	defer m.End()
+	d := newDoor(r)
 
 	// One of this host, and one that kvm-b has asked for. Both run.
-	here := m.ask(t, api.KindVolumeCopy, copyArgs)
+	here := m.Ask(t, api.KindVolumeCopy, CopyArgs)
 	q := api.PeerCommand{Sequence: 5, Kind: api.KindVolumeErase, Args: json.RawMessage(`{"volume":"vg_two/old"}`), Cause: "operator uid 0", Timeout: 3600}
-	r.volume("vg_two", "old", rigSize)
+	r.AddVolume("vg_two", "old", RigSize)
 	status, message := d.peer(api.CallCommand.Path, q)
 	require.Equal(t, http.StatusOK, status, message)
-	there, _, err := r.a.Store().EntryOf(ctx, "kvm-b", 5)
+	there, _, err := r.A.Store().EntryOf(ctx, "kvm-b", 5)
 	require.NoError(t, err)
-	m.until(t, here.ID, model.StateBackend)
-	m.until(t, there.ID, model.StateBackend)
+	m.Until(t, here.ID, model.StateBackend)
+	m.Until(t, there.ID, model.StateBackend)
 	path := func(id int64, what string) string { return fmt.Sprintf("/v1/commands/%d/%s", id, what) }
 	operator := func(id int64, what, body string) func() (int, string) {
 		return func() (int, string) { return d.operator(path(id, what), body) }
@@ -181,8 +181,8 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 
 	// Both have ended.
 	open()
-	m.until(t, here.ID, model.StateCompleted)
-	m.until(t, there.ID, model.StateCompleted)
+	m.Until(t, here.ID, model.StateCompleted)
+	m.Until(t, there.ID, model.StateCompleted)
 	ended := "command %d has ended (COMPLETED); there is nothing to cancel"
 	for _, id := range []int64{here.ID, there.ID} {
 		d.refused(http.StatusBadRequest, fmt.Sprintf(ended, id), operator(id, "cancel", `{}`))
@@ -197,7 +197,7 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	// The answer, again and again, with another outcome: the first one stays.
 	status, message = ack("failed")()
 	require.Equal(t, http.StatusOK, status, message)
-	c := m.until(t, there.ID, model.StateCompleted)
+	c := m.Until(t, there.ID, model.StateCompleted)
 	assert.Empty(t, c.Error)
 	assert.False(t, c.Unacknowledged)
 	assert.Equal(t, "kvm-b recorded the command as failed (I say so), which differs from the result on this host; compare both journals", c.History[len(c.History)-1].Cause)
@@ -207,5 +207,5 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	d.refused(http.StatusOK, "", func() (int, string) { // a row that is gone
 		return d.peer(api.CallCommandAck.Path, api.PeerAck{Sequence: 77, Found: "completed"})
 	})
-	assert.Equal(t, pattern(), r.content("vg_two/copy")[:rigSize])
+	assert.Equal(t, Pattern(), r.Content("vg_two/copy")[:RigSize])
 }

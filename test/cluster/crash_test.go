@@ -39,7 +39,7 @@ func vm1Runs(t *testing.T, c *Cluster) {
 
 func vm1Defined(t *testing.T, c *Cluster) {
 	t.Helper()
-	lvs(t, c, vm1)
+	AddVolumes(t, c, vm1)
 	xml := XML(vm1, UUID(1), Disk{Path: vm1})
 	for _, h := range c.Hosts {
 		_, err := h.Virt.Define(ctx, xml)
@@ -66,12 +66,12 @@ func moves(o fakevirt.MigrateOptions) func(*Cluster) error {
 	}
 }
 
-func nobody(qemu, qemu) bool { return false }
+func nobody(QEMU, QEMU) bool { return false }
 
-// runsOn lists the hosts where vm1 has a QEMU.
+// RunsOn lists the hosts where vm1 has a QEMU.
 func runsOn(c *Cluster) (hosts []string) {
-	for _, q := range c.alive() {
-		hosts = append(hosts, q.host.Name)
+	for _, q := range c.Alive() {
+		hosts = append(hosts, q.Host.Name)
 	}
 	return hosts
 }
@@ -108,7 +108,7 @@ func crashRows() []crashRow {
 		{"b", both, func(t *testing.T, c *Cluster) {
 			_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: vm1, Type: "raid1"})
 			require.NoError(t, err)
-			define(t, c.Hosts["kvm-a"], vm1, 1, Disk{Path: vm1})
+			Define(t, c.Hosts["kvm-a"], vm1, 1, Disk{Path: vm1})
 			c.Watch(Guest{Name: vm1, UUID: UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 			require.NoError(t, c.Hosts["kvm-a"].Virt.Start(ctx, vm1))
 		}, moves(fakevirt.MigrateOptions{}), notMoved},
@@ -133,11 +133,11 @@ func crashRows() []crashRow {
 func manyVolumes(t *testing.T, c *Cluster) {
 	t.Helper()
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
-	lvs(t, c, vm1, "base", "quorum")
+	AddVolumes(t, c, vm1, "base", "quorum")
 	_, err := c.SAN.AddLV("vg_two", san.LVSpec{Name: "data"})
 	require.NoError(t, err)
-	qcow2(t, c, vm1, "/dev/vg_san/base", "qcow2")
-	qcow2(t, c, "base", "", "")
+	MakeOverlay(t, c, vm1, "/dev/vg_san/base", "qcow2")
+	MakeOverlay(t, c, "base", "", "")
 	xml := XML(vm1, UUID(1), Disk{Path: vm1, Format: "qcow2"}, Disk{Path: "quorum", Extra: "<shareable/>"}, Disk{Path: "/dev/vg_two/data"})
 	_, err = c.Hosts["kvm-a"].Virt.Define(ctx, xml)
 	require.NoError(t, err)
@@ -156,16 +156,16 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 		c := NewWith(t, Options{
 			Hosts: []string{"kvm-a", "kvm-b"}, Memory: true, Timeout: 20 * time.Second, Patience: time.Minute,
 		})
-		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
+		c.Options.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
 			if d := c.Hosts[host].Daemon(); d != nil {
-				d.engine.Kick()
+				d.Engine.Kick()
 			}
 		}
 		for _, h := range c.Hosts {
 			h.StartDaemon()
 		}
 		r.begin(t, c)
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		require.Empty(t, c.Unsettled(ctx))
 
 		var mu sync.Mutex
@@ -191,12 +191,12 @@ func (r crashRow) crash(t *testing.T, victim string, at func(n int, p Point) boo
 		})
 		err := r.act(c)
 		time.Sleep(2 * time.Second) // it has been started again
-		c.awaitSettled(5 * time.Minute)
+		c.PollUnsettled(5 * time.Minute)
 		mu.Lock()
 		over = true
 		mu.Unlock()
 		time.Sleep(2 * time.Second) // it may have died just now, and a host without one counts as settled
-		c.awaitSettled(5 * time.Minute)
+		c.PollUnsettled(5 * time.Minute)
 		assert.Empty(t, c.Unsettled(ctx))
 		r.end(t, c, err)
 		if t.Failed() && died {
@@ -241,7 +241,7 @@ func TestCrashAtEveryLine(t *testing.T) {
 				}
 				// Two runs are not quite the same: what they came to at other places.
 				for range 3 {
-					for _, what := range sortedKeys(left) {
+					for _, what := range SortedKeys(left) {
 						if t.Failed() {
 							return
 						}

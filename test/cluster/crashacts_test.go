@@ -85,7 +85,7 @@ func hooksTwice(c *Cluster) error {
 	return moves(fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		switch s {
 		case fakevirt.StepPrepareHook, fakevirt.StepStartHook, fakevirt.StepStartedHook:
-			if r := b.hook(ctx, last); r.Code != 0 {
+			if r := b.Hook(ctx, last); r.Code != 0 {
 				return errors.New(r.Stderr)
 			}
 		default:

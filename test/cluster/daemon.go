@@ -23,22 +23,22 @@ type Daemon struct {
 	Node *node.Node
 
 	c       *Cluster
-	engine  *Engine
+	Engine  *Engine
 	routes  []api.PeerRoute // for a cluster without commands
-	stop    context.CancelFunc
-	done    chan struct{} // closed when its loop has ended
-	serving chan struct{} // closed when it accepts requests
-	dead    chan struct{} // closed by Kill
+	Stop    context.CancelFunc
+	Done    chan struct{} // closed when its loop has ended
+	Serving chan struct{} // closed when it accepts requests
+	Dead    chan struct{} // closed by Kill
 }
 
 // Launch starts the daemon without waiting for it.
 func (h *Host) Launch() *Daemon {
-	t := h.c.T
+	t := h.Cluster.T
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	d := &Daemon{
-		Host: h, c: h.c, stop: stop,
-		done: make(chan struct{}), serving: make(chan struct{}), dead: make(chan struct{}),
+		Host: h, c: h.Cluster, Stop: stop,
+		Done: make(chan struct{}), Serving: make(chan struct{}), Dead: make(chan struct{}),
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -57,11 +57,11 @@ func (h *Host) Launch() *Daemon {
 		}
 		return fits
 	}
-	if h.c.o.Memory {
+	if h.Cluster.Options.Memory {
 		d.Node.Registry.Yield = nil // without a database, there are no commands to interrupt
 	}
 	d.Node.Failover.Evaluate = d.Node.Supervisor.Evaluate
-	d.engine, d.routes = newEngine(d.Node.Engine), d.Node.PeerRoutes()
+	d.Engine, d.routes = newEngine(d.Node.Engine), d.Node.PeerRoutes()
 	h.daemon = d
 	h.node.Set(d.Node)
 	close(h.up)
@@ -71,13 +71,13 @@ func (h *Host) Launch() *Daemon {
 
 // run follows the start of virtlvmd: it loads the holds, drains the spool and then accepts requests.
 func (d *Daemon) run(ctx context.Context) {
-	defer close(d.done)
-	ctx = d.c.named(ctx, d.Host.Name+" daemon")
-	d.engine.Engine.Load(ctx)
+	defer close(d.Done)
+	ctx = d.c.Named(ctx, d.Host.Name+" daemon")
+	d.Engine.Engine.Load(ctx)
 	d.drainSpool(ctx)
-	close(d.serving)
-	go d.watchSpool(d.c.named(ctx, d.Host.Name+" spool"))
-	d.engine.Run(ctx, time.Minute)
+	close(d.Serving)
+	go d.watchSpool(d.c.Named(ctx, d.Host.Name+" spool"))
+	d.Engine.Run(ctx, time.Minute)
 }
 
 // watchSpool processes the events that hooks spool while the daemon runs.
@@ -88,7 +88,7 @@ func (d *Daemon) watchSpool(ctx context.Context) {
 		case <-d.after(pause):
 			d.alive()
 			if d.drainSpool(ctx) {
-				d.engine.Kick()
+				d.Engine.Kick()
 			}
 		case <-ctx.Done():
 			return
@@ -107,7 +107,7 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 		}
 		call := h.spool[0]
 		h.mu.Unlock()
-		d.engine.ReplaySpool(ctx, call)
+		d.Engine.ReplaySpool(ctx, call)
 		d.alive()
 		h.mu.Lock()
 		h.spool = h.spool[1:]
@@ -119,15 +119,15 @@ func (d *Daemon) drainSpool(ctx context.Context) (any bool) {
 // isAlive reports whether a process of this host exists. Its libvirtd and its LVM commands run in the test's process.
 func (d *Daemon) isAlive(pid int, start uint64) bool {
 	h := d.Host
-	switch _, program := h.processes.Load(run.Process{PID: pid, Start: start}); {
+	switch _, program := h.Processes.Load(run.Process{PID: pid, Start: start}); {
 	case program:
 		return true
-	case d.gone():
+	case d.Gone():
 		return false // lets a goroutine that waits for the process exit
 	case pid == os.Getpid():
 		return start == h.libvirtdStart()
 	case pid == orphanPID:
-		return h.orphan.Get()() != nil
+		return h.Orphan.Get()() != nil
 	}
 	return h.LVM.Alive(pid, start)
 }
@@ -139,7 +139,7 @@ func (h *Host) libvirtdStart() uint64 {
 }
 
 func (d *Daemon) find(argv []string) []run.Process {
-	if o := d.Host.orphan.Get()(); o != nil && equal(o, argv) {
+	if o := d.Host.Orphan.Get()(); o != nil && equal(o, argv) {
 		return []run.Process{{PID: orphanPID}}
 	}
 	return d.Host.LVM.Find(argv)
@@ -147,27 +147,27 @@ func (d *Daemon) find(argv []string) []run.Process {
 
 func (d *Daemon) after(pause time.Duration) <-chan time.Time {
 	switch {
-	case d.gone():
+	case d.Gone():
 		now := make(chan time.Time)
 		close(now)
 		return now
-	case d.c.o.After != nil:
-		return d.c.o.After(d, pause)
+	case d.c.Options.After != nil:
+		return d.c.Options.After(d, pause)
 	}
 	return time.After(pause)
 }
 
 // StartDaemon starts the daemon and waits for its first reconciliation.
 func (h *Host) StartDaemon() {
-	t := h.c.T
+	t := h.Cluster.T
 	t.Helper()
 	d := h.Launch()
 	require.Eventually(t, func() bool {
 		select {
-		case <-d.serving:
-			return d.gone() || d.engine.Status(context.Background()).Ready
+		case <-d.Serving:
+			return d.Gone() || d.Engine.Status(context.Background()).Ready
 		default:
-			return d.gone()
+			return d.Gone()
 		}
 	}, time.Minute, time.Millisecond)
 }
@@ -179,7 +179,7 @@ func (h *Host) StopDaemon() {
 		return
 	}
 	d.Kill()
-	<-d.done
+	<-d.Done
 	if d.Node.Store != nil {
 		_ = d.Node.Store.Close()
 	}
@@ -190,17 +190,18 @@ func (d *Daemon) Kill() {
 	h := d.Host
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if d.gone() {
+	if d.Gone() {
 		return
 	}
-	close(d.dead)
-	d.stop()
+	close(d.Dead)
+	d.Stop()
 	h.daemon, h.up = nil, make(chan struct{})
 }
 
-func (d *Daemon) gone() bool {
+// Gone reports whether the daemon has been killed.
+func (d *Daemon) Gone() bool {
 	select {
-	case <-d.dead:
+	case <-d.Dead:
 		return true
 	default:
 		return false
@@ -209,10 +210,10 @@ func (d *Daemon) gone() bool {
 
 // alive ends the goroutine if the daemon has been killed.
 func (d *Daemon) alive() {
-	if d.gone() {
+	if d.Gone() {
 		runtime.Goexit()
 	}
 }
 
-// savedDir is where libvirt keeps managed-save images.
-func (h *Host) savedDir() string { return filepath.Join(h.dir, "var/lib/libvirt/qemu/save") }
+// SavedDir is where libvirt keeps managed-save images.
+func (h *Host) SavedDir() string { return filepath.Join(h.Dir, "var/lib/libvirt/qemu/save") }

@@ -16,7 +16,7 @@ import (
 
 func prepareWith(h *Host, content string) api.HookVerdict {
 	call := hookCall(h, "prepare")
-	call.XML = []byte(vm1With(content))
+	call.XML = []byte(VM1With(content))
 	return h.Engine().Hook(ctx, call)
 }
 
@@ -45,18 +45,18 @@ func TestDeviceLocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, a := one(t)
-				lvs(t, c, "x", "base")
-				qcow2(t, c, "x", "/dev/vg_san/base", "raw")
+				AddVolumes(t, c, "x", "base")
+				MakeOverlay(t, c, "x", "/dev/vg_san/base", "raw")
 				require.Empty(t, prepareWith(a, tt.xml).Message)
 				assert.Equal(t, tt.modes, a.Mode("x")+" "+a.Mode("base"), "hook")
 				a.Engine().Hook(ctx, hookCall(a, "release"))
 				require.Equal(t, "un", a.Mode("x"))
 
-				define(t, a, "vm1", 1)
+				Define(t, a, "vm1", 1)
 				require.NoError(t, a.Virt.Start(ctx, "vm1"))
-				rewriteStatus(t, a, vm1With(tt.xml))
-				reconcile(a)
-				reconcile(a) // a header is readable only once its volume is active
+				RewriteStatus(t, a, VM1With(tt.xml))
+				Reconcile(a)
+				Reconcile(a) // a header is readable only once its volume is active
 				assert.Equal(t, tt.modes, a.Mode("x")+" "+a.Mode("base"), "adoption")
 				assert.Empty(t, a.Engine().Status(ctx).Problems)
 			})
@@ -81,7 +81,7 @@ func TestUnknownPoolWithActiveVolumeIsRefused(t *testing.T) {
 func TestUnmanagedGuestStartsWithoutLVM(t *testing.T) {
 	suite.Ordinary(t)
 	c, a := one(t)
-	fault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
+	AddFault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
 	assert.Empty(t, prepareWith(a, qcow2Drive("block", "dev='/dev/vg_plain/x'")).Message)
 }
 
@@ -89,10 +89,10 @@ func TestUnresolvedPathKeepsOpenVolume(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := two(t)
-		reconcile(a)
-		require.NoError(t, os.Symlink("loop", filepath.Join(a.dir, "loop")))
-		rewriteStatus(t, a, vm1With(qcow2Drive("block", "dev='/loop'")))
-		reconcile(a)
+		Reconcile(a)
+		require.NoError(t, os.Symlink("loop", filepath.Join(a.Dir, "loop")))
+		RewriteStatus(t, a, VM1With(qcow2Drive("block", "dev='/loop'")))
+		Reconcile(a)
 		assert.Equal(t, api.HoldCounts{Exclusive: 1}, a.Engine().Status(ctx).Holds)
 	})
 }
@@ -101,12 +101,12 @@ func TestLibvirtSnapshotPreventsMigration(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		_, a, _ := two(t)
-		rewriteStatus(t, a, vm1With(`<os><nvram>/var/vars.fd</nvram></os><devices><tpm><backend type='emulator'/></tpm>
+		RewriteStatus(t, a, VM1With(`<os><nvram>/var/vars.fd</nvram></os><devices><tpm><backend type='emulator'/></tpm>
 			<serial type='file'><source path='/var/log/x'/></serial>
 			<disk type='block'><driver cache='none'/><source dev='/dev/vg_san/vm1'/></disk></devices>`))
-		reconcile(a)
+		Reconcile(a)
 		assert.Empty(t, guestOf(t, a).CannotMigrate)
-		dir := filepath.Join(a.dir, "var/lib/libvirt/qemu/snapshot/vm1")
+		dir := filepath.Join(a.Dir, "var/lib/libvirt/qemu/snapshot/vm1")
 		require.NoError(t, os.MkdirAll(dir, 0o755))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "s.xml"), nil, 0o600))
 		assert.Regexp(t, "with snapshots", guestOf(t, a).CannotMigrate)

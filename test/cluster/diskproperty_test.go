@@ -36,27 +36,27 @@ func TestDiskProperty(t *testing.T) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			kind := []string{"thin", "luks", "raw"}[seed%3]
-			w := &diskWalk{diskModel: newDiskModel(newRig(t), kind), random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
+			w := &diskWalk{DiskModel: NewDiskModel(NewRig(t), kind), random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir()}
 			for range steps {
 				w.step()
-				w.verify()
+				w.Verify()
 			}
 			for _, b := range w.backups {
 				w.restore(b)
 			}
-			for len(w.snapshots) > 0 {
+			for len(w.Snapshots) > 0 {
 				name := w.anySnapshot()
-				w.revert(name)
-				w.delete(name)
-				w.verify()
+				w.Revert(name)
+				w.Delete(name)
+				w.Verify()
 			}
-			w.verifyClean()
+			w.VerifyClean()
 		})
 	}
 }
 
 type diskWalk struct {
-	*diskModel
+	*DiskModel
 	random  *rand.Rand
 	dir     string
 	done    []string      // the operations so far
@@ -70,7 +70,7 @@ type modelBackup struct {
 }
 
 func (w *diskWalk) step() {
-	layers, snapshots, backups := w.layerFiles("vm1"), len(w.snapshots), len(w.backups)
+	layers, snapshots, backups := w.LayerFiles("vm1"), len(w.Snapshots), len(w.backups)
 	type operation struct {
 		name     string
 		weight   int
@@ -79,17 +79,17 @@ func (w *diskWalk) step() {
 	}
 	var choices []operation
 	for _, op := range []operation{
-		{"snapshot", 5, snapshots < 6, func() { w.snapshot(fmt.Sprint("s", w.asked)) }},
-		{"revert", 2, snapshots > 0, func() { w.revert(w.anySnapshot()); w.tracked = false }},
-		{"delete", 2, snapshots > 0, func() { w.delete(w.anySnapshot()) }},
-		{"delete live", 2, snapshots > 0, func() { w.power(true); w.delete(w.anySnapshot()); w.power(false) }},
+		{"snapshot", 5, snapshots < 6, func() { w.Snapshot(fmt.Sprint("s", w.Asked)) }},
+		{"revert", 2, snapshots > 0, func() { w.Revert(w.anySnapshot()); w.tracked = false }},
+		{"delete", 2, snapshots > 0, func() { w.Delete(w.anySnapshot()) }},
+		{"delete live", 2, snapshots > 0, func() { w.SetPower(true); w.Delete(w.anySnapshot()); w.SetPower(false) }},
 		// The new space of a raw LUKS volume has undefined content.
-		{"resize", 1, len(w.want) < 4*rigSize && layers[0].Encryption.Format == "", w.grow},
-		{"compact", 1, layers[0].Format == storage.Qcow2, func() { w.completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume}) }},
+		{"resize", 1, len(w.Want) < 4*RigSize && layers[0].Encryption.Format == "", w.Grow},
+		{"compact", 1, layers[0].Format == storage.Qcow2, func() { w.Completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume}) }},
 		{"backup", 4, true, w.backUp},
 		{"prune", 1, backups > 1, w.prune},
 		{"restore", 1, backups > 0, func() { w.restore(w.backups[w.random.IntN(backups)]) }},
-		{"change host", 1, true, func() { w.a, w.b = w.b, w.a; w.power(true); w.power(false) }},
+		{"change host", 1, true, func() { w.A, w.B = w.B, w.A; w.SetPower(true); w.SetPower(false) }},
 	} {
 		if !slices.Contains(w.done, op.name) { // a short run should include every operation
 			op.weight += 20
@@ -100,10 +100,10 @@ func (w *diskWalk) step() {
 	}
 	for range w.random.IntN(3) {
 		length := 512 * (1 + w.random.IntN(1<<w.random.IntN(14)))
-		w.write(byte(max(0, w.random.IntN(300)-44)), 512*w.random.IntN((len(w.want)-length)/512+1), length)
+		w.Write(byte(max(0, w.random.IntN(300)-44)), 512*w.random.IntN((len(w.Want)-length)/512+1), length)
 	}
 	op := choices[w.random.IntN(len(choices))]
-	w.t.Logf("%s (%d layers)", op.name, len(layers))
+	w.T.Logf("%s (%d layers)", op.name, len(layers))
 	op.run()
 	w.done = append(w.done, op.name)
 	if strings.HasPrefix(op.name, "delete") && layers[len(layers)-1].Format == storage.Raw {
@@ -112,53 +112,53 @@ func (w *diskWalk) step() {
 }
 
 func (w *diskWalk) anySnapshot() string {
-	return slices.Sorted(maps.Keys(w.snapshots))[w.random.IntN(len(w.snapshots))]
+	return slices.Sorted(maps.Keys(w.Snapshots))[w.random.IntN(len(w.Snapshots))]
 }
 
 func (w *diskWalk) backUp() {
-	c := w.mustAsk(w.a, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir})
-	v := c.end()
-	require.Equal(w.t, command.Done, v.Outcome, v.Reason)
+	c := w.MustAsk(w.A, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir})
+	v := c.End()
+	require.Equal(w.T, command.Done, v.Outcome, v.Reason)
 	var b api.Backup
-	require.NoError(w.t, json.Unmarshal(c.result, &b))
+	require.NoError(w.T, json.Unmarshal(c.Result, &b))
 	if w.tracked {
-		require.Equal(w.t, "incremental", b.Type, b.Disks[0].Reason)
+		require.Equal(w.T, "incremental", b.Type, b.Disks[0].Reason)
 	}
-	w.tracked = w.layerFiles("vm1")[0].Format == storage.Qcow2
-	w.backups = append(w.backups, modelBackup{b.ID, slices.Clone(w.want)})
+	w.tracked = w.LayerFiles("vm1")[0].Format == storage.Qcow2
+	w.backups = append(w.backups, modelBackup{b.ID, slices.Clone(w.Want)})
 }
 
 func (w *diskWalk) prune() {
 	w.backups = w.backups[1+w.random.IntN(len(w.backups)-1):]
-	w.completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: w.dir, Keep: len(w.backups)})
+	w.Completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: w.dir, Keep: len(w.backups)})
 }
 
 // restore restores to a thin volume, because a raw one is rounded up to whole extents.
 func (w *diskWalk) restore(b modelBackup) {
-	name := fmt.Sprint("restored", w.asked)
-	w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Backup: b.id, Name: name, Thin: true})
-	w.compare(name, b.want)
+	name := fmt.Sprint("restored", w.Asked)
+	w.Completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Backup: b.id, Name: name, Thin: true})
+	w.Compare(name, b.want)
 }
 
 // A restore replaces the disk of a guest. The snapshots of the previous disk must remain usable.
 func TestRestoreOfAGuestWithSnapshots(t *testing.T) {
 	suite.Ordinary(t)
-	w := &diskWalk{diskModel: newDiskModel(newRig(t), "raw"), dir: t.TempDir()}
-	w.snapshot("one")
+	w := &diskWalk{DiskModel: NewDiskModel(NewRig(t), "raw"), dir: t.TempDir()}
+	w.Snapshot("one")
 	w.backUp()
-	w.write(1, 512, 4096)
-	w.snapshot("two")
+	w.Write(1, 512, 4096)
+	w.Snapshot("two")
 	w.backUp()
-	w.write(2, 0, 4096)
-	w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Thin: true})
-	w.want = slices.Clone(w.backups[1].want)
-	w.verify()
-	w.snapshot("restored")
-	w.delete("two")
-	w.verify()
+	w.Write(2, 0, 4096)
+	w.Completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir, Thin: true})
+	w.Want = slices.Clone(w.backups[1].want)
+	w.Verify()
+	w.Snapshot("restored")
+	w.Delete("two")
+	w.Verify()
 	for _, name := range []string{"one", "restored"} {
-		w.revert(name)
-		w.verify()
+		w.Revert(name)
+		w.Verify()
 	}
 }
 
@@ -167,18 +167,18 @@ func TestGuestCommandsTakeRetainedLocks(t *testing.T) {
 	suite.Ordinary(t)
 	for name, run := range map[string]func(*diskWalk){
 		"backup":  (*diskWalk).backUp,
-		"restore": func(w *diskWalk) { w.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir}) },
-		"revert":  func(w *diskWalk) { w.revert("one") },
-		"delete":  func(w *diskWalk) { w.delete("one") },
+		"restore": func(w *diskWalk) { w.Completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: w.dir}) },
+		"revert":  func(w *diskWalk) { w.Revert("one") },
+		"delete":  func(w *diskWalk) { w.Delete("one") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &diskWalk{diskModel: newDiskModel(newRig(t), "thin"), dir: t.TempDir()}
-			w.snapshot("one")
+			w := &diskWalk{DiskModel: NewDiskModel(NewRig(t), "thin"), dir: t.TempDir()}
+			w.Snapshot("one")
 			w.backUp()
-			top := w.layerFiles("vm1")[0].Volume
-			_, err := w.a.Node().Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{top}, To: "kvm-b"}, "test")
+			top := w.LayerFiles("vm1")[0].Volume
+			_, err := w.A.Node().Locks.Transfer(ctx, api.TransferRequest{Volumes: []string{top}, To: "kvm-b"}, "test")
 			require.NoError(t, err)
-			require.Equal(t, "ex", w.state(w.b, top))
+			require.Equal(t, "ex", w.State(w.B, top))
 			run(w)
 		})
 	}

@@ -21,147 +21,147 @@ import (
 )
 
 // populate creates two linked clones of a template. vm1 runs on kvm-a, is registered, and has two snapshots. vm2 runs on kvm-b.
-func (s *backupSim) populate() {
-	s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/base", Size: 1 << 20, Thin: true})
-	s.must(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/base"})
-	for i, h := range []*Host{s.a, s.b} {
+func populate(s *BackupSim) {
+	s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/base", Size: 1 << 20, Thin: true})
+	s.Must(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/base"})
+	for i, h := range []*Host{s.A, s.B} {
 		name := fmt.Sprint("vm", i+1)
-		s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + name, Backing: "vg_san/base", Thin: true})
-		define(s.t, h, name, i+1, Disk{Path: name, Format: "qcow2"})
-		require.NoError(s.t, h.Virt.Start(ctx, name))
+		s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + name, Backing: "vg_san/base", Thin: true})
+		Define(s.T, h, name, i+1, Disk{Path: name, Format: "qcow2"})
+		require.NoError(s.T, h.Virt.Start(ctx, name))
 		s.Write(h.Name, name, "vda", 0, 1)
 	}
-	s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+	s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 	for i, name := range []string{"one", "two"} {
-		s.must(api.KindSnapshotCreate, ofVM1(name))
-		s.Write("kvm-a", "vm1", "vda", int64(i+1)*clusterBytes, byte(i+2))
+		s.Must(api.KindSnapshotCreate, SnapshotOfVM1(name))
+		s.Write("kvm-a", "vm1", "vda", int64(i+1)*ClusterBytes, byte(i+2))
 	}
 }
 
-// reads starts a guest if necessary, and checks its first clusters and that it is linked to the template in a VG.
-func (s *backupSim) reads(guest, vg string, want ...byte) {
-	s.t.Helper()
+// guestReads starts a guest if necessary, and checks its first clusters and that it is linked to the template in a VG.
+func guestReads(s *BackupSim, guest, vg string, want ...byte) {
+	s.T.Helper()
 	started := s.Submit("kvm-b", api.KindGuestStart, api.StartArgs{Guest: guest})
 	for host, h := range s.Observe().Hosts {
 		for _, dom := range h.Running {
 			if layers := dom.Disks[0].Layers; dom.Name == guest {
-				assert.Equal(s.t, vg+"/base", layers[len(layers)-1].Volume)
-				assert.Contains(s.t, s.tags(layers[0].Volume), model.TagThin)
+				assert.Equal(s.T, vg+"/base", layers[len(layers)-1].Volume)
+				assert.Contains(s.T, s.Tags(layers[0].Volume), model.TagThin)
 				args := []string{"qemu-io", "-r"}
 				for i, value := range want {
-					args = append(args, "-c", fmt.Sprintf("read -P %d %d 512", value, i*clusterBytes))
+					args = append(args, "-c", fmt.Sprintf("read -P %d %d 512", value, i*ClusterBytes))
 				}
-				s.asQEMU(s.layersOn(s.c.Hosts[host], guest, "vda"), args...)
+				s.AsQEMU(s.LayersOn(s.Cluster.Hosts[host], guest, "vda"), args...)
 				return
 			}
 		}
 	}
-	s.t.Fatalf("%s does not run: %s", guest, started.Error)
+	s.T.Fatalf("%s does not run: %s", guest, started.Error)
 }
 
 // checkPopulation expects everything in one VG, and reverts to each snapshot.
-func (s *backupSim) checkPopulation(vg string) {
-	s.t.Helper()
-	for name := range s.volumes() {
-		assert.True(s.t, strings.HasPrefix(name, vg+"/") && !strings.HasSuffix(name, model.InterimSuffix), name)
+func checkPopulation(s *BackupSim, vg string) {
+	s.T.Helper()
+	for name := range s.Volumes() {
+		assert.True(s.T, strings.HasPrefix(name, vg+"/") && !strings.HasSuffix(name, model.InterimSuffix), name)
 	}
-	s.reads("vm2", vg, 1, 0, 0)
-	s.reads("vm1", vg, 1, 2, 3)
+	guestReads(s, "vm2", vg, 1, 0, 0)
+	guestReads(s, "vm1", vg, 1, 2, 3)
 	for i, name := range []string{"one", "two"} {
-		s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
-		s.must(api.KindSnapshotRevert, ofVM1(name))
-		s.reads("vm1", vg, 1, byte(2*i), 0)
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		s.Must(api.KindSnapshotRevert, SnapshotOfVM1(name))
+		guestReads(s, "vm1", vg, 1, byte(2*i), 0)
 	}
 }
 
 func TestReplaceVolumeGroup(t *testing.T) {
 	suite.Ordinary(t)
 	for _, running := range []bool{true, false} {
-		withBackupSim(t, func(t *testing.T, s *backupSim) {
-			s.populate()
-			s.volume("vg_san", "unattached", rigSize)
-			s.setPolicy(api.BackupPolicySetArgs{})
-			require.Empty(t, s.backUp().Error)
+		WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+			populate(s)
+			s.AddVolume("vg_san", "unattached", RigSize)
+			s.SetPolicy(api.BackupPolicySetArgs{})
+			require.Empty(t, s.BackUp().Error)
 			if !running {
-				s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+				s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
 			}
 			assert.Contains(t, s.Submit("kvm-b", api.KindVGRemove, api.VGArgs{VG: "vg_san"}).Error, "still has volumes")
 			for range 2 {
-				assert.NotContains(t, s.must(api.KindVGEvacuate, evacuateSAN).Outcome, "warning")
+				assert.NotContains(t, s.Must(api.KindVGEvacuate, EvacuateSAN).Outcome, "warning")
 			}
-			assert.Contains(t, s.Submit("kvm-b", api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rigSize}).Error, "--reopen")
-			assert.Contains(t, s.must(api.KindVGRemove, api.VGArgs{VG: "vg_san"}).Outcome, "global lock is in vg_two")
-			assert.Contains(t, s.backUp().Outcome, "created incremental backup")
-			assert.Equal(t, "nightly", s.status()["vm1"].Policy)
-			s.checkPopulation("vg_two")
+			assert.Contains(t, s.Submit("kvm-b", api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: RigSize}).Error, "--reopen")
+			assert.Contains(t, s.Must(api.KindVGRemove, api.VGArgs{VG: "vg_san"}).Outcome, "global lock is in vg_two")
+			assert.Contains(t, s.BackUp().Outcome, "created incremental backup")
+			assert.Equal(t, "nightly", s.Status()["vm1"].Policy)
+			checkPopulation(s, "vg_two")
 		})
 	}
 }
 
 func TestReduceKeepsNames(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.populate()
-		before := sortedKeys(s.volumes())
-		s.must(api.KindVGExtend, extendSAN)
-		s.must(api.KindVGReduce, extendSAN)
-		s.must(api.KindVolumeCompact, api.CompactArgs{Volume: "vg_san/vm2"})
-		assert.Equal(t, before, sortedKeys(s.volumes()))
-		s.checkPopulation("vg_san")
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		populate(s)
+		before := SortedKeys(s.Volumes())
+		s.Must(api.KindVGExtend, ExtendSAN)
+		s.Must(api.KindVGReduce, ExtendSAN)
+		s.Must(api.KindVolumeCompact, api.CompactArgs{Volume: "vg_san/vm2"})
+		assert.Equal(t, before, SortedKeys(s.Volumes()))
+		checkPopulation(s, "vg_san")
 	})
 }
 
 func TestReduceKeepsWhatAMoveHasLeft(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
-		s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"})
-		require.Contains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
-		original, err := s.c.SAN.Volume("vg_san", "vm1")
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		s.Must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"})
+		require.Contains(t, s.Tags("vg_san/vm1"), model.TagSuperseded)
+		original, err := s.Cluster.SAN.Volume("vg_san", "vm1")
 		require.NoError(t, err)
-		content := s.content("vg_san/vm1")
-		s.must(api.KindVGExtend, extendSAN)
-		s.array.edit(spareLUN, func(l *arrayLUN) { l.residents = []string{original.LVUUID} })
+		content := s.Content("vg_san/vm1")
+		s.Must(api.KindVGExtend, ExtendSAN)
+		s.Array.Edit(SpareLUN, func(l *ArrayLUN) { l.Residents = []string{original.LVUUID} })
 
-		s.must(api.KindVGReduce, extendSAN)
+		s.Must(api.KindVGReduce, ExtendSAN)
 
-		assert.Empty(t, s.lun(spareLUN).pv.VG)
-		assert.Contains(t, s.tags("vg_san/vm1"), model.TagSuperseded)
-		assert.Equal(t, content, s.content("vg_san/vm1"))
-		assert.True(t, s.exists("vg_two/vm1"))
+		assert.Empty(t, s.LUN(SpareLUN).PV.VG)
+		assert.Contains(t, s.Tags("vg_san/vm1"), model.TagSuperseded)
+		assert.Equal(t, content, s.Content("vg_san/vm1"))
+		assert.True(t, s.Exists("vg_two/vm1"))
 	})
 }
 
 func TestGuestMoveTakesItsImagesAlong(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.populate()
-		assert.Contains(t, s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}).Outcome, "the record is in vg_two")
-		s.reads("vm1", "vg_san", 1, 2, 3)
-		s.must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm2", ToVG: "vg_two", Backing: true})
-		s.reads("vm2", "vg_two", 1, 0, 0)
-		s.must(api.KindVGEvacuate, evacuateSAN)
-		s.checkPopulation("vg_two")
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		populate(s)
+		assert.Contains(t, s.Must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}).Outcome, "the record is in vg_two")
+		guestReads(s, "vm1", "vg_san", 1, 2, 3)
+		s.Must(api.KindGuestMove, api.GuestMoveArgs{Guest: "vm2", ToVG: "vg_two", Backing: true})
+		guestReads(s, "vm2", "vg_two", 1, 0, 0)
+		s.Must(api.KindVGEvacuate, EvacuateSAN)
+		checkPopulation(s, "vg_two")
 	})
 }
 
 func TestEvacuationNamesWhatStays(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.populate()
-		require.NoError(t, s.c.SAN.ResizeVG("vg_two", 260<<20-lunSize))
-		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, evacuateSAN).Error, "not enough free space in volume group vg_two")
-		require.NoError(t, s.c.SAN.ResizeVG("vg_two", lunSize))
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		populate(s)
+		require.NoError(t, s.Cluster.SAN.ResizeVG("vg_two", 260<<20-LUNSize))
+		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, EvacuateSAN).Error, "not enough free space in volume group vg_two")
+		require.NoError(t, s.Cluster.SAN.ResizeVG("vg_two", LUNSize))
 
-		require.NoError(t, s.b.Virt.ManagedSave(ctx, "vm2"))
-		assert.Regexp(t, "vg_san/vm2 .*managed-save", s.Submit("kvm-a", api.KindVGEvacuate, evacuateSAN).Error)
-		s.reads("vm1", "vg_two", 1, 2, 3)
-		s.reads("vm2", "vg_san", 1, 0, 0)
-		require.Empty(t, s.Submit("kvm-b", api.KindGuestMigrate, migrateArgs).Error)
-		require.Empty(t, s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm2", Dir: s.dir}).Error)
-		s.must(api.KindVGEvacuate, evacuateSAN)
-		s.checkPopulation("vg_two")
+		require.NoError(t, s.B.Virt.ManagedSave(ctx, "vm2"))
+		assert.Regexp(t, "vg_san/vm2 .*managed-save", s.Submit("kvm-a", api.KindVGEvacuate, EvacuateSAN).Error)
+		guestReads(s, "vm1", "vg_two", 1, 2, 3)
+		guestReads(s, "vm2", "vg_san", 1, 0, 0)
+		require.Empty(t, s.Submit("kvm-b", api.KindGuestMigrate, MigrateArgs).Error)
+		require.Empty(t, s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm2", Dir: s.Dir}).Error)
+		s.Must(api.KindVGEvacuate, EvacuateSAN)
+		checkPopulation(s, "vg_two")
 	})
 }
 
@@ -178,16 +178,16 @@ func TestRelocationCrashes(t *testing.T) {
 		for at, hit := stride, true; hit; at += stride {
 			hit = false
 			t.Run(fmt.Sprint(fault, " at ", at), func(t *testing.T) {
-				withBackupSim(t, func(_ *testing.T, s *backupSim) {
-					s.populate()
+				WithBackupSim(t, func(_ *testing.T, s *BackupSim) {
+					populate(s)
 					if fault == "host, stopped guest" {
-						s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+						s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
 					}
-					written := s.crashRelocation(at, fault != "daemon")
-					if hit = s.kill.hit != ""; hit {
-						s.must(api.KindVGEvacuate, evacuateSAN)
-						s.reads("vm1", "vg_two", 1, 2, 3, written)
-						s.checkPopulation("vg_two")
+					written := crashRelocation(s, at, fault != "daemon")
+					if hit = s.Kill.Hit != ""; hit {
+						s.Must(api.KindVGEvacuate, EvacuateSAN)
+						guestReads(s, "vm1", "vg_two", 1, 2, 3, written)
+						checkPopulation(s, "vg_two")
 					}
 				})
 			})
@@ -196,66 +196,66 @@ func TestRelocationCrashes(t *testing.T) {
 }
 
 // crashRelocation returns the value of vm1's fourth cluster.
-func (s *backupSim) crashRelocation(at int, powerCut bool) (written byte) {
+func crashRelocation(s *BackupSim, at int, powerCut bool) (written byte) {
 	top := path.Base(s.Observe().Hosts["kvm-a"].Defined[0].Disks[0].Layers[0].Volume)
-	s.stop[s.a]()
-	s.kill = &killer{}
-	s.mortal()
-	w := s.mustAsk(s.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Backing: true})
+	s.StopLoops[s.A]()
+	s.Kill = &Killer{}
+	s.MakeMortal()
+	w := s.MustAsk(s.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Backing: true})
 	if powerCut {
-		w.restart = func() {
-			s.jobs["kvm-a"].Wait()
+		w.Restart = func() {
+			s.Jobs["kvm-a"].Wait()
 			s.Fail("kvm-a")
-			if err := s.b.Virt.Start(ctx, "vm1"); err == nil {
+			if err := s.B.Virt.Start(ctx, "vm1"); err == nil {
 				written = 4
-				s.Write("kvm-b", "vm1", "vda", 3*clusterBytes, written)
+				s.Write("kvm-b", "vm1", "vda", 3*ClusterBytes, written)
 			} else {
-				s.t.Log("refused:", err)
+				s.T.Log("refused:", err)
 			}
-			s.a.PowerOn()
-			s.a.StartDaemon()
+			s.A.PowerOn()
+			s.A.StartDaemon()
 			time.Sleep(20 * time.Second)
 		}
 	}
-	w.tick = func(command.Status) { time.Sleep(time.Second) }
-	s.kill.arm(at, "", true)
+	w.Tick = func(command.Status) { time.Sleep(time.Second) }
+	s.Kill.Arm(at, "", true)
 	var v command.Verdict
-	for n := 0; n < 20 && (v.Outcome != done && v.Outcome != notDone); n++ {
-		if v = w.tries(1); s.kill.isDead() {
+	for n := 0; n < 20 && (v.Outcome != command.Done && v.Outcome != command.NotDone); n++ {
+		if v = w.Tries(1); s.Kill.IsDead() {
 			v = command.Verdict{}
-			w.die()
+			w.Die()
 		}
 	}
-	s.kill.arm(0, "", false)
-	s.t.Logf("killed after %s: %s: %s", s.kill.hit, v.Outcome, v.Reason)
-	s.a.StopDaemon()
-	s.launch(s.a)
-	if v.Outcome == notYet || strings.Contains(v.Reason, "check both") { // the manual's remedy for a failure at the pivot
-		require.True(s.t, powerCut)
-		require.Regexp(s.t, "virtlvm.(pivot|superseded)", s.kill.hit)
-		require.NoError(s.t, s.a.Engine().ReleaseHolds(ctx, w.c.Key))
-		require.NoError(s.t, s.Run("kvm-a", "", "lvchange", "--deltag", model.TagSuperseded, "vg_san/"+top))
-		s.must(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/" + top})
+	s.Kill.Arm(0, "", false)
+	s.T.Logf("killed after %s: %s: %s", s.Kill.Hit, v.Outcome, v.Reason)
+	s.A.StopDaemon()
+	s.Launch(s.A)
+	if v.Outcome == command.NotYet || strings.Contains(v.Reason, "check both") { // the manual's remedy for a failure at the pivot
+		require.True(s.T, powerCut)
+		require.Regexp(s.T, "virtlvm.(pivot|superseded)", s.Kill.Hit)
+		require.NoError(s.T, s.A.Engine().ReleaseHolds(ctx, w.Command.Key))
+		require.NoError(s.T, s.Run("kvm-a", "", "lvchange", "--deltag", model.TagSuperseded, "vg_san/"+top))
+		s.Must(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/" + top})
 	}
 	return written
 }
 
 func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		for name, backing := range map[string]string{"base": "", "mid": "/dev/vg_san/base", "top": "/dev/vg_san/mid"} {
-			s.volume("vg_san", name, rigSize)
-			image := s.data("vg_san/" + name)
-			if qemuTool(t, "qemu-img", "create", "-f", "qcow2", image, "1M"); backing != "" {
-				qemuTool(t, "qemu-img", "rebase", "-u", "-F", "qcow2", "-b", backing, image)
+			s.AddVolume("vg_san", name, RigSize)
+			image := s.Data("vg_san/" + name)
+			if QEMUTool(t, "qemu-img", "create", "-f", "qcow2", image, "1M"); backing != "" {
+				QEMUTool(t, "qemu-img", "rebase", "-u", "-F", "qcow2", "-b", backing, image)
 			}
-			require.NoError(t, os.Truncate(image, rigSize))
+			require.NoError(t, os.Truncate(image, RigSize))
 		}
 		// Former data behind the image. The base is copied as a qcow2 backing image, and later verified as a raw volume.
-		qemuTool(t, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P 9 %d 512", rigSize-512), s.data("vg_san/base"))
-		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, evacuateSAN).Error, "vg_san/base (vg_san/mid has no known format")
+		QEMUTool(t, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P 9 %d 512", RigSize-512), s.Data("vg_san/base"))
+		assert.Contains(t, s.Submit("kvm-a", api.KindVGEvacuate, EvacuateSAN).Error, "vg_san/base (vg_san/mid has no known format")
 		require.NoError(t, s.Run("kvm-a", "", "lvchange", "--addtag", model.TagFormat+"qcow2", "vg_san/mid", "vg_two/top"))
-		s.must(api.KindVGEvacuate, evacuateSAN)
+		s.Must(api.KindVGEvacuate, EvacuateSAN)
 		chain, err := s.Observe().Chain(admin.Disk{Layers: []admin.Layer{{Volume: "vg_two/top", Format: "qcow2"}}})
 		require.NoError(t, err)
 		assert.Equal(t, "vg_two/base", chain[2].Volume)
@@ -264,11 +264,11 @@ func TestEvacuationSparesAnUndeclaredChain(t *testing.T) {
 
 func TestCancelledMovesCanBeRepeated(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		cancelAndRepeat := func(kind string, args any) {
 			doc, err := json.Marshal(args)
 			require.NoError(t, err)
-			m := s.a.Node().Commands()
+			m := s.A.Node().Commands()
 			c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
 			require.NoError(t, err)
 			time.Sleep(time.Millisecond) // a step is waiting for its job
@@ -278,13 +278,13 @@ func TestCancelledMovesCanBeRepeated(t *testing.T) {
 			c, err = m.View(ctx, c.ID, false)
 			require.NoError(t, err)
 			assert.Regexp(t, "cancelled.*repeat the command", c.Error)
-			assert.NotEqual(t, "u--", s.lun(spareLUN).pv.Attr, "the LUN stays closed")
-			s.must(kind, args)
+			assert.NotEqual(t, "u--", s.LUN(SpareLUN).PV.Attr, "the LUN stays closed")
+			s.Must(kind, args)
 		}
-		s.populate()
-		s.must(api.KindVGExtend, extendSAN)
-		cancelAndRepeat(api.KindVGReduce, extendSAN)
-		cancelAndRepeat(api.KindVGEvacuate, evacuateSAN)
-		s.checkPopulation("vg_two")
+		populate(s)
+		s.Must(api.KindVGExtend, ExtendSAN)
+		cancelAndRepeat(api.KindVGReduce, ExtendSAN)
+		cancelAndRepeat(api.KindVGEvacuate, EvacuateSAN)
+		checkPopulation(s, "vg_two")
 	})
 }

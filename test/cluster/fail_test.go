@@ -19,8 +19,8 @@ import (
 func one(t *testing.T) (*Cluster, *Host) {
 	t.Helper()
 	c := New(t, "kvm-a")
-	lvs(t, c, "vm1")
-	define(t, c.Hosts["kvm-a"], "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, c.Hosts["kvm-a"], "vm1", 1, Disk{Path: "vm1"})
 	return c, c.Hosts["kvm-a"]
 }
 
@@ -56,17 +56,17 @@ func TestToolsMisbehave(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				c, h := one(t)
-				id := fault(t, c, f.Fault)
+				id := AddFault(t, c, f.Fault)
 				if f.text == "" {
 					require.NoError(t, h.Virt.Start(ctx, "vm1"))
 					assert.Equal(t, f.left, h.Mode("vm1"))
 					return
 				}
 				refused(t, h, f.text)
-				require.Eventually(t, func() bool { return h.Mode("vm1") == f.left }, patience, 10*time.Millisecond, "nothing is left half-activated")
+				require.Eventually(t, func() bool { return h.Mode("vm1") == f.left }, Patience, 10*time.Millisecond, "nothing is left half-activated")
 				require.NoError(t, c.SAN.ClearFaults(id))
 				h.Engine().Kick()
-				settled(t, h)
+				AwaitSettled(t, h)
 				assert.False(t, h.LVM.Active("vg_san", "vm1"))
 				require.NoError(t, h.Virt.Start(ctx, "vm1"), "and then it works")
 				assert.Equal(t, "ex", h.Mode("vm1"))
@@ -83,7 +83,7 @@ func ended(t *testing.T, h *Host) {
 		h.Engine().Kick()
 		open, err := h.Store().OpenCommands(ctx)
 		return err == nil && len(open) == 0
-	}, patience, 20*time.Millisecond, "every command ends in a final state")
+	}, Patience, 20*time.Millisecond, "every command ends in a final state")
 }
 
 func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
@@ -93,11 +93,11 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "vg_two"}))
 		_, err := c.SAN.AddLV("vg_two", san.LVSpec{Name: "other"})
 		require.NoError(t, err)
-		define(t, h, "vm2", 2, Disk{Path: "/dev/vg_two/other"})
-		lvs(t, c, "vm3")
-		define(t, h, "vm3", 3, Disk{Path: "vm3"})
+		Define(t, h, "vm2", 2, Disk{Path: "/dev/vg_two/other"})
+		AddVolumes(t, c, "vm3")
+		Define(t, h, "vm3", 3, Disk{Path: "vm3"})
 		require.NoError(t, h.Virt.Start(ctx, "vm3"))
-		id := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
+		id := AddFault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
 
 		refused(t, h, "timed out and is still running")
 		began := time.Now()
@@ -107,7 +107,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		assert.Contains(t, h.Engine().Status(ctx).VGs[1].Stuck+h.Engine().Status(ctx).VGs[0].Stuck, "has been running for")
 
 		// Of what ends there meanwhile is not known that it is off.
-		before := h.now()
+		before := h.Now()
 		require.NoError(t, h.Virt.Destroy(ctx, "vm3"))
 		var pending []string
 		for _, u := range h.Engine().Status(ctx).Pending {
@@ -121,7 +121,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		assert.Contains(t, pending, "vg_san/vm3")
 
 		require.NoError(t, c.SAN.ClearFaults(id))
-		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, patience, 20*time.Millisecond, "when the command ends it goes on by itself")
+		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, Patience, 20*time.Millisecond, "when the command ends it goes on by itself")
 		ended(t, h)
 	})
 }
@@ -132,11 +132,11 @@ func TestStuckByTwoCommands(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
-		id := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
+		id := AddFault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvchange", Match: "vg_san/vm1", Times: 1})
 		started := make(chan error, 1)
 		go func() { started <- h.Virt.Start(ctx, "vm1") }()
 		time.Sleep(time.Second)
-		reads := fault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvs", Times: 1})
+		reads := AddFault(t, c, san.Fault{Kind: san.FaultHang, Stuck: true, Tool: "lvs", Times: 1})
 		_, err := h.Engine().Lookup(ctx, "vg_san/vm1")
 		require.Equal(t, api.KindUnknown, api.KindOf(err), "%v", err)
 		require.Error(t, <-started)
@@ -146,7 +146,7 @@ func TestStuckByTwoCommands(t *testing.T) {
 		require.ErrorContains(t, err, "vg_san is stuck: 'lvchange -aey vg_san/vm1'")
 
 		require.NoError(t, c.SAN.ClearFaults(id))
-		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, patience, 20*time.Millisecond)
+		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, Patience, 20*time.Millisecond)
 		ended(t, h)
 	})
 }
@@ -155,7 +155,7 @@ func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
 	suite.Ordinary(t)
 	c, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Tool: "lvchange", Match: "-an"})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultUnlock, Tool: "lvchange", Match: "-an"})
 	require.NoError(t, h.Virt.Destroy(ctx, "vm1"), "a stop is never refused")
 	assert.Equal(t, "ex", h.Mode("vm1"))
 	s := h.Engine().Status(ctx)
@@ -164,7 +164,7 @@ func TestFailedUnlockIsNotCalledReleased(t *testing.T) {
 	assert.Equal(t, "lock without dm", s.Pending[0].Actual)
 	assert.Contains(t, s.Pending[0].Reason, "could not be released")
 	require.NoError(t, c.SAN.ClearFaults(id))
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "un", h.Mode("vm1"))
 }
 
@@ -188,7 +188,7 @@ func TestOpenVolumeIsKept(t *testing.T) {
 	require.Len(t, s.Pending, 1)
 	assert.WithinDuration(t, since, s.Pending[0].Since, time.Minute)
 	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 1))
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "un", h.Mode("vm1"))
 }
 
@@ -210,7 +210,7 @@ func TestLockdDown(t *testing.T) {
 	assert.Contains(t, s.Pending[0].Actual, "orphaned lock")
 	assert.Contains(t, s.Pending[0].Reason, "--adopt 1")
 	require.NoError(t, h.LVM.StartLvmlockd(true))
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "un", h.Mode("vm1"))
 }
 
@@ -248,10 +248,10 @@ func TestUnknownStatusFileKeepsEverything(t *testing.T) {
 	good, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, []byte("<future><shape/></future>"), 0o600))
-	h.qemus.EndAll() // even though no QEMU is to be seen
-	h.c.Advance(10 * time.Minute)
+	h.Qemus.EndAll() // even though no QEMU is to be seen
+	h.Cluster.Advance(10 * time.Minute)
 	h.Engine().Kick()
-	require.Eventually(t, func() bool { return len(h.Engine().Status(ctx).Problems) > 0 }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return len(h.Engine().Status(ctx).Problems) > 0 }, Patience, 5*time.Millisecond)
 	assert.Contains(t, h.Engine().Status(ctx).Problems[0], "its guest is assumed to be running")
 	assert.Equal(t, "ex", h.Mode("vm1"), "unknown is never gone")
 	require.NoError(t, os.WriteFile(path, good, 0o600))
@@ -261,9 +261,9 @@ func TestDatabaseUnwritable(t *testing.T) {
 	suite.Ordinary(t)
 	_, h := one(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	lvs(t, h.c, "vm2")
-	define(t, h, "vm2", 2, Disk{Path: "vm2"})
-	h.breakDatabase(t)
+	AddVolumes(t, h.Cluster, "vm2")
+	Define(t, h, "vm2", 2, Disk{Path: "vm2"})
+	h.BreakDatabase(t)
 	err := h.Virt.Start(ctx, "vm2")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "the journal")
@@ -271,11 +271,11 @@ func TestDatabaseUnwritable(t *testing.T) {
 	assert.NotEqual(t, "ok", h.Engine().Status(ctx).Database)
 	require.NoError(t, h.Virt.Destroy(ctx, "vm1"), "a guest that stops is released all the same")
 	assert.Equal(t, "un", h.Mode("vm1"))
-	h.mendDatabase(t)
+	h.MendDatabase(t)
 	require.NoError(t, h.Virt.Start(ctx, "vm2"))
 	h.StopDaemon()
 	h.StartDaemon()
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "ex", h.Mode("vm2"))
 	assert.Equal(t, 1, h.Engine().Status(ctx).Holds.Exclusive)
 }
@@ -287,7 +287,7 @@ func TestDatabaseLost(t *testing.T) {
 			_, h := one(t)
 			require.NoError(t, h.Virt.Start(ctx, "vm1"))
 			h.StopDaemon()
-			db := filepath.Join(h.dir, "state", "virtlvm.db")
+			db := filepath.Join(h.Dir, "state", "virtlvm.db")
 			require.NoError(t, os.Remove(db))
 			_ = os.Remove(db + "-wal")
 			if how == "corrupt" {
@@ -309,7 +309,7 @@ func TestBadDomains(t *testing.T) {
 	for name, xml := range map[string]string{
 		"empty": "", "truncated": "<domain type='kvm'><name>vm1</na", "not XML": "\xff\xfe\x00", "entities": "<!DOCTYPE d [<!ENTITY x 'y'>]><domain><name>&x;</name></domain>",
 	} {
-		call := api.HookCall{Guest: "vm 1\n-x", Op: "prepare", SubOp: "begin", Extra: "-", XML: []byte(xml), Stamp: h.stamp()}
+		call := api.HookCall{Guest: "vm 1\n-x", Op: "prepare", SubOp: "begin", Extra: "-", XML: []byte(xml), Stamp: h.Stamp()}
 		v := h.Engine().Hook(ctx, call)
 		assert.False(t, v.Allow, name)
 		assert.Contains(t, v.Message, `cannot start "vm 1\n-x": `)

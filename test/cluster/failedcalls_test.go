@@ -41,7 +41,7 @@ var callSample = map[string]string{
 // warn, or store the same as without the fault.
 func TestFailedCalls(t *testing.T) {
 	suite.Ordinary(t)
-	for _, kind := range sortedKeys(all.All(deps.Deps{})) {
+	for _, kind := range SortedKeys(all.All(deps.Deps{})) {
 		match := *failedCalls
 		if match == "" {
 			match = callSample[kind]
@@ -83,8 +83,8 @@ type callSweep struct {
 	outcomes map[string]int
 }
 
-func (s *callSweep) onNewHosts(submit func(*adminSim, admin.Request)) {
-	story, err := onSimulatedHosts(s.t, s.seed, func(sim *adminSim, site admin.Site) error {
+func (s *callSweep) onNewHosts(submit func(*AdminSim, admin.Request)) {
+	story, err := onSimulatedHosts(s.t, s.seed, func(sim *AdminSim, site admin.Site) error {
 		return admin.WithCommand(sim, site, s.kind, s.seed, func(r admin.Request) { submit(sim, r) })
 	})
 	require.NoError(s.t, err, story)
@@ -94,11 +94,11 @@ func (s *callSweep) onNewHosts(submit func(*adminSim, admin.Request)) {
 func (s *callSweep) runWithoutFault() {
 	for s.seed = *callSeed; s.seed < *callSeed+30; s.seed++ {
 		s.pending = nil
-		s.onNewHosts(func(sim *adminSim, r admin.Request) {
+		s.onNewHosts(func(sim *AdminSim, r admin.Request) {
 			sim.Observe()
 			if c := s.submit(sim, r, s.noteCall); c.Outcome != "" {
 				s.warnings = c.Warnings
-				s.stored = sim.storedState()
+				s.stored = storedState(sim)
 			}
 		})
 		if s.stored != nil {
@@ -119,8 +119,8 @@ var errInjected = errors.New("injected input/output error")
 
 // failCalls submits the command, and fails the first pending call that it makes. New hosts are expensive, so it goes
 // on for as long as the command fails and changes nothing.
-func (s *callSweep) failCalls(sim *adminSim, r admin.Request) {
-	before := sim.storedState()
+func (s *callSweep) failCalls(sim *AdminSim, r admin.Request) {
+	before := storedState(sim)
 	for fresh := true; len(s.pending) > 0; fresh = false {
 		failed := ""
 		c := s.submit(sim, r, func(call string) error {
@@ -139,7 +139,7 @@ func (s *callSweep) failCalls(sim *adminSim, r admin.Request) {
 			}
 			return
 		}
-		after := sim.storedState()
+		after := storedState(sim)
 		outcome := s.judge(sim, failed, c, after)
 		s.outcomes[outcome]++
 		if *showCalls {
@@ -151,7 +151,7 @@ func (s *callSweep) failCalls(sim *adminSim, r admin.Request) {
 	}
 }
 
-func (s *callSweep) judge(sim *adminSim, call string, c api.Command, stored []string) (outcome string) {
+func (s *callSweep) judge(sim *AdminSim, call string, c api.Command, stored []string) (outcome string) {
 	switch {
 	case c.Error != "":
 		return "failed"
@@ -167,7 +167,7 @@ func (s *callSweep) judge(sim *adminSim, call string, c api.Command, stored []st
 		return "same on another host" // one that cannot be evaluated is not chosen
 	}
 	sim.Wait(2 * time.Minute) // the daemons' loops may complete it
-	stored = sim.storedState()
+	stored = storedState(sim)
 	if slices.Equal(stored, s.stored) {
 		return "same later"
 	}
@@ -198,26 +198,26 @@ func linesNotIn(lines, other []string) string {
 }
 
 // submit runs a command to its end. fault decides each call that any host makes for it.
-func (s *callSweep) submit(sim *adminSim, r admin.Request, fault func(call string) error) api.Command {
+func (s *callSweep) submit(sim *AdminSim, r admin.Request, fault func(call string) error) api.Command {
 	if r.Kind == api.KindBackupRestore {
-		sim.showToGuests(sim.dir)
+		sim.ShowToGuests(sim.Dir)
 	}
-	sim.c.Fault.Set(func(what string) error {
+	sim.Cluster.Fault.Set(func(what string) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return fault(what + " at " + callSite())
 	})
-	defer sim.c.Fault.Set(nil)
-	waiting, cancel := context.WithTimeout(sim.c.traced(ctx), 20*time.Minute)
+	defer sim.Cluster.Fault.Set(nil)
+	waiting, cancel := context.WithTimeout(sim.Cluster.Traced(ctx), 20*time.Minute)
 	defer cancel()
-	m := sim.c.Hosts[r.Host].Node().Commands()
+	m := sim.Cluster.Hosts[r.Host].Node().Commands()
 	c, err := m.Request(waiting, command.NewRequest(r.Kind, "", r.Args), "operator uid 0")
 	if err != nil {
 		return api.Command{Error: err.Error()}
 	}
 	m.AwaitEnd(waiting, c.ID)
 	c, err = m.View(ctx, c.ID, false)
-	require.NoError(sim.t, err)
+	require.NoError(sim.T, err)
 	return c
 }
 

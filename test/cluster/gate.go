@@ -15,14 +15,14 @@ import (
 // WithoutGate removes the lock driver from the libvirt of all hosts.
 func (c *Cluster) WithoutGate() {
 	for _, h := range c.Hosts {
-		h.ungated.Store(true)
+		h.Ungated.Store(true)
 	}
 }
 
 // lockDriver passes a call of libvirt's lock driver to the real gate. The gate does not wait for evidence here, so a
 // refused source is always resumed by the daemon.
 func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
-	if h.ungated.Load() || h.release.Get() != "" {
+	if h.Ungated.Load() || h.Release.Get() != "" {
 		return nil
 	}
 	paths := h.config()().Paths
@@ -31,17 +31,17 @@ func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
 		Store:      gate.StoreIn(paths.RunDir),
 		StatusDir:  paths.LibvirtRun,
 		Resolver:   &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs},
-		LVM:        devices{volumes, h.LVM},
+		LVM:        SANDevices{volumes, h.LVM},
 		Runner:     h.LVM.Runner(),
 		Ask:        h.askForGate,
-		BreakGlass: h.glass.Load,
-		Log:        slog.New(slog.NewTextHandler(h.log, nil)).With("program", "gate"),
+		BreakGlass: h.BreakGlass.Load,
+		Log:        slog.New(slog.NewTextHandler(h.Log, nil)).With("program", "gate"),
 	}
 	return fakevirt.GateDriver(g)(ctx, call)
 }
 
 func (h *Host) askForGate(ctx context.Context, call api.HookCall) (api.HookVerdict, error) {
-	verdict, told := h.tell(ctx, call)
+	verdict, told := h.Tell(ctx, call)
 	if !told {
 		return verdict, errors.New("virtlvmd cannot be reached")
 	}
@@ -59,7 +59,7 @@ func (v sourceVirt) RunState(_ context.Context, uuid string) (string, error) {
 
 func (v sourceVirt) ResumeSource(ctx context.Context, uuid string) error {
 	h := v.d.Host
-	return around(ctx, v.d, "change", "resume "+uuid, func() error {
+	return Around(ctx, v.d, "change", "resume "+uuid, func() error {
 		_, reason, err := h.Virt.RunState(h.runningName(uuid))
 		if err != nil || reason != "migration" {
 			return err
@@ -70,5 +70,5 @@ func (v sourceVirt) ResumeSource(ctx context.Context, uuid string) error {
 
 func (v sourceVirt) DestroySource(ctx context.Context, uuid string) error {
 	h := v.d.Host
-	return around(ctx, v.d, "change", "destroy "+uuid, func() error { return h.Virt.Destroy(ctx, h.runningName(uuid)) })
+	return Around(ctx, v.d, "change", "destroy "+uuid, func() error { return h.Virt.Destroy(ctx, h.runningName(uuid)) })
 }

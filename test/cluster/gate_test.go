@@ -86,7 +86,7 @@ func (s *switchover) partition() { s.partitioned.Store(true) }
 func (s *switchover) loseJournals() {
 	for _, h := range []*Host{s.a, s.b} {
 		h.StopDaemon()
-		files, err := filepath.Glob(filepath.Join(h.dir, "state", "virtlvm.db*"))
+		files, err := filepath.Glob(filepath.Join(h.Dir, "state", "virtlvm.db*"))
 		require.NoError(s, err)
 		require.NotEmpty(s, files)
 		for _, f := range files {
@@ -178,7 +178,7 @@ func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
 		s.sourceIs("running ex")
 	})
 	runSwitchover(t, "the destination can tell nobody", func(s *switchover) {
-		fault(s.T, s.c, san.Fault{Kind: san.FaultExit, Tool: "vgchange", Stderr: "  I/O error\n"})
+		AddFault(s.T, s.c, san.Fault{Kind: san.FaultExit, Tool: "vgchange", Stderr: "  I/O error\n"})
 		s.options.Step = doAt(fakevirt.StepPerforming, func() error {
 			s.partition()
 			return nil
@@ -208,7 +208,7 @@ func TestGateCausesNoOutage(t *testing.T) {
 		})
 	}
 	runSwitchover(t, "QEMU knows that a peer-to-peer transfer was incomplete", func(s *switchover) {
-		s.b.ungated.Store(true)
+		s.b.Ungated.Store(true)
 		s.options.P2P = true
 		s.fail(fakevirt.StepPaused, fakevirt.ErrAborted, func(s *switchover) { s.b.StopDaemon() })
 		s.settle()
@@ -226,26 +226,26 @@ func TestGateCausesNoOutage(t *testing.T) {
 func TestGateBesideAHostWithoutIt(t *testing.T) {
 	suite.Ordinary(t)
 	runSwitchover(t, "the silence of such a destination proves nothing", func(s *switchover) {
-		s.b.ungated.Store(true)
+		s.b.Ungated.Store(true)
 		s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, (*switchover).partition)
 		s.b.PowerCut()
 		s.settle()
 		s.sourceIs("paused sh")
 		require.ErrorContains(s, s.a.Virt.Resume(ctx, "vm1"), "may have run on kvm-b")
 
-		s.a.glass.Store(true)
+		s.a.BreakGlass.Store(true)
 		require.NoError(s, s.a.Virt.Resume(ctx, "vm1"))
 		s.settle()
 		s.sourceIs("running ex")
 	})
 	runSwitchover(t, "such a source is fenced through the SAN", func(s *switchover) {
-		s.a.ungated.Store(true)
+		s.a.Ungated.Store(true)
 		s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, (*switchover).partition)
 		s.settle()
 		fenced(s.T, s.c, s.a, s.b)
 	})
 	runSwitchover(t, "such a source is not fenced for a copy that never ran", func(s *switchover) {
-		s.a.ungated.Store(true)
+		s.a.Ungated.Store(true)
 		s.options.Suspend = true
 		s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, (*switchover).partition)
 		s.settle()

@@ -16,17 +16,17 @@ import (
 func TestGlobalLockHeldElsewhere(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
-	id := fault(t, c, san.Fault{Kind: san.FaultGlobalLock})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultGlobalLock})
 	for _, h := range []*Host{a, b} {
 		h.StopDaemon()
 		h.StartDaemon()
 	}
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	ends(t, b, "un")
+	AwaitMode(t, b, "un")
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 	problem := "cannot read this host: another host holds the LVM global lock; try again"
 	assert.Contains(t, a.Engine().Status(ctx).Problems, "kvm-a cannot list the volume groups: "+problem)
 	require.NoError(t, c.SAN.ClearFaults(id))

@@ -14,126 +14,126 @@ import (
 
 func TestHAPowerCut(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a", "kvm-c"}})
-	r.putFile(r.a, vm1TPM, "newest")
-	r.supervise(time.Second)
-	r.a.PowerCut()
-	r.c.Cut.Set(func(_, _, _ string) bool { return true })
-	r.supervise(50 * time.Second)
-	assert.Nil(t, r.runner())
-	assert.Equal(t, "waiting", r.haStatus(r.b).HA.State)
-	assert.Equal(t, api.Unknown, r.haStatus(r.b).State)
-	assert.Equal(t, c, r.restarted())
-	assert.Equal(t, "newest", hostFile(c, vm1TPM))
-	r.a.Boot()
-	r.sync()
-	r.supervise(time.Minute)
-	assert.Equal(t, c, r.runner())
-	assert.Equal(t, 1, r.haStatus(r.a).HA.Restarts)
-	r.c.Advance(11 * time.Minute)
-	r.sync()
-	assert.Zero(t, r.haStatus(r.a).HA.Restarts)
+	r, c := NewWithHA(t, api.HAArgs{Hosts: &[]string{"kvm-a", "kvm-c"}})
+	r.PutFile(r.A, VM1TPM, "newest")
+	r.Supervise(time.Second)
+	r.A.PowerCut()
+	r.Cluster.Cut.Set(func(_, _, _ string) bool { return true })
+	r.Supervise(50 * time.Second)
+	assert.Nil(t, r.RunningHost())
+	assert.Equal(t, "waiting", r.HAStatus(r.B).HA.State)
+	assert.Equal(t, api.Unknown, r.HAStatus(r.B).State)
+	assert.Equal(t, c, r.Restarted())
+	assert.Equal(t, "newest", HostFile(c, VM1TPM))
+	r.A.Boot()
+	r.Sync()
+	r.Supervise(time.Minute)
+	assert.Equal(t, c, r.RunningHost())
+	assert.Equal(t, 1, r.HAStatus(r.A).HA.Restarts)
+	r.Cluster.Advance(11 * time.Minute)
+	r.Sync()
+	assert.Zero(t, r.HAStatus(r.A).HA.Restarts)
 }
 
 func TestHARestarts(t *testing.T) {
 	suite.Ordinary(t)
-	for name, fail := range map[string]func(r *rig){
-		"crashed QEMU": func(r *rig) { require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1")) },
-		"quick reboot": func(r *rig) { r.a.PowerCut(); r.a.Boot(); r.sync() },
-		"host shutdown": func(r *rig) {
-			r.a.goingDown.Store(true)
-			r.a.unguarded.Store(true)
-			require.NoError(r.t, r.a.Virt.Shutdown(ctx, "vm1"))
+	for name, fail := range map[string]func(r *Rig){
+		"crashed QEMU": func(r *Rig) { require.NoError(r.T, r.A.Virt.Crash(ctx, "vm1")) },
+		"quick reboot": func(r *Rig) { r.A.PowerCut(); r.A.Boot(); r.Sync() },
+		"host shutdown": func(r *Rig) {
+			r.A.GoingDown.Store(true)
+			r.A.Unguarded.Store(true)
+			require.NoError(r.T, r.A.Virt.Shutdown(ctx, "vm1"))
 		},
-		"lease lost": func(r *rig) {
-			require.NoError(r.t, r.a.LVM.LoseLockspace("vg_san"))
-			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
+		"lease lost": func(r *Rig) {
+			require.NoError(r.T, r.A.LVM.LoseLockspace("vg_san"))
+			require.NoError(r.T, r.A.Virt.Crash(ctx, "vm1"))
 		},
-		"all lose the storage, and their daemons restart": func(r *rig) {
-			require.NoError(r.t, r.a.Virt.KillQEMU(ctx, "vm1"))
-			for _, h := range r.c.Hosts {
-				require.NoError(r.t, h.LVM.DropLockspace("vg_san"))
+		"all lose the storage, and their daemons restart": func(r *Rig) {
+			require.NoError(r.T, r.A.Virt.KillQEMU(ctx, "vm1"))
+			for _, h := range r.Cluster.Hosts {
+				require.NoError(r.T, h.LVM.DropLockspace("vg_san"))
 			}
-			require.NoError(r.t, r.a.Virt.Notice(ctx, "vm1"))
-			r.c.Advance(time.Hour) // past the boot window
-			for _, h := range r.c.Hosts {
+			require.NoError(r.T, r.A.Virt.Notice(ctx, "vm1"))
+			r.Cluster.Advance(time.Hour) // past the boot window
+			for _, h := range r.Cluster.Hosts {
 				h.StopDaemon()
 				h.StartDaemon()
 			}
-			r.sync()
+			r.Sync()
 		},
-		"destination dies before it takes over": func(r *rig) {
-			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
-			r.b.PowerCut()
+		"destination dies before it takes over": func(r *Rig) {
+			require.NoError(r.T, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{}))
+			r.B.PowerCut()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, _ := haRig(t, api.HAArgs{})
+			r, _ := NewWithHA(t, api.HAArgs{})
 			fail(r)
-			r.restarted()
+			r.Restarted()
 		})
 	}
 }
 
 // destroyAfterSwitchover stops the guest on kvm-b while kvm-a, which has failed, still shares the record. kvm-b fails next.
-func destroyAfterSwitchover(r *rig) {
-	_ = fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+func destroyAfterSwitchover(r *Rig) {
+	_ = fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 		if step == fakevirt.StepSwitched {
-			r.a.PowerCut()
+			r.A.PowerCut()
 		}
 		return nil
 	}})
-	r.c.Cut.Set(func(_, _, _ string) bool { return true })
-	r.b.Daemon().engine.Hooks.Tracker.Sync(ctx, UUID(1))
-	require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
-	r.b.PowerCut()
+	r.Cluster.Cut.Set(func(_, _, _ string) bool { return true })
+	r.B.Daemon().Engine.Hooks.Tracker.Sync(ctx, UUID(1))
+	require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
+	r.B.PowerCut()
 }
 
 func TestHALeavesAlone(t *testing.T) {
 	suite.Ordinary(t)
 	for name, c := range map[string]struct {
-		event func(r *rig)
+		event func(r *Rig)
 		want  string
 	}{
-		"shutdown": {func(r *rig) { require.NoError(r.t, r.a.Virt.Shutdown(ctx, "vm1")); r.a.PowerCut() }, "stopped"},
-		"destroyed while the daemon is down": {func(r *rig) {
-			r.a.StopDaemon()
-			require.NoError(r.t, r.a.Virt.Destroy(ctx, "vm1"))
-			r.a.StartDaemon()
-			r.b.Node().Supervisor.Pass(ctx)
-			r.sync()
+		"shutdown": {func(r *Rig) { require.NoError(r.T, r.A.Virt.Shutdown(ctx, "vm1")); r.A.PowerCut() }, "stopped"},
+		"destroyed while the daemon is down": {func(r *Rig) {
+			r.A.StopDaemon()
+			require.NoError(r.T, r.A.Virt.Destroy(ctx, "vm1"))
+			r.A.StartDaemon()
+			r.B.Node().Supervisor.Pass(ctx)
+			r.Sync()
 		}, "stopped"},
-		"destroyed right after a migration": {func(r *rig) {
-			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+		"destroyed right after a migration": {func(r *Rig) {
+			require.NoError(r.T, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{}))
+			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 		}, "stopped"},
 		"destroyed on the destination after the source has failed": {destroyAfterSwitchover, "stopped"},
-		"the same, and the source reboots": {func(r *rig) {
+		"the same, and the source reboots": {func(r *Rig) {
 			destroyAfterSwitchover(r)
-			r.a.Boot()
-			r.sync()
+			r.A.Boot()
+			r.Sync()
 		}, "stopped"},
-		"no watchdog": {func(r *rig) {
-			r.a.unguarded.Store(true)
-			r.c.Advance(time.Minute)
-			r.sync()
-			r.a.PowerCut()
+		"no watchdog": {func(r *Rig) {
+			r.A.Unguarded.Store(true)
+			r.Cluster.Advance(time.Minute)
+			r.Sync()
+			r.A.PowerCut()
 		}, "blocked"},
-		"stopped before the restart": {func(r *rig) {
-			require.NoError(r.t, r.a.Virt.Crash(ctx, "vm1"))
-			require.NoError(r.t, r.b.Node().Registry.SetStopped(ctx, UUID(1)))
+		"stopped before the restart": {func(r *Rig) {
+			require.NoError(r.T, r.A.Virt.Crash(ctx, "vm1"))
+			require.NoError(r.T, r.B.Node().Registry.SetStopped(ctx, UUID(1)))
 		}, "stopped"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, third := haRig(t, api.HAArgs{})
+			r, third := NewWithHA(t, api.HAArgs{})
 			c.event(r)
-			r.until("the record says "+c.want, func() bool {
-				r.supervise(time.Second)
-				require.True(t, r.runner() == nil, "vm1 runs")
-				return r.haStatus(third).HA.State == c.want
+			r.Until("the record says "+c.want, func() bool {
+				r.Supervise(time.Second)
+				require.True(t, r.RunningHost() == nil, "vm1 runs")
+				return r.HAStatus(third).HA.State == c.want
 			})
-			r.supervise(3 * time.Minute)
-			assert.Nil(t, r.runner())
+			r.Supervise(3 * time.Minute)
+			assert.Nil(t, r.RunningHost())
 		})
 	}
 }
@@ -141,111 +141,111 @@ func TestHALeavesAlone(t *testing.T) {
 // Terminating the destination's QEMU aborts a migration, but does not stop the guest.
 func TestHASurvivesAnAbortedArrival(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{})
-	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+	r, _ := NewWithHA(t, api.HAArgs{})
+	require.Error(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 		if step != fakevirt.StepPerforming {
 			return nil
 		}
-		require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+		require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
 		return assert.AnError
 	}}))
-	first := r.registration(r.a).Run.Serial
-	r.until("the source has opened a new run", func() bool { r.supervise(time.Second); r.sync(); return r.registration(r.a).Run.Serial > first })
-	r.a.PowerCut()
-	r.restarted()
+	first := r.Registration(r.A).Run.Serial
+	r.Until("the source has opened a new run", func() bool { r.Supervise(time.Second); r.Sync(); return r.Registration(r.A).Run.Serial > first })
+	r.A.PowerCut()
+	r.Restarted()
 }
 
 func TestHAIgnoresAPartition(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{})
-	r.c.Cut.Set(func(_, _, _ string) bool { return true })
-	r.supervise(5 * time.Minute)
-	assert.Equal(t, r.a, r.runner())
-	assert.Zero(t, r.haStatus(c).HA.Restarts)
+	r, c := NewWithHA(t, api.HAArgs{})
+	r.Cluster.Cut.Set(func(_, _, _ string) bool { return true })
+	r.Supervise(5 * time.Minute)
+	assert.Equal(t, r.A, r.RunningHost())
+	assert.Zero(t, r.HAStatus(c).HA.Restarts)
 }
 
 func TestHAWaitsForAFailedHostThatSharesAVolume(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := registeredRig(t)
-	lvs(t, r.c, "common")
+	r, _ := NewRegistered(t)
+	AddVolumes(t, r.Cluster, "common")
 	common := Disk{Path: "common", Extra: "<readonly/>"}
-	r.redefineVM1(Disk{Path: "vm1"}, common)
-	r.sync()
-	r.startOn(r.a)
-	r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1"})
-	define(t, r.b, "reader", 7, common)
-	require.NoError(t, r.b.Virt.Start(ctx, "reader"))
-	r.sync()
+	r.RedefineVM1(Disk{Path: "vm1"}, common)
+	r.Sync()
+	r.StartOn(r.A)
+	r.SucceedsOn(r.A, api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+	Define(t, r.B, "reader", 7, common)
+	require.NoError(t, r.B.Virt.Start(ctx, "reader"))
+	r.Sync()
 
-	r.b.PowerCut()
-	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
-	r.supervise(50 * time.Second)
-	require.Nil(t, r.runner())
-	require.Zero(t, r.haStatus(r.a).HA.Restarts, "a start that must wait for the host's leases is not counted")
-	r.restarted()
+	r.B.PowerCut()
+	require.NoError(t, r.A.Virt.Crash(ctx, "vm1"))
+	r.Supervise(50 * time.Second)
+	require.Nil(t, r.RunningHost())
+	require.Zero(t, r.HAStatus(r.A).HA.Restarts, "a start that must wait for the host's leases is not counted")
+	r.Restarted()
 }
 
 func TestHARetriesFailedStartsWithoutALimit(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{MaxRestarts: new(2)})
+	r, c := NewWithHA(t, api.HAArgs{MaxRestarts: new(2)})
 	tries := map[string]int{}
-	r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
+	r.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
 		if call.Op == "prepare" {
 			tries[host]++
-			r.c.Hosts[host].qemus.FailNext.Store(true)
+			r.Cluster.Hosts[host].Qemus.FailNext.Store(true)
 		}
 	})
-	require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
-	r.until("each host has failed three times", func() bool {
-		r.supervise(time.Second)
+	require.NoError(t, r.A.Virt.Crash(ctx, "vm1"))
+	r.Until("each host has failed three times", func() bool {
+		r.Supervise(time.Second)
 		return min(tries["kvm-a"], tries["kvm-b"], tries["kvm-c"]) >= 3
 	})
-	assert.Equal(t, "restarting", r.haStatus(c).HA.State)
-	assert.Contains(t, problemsOf(r.b), "cannot restart guest vm1 on kvm-b")
+	assert.Equal(t, "restarting", r.HAStatus(c).HA.State)
+	assert.Contains(t, ProblemsOf(r.B), "cannot restart guest vm1 on kvm-b")
 	e, _ := c.Node().Registry.Lookup(UUID(1))
 	assert.Len(t, e.Guest.Run.Attempts, 3, "the record does not grow")
-	r.c.Spy.Set(nil)
-	r.restarted()
-	assert.Equal(t, 1, r.haStatus(c).HA.Restarts)
+	r.Cluster.Spy.Set(nil)
+	r.Restarted()
+	assert.Equal(t, 1, r.HAStatus(c).HA.Restarts)
 }
 
 func TestHAGivesUpAGuestThatKeepsCrashing(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{MaxRestarts: new(3)})
+	r, c := NewWithHA(t, api.HAArgs{MaxRestarts: new(3)})
 	for range 3 {
-		require.NoError(t, r.runner().Virt.Crash(ctx, "vm1"))
-		r.restarted()
+		require.NoError(t, r.RunningHost().Virt.Crash(ctx, "vm1"))
+		r.Restarted()
 	}
-	require.NoError(t, r.runner().Virt.Crash(ctx, "vm1"))
-	r.supervise(2 * time.Minute)
-	assert.Nil(t, r.runner())
-	assert.Contains(t, problemsOf(r.b), "guest vm1 is not restarted: it has failed after 3 restarts")
-	r.startOn(r.b)
-	assert.Equal(t, "protected", r.haStatus(c).HA.State)
+	require.NoError(t, r.RunningHost().Virt.Crash(ctx, "vm1"))
+	r.Supervise(2 * time.Minute)
+	assert.Nil(t, r.RunningHost())
+	assert.Contains(t, ProblemsOf(r.B), "guest vm1 is not restarted: it has failed after 3 restarts")
+	r.StartOn(r.B)
+	assert.Equal(t, "protected", r.HAStatus(c).HA.State)
 }
 
 func TestHAEnableRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	args := api.HAArgs{Guest: "vm1"}
-	r.rejects(api.KindHAEnable, args, "is not registered")
-	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
-	r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-x"}}, `unknown host "kvm-x"`)
-	r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", MaxRestarts: new(0)}, "invalid number of restarts")
-	r.b.unguarded.Store(true)
-	r.rejects(api.KindHAEnable, args, "kvm-b has no working watchdog")
-	r.b.unguarded.Store(false)
-	r.putFile(r.a, "/srv/data.img", "data")
-	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/data.img"})
-	r.sync()
-	r.rejects(api.KindHAEnable, args, "disk vdb is on local storage (/srv/data.img)")
-	r.redefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
-	r.sync()
-	r.rejects(api.KindHAEnable, args, "no exclusively locked volume")
-	r.redefineVM1(Disk{Path: "vm1"})
-	r.sync()
-	r.succeedsOn(r.a, api.KindHAEnable, args)
-	r.rejects(api.KindGuestUnregister, vm1Args, "ha disable")
-	r.succeedsOn(r.b, api.KindHADisable, vm1Args)
-	assert.Nil(t, r.registration(r.a).HA)
+	r.Rejects(api.KindHAEnable, args, "is not registered")
+	r.SucceedsOn(r.A, api.KindGuestRegister, VM1Args)
+	r.Rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-x"}}, `unknown host "kvm-x"`)
+	r.Rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1", MaxRestarts: new(0)}, "invalid number of restarts")
+	r.B.Unguarded.Store(true)
+	r.Rejects(api.KindHAEnable, args, "kvm-b has no working watchdog")
+	r.B.Unguarded.Store(false)
+	r.PutFile(r.A, "/srv/data.img", "data")
+	r.RedefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/data.img"})
+	r.Sync()
+	r.Rejects(api.KindHAEnable, args, "disk vdb is on local storage (/srv/data.img)")
+	r.RedefineVM1(Disk{Path: "vm1", Extra: "<shareable/>"})
+	r.Sync()
+	r.Rejects(api.KindHAEnable, args, "no exclusively locked volume")
+	r.RedefineVM1(Disk{Path: "vm1"})
+	r.Sync()
+	r.SucceedsOn(r.A, api.KindHAEnable, args)
+	r.Rejects(api.KindGuestUnregister, VM1Args, "ha disable")
+	r.SucceedsOn(r.B, api.KindHADisable, VM1Args)
+	assert.Nil(t, r.Registration(r.A).HA)
 }

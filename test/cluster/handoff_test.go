@@ -67,7 +67,7 @@ func TestHandoffIsToldStepByStep(t *testing.T) {
 		}, time.Minute, 20*time.Millisecond)
 		return nil
 	}}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 	for _, h := range []*Host{a, b} {
 		m := told(t, c, h)
 		assert.Equal(t, "asked, lent, confirmed, moving, gone, released", steps(m.Source))
@@ -171,8 +171,8 @@ func TestHandoffThatIsDeniedIsTold(t *testing.T) {
 	m := told(t, c, b)
 	assert.Equal(t, "asked, taken, denied", steps(m.Destination))
 	assert.Equal(t, "libvirt is not migrating it", m.Destination.Steps[2].Detail)
-	ends(t, a, "ex")
-	ends(t, b, "un")
+	AwaitMode(t, a, "ex")
+	AwaitMode(t, b, "un")
 }
 
 // The destination's daemon dies before it has taken anything, and is not there again in time.
@@ -187,7 +187,7 @@ func TestHandoffThatIsInterruptedIsTold(t *testing.T) {
 	require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	b.StartDaemon()
 	assert.Equal(t, "asked, interrupted", steps(told(t, c, b).Destination))
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 }
 
 // The other host cannot be asked: what this one knows is told all the same.
@@ -248,11 +248,11 @@ func TestCallsBetweenHostsAreJournalled(t *testing.T) {
 	suite.Ordinary(t)
 	_, a, b := two(t)
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	ends(t, a, "un")
-	ends(t, b, "ex")
+	AwaitMode(t, a, "un")
+	AwaitMode(t, b, "ex")
 	assert.Contains(t, journalled(t, a, "peer request"), "lend "+UUID(1)+" COMPLETED, grant "+UUID(1)+" COMPLETED")
 	assert.Equal(t, "kvm-a lend COMPLETED, kvm-a grant COMPLETED, kvm-a handoff-promise COMPLETED", journalled(t, b, "peer call"))
-	require.Eventually(t, func() bool { return strings.Contains(journalled(t, b, "peer request"), "notice "+UUID(1)+" COMPLETED") }, patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return strings.Contains(journalled(t, b, "peer request"), "notice "+UUID(1)+" COMPLETED") }, Patience, 10*time.Millisecond)
 }
 
 // journalled are the rows of a kind, oldest first.

@@ -16,41 +16,44 @@ import (
 	"virtlvm/test/san"
 )
 
-func fault(t *testing.T, c *Cluster, f san.Fault) int {
+// AddFault adds a fault to the SAN, and returns its ID.
+func AddFault(t *testing.T, c *Cluster, f san.Fault) int {
 	t.Helper()
 	id, err := c.SAN.AddFault(f)
 	require.NoError(t, err)
 	return id
 }
 
-// breakDatabase makes every write fail, as on a full or read-only disk.
-func (h *Host) breakDatabase(t *testing.T) {
+// BreakDatabase makes every write fail, as on a full or read-only disk.
+func (h *Host) BreakDatabase(t *testing.T) {
 	t.Helper()
-	require.NoError(t, os.WriteFile(filepath.Join(h.dir, "state.away"), nil, 0o600))
-	h.swapState(t)
+	require.NoError(t, os.WriteFile(filepath.Join(h.Dir, "state.away"), nil, 0o600))
+	h.SwapState(t)
 	require.NoError(t, h.Store().Close())
 }
 
-// swapState exchanges the state directory and a file in one step, because the daemon would recreate a missing directory.
-func (h *Host) swapState(t *testing.T) {
+// SwapState exchanges the state directory and a file in one step, because the daemon would recreate a missing directory.
+func (h *Host) SwapState(t *testing.T) {
 	t.Helper()
-	state := filepath.Join(h.dir, "state")
+	state := filepath.Join(h.Dir, "state")
 	require.NoError(t, unix.Renameat2(unix.AT_FDCWD, state, unix.AT_FDCWD, state+".away", unix.RENAME_EXCHANGE))
 }
 
-func (h *Host) mendDatabase(t *testing.T) {
+// MendDatabase undoes BreakDatabase.
+func (h *Host) MendDatabase(t *testing.T) {
 	t.Helper()
-	h.swapState(t)
-	h.c.Advance(time.Minute)
+	h.SwapState(t)
+	h.Cluster.Advance(time.Minute)
 }
 
-// hostFile returns the content of a file, or "" if it is missing.
-func hostFile(h *Host, path string) string {
-	data, _ := os.ReadFile(h.dir + path)
+// HostFile returns the content of a file, or "" if it is missing.
+func HostFile(h *Host, path string) string {
+	data, _ := os.ReadFile(h.Dir + path)
 	return string(data)
 }
 
-func hit(t *testing.T, c *Cluster, id int) {
+// AwaitFault waits until a fault has occurred.
+func AwaitFault(t *testing.T, c *Cluster, id int) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		all, err := c.SAN.Faults()
@@ -61,14 +64,14 @@ func hit(t *testing.T, c *Cluster, id int) {
 			}
 		}
 		return false
-	}, patience, time.Millisecond, "the fault was not met")
+	}, Patience, time.Millisecond, "the fault was not met")
 }
 
-// loseJournal spoils the database of the daemon that runs, which begins a new one.
-func (h *Host) loseJournal() {
-	t := h.c.T
+// LoseJournal spoils the database of the daemon that runs, which begins a new one.
+func (h *Host) LoseJournal() {
+	t := h.Cluster.T
 	t.Helper()
-	db := filepath.Join(h.dir, "state", "virtlvm.db")
+	db := filepath.Join(h.Dir, "state", "virtlvm.db")
 	for _, name := range []string{db, db + "-wal"} {
 		info, err := os.Stat(name)
 		require.NoError(t, err)
@@ -80,40 +83,40 @@ func (h *Host) loseJournal() {
 	}
 	require.Eventually(t, func() bool {
 		h.Engine().Kick()
-		h.c.Advance(3 * time.Second)
+		h.Cluster.Advance(3 * time.Second)
 		all, _ := filepath.Glob(db + ".corrupt-*")
 		return len(all) > 0 && h.Store().Health(ctx) == nil
-	}, patience, 10*time.Millisecond)
+	}, Patience, 10*time.Millisecond)
 }
 
-// onBridge connects a guest to br0.
-func onBridge(doc []byte) []byte {
+// OnBridge connects a guest to br0.
+func OnBridge(doc []byte) []byte {
 	return bytes.Replace(doc, []byte("</devices>"), []byte("<interface type='bridge'><source bridge='br0'/></interface></devices>"), 1)
 }
 
-// setUplink creates the bridge br0 of a host, and sets the carrier of its uplink.
-func (h *Host) setUplink(up bool) {
+// SetUplink creates the bridge br0 of a host, and sets the carrier of its uplink.
+func (h *Host) SetUplink(up bool) {
 	const net = "/sys/class/net/"
 	for _, dir := range []string{"br0/bridge", "br0/lower_eth0", "eth0/device"} {
-		require.NoError(h.c.T, os.MkdirAll(h.dir+net+dir, 0o755))
+		require.NoError(h.Cluster.T, os.MkdirAll(h.Dir+net+dir, 0o755))
 	}
 	carrier := map[bool]string{true: "1", false: "0"}[up]
-	changes, _ := strconv.Atoi(hostFile(h, net+"eth0/carrier_changes"))
-	if hostFile(h, net+"eth0/carrier") != carrier {
+	changes, _ := strconv.Atoi(HostFile(h, net+"eth0/carrier_changes"))
+	if HostFile(h, net+"eth0/carrier") != carrier {
 		changes++
 	}
 	for file, text := range map[string]string{"br0/flags": "0x1003", "eth0/carrier": carrier, "eth0/carrier_changes": strconv.Itoa(changes)} {
-		require.NoError(h.c.T, os.WriteFile(h.dir+net+file, []byte(text), 0o600))
+		require.NoError(h.Cluster.T, os.WriteFile(h.Dir+net+file, []byte(text), 0o600))
 	}
 }
 
-// isolate cuts a host off from the others.
-func (h *Host) isolate() {
-	h.c.Cut.Set(func(from, to, _ string) bool { return from == h.Name || to == h.Name })
+// Isolate cuts a host off from the others.
+func (h *Host) Isolate() {
+	h.Cluster.Cut.Set(func(from, to, _ string) bool { return from == h.Name || to == h.Name })
 }
 
-// skipNoReturn sets the wall clock of hosts ahead, so that any guest may return to them.
-func skipNoReturn(hosts []*Host) {
+// SkipNoReturn sets the wall clock of hosts ahead, so that any guest may return to them.
+func SkipNoReturn(hosts []*Host) {
 	for _, h := range hosts {
 		h.Skew.Set(h.Skew.Get() + departure.NoReturn)
 	}

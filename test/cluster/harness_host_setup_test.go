@@ -15,38 +15,39 @@ import (
 	"virtlvm/internal/service/check"
 )
 
-// startLockspaces runs that loop for as long as the daemon lives.
-func (d *Daemon) startLockspaces() {
+// StartLockspaces runs that loop for as long as the daemon lives.
+func (d *Daemon) StartLockspaces() {
 	ctx, cancel := context.WithCancel(ctx)
-	go func() { <-d.dead; cancel() }()
-	go d.engine.StartLockspaces(ctx)
+	go func() { <-d.Dead; cancel() }()
+	go d.Engine.StartLockspaces(ctx)
 }
 
-// configureLockDriver writes the files that name libvirt's lock driver. The fake libvirt does not read them.
-func (h *Host) configureLockDriver(name string, gate bool) {
-	s := &setup{Host: h}
-	s.write(lockdriver.QEMUConf, "lock_manager = '"+name+"'\n")
-	s.write("usr/lib64/libvirt/lock-driver/"+name+".so", "")
+// ConfigureLockDriver writes the files that name libvirt's lock driver. The fake libvirt does not read them.
+func (h *Host) ConfigureLockDriver(name string, gate bool) {
+	s := &Setup{Host: h}
+	s.Write(lockdriver.QEMUConf, "lock_manager = '"+name+"'\n")
+	s.Write("usr/lib64/libvirt/lock-driver/"+name+".so", "")
 	if gate {
-		s.write(lockdriver.ServiceLink, "")
+		s.Write(lockdriver.ServiceLink, "")
 	}
 }
 
-// setup is a host of the cluster with all that a check looks at outside of LVM.
-type setup struct {
+// Setup is a host of the cluster with all that a check looks at outside of LVM.
+type Setup struct {
 	*Host
 	Sources check.Sources
-	space   uint64
+	Space   uint64
 }
 
-func (s *setup) write(path, text string) {
-	path = filepath.Join(s.dir, path)
-	require.NoError(s.c.T, os.MkdirAll(filepath.Dir(path), 0o755))
-	require.NoError(s.c.T, os.WriteFile(path, []byte(text), 0o600))
+// Write writes a file below the host's root.
+func (s *Setup) Write(path, text string) {
+	path = filepath.Join(s.Dir, path)
+	require.NoError(s.Cluster.T, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(s.Cluster.T, os.WriteFile(path, []byte(text), 0o600))
 }
 
-// socket stands for the sockets of the daemon: a real one with the right mode.
-func (s *setup) socket(path string) (fs.FileInfo, error) {
+// Socket stands for the sockets of the daemon: a real one with the right mode.
+func (s *Setup) Socket(path string) (fs.FileInfo, error) {
 	mode := map[string]fs.FileMode{"virtlvm.sock": 0o660, "virtlvm-ro.sock": 0o666, "peer.sock": 0o600}[filepath.Base(path)]
 	// A short path: that of a socket has 107 bytes at most.
 	dir, err := os.MkdirTemp("", "s")
@@ -66,34 +67,38 @@ func (s *setup) socket(path string) (fs.FileInfo, error) {
 	return os.Stat(at)
 }
 
-func (s *setup) report() []api.CheckResult {
-	s.c.T.Helper()
-	r, err := check.New(s.Sources, nil).Check(s.c.T.Context())
-	require.NoError(s.c.T, err)
+// Results runs all checks.
+func (s *Setup) Results() []api.CheckResult {
+	s.Cluster.T.Helper()
+	r, err := check.New(s.Sources, nil).Check(s.Cluster.T.Context())
+	require.NoError(s.Cluster.T, err)
 	return r.Results
 }
 
-// line is the result of one check.
-func (s *setup) line(id string) api.CheckResult {
-	s.c.T.Helper()
-	for _, r := range s.report() {
+// Line is the result of one check.
+func (s *Setup) Line(id string) api.CheckResult {
+	s.Cluster.T.Helper()
+	for _, r := range s.Results() {
 		if r.ID == id {
 			return r
 		}
 	}
-	s.c.T.Fatalf("there is no check %s", id)
+	s.Cluster.T.Fatalf("there is no check %s", id)
 	return api.CheckResult{}
 }
 
-func (s *setup) path(name string) string { return filepath.Join(s.dir, name) }
+// Path returns the path of a file below the host's root.
+func (s *Setup) Path(name string) string { return filepath.Join(s.Dir, name) }
 
-func (s *setup) must(err error) {
-	s.c.T.Helper()
-	require.NoError(s.c.T, err)
+// Must fails the test on an error.
+func (s *Setup) Must(err error) {
+	s.Cluster.T.Helper()
+	require.NoError(s.Cluster.T, err)
 }
 
-func (s *setup) run(line string) {
-	s.c.T.Helper()
+// RunLine runs an LVM command line on the host.
+func (s *Setup) RunLine(line string) {
+	s.Cluster.T.Helper()
 	_, err := s.Run(strings.Fields(line)...)
-	s.must(err)
+	s.Must(err)
 }

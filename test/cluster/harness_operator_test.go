@@ -12,9 +12,9 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// operate sends an administrator's request to the daemon.
-func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) error {
-	return h.request(ctx, func(ctx context.Context, m *Engine) error {
+// Operate sends an administrator's request to the daemon.
+func (h *Host) Operate(ctx context.Context, req api.VolumeRequest, on bool) error {
+	return h.Request(ctx, func(ctx context.Context, m *Engine) error {
 		do := m.Deactivate
 		if on {
 			do = m.Activate
@@ -24,33 +24,33 @@ func (h *Host) operate(ctx context.Context, req api.VolumeRequest, on bool) erro
 	})
 }
 
-// request calls the daemon, and ends if it is killed.
-func (h *Host) request(ctx context.Context, do func(context.Context, *Engine) error) error {
+// Request calls the daemon, and ends if it is killed.
+func (h *Host) Request(ctx context.Context, do func(context.Context, *Engine) error) error {
 	d := h.Daemon()
 	if d == nil {
 		return errors.New("virtlvmd is down")
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end() // as in serve
-	work, back := h.c.child(ctx, "request")
+	work, back := h.Cluster.child(ctx, "request")
 	answer := make(chan error, 1)
-	go func() { answer <- do(work, d.engine) }()
+	go func() { answer <- do(work, d.Engine) }()
 	select {
 	case err := <-answer:
 		back()
 		return err
-	case <-d.dead:
+	case <-d.Dead:
 		return errors.New("the connection broke off")
 	}
 }
 
-// giveUp deactivates a volume that an administrator has activated.
-func (h *Host) giveUp(ctx context.Context, volume string) error {
-	if err := h.operate(ctx, api.VolumeRequest{Volume: volume}, false); err == nil {
+// GiveUp deactivates a volume that an administrator has activated.
+func (h *Host) GiveUp(ctx context.Context, volume string) error {
+	if err := h.Operate(ctx, api.VolumeRequest{Volume: volume}, false); err == nil {
 		return nil
 	}
-	for _, q := range h.c.alive() {
-		if q.host == h && q.guest.Needs[volume] != "" {
+	for _, q := range h.Cluster.Alive() {
+		if q.Host == h && q.Watched.Needs[volume] != "" {
 			return nil // it belongs to a guest
 		}
 	}
@@ -58,8 +58,8 @@ func (h *Host) giveUp(ctx context.Context, volume string) error {
 	return err
 }
 
-// keepDisks decides what a failure during a hot-plug has left open: the guests keep their disks.
-func (h *Host) keepDisks(ctx context.Context) error {
+// KeepDisks decides what a failure during a hot-plug has left open: the guests keep their disks.
+func (h *Host) KeepDisks(ctx context.Context) error {
 	all, err := h.Engine().ManagedVolumes(ctx)
 	for _, v := range all {
 		for _, tag := range v.TagsWith(model.TagSwitching) {
@@ -74,7 +74,8 @@ func (h *Host) keepDisks(ctx context.Context) error {
 	return err
 }
 
-func activateAsOperator(t *testing.T, h *Host, lv, mode string) {
+// ActivateAsOperator activates a volume of vg_san with an operator's hold.
+func ActivateAsOperator(t *testing.T, h *Host, lv, mode string) {
 	t.Helper()
 	_, err := h.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/" + lv, Mode: mode}, "operator uid 0")
 	require.NoError(t, err)

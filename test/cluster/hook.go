@@ -10,26 +10,26 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// hook imitates hooks/qemu in process, including spooling and break-glass mode.
-func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResult {
-	if spy := h.c.Spy.Get(); spy != nil {
+// Hook imitates hooks/qemu in process, including spooling and break-glass mode.
+func (h *Host) Hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResult {
+	if spy := h.Cluster.Spy.Get(); spy != nil {
 		spy(h.Name, fc)
 	}
-	call := api.HookCall{Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.glass.Load(), Stamp: h.stamp()}
-	if fc.Op == "release" && h.hidesReasons.Load() {
+	call := api.HookCall{Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.BreakGlass.Load(), Stamp: h.Stamp()}
+	if fc.Op == "release" && h.HidesReasons.Load() {
 		h.hiddenReason.Store(&fc.Extra)
 		call.Extra = "-"
 	}
-	if h.c.o.Tamper != nil {
-		h.c.o.Tamper(h, &call)
+	if h.Cluster.Options.Tamper != nil {
+		h.Cluster.Options.Tamper(h, &call)
 	}
-	verdict, told := h.tell(ctx, call)
+	verdict, told := h.Tell(ctx, call)
 	switch {
 	case told && !verdict.Allow && api.Verdicting(fc.Op) && !call.Bypassed:
 		return fakevirt.HookResult{Code: 1, Stderr: "virtlvm: " + verdict.Message + "\n"}
 	case told:
-		if h.c.Granted != nil && len(verdict.XML) > 0 {
-			h.c.Granted(h.Name, fc.Guest, verdict.XML)
+		if h.Cluster.Granted != nil && len(verdict.XML) > 0 {
+			h.Cluster.Granted(h.Name, fc.Guest, verdict.XML)
 		}
 		return fakevirt.HookResult{Stdout: string(verdict.XML)}
 	case api.Verdicting(fc.Op) && !call.Bypassed:
@@ -47,12 +47,12 @@ func (h *Host) hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResu
 	return fakevirt.HookResult{}
 }
 
-// tell sends a hook call to the daemon and returns the verdict, or false if there was none. It retries once if the
+// Tell sends a hook call to the daemon and returns the verdict, or false if there was none. It retries once if the
 // daemon dies during a call that needs a verdict.
-func (h *Host) tell(ctx context.Context, call api.HookCall) (verdict api.HookVerdict, told bool) {
-	if h.c.o.Patience > 0 {
+func (h *Host) Tell(ctx context.Context, call api.HookCall) (verdict api.HookVerdict, told bool) {
+	if h.Cluster.Options.Patience > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, h.c.o.Patience)
+		ctx, cancel = context.WithTimeout(ctx, h.Cluster.Options.Patience)
 		defer cancel()
 	}
 	verdict, told, broken := h.tellOnce(ctx, call)
@@ -67,10 +67,10 @@ func (h *Host) tellOnce(ctx context.Context, call api.HookCall) (_ api.HookVerdi
 	if d == nil {
 		return api.HookVerdict{}, false, false
 	}
-	work, back := h.c.child(ctx, "hook "+call.Op)
+	work, back := h.Cluster.child(ctx, "hook "+call.Op)
 	answer := make(chan api.HookVerdict, 1)
 	go func() {
-		verdict := d.engine.Hook(work, call)
+		verdict := d.Engine.Hook(work, call)
 		d.at(work, Point{Kind: "answer", What: call.Op})
 		answer <- verdict
 	}()
@@ -78,11 +78,11 @@ func (h *Host) tellOnce(ctx context.Context, call api.HookCall) (_ api.HookVerdi
 	case verdict := <-answer:
 		back()
 		return verdict, true, false
-	case <-d.dead:
+	case <-d.Dead:
 		broken = true
 	case <-ctx.Done():
 	}
-	h.c.pause(ctx, "hook "+call.Op+" gives up")
+	h.Cluster.pause(ctx, "hook "+call.Op+" gives up")
 	return api.HookVerdict{}, false, broken
 }
 
@@ -98,29 +98,30 @@ func (h *Host) reach(ctx context.Context) *Daemon {
 		h.mu.Lock()
 		d, up := h.daemon, h.up
 		h.mu.Unlock()
-		if d == nil && h.c.o.Patience == 0 {
+		if d == nil && h.Cluster.Options.Patience == 0 {
 			return nil
 		}
 		var dead, serving <-chan struct{}
 		if d != nil {
-			up, dead, serving = nil, d.dead, d.serving
+			up, dead, serving = nil, d.Dead, d.Serving
 		}
 		select {
 		case <-serving:
-			h.c.pause(ctx, "hook reaches the daemon")
+			h.Cluster.pause(ctx, "hook reaches the daemon")
 			return d
 		case <-dead:
 		case <-up:
 		case <-ctx.Done():
-			h.c.pause(ctx, "hook finds no daemon")
+			h.Cluster.pause(ctx, "hook finds no daemon")
 			return nil
 		}
 	}
 }
 
-func (h *Host) stamp() api.Stamp {
+// Stamp returns the stamp that a hook call would have now.
+func (h *Host) Stamp() api.Stamp {
 	return api.Stamp{
-		BootID: h.bootID(), UptimeMillis: h.uptime().Milliseconds() / 10 * 10,
+		BootID: h.BootID(), UptimeMillis: h.uptime().Milliseconds() / 10 * 10,
 		LibvirtdPID: os.Getpid(), LibvirtdStart: h.libvirtdStart(),
 	}
 }

@@ -25,11 +25,11 @@ func TestHostileDay(t *testing.T) {
 	sequences := sequenceCount(t)
 	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			story, err := onSimulatedHosts(t, seed, func(sim *adminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, tally) })
+			story, err := onSimulatedHosts(t, seed, func(sim *AdminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, tally) })
 			if err != nil {
 				t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
 			}
-			if *showStory {
+			if *ShowStory {
 				t.Log(story)
 			}
 		})
@@ -44,7 +44,7 @@ func TestHostileDay(t *testing.T) {
 // crash point per type. With -sweeps.sample, it tests only every fourth type.
 func TestPowerCuts(t *testing.T) {
 	suite.Sweep(t)
-	for n, kind := range sortedKeys(all.All(deps.Deps{})) {
+	for n, kind := range SortedKeys(all.All(deps.Deps{})) {
 		if suite.Sampled(t) && n%4 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
 			continue
 		}
@@ -71,7 +71,7 @@ func TestPowerCuts(t *testing.T) {
 
 func cutPowerAt(t *testing.T, kind string, seed uint64, point int) (result admin.Aftermath) {
 	t.Helper()
-	story, err := onSimulatedHosts(t, seed, func(sim *adminSim, site admin.Site) (err error) {
+	story, err := onSimulatedHosts(t, seed, func(sim *AdminSim, site admin.Site) (err error) {
 		result, err = admin.PowerCut(sim, site, kind, seed, point)
 		return err
 	})

@@ -19,7 +19,7 @@ func inputs(t *testing.T) string {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/import")))
 	for _, name := range []string{"a.vmdk", "b.vmdk", "c.vmdk", "d.vmdk", "e.vmdk", "a.qcow2", "c.qcow2", "vm-100-disk-1.qcow2"} {
-		qemuTool(t, "qemu-img", "create", "-f", filepath.Ext(name)[1:], dir+"/"+name, "1M")
+		QEMUTool(t, "qemu-img", "create", "-f", filepath.Ext(name)[1:], dir+"/"+name, "1M")
 	}
 	return dir
 }
@@ -27,15 +27,15 @@ func inputs(t *testing.T) string {
 func TestImportKeepsASettingOrSaysSo(t *testing.T) {
 	suite.Ordinary(t)
 	r, dir := newImportRig(t), inputs(t)
-	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan", "prod")
-	addBridge(t, r.a, "1")
-	addBridge(t, r.b, "1")
+	setPlatform(r, nil, func(*platform.Host) {}, "lan", "wan", "prod")
+	addBridge(t, r.A, "1")
+	addBridge(t, r.B, "1")
 	describe := func(a api.GuestImportArgs) string {
 		a.Source, a.VG = dir+"/"+a.Source, "vg_san"
-		plan, _, err := r.planImport(a, true)
+		plan, _, err := planImport(r, a, true)
 		return fmt.Sprintln(plan.Definition, plan.Notes, err)
 	}
-	writeFiles(t, dir, map[string]string{"locked.conf": "lock: backup\n"})
+	WriteFiles(t, dir, map[string]string{"locked.conf": "lock: backup\n"})
 	for file, want := range map[string]string{
 		"bios-uuid.ovf": "dropped the BIOS UUID", "boot-iso.ovf": "dropped the boot medium", "nic-order.ovf": `"wan".*"lan"`,
 		"ovirt-unplugged.ovf": `"vdb".*<readonly.*state="down".*dropped the disk "b"`, "vbox-cores.ovf": `sockets="1" cores="4"`,
@@ -46,11 +46,11 @@ func TestImportKeepsASettingOrSaysSo(t *testing.T) {
 		assert.Regexp(t, "(?s)"+want, describe(api.GuestImportArgs{Source: file}), file)
 	}
 	assert.Contains(t, describe(api.GuestImportArgs{Source: "100.conf", Networks: []string{"br0,vlan=7"}}), `moves from "br0,vlan=42" to br0,vlan=7`)
-	r.setPlatform(nil, func(*platform.Host) {})
+	setPlatform(r, nil, func(*platform.Host) {})
 	assert.Contains(t, describe(api.GuestImportArgs{Source: "host-only.vmx"}), `no network for "hostonly"`)
 
-	r.completes(api.KindGuestImport, api.GuestImportArgs{Source: dir + "/bios-uuid.ovf", VG: "vg_san", KeepUUID: true})
-	assert.Contains(t, r.definitionOf(r.a, "bios-uuid"), "<uuid>42111111-")
+	r.Completes(api.KindGuestImport, api.GuestImportArgs{Source: dir + "/bios-uuid.ovf", VG: "vg_san", KeepUUID: true})
+	assert.Contains(t, r.DefinitionOf(r.A, "bios-uuid"), "<uuid>42111111-")
 	assert.Contains(t, describe(api.GuestImportArgs{Source: "bios-uuid.ovf", Name: "twin", KeepUUID: true}), "already has the UUID")
 }
 
@@ -58,11 +58,11 @@ func TestImportFindsProxmoxVolumes(t *testing.T) {
 	suite.Ordinary(t)
 	r, dir := newImportRig(t), t.TempDir()
 	plan := func(lines string) (string, error) {
-		writeFiles(t, dir, map[string]string{"9.conf": "memory: 64\nvirtio0: fast:vm-9-disk-0\n" + lines})
-		p, _, err := r.planImport(api.GuestImportArgs{Source: dir + "/9.conf", Name: "nine", VG: "vg_san"}, true)
+		WriteFiles(t, dir, map[string]string{"9.conf": "memory: 64\nvirtio0: fast:vm-9-disk-0\n" + lines})
+		p, _, err := planImport(r, api.GuestImportArgs{Source: dir + "/9.conf", Name: "nine", VG: "vg_san"}, true)
 		return fmt.Sprintln(p.Definition, p.Volumes, p.Notes), err
 	}
-	qemuTool(t, "qemu-img", "create", dir+"/vm-9-disk-0", "1M")
+	QEMUTool(t, "qemu-img", "create", dir+"/vm-9-disk-0", "1M")
 	_, err := plan("virtio1: /dev/disk/by-id/ata-DISK_1")
 	require.ErrorContains(t, err, "passed-through disk")
 	_, err = plan("virtio1: slow:vm-9-disk-0")
@@ -70,7 +70,7 @@ func TestImportFindsProxmoxVolumes(t *testing.T) {
 
 	for _, storage := range []string{"/fast", "/slow"} {
 		require.NoError(t, os.Mkdir(dir+storage, 0o755))
-		qemuTool(t, "qemu-img", "create", dir+storage+"/vm-9-disk-0.raw", "1M")
+		QEMUTool(t, "qemu-img", "create", dir+storage+"/vm-9-disk-0.raw", "1M")
 	}
 	text, err := plan("virtio1: slow:vm-9-disk-0,backup=0\nbios: ovmf")
 	require.NoError(t, err)
@@ -84,13 +84,13 @@ func TestImportDecompressesDisks(t *testing.T) {
 	suite.Ordinary(t)
 	r, dir := newImportRig(t), inputs(t)
 	a := api.GuestImportArgs{Source: dir + "/gzip-disk.ovf", VG: "vg_san"}
-	qemuTool(t, "qemu-io", "-c", "write -P 7 512k 64k", dir+"/a.vmdk")
-	qemuTool(t, "gzip", "-k", dir+"/a.vmdk")
-	r.completes(api.KindGuestImport, a)
-	qemuTool(t, "qemu-img", "compare", dir+"/a.vmdk", r.data("vg_san/gzip-disk-hda"))
+	QEMUTool(t, "qemu-io", "-c", "write -P 7 512k 64k", dir+"/a.vmdk")
+	QEMUTool(t, "gzip", "-k", dir+"/a.vmdk")
+	r.Completes(api.KindGuestImport, a)
+	QEMUTool(t, "qemu-img", "compare", dir+"/a.vmdk", r.Data("vg_san/gzip-disk-hda"))
 
 	require.NoError(t, os.Truncate(dir+"/a.vmdk.gz", 300))
 	a.Name = "cut"
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestImport, a).end().Reason, "cannot decompress")
-	assert.False(t, r.exists("vg_san/cut-hda"))
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestImport, a).End().Reason, "cannot decompress")
+	assert.False(t, r.Exists("vg_san/cut-hda"))
 }

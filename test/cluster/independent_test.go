@@ -33,7 +33,7 @@ func TestSlowVGDoesNotDelayOthers(t *testing.T) {
 				})
 				secondVG(t, c)
 				h.StartDaemon()
-				define(t, h, "vm2", 2, Disk{Path: "/dev/vg_two/data"})
+				Define(t, h, "vm2", 2, Disk{Path: "/dev/vg_two/data"})
 				require.NoError(t, h.Virt.Start(ctx, "vm1"))
 				require.NoError(t, h.Virt.Start(ctx, "vm2"))
 				downgrade := func(volume string) {

@@ -46,19 +46,19 @@ func (c *Cluster) changed(host string, change fakevirt.Change) {
 	c.runs[host][change.Guest] = change
 }
 
-// qemu is a guest's QEMU on a host.
-type qemu struct {
-	host  *Host
-	guest Guest
+// QEMU is a guest's QEMU on a host.
+type QEMU struct {
+	Host    *Host
+	Watched Guest
 	fakevirt.Change
 	open bool // it has its disks open
 }
 
-// runsCPUs reports whether the guest can write.
-func (q qemu) runsCPUs() bool { return q.open && q.State == "running" }
+// RunsCPUs reports whether the guest can write.
+func (q QEMU) RunsCPUs() bool { return q.open && q.State == "running" }
 
-// alive lists all QEMUs, sorted by host and guest.
-func (c *Cluster) alive() (all []qemu) {
+// Alive lists all QEMUs, sorted by host and guest.
+func (c *Cluster) Alive() (all []QEMU) {
 	c.watch.Lock()
 	defer c.watch.Unlock()
 	for host, guests := range c.runs {
@@ -69,45 +69,45 @@ func (c *Cluster) alive() (all []qemu) {
 				g.Needs = maps.Clone(g.Needs)
 				maps.Copy(g.Needs, g.Plugged)
 			}
-			if watched && h.qemus.Alive(change.PID, change.UUID) {
-				all = append(all, qemu{h, g, change, h.qemus.HasOpen(change.PID)})
+			if watched && h.Qemus.Alive(change.PID, change.UUID) {
+				all = append(all, QEMU{h, g, change, h.Qemus.HasOpen(change.PID)})
 			}
 		}
 	}
 	sort.Slice(all, func(i, j int) bool {
 		a, b := all[i], all[j]
-		return a.host.Name < b.host.Name || a.host == b.host && a.guest.Name < b.guest.Name
+		return a.Host.Name < b.Host.Name || a.Host == b.Host && a.Watched.Name < b.Watched.Name
 	})
 	return all
 }
 
 // Unsafe describes a violation of the safety invariants, which must hold at every moment, or returns "". allowed
 // reports whether libvirt itself has let two QEMUs run on one volume; see docs/reference/limits.md.
-func (c *Cluster) Unsafe(allowed func(a, b qemu) bool) string {
-	table, err := c.table()
+func (c *Cluster) Unsafe(allowed func(a, b QEMU) bool) string {
+	table, err := c.Table()
 	if err != nil {
 		return err.Error()
 	}
-	return c.unsafe(table, allowed)
+	return c.UnsafeIn(table, allowed)
 }
 
-// unsafe is Unsafe for a given lock table.
-func (c *Cluster) unsafe(table map[string][]san.Held, allowed func(a, b qemu) bool) string {
-	if bad := beside(table); bad != "" {
+// UnsafeIn is Unsafe for a given lock table.
+func (c *Cluster) UnsafeIn(table map[string][]san.Held, allowed func(a, b QEMU) bool) string {
+	if bad := ExclusiveBesideAnother(table); bad != "" {
 		return bad
 	}
-	alive := c.alive()
+	alive := c.Alive()
 	for i, q := range alive {
 		if !q.open {
 			continue
 		}
 		has := map[string]san.Held{}
-		for _, held := range table[q.host.Name] {
+		for _, held := range table[q.Host.Name] {
 			has[held.Volume] = held
 		}
-		for _, volume := range sortedKeys(q.guest.Needs) {
+		for _, volume := range SortedKeys(q.Watched.Needs) {
 			if held := has[volume]; !held.Active || held.Lock == "un" || held.Lock == "" {
-				return fmt.Sprintf("guest %s has %s open on %s, which is not active and locked there (%+v)", q.guest.Name, volume, q.host.Name, held)
+				return fmt.Sprintf("guest %s has %s open on %s, which is not active and locked there (%+v)", q.Watched.Name, volume, q.Host.Name, held)
 			}
 		}
 		for _, other := range alive[:i] {
@@ -119,11 +119,11 @@ func (c *Cluster) unsafe(table map[string][]san.Held, allowed func(a, b qemu) bo
 	return ""
 }
 
-// beside finds an exclusive lock that coexists with another lock.
-func beside(table map[string][]san.Held) string {
+// ExclusiveBesideAnother finds an exclusive lock that coexists with another lock.
+func ExclusiveBesideAnother(table map[string][]san.Held) string {
 	holders := map[string][]string{}
 	ex := map[string]bool{}
-	for _, host := range sortedKeys(table) {
+	for _, host := range SortedKeys(table) {
 		for _, held := range table[host] {
 			mode := strings.TrimPrefix(held.Lock, "orphan ")
 			if mode == "ex" || mode == "sh" {
@@ -132,7 +132,7 @@ func beside(table map[string][]san.Held) string {
 			}
 		}
 	}
-	for _, volume := range sortedKeys(holders) {
+	for _, volume := range SortedKeys(holders) {
 		if ex[volume] && len(holders[volume]) > 1 {
 			return fmt.Sprintf("%s is locked exclusively, and not alone: %s", volume, strings.Join(holders[volume], ", "))
 		}
@@ -141,14 +141,14 @@ func beside(table map[string][]san.Held) string {
 }
 
 // together finds a volume that one running QEMU can write while another uses it.
-func together(a, b qemu) string {
-	if !a.runsCPUs() || !b.runsCPUs() || a.host == b.host && a.guest.Name == b.guest.Name {
+func together(a, b QEMU) string {
+	if !a.RunsCPUs() || !b.RunsCPUs() || a.Host == b.Host && a.Watched.Name == b.Watched.Name {
 		return ""
 	}
-	for _, volume := range sortedKeys(a.guest.Needs) {
-		ma, mb := a.guest.Needs[volume], b.guest.Needs[volume]
+	for _, volume := range SortedKeys(a.Watched.Needs) {
+		ma, mb := a.Watched.Needs[volume], b.Watched.Needs[volume]
 		if ma == "ex" && mb != "" || mb == "ex" && ma != "" {
-			return fmt.Sprintf("%s can be written by %s on %s while %s uses it on %s", volume, a.guest.Name, a.host.Name, b.guest.Name, b.host.Name)
+			return fmt.Sprintf("%s can be written by %s on %s while %s uses it on %s", volume, a.Watched.Name, a.Host.Name, b.Watched.Name, b.Host.Name)
 		}
 	}
 	return ""
@@ -157,12 +157,12 @@ func together(a, b qemu) string {
 // Unsettled lists deviations from the steady state on the hosts whose daemon runs. In that state, each volume has
 // exactly the lock that the local guests need, all commands have ended, and nothing is pending or reported.
 func (c *Cluster) Unsettled(ctx context.Context) (all []string) {
-	table, err := c.table()
+	table, err := c.Table()
 	if err != nil {
 		return []string{err.Error()}
 	}
-	alive := c.alive()
-	for _, name := range sortedKeys(c.Hosts) {
+	alive := c.Alive()
+	for _, name := range SortedKeys(c.Hosts) {
 		h := c.Hosts[name]
 		d := h.Daemon()
 		if d == nil {
@@ -171,8 +171,8 @@ func (c *Cluster) Unsettled(ctx context.Context) (all []string) {
 		bad := func(format string, a ...any) { all = append(all, name+": "+fmt.Sprintf(format, a...)) }
 		want := map[string]string{}
 		for _, q := range alive {
-			for volume, mode := range q.guest.Needs {
-				if q.host == h && want[volume] != "ex" {
+			for volume, mode := range q.Watched.Needs {
+				if q.Host == h && want[volume] != "ex" {
 					want[volume] = mode
 				}
 			}
@@ -183,10 +183,10 @@ func (c *Cluster) Unsettled(ctx context.Context) (all []string) {
 			}
 			delete(want, held.Volume)
 		}
-		for _, volume := range sortedKeys(want) {
+		for _, volume := range SortedKeys(want) {
 			bad("%s is off, wanted %s", volume, want[volume])
 		}
-		s := d.engine.Status(ctx)
+		s := d.Engine.Status(ctx)
 		if !s.Ready {
 			bad("not ready")
 		}
@@ -205,7 +205,7 @@ func (c *Cluster) Unsettled(ctx context.Context) (all []string) {
 
 // openEnds lists the commands and hook calls that have not ended.
 func (h *Host) openEnds(ctx context.Context, d *Daemon) (all []string) {
-	if h.c.o.Memory {
+	if h.Cluster.Options.Memory {
 		return h.memory.left()
 	}
 	open, err := d.Node.Store.OpenCommands(ctx)
@@ -218,15 +218,16 @@ func (h *Host) openEnds(ctx context.Context, d *Daemon) (all []string) {
 	return all
 }
 
-// awaitSettled polls Unsettled until it is empty or the time is up. Polling is expensive, so the pauses grow.
-func (c *Cluster) awaitSettled(patience time.Duration) {
+// PollUnsettled polls Unsettled until it is empty or the time is up. Polling is expensive, so the pauses grow.
+func (c *Cluster) PollUnsettled(patience time.Duration) {
 	pause := 500 * time.Millisecond
 	for end := time.Now().Add(patience); len(c.Unsettled(context.Background())) > 0 && time.Now().Before(end); pause += pause / 2 {
 		time.Sleep(min(pause, 10*time.Second))
 	}
 }
 
-func sortedKeys[V any](in map[string]V) []string {
+// SortedKeys returns the keys of a map in order.
+func SortedKeys[V any](in map[string]V) []string {
 	keys := make([]string, 0, len(in))
 	for k := range in {
 		keys = append(keys, k)

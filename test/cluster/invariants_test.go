@@ -52,7 +52,7 @@ func whenBroken(t *testing.T, o Options, test func(c *Cluster)) (unsettled []str
 		}
 		vm1Runs(t, c)
 		test(c)
-		c.awaitSettled(5 * time.Minute)
+		c.PollUnsettled(5 * time.Minute)
 		unsettled = c.Unsettled(ctx)
 	})
 	return unsettled
@@ -103,6 +103,6 @@ func TestExclusiveIsAlone(t *testing.T) {
 		{map[string][]san.Held{"a": {sh}, "b": {sh}}, false},
 		{map[string][]san.Held{"a": {ex}, "b": {{Volume: "v/other", Lock: "ex"}}}, false},
 	} {
-		assert.Equal(t, tt.bad, beside(tt.table) != "", "%v", tt.table)
+		assert.Equal(t, tt.bad, ExclusiveBesideAnother(tt.table) != "", "%v", tt.table)
 	}
 }

@@ -31,15 +31,15 @@ var emptyJournal = sync.OnceValues(func() ([]byte, error) {
 
 // openJournal returns nil if the journal is in memory.
 func (h *Host) openJournal() *journal.Store {
-	if h.c.o.Memory {
+	if h.Cluster.Options.Memory {
 		return nil
 	}
-	path := filepath.Join(h.dir, "state", "virtlvm.db")
+	path := filepath.Join(h.Dir, "state", "virtlvm.db")
 	if err := os.Mkdir(filepath.Dir(path), 0o750); !errors.Is(err, os.ErrExist) {
-		require.NoError(h.c.T, err)
+		require.NoError(h.Cluster.T, err)
 		empty, err := emptyJournal()
-		require.NoError(h.c.T, err)
-		require.NoError(h.c.T, os.WriteFile(path, empty, 0o600))
+		require.NoError(h.Cluster.T, err)
+		require.NoError(h.Cluster.T, os.WriteFile(path, empty, 0o600))
 	}
-	return journal.New(journal.Options{Path: path, Now: h.now})
+	return journal.New(journal.Options{Path: path, Now: h.Now})
 }

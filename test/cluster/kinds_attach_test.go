@@ -18,87 +18,87 @@ import (
 )
 
 // attached: vm1 runs with the volume, holds it itself, and will start with it.
-func (r *rig) attached() {
-	r.t.Helper()
-	require.Equal(r.t, "ex", r.state(r.a, "vg_two/data"))
-	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
-	require.NoError(r.t, err)
-	holds := r.a.Engine().HoldsOf(v.ID)
-	require.Len(r.t, holds, 1)
-	require.Equal(r.t, UUID(1), holds[0].Owner)
-	require.Equal(r.t, map[string]string{"vda": "/dev/vg_san/vm1", "vdb": "/dev/vg_two/data"}, r.disks())
-	r.released(r.a)
+func attached(r *Rig) {
+	r.T.Helper()
+	require.Equal(r.T, "ex", r.State(r.A, "vg_two/data"))
+	v, err := r.A.Engine().Lookup(ctx, "vg_two/data")
+	require.NoError(r.T, err)
+	holds := r.A.Engine().HoldsOf(v.ID)
+	require.Len(r.T, holds, 1)
+	require.Equal(r.T, UUID(1), holds[0].Owner)
+	require.Equal(r.T, map[string]string{"vda": "/dev/vg_san/vm1", "vdb": "/dev/vg_two/data"}, r.Disks())
+	r.Released(r.A)
 }
 
 // notAttached: nothing has happened.
-func (r *rig) notAttached() {
-	r.t.Helper()
+func notAttached(r *Rig) {
+	r.T.Helper()
 	// A pass that has observed the guest just before a detach adopts the volume again, until the next one.
-	for end := time.Now().Add(patience); len(r.a.Engine().HoldsBy(UUID(1))) > 1 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		r.a.Engine().Kick()
+	for end := time.Now().Add(Patience); len(r.A.Engine().HoldsBy(UUID(1))) > 1 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		r.A.Engine().Kick()
 	}
-	require.Equal(r.t, "off", r.state(r.a, "vg_two/data"))
-	require.Equal(r.t, map[string]string{"vda": "/dev/vg_san/vm1"}, r.disks())
-	r.released(r.a)
+	require.Equal(r.T, "off", r.State(r.A, "vg_two/data"))
+	require.Equal(r.T, map[string]string{"vda": "/dev/vg_san/vm1"}, r.Disks())
+	r.Released(r.A)
 }
 
 func TestGuestAttach(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
+	r := NewRig(t)
+	WithData(r)
 	// Another host only retains it.
-	require.NoError(t, r.b.Engine().Keep(ctx, r.retain("vg_two/data")))
-	v := r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end()
+	require.NoError(t, r.B.Engine().Keep(ctx, retainRequest(r, "vg_two/data")))
+	v := r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End()
 	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb, both live and in its definition"}, v)
-	r.attached()
-	assert.Equal(t, "off", r.state(r.b, "vg_two/data"))
-	_, err := r.ask(r.a, api.KindGuestAttach, attachArgs)
+	attached(r)
+	assert.Equal(t, "off", r.State(r.B, "vg_two/data"))
+	_, err := r.Ask(r.A, api.KindGuestAttach, AttachArgs)
 	require.EqualError(t, err, "guest vm1 already uses vg_two/data as disk vdb")
 
-	v = r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data", Live: true, Config: true}).end()
+	v = r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data", Live: true, Config: true}).End()
 	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, v)
-	r.notAttached()
-	assert.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", ReadOnly: true}).end().Outcome)
-	assert.Equal(t, "sh", r.state(r.a, "vg_two/data"))
-	assert.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc"}).end().Outcome)
-	r.notAttached()
+	notAttached(r)
+	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", ReadOnly: true}).End().Outcome)
+	assert.Equal(t, "sh", r.State(r.A, "vg_two/data"))
+	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc"}).End().Outcome)
+	notAttached(r)
 }
 
-func (r *rig) retain(name string) api.RetainRequest {
-	v, err := r.a.Engine().Lookup(ctx, name)
-	require.NoError(r.t, err)
+func retainRequest(r *Rig, name string) api.RetainRequest {
+	v, err := r.A.Engine().Lookup(ctx, name)
+	require.NoError(r.T, err)
 	return api.RetainRequest{Volume: name, VGUUID: v.ID.VG, LVUUID: v.ID.LV}
 }
 
 func TestGuestAttachCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, withData, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end()
+	EachCrash(t, WithData, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
-		r.attached()
+		attached(r)
 	})
 }
 
 func TestGuestDetachCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) {
-		withData(r)
-		require.Equal(r.t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-		r.asked = 0
-	}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}).end()
+	EachCrash(t, func(r *Rig) {
+		WithData(r)
+		require.Equal(r.T, command.Done, r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End().Outcome)
+		r.Asked = 0
+	}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}).End()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
-		r.notAttached()
+		notAttached(r)
 	})
 }
 
 // libvirt attaches the disk when it was asked once more already, and then refuses that.
 func TestGuestAttachLate(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	r.slow = true
-	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true}).end()
+	r := NewRig(t)
+	WithData(r)
+	r.Slow = true
+	v := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true}).End()
 	require.Equal(t, command.Done, v.Outcome)
 	require.Contains(t, v.Reason, "guest vm1 now uses vg_two/data as disk vdb; warning: the definition of guest vm1 is unchanged")
 }
@@ -106,27 +106,27 @@ func TestGuestAttachLate(t *testing.T) {
 // What fails is undone, in the definition as well.
 func TestGuestAttachFails(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) {
-		withData(r)
-		fault(r.t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data", Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n"})
-	}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end()
+	EachCrash(t, func(r *Rig) {
+		WithData(r)
+		AddFault(r.T, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data", Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n"})
+	}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End()
 		require.Equal(t, command.NotDone, v.Outcome)
 		require.Contains(t, v.Reason, "cannot attach vg_two/data to guest vm1: vg_two/data")
-		r.notAttached()
+		notAttached(r)
 	})
 }
 
 func TestGuestAttachCancelled(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, withData, func(t *testing.T, r *rig) {
-		w := r.mustAsk(r.a, api.KindGuestAttach, attachArgs)
-		w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
-		if v := w.end(); v.Outcome == command.Done {
-			r.attached()
+	EachCrash(t, WithData, func(t *testing.T, r *Rig) {
+		w := r.MustAsk(r.A, api.KindGuestAttach, AttachArgs)
+		w.Restart = func() { w.Host.StartDaemon(); w.Cancel("operator uid 1: not any more") }
+		if v := w.End(); v.Outcome == command.Done {
+			attached(r)
 		} else {
 			require.Equal(t, "cannot attach vg_two/data to guest vm1: it was cancelled: operator uid 1: not any more", v.Reason)
-			r.notAttached()
+			notAttached(r)
 		}
 	})
 }
@@ -134,92 +134,92 @@ func TestGuestAttachCancelled(t *testing.T) {
 // An image comes with what is below it.
 func TestGuestAttachImage(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.template(san.Qcow2Image(3<<20, "", ""))
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/data", Backing: "vg_san/base"}).end().Outcome)
-	v := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"}).end()
+	r := NewRig(t)
+	r.StartVM1()
+	r.Template(san.Qcow2Image(3<<20, "", ""))
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/data", Backing: "vg_san/base"}).End().Outcome)
+	v := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"}).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "ex", r.state(r.a, "vg_two/data"))
-	assert.Equal(t, "sh", r.state(r.a, "vg_san/base"))
-	base, err := r.a.Engine().Lookup(ctx, "vg_san/base")
+	assert.Equal(t, "ex", r.State(r.A, "vg_two/data"))
+	assert.Equal(t, "sh", r.State(r.A, "vg_san/base"))
+	base, err := r.A.Engine().Lookup(ctx, "vg_san/base")
 	require.NoError(t, err)
-	holds := r.a.Engine().HoldsOf(base.ID)
+	holds := r.A.Engine().HoldsOf(base.ID)
 	require.Len(t, holds, 1)
 	assert.Equal(t, model.RoleBacking, holds[0].Role)
-	v = r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data"}).end()
+	v = r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data"}).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "off", r.state(r.a, "vg_san/base"))
+	assert.Equal(t, "off", r.State(r.A, "vg_san/base"))
 }
 
 // A guest can write any header to its disk: QEMU opens what that names, and the guest could read it.
 func TestGuestAttachImageAboveAFile(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	r.volume("vg_two", "mid", rigSize)
-	require.NoError(t, os.WriteFile(filepath.Join(r.a.dir, "etc/shadow"), []byte("root:*"), 0o600))
+	r := NewRig(t)
+	WithData(r)
+	r.AddVolume("vg_two", "mid", RigSize)
+	require.NoError(t, os.WriteFile(filepath.Join(r.A.Dir, "etc/shadow"), []byte("root:*"), 0o600))
 	refused := func(backing, want string) {
 		t.Helper()
-		require.NoError(t, os.WriteFile(r.data("vg_two/data"), san.Qcow2Image(3<<20, backing, "qcow2"), 0o600))
-		args := attachArgs
+		require.NoError(t, os.WriteFile(r.Data("vg_two/data"), san.Qcow2Image(3<<20, backing, "qcow2"), 0o600))
+		args := AttachArgs
 		args.Format = "qcow2"
 		for _, args.Live = range []bool{true, false} {
-			_, err := r.ask(r.a, api.KindGuestAttach, args)
+			_, err := r.Ask(r.A, api.KindGuestAttach, args)
 			require.ErrorContains(t, err, want)
 		}
-		r.notAttached()
-		assert.Equal(t, "off", r.state(r.a, "vg_two/mid"))
+		notAttached(r)
+		assert.Equal(t, "off", r.State(r.A, "vg_two/mid"))
 	}
 	refused("/etc/shadow", `vg_two/data has the backing image "/etc/shadow", which is not a plain image on a volume`)
 	refused("nbd://kvm-x/disk", `vg_two/data has the backing image "", which is not a plain image on a volume`)
 	refused("/dev/vg_plain/root", "volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml")
-	require.NoError(t, os.WriteFile(r.data("vg_two/mid"), san.Qcow2Image(3<<20, "/etc/shadow", "raw"), 0o600))
+	require.NoError(t, os.WriteFile(r.Data("vg_two/mid"), san.Qcow2Image(3<<20, "/etc/shadow", "raw"), 0o600))
 	refused("/dev/vg_two/mid", `vg_two/data has the backing image "/etc/shadow", which is not a plain image on a volume`)
 }
 
 // A guest that does not let go keeps the disk and its lock, and its definition.
 func TestGuestDetachClings(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-	r.ignoresDetach = true
-	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
-	w.c.Created = r.a.now()
-	assert.Equal(t, "waiting for guest vm1 to release disk vdb", w.tries(3).Reason)
-	w.c.Created = r.a.now().Add(-time.Hour)
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "guest vm1 did not release disk vdb (vg_two/data) within 1m0s; if it does so later, the lock is released automatically"}, w.end())
-	r.attached()
+	r := NewRig(t)
+	WithData(r)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End().Outcome)
+	r.IgnoresDetach = true
+	w := r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
+	w.Command.Created = r.A.Now()
+	assert.Equal(t, "waiting for guest vm1 to release disk vdb", w.Tries(3).Reason)
+	w.Command.Created = r.A.Now().Add(-time.Hour)
+	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "guest vm1 did not release disk vdb (vg_two/data) within 1m0s; if it does so later, the lock is released automatically"}, w.End())
+	attached(r)
 	// It does so after all.
-	require.NoError(t, r.a.Virt.Detach(ctx, "vm1", "vdb", false))
-	r.a.Engine().Kick()
-	require.Eventually(t, func() bool { return r.state(r.a, "vg_two/data") == "off" }, time.Minute, 5*time.Millisecond)
+	require.NoError(t, r.A.Virt.Detach(ctx, "vm1", "vdb", false))
+	r.A.Engine().Kick()
+	require.Eventually(t, func() bool { return r.State(r.A, "vg_two/data") == "off" }, time.Minute, 5*time.Millisecond)
 }
 
 // What the guest has cannot be told just after it has let go of the disk: that is no failure, and
 // its definition follows.
 func TestGuestDetachUnseen(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindGuestAttach, attachArgs).end().Outcome)
-	w := r.mustAsk(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
-	r.detached = func() { r.unreadable.Store(true) }
+	r := NewRig(t)
+	WithData(r)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestAttach, AttachArgs).End().Outcome)
+	w := r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true})
+	r.Detached = func() { r.Unreadable.Store(true) }
 	tries := 0
-	w.tick = func(command.Status) { tries++; r.unreadable.Store(false) }
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, w.end())
+	w.Tick = func(command.Status) { tries++; r.Unreadable.Store(false) }
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, w.End())
 	assert.Equal(t, 1, tries)
-	r.notAttached()
+	notAttached(r)
 }
 
 func TestGuestAttachRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	r.template(san.Qcow2Image(3<<20, "", ""))
-	define(t, r.a, "vm2", 2, Disk{Path: "other"})
-	r.volume("vg_san", "other", rigSize)
+	r := NewRig(t)
+	WithData(r)
+	r.Template(san.Qcow2Image(3<<20, "", ""))
+	Define(t, r.A, "vm2", 2, Disk{Path: "other"})
+	r.AddVolume("vg_san", "other", RigSize)
 	with := func(change func(*api.AttachArgs)) api.AttachArgs {
 		a := api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"}
 		change(&a)
@@ -238,13 +238,13 @@ func TestGuestAttachRefuses(t *testing.T) {
 		{with(func(a *api.AttachArgs) { a.Target = "../x" }), `invalid disk target "../x"; specify a name such as vdb or sdb`},
 		{with(func(a *api.AttachArgs) { a.Format = "vmdk" }), `unsupported format "vmdk"; specify raw or qcow2`},
 	} {
-		_, err := r.ask(r.a, api.KindGuestAttach, tt.args)
+		_, err := r.Ask(r.A, api.KindGuestAttach, tt.args)
 		assert.EqualError(t, err, tt.want, "%+v", tt.args)
 	}
-	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
-	_, err := r.ask(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/other"})
+	require.NoError(t, r.A.Virt.Start(ctx, "vm2"))
+	_, err := r.Ask(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/other"})
 	require.EqualError(t, err, "vg_san/other is in use on this host (kvm-a) by guest vm2 as a writable disk")
-	_, err = r.ask(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdz"})
+	_, err = r.Ask(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdz"})
 	require.EqualError(t, err, "guest vm1 has no disk vdz on kvm-a")
 }
 
@@ -253,11 +253,11 @@ func TestGuestAttachRefuses(t *testing.T) {
 // given up when it is detached.
 func TestPlainAttachDisk(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withData(r)
-	r.volume("vg_san", "data", rigSize)
+	r := NewRig(t)
+	WithData(r)
+	r.AddVolume("vg_san", "data", RigSize)
 	attach := func(path string) error {
-		return r.a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: path, Target: "vdb", Format: "raw"}, false)
+		return r.A.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: path, Target: "vdb", Format: "raw"}, false)
 	}
 	plain := func() error { return attach("/dev/vg_two/data") }
 	require.ErrorContains(t, plain(), "Cannot access storage file '/dev/vg_two/data': No such file or directory")
@@ -265,7 +265,7 @@ func TestPlainAttachDisk(t *testing.T) {
 		require.ErrorContains(t, attach(path), "No such file or directory")
 	}
 	unopened := func() (texts []string) {
-		for _, e := range r.a.Engine().Status(ctx).Events {
+		for _, e := range r.A.Engine().Status(ctx).Events {
 			if e.Kind == api.EventUnopened && e.Subject == "vg_san/data" {
 				texts = append(texts, e.Text)
 			} else {
@@ -275,19 +275,19 @@ func TestPlainAttachDisk(t *testing.T) {
 		return texts
 	}
 	assert.Equal(t, []string{"libvirt could not open vg_san/data, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use 'virtlvm guest attach GUEST vg_san/data'"}, unopened())
-	_, err := r.a.Run("lvchange", "-aey", "vg_san/data")
+	_, err := r.A.Run("lvchange", "-aey", "vg_san/data")
 	require.NoError(t, err)
 	assert.Empty(t, unopened())
-	_, err = r.a.Run("lvchange", "-an", "vg_san/data")
+	_, err = r.A.Run("lvchange", "-an", "vg_san/data")
 	require.NoError(t, err)
-	_, err = r.a.Run("lvchange", "-aey", "vg_two/data")
+	_, err = r.A.Run("lvchange", "-aey", "vg_two/data")
 	require.NoError(t, err)
 	require.NoError(t, plain())
-	require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
-	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
+	require.NoError(t, r.A.Engine().Settle(ctx, UUID(1)))
+	v, err := r.A.Engine().Lookup(ctx, "vg_two/data")
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return len(r.a.Engine().HoldsOf(v.ID)) == 1 }, time.Minute, 5*time.Millisecond)
-	require.NoError(t, r.a.Virt.Detach(ctx, "vm1", "vdb", false))
-	r.a.Engine().Kick()
-	require.Eventually(t, func() bool { return r.state(r.a, "vg_two/data") == "off" }, time.Minute, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return len(r.A.Engine().HoldsOf(v.ID)) == 1 }, time.Minute, 5*time.Millisecond)
+	require.NoError(t, r.A.Virt.Detach(ctx, "vm1", "vdb", false))
+	r.A.Engine().Kick()
+	require.Eventually(t, func() bool { return r.State(r.A, "vg_two/data") == "off" }, time.Minute, 5*time.Millisecond)
 }

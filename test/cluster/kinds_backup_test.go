@@ -15,50 +15,50 @@ import (
 
 func TestBackupCreateOfStoppedGuest(t *testing.T) {
 	suite.Ordinary(t)
-	r, b := newRig(t), new(newBackup)
-	r.images = &realImages{r: r}
-	b.stopped(r)
-	r.jobs["kvm-a"].Gate = func(string, int) { assert.Error(t, r.b.Virt.Start(ctx, "vm1")) }
-	v := r.mustAsk(r.a, api.KindBackupCreate, b).end()
+	r, b := NewRig(t), new(Backup)
+	r.Images = &RealImages{Rig: r}
+	b.Stopped(r)
+	r.Jobs["kvm-a"].Gate = func(string, int) { assert.Error(t, r.B.Virt.Start(ctx, "vm1")) }
+	v := r.MustAsk(r.A, api.KindBackupCreate, b).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Contains(t, v.Reason, "vda was copied in full because a raw disk")
-	qemuTool(t, "qemu-img", "compare", r.data("vg_san/vm1"), b.files(".qcow2")[0])
-	r.released(r.a)
+	QEMUTool(t, "qemu-img", "compare", r.Data("vg_san/vm1"), b.Files(".qcow2")[0])
+	r.Released(r.A)
 }
 
 func TestBackupCreateFails(t *testing.T) {
 	suite.Ordinary(t)
-	r, b := newRig(t), new(newBackup)
-	b.stopped(r)
-	planned := r.mustAsk(r.a, api.KindBackupCreate, b)
-	r.startVM1()
-	assert.Contains(t, planned.end().Reason, "started, stopped or changed")
+	r, b := NewRig(t), new(Backup)
+	b.Stopped(r)
+	planned := r.MustAsk(r.A, api.KindBackupCreate, b)
+	r.StartVM1()
+	assert.Contains(t, planned.End().Reason, "started, stopped or changed")
 	for want, args := range map[string]api.BackupCreateArgs{
 		"neither running nor defined": {Guest: "none", Dir: b.Dir},
 		"absolute path":               {Guest: "vm1", Dir: "backups"},
 		"does not exist":              {Guest: "vm1", Dir: b.Dir + "/none"},
 	} {
-		_, err := r.ask(r.a, api.KindBackupCreate, args)
+		_, err := r.Ask(r.A, api.KindBackupCreate, args)
 		assert.ErrorContains(t, err, want)
 	}
-	_, err := r.ask(r.b, api.KindBackupCreate, b)
+	_, err := r.Ask(r.B, api.KindBackupCreate, b)
 	assert.ErrorContains(t, err, "kvm-a")
 
-	r.duringBackup = func(context.Context) error { return syscall.ENOSPC }
-	assert.Contains(t, r.mustAsk(r.a, api.KindBackupCreate, b).end().Reason, "no space left")
-	assert.Empty(t, b.files(""))
-	r.goesOn()
+	r.DuringBackup = func(context.Context) error { return syscall.ENOSPC }
+	assert.Contains(t, r.MustAsk(r.A, api.KindBackupCreate, b).End().Reason, "no space left")
+	assert.Empty(t, b.Files(""))
+	r.GoesOn()
 }
 
 func TestBackupCreateCrashes(t *testing.T) {
 	suite.Sweep(t)
-	b := new(newBackup)
-	eachCrash(t, b.running, func(t *testing.T, r *rig) {
-		if v := r.mustAsk(r.a, api.KindBackupCreate, b).end(); v.Outcome == command.Done {
-			b.complete(r)
+	b := new(Backup)
+	EachCrash(t, b.Running, func(t *testing.T, r *Rig) {
+		if v := r.MustAsk(r.A, api.KindBackupCreate, b).End(); v.Outcome == command.Done {
+			b.Complete(r)
 		} else {
-			require.Empty(t, b.files(""), v.Reason)
+			require.Empty(t, b.Files(""), v.Reason)
 		}
-		r.goesOn()
+		r.GoesOn()
 	})
 }

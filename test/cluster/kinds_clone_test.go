@@ -16,127 +16,127 @@ import (
 
 func TestCloneKeepsSharedDisks(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_san", "iso", rigSize)
-	r.volume("vg_san", "quorum", rigSize)
-	r.cloneSource(Disk{Path: "iso", Extra: "<readonly/>"}, Disk{Path: "quorum", Extra: "<shareable/>"})
-	assert.Contains(t, r.completes(api.KindGuestClone, cloneArgs), "both guests write: vdc")
-	r.cloned(true, "vg_san/new-vda", "vg_san/iso", "vg_san/quorum")
-	assert.True(t, bytes.Equal(pattern(), r.content("vg_san/new-vda")))
-	assert.Contains(t, r.completes(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "a <b>", ToVG: "vg_two"}), "vg_two/guest-a.b.-")
+	r := NewRig(t)
+	r.AddVolume("vg_san", "iso", RigSize)
+	r.AddVolume("vg_san", "quorum", RigSize)
+	r.CloneSource(Disk{Path: "iso", Extra: "<readonly/>"}, Disk{Path: "quorum", Extra: "<shareable/>"})
+	assert.Contains(t, r.Completes(api.KindGuestClone, CloneArgs), "both guests write: vdc")
+	r.Cloned(true, "vg_san/new-vda", "vg_san/iso", "vg_san/quorum")
+	assert.True(t, bytes.Equal(Pattern(), r.Content("vg_san/new-vda")))
+	assert.Contains(t, r.Completes(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "a <b>", ToVG: "vg_two"}), "vg_two/guest-a.b.-")
 
-	r.completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/quorum"})
-	r.rejects(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/top", Backing: "vg_san/quorum"}, "shareable")
+	r.Completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/quorum"})
+	r.Rejects(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/top", Backing: "vg_san/quorum"}, "shareable")
 }
 
 func TestTemplateAndLinkedClone(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.cloneSource()
-	r.rejects(api.KindGuestClone, linkedArgs, "'virtlvm volume template vg_san/vm1'")
-	r.rejects(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/vm1", Format: "qcow2"}, "is raw, not qcow2")
+	r := NewRig(t)
+	r.CloneSource()
+	r.Rejects(api.KindGuestClone, LinkedArgs, "'virtlvm volume template vg_san/vm1'")
+	r.Rejects(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/vm1", Format: "qcow2"}, "is raw, not qcow2")
 	for range 2 {
-		assert.Contains(t, r.completes(api.KindVolumeTemplate, templateArgs), "guest vm1 can be cloned, but cannot start")
+		assert.Contains(t, r.Completes(api.KindVolumeTemplate, TemplateArgs), "guest vm1 can be cloned, but cannot start")
 	}
-	r.completes(api.KindGuestClone, linkedArgs)
-	r.cloned(true, "vg_san/new-vda")
-	assert.Contains(t, r.completes(api.KindGuestClone, api.CloneArgs{Guest: "new", Name: "next", Linked: true}), "depends on /dev/vg_san/vm1")
+	r.Completes(api.KindGuestClone, LinkedArgs)
+	r.Cloned(true, "vg_san/new-vda")
+	assert.Contains(t, r.Completes(api.KindGuestClone, api.CloneArgs{Guest: "new", Name: "next", Linked: true}), "depends on /dev/vg_san/vm1")
 	for _, name := range []string{"new", "next"} {
-		require.NoError(t, r.a.Virt.UndefineStopped(ctx, name))
-		r.rejects(api.KindVolumeTemplate, undoArgs, "is a backing image of vg_san/"+name+"-vda")
-		r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/" + name + "-vda"})
+		require.NoError(t, r.A.Virt.UndefineStopped(ctx, name))
+		r.Rejects(api.KindVolumeTemplate, UndoArgs, "is a backing image of vg_san/"+name+"-vda")
+		r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/" + name + "-vda"})
 	}
-	r.b.StopDaemon()
-	r.rejects(api.KindVolumeTemplate, undoArgs, "cannot determine")
-	r.b.StartDaemon()
-	r.completes(api.KindVolumeTemplate, undoArgs)
-	assert.Empty(t, r.tags("vg_san/vm1"))
+	r.B.StopDaemon()
+	r.Rejects(api.KindVolumeTemplate, UndoArgs, "cannot determine")
+	r.B.StartDaemon()
+	r.Completes(api.KindVolumeTemplate, UndoArgs)
+	assert.Empty(t, r.Tags("vg_san/vm1"))
 }
 
 func TestTemplateSurvivesCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-		r.completes(api.KindVolumeTemplate, templateArgs)
-		assert.ElementsMatch(t, []string{model.TagShared, "virtlvm.format=raw"}, r.tags("vg_san/vm1"))
-		r.released(r.a)
+	EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+		r.Completes(api.KindVolumeTemplate, TemplateArgs)
+		assert.ElementsMatch(t, []string{model.TagShared, "virtlvm.format=raw"}, r.Tags("vg_san/vm1"))
+		r.Released(r.A)
 	})
 }
 
 func TestCloneRefusals(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.rejects(api.KindGuestClone, cloneArgs, "is running on kvm-a")
-	r.rejects(api.KindVolumeTemplate, templateArgs, "shut down the guest")
-	_, err := r.ask(r.b, api.KindGuestClone, cloneArgs)
+	r := NewRig(t)
+	r.StartVM1()
+	r.Rejects(api.KindGuestClone, CloneArgs, "is running on kvm-a")
+	r.Rejects(api.KindVolumeTemplate, TemplateArgs, "shut down the guest")
+	_, err := r.Ask(r.B, api.KindGuestClone, CloneArgs)
 	require.ErrorContains(t, err, "is running on kvm-a")
 
-	r = newRig(t)
-	r.cloneSource()
-	require.NoError(t, os.WriteFile(r.a.dir+"/file_VARS.fd", nil, 0o600))
-	_, err = r.b.Virt.Define(ctx, XML("remote", UUID(2)))
+	r = NewRig(t)
+	r.CloneSource()
+	require.NoError(t, os.WriteFile(r.A.Dir+"/file_VARS.fd", nil, 0o600))
+	_, err = r.B.Virt.Define(ctx, XML("remote", UUID(2)))
 	require.NoError(t, err)
 	for name, message := range map[string]string{
 		"vm1": "already exists on kvm-a", "remote": "already exists on kvm-b",
 		"file": "/file_VARS.fd already exists", "../x": "invalid guest name",
 	} {
-		r.rejects(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: name}, message)
+		r.Rejects(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: name}, message)
 	}
-	r.b.StopDaemon()
-	r.rejects(api.KindGuestClone, cloneArgs, "cannot determine whether another host")
+	r.B.StopDaemon()
+	r.Rejects(api.KindGuestClone, CloneArgs, "cannot determine whether another host")
 }
 
 func TestCloneRollsBack(t *testing.T) {
 	suite.Ordinary(t)
-	for message, disturb := range map[string]func(*rig, *work){
-		"cancelled":                       func(_ *rig, w *work) { w.cancel("test") },
-		"definition of guest vm1 changed": func(r *rig, _ *work) { r.cloneSource(Disk{Path: "other"}) },
-		"already exists on kvm-b": func(r *rig, _ *work) {
-			_, err := r.b.Virt.Define(ctx, XML("new", UUID(2)))
-			require.NoError(r.t, err)
+	for message, disturb := range map[string]func(*Rig, *Work){
+		"cancelled":                       func(_ *Rig, w *Work) { w.Cancel("test") },
+		"definition of guest vm1 changed": func(r *Rig, _ *Work) { r.CloneSource(Disk{Path: "other"}) },
+		"already exists on kvm-b": func(r *Rig, _ *Work) {
+			_, err := r.B.Virt.Define(ctx, XML("new", UUID(2)))
+			require.NoError(r.T, err)
 		},
-		"invalid XML": func(r *rig, _ *work) {
-			r.away = api.NewError(api.KindInternal, "invalid XML")
-			r.unresponsive.Store(true)
+		"invalid XML": func(r *Rig, _ *Work) {
+			r.Away = api.NewError(api.KindInternal, "invalid XML")
+			r.Unresponsive.Store(true)
 		},
 	} {
 		t.Run(message, func(t *testing.T) {
-			r := newRig(t)
-			r.cloneSource()
-			w := r.mustAsk(r.a, api.KindGuestClone, cloneArgs)
-			w.begun = true
-			require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))
+			r := NewRig(t)
+			r.CloneSource()
+			w := r.MustAsk(r.A, api.KindGuestClone, CloneArgs)
+			w.Begun = true
+			require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
 			disturb(r, w)
-			assert.Contains(t, w.end().Reason, message)
-			r.cloned(false, "vg_san/new-vda")
+			assert.Contains(t, w.End().Reason, message)
+			r.Cloned(false, "vg_san/new-vda")
 		})
 	}
 }
 
 func TestCloneIsAllOrNothing(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) {
-		r.volume("vg_two", "data", rigSize)
-		r.cloneSource(Disk{Path: "/dev/vg_two/data"})
-		r.completes(api.KindVolumeTemplate, templateArgs)
-	}, func(_ *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestClone, linkedArgs).end()
-		r.cloned(v.Outcome == command.Done || r.kill.hit == "", "vg_san/new-vda", "vg_two/new-vdb")
+	EachCrash(t, func(r *Rig) {
+		r.AddVolume("vg_two", "data", RigSize)
+		r.CloneSource(Disk{Path: "/dev/vg_two/data"})
+		r.Completes(api.KindVolumeTemplate, TemplateArgs)
+	}, func(_ *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestClone, LinkedArgs).End()
+		r.Cloned(v.Outcome == command.Done || r.Kill.Hit == "", "vg_san/new-vda", "vg_two/new-vdb")
 	})
 }
 
 func TestCloneCopiesAFileToAVolume(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	file := t.TempDir() + "/disk.qcow2"
-	qemuTool(t, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", r.data("vg_san/vm1"), file)
-	define(t, r.a, "vm1", 1, Disk{Path: file, Format: "qcow2"})
-	r.rejects(api.KindGuestClone, cloneArgs, "--to-vg")
-	r.completes(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "new", ToVG: "vg_two"})
-	qemuTool(t, "qemu-img", "compare", file, r.data("vg_two/new-vda"))
+	QEMUTool(t, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", r.Data("vg_san/vm1"), file)
+	Define(t, r.A, "vm1", 1, Disk{Path: file, Format: "qcow2"})
+	r.Rejects(api.KindGuestClone, CloneArgs, "--to-vg")
+	r.Completes(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "new", ToVG: "vg_two"})
+	QEMUTool(t, "qemu-img", "compare", file, r.Data("vg_two/new-vda"))
 
-	require.NoError(t, os.Truncate(file, rigSize/2))
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "cut", ToVG: "vg_two"}).end().Reason, "truncated")
-	assert.False(t, r.exists("vg_two/cut-vda"))
+	require.NoError(t, os.Truncate(file, RigSize/2))
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "cut", ToVG: "vg_two"}).End().Reason, "truncated")
+	assert.False(t, r.Exists("vg_two/cut-vda"))
 }

@@ -21,77 +21,77 @@ var coldMove = api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}
 
 func TestColdMoveAndBack(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	assert.Contains(t, r.plan(r.a, api.KindGuestMove, coldMove), api.PlannedVolume{
-		Volume: coldTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
+	r := NewWithGuestState(t)
+	assert.Contains(t, plannedVolumes(r, r.A, api.KindGuestMove, coldMove), api.PlannedVolume{
+		Volume: ColdTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
 	})
-	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified", w.endsAs(done))
-	assert.NotContains(t, string(w.c.Plan), "archive")
-	r.hasGuest(r.b)
-	assert.NoDirExists(t, r.a.dir+coldTPMDir)
-	assert.NoFileExists(t, r.a.dir+coldNVRAM)
+	w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
+	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified", w.EndsAs(command.Done))
+	assert.NotContains(t, string(w.Command.Plan), "archive")
+	r.HasGuest(r.B)
+	assert.NoDirExists(t, r.A.Dir+ColdTPMDir)
+	assert.NoFileExists(t, r.A.Dir+ColdNVRAM)
 
-	r.putFile(r.a, coldTPM, "other")
-	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true}).endsAs(done)
-	r.hasGuest(r.a)
-	r.hasGuest(r.b)
-	assert.Contains(t, reason, coldTPMDir+".replaced-kvm-b-8.1")
-	assert.Equal(t, "other", hostFile(r.a, coldTPMDir+".replaced-kvm-b-8.1/tpm2/tpm2-00.permall"))
+	r.PutFile(r.A, ColdTPM, "other")
+	reason := r.MustAsk(r.B, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true}).EndsAs(command.Done)
+	r.HasGuest(r.A)
+	r.HasGuest(r.B)
+	assert.Contains(t, reason, ColdTPMDir+".replaced-kvm-b-8.1")
+	assert.Equal(t, "other", HostFile(r.A, ColdTPMDir+".replaced-kvm-b-8.1/tpm2/tpm2-00.permall"))
 }
 
 func TestColdMoveLocations(t *testing.T) {
 	suite.Ordinary(t)
 	for path, device := range map[string]string{
-		coldTPMDir + "/tpm1.2/tpm-00.permall":     "<tpm><backend type='emulator' version='1.2'/></tpm>",
-		"/srv/tpm/file":                           emulatedTPM("<source type='file' path='/srv/tpm/file'/>"),
-		"/srv/tpm/tpm2-00.permall":                emulatedTPM("<source type='dir' path='/srv/tpm/'/>"),
+		ColdTPMDir + "/tpm1.2/tpm-00.permall":     "<tpm><backend type='emulator' version='1.2'/></tpm>",
+		"/srv/tpm/file":                           EmulatedTPM("<source type='file' path='/srv/tpm/file'/>"),
+		"/srv/tpm/tpm2-00.permall":                EmulatedTPM("<source type='dir' path='/srv/tpm/'/>"),
 		"/srv/pstore":                             "<pstore backend='acpi-erst'><path>/srv/pstore</path></pstore>",
 		"/var/lib/libvirt/qemu/nvram/vm1_VARS.fd": "",
 	} {
-		r := coldRig(t)
-		r.extendVM1(r.a, "", device)
-		r.putFile(r.a, path, "content")
-		r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done)
-		assert.Equal(t, "content", hostFile(r.b, path), path)
-		assert.NoFileExists(t, r.a.dir+path)
+		r := NewWithGuestState(t)
+		r.ExtendVM1(r.A, "", device)
+		r.PutFile(r.A, path, "content")
+		r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done)
+		assert.Equal(t, "content", HostFile(r.B, path), path)
+		assert.NoFileExists(t, r.A.Dir+path)
 	}
 }
 
 func TestColdMoveLeavesSharedState(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	r.volume("vg_san", "vars", rigSize)
-	r.extendVM1(r.a, "<nvram type='block'><source dev='/dev/vg_san/vars'/></nvram>", emulatedTPM(""))
-	require.NoError(t, os.MkdirAll(r.b.dir+"/var/lib/libvirt", 0o700))
-	require.NoError(t, os.Symlink(r.a.dir+"/var/lib/libvirt/swtpm", r.b.dir+"/var/lib/libvirt/swtpm"))
-	assert.NotContains(t, r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done), "copied")
-	assert.Equal(t, "seed", hostFile(r.b, coldTPM))
-	assert.False(t, r.isDefined(r.a))
+	r := NewWithGuestState(t)
+	r.AddVolume("vg_san", "vars", RigSize)
+	r.ExtendVM1(r.A, "<nvram type='block'><source dev='/dev/vg_san/vars'/></nvram>", EmulatedTPM(""))
+	require.NoError(t, os.MkdirAll(r.B.Dir+"/var/lib/libvirt", 0o700))
+	require.NoError(t, os.Symlink(r.A.Dir+"/var/lib/libvirt/swtpm", r.B.Dir+"/var/lib/libvirt/swtpm"))
+	assert.NotContains(t, r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done), "copied")
+	assert.Equal(t, "seed", HostFile(r.B, ColdTPM))
+	assert.False(t, r.IsDefined(r.A))
 }
 
 func TestColdMoveCrashes(t *testing.T) {
 	suite.Sweep(t)
 	for _, cancelled := range []bool{false, true} {
-		eachCrash(t, withGuestState, func(t *testing.T, r *rig) {
-			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-			w.restart = func() {
-				if r.isDefined(r.a) {
-					r.hasGuest(r.a)
+		EachCrash(t, WithGuestState, func(t *testing.T, r *Rig) {
+			w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
+			w.Restart = func() {
+				if r.IsDefined(r.A) {
+					r.HasGuest(r.A)
 				} else {
-					r.hasGuest(r.b)
+					r.HasGuest(r.B)
 				}
-				if r.a.StartDaemon(); cancelled {
-					w.cancel("operator uid 0")
+				if r.A.StartDaemon(); cancelled {
+					w.Cancel("operator uid 0")
 				}
 			}
-			has, lacks := r.b, r.a
-			if v := w.end(); v.Outcome != done {
-				require.Equal(t, "start job", r.kill.hit, v.Reason)
-				has, lacks = r.a, r.b
+			has, lacks := r.B, r.A
+			if v := w.End(); v.Outcome != command.Done {
+				require.Equal(t, "start job", r.Kill.Hit, v.Reason)
+				has, lacks = r.A, r.B
 			}
-			r.hasGuest(has)
-			assert.False(t, r.isDefined(lacks))
+			r.HasGuest(has)
+			assert.False(t, r.IsDefined(lacks))
 			require.NoError(t, has.Virt.Start(ctx, "vm1"))
 		})
 	}
@@ -100,35 +100,35 @@ func TestColdMoveCrashes(t *testing.T) {
 // Each event happens while the source's daemon is down, just before or after the state was first sent.
 func TestColdMoveInterrupted(t *testing.T) {
 	suite.Ordinary(t)
-	startOnB := func(r *rig) {
-		require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
-		r.putFile(r.b, coldTPM, "newer")
+	startOnB := func(r *Rig) {
+		require.NoError(r.T, r.B.Virt.Start(ctx, "vm1"))
+		r.PutFile(r.B, ColdTPM, "newer")
 	}
 	for name, tt := range map[string]struct {
 		sent     bool
-		event    func(*rig)
+		event    func(*Rig)
 		onA, onB string // TPM state; "": the guest is not defined there
 	}{
-		"runs on the source":         {true, (*rig).startVM1, "seed", ""},
-		"ran on the source":          {true, func(r *rig) { r.putFile(r.a, coldTPM, "newer") }, "", "newer"},
-		"redefined":                  {false, func(r *rig) { r.extendVM1(r.a, "", emulatedTPM("")) }, "seed", ""},
+		"runs on the source":         {true, (*Rig).StartVM1, "seed", ""},
+		"ran on the source":          {true, func(r *Rig) { r.PutFile(r.A, ColdTPM, "newer") }, "", "newer"},
+		"redefined":                  {false, func(r *Rig) { r.ExtendVM1(r.A, "", EmulatedTPM("")) }, "seed", ""},
 		"runs there with its state":  {true, startOnB, "", "newer"},
 		"runs there without a state": {false, startOnB, "seed", "newer"},
-		"cannot be written":          {false, func(r *rig) { r.putFile(r.b, "/var/lib/libvirt/swtpm", "") }, "seed", ""},
-		"undefined there":            {true, func(r *rig) { require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1")) }, "seed", ""},
-		"runs before the undefine":   {true, func(r *rig) { r.beforeUndefine = sync.OnceFunc(r.startVM1) }, "seed", ""},
-		"ran before the undefine":    {true, func(r *rig) { r.beforeUndefine = func() { r.putFile(r.a, coldTPM, "newer") } }, "", "newer"},
+		"cannot be written":          {false, func(r *Rig) { r.PutFile(r.B, "/var/lib/libvirt/swtpm", "") }, "seed", ""},
+		"undefined there":            {true, func(r *Rig) { require.NoError(r.T, r.B.Virt.UndefineStopped(ctx, "vm1")) }, "seed", ""},
+		"runs before the undefine":   {true, func(r *Rig) { r.BeforeUndefine = sync.OnceFunc(r.StartVM1) }, "seed", ""},
+		"ran before the undefine":    {true, func(r *Rig) { r.BeforeUndefine = func() { r.PutFile(r.A, ColdTPM, "newer") } }, "", "newer"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := coldRig(t)
-			w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-			r.kill.arm(0, "/v1/peer/guest/state", tt.sent)
-			w.restart = func() { r.a.StartDaemon(); tt.event(r) }
-			v := w.end()
-			assert.Equal(t, tt.onA == "", v.Outcome == done, v.Reason)
-			for h, want := range map[*Host]string{r.a: tt.onA, r.b: tt.onB} {
-				if assert.Equal(t, want != "", r.isDefined(h), h.Name) && want != "" {
-					assert.Equal(t, want, hostFile(h, coldTPM), h.Name)
+			r := NewWithGuestState(t)
+			w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
+			r.Kill.Arm(0, "/v1/peer/guest/state", tt.sent)
+			w.Restart = func() { r.A.StartDaemon(); tt.event(r) }
+			v := w.End()
+			assert.Equal(t, tt.onA == "", v.Outcome == command.Done, v.Reason)
+			for h, want := range map[*Host]string{r.A: tt.onA, r.B: tt.onB} {
+				if assert.Equal(t, want != "", r.IsDefined(h), h.Name) && want != "" {
+					assert.Equal(t, want, HostFile(h, ColdTPM), h.Name)
 				}
 			}
 		})
@@ -137,58 +137,58 @@ func TestColdMoveInterrupted(t *testing.T) {
 
 func TestColdMoveCancelledWhileUnreachable(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	r.c.Cut.Set(func(_, _, path string) bool { return path == "/v1/peer/guest/state" })
-	w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-	w.tick = func(s command.Status) {
+	r := NewWithGuestState(t)
+	r.Cluster.Cut.Set(func(_, _, path string) bool { return path == "/v1/peer/guest/state" })
+	w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
+	w.Tick = func(s command.Status) {
 		if s.Where == command.Ended {
-			w.cancel("operator uid 0")
+			w.Cancel("operator uid 0")
 		}
 	}
-	w.endsAs(notDone)
-	assert.NotEmpty(t, w.c.Cancelled, "it waits until it is cancelled")
-	r.hasGuest(r.a)
-	assert.False(t, r.isDefined(r.b))
+	w.EndsAs(command.NotDone)
+	assert.NotEmpty(t, w.Command.Cancelled, "it waits until it is cancelled")
+	r.HasGuest(r.A)
+	assert.False(t, r.IsDefined(r.B))
 }
 
 func TestColdMoveToOlderRelease(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	r.b.release.Set(firstRelease)
-	_, err := r.ask(r.a, api.KindGuestMove, coldMove)
+	r := NewWithGuestState(t)
+	r.B.Release.Set(FirstRelease)
+	_, err := r.Ask(r.A, api.KindGuestMove, coldMove)
 	require.ErrorContains(t, err, "virtlvm on kvm-b is too old")
-	require.NoError(t, errors.Join(os.RemoveAll(r.a.dir+coldTPMDir), os.Remove(r.a.dir+coldNVRAM)))
-	r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done)
-	assert.True(t, r.isDefined(r.b))
-	assert.False(t, r.isDefined(r.a))
+	require.NoError(t, errors.Join(os.RemoveAll(r.A.Dir+ColdTPMDir), os.Remove(r.A.Dir+ColdNVRAM)))
+	r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done)
+	assert.True(t, r.IsDefined(r.B))
+	assert.False(t, r.IsDefined(r.A))
 }
 
 func TestColdMovePlannedByOlderRelease(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	for _, want := range []command.Outcome{notDone, done} {
-		w := r.mustAsk(r.a, api.KindGuestMove, coldMove)
-		w.c.Plan = json.RawMessage(`{"migration":{"guest":"vm1","to":"kvm-b","uri":"qemu+ssh://kvm-b/system","persistent":true,
+	r := NewWithGuestState(t)
+	for _, want := range []command.Outcome{command.NotDone, command.Done} {
+		w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
+		w.Command.Plan = json.RawMessage(`{"migration":{"guest":"vm1","to":"kvm-b","uri":"qemu+ssh://kvm-b/system","persistent":true,
 			"undefine_source":true,"offline":true,"uuid":"` + UUID(1) + `","from":"kvm-a","volumes":["vg_san/vm1"]}}`)
-		if w.endsAs(want); want == notDone {
-			r.hasGuest(r.a)
-			r.extendVM1(r.a, "", "")
+		if w.EndsAs(want); want == command.NotDone {
+			r.HasGuest(r.A)
+			r.ExtendVM1(r.A, "", "")
 		}
 	}
 }
 
 func TestColdStateRouteRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
+	r := NewWithGuestState(t)
 	for request, want := range map[string]string{
 		`{"uuid":"` + UUID(2) + `","command":"k-1"}`:                                        "is not defined",
 		`{"uuid":"` + UUID(1) + `","command":"a/b"}`:                                        "not a command key",
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"/srv/other":{"digest":"1"}}}`: "has no file",
 		`{"uuid":"` + UUID(1) + `","command":"k-1","bundle":{"tpm":{"digest":"1"}}}`:        "cannot write",
 	} {
-		require.ErrorContains(t, r.b.Daemon().Peers().Call(ctx, "kvm-a", "/v1/peer/guest/state", json.RawMessage(request), &struct{}{}), want)
+		require.ErrorContains(t, r.B.Daemon().Peers().Call(ctx, "kvm-a", "/v1/peer/guest/state", json.RawMessage(request), &struct{}{}), want)
 	}
-	r.hasGuest(r.a)
+	r.HasGuest(r.A)
 }
 
 func TestMigrationPrerequisites(t *testing.T) {
@@ -196,21 +196,21 @@ func TestMigrationPrerequisites(t *testing.T) {
 	disk := func(device, children string) string {
 		return "<disk type='file' device='" + device + "'>" + children + "<target dev='sdb'/></disk>"
 	}
-	r := coldRig(t)
+	r := NewWithGuestState(t)
 	for path, content := range map[string][2]string{"/srv/copy": {"1", "1"}, "/srv/other": {"1", "2"}, "/secrets/same": {"1", "1"}, "/secrets/other": {"1", "2"}} {
-		r.putFile(r.a, path, content[0])
-		r.putFile(r.b, path, content[1])
+		r.PutFile(r.A, path, content[0])
+		r.PutFile(r.B, path, content[1])
 	}
-	r.putFile(r.a, "/srv/local", "1")
-	r.putFile(r.a, "/etc/libvirt/storage/p.xml", "<pool type='dir'><name>p</name><target><path>/srv</path></target></pool>")
-	for _, h := range r.c.Hosts {
-		r.putFile(h, "/etc/libvirt/storage/q.xml", "<pool type='dir'><name>q</name><target><path>/"+h.Name+"</path></target></pool>")
+	r.PutFile(r.A, "/srv/local", "1")
+	r.PutFile(r.A, "/etc/libvirt/storage/p.xml", "<pool type='dir'><name>p</name><target><path>/srv</path></target></pool>")
+	for _, h := range r.Cluster.Hosts {
+		r.PutFile(h, "/etc/libvirt/storage/q.xml", "<pool type='dir'><name>q</name><target><path>/"+h.Name+"</path></target></pool>")
 	}
-	r.volume("vg_two", "data", rigSize)
-	unseen(t, r.c, "kvm-b", "vg_two")
+	r.AddVolume("vg_two", "data", RigSize)
+	Unseen(t, r.Cluster, "kvm-b", "vg_two")
 	refused := func(want string) {
 		t.Helper()
-		if _, err := r.ask(r.a, api.KindGuestMove, coldMove); want == "" {
+		if _, err := r.Ask(r.A, api.KindGuestMove, coldMove); want == "" {
 			assert.NoError(t, err)
 		} else {
 			assert.ErrorContains(t, err, want, want)
@@ -231,68 +231,68 @@ func TestMigrationPrerequisites(t *testing.T) {
 		{"", "<disk type='volume' device='cdrom'><source pool='q' volume='v'/><target dev='sdb'/></disk>", "pool q: it does not refer to /kvm-a"},
 		{"<loader readonly='yes'>/srv/local</loader>", "", "the firmware needs path /srv/local"},
 		{"<loader readonly='yes'>/srv/other</loader>", "", ""},
-		{"", emulatedTPM("<encryption secret='other'/>"), "secret other: it has a different value"},
-		{"", emulatedTPM("<encryption secret='same'/>"), ""},
+		{"", EmulatedTPM("<encryption secret='other'/>"), "secret other: it has a different value"},
+		{"", EmulatedTPM("<encryption secret='same'/>"), ""},
 		{"", "<tpm><backend type='passthrough'><device path='/dev/tpm0'/></backend></tpm>", "passthrough TPM"},
 		{"", "<interface type='network'><source network='lan'/></interface>", "network lan"},
 		{"", "<interface type='network'><source network='default'/></interface>", ""},
 		{"", "<interface type='bridge'><source bridge='br7'/></interface>", "interface br7"},
 	}
-	r.extendVM1(r.a, "", disk("disk", "<source file='/srv/copy' fdgroup='g'/>"))
+	r.ExtendVM1(r.A, "", disk("disk", "<source file='/srv/copy' fdgroup='g'/>"))
 	refused("does not recognise <source fdgroup>")
 	for _, live := range []bool{false, true} {
-		if r.extendVM1(r.a, "", ""); live {
-			r.startVM1() // only the definition has the needs
+		if r.ExtendVM1(r.A, "", ""); live {
+			r.StartVM1() // only the definition has the needs
 		}
 		for _, kind := range []string{"snapshot", "checkpoint"} {
-			r.putFile(r.a, "/var/lib/libvirt/qemu/"+kind+"/vm1/one.xml", "")
+			r.PutFile(r.A, "/var/lib/libvirt/qemu/"+kind+"/vm1/one.xml", "")
 			refused("metadata of 1 " + kind)
-			require.NoError(t, os.RemoveAll(r.a.dir+"/var/lib/libvirt/qemu/"+kind))
+			require.NoError(t, os.RemoveAll(r.A.Dir+"/var/lib/libvirt/qemu/"+kind))
 		}
 		for _, tt := range cases {
-			r.extendVM1(r.a, tt.firmware, tt.device)
+			r.ExtendVM1(r.A, tt.firmware, tt.device)
 			refused(tt.want)
 		}
 	}
-	r.extendVM1(r.a, "", emulatedTPM(""))
-	require.NoError(t, os.Remove(r.b.dir+"/usr/bin/swtpm"))
+	r.ExtendVM1(r.A, "", EmulatedTPM(""))
+	require.NoError(t, os.Remove(r.B.Dir+"/usr/bin/swtpm"))
 	refused("swtpm: it is not installed")
-	assert.False(t, r.isDefined(r.b))
+	assert.False(t, r.IsDefined(r.B))
 }
 
 func TestLiveMoveOfPausedGuestCopiesNVRAM(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	r.startVM1()
-	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
-	r.step = func(fakevirt.Step) error {
-		if hostFile(r.b, coldNVRAM) != "" {
+	r := NewWithGuestState(t)
+	r.StartVM1()
+	require.NoError(t, r.A.Virt.Suspend(ctx, "vm1"))
+	r.Step = func(fakevirt.Step) error {
+		if HostFile(r.B, ColdNVRAM) != "" {
 			return errors.New("aborted")
 		}
 		return nil
 	}
-	r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(notDone)
-	r.hasGuest(r.a)
-	assert.False(t, r.isDefined(r.b))
+	r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.NotDone)
+	r.HasGuest(r.A)
+	assert.False(t, r.IsDefined(r.B))
 
-	r.step = nil
-	r.putFile(r.b, coldNVRAM, "stale")
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, coldMove).endsAs(done), coldNVRAM+".replaced-")
-	assert.Equal(t, "variables", hostFile(r.b, coldNVRAM))
-	reason := r.mustAsk(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}).endsAs(done)
+	r.Step = nil
+	r.PutFile(r.B, ColdNVRAM, "stale")
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestMove, coldMove).EndsAs(command.Done), ColdNVRAM+".replaced-")
+	assert.Equal(t, "variables", HostFile(r.B, ColdNVRAM))
+	reason := r.MustAsk(r.B, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a"}).EndsAs(command.Done)
 	assert.Contains(t, reason, "libvirt deletes its current TPM state")
 }
 
 func TestColdMoveFollowsImageHeaders(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
-	define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-	r.putFile(r.a, "/srv/base", "1")
-	r.volume("vg_two", "base", rigSize)
-	require.NoError(t, r.b.LVM.LockStop("vg_two"))
+	r := NewWithGuestState(t)
+	Define(t, r.A, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+	r.PutFile(r.A, "/srv/base", "1")
+	r.AddVolume("vg_two", "base", RigSize)
+	require.NoError(t, r.B.LVM.LockStop("vg_two"))
 	for backing, want := range map[string]string{"/srv/base": "needs image /srv/base", "/dev/vg_two/base": "vgchange --lockstart vg_two"} {
-		require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize, backing, "raw"), 0o600))
-		_, err := r.ask(r.a, api.KindGuestMove, coldMove)
+		require.NoError(t, os.WriteFile(r.Data("vg_san/vm1"), san.Qcow2Image(RigSize, backing, "raw"), 0o600))
+		_, err := r.Ask(r.A, api.KindGuestMove, coldMove)
 		require.ErrorContains(t, err, want)
 	}
 }

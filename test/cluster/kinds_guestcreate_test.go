@@ -48,8 +48,8 @@ func (o otherPlatform) Provides(ctx context.Context, needs platform.Virtual) err
 
 func (o otherPlatform) ActiveNetworks(context.Context) ([]string, error) { return o.networks, nil }
 
-func (r *rig) setPlatform(of *Host, change func(*platform.Host), networks ...string) {
-	r.adapt = func(h *Host, d *deps.Deps) {
+func setPlatform(r *Rig, of *Host, change func(*platform.Host), networks ...string) {
+	r.Adapt = func(h *Host, d *deps.Deps) {
 		if of == nil || h == of {
 			d.Virt = otherPlatform{d.Virt, change, networks}
 		}
@@ -57,97 +57,97 @@ func (r *rig) setPlatform(of *Host, change func(*platform.Host), networks ...str
 }
 
 // created checks that a new guest exists completely, with the given volumes, or that nothing of it does.
-func (r *rig) created(want bool, guest string, volumes ...string) {
-	r.t.Helper()
-	r.b.Node().Registry.Rescan(ctx)
-	require.NoError(r.t, r.b.Node().Registry.Refresh(ctx, guest))
-	all, err := r.b.Engine().ManagedVolumes(ctx)
-	require.NoError(r.t, err)
-	assert.Equal(r.t, want, slices.ContainsFunc(all, func(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }), "the record")
-	for _, h := range r.c.Hosts {
-		assert.Equal(r.t, want, r.definitionOf(h, guest) != "", "the definition on %s", h.Name)
+func created(r *Rig, want bool, guest string, volumes ...string) {
+	r.T.Helper()
+	r.B.Node().Registry.Rescan(ctx)
+	require.NoError(r.T, r.B.Node().Registry.Refresh(ctx, guest))
+	all, err := r.B.Engine().ManagedVolumes(ctx)
+	require.NoError(r.T, err)
+	assert.Equal(r.T, want, slices.ContainsFunc(all, func(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }), "the record")
+	for _, h := range r.Cluster.Hosts {
+		assert.Equal(r.T, want, r.DefinitionOf(h, guest) != "", "the definition on %s", h.Name)
 	}
 	for _, name := range volumes {
-		if require.Equal(r.t, want, r.exists(name), name); want {
-			assert.Contains(r.t, r.definitionOf(r.b, guest), "/dev/"+name)
-			assert.NotContains(r.t, fmt.Sprint(r.tags(name)), model.TagIncomplete)
+		if require.Equal(r.T, want, r.Exists(name), name); want {
+			assert.Contains(r.T, r.DefinitionOf(r.B, guest), "/dev/"+name)
+			assert.NotContains(r.T, fmt.Sprint(r.Tags(name)), model.TagIncomplete)
 		}
 	}
-	assert.Empty(r.t, r.a.Engine().Holding())
+	assert.Empty(r.T, r.A.Engine().Holding())
 }
 
 func TestGuestCreateFromEachSource(t *testing.T) {
 	suite.Ordinary(t)
 	file := t.TempDir() + "/disk.img"
-	require.NoError(t, os.WriteFile(file, patternData, 0o600))
+	require.NoError(t, os.WriteFile(file, PatternData, 0o600))
 	for name, change := range map[string]func(*api.GuestCreateArgs){
 		"linked":   func(*api.GuestCreateArgs) {},
 		"template": func(a *api.GuestCreateArgs) { a.Linked = false },
 		"file":     func(a *api.GuestCreateArgs) { a.Linked, a.Image, a.VG = false, file, "vg_san" },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.images = &realImages{r: r}
-			r.addTemplate()
-			r.completes(api.KindGuestCreate, createArgs(change, func(a *api.GuestCreateArgs) { a.Size = 1 << 30 }))
-			r.created(true, "web", "vg_san/web-vda", "vg_san/web-vdb")
-			assert.Subset(t, r.tags("vg_san/web-vda"), []string{model.TagThin, model.TagSize + "1073741824"})
+			r := NewRig(t)
+			r.Images = &RealImages{Rig: r}
+			r.AddTemplate()
+			r.Completes(api.KindGuestCreate, CreateArgs(change, func(a *api.GuestCreateArgs) { a.Size = 1 << 30 }))
+			created(r, true, "web", "vg_san/web-vda", "vg_san/web-vdb")
+			assert.Subset(t, r.Tags("vg_san/web-vda"), []string{model.TagThin, model.TagSize + "1073741824"})
 			if name != "linked" {
-				qemuTool(t, "qemu-img", "compare", file, r.data("vg_san/web-vda"))
+				QEMUTool(t, "qemu-img", "compare", file, r.Data("vg_san/web-vda"))
 			}
-			assert.Contains(t, string(r.content("vg_san/web-vdb")), testKey)
-			require.NoError(t, r.b.Virt.Start(ctx, "web"))
+			assert.Contains(t, string(r.Content("vg_san/web-vdb")), SSHKey)
+			require.NoError(t, r.B.Virt.Start(ctx, "web"))
 		})
 	}
 }
 
 func TestGuestCreateCopiesTheInstallationMedium(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	iso := t.TempDir() + "/install.iso"
-	require.NoError(t, os.WriteFile(iso, patternData, 0o600))
-	r.completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "a <b> & c", CDROM: iso, VG: "vg_san"})
+	require.NoError(t, os.WriteFile(iso, PatternData, 0o600))
+	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "a <b> & c", CDROM: iso, VG: "vg_san"})
 	medium := deps.DiskVolumeName("vg_san", "a <b> & c", "sda")
-	r.created(true, "a <b> & c", medium)
-	assert.Contains(t, r.tags(medium), model.TagMedium)
-	assert.True(t, bytes.Equal(patternData, r.content(medium)))
+	created(r, true, "a <b> & c", medium)
+	assert.Contains(t, r.Tags(medium), model.TagMedium)
+	assert.True(t, bytes.Equal(PatternData, r.Content(medium)))
 
-	r.completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "second", CDROM: medium, VG: "vg_san"})
-	assert.Contains(t, r.definitionOf(r.b, "second"), medium)
+	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "second", CDROM: medium, VG: "vg_san"})
+	assert.Contains(t, r.DefinitionOf(r.B, "second"), medium)
 }
 
 func TestGuestCreateFitsAllHosts(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.addTemplate()
-	r.setPlatform(r.b, func(h *platform.Host) {
+	r := NewRig(t)
+	r.AddTemplate()
+	setPlatform(r, r.B, func(h *platform.Host) {
 		h.QEMU, h.CPU, h.Machines = 7_002_000, "<cpu><model>EPYC</model></cpu>", map[string]string{"q35": "pc-q35-7.2", "pc-q35-7.2": "pc-q35-7.2"}
 	}, "default", "other")
-	r.completes(api.KindGuestCreate, createArgs())
-	doc := r.definitionOf(r.b, "web")
+	r.Completes(api.KindGuestCreate, CreateArgs())
+	doc := r.DefinitionOf(r.B, "web")
 	assert.Regexp(t, `(?s)machine=.pc-q35-7.2.*>Nehalem<.*network=.default`, doc)
 	assert.NotContains(t, doc, "discard_no_unref")
 
-	r.b.release.Set(firstRelease)
-	assert.Contains(t, r.completes(api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
+	r.B.Release.Set(FirstRelease)
+	assert.Contains(t, r.Completes(api.KindGuestCreate, CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
 }
 
 func TestNewGuestHardwareChoices(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.addTemplate()
-	r.setPlatform(r.b, func(h *platform.Host) { h.Deprecated = []string{"pc-i440fx-10.0"} }, "default")
-	chosen := createArgs(func(a *api.GuestCreateArgs) { a.CPU, a.Machine = "host-model", "pc" })
-	assert.Contains(t, r.completes(api.KindGuestCreate, chosen), "pc-i440fx-10.0 is deprecated")
-	assert.Regexp(t, `(?s)pc-i440fx-10.0.*host-model.*disable. name=.vmx`, r.definitionOf(r.b, "web"))
-	assert.NotContains(t, r.definitionOf(r.b, "web"), "pcie-root")
+	r := NewRig(t)
+	r.AddTemplate()
+	setPlatform(r, r.B, func(h *platform.Host) { h.Deprecated = []string{"pc-i440fx-10.0"} }, "default")
+	chosen := CreateArgs(func(a *api.GuestCreateArgs) { a.CPU, a.Machine = "host-model", "pc" })
+	assert.Contains(t, r.Completes(api.KindGuestCreate, chosen), "pc-i440fx-10.0 is deprecated")
+	assert.Regexp(t, `(?s)pc-i440fx-10.0.*host-model.*disable. name=.vmx`, r.DefinitionOf(r.B, "web"))
+	assert.NotContains(t, r.DefinitionOf(r.B, "web"), "pcie-root")
 
-	r.images = &realImages{r: r}
-	imported := rawSource(t, "")
+	r.Images = &RealImages{Rig: r}
+	imported := RawSource(t, "")
 	imported.Name = "bios"
-	assert.Contains(t, r.completes(api.KindGuestImport, imported), "i440FX is deprecated")
-	assert.Contains(t, r.definitionOf(r.b, "bios"), "pc-q35-10.0")
+	assert.Contains(t, r.Completes(api.KindGuestImport, imported), "i440FX is deprecated")
+	assert.Contains(t, r.DefinitionOf(r.B, "bios"), "pc-q35-10.0")
 }
 
 // strictComparison rejects every CPU, although guests start.
@@ -162,19 +162,19 @@ func (strictComparison) Provides(_ context.Context, needs platform.Virtual) erro
 
 func TestStartIsTriedIfEveryHostFailsOnlyTheCPUComparison(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.addTemplate()
-	r.completes(api.KindGuestCreate, createArgs())
-	r.created(true, "web")
-	r.setMemory(r.a, 1000)
-	r.setMemory(r.b, 500)
-	for want, strict := range map[string][]*Host{"kvm-b": {r.a}, "kvm-a": {r.a, r.b}} {
-		r.adapt = func(h *Host, d *deps.Deps) {
+	r := NewRig(t)
+	r.AddTemplate()
+	r.Completes(api.KindGuestCreate, CreateArgs())
+	created(r, true, "web")
+	r.SetMemory(r.A, 1000)
+	r.SetMemory(r.B, 500)
+	for want, strict := range map[string][]*Host{"kvm-b": {r.A}, "kvm-a": {r.A, r.B}} {
+		r.Adapt = func(h *Host, d *deps.Deps) {
 			if slices.Contains(strict, h) {
 				d.Virt = strictComparison{d.Virt}
 			}
 		}
-		host, err := r.kind(r.a, api.KindGuestStart).(command.Placer).Place(ctx, []byte(`{"guest":"web"}`))
+		host, err := r.Kind(r.A, api.KindGuestStart).(command.Placer).Place(ctx, []byte(`{"guest":"web"}`))
 		require.NoError(t, err)
 		assert.Equal(t, want, host)
 	}
@@ -182,13 +182,13 @@ func TestStartIsTriedIfEveryHostFailsOnlyTheCPUComparison(t *testing.T) {
 
 func TestGuestCreateRefusals(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.addTemplate()
-	r.defineOn(r.b, XML("remote", UUID(2)))
-	r.setMemory(r.a, 10)
-	r.setMemory(r.b, 10)
-	r.setPlatform(r.b, func(h *platform.Host) { h.UEFI, h.TPM = false, false }, "default", "only-b")
-	nvram := r.a.dir + "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
+	r := NewRig(t)
+	r.AddTemplate()
+	r.DefineOn(r.B, XML("remote", UUID(2)))
+	r.SetMemory(r.A, 10)
+	r.SetMemory(r.B, 10)
+	setPlatform(r, r.B, func(h *platform.Host) { h.UEFI, h.TPM = false, false }, "default", "only-b")
+	nvram := r.A.Dir + "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
 	type args = api.GuestCreateArgs
 	for message, change := range map[string]func(*args){
 		"already exists on kvm-a":          func(a *args) { a.Name = "vm1" },
@@ -198,7 +198,7 @@ func TestGuestCreateRefusals(t *testing.T) {
 		"the best common one is Nehalem":   func(a *args) { a.CPU = "EPYC" },
 		"invalid machine type":             func(a *args) { a.Machine = "microvm" },
 		"no pc-q35-3.0 machine type":       func(a *args) { a.Machine = "pc-q35-3.0" },
-		"cannot be smaller than":           func(a *args) { a.Size = rigSize / 2 },
+		"cannot be smaller than":           func(a *args) { a.Size = RigSize / 2 },
 		"invalid disk size":                func(a *args) { a.Size = 20 },
 		"invalid memory size":              func(a *args) { a.Memory = -1 },
 		"with 1000 CPUs":                   func(a *args) { a.CPUs = 1000 },
@@ -216,65 +216,65 @@ func TestGuestCreateRefusals(t *testing.T) {
 		"free":                             func(a *args) { a.Size = 1 << 58 },
 		"specify the content of the disk ": func(a *args) { a.Image = "" },
 	} {
-		r.rejects(api.KindGuestCreate, createArgs(change), message)
+		r.Rejects(api.KindGuestCreate, CreateArgs(change), message)
 	}
-	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan")
-	r.rejects(api.KindGuestCreate, createArgs(), "several networks (lan, wan)")
-	r.adapt = nil
+	setPlatform(r, nil, func(*platform.Host) {}, "lan", "wan")
+	r.Rejects(api.KindGuestCreate, CreateArgs(), "several networks (lan, wan)")
+	r.Adapt = nil
 	require.NoError(t, os.MkdirAll(filepath.Dir(nvram), 0o700))
 	require.NoError(t, os.WriteFile(nvram, nil, 0o600))
-	r.rejects(api.KindGuestCreate, createArgs(func(a *args) { a.UEFI = true }), "web_VARS.fd already exists")
-	r.created(false, "web", "vg_san/web-vda")
-	r.b.StopDaemon()
-	r.rejects(api.KindGuestCreate, createArgs(), "cannot determine whether another host")
+	r.Rejects(api.KindGuestCreate, CreateArgs(func(a *args) { a.UEFI = true }), "web_VARS.fd already exists")
+	created(r, false, "web", "vg_san/web-vda")
+	r.B.StopDaemon()
+	r.Rejects(api.KindGuestCreate, CreateArgs(), "cannot determine whether another host")
 }
 
 func TestGuestCreateRollsBack(t *testing.T) {
 	suite.Ordinary(t)
-	for message, disturb := range map[string]func(*rig, *work){
-		"cancelled":               func(_ *rig, w *work) { w.cancel("test") },
-		"already exists on kvm-b": func(r *rig, _ *work) { r.defineOn(r.b, XML("web", UUID(2))) },
-		"virtlvm-record-": func(r *rig, _ *work) {
-			fault(r.t, r.c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvchange", Match: model.TagRegistered})
+	for message, disturb := range map[string]func(*Rig, *Work){
+		"cancelled":               func(_ *Rig, w *Work) { w.Cancel("test") },
+		"already exists on kvm-b": func(r *Rig, _ *Work) { r.DefineOn(r.B, XML("web", UUID(2))) },
+		"virtlvm-record-": func(r *Rig, _ *Work) {
+			AddFault(r.T, r.Cluster, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvchange", Match: model.TagRegistered})
 		},
 	} {
 		t.Run(message, func(t *testing.T) {
-			r := newRig(t)
-			r.images = &realImages{r: r}
-			r.addTemplate()
-			w := r.mustAsk(r.a, api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Linked = false }))
-			w.begun = true
-			require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))
+			r := NewRig(t)
+			r.Images = &RealImages{Rig: r}
+			r.AddTemplate()
+			w := r.MustAsk(r.A, api.KindGuestCreate, CreateArgs(func(a *api.GuestCreateArgs) { a.Linked = false }))
+			w.Begun = true
+			require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
 			disturb(r, w)
-			assert.Contains(t, w.end().Reason, message)
-			_ = r.b.Virt.UndefineStopped(ctx, "web") // the namesake, if any
-			r.created(false, "web", "vg_san/web-vda", "vg_san/web-vdb")
+			assert.Contains(t, w.End().Reason, message)
+			_ = r.B.Virt.UndefineStopped(ctx, "web") // the namesake, if any
+			created(r, false, "web", "vg_san/web-vda", "vg_san/web-vdb")
 		})
 	}
 }
 
 func TestGuestCreateIsAllOrNothing(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, (*rig).addTemplate, func(_ *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestCreate, createArgs()).end()
-		r.created(v.Outcome == command.Done || r.kill.hit == "", "web", "vg_san/web-vda", "vg_san/web-vdb")
+	EachCrash(t, (*Rig).AddTemplate, func(_ *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestCreate, CreateArgs()).End()
+		created(r, v.Outcome == command.Done || r.Kill.Hit == "", "web", "vg_san/web-vda", "vg_san/web-vdb")
 	})
 }
 
 func TestCloneGetsANewInstanceID(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	r.addTemplate()
-	r.completes(api.KindGuestCreate, createArgs())
-	original := r.content("vg_san/web-vdb")
-	w := r.mustAsk(r.a, api.KindGuestClone, api.CloneArgs{Guest: "web", Name: "Web 2", Linked: true, Thin: true})
-	require.Contains(t, w.end().Reason, "new instance ID")
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	r.AddTemplate()
+	r.Completes(api.KindGuestCreate, CreateArgs())
+	original := r.Content("vg_san/web-vdb")
+	w := r.MustAsk(r.A, api.KindGuestClone, api.CloneArgs{Guest: "web", Name: "Web 2", Linked: true, Thin: true})
+	require.Contains(t, w.End().Reason, "new instance ID")
 	var result api.CloneResult
-	require.NoError(t, json.Unmarshal(w.result, &result))
-	copied := string(r.content(result.Disks[1].To))
-	assert.True(t, strings.Contains(copied, fmt.Sprintf("instance-id: %q\nlocal-hostname: \"web-2\"", result.UUID)) && strings.Contains(copied, testKey))
-	assert.True(t, bytes.Equal(original, r.content("vg_san/web-vdb")))
+	require.NoError(t, json.Unmarshal(w.Result, &result))
+	copied := string(r.Content(result.Disks[1].To))
+	assert.True(t, strings.Contains(copied, fmt.Sprintf("instance-id: %q\nlocal-hostname: \"web-2\"", result.UUID)) && strings.Contains(copied, SSHKey))
+	assert.True(t, bytes.Equal(original, r.Content("vg_san/web-vdb")))
 }
 
 // The command is submitted on one host, runs on the other, and is followed by ha.enable and guest.start.
@@ -282,16 +282,16 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		const password = "correct-horse"
-		r := newRig(t)
-		r.addTemplate()
-		var m *manager
-		for _, h := range []*Host{r.b, r.a} {
-			r.setMemory(h, 1000)
-			m = r.manageOn(h, h.Daemon().Peers(), time.After)
-			defer m.stop()
+		r := NewRig(t)
+		r.AddTemplate()
+		var m *Manager
+		for _, h := range []*Host{r.B, r.A} {
+			r.SetMemory(h, 1000)
+			m = r.ManageOn(h, h.Daemon().Peers(), time.After)
+			defer m.End()
 		}
 		request := func(userData string) api.CommandRequest {
-			doc, err := json.Marshal(createArgs(func(a *api.GuestCreateArgs) { a.UserData, a.HA, a.Start = userData, true, true }))
+			doc, err := json.Marshal(CreateArgs(func(a *api.GuestCreateArgs) { a.UserData, a.HA, a.Start = userData, true, true }))
 			require.NoError(t, err)
 			return api.CommandRequest{Kind: api.KindGuestCreate, Args: doc, Executor: "kvm-b", IdempotencyKey: fmt.Sprint(len(userData))}
 		}
@@ -309,10 +309,10 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 		assert.Regexp(t, "was created and registered.*is restarted automatically.*was started on", c.Outcome, c.Error)
 		assert.Contains(t, string(c.Args), api.Redacted)
 
-		assert.True(t, bytes.Contains(r.content("vg_san/web-vdb"), []byte(password)))
-		for _, h := range r.c.Hosts {
-			assert.NotContains(t, h.log.String(), password)
-			require.NoError(t, filepath.WalkDir(h.dir, func(path string, e os.DirEntry, err error) error {
+		assert.True(t, bytes.Contains(r.Content("vg_san/web-vdb"), []byte(password)))
+		for _, h := range r.Cluster.Hosts {
+			assert.NotContains(t, h.Log.String(), password)
+			require.NoError(t, filepath.WalkDir(h.Dir, func(path string, e os.DirEntry, err error) error {
 				if err == nil && e.Type().IsRegular() {
 					data, _ := os.ReadFile(path) // it may have been removed meanwhile
 					assert.False(t, bytes.Contains(data, []byte(password)), path)
@@ -330,10 +330,10 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 
 func TestGuestCreateStartsWithoutKVM(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.addTemplate()
-	r.setMemory(r.a, 100)
-	r.setPlatform(nil, func(h *platform.Host) { h.Type = "qemu" }, "default")
-	_, err := r.ask(r.a, api.KindGuestCreate, createArgs(func(a *api.GuestCreateArgs) { a.Start = true }))
+	r := NewRig(t)
+	r.AddTemplate()
+	r.SetMemory(r.A, 100)
+	setPlatform(r, nil, func(h *platform.Host) { h.Type = "qemu" }, "default")
+	_, err := r.Ask(r.A, api.KindGuestCreate, CreateArgs(func(a *api.GuestCreateArgs) { a.Start = true }))
 	require.NoError(t, err)
 }

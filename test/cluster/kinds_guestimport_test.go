@@ -30,13 +30,13 @@ var shopVolumes = []string{"vg_san/shop-sda", "vg_san/shop-sdb"}
 // packOVA returns the arguments that import an OVA with a manifest. Its disk is also beside it, as shop.raw.
 func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
 	dir := t.TempDir()
-	writeFiles(t, dir, map[string]string{"shop.raw": string(patternData)})
-	qemuTool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=streamOptimized", dir+"/shop.raw", dir+"/shop.vmdk")
+	WriteFiles(t, dir, map[string]string{"shop.raw": string(PatternData)})
+	QEMUTool(t, "qemu-img", "convert", "-O", "vmdk", "-o", "subformat=streamOptimized", dir+"/shop.raw", dir+"/shop.vmdk")
 	vmdk, err := os.ReadFile(dir + "/shop.vmdk")
 	require.NoError(t, err)
 	manifest := fmt.Sprintf("SHA256(shop.vmdk)= %x\n", sha256.Sum256(vmdk))
 	disk(vmdk)
-	writeFiles(t, dir, map[string]string{"shop.ovf": shopOVF, "shop.mf": manifest, "shop.vmdk": string(vmdk)})
+	WriteFiles(t, dir, map[string]string{"shop.ovf": ShopOVF, "shop.mf": manifest, "shop.vmdk": string(vmdk)})
 	require.NoError(t, exec.Command("tar", "-C", dir, "--remove-files", "-cf", dir+"/shop.ova", "shop.ovf", "shop.mf", "shop.vmdk").Run())
 	return api.GuestImportArgs{Source: dir + "/shop.ova", VG: "vg_san"}
 }
@@ -44,23 +44,23 @@ func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
 func intact([]byte) {}
 
 func guestWithImportedMAC(name string) []byte {
-	return []byte(strings.Replace(string(XML(name, UUID(2))), "</devices>", nicWith(importedMAC, "default")+"</devices>", 1))
+	return []byte(strings.Replace(string(XML(name, UUID(2))), "</devices>", NICWith(ImportedMAC, "default")+"</devices>", 1))
 }
 
-func newImportRig(t *testing.T) *rig {
-	r := newRig(t)
-	r.images = &realImages{r: r}
+func newImportRig(t *testing.T) *Rig {
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	return r
 }
 
 // planImport returns the plan of an import, and the command that would run it.
-func (r *rig) planImport(a api.GuestImportArgs, byRoot bool) (command.Plan, *work, error) {
+func planImport(r *Rig, a api.GuestImportArgs, byRoot bool) (command.Plan, *Work, error) {
 	doc, err := json.Marshal(a)
-	require.NoError(r.t, err)
-	p, stored, err := command.Prepare(command.WithRoot(ctx, byRoot), r.kind(r.a, api.KindGuestImport), doc)
-	r.asked++
-	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.asked), Kind: api.KindGuestImport, Args: doc, Plan: stored, Executor: "kvm-a", State: model.StateBackend}
-	return p, &work{r: r, h: r.a, kind: c.Kind, c: c}, err
+	require.NoError(r.T, err)
+	p, stored, err := command.Prepare(command.WithRoot(ctx, byRoot), r.Kind(r.A, api.KindGuestImport), doc)
+	r.Asked++
+	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.Asked), Kind: api.KindGuestImport, Args: doc, Plan: stored, Executor: "kvm-a", State: model.StateBackend}
+	return p, &Work{Rig: r, Host: r.A, Kind: c.Kind, Command: c}, err
 }
 
 // devicesOf summarizes the machine type, disks and interfaces of a definition.
@@ -87,28 +87,28 @@ func TestGuestImportOVA(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
 	a := packOVA(t, intact)
-	p, w, err := r.planImport(a, false)
+	p, w, err := planImport(r, a, false)
 	require.NoError(t, err)
 	assert.ElementsMatch(t, []string{`dropped the device "Sound"`, `interface 1 moves from "VM Network" to default`}, p.Notes)
-	assert.Regexp(t, `was created and registered; sda is .*copy of shop.vmdk in .*; dropped the device "Sound"`, w.end().Reason)
+	assert.Regexp(t, `was created and registered; sda is .*copy of shop.vmdk in .*; dropped the device "Sound"`, w.End().Reason)
 
-	r.created(true, "shop", shopVolumes...)
-	qemuTool(t, "qemu-img", "compare", strings.Replace(a.Source, ".ova", ".raw", 1), r.data(shopVolumes[0]))
-	assert.Contains(t, r.tags(shopVolumes[1]), model.TagSize+"1073741824")
-	doc := r.definitionOf(r.b, "shop")
+	created(r, true, "shop", shopVolumes...)
+	QEMUTool(t, "qemu-img", "compare", strings.Replace(a.Source, ".ova", ".raw", 1), r.Data(shopVolumes[0]))
+	assert.Contains(t, r.Tags(shopVolumes[1]), model.TagSize+"1073741824")
+	doc := r.DefinitionOf(r.B, "shop")
 	assert.Equal(t, "pc-i440fx-10.0 sda=vmpvscsi0:0,1 sdb=vmpvscsi0:1,2 vmxnet3@default", devicesOf(t, doc))
-	assert.Regexp(t, `(?s)>64</memory>.*>4</vcpu>.*sockets=.2. cores=.2.*`+importedMAC, doc)
-	require.NoError(t, r.b.Virt.Start(ctx, "shop"))
+	assert.Regexp(t, `(?s)>64</memory>.*>4</vcpu>.*sockets=.2. cores=.2.*`+ImportedMAC, doc)
+	require.NoError(t, r.B.Virt.Start(ctx, "shop"))
 
 	a.Name = "second"
-	r.rejects(api.KindGuestImport, a, "guest shop on kvm-a already has the MAC address "+importedMAC)
+	r.Rejects(api.KindGuestImport, a, "guest shop on kvm-a already has the MAC address "+ImportedMAC)
 	a.Networks = []string{"VM Network=none"}
-	assert.Contains(t, r.completes(api.KindGuestImport, a), `interface 1, to "VM Network"`)
+	assert.Contains(t, r.Completes(api.KindGuestImport, a), `interface 1, to "VM Network"`)
 }
 
 // fakePrograms lets a test answer for the programs that the daemon of a host runs itself.
-func (r *rig) fakePrograms(answer func(h *Host, argv []string, stdout io.Writer) (code int, answered bool)) {
-	r.adapt = func(h *Host, d *deps.Deps) {
+func fakePrograms(r *Rig, answer func(h *Host, argv []string, stdout io.Writer) (code int, answered bool)) {
+	r.Adapt = func(h *Host, d *deps.Deps) {
 		d.Virt = otherPlatform{d.Virt, func(p *platform.Host) { p.Emulator = "/usr/bin/kvm" }, []string{"default", "lan"}}
 		others := d.Files.Exec
 		d.Files.Exec = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
@@ -123,12 +123,12 @@ func (r *rig) fakePrograms(answer func(h *Host, argv []string, stdout io.Writer)
 func TestGuestImportChoosesDevices(t *testing.T) {
 	suite.Ordinary(t)
 	r, dir := newImportRig(t), t.TempDir()
-	qemuTool(t, "qemu-img", "create", "-f", "vmdk", dir+"/image", "1M")
-	r.fakePrograms(func(h *Host, argv []string, stdout io.Writer) (int, bool) {
+	QEMUTool(t, "qemu-img", "create", "-f", "vmdk", dir+"/image", "1M")
+	fakePrograms(r, func(h *Host, argv []string, stdout io.Writer) (int, bool) {
 		if argv[0] != "/usr/bin/kvm" {
 			return 0, false
 		}
-		_, _ = io.WriteString(stdout, `name "pvscsi", name "vmxnet3"`+map[*Host]string{r.a: `, name "mptsas1068", name "pcnet"`}[h])
+		_, _ = io.WriteString(stdout, `name "pvscsi", name "vmxnet3"`+map[*Host]string{r.A: `, name "mptsas1068", name "pcnet"`}[h])
 		return 0, true
 	})
 	const pc, q35 = "pc-i440fx-10.0 ", "pc-q35-10.0 "
@@ -147,8 +147,8 @@ func TestGuestImportChoosesDevices(t *testing.T) {
 			_ = os.Link(dir+"/image", dir+"/"+file) // an earlier case may have made it
 			vmx += fmt.Sprintf("\n%[1]s.present=TRUE\n%[1]s.fileName=%s", device, file)
 		}
-		writeFiles(t, dir, map[string]string{"mail.vmx": vmx})
-		p, _, err := r.planImport(api.GuestImportArgs{Source: dir, VG: "vg_san", Networks: []string{"lan"}}, false)
+		WriteFiles(t, dir, map[string]string{"mail.vmx": vmx})
+		p, _, err := planImport(r, api.GuestImportArgs{Source: dir, VG: "vg_san", Networks: []string{"lan"}}, false)
 		require.NoError(t, err)
 		assert.Equal(t, tt.want, devicesOf(t, p.Definition))
 		assert.Equal(t, tt.note, append(p.Notes, "")[0])
@@ -158,14 +158,14 @@ func TestGuestImportChoosesDevices(t *testing.T) {
 func TestGuestImportKeepsFirmwareAndTakesNothingElseFromADefinition(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
-	a := rawSource(t, `<emulator>/hostile</emulator><tpm><backend type='passthrough'><device path='/hostile'/></backend></tpm>
+	a := RawSource(t, `<emulator>/hostile</emulator><tpm><backend type='passthrough'><device path='/hostile'/></backend></tpm>
 		<serial type='file'><source path='/hostile'/></serial><hostdev><source><block>/hostile</block></source></hostdev></devices>
 		<q:commandline xmlns:q='q'><q:arg value='/hostile'/></q:commandline><clock offset='localtime'/><devices>`)
 	doc, err := os.ReadFile(a.Source)
 	require.NoError(t, err)
 	doc = []byte(strings.Replace(string(doc), "<os>", "<os><loader type='pflash' secure='yes'>/hostile</loader><nvram>/hostile</nvram>", 1))
 	require.NoError(t, os.WriteFile(a.Source, doc, 0o600))
-	p, _, err := r.planImport(a, true)
+	p, _, err := planImport(r, a, true)
 	require.NoError(t, err)
 	assert.NotContains(t, p.Definition, "hostile")
 	assert.Regexp(t, `(?s)firmware=.efi.*enabled=.yes. name=.enrolled-keys.*localtime.*<tpm`, p.Definition)
@@ -175,8 +175,8 @@ func TestGuestImportKeepsFirmwareAndTakesNothingElseFromADefinition(t *testing.T
 func TestGuestImportMapsNetworks(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
-	r.setPlatform(nil, func(*platform.Host) {}, "lan", "wan")
-	a := rawSource(t, nicWith(importedMAC, "lan")+nicWith("00:50:56:00:00:02", "VLAN=7, prod"))
+	setPlatform(r, nil, func(*platform.Host) {}, "lan", "wan")
+	a := RawSource(t, NICWith(ImportedMAC, "lan")+NICWith("00:50:56:00:00:02", "VLAN=7, prod"))
 	for mappings, want := range map[string]string{
 		"VLAN=7, prod=network=wan": "rtl8139@lan rtl8139@wan",
 		"wan":                      "rtl8139@wan rtl8139@wan",
@@ -188,7 +188,7 @@ func TestGuestImportMapsNetworks(t *testing.T) {
 		"dmz":                      `no active network or bridge is named "dmz"`,
 	} {
 		a.Networks = strings.Split(mappings, "|")
-		if p, _, err := r.planImport(a, false); err != nil {
+		if p, _, err := planImport(r, a, false); err != nil {
 			assert.ErrorContains(t, err, want)
 		} else {
 			assert.Contains(t, devicesOf(t, p.Definition), want)
@@ -202,9 +202,9 @@ func TestGuestImportRefusals(t *testing.T) {
 	ova, cut := packOVA(t, intact), packOVA(t, intact)
 	require.NoError(t, os.Truncate(cut.Source, 20000))
 	outside := t.TempDir() + "/secret"
-	require.NoError(t, os.WriteFile(outside, patternData, 0o600))
+	require.NoError(t, os.WriteFile(outside, PatternData, 0o600))
 	naming := func(path string) string {
-		return rawSource(t, "<disk type='file'><source file='"+path+"'/><target dev='vdb'/></disk>").Source
+		return RawSource(t, "<disk type='file'><source file='"+path+"'/><target dev='vdb'/></disk>").Source
 	}
 	type args = api.GuestImportArgs
 	for message, change := range map[string]func(*args){
@@ -219,41 +219,41 @@ func TestGuestImportRefusals(t *testing.T) {
 	} {
 		a := ova
 		change(&a)
-		r.rejects(api.KindGuestImport, a, message)
+		r.Rejects(api.KindGuestImport, a, message)
 	}
-	_, _, err := r.planImport(args{Source: naming("/dev/vg_san/vm1"), VG: "vg_san"}, true)
+	_, _, err := planImport(r, args{Source: naming("/dev/vg_san/vm1"), VG: "vg_san"}, true)
 	assert.ErrorContains(t, err, "is the managed volume")
-	_, _, err = r.planImport(args{Source: ova.Source, VG: "vg_san", Convert: true}, true)
+	_, _, err = planImport(r, args{Source: ova.Source, VG: "vg_san", Convert: true}, true)
 	assert.ErrorContains(t, err, "install the package virt-v2v")
-	r.defineOn(r.b, guestWithImportedMAC("other"))
-	r.rejects(api.KindGuestImport, ova, "guest other on kvm-b already has the MAC address")
-	r.created(false, "shop", shopVolumes...)
+	r.DefineOn(r.B, guestWithImportedMAC("other"))
+	r.Rejects(api.KindGuestImport, ova, "guest other on kvm-b already has the MAC address")
+	created(r, false, "shop", shopVolumes...)
 }
 
 func TestGuestImportRollsBack(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
 	fails := func(a api.GuestImportArgs, at int, disturb func(job string) error, want string) {
-		r.jobs["kvm-a"].Gate = func(job string, step int) {
+		r.Jobs["kvm-a"].Gate = func(job string, step int) {
 			if step == at {
 				assert.NoError(t, disturb(job))
 			}
 		}
-		v := r.mustAsk(r.a, api.KindGuestImport, a).end()
+		v := r.MustAsk(r.A, api.KindGuestImport, a).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason, want)
-		r.created(false, "shop", shopVolumes...)
+		created(r, false, "shop", shopVolumes...)
 	}
 	fails(packOVA(t, func(vmdk []byte) { vmdk[len(vmdk)-1]++ }), 0, nil, "does not match the SHA256 digest")
 	const manifest, compare, last = 1, 6, 8
 	a := packOVA(t, intact)
 	for _, at := range []int{manifest, compare, last} {
-		fails(a, at, func(job string) error { return r.jobs["kvm-a"].Stop(ctx, job) }, "terminated")
+		fails(a, at, func(job string) error { return r.Jobs["kvm-a"].Stop(ctx, job) }, "terminated")
 	}
-	fails(a, compare, func(string) error { return exec.Command("qemu-io", "-c", "write 0 512", r.data(shopVolumes[0])).Run() }, "mismatch")
+	fails(a, compare, func(string) error { return exec.Command("qemu-io", "-c", "write 0 512", r.Data(shopVolumes[0])).Run() }, "mismatch")
 	fails(a, last, func(string) error { return os.Truncate(a.Source, 1<<20) }, "was modified")
 	fails(packOVA(t, intact), last, func(string) error {
-		_, err := r.b.Virt.Define(ctx, guestWithImportedMAC("other"))
+		_, err := r.B.Virt.Define(ctx, guestWithImportedMAC("other"))
 		return err
 	}, "already has the MAC address")
 }
@@ -261,22 +261,22 @@ func TestGuestImportRollsBack(t *testing.T) {
 func TestGuestImportCancelled(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
-	w := r.mustAsk(r.a, api.KindGuestImport, packOVA(t, intact))
-	w.begun = true
-	require.NoError(t, r.kind(r.a, w.kind).Start(ctx, w.c))
-	w.cancel("test")
-	assert.Contains(t, w.end().Reason, "cancelled")
-	r.created(false, "shop", shopVolumes...)
+	w := r.MustAsk(r.A, api.KindGuestImport, packOVA(t, intact))
+	w.Begun = true
+	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
+	w.Cancel("test")
+	assert.Contains(t, w.End().Reason, "cancelled")
+	created(r, false, "shop", shopVolumes...)
 }
 
 func TestGuestImportIsAllOrNothing(t *testing.T) {
 	suite.Sweep(t)
-	a := rawSource(t, nicWith(importedMAC, "default"))
-	eachCrash(t, func(r *rig) { r.images = &realImages{r: r} }, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestImport, a).end()
-		r.created(v.Outcome == command.Done || r.kill.hit == "", "wiki", "vg_san/wiki-vda")
+	a := RawSource(t, NICWith(ImportedMAC, "default"))
+	EachCrash(t, func(r *Rig) { r.Images = &RealImages{Rig: r} }, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestImport, a).End()
+		created(r, v.Outcome == command.Done || r.Kill.Hit == "", "wiki", "vg_san/wiki-vda")
 		if v.Outcome == command.Done {
-			qemuTool(t, "qemu-img", "compare", filepath.Dir(a.Source)+"/disk", r.data("vg_san/wiki-vda"))
+			QEMUTool(t, "qemu-img", "compare", filepath.Dir(a.Source)+"/disk", r.Data("vg_san/wiki-vda"))
 		}
 	})
 }
@@ -284,26 +284,26 @@ func TestGuestImportIsAllOrNothing(t *testing.T) {
 func TestGuestImportConverts(t *testing.T) {
 	suite.Ordinary(t)
 	r := newImportRig(t)
-	r.fakePrograms(func(_ *Host, argv []string, _ io.Writer) (int, bool) { return 0, argv[0] == "virt-v2v-in-place" })
+	fakePrograms(r, func(_ *Host, argv []string, _ io.Writer) (int, bool) { return 0, argv[0] == "virt-v2v-in-place" })
 	a := packOVA(t, intact)
 	a.Convert, a.Networks = true, []string{"lan"}
 	var exitCode int
-	r.jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
+	r.Jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
 		if !slices.Contains(argv, "v2v") {
-			return r.program(r.a)(ctx, argv, stdout, stderr)
+			return r.Program(r.A)(ctx, argv, stdout, stderr)
 		}
 		assert.Regexp(t, `qcow2.*/dev/vg_san/shop-vda.*scsi.*/dev/vg_san/shop-vdb`, argv[len(argv)-1])
-		assert.Empty(t, r.definitionOf(r.a, "shop"), "the commit point comes later")
-		qemuTool(t, "qemu-io", "-c", "write -P 7 0 512", r.data("vg_san/shop-vda"))
+		assert.Empty(t, r.DefinitionOf(r.A, "shop"), "the commit point comes later")
+		QEMUTool(t, "qemu-io", "-c", "write -P 7 0 512", r.Data("vg_san/shop-vda"))
 		return exitCode
 	}
 	for _, exitCode = range []int{1, 0} {
-		_, w, err := r.planImport(a, true)
+		_, w, err := planImport(r, a, true)
 		require.NoError(t, err)
-		v := w.end()
+		v := w.End()
 		require.Equal(t, exitCode == 0, v.Outcome == command.Done, v.Reason)
-		r.created(exitCode == 0, "shop", "vg_san/shop-vda", "vg_san/shop-vdb")
+		created(r, exitCode == 0, "shop", "vg_san/shop-vda", "vg_san/shop-vdb")
 	}
-	assert.Equal(t, "pc-i440fx-10.0 vda=virtio,1 vdb=virtio,2 virtio@lan", devicesOf(t, r.definitionOf(r.b, "shop")))
-	qemuTool(t, "qemu-io", "-c", "read -P 7 0 512", r.data("vg_san/shop-vda"))
+	assert.Equal(t, "pc-i440fx-10.0 vda=virtio,1 vdb=virtio,2 virtio@lan", devicesOf(t, r.DefinitionOf(r.B, "shop")))
+	QEMUTool(t, "qemu-io", "-c", "read -P 7 0 512", r.Data("vg_san/shop-vda"))
 }

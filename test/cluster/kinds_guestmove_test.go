@@ -16,11 +16,11 @@ import (
 	"virtlvm/test/san"
 )
 
-// paths returns the disks of vm1 in its definition on host a.
-func (r *rig) paths() []string {
-	r.t.Helper()
+// diskPaths returns the disks of vm1 in its definition on host a.
+func diskPaths(r *Rig) []string {
+	r.T.Helper()
 	var all []string
-	for _, d := range r.definition().Disks {
+	for _, d := range r.Definition().Disks {
 		all = append(all, d.Source.Path)
 	}
 	return all
@@ -32,74 +32,74 @@ var (
 )
 
 // allMoved: both disks are on vg_two, and the third is as it was; or none has moved.
-func (r *rig) allMoved(moved bool) {
-	r.t.Helper()
+func allMoved(r *Rig, moved bool) {
+	r.T.Helper()
 	for _, name := range []string{"vm1", "data"} {
-		require.Equal(r.t, moved, r.exists("vg_two/"+name), name)
+		require.Equal(r.T, moved, r.Exists("vg_two/"+name), name)
 		if moved {
-			require.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/"+name))
-			require.Equal(r.t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/"+name))
-			require.Equal(r.t, "off", r.state(r.a, "vg_san/"+name))
+			require.Equal(r.T, []string{"virtlvm.superseded"}, r.Tags("vg_san/"+name))
+			require.Equal(r.T, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/"+name))
+			require.Equal(r.T, "off", r.State(r.A, "vg_san/"+name))
 		} else {
-			require.Empty(r.t, r.tags("vg_san/"+name))
+			require.Empty(r.T, r.Tags("vg_san/"+name))
 		}
 	}
 	want := pathsBefore
 	if moved {
 		want = pathsAfter
 	}
-	require.Equal(r.t, want, r.paths())
-	require.Empty(r.t, r.tags("vg_two/there"))
-	r.released(r.a)
+	require.Equal(r.T, want, diskPaths(r))
+	require.Empty(r.T, r.Tags("vg_two/there"))
+	r.Released(r.A)
 }
 
 func TestGuestMoveOff(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-	v := w.end()
+	r := NewRig(t)
+	r.ThreeDisks()
+	w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
+	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it; "+
-		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: delete it when you no longer need it"+alsoOnB("vg_two/vm1")+alsoOnB("vg_two/data"), v.Reason)
-	r.allMoved(true)
-	require.True(t, bytes.Equal(pattern(), r.content("vg_two/vm1")))
-	require.True(t, bytes.Equal(r.content("vg_san/data"), r.content("vg_two/data")))
-	r.startVM1()
+		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: delete it when you no longer need it"+AlsoOnB("vg_two/vm1")+AlsoOnB("vg_two/data"), v.Reason)
+	allMoved(r, true)
+	require.True(t, bytes.Equal(Pattern(), r.Content("vg_two/vm1")))
+	require.True(t, bytes.Equal(r.Content("vg_san/data"), r.Content("vg_two/data")))
+	r.StartVM1()
 	for _, name := range []string{"vm1", "data", "there"} {
-		assert.Equal(t, "ex", r.state(r.a, "vg_two/"+name))
+		assert.Equal(t, "ex", r.State(r.A, "vg_two/"+name))
 	}
 }
 
 func TestGuestMoveOffCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, (*rig).threeDisks, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
+	EachCrash(t, (*Rig).ThreeDisks, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs).End()
 		if v.Outcome != command.Done {
-			require.Zero(t, r.jobs["kvm-a"].Begun(), "killed at %s: %s", r.kill.hit, v.Reason)
+			require.Zero(t, r.Jobs["kvm-a"].Begun(), "killed at %s: %s", r.Kill.Hit, v.Reason)
 		}
-		r.allMoved(v.Outcome == command.Done)
+		allMoved(r, v.Outcome == command.Done)
 	})
 }
 
 // The second of two disks cannot be copied: the first stays where it was, too.
 func TestGuestMoveOffFails(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1, Stderr: "qemu-img: error while reading at byte 0: Input/output error\n"})
-	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
+	r := NewRig(t)
+	r.ThreeDisks()
+	AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1, Stderr: "qemu-img: error while reading at byte 0: Input/output error\n"})
+	v := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs).End()
 	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: qemu-img: error while reading at byte 0: Input/output error (exit code 1)"}, v)
-	r.allMoved(false)
-	r.startVM1()
+	allMoved(r, false)
+	r.StartVM1()
 }
 
 // The guest record moves with the disks, in a second part that the failure aborts.
 func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := registeredRig(t)
-	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: "vg_two", Stderr: "  Insufficient free space\n"})
-	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
+	r, _ := NewRegistered(t)
+	AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Match: "vg_two", Stderr: "  Insufficient free space\n"})
+	v := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs).End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "Insufficient free space")
 	assert.NotContains(t, v.Reason, "cancelled")
@@ -108,150 +108,150 @@ func TestFailedMoveOfARegisteredGuestIsNotReportedAsCancelled(t *testing.T) {
 // Hours after the volumes were made the name of the second one is another volume's: that is not written over.
 func TestGuestMoveOffToANameThatHasChanged(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	r.jobs["kvm-a"].Gate = func(_ string, step int) {
+	r := NewRig(t)
+	r.ThreeDisks()
+	r.Jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step != 4 { // the first disk has been looked at, copied and compared
 			return
 		}
-		_, err := r.a.Run("lvremove", "-qq", "-y", "vg_two/data")
+		_, err := r.A.Run("lvremove", "-qq", "-y", "vg_two/data")
 		assert.NoError(t, err)
-		r.volume("vg_two", "data", rigSize)
-		assert.NoError(t, os.WriteFile(r.data("vg_two/data"), pattern(), 0o600))
-		_, err = r.a.Run("lvchange", "-aey", "vg_two/data")
+		r.AddVolume("vg_two", "data", RigSize)
+		assert.NoError(t, os.WriteFile(r.Data("vg_two/data"), Pattern(), 0o600))
+		_, err = r.A.Run("lvchange", "-aey", "vg_two/data")
 		assert.NoError(t, err)
 	}
-	v := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end()
+	v := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs).End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "was replaced")
-	assert.True(t, bytes.Equal(pattern(), r.content("vg_two/data")))
+	assert.True(t, bytes.Equal(Pattern(), r.Content("vg_two/data")))
 }
 
 func TestGuestMoveRunning(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
+	r := NewRig(t)
+	r.ThreeDisks()
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
 	var seen []command.Status
-	w.tick = func(s command.Status) {
+	w.Tick = func(s command.Status) {
 		seen = append(seen, s)
 		if len(seen) == 2 {
 			// Only one has caught up: nothing pivots.
-			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
+			require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
 		}
 		if len(seen) == 4 {
-			require.Equal(t, "/dev/vg_san/vm1", r.paths()[0])
-			r.allCatchUp(s)
+			require.Equal(t, "/dev/vg_san/vm1", diskPaths(r)[0])
+			r.AllCatchUp(s)
 		}
 	}
-	v := w.end()
+	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Equal(t, command.Running, seen[3].Where)
-	r.allMoved(true)
+	allMoved(r, true)
 	for _, name := range []string{"vm1", "data", "there"} {
-		assert.Equal(t, "ex", r.state(r.a, "vg_two/"+name))
+		assert.Equal(t, "ex", r.State(r.A, "vg_two/"+name))
 	}
 }
 
 func TestGuestMoveRunningCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
-		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-		w.tick = r.allCatchUp
-		v := w.end()
+	EachCrash(t, func(r *Rig) { r.ThreeDisks(); r.StartVM1() }, func(t *testing.T, r *Rig) {
+		w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
+		w.Tick = r.AllCatchUp
+		v := w.End()
 		if v.Outcome != command.Done {
-			require.Less(t, r.copies, 2, "killed at %s: %s", r.kill.hit, v.Reason)
+			require.Less(t, r.Copies, 2, "killed at %s: %s", r.Kill.Hit, v.Reason)
 			require.Contains(t, v.Reason, "guest vm1 continues to use vg_san/vm1, vg_san/data")
 		}
-		r.allMoved(v.Outcome == command.Done)
-		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
+		allMoved(r, v.Outcome == command.Done)
+		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+		require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
 	})
 }
 
 func TestGuestMoveRunningCancelled(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) { r.threeDisks(); r.startVM1() }, func(t *testing.T, r *rig) {
-		w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-		w.tick = func(command.Status) { w.cancel("operator uid 0") }
-		v := w.end()
+	EachCrash(t, func(r *Rig) { r.ThreeDisks(); r.StartVM1() }, func(t *testing.T, r *Rig) {
+		w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
+		w.Tick = func(command.Status) { w.Cancel("operator uid 0") }
+		v := w.End()
 		require.Equal(t, command.NotDone, v.Outcome)
-		r.allMoved(false)
+		allMoved(r, false)
 	})
 }
 
 // The copy of one disk is aborted: that of the other has no use any more.
 func TestGuestMoveRunningAborted(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
+	r := NewRig(t)
+	r.ThreeDisks()
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
 	done := false
-	w.tick = func(s command.Status) {
+	w.Tick = func(s command.Status) {
 		if s.Where == command.Running && !done {
 			done = true
-			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-			require.NoError(t, r.a.Virt.AbortCopy(ctx, "vm1", "vdb"))
+			require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
+			require.NoError(t, r.A.Virt.AbortCopy(ctx, "vm1", "vdb"))
 		}
 	}
-	v := w.end()
+	v := w.End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.NotDone,
 		Reason:  "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1, vg_san/data",
 	}, v)
-	r.allMoved(false)
+	allMoved(r, false)
 }
 
-// plan is what --plan shows.
-func (r *rig) plan(h *Host, kind string, args any) []api.PlannedVolume {
-	r.t.Helper()
+// plannedVolumes is what --plan shows.
+func plannedVolumes(r *Rig, h *Host, kind string, args any) []api.PlannedVolume {
+	r.T.Helper()
 	doc, err := json.Marshal(args)
-	require.NoError(r.t, err)
-	p, err := r.kind(h, kind).Plan(ctx, doc)
-	require.NoError(r.t, err)
+	require.NoError(r.T, err)
+	p, err := r.Kind(h, kind).Plan(ctx, doc)
+	require.NoError(r.T, err)
 	return p.Volumes
 }
 
 func TestPlans(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
+	r := NewRig(t)
+	r.ThreeDisks()
 	off := "another volume group; the guest is shut off: qemu-img copies and verifies the data"
 	assert.Equal(t, []api.PlannedVolume{
 		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "already in that volume group"},
-		{Volume: "vg_san/vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rigSize, Reason: off},
-		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: rigSize, Reason: off},
-	}, r.plan(r.a, api.KindGuestMove, guestMoveArgs))
-	some := guestMoveArgs
+		{Volume: "vg_san/vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: RigSize, Reason: off},
+		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: RigSize, Reason: off},
+	}, plannedVolumes(r, r.A, api.KindGuestMove, GuestMoveArgs))
+	some := GuestMoveArgs
 	some.Disks, some.Format = []string{"vg_san/data"}, "qcow2"
 	assert.Equal(t, []api.PlannedVolume{
 		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "stays", Reason: "not selected with --disk"},
 		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "stays", Reason: "not selected with --disk"},
-		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: rigSize, Reason: off + ", from raw to qcow2"},
-	}, r.plan(r.a, api.KindGuestMove, some))
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToHost: "kvm-a"}).end().Outcome)
+		{Volume: "vg_san/data", Disk: "vdb", Tier: "full", To: "vg_two/data", Bytes: RigSize, Reason: off + ", from raw to qcow2"},
+	}, plannedVolumes(r, r.A, api.KindGuestMove, some))
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/data", ToHost: "kvm-a"}).End().Outcome)
 	free := "shared volume group; the lock is free and is acquired when the guest starts"
 	assert.Equal(t, []api.PlannedVolume{
 		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "transfer", To: "kvm-b", Reason: free},
 		{Volume: "vg_san/data", Guest: "vm1", Disk: "vdb", Tier: "transfer", To: "kvm-b", Reason: "same volume group; only the lock is transferred from kvm-a to kvm-b"},
 		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "transfer", To: "kvm-b", Reason: free},
-	}, r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
-	r.startVM1()
+	}, plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
+	r.StartVM1()
 	assert.Equal(t, []api.PlannedVolume{
-		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rigSize, Reason: "another volume group; guest vm1 is running: libvirt mirrors the disk and then pivots"},
-	}, r.plan(r.a, api.KindVolumeMove, moveArgs))
-	for _, v := range r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}) {
+		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: RigSize, Reason: "another volume group; guest vm1 is running: libvirt mirrors the disk and then pivots"},
+	}, plannedVolumes(r, r.A, api.KindVolumeMove, MoveArgs))
+	for _, v := range plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}) {
 		assert.Equal(t, "shared volume group; the lock is handed over during the live migration", v.Reason)
 	}
-	assert.False(t, r.exists("vg_two/vm1"))
+	assert.False(t, r.Exists("vg_two/vm1"))
 }
 
 func TestGuestMoveRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
+	r := NewRig(t)
+	r.ThreeDisks()
 	for _, tt := range []struct {
 		args api.GuestMoveArgs
 		want string
@@ -265,7 +265,7 @@ func TestGuestMoveRefuses(t *testing.T) {
 		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-a"}, "guest vm1 is already on kvm-a"},
 		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", Format: "raw"}, "--disk and --format cannot be used with --to-host"},
 	} {
-		_, err := r.ask(r.a, api.KindGuestMove, tt.args)
+		_, err := r.Ask(r.A, api.KindGuestMove, tt.args)
 		require.EqualError(t, err, tt.want)
 	}
 }
@@ -273,12 +273,12 @@ func TestGuestMoveRefuses(t *testing.T) {
 // Two disks of one name in different volume groups cannot both keep it.
 func TestGuestMoveOntoOneName(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	require.NoError(t, r.c.SAN.AddVG(san.VGSpec{Name: "vg_three"}))
-	r.volume("vg_three", "vm1", rigSize)
-	_, err := r.a.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "/dev/vg_three/vm1"}))
+	r := NewRig(t)
+	require.NoError(t, r.Cluster.SAN.AddVG(san.VGSpec{Name: "vg_three"}))
+	r.AddVolume("vg_three", "vm1", RigSize)
+	_, err := r.A.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "/dev/vg_three/vm1"}))
 	require.NoError(t, err)
-	_, err = r.ask(r.a, api.KindGuestMove, guestMoveArgs)
+	_, err = r.Ask(r.A, api.KindGuestMove, GuestMoveArgs)
 	require.EqualError(t, err, "vg_san/vm1 and vg_three/vm1 would both become vg_two/vm1; move one of them first, with 'virtlvm volume move --name'")
 }
 
@@ -288,31 +288,31 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 	suite.Ordinary(t)
 	for name, written := range map[string]bool{"the daemon dies": false, "the host dies": true} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.threeDisks()
-			r.mortal()
-			define(t, r.b, "vm2", 2, Disk{Path: "data"})
-			w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-			r.kill.arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", true)
+			r := NewRig(t)
+			r.ThreeDisks()
+			r.MakeMortal()
+			Define(t, r.B, "vm2", 2, Disk{Path: "data"})
+			w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
+			r.Kill.Arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", true)
 			if !written {
-				require.Equal(t, command.Done, w.end().Outcome)
-				require.NotEmpty(t, r.kill.hit)
-				r.allMoved(true)
+				require.Equal(t, command.Done, w.End().Outcome)
+				require.NotEmpty(t, r.Kill.Hit)
+				allMoved(r, true)
 				return
 			}
-			w.restart = func() {
-				r.a.PowerCut()
-				r.expire()
-				require.NoError(t, r.b.Virt.Start(ctx, "vm2"))
-				require.NoError(t, r.b.Virt.Destroy(ctx, "vm2"))
-				r.boot()
+			w.Restart = func() {
+				r.A.PowerCut()
+				r.Expire()
+				require.NoError(t, r.B.Virt.Start(ctx, "vm2"))
+				require.NoError(t, r.B.Virt.Destroy(ctx, "vm2"))
+				r.BootA()
 			}
-			v := w.end()
-			require.NotEmpty(t, r.kill.hit)
+			v := w.End()
+			require.NotEmpty(t, r.Kill.Hit)
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-			assert.Empty(t, r.tags("vg_san/vm1"))
-			assert.Empty(t, r.tags("vg_san/data"))
-			assert.NoError(t, r.b.Virt.Start(ctx, "vm2"))
+			assert.Empty(t, r.Tags("vg_san/vm1"))
+			assert.Empty(t, r.Tags("vg_san/data"))
+			assert.NoError(t, r.B.Virt.Start(ctx, "vm2"))
 		})
 	}
 }
@@ -320,77 +320,77 @@ func TestGuestMoveOffHalfDecided(t *testing.T) {
 // It dies when the first copy is called complete: by then all sources were given up, and the second one is removed.
 func TestGuestMoveOffAndASourceGoes(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.threeDisks()
-	r.mortal()
-	w := r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs)
-	r.kill.arm(0, "Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", true)
-	w.restart = func() {
-		r.a.PowerCut()
-		r.expire()
-		out, err := r.b.Run("lvremove", "-y", "vg_san/data")
+	r := NewRig(t)
+	r.ThreeDisks()
+	r.MakeMortal()
+	w := r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs)
+	r.Kill.Arm(0, "Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", true)
+	w.Restart = func() {
+		r.A.PowerCut()
+		r.Expire()
+		out, err := r.B.Run("lvremove", "-y", "vg_san/data")
 		require.NoError(t, err, out)
-		r.boot()
+		r.BootA()
 	}
-	v := w.end()
-	require.NotEmpty(t, r.kill.hit)
+	v := w.End()
+	require.NotEmpty(t, r.Kill.Hit)
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, pathsAfter, r.paths())
-	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/data"))
+	assert.Equal(t, pathsAfter, diskPaths(r))
+	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/data"))
 }
 
 // A guest that is off goes with the lock that its host has kept.
 func TestGuestMoveToHostOff(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) {
-		require.Equal(r.t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).end().Outcome)
-		require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
-		r.asked = 0
-	}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}).end()
+	EachCrash(t, func(r *Rig) {
+		require.Equal(r.T, command.Done, r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).End().Outcome)
+		require.NoError(r.T, os.Remove(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml")))
+		r.Asked = 0
+	}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}).End()
 		if v.Outcome != command.Done {
 			// Without a daemon here the hook there may have refused it.
-			require.NotEmpty(t, r.kill.hit, v.Reason)
-			require.True(t, r.isDefined(r.a), v.Reason)
-			require.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
+			require.NotEmpty(t, r.Kill.Hit, v.Reason)
+			require.True(t, r.IsDefined(r.A), v.Reason)
+			require.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
 			return
 		}
 		require.Contains(t, v.Reason, "guest vm1 is defined on kvm-b, and no longer on kvm-a")
-		require.False(t, r.isDefined(r.a))
-		require.True(t, r.isDefined(r.b))
-		require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
+		require.False(t, r.IsDefined(r.A))
+		require.True(t, r.IsDefined(r.B))
+		require.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
 		// Killed in the midst of the transfer, its host may have let go without the other's taking.
-		if r.kill.hit == "" {
+		if r.Kill.Hit == "" {
 			require.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; the lock of vg_san/vm1 was transferred", v.Reason)
-			require.Equal(t, "ex", r.state(r.b, "vg_san/vm1"))
+			require.Equal(t, "ex", r.State(r.B, "vg_san/vm1"))
 		}
-		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+		require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	})
 }
 
 func TestGuestMigrateOffline(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	offline := api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}
-	require.NoError(t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
-	v := r.mustAsk(r.a, api.KindGuestMigrate, offline).end()
+	require.NoError(t, os.Remove(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml")))
+	v := r.MustAsk(r.A, api.KindGuestMigrate, offline).End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 is defined on kvm-b"}, v)
-	assert.True(t, r.isDefined(r.a))
-	assert.True(t, r.isDefined(r.b))
-	assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"), "nobody held it")
-	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-	_, err := r.ask(r.a, api.KindGuestMigrate, offline)
+	assert.True(t, r.IsDefined(r.A))
+	assert.True(t, r.IsDefined(r.B))
+	assert.Equal(t, "off", r.State(r.B, "vg_san/vm1"), "nobody held it")
+	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+	_, err := r.Ask(r.A, api.KindGuestMigrate, offline)
 	require.EqualError(t, err, "guest vm1 is running on kvm-b; run the command there, or omit --host")
-	_, err = r.ask(r.b, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true})
+	_, err = r.Ask(r.B, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-a", Offline: true})
 	require.EqualError(t, err, "guest vm1 is running on kvm-b; shut it down, or omit --offline")
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 	// A volume that is used elsewhere.
-	r.volume("vg_san", "data", rigSize)
-	r.redefineVM1(Disk{Path: "data"})
-	_, err = r.b.Virt.Define(ctx, XML("vm2", UUID(2), Disk{Path: "data"}))
+	r.AddVolume("vg_san", "data", RigSize)
+	r.RedefineVM1(Disk{Path: "data"})
+	_, err = r.B.Virt.Define(ctx, XML("vm2", UUID(2), Disk{Path: "data"}))
 	require.NoError(t, err)
-	require.NoError(t, r.b.Virt.Start(ctx, "vm2"))
-	_, err = r.ask(r.a, api.KindGuestMigrate, offline)
+	require.NoError(t, r.B.Virt.Start(ctx, "vm2"))
+	_, err = r.Ask(r.A, api.KindGuestMigrate, offline)
 	require.NoError(t, err, "it is already on the destination")
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm2"))
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm2"))
 }

@@ -19,156 +19,156 @@ import (
 
 func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	const name = `a <b> & "c"/$(d)`
-	r.cloneSource()
-	r.completes(api.KindSnapshotCreate, ofVM1(name))
-	r.rejects(api.KindSnapshotCreate, ofVM1(name), "already has")
-	r.volume("vg_two", "data", rigSize)
-	r.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"})
-	r.putFile(r.a, "/vm1_VARS.fd", "later")
-	r.completes(api.KindSnapshotCreate, ofVM1("two"))
-	two := r.declared(r.a)
+	r.CloneSource()
+	r.Completes(api.KindSnapshotCreate, SnapshotOfVM1(name))
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1(name), "already has")
+	r.AddVolume("vg_two", "data", RigSize)
+	r.Completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"})
+	r.PutFile(r.A, "/vm1_VARS.fd", "later")
+	r.Completes(api.KindSnapshotCreate, SnapshotOfVM1("two"))
+	two := r.Declared(r.A)
 
-	r.completes(api.KindSnapshotRevert, ofVM1(name))
-	assert.False(t, r.exists(two[0][0]) || r.exists(two[1][0]))
-	for _, h := range r.c.Hosts {
-		require.Len(t, r.declared(h), 1)
-		assert.Equal(t, []string{"vg_san/vm1"}, r.declared(h)[0][1:])
-		variables, _ := os.ReadFile(h.dir + "/vm1_VARS.fd")
+	r.Completes(api.KindSnapshotRevert, SnapshotOfVM1(name))
+	assert.False(t, r.Exists(two[0][0]) || r.Exists(two[1][0]))
+	for _, h := range r.Cluster.Hosts {
+		require.Len(t, r.Declared(h), 1)
+		assert.Equal(t, []string{"vg_san/vm1"}, r.Declared(h)[0][1:])
+		variables, _ := os.ReadFile(h.Dir + "/vm1_VARS.fd")
 		assert.Equal(t, "variables", string(variables))
 	}
 
-	r.undefine(r.b)
-	r.a.PowerCut()
-	r.expire()
-	r.succeedsOn(r.b, api.KindSnapshotRevert, ofVM1("two"))
-	assert.Equal(t, two[0][1:], r.declared(r.b)[0][1:])
-	assert.Equal(t, two[1][1:], r.declared(r.b)[1][1:])
-	variables, _ := os.ReadFile(r.b.dir + "/vm1_VARS.fd")
+	r.RemoveDefinition(r.B)
+	r.A.PowerCut()
+	r.Expire()
+	r.SucceedsOn(r.B, api.KindSnapshotRevert, SnapshotOfVM1("two"))
+	assert.Equal(t, two[0][1:], r.Declared(r.B)[0][1:])
+	assert.Equal(t, two[1][1:], r.Declared(r.B)[1][1:])
+	variables, _ := os.ReadFile(r.B.Dir + "/vm1_VARS.fd")
 	assert.Equal(t, "later", string(variables))
-	assert.Equal(t, name, r.listed(r.b)[1].Parent)
+	assert.Equal(t, name, r.ListedSnapshots(r.B)[1].Parent)
 
-	r.boot()
-	require.Error(t, r.a.Virt.Start(ctx, "vm1"))
-	r.rejects(api.KindSnapshotCreate, ofVM1("three"), "snapshot repair")
-	r.completes(api.KindSnapshotRepair, repairArgs)
-	assert.Equal(t, r.declared(r.b), r.declared(r.a))
-	variables, _ = os.ReadFile(r.a.dir + "/vm1_VARS.fd")
+	r.BootA()
+	require.Error(t, r.A.Virt.Start(ctx, "vm1"))
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("three"), "snapshot repair")
+	r.Completes(api.KindSnapshotRepair, RepairArgs)
+	assert.Equal(t, r.Declared(r.B), r.Declared(r.A))
+	variables, _ = os.ReadFile(r.A.Dir + "/vm1_VARS.fd")
 	assert.Equal(t, "later", string(variables))
-	r.startVM1()
+	r.StartVM1()
 }
 
 func TestGuestSnapshotOfRunningGuest(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.withAgent()
-	r.startVM1()
-	assert.Contains(t, r.completes(api.KindSnapshotCreate, ofVM1("")), "file systems frozen")
-	assert.Equal(t, 1, r.thawed)
-	r.slow = true
-	withSnapshot(r)
-	assert.Contains(t, r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")).end().Reason, "already has")
-	r.linearSnapshots(r.b, 2)
-	r.rejects(api.KindSnapshotRevert, ofVM1("one"), "shut it down")
-	r.completes(api.KindGuestMigrate, migrateArgs)
-	r.rejects(api.KindSnapshotRevert, ofVM1("one"), "running on kvm-b")
+	r := NewRig(t)
+	withAgent(r)
+	r.StartVM1()
+	assert.Contains(t, r.Completes(api.KindSnapshotCreate, SnapshotOfVM1("")), "file systems frozen")
+	assert.Equal(t, 1, r.Thawed)
+	r.Slow = true
+	WithSnapshot(r)
+	assert.Contains(t, r.MustAsk(r.A, api.KindSnapshotCreate, SnapshotOfVM1("one")).End().Reason, "already has")
+	r.LinearSnapshots(r.B, 2)
+	r.Rejects(api.KindSnapshotRevert, SnapshotOfVM1("one"), "shut it down")
+	r.Completes(api.KindGuestMigrate, MigrateArgs)
+	r.Rejects(api.KindSnapshotRevert, SnapshotOfVM1("one"), "running on kvm-b")
 }
 
 func TestGuestSnapshotRefusals(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.rejects(api.KindSnapshotCreate, ofVM1("a\nb"), "invalid snapshot name")
-	r.rejects(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "other"}, "not defined")
-	r.rejects(api.KindSnapshotRevert, ofVM1(""), "no current snapshot")
-	r.rejects(api.KindSnapshotRevert, ofVM1("one"), `no snapshot "one"`)
-	image := r.save(r.b)
-	r.rejects(api.KindSnapshotCreate, ofVM1("one"), "managed-save image on kvm-b")
+	r := NewRig(t)
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("a\nb"), "invalid snapshot name")
+	r.Rejects(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "other"}, "not defined")
+	r.Rejects(api.KindSnapshotRevert, SnapshotOfVM1(""), "no current snapshot")
+	r.Rejects(api.KindSnapshotRevert, SnapshotOfVM1("one"), `no snapshot "one"`)
+	image := r.Save(r.B)
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("one"), "managed-save image on kvm-b")
 	require.NoError(t, os.Remove(image))
-	r.redefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/disk.img"})
-	r.rejects(api.KindSnapshotCreate, ofVM1("one"), "disk vdb of guest vm1 is not on a managed volume")
+	r.RedefineVM1(Disk{Path: "vm1"}, Disk{Path: "/srv/disk.img"})
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("one"), "disk vdb of guest vm1 is not on a managed volume")
 
 	top, format := "vm1", "raw"
 	for i := 2; i < chain.MaxDepth; i++ {
-		header := san.Qcow2Image(rigSize, "/dev/vg_san/"+top, format)
+		header := san.Qcow2Image(RigSize, "/dev/vg_san/"+top, format)
 		top, format = fmt.Sprint("layer", i), "qcow2"
-		r.volume("vg_san", top, rigSize)
-		require.NoError(t, os.WriteFile(r.data("vg_san/"+top), header, 0o600))
+		r.AddVolume("vg_san", top, RigSize)
+		require.NoError(t, os.WriteFile(r.Data("vg_san/"+top), header, 0o600))
 	}
-	r.redefineVM1(Disk{Path: top, Format: format})
-	withSnapshot(r)
-	r.rejects(api.KindSnapshotCreate, ofVM1("two"), "maximum chain depth")
-	_, err := r.a.Run("lvchange", "--deltag", model.TagFrozen, "vg_san/"+top)
+	r.RedefineVM1(Disk{Path: top, Format: format})
+	WithSnapshot(r)
+	r.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("two"), "maximum chain depth")
+	_, err := r.A.Run("lvchange", "--deltag", model.TagFrozen, "vg_san/"+top)
 	require.NoError(t, err)
-	r.rejects(api.KindSnapshotRevert, ofVM1("one"), "is damaged")
+	r.Rejects(api.KindSnapshotRevert, SnapshotOfVM1("one"), "is damaged")
 }
 
 func TestGuestSnapshotAfterManualCommit(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	withSnapshot(r)
-	r.tag("vg_san/vm1", model.TagModified)
-	r.startVM1()
-	assert.Contains(t, r.listed(r.b)[0].Problem, "modified outside")
-	r.completes(api.KindSnapshotCreate, ofVM1("two"))
-	assert.Contains(t, r.listed(r.b)[0].Problem, "modified outside")
-	assert.Empty(t, r.listed(r.b)[1].Problem)
+	r := NewRig(t)
+	WithSnapshot(r)
+	r.Tag("vg_san/vm1", model.TagModified)
+	r.StartVM1()
+	assert.Contains(t, r.ListedSnapshots(r.B)[0].Problem, "modified outside")
+	r.Completes(api.KindSnapshotCreate, SnapshotOfVM1("two"))
+	assert.Contains(t, r.ListedSnapshots(r.B)[0].Problem, "modified outside")
+	assert.Empty(t, r.ListedSnapshots(r.B)[1].Problem)
 }
 
 func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_two", "data", rigSize)
-	v, err := r.a.Engine().Lookup(ctx, "vg_two/data")
+	r := NewRig(t)
+	r.AddVolume("vg_two", "data", RigSize)
+	v, err := r.A.Engine().Lookup(ctx, "vg_two/data")
 	require.NoError(t, err)
-	r.volume("vg_two", "rest", v.VGFree)
-	r.cloneSource(Disk{Path: "/dev/vg_two/data"})
-	assert.Contains(t, r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")).end().Reason, "free space")
-	r.cloneSource()
-	r.linearSnapshots(r.a, 0)
+	r.AddVolume("vg_two", "rest", v.VGFree)
+	r.CloneSource(Disk{Path: "/dev/vg_two/data"})
+	assert.Contains(t, r.MustAsk(r.A, api.KindSnapshotCreate, SnapshotOfVM1("one")).End().Reason, "free space")
+	r.CloneSource()
+	r.LinearSnapshots(r.A, 0)
 
-	withSnapshot(r)
-	before := r.declared(r.a)
-	r.putFile(r.a, "/vm1_VARS.fd", "later")
-	r.away = api.NewError(api.KindInternal, "unsupported machine type")
-	r.unresponsive.Store(true)
-	assert.Equal(t, command.NotDone, r.mustAsk(r.a, api.KindSnapshotRevert, ofVM1("one")).end().Outcome)
-	assert.Equal(t, before, r.declared(r.a))
-	variables, _ := os.ReadFile(r.a.dir + "/vm1_VARS.fd")
+	WithSnapshot(r)
+	before := r.Declared(r.A)
+	r.PutFile(r.A, "/vm1_VARS.fd", "later")
+	r.Away = api.NewError(api.KindInternal, "unsupported machine type")
+	r.Unresponsive.Store(true)
+	assert.Equal(t, command.NotDone, r.MustAsk(r.A, api.KindSnapshotRevert, SnapshotOfVM1("one")).End().Outcome)
+	assert.Equal(t, before, r.Declared(r.A))
+	variables, _ := os.ReadFile(r.A.Dir + "/vm1_VARS.fd")
 	assert.Equal(t, "later", string(variables))
-	r.linearSnapshots(r.a, 1)
+	r.LinearSnapshots(r.A, 1)
 }
 
 func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	first, second := r.mustAsk(r.a, api.KindSnapshotCreate, ofVM1("one")), r.mustAsk(r.b, api.KindSnapshotCreate, ofVM1("two"))
-	first.begun = true
-	require.NoError(t, r.kind(r.a, first.kind).Start(ctx, first.c))
-	assert.Contains(t, second.end().Reason, "another operation")
-	require.Error(t, r.a.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, command.Done, first.end().Outcome)
-	r.linearSnapshots(r.b, 1)
+	r := NewRig(t)
+	first, second := r.MustAsk(r.A, api.KindSnapshotCreate, SnapshotOfVM1("one")), r.MustAsk(r.B, api.KindSnapshotCreate, SnapshotOfVM1("two"))
+	first.Begun = true
+	require.NoError(t, r.Kind(r.A, first.Kind).Start(ctx, first.Command))
+	assert.Contains(t, second.End().Reason, "another operation")
+	require.Error(t, r.A.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, command.Done, first.End().Outcome)
+	r.LinearSnapshots(r.B, 1)
 }
 
 func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	file := r.data("vg_san/vm1")
-	qemuTool(t, "qemu-img", "create", "-f", "qcow2", "--object", keyObject, "-o", "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1", file, "8M")
-	opts, _ := r.images.open(file, "qcow2")
-	qemuTool(t, "qemu-img", "bitmap", "--add", "--object", keyObject, "--image-opts", opts, "on")
-	qemuTool(t, "qemu-img", "bitmap", "--add", "--disable", "--object", keyObject, "--image-opts", opts, "off")
-	r.redefineVM1(Disk{Path: "vm1", Format: "qcow2", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + diskSecret + "'/></encryption>"})
-	withSnapshot(r)
-	opts, info := r.images.open("/dev/"+r.declared(r.a)[0][0], "qcow2")
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	file := r.Data("vg_san/vm1")
+	QEMUTool(t, "qemu-img", "create", "-f", "qcow2", "--object", KeyObject, "-o", "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1", file, "8M")
+	opts, _ := r.Images.Open(file, "qcow2")
+	QEMUTool(t, "qemu-img", "bitmap", "--add", "--object", KeyObject, "--image-opts", opts, "on")
+	QEMUTool(t, "qemu-img", "bitmap", "--add", "--disable", "--object", KeyObject, "--image-opts", opts, "off")
+	r.RedefineVM1(Disk{Path: "vm1", Format: "qcow2", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + DiskSecret + "'/></encryption>"})
+	WithSnapshot(r)
+	opts, info := r.Images.Open("/dev/"+r.Declared(r.A)[0][0], "qcow2")
 	assert.Equal(t, []struct{ Name string }{{"on"}}, info.Specific.Data.Bitmaps)
-	qemuTool(t, "qemu-io", "--object", keyObject, "--image-opts", opts, "-c", "write -P 0x51 0 64k")
-	assert.False(t, bytes.Contains(r.content(r.declared(r.a)[0][0]), []byte("QQQQQQQQQQQQ")))
+	QEMUTool(t, "qemu-io", "--object", KeyObject, "--image-opts", opts, "-c", "write -P 0x51 0 64k")
+	assert.False(t, bytes.Contains(r.Content(r.Declared(r.A)[0][0]), []byte("QQQQQQQQQQQQ")))
 
-	r.completes(api.KindSnapshotRevert, ofVM1(""))
-	_, info = r.images.open("/dev/"+r.declared(r.a)[0][0], "qcow2")
+	r.Completes(api.KindSnapshotRevert, SnapshotOfVM1(""))
+	_, info = r.Images.Open("/dev/"+r.Declared(r.A)[0][0], "qcow2")
 	assert.True(t, info.Encrypted)
 	assert.Empty(t, info.Specific.Data.Bitmaps)
 }
@@ -178,56 +178,56 @@ func TestGuestSnapshotSurvivesCrashes(t *testing.T) {
 	suite.Sweep(t)
 	for name, c := range map[string]struct {
 		kind     string
-		before   func(*rig)
+		before   func(*Rig)
 		hostDies bool
 	}{
-		"running":            {api.KindSnapshotCreate, (*rig).startVM1, false},
-		"running, host dies": {api.KindSnapshotCreate, (*rig).startVM1, true},
-		"stopped":            {api.KindSnapshotCreate, func(*rig) {}, false},
-		"revert":             {api.KindSnapshotRevert, withSnapshot, false},
-		"revert, host dies":  {api.KindSnapshotRevert, withSnapshot, true},
+		"running":            {api.KindSnapshotCreate, (*Rig).StartVM1, false},
+		"running, host dies": {api.KindSnapshotCreate, (*Rig).StartVM1, true},
+		"stopped":            {api.KindSnapshotCreate, func(*Rig) {}, false},
+		"revert":             {api.KindSnapshotRevert, WithSnapshot, false},
+		"revert, host dies":  {api.KindSnapshotRevert, WithSnapshot, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachCrash(t, func(r *rig) {
+			EachCrash(t, func(r *Rig) {
 				if c.hostDies {
-					r.volume("vg_san", "data", rigSize)
-					for _, h := range r.c.Hosts {
+					r.AddVolume("vg_san", "data", RigSize)
+					for _, h := range r.Cluster.Hosts {
 						_, err := h.Virt.Define(ctx, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}))
-						require.NoError(r.t, err)
+						require.NoError(r.T, err)
 					}
 				}
 				c.before(r)
-			}, func(_ *testing.T, r *rig) { r.interruptedSwitch(c.kind, c.hostDies) })
+			}, func(_ *testing.T, r *Rig) { interruptedSwitch(r, c.kind, c.hostDies) })
 		})
 	}
 }
 
-func (r *rig) interruptedSwitch(kind string, hostDies bool) {
-	before := r.declared(r.b)
-	at, after := r.kill.at, r.kill.after
-	r.kill.arm(0, "", false)
-	w := r.mustAsk(r.a, kind, ofVM1("one"))
-	r.kill.arm(at, "", after)
+func interruptedSwitch(r *Rig, kind string, hostDies bool) {
+	before := r.Declared(r.B)
+	at, after := r.Kill.At, r.Kill.After
+	r.Kill.Arm(0, "", false)
+	w := r.MustAsk(r.A, kind, SnapshotOfVM1("one"))
+	r.Kill.Arm(at, "", after)
 	if hostDies {
-		w.restart = func() {
-			r.a.PowerCut()
-			r.expire()
-			r.succeedsOn(r.b, api.KindSnapshotRepair, repairArgs)
-			require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
-			r.boot()
+		w.Restart = func() {
+			r.A.PowerCut()
+			r.Expire()
+			r.SucceedsOn(r.B, api.KindSnapshotRepair, RepairArgs)
+			require.NoError(r.T, r.B.Virt.Start(ctx, "vm1"))
+			r.BootA()
 		}
 	}
-	v := w.end()
-	assert.Equal(r.t, v.Outcome == command.Done, before[0][0] != r.declared(r.b)[0][0], v.Reason)
+	v := w.End()
+	assert.Equal(r.T, v.Outcome == command.Done, before[0][0] != r.Declared(r.B)[0][0], v.Reason)
 	if v.Outcome == command.Done || kind == api.KindSnapshotRevert {
-		r.linearSnapshots(r.b, 1)
+		r.LinearSnapshots(r.B, 1)
 	} else {
-		r.linearSnapshots(r.b, 0)
-		assert.Empty(r.t, r.tags("vg_san/vm1"))
+		r.LinearSnapshots(r.B, 0)
+		assert.Empty(r.T, r.Tags("vg_san/vm1"))
 	}
 	if !hostDies {
-		assert.Equal(r.t, r.declared(r.a), r.declared(r.b))
+		assert.Equal(r.T, r.Declared(r.A), r.Declared(r.B))
 	}
-	assert.Empty(r.t, r.a.Engine().Holding())
+	assert.Empty(r.T, r.A.Engine().Holding())
 }

@@ -21,41 +21,41 @@ import (
 func TestHoldsOfALostRow(t *testing.T) {
 	suite.Ordinary(t)
 	for _, name := range []string{"copy", "erase", "move, off", "snapshot"} {
-		k := longKinds()[name]
-		k.after = func(r *rig) {
-			assert.Empty(t, r.a.Engine().Holding())
-			assert.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+		k := LongKinds()[name]
+		k.After = func(r *Rig) {
+			assert.Empty(t, r.A.Engine().Holding())
+			assert.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			play(t, k, model.StateBackend, false, func(s *scene, goOn func()) {
-				held := s.a.Engine().Holding()
+			Play(t, k, model.StateBackend, false, func(s *Scene, goOn func()) {
+				held := s.A.Engine().Holding()
 				require.Len(t, held, 1)
-				s.a.loseJournal()
+				s.A.LoseJournal()
 				time.Sleep(time.Hour)
-				require.Equal(t, held, s.a.Engine().Holding())
+				require.Equal(t, held, s.A.Engine().Holding())
 				goOn()
-				s.until("kvm-c", model.StateReconciled, model.StateCompleted)
-				s.ids["kvm-a"] = s.row("kvm-c").PeerID
+				s.UntilState("kvm-c", model.StateReconciled, model.StateCompleted)
+				s.IDs["kvm-a"] = s.Row("kvm-c").PeerID
 			})
 		})
 	}
 }
 
 // moveRunning has kvm-a move the disk of vm1, which runs there, in a bubble of its own time.
-func moveRunning(t *testing.T, then func(*rig, *manager, api.Command)) {
+func moveRunning(t *testing.T, then func(*Rig, *Manager, api.Command)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t)
-		r.startVM1()
-		m := r.manageOn(r.a, r.a.Daemon().Peers(), time.After)
-		defer m.stop()
-		args, err := json.Marshal(moveArgs)
+		r := NewRig(t)
+		r.StartVM1()
+		m := r.ManageOn(r.A, r.A.Daemon().Peers(), time.After)
+		defer m.End()
+		args, err := json.Marshal(MoveArgs)
 		require.NoError(t, err)
 		c, err := m.Request(ctx, api.CommandRequest{Kind: api.KindVolumeMove, Args: args, Timeout: 60}, "operator uid 0")
 		require.NoError(t, err)
 		time.Sleep(10 * time.Second)
-		require.Len(t, r.a.Engine().Holding(), 1)
+		require.Len(t, r.A.Engine().Holding(), 1)
 		then(r, m, c)
 	})
 }
@@ -63,34 +63,34 @@ func moveRunning(t *testing.T, then func(*rig, *manager, api.Command)) {
 // libvirt copies on for a command that nobody knows any more: the guest has both volumes itself.
 func TestHoldsOfALostMove(t *testing.T) {
 	suite.Ordinary(t)
-	moveRunning(t, func(r *rig, _ *manager, _ api.Command) {
-		r.a.loseJournal()
+	moveRunning(t, func(r *Rig, _ *Manager, _ api.Command) {
+		r.A.LoseJournal()
 		time.Sleep(10 * time.Minute)
-		assert.Empty(t, r.a.Engine().Holding())
-		assert.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
-		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		assert.Equal(t, "off", r.state(r.a, "vg_two/vm1"))
-		assert.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+		assert.Empty(t, r.A.Engine().Holding())
+		assert.Equal(t, "ex", r.State(r.A, "vg_two/vm1"))
+		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+		assert.Equal(t, "off", r.State(r.A, "vg_two/vm1"))
+		assert.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	})
 }
 
 // After a manual pivot, only the administrator knows the current volume. Resolving the command releases its holds.
 func TestHoldsOfAResolvedCommand(t *testing.T) {
 	suite.Ordinary(t)
-	moveRunning(t, func(r *rig, m *manager, c api.Command) {
+	moveRunning(t, func(r *Rig, m *Manager, c api.Command) {
 		synctest.Wait()
-		require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-		require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
-		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+		require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
+		require.NoError(t, r.A.Virt.Pivot(ctx, "vm1", "vda"))
+		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 		require.Eventually(t, func() bool {
 			var err error
 			c, err = m.View(ctx, c.ID, false)
 			return err == nil && c.State == string(model.StateReconcileSkip)
 		}, 72*time.Hour, time.Minute, "%+v", &c)
 		require.Contains(t, c.Why, "it cannot be determined whether vg_san/vm1 or vg_two/vm1 has the current data")
-		require.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
+		require.Equal(t, "ex", r.State(r.A, "vg_two/vm1"))
 		_, err := m.Resolve(ctx, c.ID, api.ResolveRequest{As: string(command.DoneWord), Why: "it is on vg_two"}, "operator uid 0")
 		require.NoError(t, err)
-		assert.Equal(t, "off", r.state(r.a, "vg_two/vm1"))
+		assert.Equal(t, "off", r.State(r.A, "vg_two/vm1"))
 	})
 }

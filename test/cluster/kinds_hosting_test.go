@@ -22,21 +22,21 @@ import (
 )
 
 // holdMigrations makes migrations wait until open is called or their job is stopped.
-func (r *hostingRig) holdMigrations() (open func()) {
+func holdMigrations(r *HostingRig) (open func()) {
 	var opened atomic.Bool
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		for s == fakevirt.StepPerforming && !opened.Load() {
 			time.Sleep(5 * time.Millisecond)
 		}
 		return nil
 	}
-	r.t.Cleanup(func() { opened.Store(true) })
+	r.T.Cleanup(func() { opened.Store(true) })
 	return func() { opened.Store(true) }
 }
 
-func (r *hostingRig) awaitPhase(id int64, phase string) {
-	require.Eventually(r.t, func() bool {
-		c, _ := r.on[r.a].View(ctx, id, false)
+func awaitPhase(r *HostingRig, id int64, phase string) {
+	require.Eventually(r.T, func() bool {
+		c, _ := r.On[r.A].View(ctx, id, false)
 		return c.Progress != nil && strings.Contains(c.Progress.Phase, phase)
 	}, 2*time.Minute, 10*time.Millisecond)
 }
@@ -70,11 +70,11 @@ func (f *fakeRegistry) SetStopped(context.Context, string) error {
 
 func TestHostingStartAndStop(t *testing.T) {
 	suite.Ordinary(t)
-	r := newHostingRig(t, "deaf")
-	start := func(a api.StartArgs) string { return r.do(r.third, api.KindGuestStart, a) }
-	stop := func(a api.StopArgs) string { return r.do(r.third, api.KindGuestStop, a) }
+	r := NewHostingRig(t, "deaf")
+	start := func(a api.StartArgs) string { return r.Do(r.Third, api.KindGuestStart, a) }
+	stop := func(a api.StopArgs) string { return r.Do(r.Third, api.KindGuestStop, a) }
 	vm1 := api.StartArgs{Guest: "vm1"}
-	r.setMemory(r.a, 10)
+	r.SetMemory(r.A, 10)
 	assert.Regexp(t, `^guest vm1 was started on kvm-b; considered kvm-a \(not enough memory`, start(vm1))
 	assert.Equal(t, "refused: guest vm1 is already running on kvm-b", start(vm1))
 	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
@@ -84,79 +84,79 @@ func TestHostingStartAndStop(t *testing.T) {
 	assert.Regexp(t, "^refused: .*neither running nor defined", start(api.StartArgs{Guest: "none"}))
 	assert.Regexp(t, "^refused: .*neither running nor defined", stop(api.StopArgs{Guest: "none"}))
 
-	r.b.release.Set(firstRelease)
+	r.B.Release.Set(FirstRelease)
 	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
 	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "vm1", Force: true}))
 	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
 	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
 
-	w := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
-	assert.Contains(t, w.end().Reason, "did not shut down within 5m0s")
+	w := r.MustAsk(r.A, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
+	assert.Contains(t, w.End().Reason, "did not shut down within 5m0s")
 	assert.Equal(t, "guest deaf was stopped on kvm-a; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "deaf", Force: true}))
 }
 
 func TestHostingWithASilentHostAndARegistry(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	registry := &fakeRegistry{allowed: []string{"kvm-b"}}
-	r.registry = registry
-	r.setMemory(r.a, 100)
-	r.setMemory(r.b, 50)
-	_, err := r.ask(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"})
+	r.Registry = registry
+	r.SetMemory(r.A, 100)
+	r.SetMemory(r.B, 50)
+	_, err := r.Ask(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"})
 	require.ErrorContains(t, err, "not one of the guest's allowed hosts")
-	assert.Contains(t, r.mustAsk(r.b, api.KindGuestStart, api.StartArgs{Guest: "vm1"}).end().Reason, "corrupt record")
+	assert.Contains(t, r.MustAsk(r.B, api.KindGuestStart, api.StartArgs{Guest: "vm1"}).End().Reason, "corrupt record")
 
-	r.a.StopDaemon() // the free lock shows that the guest is stopped
-	assert.Equal(t, done, r.mustAsk(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"}).end().Outcome)
+	r.A.StopDaemon() // the free lock shows that the guest is stopped
+	assert.Equal(t, command.Done, r.MustAsk(r.B, api.KindGuestStop, api.StopArgs{Guest: "vm1"}).End().Outcome)
 	assert.EqualValues(t, 1, registry.stopped.Load())
-	r.a.StartDaemon()
-	r.startVM1()
-	r.a.StopDaemon()
+	r.A.StartDaemon()
+	r.StartVM1()
+	r.A.StopDaemon()
 	for kind, args := range map[string]any{api.KindGuestStop: api.StopArgs{Guest: "vm1"}, api.KindGuestStart: api.StartArgs{Guest: "vm1"}} {
-		_, err = r.ask(r.b, kind, args)
+		_, err = r.Ask(r.B, kind, args)
 		require.ErrorContains(t, err, "cannot determine whether guest vm1 is running")
 	}
 }
 
 func TestHostingDrainAndRestore(t *testing.T) {
 	suite.Ordinary(t)
-	r := newHostingRig(t, "vm1", "vm2", "vm3", "vm4")
-	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.a.dir+"/state")
+	r := NewHostingRig(t, "vm1", "vm2", "vm3", "vm4")
+	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.A.Dir+"/state")
 	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
-		r.do(r.b, api.KindHostDrain, drain))
+		r.Do(r.B, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
-	r.b.release.Set(firstRelease)
-	r.setMemory(r.third, 0)
-	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.do(r.a, api.KindHostDrain, drain))
-	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
-	r.b.release.Set("")
+	r.B.Release.Set(FirstRelease)
+	r.SetMemory(r.Third, 0)
+	assert.Regexp(t, `^failed: .*kvm-b \(its virtlvm is too old`, r.Do(r.A, api.KindHostDrain, drain))
+	assert.Equal(t, "kvm-a is drained; migrated vm4 to kvm-b", r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", To: "kvm-b"}))
+	r.B.Release.Set("")
 
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm4"))
-	assert.Contains(t, r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm4", On: "kvm-a"}), "it is drained")
-	require.NotContains(t, r.do(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-c"}), ":")
-	r.setMemory(r.a, 100)
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm4"))
+	assert.Contains(t, r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm4", On: "kvm-a"}), "it is drained")
+	require.NotContains(t, r.Do(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-c"}), ":")
+	r.SetMemory(r.A, 100)
 	restore := api.HostRestoreArgs{Host: "kvm-a"}
 	assert.Regexp(t, `^failed: kvm-a is in service.*vm3 \(not enough memory.*migrated vm1 from kvm-c, vm2 from kvm-c; no longer running: vm4`,
-		r.do(r.b, api.KindHostRestore, restore))
+		r.Do(r.B, api.KindHostRestore, restore))
 	assert.False(t, mark.Drained())
-	assert.Equal(t, "kvm-a is in service; migrated vm3 from kvm-b", r.do(r.a, api.KindHostRestore, restore))
-	assert.Equal(t, "kvm-a is in service", r.do(r.a, api.KindHostRestore, restore))
-	r.runsOn(r.a)
-	assert.NoFileExists(t, r.third.dir+"/etc/libvirt/qemu/vm2.xml")
-	assert.FileExists(t, r.third.dir+"/etc/libvirt/qemu/vm1.xml")
+	assert.Equal(t, "kvm-a is in service; migrated vm3 from kvm-b", r.Do(r.A, api.KindHostRestore, restore))
+	assert.Equal(t, "kvm-a is in service", r.Do(r.A, api.KindHostRestore, restore))
+	r.RunsOn(r.A)
+	assert.NoFileExists(t, r.Third.Dir+"/etc/libvirt/qemu/vm2.xml")
+	assert.FileExists(t, r.Third.Dir+"/etc/libvirt/qemu/vm1.xml")
 }
 
 func TestHostingDrainRetriesOnce(t *testing.T) {
 	suite.Ordinary(t)
 	for failures, want := range map[int32]string{1: "^kvm-a is drained", 2: `^failed: .*not migrated: vm2 \(.*migrated vm1 to kvm-b`} {
-		r := newHostingRig(t, "vm1", "vm2")
+		r := NewHostingRig(t, "vm1", "vm2")
 		var tries atomic.Int32
-		r.c.Spy.Set(func(host string, call fakevirt.HookCall) {
+		r.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-c" && call.Op == "prepare" && tries.Add(1) <= failures {
-				r.third.qemus.FailNext.Store(true)
+				r.Third.Qemus.FailNext.Store(true)
 			}
 		})
-		assert.Regexp(t, want, r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"}))
+		assert.Regexp(t, want, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"}))
 		assert.EqualValues(t, 2, tries.Load())
 	}
 }
@@ -164,32 +164,32 @@ func TestHostingDrainRetriesOnce(t *testing.T) {
 func TestHostingDrainInterrupted(t *testing.T) {
 	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
-		disturb func(r *hostingRig, id int64, open func())
+		disturb func(r *HostingRig, id int64, open func())
 		want    string
 	}{
-		"cancel": {func(r *hostingRig, id int64, open func()) {
-			_, err := r.on[r.a].Cancel(ctx, id, api.CancelRequest{}, "test")
-			require.NoError(r.t, err)
+		"cancel": {func(r *HostingRig, id int64, open func()) {
+			_, err := r.On[r.A].Cancel(ctx, id, api.CancelRequest{}, "test")
+			require.NoError(r.T, err)
 			open()
 		}, `^cancelled.*vm2 \(its migration had not started`},
-		"daemon restart": {func(r *hostingRig, _ int64, open func()) {
-			r.on[r.a].stop()
-			r.a.StopDaemon()
-			r.a.StartDaemon()
-			r.startManager(r.a)
+		"daemon restart": {func(r *HostingRig, _ int64, open func()) {
+			r.On[r.A].End()
+			r.A.StopDaemon()
+			r.A.StartDaemon()
+			r.StartManager(r.A)
 			open()
 		}, "^kvm-a is drained; migrated vm1 to kvm-b, vm2 to kvm-c$"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newHostingRig(t, "vm1", "vm2")
-			open := r.holdMigrations()
-			id := r.on[r.a].ask(t, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Parallel: 1}).ID
-			r.awaitPhase(id, "0 of 2 guests migrated, migrating vm1")
-			assert.Regexp(t, "^refused: ", r.do(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"}))
+			r := NewHostingRig(t, "vm1", "vm2")
+			open := holdMigrations(r)
+			id := r.On[r.A].Ask(t, api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Parallel: 1}).ID
+			awaitPhase(r, id, "0 of 2 guests migrated, migrating vm1")
+			assert.Regexp(t, "^refused: ", r.Do(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"}))
 			tt.disturb(r, id, open)
-			c := r.await(r.a, id)
+			c := r.Await(r.A, id)
 			assert.Regexp(t, tt.want, c.Error+c.Outcome)
-			assert.True(t, placement.MarkIn(r.a.dir+"/state").Drained())
+			assert.True(t, placement.MarkIn(r.A.Dir+"/state").Drained())
 		})
 	}
 }
@@ -197,33 +197,33 @@ func TestHostingDrainInterrupted(t *testing.T) {
 // The power fails between the acceptance of a drain and its first step.
 func TestHostingInvestigated(t *testing.T) {
 	suite.Ordinary(t)
-	r := newHostingRig(t, "vm1", "vm2")
-	drain := r.mustAsk(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
-	restore := r.mustAsk(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
-	stop := r.mustAsk(r.a, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
-	r.setMemory(r.b, 300)
-	balance := r.mustAsk(r.a, api.KindClusterBalance, api.BalanceArgs{})
-	shutdown := r.mustAsk(r.a, api.KindClusterShutdown, api.ShutdownArgs{})
-	startup := r.mustAsk(r.a, api.KindClusterStart, api.ClusterStartArgs{})
-	start := &work{kind: api.KindGuestStart, c: command.Command{Args: json.RawMessage(`{"guest":"vm1"}`), Executor: "kvm-a"}}
-	r.on[r.a].stop()
-	r.a.PowerCut()
-	r.expire()
-	for w, want := range map[*work]command.Outcome{drain: notDone, restore: notYet, stop: done, start: notDone, balance: notDone, shutdown: done, startup: notYet} {
-		v, err := r.kind(r.b, w.kind).Investigate(ctx, w.c)
+	r := NewHostingRig(t, "vm1", "vm2")
+	drain := r.MustAsk(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"})
+	restore := r.MustAsk(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-a"})
+	stop := r.MustAsk(r.A, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
+	r.SetMemory(r.B, 300)
+	balance := r.MustAsk(r.A, api.KindClusterBalance, api.BalanceArgs{})
+	shutdown := r.MustAsk(r.A, api.KindClusterShutdown, api.ShutdownArgs{})
+	startup := r.MustAsk(r.A, api.KindClusterStart, api.ClusterStartArgs{})
+	start := &Work{Kind: api.KindGuestStart, Command: command.Command{Args: json.RawMessage(`{"guest":"vm1"}`), Executor: "kvm-a"}}
+	r.On[r.A].End()
+	r.A.PowerCut()
+	r.Expire()
+	for w, want := range map[*Work]command.Outcome{drain: command.NotDone, restore: command.NotYet, stop: command.Done, start: command.NotDone, balance: command.NotDone, shutdown: command.Done, startup: command.NotYet} {
+		v, err := r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
 		if err != nil {
-			v.Outcome = notYet
+			v.Outcome = command.NotYet
 		}
-		assert.Equal(t, want, v.Outcome, "%s: %s %v", w.kind, v.Reason, err)
+		assert.Equal(t, want, v.Outcome, "%s: %s %v", w.Kind, v.Reason, err)
 	}
 
-	r.boot()
-	r.startManager(r.a)
-	k := r.kind(r.a, api.KindHostDrain)
-	require.NoError(t, k.(command.Tender).Tend(ctx, drain.c, command.Status{}))
-	v, err := k.Finish(ctx, drain.c, command.Status{})
+	r.BootA()
+	r.StartManager(r.A)
+	k := r.Kind(r.A, api.KindHostDrain)
+	require.NoError(t, k.(command.Tender).Tend(ctx, drain.Command, command.Status{}))
+	v, err := k.Finish(ctx, drain.Command, command.Status{})
 	require.NoError(t, err)
-	assert.Equal(t, notDone, v.Outcome)
+	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "guest vm1 is not running on kvm-a")
-	assert.True(t, placement.MarkIn(r.a.dir+"/state").Drained())
+	assert.True(t, placement.MarkIn(r.A.Dir+"/state").Drained())
 }

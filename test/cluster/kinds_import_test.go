@@ -18,23 +18,23 @@ import (
 )
 
 // importAsRoot returns the reason of the refusal or of the verdict.
-func (r *rig) importAsRoot(a api.ImportArgs) string {
+func importAsRoot(r *Rig, a api.ImportArgs) string {
 	doc, err := json.Marshal(a)
-	require.NoError(r.t, err)
-	_, stored, err := command.Prepare(command.WithRoot(ctx, true), r.kind(r.a, api.KindVolumeImport), doc)
+	require.NoError(r.T, err)
+	_, stored, err := command.Prepare(command.WithRoot(ctx, true), r.Kind(r.A, api.KindVolumeImport), doc)
 	if err != nil {
 		return err.Error()
 	}
 	c := command.Command{Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: stored, State: model.StateBackend}
-	return (&work{r: r, h: r.a, kind: c.Kind, c: c}).end().Reason
+	return (&Work{Rig: r, Host: r.A, Kind: c.Kind, Command: c}).End().Reason
 }
 
 func TestVolumeImportImages(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	dir := t.TempDir() + "/"
-	require.NoError(t, os.WriteFile(dir+"a.raw", pattern(), 0o600))
+	require.NoError(t, os.WriteFile(dir+"a.raw", Pattern(), 0o600))
 	for _, line := range []string{
 		"convert -O qcow2 -o cluster_size=128k @a.raw @a.qcow2", "convert -O vhdx @a.raw @a.vhdx",
 		"convert -O vmdk -o subformat=monolithicFlat @a.raw @a.vmdk", "create -f vmdk -F vmdk -b a.vmdk @top.vmdk",
@@ -43,21 +43,21 @@ func TestVolumeImportImages(t *testing.T) {
 		"create -f qcow2 -u -F raw -b null-co:// @protocol.qcow2 8M", "create -f qcow2 @huge.qcow2 500T",
 		"convert -O qcow2 @a.raw @snap.qcow2", "snapshot -c one @snap.qcow2", "convert -O qcow2 @a.raw @cut.qcow2",
 	} {
-		qemuTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(line, "@", dir))...)
+		QEMUTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(line, "@", dir))...)
 	}
-	require.NoError(t, os.Truncate(dir+"cut.qcow2", rigSize))
+	require.NoError(t, os.Truncate(dir+"cut.qcow2", RigSize))
 
 	for name, format := range map[string]string{
 		"a.qcow2": "qcow2", "a.vhdx": "raw", "top.vmdk": "raw", "data.qcow2": "qcow2", "top.qcow2": "qcow2", "clone.qcow2": "qcow2", "snap.qcow2": "qcow2",
 	} {
 		volume := "vg_two/" + strings.ReplaceAll(name, ".", "")
-		require.Contains(t, r.importAsRoot(api.ImportArgs{Source: dir + name, Volume: volume, AllowExternal: true}), "verified; the volume's format is "+format)
-		qemuTool(t, "qemu-img", "compare", "-F", format, dir+"a.raw", r.data(volume))
-		assert.NotContains(t, string(qemuTool(t, "qemu-img", "info", r.data(volume))), " file: ", "the volume is self-contained")
+		require.Contains(t, importAsRoot(r, api.ImportArgs{Source: dir + name, Volume: volume, AllowExternal: true}), "verified; the volume's format is "+format)
+		QEMUTool(t, "qemu-img", "compare", "-F", format, dir+"a.raw", r.Data(volume))
+		assert.NotContains(t, string(QEMUTool(t, "qemu-img", "info", r.Data(volume))), " file: ", "the volume is self-contained")
 	}
-	assert.Contains(t, r.tags("vg_two/aqcow2"), "virtlvm.format=qcow2")
-	assert.Contains(t, string(qemuTool(t, "qemu-img", "info", r.data("vg_two/aqcow2"))), "cluster_size: 131072")
-	assert.Contains(t, string(qemuTool(t, "qemu-img", "snapshot", "-l", r.data("vg_two/snapqcow2"))), "one")
+	assert.Contains(t, r.Tags("vg_two/aqcow2"), "virtlvm.format=qcow2")
+	assert.Contains(t, string(QEMUTool(t, "qemu-img", "info", r.Data("vg_two/aqcow2"))), "cluster_size: 131072")
+	assert.Contains(t, string(QEMUTool(t, "qemu-img", "snapshot", "-l", r.Data("vg_two/snapqcow2"))), "one")
 
 	for want, a := range map[string]api.ImportArgs{
 		`names the backing file "a.qcow2"`: {Source: dir + "top.qcow2"},
@@ -75,67 +75,67 @@ func TestVolumeImportImages(t *testing.T) {
 		"no such file":                     {Source: dir + "missing"},
 	} {
 		a.Volume = "vg_two/refused"
-		assert.Contains(t, r.importAsRoot(a), want)
-		assert.False(t, r.exists(a.Volume), want)
+		assert.Contains(t, importAsRoot(r, a), want)
+		assert.False(t, r.Exists(a.Volume), want)
 	}
 	for want, a := range map[string]api.ImportArgs{
 		"only root may use /nonexistent": {Source: "/nonexistent", Volume: "vg_two/x"},
 		"only root may specify":          {Source: dir + "top.qcow2", Volume: "vg_two/x", AllowExternal: true},
 		"already exists":                 {Source: dir + "a.raw", Volume: "vg_san/vm1"},
 	} {
-		_, err := r.ask(r.a, api.KindVolumeImport, a)
+		_, err := r.Ask(r.A, api.KindVolumeImport, a)
 		assert.ErrorContains(t, err, want)
 	}
-	r.released(r.a)
+	r.Released(r.A)
 }
 
 func TestVolumeImportInterrupted(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	var a api.ImportArgs
-	withImageFile(&a)(r)
+	WithImageFile(&a)(r)
 	interrupt := func(at int, want string, do func(id string) error) {
-		r.jobs["kvm-a"].Gate = func(id string, step int) {
+		r.Jobs["kvm-a"].Gate = func(id string, step int) {
 			if step == at {
 				assert.NoError(t, do(id))
 			}
 		}
-		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
+		v := r.MustAsk(r.A, api.KindVolumeImport, a).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason, want)
-		assert.False(t, r.exists(a.Volume))
+		assert.False(t, r.Exists(a.Volume))
 	}
 	for step := 1; step <= 5; step++ {
-		interrupt(step, "terminated", func(id string) error { return r.jobs["kvm-a"].Stop(ctx, id) })
+		interrupt(step, "terminated", func(id string) error { return r.Jobs["kvm-a"].Stop(ctx, id) })
 	}
-	interrupt(4, "mismatch", func(string) error { return os.WriteFile(r.data(a.Volume), make([]byte, rigSize), 0o600) })
-	interrupt(5, "was modified", func(string) error { return os.Truncate(a.Source, 2*rigSize) })
-	r.released(r.a)
+	interrupt(4, "mismatch", func(string) error { return os.WriteFile(r.Data(a.Volume), make([]byte, RigSize), 0o600) })
+	interrupt(5, "was modified", func(string) error { return os.Truncate(a.Source, 2*RigSize) })
+	r.Released(r.A)
 }
 
 func TestVolumeImportCrashes(t *testing.T) {
 	suite.Sweep(t)
 	var a api.ImportArgs
-	eachCrash(t, withImageFile(&a), func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindVolumeImport, a).end()
-		require.Equal(t, v.Outcome == command.Done, r.exists(a.Volume), v.Reason)
+	EachCrash(t, WithImageFile(&a), func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindVolumeImport, a).End()
+		require.Equal(t, v.Outcome == command.Done, r.Exists(a.Volume), v.Reason)
 		if v.Outcome == command.Done {
-			assert.True(t, bytes.Equal(pattern(), r.content(a.Volume)))
+			assert.True(t, bytes.Equal(Pattern(), r.Content(a.Volume)))
 		}
-		r.released(r.a)
+		r.Released(r.A)
 	})
 }
 
 func TestVolumeExportFormat(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	file := t.TempDir() + "/vm1"
-	v := r.mustAsk(r.a, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: file + ".qcow2"}).end()
+	v := r.MustAsk(r.A, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: file + ".qcow2"}).End()
 	require.Equal(t, "exported vg_san/vm1 to "+file+".qcow2, verified", v.Reason)
-	qemuTool(t, "qemu-img", "compare", "-F", "qcow2", r.data("vg_san/vm1"), file+".qcow2")
+	QEMUTool(t, "qemu-img", "compare", "-F", "qcow2", r.Data("vg_san/vm1"), file+".qcow2")
 	for path, want := range map[string]string{file + ".qcow2": "already exists", file + ".vmdk": "vmdk is not supported", "vg_two/x": "absolute path"} {
-		_, err := r.ask(r.a, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: path})
+		_, err := r.Ask(r.A, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: path})
 		assert.ErrorContains(t, err, want)
 	}
 }

@@ -20,23 +20,23 @@ func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
 		for _, host := range []string{"kvm-a", "kvm-b"} {
 			t.Run(string(at)+" "+host, func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
-				r.startVM1()
+				r := NewRig(t)
+				r.StartVM1()
 				restarted := false
-				r.step = func(s fakevirt.Step) error {
+				r.Step = func(s fakevirt.Step) error {
 					if s != at {
 						return nil
 					}
 					restarted = true
-					return r.c.Hosts[host].RestartLibvirtd(ctx)
+					return r.Cluster.Hosts[host].RestartLibvirtd(ctx)
 				}
-				v := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs).end()
-				r.jobs["kvm-a"].Wait()
+				v := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs).End()
+				r.Jobs["kvm-a"].Wait()
 				require.True(t, restarted)
 				if v.Outcome == command.Done {
-					r.runsOn(r.b)
+					r.RunsOn(r.B)
 				} else {
-					r.runsOn(r.a)
+					r.RunsOn(r.A)
 				}
 			})
 		}
@@ -46,21 +46,21 @@ func TestGuestMigrateAndLibvirtRestarts(t *testing.T) {
 // A block copy goes on while libvirtd is restarted: it is QEMU's.
 func TestVolumeMoveAndLibvirtRestarts(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
 	restarts := 0
-	w.tick = func(s command.Status) {
+	w.Tick = func(s command.Status) {
 		if s.Where != command.Running {
 			return
 		}
 		if restarts++; restarts <= 2 {
-			require.NoError(t, r.a.RestartLibvirtd(ctx))
+			require.NoError(t, r.A.RestartLibvirtd(ctx))
 			return
 		}
-		r.catchUp(s)
+		r.CatchUp(s)
 	}
-	assert.Equal(t, command.Done, w.end().Outcome)
-	assert.Equal(t, 1, r.copies)
-	r.moved()
+	assert.Equal(t, command.Done, w.End().Outcome)
+	assert.Equal(t, 1, r.Copies)
+	checkMoved(r)
 }

@@ -22,93 +22,93 @@ import (
 var moveToX = api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "x"}
 
 // movesAway moves a volume on host b.
-func (r *rig) movesAway(volume string) {
-	r.t.Helper()
-	v := r.mustAsk(r.b, api.KindVolumeMove, api.MoveArgs{Volume: volume, ToVG: "vg_two", Name: "elsewhere"}).end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+func movesAway(r *Rig, volume string) {
+	r.T.Helper()
+	v := r.MustAsk(r.B, api.KindVolumeMove, api.MoveArgs{Volume: volume, ToVG: "vg_two", Name: "elsewhere"}).End()
+	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
 }
 
 // notMovedToX: the guest is not switched to what this command has made of an old or half a copy.
-func (r *rig) notMovedToX(v command.Verdict) {
-	r.t.Helper()
-	require.Equal(r.t, command.NotDone, v.Outcome, v.Reason)
-	require.False(r.t, r.exists("vg_two/x"))
-	require.NotEqual(r.t, "/dev/vg_two/x", r.definedAt())
-	require.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
-	r.released(r.a)
+func notMovedToX(r *Rig, v command.Verdict) {
+	r.T.Helper()
+	require.Equal(r.T, command.NotDone, v.Outcome, v.Reason)
+	require.False(r.T, r.Exists("vg_two/x"))
+	require.NotEqual(r.T, "/dev/vg_two/x", r.DefinedAt())
+	require.Equal(r.T, []string{"virtlvm.superseded"}, r.Tags("vg_san/vm1"))
+	r.Released(r.A)
 }
 
 func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
-	r.movesAway("vg_san/vm1")
-	fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
-	v := w.end()
-	r.notMovedToX(v)
+	r := NewRig(t)
+	w := r.MustAsk(r.A, api.KindVolumeMove, moveToX)
+	movesAway(r, "vg_san/vm1")
+	AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
+	v := w.End()
+	notMovedToX(r, v)
 	assert.Contains(t, v.Reason, "moved to another volume")
-	assert.Zero(t, r.jobs["kvm-a"].Begun())
+	assert.Zero(t, r.Jobs["kvm-a"].Begun())
 }
 
 // The host goes down while it copies, and another one moves the volume: that tag is not this move's.
 func TestVolumeMoveOffMovedWhileRebooting(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "vg_two/x"})
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveToX)
-	_, s := w.once()
+	r := NewRig(t)
+	AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "vg_two/x"})
+	w := r.MustAsk(r.A, api.KindVolumeMove, moveToX)
+	_, s := w.Once()
 	require.Equal(t, command.Running, s.Where)
-	r.jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
-	r.jobs["kvm-a"].Wait()
-	r.a.PowerCut()
-	r.expire()
-	r.movesAway("vg_san/vm1")
-	v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+	r.Jobs["kvm-a"].Lose("kvm-a-7", job.Rebooted)
+	r.Jobs["kvm-a"].Wait()
+	r.A.PowerCut()
+	r.Expire()
+	movesAway(r, "vg_san/vm1")
+	v, err := r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 	require.NoError(t, err)
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	r.boot()
-	r.notMovedToX(w.end())
+	r.BootA()
+	notMovedToX(r, w.End())
 }
 
 // The same with the disk of a running guest: the host that comes back does not take away another move's tag.
 func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	w.once()
-	r.a.PowerCut()
-	r.expire()
-	r.movesAway("vg_san/vm1")
-	r.boot()
-	assert.Equal(t, command.NotDone, w.end().Outcome)
-	assert.False(t, r.exists("vg_two/vm1"))
-	assert.Equal(t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+	w.Once()
+	r.A.PowerCut()
+	r.Expire()
+	movesAway(r, "vg_san/vm1")
+	r.BootA()
+	assert.Equal(t, command.NotDone, w.End().Outcome)
+	assert.False(t, r.Exists("vg_two/vm1"))
+	assert.Equal(t, []string{"virtlvm.superseded"}, r.Tags("vg_san/vm1"))
 }
 
 func TestGuestAttachMeanwhile(t *testing.T) {
 	suite.Ordinary(t)
-	for want, change := range map[string]func(r *rig){
-		"moved to another volume":        func(r *rig) { r.movesAway("vg_san/data") },
-		"is tagged virtlvm.shared":       func(r *rig) { r.tag("vg_san/data", model.TagShared) },
-		"is incomplete: command kvm-b-3": func(r *rig) { r.tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
+	for want, change := range map[string]func(r *Rig){
+		"moved to another volume":        func(r *Rig) { movesAway(r, "vg_san/data") },
+		"is tagged virtlvm.shared":       func(r *Rig) { r.Tag("vg_san/data", model.TagShared) },
+		"is incomplete: command kvm-b-3": func(r *Rig) { r.Tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
 	} {
 		t.Run(want, func(t *testing.T) {
-			r := newRig(t)
-			r.startVM1()
-			r.volume("vg_san", "data", rigSize)
-			w := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true, Config: true})
-			r.unresponsive.Store(true)
-			v, _ := w.once()
+			r := NewRig(t)
+			r.StartVM1()
+			r.AddVolume("vg_san", "data", RigSize)
+			w := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true, Config: true})
+			r.Unresponsive.Store(true)
+			v, _ := w.Once()
 			require.Equal(t, command.NotYet, v.Outcome)
 			change(r)
-			r.unresponsive.Store(false)
-			v = w.end()
+			r.Unresponsive.Store(false)
+			v = w.End()
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
 			assert.Contains(t, v.Reason, want)
-			assert.Equal(t, map[string]string{"vda": "/dev/vg_san/vm1"}, r.disks())
-			assert.Equal(t, "off", r.state(r.a, "vg_san/data"))
-			r.released(r.a)
+			assert.Equal(t, map[string]string{"vda": "/dev/vg_san/vm1"}, r.Disks())
+			assert.Equal(t, "off", r.State(r.A, "vg_san/data"))
+			r.Released(r.A)
 		})
 	}
 }
@@ -129,16 +129,16 @@ func TestTaggedMeanwhile(t *testing.T) {
 		"resize of what is half written":   {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 << 20, Shrink: true}, half},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.volume("vg_san", "other", rigSize)
-			w := r.mustAsk(r.a, tt.kind, tt.args)
-			r.tag("vg_san/vm1", tt.tag)
-			v := w.end()
+			r := NewRig(t)
+			r.AddVolume("vg_san", "other", RigSize)
+			w := r.MustAsk(r.A, tt.kind, tt.args)
+			r.Tag("vg_san/vm1", tt.tag)
+			v := w.End()
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-			assert.True(t, bytes.Equal(pattern(), r.content("vg_san/vm1")))
-			assert.Equal(t, []string{tt.tag}, r.tags("vg_san/vm1"))
-			assert.False(t, r.exists("vg_two/new"))
-			r.released(r.a)
+			assert.True(t, bytes.Equal(Pattern(), r.Content("vg_san/vm1")))
+			assert.Equal(t, []string{tt.tag}, r.Tags("vg_san/vm1"))
+			assert.False(t, r.Exists("vg_two/new"))
+			r.Released(r.A)
 		})
 	}
 }
@@ -147,49 +147,49 @@ func TestTaggedMeanwhile(t *testing.T) {
 // before the lock.
 func TestMovedAwayWhileTaken(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.volume("vg_san", "data", rigSize)
-	w := r.mustAsk(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true})
-	v := w.endWhile(san.Fault{Tool: "lvchange", Match: "vg_san/data"}, func() { r.movesAway("vg_san/data") })
+	r := NewRig(t)
+	r.StartVM1()
+	r.AddVolume("vg_san", "data", RigSize)
+	w := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true})
+	v := w.EndWhile(san.Fault{Tool: "lvchange", Match: "vg_san/data"}, func() { movesAway(r, "vg_san/data") })
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
 	assert.Contains(t, v.Reason, "moved to another volume")
-	assert.Equal(t, "off", r.state(r.a, "vg_san/data"))
-	r.released(r.a)
+	assert.Equal(t, "off", r.State(r.A, "vg_san/data"))
+	r.Released(r.A)
 }
 
 // A guest is started while another host ends the move of its volume: refused first, asked for once more
 // when that host has let go.
 func TestStartWhileMovedAway(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	w := r.mustAsk(r.b, api.KindVolumeMove, moveArgs)
-	v, _ := w.once()
+	r := NewRig(t)
+	w := r.MustAsk(r.B, api.KindVolumeMove, MoveArgs)
+	v, _ := w.Once()
 	require.NotEqual(t, command.Done, v.Outcome)
-	r.c.Cut.Set(func(_, to, path string) bool {
+	r.Cluster.Cut.Set(func(_, to, path string) bool {
 		if to == "kvm-b" && path == api.CallRelease.Path {
-			r.unresponsive.Store(true) // libvirt waits for the hook
-			v = w.end()
+			r.Unresponsive.Store(true) // libvirt waits for the hook
+			v = w.End()
 		}
 		return false
 	})
-	err := r.a.Virt.Start(ctx, "vm1")
+	err := r.A.Virt.Start(ctx, "vm1")
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	require.ErrorContains(t, err, "vg_san/vm1 is tagged virtlvm.superseded")
-	require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
+	require.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
 }
 
 // The same where it was over before the start came to the lock, which had to wait.
 func TestStartAfterMovedAway(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	hang := fault(t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
+	r := NewRig(t)
+	hang := AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
 	started := make(chan error)
-	go func() { started <- r.a.Virt.Start(ctx, "vm1") }()
-	hit(t, r.c, hang)
-	r.tag("vg_san/vm1", model.TagSuperseded)
-	r.c.Advance(10 * time.Second)
-	require.NoError(t, r.c.SAN.ClearFaults(hang))
+	go func() { started <- r.A.Virt.Start(ctx, "vm1") }()
+	AwaitFault(t, r.Cluster, hang)
+	r.Tag("vg_san/vm1", model.TagSuperseded)
+	r.Cluster.Advance(10 * time.Second)
+	require.NoError(t, r.Cluster.SAN.ClearFaults(hang))
 	require.ErrorContains(t, <-started, "vg_san/vm1 is tagged virtlvm.superseded")
-	r.released(r.a)
+	r.Released(r.A)
 }

@@ -23,28 +23,28 @@ import (
 
 func TestGuestMigrate(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-	assert.Equal(t, "vm1", w.c.Targets[0].Name)
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+	assert.Equal(t, "vm1", w.Command.Targets[0].Name)
 	var once sync.Once
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
 			once.Do(func() {
-				s, err := r.kind(r.a, api.KindGuestMigrate).Status(ctx, w.c)
+				s, err := r.Kind(r.A, api.KindGuestMigrate).Status(ctx, w.Command)
 				assert.NoError(t, err)
 				assert.Equal(t, command.Running, s.Where)
 				assert.Equal(t, int64(3), s.Progress.Total)
-				_, err = r.ask(r.a, api.KindGuestMigrate, migrateArgs)
+				_, err = r.Ask(r.A, api.KindGuestMigrate, MigrateArgs)
 				assert.ErrorContains(t, err, "guest vm1 has an active libvirt job (migration out)")
 			})
 		}
 		return nil
 	}
-	v := w.end()
+	v := w.End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 is running on kvm-b"}, v)
-	r.runsOn(r.b)
-	v, err := r.kind(r.b, api.KindGuestMigrate).Investigate(ctx, w.c)
+	r.RunsOn(r.B)
+	v, err := r.Kind(r.B, api.KindGuestMigrate).Investigate(ctx, w.Command)
 	require.NoError(t, err)
 	assert.Equal(t, command.Done, v.Outcome)
 }
@@ -53,28 +53,28 @@ func TestGuestMigrate(t *testing.T) {
 // line of its own: the verdict is where the guest is. A sample is every fourth step.
 func TestGuestMigrateCrashes(t *testing.T) {
 	suite.Sweep(t)
-	judged := func(t *testing.T, r *rig, v command.Verdict) {
+	judged := func(t *testing.T, r *Rig, v command.Verdict) {
 		t.Helper()
 		if v.Outcome == command.Done {
-			r.runsOn(r.b)
+			r.RunsOn(r.B)
 		} else {
-			r.runsOn(r.a)
+			r.RunsOn(r.A)
 		}
 	}
 	for _, name := range []string{"start job", "revoke job"} {
 		for _, after := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				r := newRig(t)
-				r.startVM1()
-				r.kill.arm(0, name, after)
-				r.step = func(s fakevirt.Step) error {
+				r := NewRig(t)
+				r.StartVM1()
+				r.Kill.Arm(0, name, after)
+				r.Step = func(s fakevirt.Step) error {
 					if name == "revoke job" && s == fakevirt.StepPerforming {
 						return fakevirt.ErrAborted
 					}
 					return nil
 				}
-				v := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs).end()
-				assert.Equal(t, name, r.kill.hit)
+				v := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs).End()
+				assert.Equal(t, name, r.Kill.Hit)
 				judged(t, r, v)
 			})
 		}
@@ -86,20 +86,20 @@ func TestGuestMigrateCrashes(t *testing.T) {
 		for _, host := range []string{"kvm-a", "kvm-b"} {
 			t.Run(string(at)+" "+host, func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
-				r.startVM1()
-				w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-				r.step = func(s fakevirt.Step) error {
+				r := NewRig(t)
+				r.StartVM1()
+				w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+				r.Step = func(s fakevirt.Step) error {
 					if s == at {
-						r.c.Hosts[host].StopDaemon()
-						r.c.Hosts[host].StartDaemon()
+						r.Cluster.Hosts[host].StopDaemon()
+						r.Cluster.Hosts[host].StartDaemon()
 					}
 					return nil
 				}
-				w.begun = true
-				require.NoError(t, r.kind(r.a, api.KindGuestMigrate).Start(ctx, w.c))
-				r.jobs["kvm-a"].Wait()
-				judged(t, r, w.end())
+				w.Begun = true
+				require.NoError(t, r.Kind(r.A, api.KindGuestMigrate).Start(ctx, w.Command))
+				r.Jobs["kvm-a"].Wait()
+				judged(t, r, w.End())
 			})
 		}
 	}
@@ -109,45 +109,45 @@ func TestGuestMigrateCrashes(t *testing.T) {
 // and when it has ended in between.
 func TestGuestMigrateWhileTheDaemonIsDown(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
 	down := make(chan struct{})
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerformed {
-			r.a.StopDaemon()
+			r.A.StopDaemon()
 			close(down)
 		}
 		return nil
 	}
-	v, s := w.once()
+	v, s := w.Once()
 	assert.NotEqual(t, command.Done, v.Outcome)
 	assert.Equal(t, command.Running, s.Where)
 	<-down
-	r.jobs["kvm-a"].Wait()
-	r.a.StartDaemon()
-	assert.Equal(t, command.Done, w.end().Outcome)
-	r.runsOn(r.b)
+	r.Jobs["kvm-a"].Wait()
+	r.A.StartDaemon()
+	assert.Equal(t, command.Done, w.End().Outcome)
+	r.RunsOn(r.B)
 }
 
 // virsh has seen the guest arrive. What has become of it there before anybody looked is no failure of the
 // migration.
 func TestGuestMigrateAndLeavesAgain(t *testing.T) {
 	suite.Ordinary(t)
-	for name, leave := range map[string]func(*rig) error{
-		"stopped": func(r *rig) error { return r.b.Virt.Destroy(ctx, "vm1") },
-		"back":    func(r *rig) error { return fakevirt.Migrate(ctx, r.b.Virt, r.a.Virt, "vm1", fakevirt.MigrateOptions{}) },
+	for name, leave := range map[string]func(*Rig) error{
+		"stopped": func(r *Rig) error { return r.B.Virt.Destroy(ctx, "vm1") },
+		"back":    func(r *Rig) error { return fakevirt.Migrate(ctx, r.B.Virt, r.A.Virt, "vm1", fakevirt.MigrateOptions{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.startVM1()
-			w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-			w.begun = true
-			require.NoError(t, r.kind(r.a, api.KindGuestMigrate).Start(ctx, w.c))
-			r.jobs["kvm-a"].Wait()
-			r.runsOn(r.b)
+			r := NewRig(t)
+			r.StartVM1()
+			w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+			w.Begun = true
+			require.NoError(t, r.Kind(r.A, api.KindGuestMigrate).Start(ctx, w.Command))
+			r.Jobs["kvm-a"].Wait()
+			r.RunsOn(r.B)
 			require.NoError(t, leave(r))
-			assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 was migrated to kvm-b, but is no longer running there"}, w.end())
+			assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "vm1 was migrated to kvm-b, but is no longer running there"}, w.End())
 		})
 	}
 }
@@ -155,16 +155,16 @@ func TestGuestMigrateAndLeavesAgain(t *testing.T) {
 func TestGuestMigrateFails(t *testing.T) {
 	suite.Ordinary(t)
 	for name, tt := range map[string]struct {
-		step func(*rig, fakevirt.Step) error
+		step func(*Rig, fakevirt.Step) error
 		want string
 	}{
-		"refused by the destination": {func(r *rig, s fakevirt.Step) error {
+		"refused by the destination": {func(r *Rig, s fakevirt.Step) error {
 			if s == fakevirt.StepBegun {
-				r.b.StopDaemon()
+				r.B.StopDaemon()
 			}
 			return nil
 		}, "vm1 is still on kvm-a"},
-		"aborted in libvirt": {func(_ *rig, s fakevirt.Step) error {
+		"aborted in libvirt": {func(_ *Rig, s fakevirt.Step) error {
 			if s == fakevirt.StepPerforming {
 				return fakevirt.ErrAborted
 			}
@@ -172,98 +172,98 @@ func TestGuestMigrateFails(t *testing.T) {
 		}, "vm1 is still on kvm-a"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.startVM1()
-			r.step = func(s fakevirt.Step) error { return tt.step(r, s) }
-			w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-			v := w.end()
+			r := NewRig(t)
+			r.StartVM1()
+			r.Step = func(s fakevirt.Step) error { return tt.step(r, s) }
+			w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+			v := w.End()
 			assert.Equal(t, command.NotDone, v.Outcome)
 			assert.Contains(t, v.Reason, tt.want)
 			assert.Regexp(t, `\(exit code 1\)|exclusively: cannot start vm1`, v.Reason, "the message of virsh or of the hook")
-			if r.b.Daemon() == nil {
-				r.b.StartDaemon()
+			if r.B.Daemon() == nil {
+				r.B.StartDaemon()
 			}
-			r.runsOn(r.a)
+			r.RunsOn(r.A)
 		})
 	}
 }
 
 func TestGuestMigrateCancelled(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
 	var once sync.Once
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
-			once.Do(func() { w.cancel("operator uid 0") })
+			once.Do(func() { w.Cancel("operator uid 0") })
 		}
 		return nil
 	}
-	v := w.end()
+	v := w.End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Equal(t, "vm1 is still on kvm-a: it was cancelled: operator uid 0", v.Reason)
-	r.runsOn(r.a)
+	r.RunsOn(r.A)
 }
 
 // virsh is killed between the switch and its confirmation: the guest runs on the
 // destination and is paused on the source. Nothing is decided until somebody ends that.
 func TestGuestMigrateLeavesBoth(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.step = func(s fakevirt.Step) error {
+	r := NewRig(t)
+	r.StartVM1()
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepSwitched {
 			return fakevirt.ErrClientGone
 		}
 		return nil
 	}
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
 	var last command.Verdict
 	require.Eventually(t, func() bool {
 		var s command.Status
-		last, s = w.once()
+		last, s = w.Once()
 		return s.Where == command.Ended
-	}, patience, time.Millisecond)
+	}, Patience, time.Millisecond)
 	assert.Equal(t, command.NotYet, last.Outcome)
 	assert.Equal(t, "vm1 has a QEMU process on both kvm-a (paused) and kvm-b (running)", last.Reason)
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	assert.Equal(t, command.Done, w.end().Outcome)
-	r.runsOn(r.b)
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	assert.Equal(t, command.Done, w.End().Outcome)
+	r.RunsOn(r.B)
 }
 
 // A guest that was paused arrives paused; one that ran and is paused there has not arrived.
 func TestGuestMigratePaused(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	require.NoError(t, r.a.Virt.Suspend(ctx, "vm1"))
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-	assert.Equal(t, command.Done, w.end().Outcome)
-	assert.Equal(t, "paused", r.guestState(r.b))
+	r := NewRig(t)
+	r.StartVM1()
+	require.NoError(t, r.A.Virt.Suspend(ctx, "vm1"))
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+	assert.Equal(t, command.Done, w.End().Outcome)
+	assert.Equal(t, "paused", r.GuestState(r.B))
 
-	r = newRig(t)
-	r.startVM1()
-	w = r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
+	r = NewRig(t)
+	r.StartVM1()
+	w = r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
 	suspended := false
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepDone {
 			suspended = true
-			return r.b.Virt.Suspend(ctx, "vm1")
+			return r.B.Virt.Suspend(ctx, "vm1")
 		}
 		return nil
 	}
 	var last command.Verdict
 	require.Eventually(t, func() bool {
 		var s command.Status
-		last, s = w.once()
+		last, s = w.Once()
 		return s.Where == command.Ended && last.Outcome != ""
-	}, patience, time.Millisecond)
+	}, Patience, time.Millisecond)
 	assert.True(t, suspended)
 	assert.Equal(t, command.NotYet, last.Outcome)
 	assert.Equal(t, "vm1 is paused on kvm-b", last.Reason)
-	require.NoError(t, r.b.Virt.Resume(ctx, "vm1"))
-	assert.Equal(t, command.Done, w.end().Outcome)
+	require.NoError(t, r.B.Virt.Resume(ctx, "vm1"))
+	assert.Equal(t, command.Done, w.End().Outcome)
 }
 
 // The source dies in the middle: its daemon finds out when it is back, and the origin, had
@@ -279,30 +279,30 @@ func TestGuestMigrateAndTheSourceDies(t *testing.T) {
 		"after the guest has gone over": {fakevirt.StepSwitched, command.Done, "vm1 is running on kvm-b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.startVM1()
-			w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-			r.step = func(s fakevirt.Step) error {
+			r := NewRig(t)
+			r.StartVM1()
+			w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+			r.Step = func(s fakevirt.Step) error {
 				if s == tt.at {
-					r.a.PowerCut()
+					r.A.PowerCut()
 					return fakevirt.ErrHostGone
 				}
 				return nil
 			}
-			_, _ = w.once()
-			r.jobs["kvm-a"].Wait()
-			require.NoError(t, r.b.Virt.ConnectionLost(ctx, "vm1"))
-			v, err := r.kind(r.b, api.KindGuestMigrate).Investigate(ctx, w.c)
+			_, _ = w.Once()
+			r.Jobs["kvm-a"].Wait()
+			require.NoError(t, r.B.Virt.ConnectionLost(ctx, "vm1"))
+			v, err := r.Kind(r.B, api.KindGuestMigrate).Investigate(ctx, w.Command)
 			require.NoError(t, err)
 			assert.Equal(t, command.NotYet, v.Outcome, "sanlock has not declared it dead: %s", v.Reason)
-			r.expire()
-			v, err = r.kind(r.b, api.KindGuestMigrate).Investigate(ctx, w.c)
+			r.Expire()
+			v, err = r.Kind(r.B, api.KindGuestMigrate).Investigate(ctx, w.Command)
 			require.NoError(t, err)
 			assert.Equal(t, tt.want, v.Outcome, v.Reason)
 			assert.Equal(t, tt.text, v.Reason)
 
-			r.a.Boot()
-			assert.Equal(t, tt.want, w.end().Outcome)
+			r.A.Boot()
+			assert.Equal(t, tt.want, w.End().Outcome)
 		})
 	}
 }
@@ -311,31 +311,31 @@ func TestGuestMigrateAndTheSourceDies(t *testing.T) {
 // exclusively says that nobody else runs with them.
 func TestGuestMigrateAndTheDestinationIsSilent(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	var silent atomic.Bool // the daemons ask each other all the time
-	r.c.Cut.Set(func(string, string, string) bool { return silent.Load() })
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-	r.step = func(s fakevirt.Step) error {
+	r.Cluster.Cut.Set(func(string, string, string) bool { return silent.Load() })
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
 			silent.Store(true)
 			return fakevirt.ErrAborted
 		}
 		return nil
 	}
-	w.tick = func(command.Status) { r.a.Engine().Kick() } // the guest's status file has changed
-	v := w.end()
+	w.Tick = func(command.Status) { r.A.Engine().Kick() } // the guest's status file has changed
+	v := w.End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "vm1 is still on kvm-a, which holds its volumes exclusively")
 	silent.Store(false)
-	r.runsOn(r.a)
+	r.RunsOn(r.A)
 }
 
 func TestGuestMigrateRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	var silent atomic.Bool
-	r.c.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
+	r.Cluster.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
 	for _, tt := range []struct {
 		args api.MigrateArgs
 		want string
@@ -345,44 +345,44 @@ func TestGuestMigrateRefuses(t *testing.T) {
 		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a valid host name`},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-b", UndefineSource: true}, "--undefine-source without --persistent would leave no definition of vm1 anywhere"},
 	} {
-		_, err := r.ask(r.a, api.KindGuestMigrate, tt.args)
+		_, err := r.Ask(r.A, api.KindGuestMigrate, tt.args)
 		require.EqualError(t, err, tt.want)
 	}
-	r.startVM1()
+	r.StartVM1()
 	silent.Store(true)
-	_, err := r.ask(r.a, api.KindGuestMigrate, migrateArgs)
+	_, err := r.Ask(r.A, api.KindGuestMigrate, MigrateArgs)
 	require.EqualError(t, err, "cannot migrate vm1 to kvm-b: cannot reach kvm-b: no answer")
 	silent.Store(false)
-	_, err = r.ask(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-c"})
+	_, err = r.Ask(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-c"})
 	require.EqualError(t, err, "cannot migrate vm1 to kvm-c: cannot reach kvm-c: no answer")
-	image := filepath.Join(r.b.savedDir(), "vm1.save")
-	require.NoError(t, os.MkdirAll(r.b.savedDir(), 0o700))
+	image := filepath.Join(r.B.SavedDir(), "vm1.save")
+	require.NoError(t, os.MkdirAll(r.B.SavedDir(), 0o700))
 	require.NoError(t, os.WriteFile(image, nil, 0o600))
-	_, err = r.ask(r.a, api.KindGuestMigrate, migrateArgs)
+	_, err = r.Ask(r.A, api.KindGuestMigrate, MigrateArgs)
 	require.ErrorContains(t, err, "guest vm1 has an outdated managed-save image on kvm-b")
 	require.NoError(t, os.Remove(image))
 
-	_, err = r.c.SAN.AddLV("vg_san", san.LVSpec{Name: "r1", Type: "raid1"})
+	_, err = r.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: "r1", Type: "raid1"})
 	require.NoError(t, err)
-	define(t, r.a, "vm2", 2, Disk{Path: "r1"})
-	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
-	_, err = r.ask(r.a, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm2", To: "kvm-b"})
+	Define(t, r.A, "vm2", 2, Disk{Path: "r1"})
+	require.NoError(t, r.A.Virt.Start(ctx, "vm2"))
+	_, err = r.Ask(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm2", To: "kvm-b"})
 	require.EqualError(t, err, "cannot migrate vm2 live: vg_san/r1 is of type raid1, which LVM cannot share between two hosts; shut down the guest to move it")
 }
 
 // The unit has vanished without a trace, and the migration has succeeded all the same.
 func TestGuestMigrateWhoseUnitVanishes(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindGuestMigrate, migrateArgs)
-	jobs := r.jobs["kvm-a"]
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindGuestMigrate, MigrateArgs)
+	jobs := r.Jobs["kvm-a"]
 	run := jobs.Run
 	jobs.Run = func(_ context.Context, argv []string, stdout, stderr io.Writer) int {
 		code := run(context.Background(), argv, stdout, stderr)
-		jobs.Lose(w.c.Key, job.Lost)
+		jobs.Lose(w.Command.Key, job.Lost)
 		return code
 	}
-	assert.Equal(t, command.Done, w.end().Outcome)
-	r.runsOn(r.b)
+	assert.Equal(t, command.Done, w.End().Outcome)
+	r.RunsOn(r.B)
 }

@@ -23,15 +23,15 @@ func TestMoveCost(t *testing.T) {
 	if bench {
 		rounds = 15
 	}
-	r := newRig(t)
-	for _, size := range []int64{rigSize, 10 << 30} {
+	r := NewRig(t)
+	for _, size := range []int64{RigSize, 10 << 30} {
 		name := fmt.Sprint("size", size)
-		r.volume("vg_san", name, size)
+		r.AddVolume("vg_san", name, size)
 		var took []time.Duration
 		for i := range 2 * rounds {
 			to := []string{"kvm-a", "kvm-b"}[i%2]
 			began := time.Now()
-			v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/" + name, ToHost: to}).end()
+			v := r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/" + name, ToHost: to}).End()
 			took = append(took, time.Since(began))
 			require.Equal(t, command.Done, v.Outcome, v.Reason)
 		}
@@ -40,14 +40,14 @@ func TestMoveCost(t *testing.T) {
 			fmt.Printf("%d %.2f\n", size, float64(took[len(took)/2].Microseconds())/1000)
 		}
 	}
-	require.Less(t, r.written("vg_san/size10737418240"), int64(1<<20), "a move that copies nothing has written")
+	require.Less(t, allocatedBytes(r, "vg_san/size10737418240"), int64(1<<20), "a move that copies nothing has written")
 }
 
-// written is what the file behind a volume takes on disk.
-func (r *rig) written(name string) int64 {
-	r.t.Helper()
-	info, err := os.Stat(r.data(name))
-	require.NoError(r.t, err)
+// allocatedBytes is what the file behind a volume takes on disk.
+func allocatedBytes(r *Rig, name string) int64 {
+	r.T.Helper()
+	info, err := os.Stat(r.Data(name))
+	require.NoError(r.T, err)
 	return blocks(info)
 }
 

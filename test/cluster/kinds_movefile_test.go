@@ -18,43 +18,43 @@ import (
 
 // fileMove is a move of vm1's disk, with the paths of both ends.
 type fileMove struct {
-	*rig
+	*Rig
 	args     api.GuestMoveArgs
 	from, to string
 }
 
 // newFileMove prepares a move such as "file to volume, running".
-func newFileMove(r *rig, name string) fileMove {
-	m := fileMove{r, fileToVG, "/dev/vg_san/vm1", "/dev/vg_two/vm1"}
+func newFileMove(r *Rig, name string) fileMove {
+	m := fileMove{r, FileToVG, "/dev/vg_san/vm1", "/dev/vg_two/vm1"}
 	if strings.HasPrefix(name, "file") {
-		m.from = r.vm1InFile("vm1.raw")
+		m.from = r.Vm1InFile("vm1.raw")
 	}
 	if strings.Contains(name, "to file") {
-		m.args = api.GuestMoveArgs{Guest: "vm1", ToDir: r.mountedDir()}
+		m.args = api.GuestMoveArgs{Guest: "vm1", ToDir: r.MountedDir()}
 		m.to = m.args.ToDir + "/vm1.raw"
 	}
 	if strings.HasSuffix(name, "running") {
-		r.startVM1()
+		r.StartVM1()
 	}
 	return m
 }
 
-func (m fileMove) submit() *work {
-	w := m.mustAsk(m.a, api.KindGuestMove, m.args)
-	w.tick = m.allCatchUp
+func (m fileMove) submit() *Work {
+	w := m.MustAsk(m.A, api.KindGuestMove, m.args)
+	w.Tick = m.AllCatchUp
 	return w
 }
 
 // verify checks that all hosts refer to one complete disk, and that the other end is marked or absent.
 func (m fileMove) verify(v command.Verdict) {
-	t, moved := m.t, v.Outcome == command.Done
+	t, moved := m.T, v.Outcome == command.Done
 	t.Log(v.Reason)
 	current, sources, copies := m.from, []string{m.from}, []string(nil)
 	if moved {
 		current, sources, copies = m.to, []string{m.from + ".superseded-kvm-a-7"}, []string{m.to}
 	}
-	for _, h := range m.c.Hosts {
-		doc, err := os.ReadFile(h.dir + "/etc/libvirt/qemu/vm1.xml")
+	for _, h := range m.Cluster.Hosts {
+		doc, err := os.ReadFile(h.Dir + "/etc/libvirt/qemu/vm1.xml")
 		require.NoError(t, err)
 		require.Contains(t, string(doc), current, h.Name)
 	}
@@ -63,16 +63,16 @@ func (m fileMove) verify(v command.Verdict) {
 			require.Equal(t, want, found)
 		}
 	}
-	require.Equal(t, moved && m.from == "/dev/vg_san/vm1", len(m.tags("vg_san/vm1")) == 1)
-	require.Equal(t, moved && m.args.ToVG != "", m.exists("vg_two/vm1"))
+	require.Equal(t, moved && m.from == "/dev/vg_san/vm1", len(m.Tags("vg_san/vm1")) == 1)
+	require.Equal(t, moved && m.args.ToVG != "", m.Exists("vg_two/vm1"))
 	if volume, ok := strings.CutPrefix(current, "/dev/"); ok {
-		require.Subset(t, []string{"virtlvm.command=kvm-a-7"}, m.tags(volume))
-		current = m.data(volume)
+		require.Subset(t, []string{"virtlvm.command=kvm-a-7"}, m.Tags(volume))
+		current = m.Data(volume)
 	}
 	data, err := os.ReadFile(current)
 	require.NoError(t, err)
-	require.True(t, bytes.Equal(pattern()[1<<20:], data[1<<20:])) // a running guest writes at the start
-	m.released(m.a)
+	require.True(t, bytes.Equal(Pattern()[1<<20:], data[1<<20:])) // a running guest writes at the start
+	m.Released(m.A)
 }
 
 func eachFileMove(t *testing.T, test func(t *testing.T, name string)) {
@@ -87,9 +87,9 @@ func TestMoveFileCrashes(t *testing.T) {
 	suite.Sweep(t)
 	eachFileMove(t, func(t *testing.T, name string) {
 		var m fileMove
-		eachCrash(t, func(r *rig) { m = newFileMove(r, name) }, func(t *testing.T, r *rig) {
-			v := m.submit().end()
-			require.Equal(t, r.kill.hit == "" || r.copies+r.jobs["kvm-a"].Begun() > 0, v.Outcome == command.Done, v.Reason)
+		EachCrash(t, func(r *Rig) { m = newFileMove(r, name) }, func(t *testing.T, r *Rig) {
+			v := m.submit().End()
+			require.Equal(t, r.Kill.Hit == "" || r.Copies+r.Jobs["kvm-a"].Begun() > 0, v.Outcome == command.Done, v.Reason)
 			m.verify(v)
 		})
 	})
@@ -98,48 +98,48 @@ func TestMoveFileCrashes(t *testing.T) {
 func TestMoveFileCancelled(t *testing.T) {
 	suite.Ordinary(t)
 	eachFileMove(t, func(t *testing.T, name string) {
-		m := newFileMove(newRig(t), name)
+		m := newFileMove(NewRig(t), name)
 		w := m.copied()
-		w.cancel("by the operator")
-		v := w.end()
+		w.Cancel("by the operator")
+		v := w.End()
 		require.Contains(t, v.Reason, "it was cancelled")
 		m.verify(v)
 	})
 }
 
 // copied runs a move up to the point where it would switch.
-func (m fileMove) copied() *work {
+func (m fileMove) copied() *Work {
 	w := m.submit()
-	w.begun = true
-	require.NoError(m.t, m.kind(m.a, w.kind).Start(ctx, w.c))
-	m.jobs["kvm-a"].Wait()
-	m.allCatchUp(command.Status{Where: command.Running})
+	w.Begun = true
+	require.NoError(m.T, m.Kind(m.A, w.Kind).Start(ctx, w.Command))
+	m.Jobs["kvm-a"].Wait()
+	m.AllCatchUp(command.Status{Where: command.Running})
 	return w
 }
 
 func TestMoveFileDisturbed(t *testing.T) {
 	suite.Ordinary(t)
-	vanish := func(m fileMove) { require.NoError(m.t, os.RemoveAll(m.args.ToDir)) }
+	vanish := func(m fileMove) { require.NoError(m.T, os.RemoveAll(m.args.ToDir)) }
 	for reason, tt := range map[string]struct {
 		move    string
 		disturb func(fileMove)
 	}{
-		"came into use":  {"file to volume", func(m fileMove) { m.startVM1() }},
-		"was modified":   {"file to file", func(m fileMove) { require.NoError(m.t, unix.Utimes(m.from, make([]unix.Timeval, 2))) }},
+		"came into use":  {"file to volume", func(m fileMove) { m.StartVM1() }},
+		"was modified":   {"file to file", func(m fileMove) { require.NoError(m.T, unix.Utimes(m.from, make([]unix.Timeval, 2))) }},
 		"does not exist": {"volume to file", vanish},
 		"is available":   {"file to file, running", vanish},
 		"has it open": {"file to volume", func(m fileMove) {
 			f, err := os.Open(m.from)
-			require.NoError(m.t, err)
-			m.t.Cleanup(func() { _ = f.Close() })
-			require.NoError(m.t, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 101, Len: 1}))
+			require.NoError(m.T, err)
+			m.T.Cleanup(func() { _ = f.Close() })
+			require.NoError(m.T, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 101, Len: 1}))
 		}},
 	} {
 		t.Run(reason, func(t *testing.T) {
-			m := newFileMove(newRig(t), tt.move)
+			m := newFileMove(NewRig(t), tt.move)
 			w := m.copied()
 			tt.disturb(m)
-			v := w.end()
+			v := w.End()
 			require.Contains(t, v.Reason, reason)
 			m.verify(v)
 		})
@@ -148,10 +148,10 @@ func TestMoveFileDisturbed(t *testing.T) {
 
 func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
 	suite.Ordinary(t)
-	m := newFileMove(newRig(t), "volume to file")
+	m := newFileMove(NewRig(t), "volume to file")
 	w := m.copied()
 	require.NoError(t, os.WriteFile(m.to, nil, 0o600))
-	v := w.end()
+	v := w.End()
 	require.Contains(t, v.Reason, "another file with that name")
 	require.NoError(t, os.Remove(m.to))
 	m.verify(v)
@@ -160,89 +160,89 @@ func TestMoveFileKeepsAFileThatTookTheName(t *testing.T) {
 // The host fails after QEMU has pivoted, and before libvirt has stored the definition.
 func TestMoveFileKeepsBothAfterUnrecordedPivot(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
+	r := NewRig(t)
+	r.MakeMortal()
 	m := newFileMove(r, "file to file, running")
 	w := m.copied()
-	r.kill.arm(0, "pivot", true)
-	w.tries(1)
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	r.redefineVM1(Disk{Path: m.from})
-	assert.Contains(t, w.tries(2).Reason, "cannot be determined")
+	r.Kill.Arm(0, "pivot", true)
+	w.Tries(1)
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	r.RedefineVM1(Disk{Path: m.from})
+	assert.Contains(t, w.Tries(2).Reason, "cannot be determined")
 	assert.FileExists(t, m.from)
 	assert.FileExists(t, m.to)
 }
 
 func TestMoveFilePlan(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	refused := func(args api.GuestMoveArgs, text string) {
 		t.Helper()
-		_, err := r.ask(r.a, api.KindGuestMove, args)
+		_, err := r.Ask(r.A, api.KindGuestMove, args)
 		assert.ErrorContains(t, err, text)
 	}
 	for file, volume := range map[string]string{"web.IMG": "web", "my disk.raw": "vm1-vda", "snapshot1": "vm1-vda", ".img": "vm1-vda"} {
-		r.vm1InFile(file)
-		assert.Equal(t, "vg_two/"+volume, r.plan(r.a, api.KindGuestMove, fileToVG)[0].To)
+		r.Vm1InFile(file)
+		assert.Equal(t, "vg_two/"+volume, plannedVolumes(r, r.A, api.KindGuestMove, FileToVG)[0].To)
 	}
-	second, path := r.vm1InFile("vm1.img"), r.vm1InFile("vm1.img")
-	refused(guestMoveArgs, "disks in files were not moved: vda ("+path+")")
+	second, path := r.Vm1InFile("vm1.img"), r.Vm1InFile("vm1.img")
+	refused(GuestMoveArgs, "disks in files were not moved: vda ("+path+")")
 	refused(api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_san", Disks: []string{path}}, "vg_san/vm1 already exists")
 	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: filepath.Dir(path)}, "already there")
 	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: filepath.Dir(second)}, "already exists")
 	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: "/etc"}, "only root")
 	refused(api.GuestMoveArgs{Guest: "vm1", ToDir: "/srv", Disks: []string{"vda"}, Name: "../x"}, "without a slash")
 
-	r.redefineVM1(Disk{Path: path, Format: "qcow2"})
-	refused(fileToVG, "header is missing or damaged")
-	r.redefineVM1(Disk{Path: path}, Disk{Path: second}, Disk{Path: "vm1"})
-	assert.Equal(t, "vg_two/vm1-vdb", r.plan(r.a, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda", "vdb"}})[2].To)
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, guestMoveArgs).end().Reason, "vdb ("+second+"); select them with --disk")
+	r.RedefineVM1(Disk{Path: path, Format: "qcow2"})
+	refused(FileToVG, "header is missing or damaged")
+	r.RedefineVM1(Disk{Path: path}, Disk{Path: second}, Disk{Path: "vm1"})
+	assert.Equal(t, "vg_two/vm1-vdb", plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda", "vdb"}})[2].To)
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestMove, GuestMoveArgs).End().Reason, "vdb ("+second+"); select them with --disk")
 
 	for text, disk := range map[string]Disk{
 		"is a disk of guest vm2":                      {Path: path},
 		"is a backing image of disk vda of guest vm2": {Path: second, Extra: "<backingStore type='file'><format type='raw'/><source file='" + path + "'/></backingStore>"},
 	} {
-		_, err := r.b.Virt.Define(ctx, XML("vm2", UUID(2), disk))
+		_, err := r.B.Virt.Define(ctx, XML("vm2", UUID(2), disk))
 		require.NoError(t, err)
-		refused(fileToVG, text)
+		refused(FileToVG, text)
 	}
-	r.b.StopDaemon()
-	refused(fileToVG, "cannot determine whether a guest on kvm-b uses")
+	r.B.StopDaemon()
+	refused(FileToVG, "cannot determine whether a guest on kvm-b uses")
 }
 
 func TestMoveFileOfOddSize(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	const size = 5<<20 + 100
-	r.images = &realImages{r: r}
-	require.NoError(t, os.Truncate(r.vm1InFile("vm1.img"), size))
-	require.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "the disk grows by")
-	require.True(t, bytes.Equal(append(pattern()[:size], make([]byte, rigSize-size)...), r.content("vg_two/vm1")))
+	r.Images = &RealImages{Rig: r}
+	require.NoError(t, os.Truncate(r.Vm1InFile("vm1.img"), size))
+	require.Contains(t, r.MustAsk(r.A, api.KindGuestMove, FileToVG).End().Reason, "the disk grows by")
+	require.True(t, bytes.Equal(append(Pattern()[:size], make([]byte, RigSize-size)...), r.Content("vg_two/vm1")))
 }
 
 func TestMoveFileWithRelativeBacking(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	base := r.vm1InFile("base.img")
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	base := r.Vm1InFile("base.img")
 	top := filepath.Dir(base) + "/vm1.qcow2"
-	qemuTool(t, "qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "base.img", top)
-	r.redefineVM1(Disk{Path: top, Format: "qcow2"})
-	require.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "still needs the backing image "+base)
-	qemuTool(t, "qemu-img", "compare", base, r.data("vg_two/vm1"))
-	assert.Greater(t, len(r.content("vg_two/vm1")), rigSize, "room for the fully allocated image")
+	QEMUTool(t, "qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", "base.img", top)
+	r.RedefineVM1(Disk{Path: top, Format: "qcow2"})
+	require.Contains(t, r.MustAsk(r.A, api.KindGuestMove, FileToVG).End().Reason, "still needs the backing image "+base)
+	QEMUTool(t, "qemu-img", "compare", base, r.Data("vg_two/vm1"))
+	assert.Greater(t, len(r.Content("vg_two/vm1")), RigSize, "room for the fully allocated image")
 }
 
 func TestMoveFileTruncated(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	raw := r.vm1InFile("vm1")
-	qemuTool(t, "qemu-img", "convert", "-O", "qcow2", raw, raw+".qcow2")
-	require.NoError(t, os.Truncate(raw+".qcow2", rigSize/2))
-	r.redefineVM1(Disk{Path: raw + ".qcow2", Format: "qcow2"})
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestMove, fileToVG).end().Reason, "is truncated or damaged")
-	assert.FileExists(t, r.definedAt())
-	assert.False(t, r.exists("vg_two/vm1"))
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	raw := r.Vm1InFile("vm1")
+	QEMUTool(t, "qemu-img", "convert", "-O", "qcow2", raw, raw+".qcow2")
+	require.NoError(t, os.Truncate(raw+".qcow2", RigSize/2))
+	r.RedefineVM1(Disk{Path: raw + ".qcow2", Format: "qcow2"})
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestMove, FileToVG).End().Reason, "is truncated or damaged")
+	assert.FileExists(t, r.DefinedAt())
+	assert.False(t, r.Exists("vg_two/vm1"))
 }

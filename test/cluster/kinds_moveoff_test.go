@@ -17,172 +17,172 @@ import (
 )
 
 // movedOff: vm1 is off, and starts from vg_two/vm1 on a; from its old volume nobody starts.
-func (r *rig) movedOff(content []byte) {
-	r.t.Helper()
-	require.Equal(r.t, []string{"virtlvm.command=kvm-a-7"}, r.tags("vg_two/vm1"))
-	require.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
-	require.Equal(r.t, "/dev/vg_two/vm1", r.definedAt())
+func movedOff(r *Rig, content []byte) {
+	r.T.Helper()
+	require.Equal(r.T, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/vm1"))
+	require.Equal(r.T, []string{"virtlvm.superseded"}, r.Tags("vg_san/vm1"))
+	require.Equal(r.T, "/dev/vg_two/vm1", r.DefinedAt())
 	for _, name := range []string{"vg_san/vm1", "vg_two/vm1"} {
-		require.Equal(r.t, "off", r.state(r.a, name))
+		require.Equal(r.T, "off", r.State(r.A, name))
 	}
-	require.True(r.t, bytes.Equal(content, r.content("vg_two/vm1")[:len(content)]))
-	r.released(r.a)
-	require.NoError(r.t, r.b.Virt.Start(ctx, "vm1"))
-	require.Equal(r.t, "ex", r.state(r.b, "vg_two/vm1"))
-	require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
-	require.NoError(r.t, r.a.Virt.Start(ctx, "vm1"))
-	require.Equal(r.t, "ex", r.state(r.a, "vg_two/vm1"))
+	require.True(r.T, bytes.Equal(content, r.Content("vg_two/vm1")[:len(content)]))
+	r.Released(r.A)
+	require.NoError(r.T, r.B.Virt.Start(ctx, "vm1"))
+	require.Equal(r.T, "ex", r.State(r.B, "vg_two/vm1"))
+	require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
+	require.NoError(r.T, r.A.Virt.Start(ctx, "vm1"))
+	require.Equal(r.T, "ex", r.State(r.A, "vg_two/vm1"))
 }
 
 // notMovedOff: nothing has happened to vm1.
-func (r *rig) notMovedOff() {
-	r.t.Helper()
-	require.False(r.t, r.exists("vg_two/vm1"))
-	require.Equal(r.t, "/dev/vg_san/vm1", r.definedAt())
-	r.released(r.a)
-	r.sourceIntact()
+func notMovedOff(r *Rig) {
+	r.T.Helper()
+	require.False(r.T, r.Exists("vg_two/vm1"))
+	require.Equal(r.T, "/dev/vg_san/vm1", r.DefinedAt())
+	r.Released(r.A)
+	r.SourceIntact()
 }
 
 func TestVolumeMoveOff(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
+	r := NewRig(t)
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
 	names := []string{}
-	for _, target := range w.c.Targets {
+	for _, target := range w.Command.Targets {
 		names = append(names, target.Name)
 	}
 	assert.Equal(t, []string{"vg_san/vm1", "vg_two/vm1", "vm1"}, names)
 	gated := 0
-	r.jobs["kvm-a"].Gate = func(string, int) {
+	r.Jobs["kvm-a"].Gate = func(string, int) {
 		gated++
-		assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
-		assert.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
-		for _, h := range []*Host{r.a, r.b} {
+		assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
+		assert.Equal(t, "ex", r.State(r.A, "vg_two/vm1"))
+		for _, h := range []*Host{r.A, r.B} {
 			assert.ErrorContains(t, h.Virt.Start(ctx, "vm1"), "vg_san/vm1 is held")
 		}
 	}
-	v := w.end()
+	v := w.End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it" + alsoOnB("vg_two/vm1"),
+		Reason:  "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it" + AlsoOnB("vg_two/vm1"),
 	}, v)
 	assert.Equal(t, 3, gated)
-	assert.Equal(t, command.Done, w.end().Outcome, "asked again")
-	r.movedOff(pattern())
+	assert.Equal(t, command.Done, w.End().Outcome, "asked again")
+	movedOff(r, Pattern())
 }
 
 func TestVolumeMoveOffCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
-		require.LessOrEqual(t, r.jobs["kvm-a"].Begun(), 1)
+	EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+		v := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs).End()
+		require.LessOrEqual(t, r.Jobs["kvm-a"].Begun(), 1)
 		if v.Outcome == command.Done {
-			r.movedOff(pattern())
+			movedOff(r, Pattern())
 		} else {
-			require.Zero(t, r.jobs["kvm-a"].Begun(), "killed at %s: %s", r.kill.hit, v.Reason)
-			r.notMovedOff()
+			require.Zero(t, r.Jobs["kvm-a"].Begun(), "killed at %s: %s", r.Kill.Hit, v.Reason)
+			notMovedOff(r)
 		}
 	})
 }
 
 func TestVolumeMoveOffFails(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
-		v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
+	EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+		AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
+		v := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs).End()
 		require.Equal(t, command.NotDone, v.Outcome)
-		if r.jobs["kvm-a"].Begun() == 1 {
+		if r.Jobs["kvm-a"].Begun() == 1 {
 			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: qemu-img: error while writing at byte 4096: No space left on device (exit code 1)", v.Reason)
 		}
-		r.notMovedOff()
+		notMovedOff(r)
 	})
 }
 
 func TestVolumeMoveOffCancelled(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-		fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
-		w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-		w.tick = func(command.Status) { w.cancel("operator uid 0") }
-		v := w.end()
+	EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+		AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "qemu-img", Match: "convert"})
+		w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+		w.Tick = func(command.Status) { w.Cancel("operator uid 0") }
+		v := w.End()
 		require.Equal(t, command.NotDone, v.Outcome)
-		if r.jobs["kvm-a"].Begun() == 1 {
+		if r.Jobs["kvm-a"].Begun() == 1 {
 			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: it was cancelled: operator uid 0", v.Reason)
 		}
-		r.notMovedOff()
+		notMovedOff(r)
 	})
 }
 
 // What reads differently from what was written is no move.
 func TestVolumeMoveOffDiffers(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.jobs["kvm-a"].Gate = func(_ string, step int) {
+	r := NewRig(t)
+	r.Jobs["kvm-a"].Gate = func(_ string, step int) {
 		if step == 3 { // compare
-			f, err := os.OpenFile(r.data("vg_two/vm1"), os.O_WRONLY, 0)
+			f, err := os.OpenFile(r.Data("vg_two/vm1"), os.O_WRONLY, 0)
 			assert.NoError(t, err)
 			_, err = f.WriteAt([]byte{0xff}, 4096)
 			assert.NoError(t, err)
 			assert.NoError(t, f.Close())
 		}
 	}
-	v := r.mustAsk(r.a, api.KindVolumeMove, moveArgs).end()
+	v := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs).End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: Content mismatch at offset 4096! (exit code 1)", v.Reason)
-	r.notMovedOff()
+	notMovedOff(r)
 }
 
 // The host dies after the copy and before the move is decided; meanwhile the guest has run
 // elsewhere: what was copied is old, and the source stays the real one.
 func TestVolumeMoveOffAndTheHostDies(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	r.kill.arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", false)
-	w.restart = func() {
-		r.a.PowerCut()
-		r.expire()
-		v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+	r := NewRig(t)
+	r.MakeMortal()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+	r.Kill.Arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", false)
+	w.Restart = func() {
+		r.A.PowerCut()
+		r.Expire()
+		v, err := r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 		require.NoError(t, err)
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason, "may be the only complete copy")
-		require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-		require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-		r.boot()
+		require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+		require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+		r.BootA()
 	}
-	v := w.end()
-	assert.Equal(t, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", r.kill.hit)
+	v := w.End()
+	assert.Equal(t, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", r.Kill.Hit)
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "the command lost its exclusive lock")
 	assert.Contains(t, v.Reason, "may be the only complete copy")
-	assert.True(t, r.exists("vg_two/vm1"), "the source might as well have been written over")
-	assert.Equal(t, "/dev/vg_san/vm1", r.definedAt())
-	assert.Empty(t, r.tags("vg_san/vm1"))
-	require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
+	assert.True(t, r.Exists("vg_two/vm1"), "the source might as well have been written over")
+	assert.Equal(t, "/dev/vg_san/vm1", r.DefinedAt())
+	assert.Empty(t, r.Tags("vg_san/vm1"))
+	require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
 }
 
 // It dies when the move is decided: it is taken to its end, and until then nobody starts
 // from the source.
 func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	r.kill.arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", true)
-	w.restart = func() {
-		r.a.PowerCut()
-		r.expire()
-		v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+	r := NewRig(t)
+	r.MakeMortal()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+	r.Kill.Arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", true)
+	w.Restart = func() {
+		r.A.PowerCut()
+		r.Expire()
+		v, err := r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 		require.NoError(t, err)
 		assert.Equal(t, command.NotYet, v.Outcome)
 		assert.Contains(t, v.Reason, "'virtlvm guest start vm1'")
-		require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "virtlvm.superseded")
-		r.boot()
+		require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "virtlvm.superseded")
+		r.BootA()
 	}
-	assert.Equal(t, command.Done, w.end().Outcome)
-	assert.NotEmpty(t, r.kill.hit)
-	r.movedOff(pattern())
+	assert.Equal(t, command.Done, w.End().Outcome)
+	assert.NotEmpty(t, r.Kill.Hit)
+	movedOff(r, Pattern())
 }
 
 // It dies when the move is decided, and others are told so: they need the source no more. What was
@@ -190,20 +190,20 @@ func TestVolumeMoveOffAndTheHostDiesDecided(t *testing.T) {
 func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 	suite.Ordinary(t)
 	tagged := "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []"
-	remove := func(r *rig) {
-		out, err := r.b.Run("lvremove", "-y", "vg_san/vm1")
-		require.NoError(r.t, err, out)
+	remove := func(r *Rig) {
+		out, err := r.B.Run("lvremove", "-y", "vg_san/vm1")
+		require.NoError(r.T, err, out)
 	}
-	overwrite := func(r *rig) {
-		r.volume("vg_san", "other", rigSize)
-		out, err := r.b.Run("lvchange", "--deltag", "virtlvm.superseded", "vg_san/vm1") // guests are defined with it
-		require.NoError(r.t, err, out)
-		v := r.mustAsk(r.b, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/other", Destination: "vg_san/vm1", Overwrite: true}).end()
-		require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+	overwrite := func(r *Rig) {
+		r.AddVolume("vg_san", "other", RigSize)
+		out, err := r.B.Run("lvchange", "--deltag", "virtlvm.superseded", "vg_san/vm1") // guests are defined with it
+		require.NoError(r.T, err, out)
+		v := r.MustAsk(r.B, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/other", Destination: "vg_san/vm1", Overwrite: true}).End()
+		require.Equal(r.T, command.Done, v.Outcome, v.Reason)
 	}
 	for name, tt := range map[string]struct {
 		at    string
-		goes  func(*rig)
+		goes  func(*Rig)
 		done  bool
 		disk  string
 		words string
@@ -213,73 +213,73 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 is a verified copy of vg_san/vm1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.mortal()
-			w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-			r.kill.arm(0, tt.at, true)
-			w.restart = func() {
-				r.a.PowerCut()
-				r.expire()
-				v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+			r := NewRig(t)
+			r.MakeMortal()
+			w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+			r.Kill.Arm(0, tt.at, true)
+			w.Restart = func() {
+				r.A.PowerCut()
+				r.Expire()
+				v, err := r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 				require.NoError(t, err)
 				require.Equal(t, tt.done, v.Outcome == command.Done, v.Reason)
 				tt.goes(r)
 				if !tt.done {
-					v, err = r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+					v, err = r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 					require.NoError(t, err)
 					assert.Contains(t, v.Reason, tt.words)
 					assert.NotContains(t, v.Reason, "lvremove")
 				}
-				r.boot()
+				r.BootA()
 			}
-			v := w.end()
-			require.Equal(t, tt.at, r.kill.hit)
+			v := w.End()
+			require.Equal(t, tt.at, r.Kill.Hit)
 			assert.Equal(t, tt.done, v.Outcome == command.Done, v.Reason)
 			assert.Contains(t, v.Reason, tt.words)
 			assert.NotContains(t, v.Reason, "lvremove")
-			require.True(t, r.exists("vg_two/vm1"))
-			assert.True(t, bytes.Equal(pattern(), r.content("vg_two/vm1")))
-			assert.Equal(t, tt.disk, r.definedAt())
-			r.released(r.a)
+			require.True(t, r.Exists("vg_two/vm1"))
+			assert.True(t, bytes.Equal(Pattern(), r.Content("vg_two/vm1")))
+			assert.Equal(t, tt.disk, r.DefinedAt())
+			r.Released(r.A)
 		})
 	}
 }
 
 func TestVolumeMoveOffWhileLibvirtIsDown(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.unresponsive.Store(true)
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
+	r := NewRig(t)
+	r.Unresponsive.Store(true)
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
 	tries := 0
-	w.tick = func(s command.Status) {
+	w.Tick = func(s command.Status) {
 		if s.Where == command.Ended {
 			tries++
 		}
-		r.unresponsive.Store(tries < 5)
+		r.Unresponsive.Store(tries < 5)
 	}
-	assert.Equal(t, command.Done, w.end().Outcome)
+	assert.Equal(t, command.Done, w.End().Outcome)
 	assert.GreaterOrEqual(t, tries, 5)
-	r.movedOff(pattern())
+	movedOff(r, Pattern())
 }
 
 func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	args := moveArgs
+	r := NewRig(t)
+	args := MoveArgs
 	args.Format = "qcow2"
-	v := r.mustAsk(r.a, api.KindVolumeMove, args).end()
+	v := r.MustAsk(r.A, api.KindVolumeMove, args).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "QFI\xfb", string(r.content("vg_two/vm1")[:4]))
-	doc := r.definition()
+	assert.Equal(t, "QFI\xfb", string(r.Content("vg_two/vm1")[:4]))
+	doc := r.Definition()
 	assert.Equal(t, "qcow2", doc.Disks[0].Source.Format)
-	assert.Greater(t, len(r.content("vg_two/vm1")), rigSize, "room for all of it")
-	require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+	assert.Greater(t, len(r.Content("vg_two/vm1")), RigSize, "room for all of it")
+	require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 
-	v = r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_two/vm1", ToVG: "vg_san", Name: "back", Format: "raw"}).end()
+	v = r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_two/vm1", ToVG: "vg_san", Name: "back", Format: "raw"}).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, pattern(), r.content("vg_san/back"))
-	doc = r.definition()
+	assert.Equal(t, Pattern(), r.Content("vg_san/back"))
+	doc = r.Definition()
 	assert.Equal(t, "raw", doc.Disks[0].Source.Format)
 	assert.Equal(t, "/dev/vg_san/back", doc.Disks[0].Source.Path)
 }
@@ -287,35 +287,35 @@ func TestVolumeMoveOffToQcow2AndBack(t *testing.T) {
 // A running guest's disk changes its format on the way, too.
 func TestVolumeMoveToQcow2(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	args := moveArgs
+	r := NewRig(t)
+	r.StartVM1()
+	args := MoveArgs
 	args.Format = "qcow2"
-	w := r.mustAsk(r.a, api.KindVolumeMove, args)
-	w.tick = func(s command.Status) {
-		assert.Equal(t, "QFI\xfb", string(r.content("vg_two/vm1")[:4]))
-		r.catchUp(s)
+	w := r.MustAsk(r.A, api.KindVolumeMove, args)
+	w.Tick = func(s command.Status) {
+		assert.Equal(t, "QFI\xfb", string(r.Content("vg_two/vm1")[:4]))
+		r.CatchUp(s)
 	}
-	v := w.end()
+	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Greater(t, len(r.content("vg_two/vm1")), rigSize)
-	assert.Equal(t, "qcow2", r.definition().Disks[0].Source.Format)
-	assert.Equal(t, "ex", r.state(r.a, "vg_two/vm1"))
+	assert.Greater(t, len(r.Content("vg_two/vm1")), RigSize)
+	assert.Equal(t, "qcow2", r.Definition().Disks[0].Source.Format)
+	assert.Equal(t, "ex", r.State(r.A, "vg_two/vm1"))
 }
 
 // A volume that no guest has moves as well.
 func TestVolumeMoveOfNobody(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_san", "idle", rigSize)
-	require.NoError(t, os.WriteFile(r.data("vg_san/idle"), pattern(), 0o600))
-	v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two", Name: "else"}).end()
+	r := NewRig(t)
+	r.AddVolume("vg_san", "idle", RigSize)
+	require.NoError(t, os.WriteFile(r.Data("vg_san/idle"), Pattern(), 0o600))
+	v := r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two", Name: "else"}).End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
 		Reason:  "vg_two/else is a verified copy of vg_san/idle; vg_san/idle is tagged virtlvm.superseded: delete it when you no longer need it",
 	}, v)
-	assert.Equal(t, pattern(), r.content("vg_two/else"))
-	_, err := r.ask(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two"})
+	assert.Equal(t, Pattern(), r.Content("vg_two/else"))
+	_, err := r.Ask(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two"})
 	require.EqualError(t, err, "vg_san/idle is tagged virtlvm.superseded: it is outdated because its data was moved to another volume")
 }
 
@@ -323,34 +323,34 @@ func TestVolumeMoveToHost(t *testing.T) {
 	suite.Ordinary(t)
 	to := api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}
 	t.Run("free", func(t *testing.T) {
-		r := newRig(t)
-		v := r.mustAsk(r.a, api.KindVolumeMove, to).end()
+		r := NewRig(t)
+		v := r.MustAsk(r.A, api.KindVolumeMove, to).End()
 		assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "the lock of vg_san/vm1 is on kvm-b"}, v)
-		assert.Equal(t, "ex", r.state(r.b, "vg_san/vm1"))
-		v = r.mustAsk(r.a, api.KindVolumeMove, to).end()
+		assert.Equal(t, "ex", r.State(r.B, "vg_san/vm1"))
+		v = r.MustAsk(r.A, api.KindVolumeMove, to).End()
 		assert.Equal(t, command.Done, v.Outcome, "it is there")
-		back := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"})
-		assert.Equal(t, command.Done, back.end().Outcome)
-		assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
-		assert.Equal(t, "off", r.state(r.b, "vg_san/vm1"))
+		back := r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"})
+		assert.Equal(t, command.Done, back.End().Outcome)
+		assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
+		assert.Equal(t, "off", r.State(r.B, "vg_san/vm1"))
 	})
 	t.Run("a host that does not exist", func(t *testing.T) {
-		r := newRig(t)
-		v := r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-z"}).end()
+		r := NewRig(t)
+		v := r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-z"}).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Contains(t, v.Reason, "host kvm-z is not in the lockspace of vg_san")
 	})
 	for _, after := range []bool{false, true} {
 		for _, at := range []string{"transfer", "lvchange -an vg_san/vm1"} {
 			t.Run(fmt.Sprintf("killed at %s, after %v", at, after), func(t *testing.T) {
-				r := newRig(t)
-				require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).end().Outcome)
-				r.mortal()
-				w := r.mustAsk(r.a, api.KindVolumeMove, to)
-				r.kill.arm(0, at, after)
-				v := w.end()
-				require.Equal(t, at, r.kill.hit)
-				b := r.state(r.b, "vg_san/vm1")
+				r := NewRig(t)
+				require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-a"}).End().Outcome)
+				r.MakeMortal()
+				w := r.MustAsk(r.A, api.KindVolumeMove, to)
+				r.Kill.Arm(0, at, after)
+				v := w.End()
+				require.Equal(t, at, r.Kill.Hit)
+				b := r.State(r.B, "vg_san/vm1")
 				require.Equal(t, v.Outcome == command.Done, b == "ex", "%s: %s", b, v.Reason)
 				if v.Outcome == command.NotDone {
 					require.Contains(t, v.Reason, "the lock of vg_san/vm1 is not on kvm-b: ")
@@ -362,16 +362,16 @@ func TestVolumeMoveToHost(t *testing.T) {
 
 func TestVolumeMoveRefusesContent(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	for tag, want := range map[string]string{
 		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'",
 		model.TagIncomplete + "kvm-b-3": "vg_san/vm1 is incomplete: command kvm-b-3 is still writing it or has failed; see 'virtlvm command list'",
 	} {
-		out, err := r.a.Run("lvchange", "--addtag", tag, "vg_san/vm1")
+		out, err := r.A.Run("lvchange", "--addtag", tag, "vg_san/vm1")
 		require.NoError(t, err, out)
-		_, err = r.ask(r.a, api.KindVolumeMove, moveArgs)
+		_, err = r.Ask(r.A, api.KindVolumeMove, MoveArgs)
 		require.EqualError(t, err, want)
-		out, err = r.a.Run("lvchange", "--deltag", tag, "vg_san/vm1")
+		out, err = r.A.Run("lvchange", "--deltag", tag, "vg_san/vm1")
 		require.NoError(t, err, out)
 	}
 }
@@ -380,39 +380,39 @@ func TestVolumeMoveRefusesContent(t *testing.T) {
 // there counts.
 func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
 	suite.Ordinary(t)
-	for name, lose := range map[string]func(*rig){
-		"by an operator": func(r *rig) {
+	for name, lose := range map[string]func(*Rig){
+		"by an operator": func(r *Rig) {
 			for _, name := range []string{"vg_san/vm1", "vg_two/vm1"} {
-				out, err := r.a.Run("lvchange", "-an", name)
-				require.NoError(r.t, err, out)
+				out, err := r.A.Run("lvchange", "-an", name)
+				require.NoError(r.T, err, out)
 			}
 		},
-		"with the lockspace": func(r *rig) {
-			require.NoError(r.t, r.a.LVM.LoseLockspace("vg_san"))
-			r.expire()
+		"with the lockspace": func(r *Rig) {
+			require.NoError(r.T, r.A.LVM.LoseLockspace("vg_san"))
+			r.Expire()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.mortal()
-			w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-			r.kill.arm(0, "Retag vg_two/vm1[virtlvm.pivot=kvm-a-7] []", false)
-			w.restart = func() {
+			r := NewRig(t)
+			r.MakeMortal()
+			w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+			r.Kill.Arm(0, "Retag vg_two/vm1[virtlvm.pivot=kvm-a-7] []", false)
+			w.Restart = func() {
 				lose(r)
-				require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-				require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-				require.NoError(t, r.a.LVM.LockStop("vg_san"))
-				require.NoError(t, r.a.LVM.LockStart("vg_san"))
-				r.a.StartDaemon()
-				settled(t, r.a)
+				require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+				require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+				require.NoError(t, r.A.LVM.LockStop("vg_san"))
+				require.NoError(t, r.A.LVM.LockStart("vg_san"))
+				r.A.StartDaemon()
+				AwaitSettled(t, r.A)
 			}
-			v := w.end()
-			require.NotEmpty(t, r.kill.hit)
+			v := w.End()
+			require.NotEmpty(t, r.Kill.Hit)
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
 			assert.Contains(t, v.Reason, "the command lost its exclusive lock")
-			assert.Empty(t, r.tags("vg_san/vm1"))
-			require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
-			assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
+			assert.Empty(t, r.Tags("vg_san/vm1"))
+			require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
+			assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
 		})
 	}
 }
@@ -421,42 +421,42 @@ func TestVolumeMoveOffAndTheLocksAreTaken(t *testing.T) {
 // not make this copy the real one.
 func TestVolumeMoveOffAndAnotherMovesIt(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	r.kill.arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", false)
-	w.restart = func() {
-		r.a.PowerCut()
-		r.expire()
-		v := r.mustAsk(r.b, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "vm1b"}).end()
+	r := NewRig(t)
+	r.MakeMortal()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+	r.Kill.Arm(0, "Retag vg_san/vm1[virtlvm.superseded virtlvm.pivot=kvm-a-7] []", false)
+	w.Restart = func() {
+		r.A.PowerCut()
+		r.Expire()
+		v := r.MustAsk(r.B, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "vm1b"}).End()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
-		v, err := r.kind(r.b, api.KindVolumeMove).Investigate(ctx, w.c)
+		v, err := r.Kind(r.B, api.KindVolumeMove).Investigate(ctx, w.Command)
 		require.NoError(t, err)
 		assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-		r.boot()
+		r.BootA()
 	}
-	v := w.end()
-	require.NotEmpty(t, r.kill.hit)
+	v := w.End()
+	require.NotEmpty(t, r.Kill.Hit)
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Equal(t, "/dev/vg_san/vm1", r.definedAt())
-	assert.Equal(t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
+	assert.Equal(t, "/dev/vg_san/vm1", r.DefinedAt())
+	assert.Equal(t, []string{"virtlvm.superseded"}, r.Tags("vg_san/vm1"))
 }
 
 // The daemon dies when the volume has moved, and what is left of it is used for something else before it is back.
 func TestVolumeMoveOffAndTheSourceIsUsedAgain(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
-	w := r.mustAsk(r.a, api.KindVolumeMove, moveArgs)
-	r.kill.arm(0, "Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", true)
-	w.restart = func() {
-		r.a.StartDaemon()
-		settled(t, r.a)
-		v, err := r.b.Run("lvchange", "--deltag", "virtlvm.superseded", "vg_san/vm1")
+	r := NewRig(t)
+	r.MakeMortal()
+	w := r.MustAsk(r.A, api.KindVolumeMove, MoveArgs)
+	r.Kill.Arm(0, "Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", true)
+	w.Restart = func() {
+		r.A.StartDaemon()
+		AwaitSettled(t, r.A)
+		v, err := r.B.Run("lvchange", "--deltag", "virtlvm.superseded", "vg_san/vm1")
 		require.NoError(t, err, v)
 	}
-	v := w.end()
-	require.NotEmpty(t, r.kill.hit)
+	v := w.End()
+	require.NotEmpty(t, r.Kill.Hit)
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Empty(t, r.tags("vg_san/vm1"))
+	assert.Empty(t, r.Tags("vg_san/vm1"))
 }

@@ -32,17 +32,17 @@ func tunedVM1() []byte {
 }
 
 // staysTuned checks the settings of tunedVM1, and the tag and read-ahead of the volume that the definition names.
-func (r *rig) staysTuned(h *Host) {
-	r.t.Helper()
-	doc, err := os.ReadFile(h.dir + "/etc/libvirt/qemu/vm1.xml")
-	require.NoError(r.t, err)
+func staysTuned(r *Rig, h *Host) {
+	r.T.Helper()
+	doc, err := os.ReadFile(h.Dir + "/etc/libvirt/qemu/vm1.xml")
+	require.NoError(r.T, err)
 	for _, setting := range []string{`snapshot="no"`, `cache="directsync"`, `discard="unmap"`, ">700<", ">db-1<", `order="2"`} {
-		assert.Contains(r.t, strings.ReplaceAll(string(doc), "'", `"`), setting)
+		assert.Contains(r.T, strings.ReplaceAll(string(doc), "'", `"`), setting)
 	}
-	assert.Contains(r.t, r.tags(r.declared(h)[0][0]), ownTag)
-	properties, err := r.a.Engine().Properties(ctx, r.lookUp(r.declared(h)[0][0]))
-	require.NoError(r.t, err)
-	assert.Equal(r.t, model.Properties{ReadAhead: 1 << 20}, properties)
+	assert.Contains(r.T, r.Tags(r.Declared(h)[0][0]), ownTag)
+	properties, err := r.A.Engine().Properties(ctx, r.LookUp(r.Declared(h)[0][0]))
+	require.NoError(r.T, err)
+	assert.Equal(r.T, model.Properties{ReadAhead: 1 << 20}, properties)
 }
 
 func TestCommandsKeepTagsAndSettings(t *testing.T) {
@@ -53,47 +53,47 @@ func TestCommandsKeepTagsAndSettings(t *testing.T) {
 		args any
 		live bool
 	}{
-		"move":                  {api.KindVolumeMove, moveArgs, false},
-		"move, running":         {api.KindVolumeMove, moveArgs, true},
+		"move":                  {api.KindVolumeMove, MoveArgs, false},
+		"move, running":         {api.KindVolumeMove, MoveArgs, true},
 		"move and convert":      {api.KindVolumeMove, thin, false},
-		"guest move":            {api.KindGuestMove, guestMoveArgs, false},
-		"with volumes":          {api.KindGuestMove, withVolumes, false},
-		"with volumes, running": {api.KindGuestMove, withVolumes, true},
-		"resize":                {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}, false},
-		"template":              {api.KindVolumeTemplate, templateArgs, false},
+		"guest move":            {api.KindGuestMove, GuestMoveArgs, false},
+		"with volumes":          {api.KindGuestMove, WithVolumes, false},
+		"with volumes, running": {api.KindGuestMove, WithVolumes, true},
+		"resize":                {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize}, false},
+		"template":              {api.KindVolumeTemplate, TemplateArgs, false},
 		"overwrite":             {api.KindVolumeCopy, api.CopyArgs{Source: "vg_two/other", Destination: "vg_san/vm1", Overwrite: true}, false},
 		"erase":                 {api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/vm1"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			r.volume("vg_two", "other", rigSize)
-			r.changeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
-			for _, h := range r.c.Hosts {
+			r := NewRig(t)
+			r.AddVolume("vg_two", "other", RigSize)
+			r.ChangeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
+			for _, h := range r.Cluster.Hosts {
 				_, err := h.Virt.Define(ctx, tunedVM1())
 				require.NoError(t, err)
 			}
 			if tt.live {
-				r.startVM1()
+				r.StartVM1()
 			}
-			r.completes(tt.kind, tt.args)
-			r.staysTuned(r.b)
+			r.Completes(tt.kind, tt.args)
+			staysTuned(r, r.B)
 		})
 	}
 }
 
 func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	s, args := r.backupSeries()
+	r := NewRig(t)
+	s, args := r.BackupSeries()
 	s.XML = tunedVM1()
 	s.Add(t, 1)
-	r.changeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
+	r.ChangeLV("--addtag", ownTag, "--readahead", "2048", "vg_san/vm1")
 	for range 2 {
-		previous := r.fileOnA("etc/libvirt/qemu/vm1.xml")
-		r.completes(api.KindBackupRestore, args)
-		r.staysTuned(r.a)
-		_, rest, found := strings.Cut(r.fileOnA("etc/libvirt/qemu/vm1.xml"), "<genid>")
+		previous := r.FileOnA("etc/libvirt/qemu/vm1.xml")
+		r.Completes(api.KindBackupRestore, args)
+		staysTuned(r, r.A)
+		_, rest, found := strings.Cut(r.FileOnA("etc/libvirt/qemu/vm1.xml"), "<genid>")
 		require.True(t, found)
 		assert.NotContains(t, genID+previous, rest[:len(genID)])
 	}
@@ -101,89 +101,89 @@ func TestRestoreKeepsTagsAndRenewsGenID(t *testing.T) {
 
 func TestRestoreNamesTheBaseOfAReplacedVolume(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	s, args := r.backupSeries()
+	r := NewRig(t)
+	s, args := r.BackupSeries()
 	s.Add(t, 1)
-	r.volume("vg_san", "base", rigSize)
-	require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), san.Qcow2Image(rigSize, "/dev/vg_san/base", "raw"), 0o600))
-	r.redefineVM1(Disk{Path: "vm1", Format: "qcow2"})
-	assert.Contains(t, r.completes(api.KindBackupRestore, args), "no longer uses the backing image vg_san/base")
+	r.AddVolume("vg_san", "base", RigSize)
+	require.NoError(t, os.WriteFile(r.Data("vg_san/vm1"), san.Qcow2Image(RigSize, "/dev/vg_san/base", "raw"), 0o600))
+	r.RedefineVM1(Disk{Path: "vm1", Format: "qcow2"})
+	assert.Contains(t, r.Completes(api.KindBackupRestore, args), "no longer uses the backing image vg_san/base")
 }
 
 func TestReplacedVolumeStaysReadable(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	s, args := r.backupSeries()
+	r := NewRig(t)
+	s, args := r.BackupSeries()
 	s.Add(t, 1)
-	r.undefine(r.b)
-	r.completes(api.KindBackupRestore, args)
-	r.completes(api.KindVolumeCopy, copyArgs)
-	assert.True(t, bytes.Equal(pattern(), r.content("vg_two/copy")))
-	assert.NotContains(t, r.tags("vg_two/copy"), model.TagSuperseded)
+	r.RemoveDefinition(r.B)
+	r.Completes(api.KindBackupRestore, args)
+	r.Completes(api.KindVolumeCopy, CopyArgs)
+	assert.True(t, bytes.Equal(Pattern(), r.Content("vg_two/copy")))
+	assert.NotContains(t, r.Tags("vg_two/copy"), model.TagSuperseded)
 
 	export := api.ExportArgs{Volume: "vg_san/vm1", File: t.TempDir() + "/old.raw"}
-	r.completes(api.KindVolumeExport, export)
+	r.Completes(api.KindVolumeExport, export)
 	exported, err := os.ReadFile(export.File)
 	require.NoError(t, err)
-	assert.True(t, bytes.Equal(pattern(), exported))
+	assert.True(t, bytes.Equal(Pattern(), exported))
 
 	attach := api.AttachArgs{Guest: "vm1", Volume: "vg_san/vm1", Live: true, Config: true}
-	r.startVM1()
-	r.rejects(api.KindGuestAttach, attach, "specify --read-only")
+	r.StartVM1()
+	r.Rejects(api.KindGuestAttach, attach, "specify --read-only")
 	attach.ReadOnly = true
-	r.completes(api.KindGuestAttach, attach)
-	assert.Equal(t, "sh", r.state(r.a, "vg_san/vm1"))
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	r.startVM1()
-	r.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/vm1", Live: true, Config: true})
-	require.Eventually(t, func() bool { r.a.Engine().Kick(); return len(r.a.Engine().HoldsBy(UUID(1))) == 1 }, patience, time.Millisecond)
-	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
+	r.Completes(api.KindGuestAttach, attach)
+	assert.Equal(t, "sh", r.State(r.A, "vg_san/vm1"))
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	r.StartVM1()
+	r.Completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/vm1", Live: true, Config: true})
+	require.Eventually(t, func() bool { r.A.Engine().Kick(); return len(r.A.Engine().HoldsBy(UUID(1))) == 1 }, Patience, time.Millisecond)
+	r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 }
 
 // Only the record names the volume: the hosts that define the guest are down.
 func TestRecordProtectsVolumes(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := registeredRig(t)
-	r.a.PowerCut()
-	r.expire()
+	r, _ := NewRegistered(t)
+	r.A.PowerCut()
+	r.Expire()
 	for _, name := range []string{"kvm-b", "kvm-c"} {
-		r.c.Hosts[name].StopDaemon()
-		require.NoError(t, os.RemoveAll(r.c.Hosts[name].dir+"/etc/libvirt/qemu/vm1.xml"))
+		r.Cluster.Hosts[name].StopDaemon()
+		require.NoError(t, os.RemoveAll(r.Cluster.Hosts[name].Dir+"/etc/libvirt/qemu/vm1.xml"))
 	}
-	r.c.Hosts["kvm-c"].PowerCut()
-	r.expire()
-	r.b.StartDaemon()
-	v, err := r.b.Engine().Lookup(ctx, "vg_san/vm1")
+	r.Cluster.Hosts["kvm-c"].PowerCut()
+	r.Expire()
+	r.B.StartDaemon()
+	v, err := r.B.Engine().Lookup(ctx, "vg_san/vm1")
 	require.NoError(t, err)
-	content := r.b.Engine().Describe(ctx, v, "")
+	content := r.B.Engine().Describe(ctx, v, "")
 	content.Uses = nil // in case this host has installed the definition already
 	require.ErrorContains(t, content.Unreferenced(), "is a disk of guest vm1, which is registered")
-	_, err = r.ask(r.b, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
+	_, err = r.Ask(r.B, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 	require.ErrorContains(t, err, "is a disk of guest vm1")
 }
 
 func TestSnapshotDefinitionProtectsVolumes(t *testing.T) {
 	suite.Ordinary(t)
-	m := newDiskModel(newRig(t), "raw")
-	m.volume("vg_two", "iso", rigSize)
-	m.undefine(m.b)
-	m.completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", ReadOnly: true})
-	m.snapshot("one")
-	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/iso"})
-	m.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/iso"}, "snapshot one of guest vm1 restores")
-	m.delete("one")
-	m.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/iso"})
+	m := NewDiskModel(NewRig(t), "raw")
+	m.AddVolume("vg_two", "iso", RigSize)
+	m.RemoveDefinition(m.B)
+	m.Completes(api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/iso", ReadOnly: true})
+	m.Snapshot("one")
+	m.Completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/iso"})
+	m.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/iso"}, "snapshot one of guest vm1 restores")
+	m.Delete("one")
+	m.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/iso"})
 }
 
 func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	sparseImage(r)
-	define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-	r.putFile(r.b, strings.TrimPrefix(r.b.savedDir(), r.b.dir)+"/vm1.save", "")
-	for kind, args := range map[string]any{api.KindVolumeCopy: copyArgs, api.KindVolumeCompact: compactArgs} {
-		r.rejects(kind, args, "--host kvm-b")
-		host, err := r.place(r.a, kind, args)
+	r := NewRig(t)
+	SparseImage(r)
+	Define(t, r.B, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+	r.PutFile(r.B, strings.TrimPrefix(r.B.SavedDir(), r.B.Dir)+"/vm1.save", "")
+	for kind, args := range map[string]any{api.KindVolumeCopy: CopyArgs, api.KindVolumeCompact: CompactArgs} {
+		r.Rejects(kind, args, "--host kvm-b")
+		host, err := r.Place(r.A, kind, args)
 		require.NoError(t, err)
 		assert.Equal(t, "kvm-b", host)
 	}
@@ -191,49 +191,49 @@ func TestCopyAndCompactRunWhereTheGuestIsSaved(t *testing.T) {
 
 func TestOverwriteRespectsTheEndOfADeclaredChain(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/overlay", Backing: "vg_san/vm1"})
+	m := LinkedClone(NewRig(t), false)
+	m.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/overlay", Backing: "vg_san/vm1"})
 	doc := guestXML("vm1", 1, "", strings.Replace(diskXML("top", "qcow2", ""), "<target", "<backingStore/><target", 1))
-	_, err := m.b.Virt.Define(ctx, doc)
+	_, err := m.B.Virt.Define(ctx, doc)
 	require.NoError(t, err)
-	m.completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/overlay", Destination: "vg_san/top", Overwrite: true})
-	assert.Equal(t, [][]string{{"vg_san/top", "vg_san/vm1"}}, m.declared(m.b))
+	m.Completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/overlay", Destination: "vg_san/top", Overwrite: true})
+	assert.Equal(t, [][]string{{"vg_san/top", "vg_san/vm1"}}, m.Declared(m.B))
 }
 
 func TestResizeAfterCrashRemovesInconsistentBitmaps(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	sparseImage(r)
-	image := r.data("vg_san/vm1")
-	size := int64(len(r.content("vg_san/vm1")))
+	r := NewRig(t)
+	SparseImage(r)
+	image := r.Data("vg_san/vm1")
+	size := int64(len(r.Content("vg_san/vm1")))
 	for _, name := range []string{"virtlvm-1", "foreign"} {
-		qemuTool(t, "qemu-img", "bitmap", "--add", image, name)
+		QEMUTool(t, "qemu-img", "bitmap", "--add", image, name)
 	}
 	require.Error(t, exec.Command("qemu-io", "-f", "qcow2", "-c", "sigraise 9", image).Run())
-	r.images.keepSize(image, size)
-	require.Contains(t, string(qemuTool(t, "qemu-img", "info", image)), "in-use")
-	r.completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true})
-	_, info := r.images.open("/dev/vg_san/vm1", "qcow2")
-	assert.Equal(t, fmt.Sprint(thinVirtual+rigSize, " []"), fmt.Sprint(info.Size, " ", info.Specific.Data.Bitmaps))
+	r.Images.KeepSize(image, size)
+	require.Contains(t, string(QEMUTool(t, "qemu-img", "info", image)), "in-use")
+	r.Completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize, Add: true})
+	_, info := r.Images.Open("/dev/vg_san/vm1", "qcow2")
+	assert.Equal(t, fmt.Sprint(ThinVirtual+RigSize, " []"), fmt.Sprint(info.Size, " ", info.Specific.Data.Bitmaps))
 }
 
 func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_san", "layer", rigSize)
-	r.changeLV("--addtag", model.TagFrozen, "--addtag", model.TagShared, "--addtag", model.TagLayer+UUID(9), "vg_san/layer")
-	r.rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"}, "run 'virtlvm volume flatten'")
-	r.completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/layer"})
-	r.completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"})
+	r := NewRig(t)
+	r.AddVolume("vg_san", "layer", RigSize)
+	r.ChangeLV("--addtag", model.TagFrozen, "--addtag", model.TagShared, "--addtag", model.TagLayer+UUID(9), "vg_san/layer")
+	r.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"}, "run 'virtlvm volume flatten'")
+	r.Completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/layer"})
+	r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"})
 }
 
 func TestLiveMoveKeepsActivationSkip(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.changeLV("--setactivationskip", "y", "--readahead", "none", "vg_san/vm1")
-	r.completes(api.KindVolumeMove, moveArgs)
-	properties, err := r.a.Engine().Properties(ctx, r.lookUp("vg_two/vm1"))
+	r := NewRig(t)
+	r.StartVM1()
+	r.ChangeLV("--setactivationskip", "y", "--readahead", "none", "vg_san/vm1")
+	r.Completes(api.KindVolumeMove, MoveArgs)
+	properties, err := r.A.Engine().Properties(ctx, r.LookUp("vg_two/vm1"))
 	require.NoError(t, err)
 	assert.Equal(t, model.Properties{ActivationSkip: true, NoReadAhead: true}, properties)
 }
@@ -241,27 +241,27 @@ func TestLiveMoveKeepsActivationSkip(t *testing.T) {
 // The disk was attached to the running guest only, so no definition has it.
 func TestManagedSaveImageProtectsItsOwnDisks(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_san", "data", rigSize)
-	r.volume("vg_two", "other", rigSize)
+	r := NewRig(t)
+	r.AddVolume("vg_san", "data", RigSize)
+	r.AddVolume("vg_two", "other", RigSize)
 	doc := append(XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}), 0)
 	header := append([]byte("LibvirtQemudSave"), make([]byte, 76)...)
 	binary.NativeEndian.PutUint32(header[20:], uint32(len(doc)))
-	r.putFile(r.b, strings.TrimPrefix(r.b.savedDir(), r.b.dir)+"/vm1.save", string(header)+string(doc)+"memory")
+	r.PutFile(r.B, strings.TrimPrefix(r.B.SavedDir(), r.B.Dir)+"/vm1.save", string(header)+string(doc)+"memory")
 	for kind, args := range map[string]any{
 		api.KindVolumeDelete: api.DeleteArgs{Volume: "vg_san/data"},
 		api.KindVolumeErase:  api.EraseArgs{Volume: "vg_san/data"},
-		api.KindVolumeResize: api.ResizeArgs{Volume: "vg_san/data", Size: rigSize / 2, Shrink: true},
+		api.KindVolumeResize: api.ResizeArgs{Volume: "vg_san/data", Size: RigSize / 2, Shrink: true},
 		api.KindVolumeCopy:   api.CopyArgs{Source: "vg_two/other", Destination: "vg_san/data", Overwrite: true},
 	} {
-		r.rejects(kind, args, "on kvm-b and has a managed-save image")
+		r.Rejects(kind, args, "on kvm-b and has a managed-save image")
 	}
 }
 
 func TestDetachedVolumeStaysThin(t *testing.T) {
 	suite.Ordinary(t)
-	m := newDiskModel(newRig(t), "thin")
-	before := m.tags("vg_two/thin")
-	m.completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})
-	assert.Equal(t, before, m.tags("vg_two/thin"))
+	m := NewDiskModel(NewRig(t), "thin")
+	before := m.Tags("vg_two/thin")
+	m.Completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"})
+	assert.Equal(t, before, m.Tags("vg_two/thin"))
 }

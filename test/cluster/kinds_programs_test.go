@@ -120,8 +120,8 @@ func TestProgramsOfCommands(t *testing.T) {
 
 // programRig runs commands through the managers of both hosts, in simulated time.
 type programRig struct {
-	*rig
-	manager *manager
+	*Rig
+	manager *Manager
 	costs   map[string]cost
 	// bystanders is also the number of snapshots of a guest that is deleted.
 	bystanders int
@@ -140,10 +140,10 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 		}
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		r := &programRig{rig: newRig(t), costs: costs, bystanders: n}
-		r.images = &realImages{r: r.rig}
-		program := r.program(r.a)
-		r.jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
+		r := &programRig{Rig: NewRig(t), costs: costs, bystanders: n}
+		r.Images = &RealImages{Rig: r.Rig}
+		program := r.Program(r.A)
+		r.Jobs["kvm-a"].Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
 			if len(argv) < 3 || argv[2] != "guest-backup" {
 				return program(ctx, argv, stdout, stderr)
 			}
@@ -151,10 +151,10 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 			<-done
 			return code
 		}
-		for _, h := range []*Host{r.b, r.a} {
-			r.setMemory(h, 1000)
-			r.manager = r.manageOn(h, h.Daemon().Peers(), time.After)
-			defer r.manager.stop()
+		for _, h := range []*Host{r.B, r.A} {
+			r.SetMemory(h, 1000)
+			r.manager = r.ManageOn(h, h.Daemon().Peers(), time.After)
+			defer r.manager.End()
 		}
 		for i := range n {
 			r.addBystanders(i)
@@ -167,47 +167,47 @@ func countPrograms(t *testing.T, n int) map[string]cost {
 // addBystanders adds volumes and guests that no command of the story concerns.
 func (r *programRig) addBystanders(i int) {
 	name := func(sort string) string { return fmt.Sprint(sort, i) }
-	r.volume("vg_two", name("spare"), rigSize)
-	r.volume("vg_san", name("stopped"), rigSize)
-	require.NoError(r.t, os.WriteFile(r.data("vg_san/"+name("stopped")), san.Qcow2Image(rigSize, "", ""), 0o600))
-	r.volume("vg_san", name("running"), rigSize)
-	r.volume("vg_san", name("registered"), rigSize)
-	for _, h := range r.c.Hosts {
-		define(r.t, h, name("stopped"), 100+i, Disk{Path: name("stopped"), Format: "qcow2"})
+	r.AddVolume("vg_two", name("spare"), RigSize)
+	r.AddVolume("vg_san", name("stopped"), RigSize)
+	require.NoError(r.T, os.WriteFile(r.Data("vg_san/"+name("stopped")), san.Qcow2Image(RigSize, "", ""), 0o600))
+	r.AddVolume("vg_san", name("running"), RigSize)
+	r.AddVolume("vg_san", name("registered"), RigSize)
+	for _, h := range r.Cluster.Hosts {
+		Define(r.T, h, name("stopped"), 100+i, Disk{Path: name("stopped"), Format: "qcow2"})
 	}
-	define(r.t, r.b, name("running"), 200+i, Disk{Path: name("running")})
-	require.NoError(r.t, r.b.Virt.Start(ctx, name("running")))
-	define(r.t, r.a, name("registered"), 300+i, Disk{Path: name("registered")})
+	Define(r.T, r.B, name("running"), 200+i, Disk{Path: name("running")})
+	require.NoError(r.T, r.B.Virt.Start(ctx, name("running")))
+	Define(r.T, r.A, name("registered"), 300+i, Disk{Path: name("registered")})
 	r.submit(api.KindGuestRegister, api.RegisterArgs{Guest: name("registered")})
 }
 
 func (r *programRig) submit(kind string, args any) {
-	r.t.Helper()
+	r.T.Helper()
 	doc, err := json.Marshal(args)
-	require.NoError(r.t, err)
-	c, err := r.manager.Request(context.WithValue(ctx, tracedKey{}, true), api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
-	require.NoError(r.t, err, kind)
+	require.NoError(r.T, err)
+	c, err := r.manager.Request(context.WithValue(ctx, TracedKey{}, true), api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
+	require.NoError(r.T, err, kind)
 	for range 600 {
 		synctest.Wait()
 		if c, err = r.manager.View(ctx, c.ID, false); err != nil || model.CommandState(c.State).Final() {
 			break
 		}
-		_ = r.a.Virt.CatchUp(ctx, "vm1", "vda") // if there is a block copy
+		_ = r.A.Virt.CatchUp(ctx, "vm1", "vda") // if there is a block copy
 		time.Sleep(time.Second)
 	}
-	require.NoError(r.t, err)
-	require.Equal(r.t, string(model.StateCompleted), c.State, "%s: %s", kind, c.Error)
+	require.NoError(r.T, err)
+	require.Equal(r.T, string(model.StateCompleted), c.State, "%s: %s", kind, c.Error)
 }
 
 // count runs a command on settled hosts. name starts with its type.
 func (r *programRig) count(name string, args any) {
-	r.t.Helper()
+	r.T.Helper()
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
-	r.a.programs.takeTraced()
-	r.b.programs.takeTraced()
+	r.A.Programs.TakeTraced()
+	r.B.Programs.TakeTraced()
 	r.submit(strings.Fields(name)[0], args)
-	here, there := r.a.programs.takeTraced(), r.b.programs.takeTraced()
+	here, there := r.A.Programs.TakeTraced(), r.B.Programs.TakeTraced()
 	c := cost{peer: len(there)}
 	for _, line := range here {
 		switch program := strings.Fields(line)[0]; {
@@ -219,18 +219,18 @@ func (r *programRig) count(name string, args any) {
 			c.queries++
 		}
 	}
-	if r.costs[name] = c; *showStory {
-		r.t.Logf("%s: %+v\n%s\npeer:\n%s", name, c, strings.Join(here, "\n"), strings.Join(there, "\n"))
+	if r.costs[name] = c; *ShowStory {
+		r.T.Logf("%s: %+v\n%s\npeer:\n%s", name, c, strings.Join(here, "\n"), strings.Join(there, "\n"))
 	}
 }
 
 // programStory runs every command type.
 func (r *programRig) programStory() {
-	r.volume("vg_san", "old", rigSize)
-	file, dir := r.t.TempDir()+"/a.raw", r.t.TempDir()
-	r.count("volume.create", api.CreateArgs{Volume: "vg_san/a", Size: rigSize})
-	r.count("volume.resize", api.ResizeArgs{Volume: "vg_san/a", Size: 2 * rigSize})
-	r.count("volume.create thin", api.CreateArgs{Volume: "vg_two/thin", Size: rigSize, Thin: true})
+	r.AddVolume("vg_san", "old", RigSize)
+	file, dir := r.T.TempDir()+"/a.raw", r.T.TempDir()
+	r.count("volume.create", api.CreateArgs{Volume: "vg_san/a", Size: RigSize})
+	r.count("volume.resize", api.ResizeArgs{Volume: "vg_san/a", Size: 2 * RigSize})
+	r.count("volume.create thin", api.CreateArgs{Volume: "vg_two/thin", Size: RigSize, Thin: true})
 	r.count("volume.compact", api.CompactArgs{Volume: "vg_two/thin"})
 	r.count("volume.copy", api.CopyArgs{Source: "vg_san/a", Destination: "vg_san/b"})
 	r.count("volume.export", api.ExportArgs{Volume: "vg_san/a", File: file})
@@ -243,11 +243,11 @@ func (r *programRig) programStory() {
 	r.count("volume.erase", api.EraseArgs{Volume: "vg_two/b"})
 	r.count("volume.delete", api.DeleteArgs{Volume: "vg_san/old"})
 
-	r.runOnce(r.a)
+	r.RunOnce(r.A)
 	r.count("guest.attach", api.AttachArgs{Guest: "vm1", Volume: "vg_san/a"})
 	r.count("guest.move", api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdb"}})
 	r.count("guest.detach", api.DetachArgs{Guest: "vm1", Disk: "vdb"})
-	r.count("guest.clone", cloneArgs)
+	r.count("guest.clone", CloneArgs)
 	r.count("guest.migrate cold", api.MigrateArgs{Guest: "new", To: "kvm-b", Offline: true})
 	r.count("backup.create", api.BackupCreateArgs{Guest: "vm1", Dir: dir})
 	r.count("backup.list", api.BackupListArgs{Dir: dir})
@@ -256,61 +256,61 @@ func (r *programRig) programStory() {
 	r.count("backup.restore", api.BackupRestoreArgs{Guest: "vm1", Dir: dir, Name: "restored"})
 	r.count("backup.policy-set", api.BackupPolicySetArgs{Name: "nightly", Dir: dir})
 	r.count("backup.exclude", api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}, Undo: true})
-	r.count("backup.policy-delete", deleteNightly)
+	r.count("backup.policy-delete", DeleteNightly)
 	r.count("backup.test", api.BackupTestArgs{Guest: "vm1", Dir: dir})
 	manifests, _ := filepath.Glob(dir + "/vm1/*.manifest.json")
 	r.count("backup.delete", api.BackupDeleteArgs{Guest: "vm1", Dir: dir, Backup: backupdir.IDOf(manifests[0])})
-	r.count("snapshot.create stopped", ofVM1("one"))
-	r.count("snapshot.revert", ofVM1("one"))
-	r.count("snapshot.repair", repairArgs)
-	r.count("snapshot.delete", ofVM1("one"))
+	r.count("snapshot.create stopped", SnapshotOfVM1("one"))
+	r.count("snapshot.revert", SnapshotOfVM1("one"))
+	r.count("snapshot.repair", RepairArgs)
+	r.count("snapshot.delete", SnapshotOfVM1("one"))
 
 	r.provisionStory()
-	r.storageStory(r.count)
+	r.StorageStory(r.count)
 
-	r.images = nil // the jobs of a running guest are simulated
+	r.Images = nil // the jobs of a running guest are simulated
 	r.count("guest.start", api.StartArgs{Guest: "vm1", On: "kvm-a"})
-	r.count("volume.resize live", api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize})
-	r.count("volume.snapshot live", snapshotArgs)
-	r.count("volume.move live", moveArgs)
+	r.count("volume.resize live", api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize})
+	r.count("volume.snapshot live", SnapshotArgs)
+	r.count("volume.move live", MoveArgs)
 	r.count("guest.set", api.GuestSetArgs{Guest: "vm1", CPUs: 2})
 	r.count("guest.reboot", api.StopArgs{Guest: "vm1", Force: true})
 	r.count("host.drain", api.DrainArgs{Host: "kvm-a"})
 	r.count("host.restore", api.HostRestoreArgs{Host: "kvm-a"})
 	r.count("cluster.balance", api.BalanceArgs{})
-	r.count("snapshot.create first", ofVM1("two"))
-	r.count("snapshot.create", ofVM1("three"))
-	r.count("guest.migrate", migrateArgs)
+	r.count("snapshot.create first", SnapshotOfVM1("two"))
+	r.count("snapshot.create", SnapshotOfVM1("three"))
+	r.count("guest.migrate", MigrateArgs)
 	r.count("guest.stop", api.StopArgs{Guest: "vm1", Force: true})
 	r.count("cluster.shutdown", api.ShutdownArgs{})
 	r.count("cluster.start", api.ClusterStartArgs{})
 
-	r.volume("vg_san", "vm9", rigSize)
-	define(r.t, r.a, "vm9", 9, Disk{Path: "vm9"})
+	r.AddVolume("vg_san", "vm9", RigSize)
+	Define(r.T, r.A, "vm9", 9, Disk{Path: "vm9"})
 	vm9 := api.RegisterArgs{Guest: "vm9"}
 	r.count("guest.register", vm9)
 	r.count("ha.enable", api.HAArgs{Guest: "vm9"})
 	r.count("ha.disable", vm9)
-	r.tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
+	r.Tag("vg_san/"+model.RecordLV(UUID(9)), model.TagEdited+"kvm-x")
 	r.count("guest.resolve", api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
 	r.count("guest.unregister", vm9)
-	r.defineOn(r.a, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
+	r.DefineOn(r.A, bytes.Replace(XML("vm8", UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
 	r.count("guest.reset-state", api.ResetStateArgs{Guest: "vm8", TPM: true})
 	r.count("guest.rename", api.GuestRenameArgs{Guest: "vm9", Name: "vm10"})
 	r.count("guest.delete", api.GuestDeleteArgs{Guest: "vm10"})
-	r.volume("vg_san", "layered", rigSize)
-	define(r.t, r.a, "layered", 20, Disk{Path: "layered"})
+	r.AddVolume("vg_san", "layered", RigSize)
+	Define(r.T, r.A, "layered", 20, Disk{Path: "layered"})
 	r.submit(api.KindGuestRegister, api.RegisterArgs{Guest: "layered"})
 	for i := range r.bystanders {
 		r.submit(api.KindSnapshotCreate, api.GuestSnapshotArgs{Guest: "layered", Name: fmt.Sprint("s", i)})
 	}
 	r.count("guest.delete layered", api.GuestDeleteArgs{Guest: "layered"})
-	r.addDeadHost()
+	r.AddDeadHost()
 	r.count("host.remove", api.HostRemoveArgs{Host: "kvm-x"})
 }
 
 func (r *programRig) provisionStory() {
-	r.addTemplate()
-	r.count("guest.create", createArgs())
-	r.count("guest.import", rawSource(r.t, nicWith(importedMAC, "default")))
+	r.AddTemplate()
+	r.count("guest.create", CreateArgs())
+	r.count("guest.import", RawSource(r.T, NICWith(ImportedMAC, "default")))
 }

@@ -42,7 +42,7 @@ func mishaps() *rapid.Generator[mishap] {
 // nothing is held for it any more, and what is not complete is named. A sample is 15 stories.
 func TestRandomKinds(t *testing.T) {
 	suite.Sweep(t)
-	all := lostKinds(t.TempDir())
+	all := LostKinds(t.TempDir())
 	names := slices.Sorted(maps.Keys(all))
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -57,73 +57,73 @@ func TestRandomKinds(t *testing.T) {
 	})
 }
 
-func live(t *testing.T, k lostKind, story []mishap) {
+func live(t *testing.T, k LostKind, story []mishap) {
 	t.Helper()
-	r := newRig(t)
-	if s, ok := k.args.(api.SnapshotArgs); ok && filepath.IsAbs(s.To) {
+	r := NewRig(t)
+	if s, ok := k.Args.(api.SnapshotArgs); ok && filepath.IsAbs(s.To) {
 		s.To = filepath.Join(t.TempDir(), "snap")
-		k.args = s
+		k.Args = s
 	}
-	r.mortal()
-	k.before(r)
-	w := r.mustAsk(r.a, k.kind, k.args)
+	r.MakeMortal()
+	k.Before(r)
+	w := r.MustAsk(r.A, k.Kind, k.Args)
 	ticks := 0
 	happen := func(s command.Status) {
-		r.catchUp(s)
+		r.CatchUp(s)
 		for _, m := range story {
 			if m.tick != ticks {
 				continue
 			}
 			switch m.what {
 			case "kill":
-				r.kill.again(m.at, m.late)
+				r.Kill.ArmAgain(m.at, m.late)
 			case "cancel":
-				w.cancel("operator uid 0")
+				w.Cancel("operator uid 0")
 			case "reboot":
-				r.jobs["kvm-a"].Lose(w.c.Key, job.Rebooted)
-				r.jobs["kvm-a"].Wait()
-				r.a.PowerCut()
-				r.kill.revive()
-				r.boot()
+				r.Jobs["kvm-a"].Lose(w.Command.Key, job.Rebooted)
+				r.Jobs["kvm-a"].Wait()
+				r.A.PowerCut()
+				r.Kill.Revive()
+				r.BootA()
 			}
 		}
 		ticks++
 	}
 	happen(command.Status{})
-	w.tick = happen
+	w.Tick = happen
 	var v command.Verdict
 	for i := 0; ; i++ {
-		if v = w.tries(1); r.kill.isDead() { // a dead daemon reports no verdict
-			w.die()
+		if v = w.Tries(1); r.Kill.IsDead() { // a dead daemon reports no verdict
+			w.Die()
 			continue
 		}
-		if v.Outcome == done || v.Outcome == notDone || ticks > 8 && strings.Contains(v.Reason, "virtlvm command resolve") {
+		if v.Outcome == command.Done || v.Outcome == command.NotDone || ticks > 8 && strings.Contains(v.Reason, "virtlvm command resolve") {
 			break
 		}
 		if i == 1000 { // a guest that came and went unseen keeps its holds that long
-			r.c.Advance(2 * lifecycle.StartGrace)
-			r.a.Node().Engine.Tracker.Sync(ctx, "")
-			r.a.Node().Engine.Signals.Kick()
+			r.Cluster.Advance(2 * lifecycle.StartGrace)
+			r.A.Node().Engine.Tracker.Sync(ctx, "")
+			r.A.Node().Engine.Signals.Kick()
 		}
 		require.Less(t, i, 5000, "no end: %+v", v)
 		time.Sleep(time.Millisecond)
 	}
-	r.kill.again(0, false)
+	r.Kill.ArmAgain(0, false)
 	require.NotEmpty(t, v.Reason)
 	require.NotContains(t, v.Reason, "\n")
-	if v.Outcome == notYet {
+	if v.Outcome == command.NotYet {
 		return
 	}
 	require.Eventually(t, func() bool {
-		return len(r.a.Engine().HoldsBy(model.CommandOwner(w.c.Key, ""))) == 0 && len(r.a.Engine().HoldsBy(model.CommandOwner(w.c.Key, UUID(1)))) == 0
-	}, 20*time.Second, time.Millisecond, "%s; held: %v", v.Reason, r.a.Engine().HoldsOf(model.VolumeID{}))
+		return len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, ""))) == 0 && len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, UUID(1)))) == 0
+	}, 20*time.Second, time.Millisecond, "%s; held: %v", v.Reason, r.A.Engine().HoldsOf(model.VolumeID{}))
 	for _, vg := range []string{"vg_san", "vg_two"} {
-		volumes, err := r.b.Engine().Volumes(ctx, vg)
+		volumes, err := r.B.Engine().Volumes(ctx, vg)
 		require.NoError(t, err)
 		for _, volume := range volumes {
-			for _, tag := range r.tags(volume.Name) {
+			for _, tag := range r.Tags(volume.Name) {
 				if strings.HasPrefix(tag, model.TagIncomplete) {
-					require.Equal(t, notDone, v.Outcome, "%s is tagged %s: %s", volume.Name, tag, v.Reason)
+					require.Equal(t, command.NotDone, v.Outcome, "%s is tagged %s: %s", volume.Name, tag, v.Reason)
 					require.Regexp(t, volume.Name+" remains| was kept because| is incomplete|tagged "+tag, v.Reason, "%s is left with %s", volume.Name, tag)
 				}
 			}

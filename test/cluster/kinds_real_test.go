@@ -16,27 +16,27 @@ import (
 // the next one adopts it.
 func TestKindsAreAdopted(t *testing.T) {
 	suite.Ordinary(t)
-	for name, tt := range longKinds() {
+	for name, tt := range LongKinds() {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			open, there := tt.before(r)
+			r := NewRig(t)
+			open, there := tt.Before(r)
 			open = sync.OnceFunc(open)
 			t.Cleanup(open) // before the rig's own
-			m := r.manage()
-			c := m.ask(t, tt.kind, tt.args)
-			m.until(t, c.ID, model.StateBackend)
+			m := r.Manage()
+			c := m.Ask(t, tt.Kind, tt.Args)
+			m.Until(t, c.ID, model.StateBackend)
 			require.Eventually(t, func() bool {
 				c, err := m.View(ctx, c.ID, false)
 				return err == nil && c.Progress != nil && c.Progress.Phase != "" && there()
 			}, time.Minute, 5*time.Millisecond, "no progress")
-			m.stop()
-			r.a.StopDaemon()
-			r.a.StartDaemon()
-			m = r.manage()
-			defer func() { m.stop() }()
-			m.until(t, c.ID, model.StateBackend)
+			m.End()
+			r.A.StopDaemon()
+			r.A.StartDaemon()
+			m = r.Manage()
+			defer func() { m.End() }()
+			m.Until(t, c.ID, model.StateBackend)
 			open()
-			c = m.until(t, c.ID, model.StateCompleted)
+			c = m.Until(t, c.ID, model.StateCompleted)
 			states := []string{}
 			for _, h := range c.History {
 				if h.From != h.To {
@@ -45,7 +45,7 @@ func TestKindsAreAdopted(t *testing.T) {
 			}
 			assert.Equal(t, []string{"PROCESSING_IN_BACKEND", "DANGLED_IN_BACKEND", "PROCESSING_IN_BACKEND", "COMPLETED"}, states)
 			assert.Empty(t, c.Error)
-			tt.after(r)
+			tt.After(r)
 		})
 	}
 }

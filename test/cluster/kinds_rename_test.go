@@ -15,26 +15,26 @@ import (
 )
 
 // withNVRAM gives vm1 UEFI variables on both hosts, at libvirt's default path.
-func withNVRAM(r *rig) {
-	for _, h := range []*Host{r.a, r.b} {
-		r.defineUEFI(h, 1, "code.fd", coldNVRAM)
-		r.putFile(h, coldNVRAM, "variables")
-		r.putFile(h, coldTPM, "seed")
+func withNVRAM(r *Rig) {
+	for _, h := range []*Host{r.A, r.B} {
+		defineUEFI(r, h, 1, "code.fd", ColdNVRAM)
+		r.PutFile(h, ColdNVRAM, "variables")
+		r.PutFile(h, ColdTPM, "seed")
 	}
 }
 
 // hasNewName asserts that each host has the guest under its new name, and nothing under the old one.
-func (r *rig) hasNewName() {
-	r.t.Helper()
-	r.sync()
-	for _, h := range r.c.Hosts {
-		assert.Equal(r.t, renameVM1.Name, nameOf(h, UUID(1)), h.Name)
-		assert.Equal(r.t, "variables", hostFile(h, strings.Replace(coldNVRAM, "vm1", renameVM1.Name, 1)), h.Name)
-		assert.Equal(r.t, "seed", hostFile(h, coldTPM), h.Name)
-		assert.NoFileExists(r.t, h.dir+coldNVRAM)
-		assert.NotContains(r.t, hostFile(h, "/etc/libvirt/qemu/"+renameVM1.Name+".xml"), "vm1_VARS")
-		assert.NotContains(r.t, problemsOf(h), "guest", h.Name)
-		assert.Empty(r.t, h.Engine().Holding(), h.Name)
+func hasNewName(r *Rig) {
+	r.T.Helper()
+	r.Sync()
+	for _, h := range r.Cluster.Hosts {
+		assert.Equal(r.T, RenameVM1.Name, NameOf(h, UUID(1)), h.Name)
+		assert.Equal(r.T, "variables", HostFile(h, strings.Replace(ColdNVRAM, "vm1", RenameVM1.Name, 1)), h.Name)
+		assert.Equal(r.T, "seed", HostFile(h, ColdTPM), h.Name)
+		assert.NoFileExists(r.T, h.Dir+ColdNVRAM)
+		assert.NotContains(r.T, HostFile(h, "/etc/libvirt/qemu/"+RenameVM1.Name+".xml"), "vm1_VARS")
+		assert.NotContains(r.T, ProblemsOf(h), "guest", h.Name)
+		assert.Empty(r.T, h.Engine().Holding(), h.Name)
 	}
 }
 
@@ -44,32 +44,32 @@ func TestGuestRename(t *testing.T) {
 		for _, down := range []bool{false, true} {
 			t.Run(fmt.Sprint("registered=", registered, " down=", down), func(t *testing.T) {
 				t.Parallel()
-				r := newRig(t)
+				r := NewRig(t)
 				withNVRAM(r)
 				if registered {
-					r.completes(api.KindGuestRegister, vm1Args)
-					r.completes(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
+					r.Completes(api.KindGuestRegister, VM1Args)
+					r.Completes(api.KindHAEnable, api.HAArgs{Guest: "vm1"})
 				}
-				withSnapshot(r)
-				r.sync()
-				volumes := r.volumeNames()
+				WithSnapshot(r)
+				r.Sync()
+				volumes := r.VolumeNames()
 				if down {
-					r.fails(r.b)
+					failHost(r, r.B)
 				}
-				assert.Equal(t, down, strings.Contains(r.completes(api.KindGuestRename, renameVM1), "kvm-b was not updated"))
+				assert.Equal(t, down, strings.Contains(r.Completes(api.KindGuestRename, RenameVM1), "kvm-b was not updated"))
 				if down {
-					r.returns(r.b)
+					returnHost(r, r.B)
 				}
-				r.hasNewName()
-				assert.Equal(t, volumes, r.volumeNames())
-				assert.False(t, r.lookUp(vm1Record).AwaitsHost())
+				hasNewName(r)
+				assert.Equal(t, volumes, r.VolumeNames())
+				assert.False(t, r.LookUp(VM1Record).AwaitsHost())
 				if registered {
-					assert.NotNil(t, r.registration(r.b).HA)
-					assert.Empty(t, r.registration(r.b).Conflicts)
+					assert.NotNil(t, r.Registration(r.B).HA)
+					assert.Empty(t, r.Registration(r.B).Conflicts)
 				}
-				r.completes(api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: renameVM1.Name, Name: "one"})
-				r.hasNewName()
-				require.NoError(t, r.b.Virt.Start(ctx, renameVM1.Name))
+				r.Completes(api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: RenameVM1.Name, Name: "one"})
+				hasNewName(r)
+				require.NoError(t, r.B.Virt.Start(ctx, RenameVM1.Name))
 			})
 		}
 	}
@@ -80,22 +80,22 @@ func TestGuestRenameMovesKeptNVRAM(t *testing.T) {
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
+			r := NewRig(t)
 			if withNVRAM(r); registered {
-				r.completes(api.KindGuestRegister, vm1Args)
+				r.Completes(api.KindGuestRegister, VM1Args)
 			}
-			renamed := strings.Replace(coldNVRAM, "vm1", renameVM1.Name, 1)
-			for _, h := range r.c.Hosts {
-				r.putFile(h, coldNVRAM+".replaced-conflict.1", "kept")
+			renamed := strings.Replace(ColdNVRAM, "vm1", RenameVM1.Name, 1)
+			for _, h := range r.Cluster.Hosts {
+				r.PutFile(h, ColdNVRAM+".replaced-conflict.1", "kept")
 			}
-			r.putFile(r.b, renamed+".replaced-conflict.1", "of an earlier guest")
-			r.completes(api.KindGuestRename, renameVM1)
-			r.hasNewName()
-			assert.Equal(t, "kept", hostFile(r.a, renamed+".replaced-conflict.1"))
-			assert.Equal(t, "of an earlier guest", hostFile(r.b, renamed+".replaced-conflict.1"))
-			assert.Equal(t, "kept", hostFile(r.b, renamed+".replaced-conflict.2"))
-			for _, h := range r.c.Hosts {
-				assert.NoFileExists(t, h.dir+coldNVRAM+".replaced-conflict.1")
+			r.PutFile(r.B, renamed+".replaced-conflict.1", "of an earlier guest")
+			r.Completes(api.KindGuestRename, RenameVM1)
+			hasNewName(r)
+			assert.Equal(t, "kept", HostFile(r.A, renamed+".replaced-conflict.1"))
+			assert.Equal(t, "of an earlier guest", HostFile(r.B, renamed+".replaced-conflict.1"))
+			assert.Equal(t, "kept", HostFile(r.B, renamed+".replaced-conflict.2"))
+			for _, h := range r.Cluster.Hosts {
+				assert.NoFileExists(t, h.Dir+ColdNVRAM+".replaced-conflict.1")
 			}
 		})
 	}
@@ -103,58 +103,58 @@ func TestGuestRenameMovesKeptNVRAM(t *testing.T) {
 
 func TestGuestRenameLeavesNoRecord(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	withNVRAM(r)
-	r.fails(r.b)
-	r.completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "first"})
-	r.completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "first", Name: renameVM1.Name})
-	r.returns(r.b)
-	r.hasNewName()
-	assert.Equal(t, []string{"vg_san/vm1"}, r.volumeNames())
+	failHost(r, r.B)
+	r.Completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "first"})
+	r.Completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "first", Name: RenameVM1.Name})
+	returnHost(r, r.B)
+	hasNewName(r)
+	assert.Equal(t, []string{"vg_san/vm1"}, r.VolumeNames())
 }
 
 func TestGuestRenameRefuses(t *testing.T) {
 	suite.Ordinary(t)
 	for name, c := range map[string]struct {
-		before     func(*rig)
+		before     func(*Rig)
 		name, want string
 	}{
-		"invalid":     {func(*rig) {}, "a/b", "invalid guest name"},
-		"unchanged":   {func(*rig) {}, "vm1", "already has that name"},
-		"taken":       {func(r *rig) { define(r.t, r.b, "new", 2) }, "new", "already exists on kvm-b"},
-		"running":     {func(r *rig) { r.startOn(r.b) }, "new", "it is running on kvm-b"},
-		"saved":       {func(r *rig) { r.startOn(r.b); r.saveVM1(r.b) }, "new", "managed-save image on kvm-b"},
-		"silent host": {func(r *rig) { r.b.StopDaemon() }, "new", "cannot ask kvm-b"},
-		"older host":  {func(r *rig) { r.b.release.Set(firstRelease) }, "new", "kvm-b"},
-		"NVRAM in use": {func(r *rig) {
+		"invalid":     {func(*Rig) {}, "a/b", "invalid guest name"},
+		"unchanged":   {func(*Rig) {}, "vm1", "already has that name"},
+		"taken":       {func(r *Rig) { Define(r.T, r.B, "new", 2) }, "new", "already exists on kvm-b"},
+		"running":     {func(r *Rig) { r.StartOn(r.B) }, "new", "it is running on kvm-b"},
+		"saved":       {func(r *Rig) { r.StartOn(r.B); saveVM1(r, r.B) }, "new", "managed-save image on kvm-b"},
+		"silent host": {func(r *Rig) { r.B.StopDaemon() }, "new", "cannot ask kvm-b"},
+		"older host":  {func(r *Rig) { r.B.Release.Set(FirstRelease) }, "new", "kvm-b"},
+		"NVRAM in use": {func(r *Rig) {
 			withNVRAM(r)
-			r.defineOn(r.a, []byte(strings.NewReplacer(">vm1<", ">other<", UUID(1), UUID(2), "vm1_VARS", "new_VARS").Replace(hostFile(r.a, vm1Definition))))
+			r.DefineOn(r.A, []byte(strings.NewReplacer(">vm1<", ">other<", UUID(1), UUID(2), "vm1_VARS", "new_VARS").Replace(HostFile(r.A, VM1Definition))))
 		}, "new", "guest other uses"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
+			r := NewRig(t)
 			c.before(r)
-			r.rejects(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: c.name}, c.want)
+			r.Rejects(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: c.name}, c.want)
 		})
 	}
 }
 
 func TestGuestRenameFails(t *testing.T) {
 	suite.Ordinary(t)
-	for name, meanwhile := range map[string]func(*rig, *work){
-		"cancelled": func(_ *rig, w *work) { w.cancel("test") },
-		"started":   func(r *rig, _ *work) { r.startOn(r.b) },
-		"taken":     func(r *rig, _ *work) { define(r.t, r.b, "new", 2) },
+	for name, meanwhile := range map[string]func(*Rig, *Work){
+		"cancelled": func(_ *Rig, w *Work) { w.Cancel("test") },
+		"started":   func(r *Rig, _ *Work) { r.StartOn(r.B) },
+		"taken":     func(r *Rig, _ *Work) { Define(r.T, r.B, "new", 2) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			w := r.mustAsk(r.a, api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
+			r := NewRig(t)
+			w := r.MustAsk(r.A, api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "new"})
 			meanwhile(r, w)
-			assert.Contains(t, w.end().Reason, "was not renamed")
-			assert.True(t, r.isDefined(r.a) && r.isDefined(r.b))
-			assert.Empty(t, r.a.Engine().Holding())
+			assert.Contains(t, w.End().Reason, "was not renamed")
+			assert.True(t, r.IsDefined(r.A) && r.IsDefined(r.B))
+			assert.Empty(t, r.A.Engine().Holding())
 		})
 	}
 }
@@ -164,15 +164,15 @@ func TestGuestRenameCrashes(t *testing.T) {
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
 			t.Parallel()
-			eachCrash(t, func(r *rig) {
+			EachCrash(t, func(r *Rig) {
 				withNVRAM(r)
-				if withSnapshot(r); registered {
-					r.completes(api.KindGuestRegister, vm1Args)
+				if WithSnapshot(r); registered {
+					r.Completes(api.KindGuestRegister, VM1Args)
 				}
-			}, func(t *testing.T, r *rig) {
-				v := r.mustAsk(r.a, api.KindGuestRename, renameVM1).end()
+			}, func(t *testing.T, r *Rig) {
+				v := r.MustAsk(r.A, api.KindGuestRename, RenameVM1).End()
 				require.Equal(t, command.Done, v.Outcome, v.Reason)
-				r.hasNewName()
+				hasNewName(r)
 			})
 		})
 	}
@@ -180,49 +180,49 @@ func TestGuestRenameCrashes(t *testing.T) {
 
 func TestBackupsFollowTheGuest(t *testing.T) {
 	suite.Ordinary(t)
-	r := newDiskModel(newRig(t), "thin").rig
+	r := NewDiskModel(NewRig(t), "thin").Rig
 	dir := t.TempDir()
 	backUp := func(guest string) api.Backup {
-		return resultOf[api.Backup](r, api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: dir})
+		return ResultOf[api.Backup](r, api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: dir})
 	}
 	list := func(guest string) (ids []string) {
-		for _, b := range resultOf[api.BackupList](r, api.KindBackupList, api.BackupListArgs{Guest: guest, Dir: dir}).Backups {
+		for _, b := range ResultOf[api.BackupList](r, api.KindBackupList, api.BackupListArgs{Guest: guest, Dir: dir}).Backups {
 			ids = append(ids, b.ID)
 		}
 		return ids
 	}
 	first := backUp("vm1")
 	require.NoError(t, os.CopyFS(dir+"/archive", os.DirFS(dir+"/vm1")))
-	r.completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "old"})
+	r.Completes(api.KindGuestRename, api.GuestRenameArgs{Guest: "vm1", Name: "old"})
 	assert.Equal(t, []string{first.ID}, list("old"))
 
 	// A new guest takes the name before the renamed one has its next backup.
-	r.volume("vg_san", "next", rigSize)
-	define(t, r.a, "vm1", 2, Disk{Path: "next"})
-	r.rejects(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1}, "belong to an earlier guest")
+	r.AddVolume("vg_san", "next", RigSize)
+	Define(t, r.A, "vm1", 2, Disk{Path: "next"})
+	r.Rejects(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1}, "belong to an earlier guest")
 	backUp("vm1")
 	latest := backUp("vm1")
-	r.completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
+	r.Completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
 	assert.Equal(t, []string{latest.ID}, list("vm1"))
 
 	second := backUp("old")
 	assert.Equal(t, first.ID, second.Disks[0].Parent)
 	assert.Equal(t, []string{first.ID, second.ID}, list("old"))
-	assert.Contains(t, r.completes(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "old", Dir: dir}), "verified: 2")
-	assert.Equal(t, "old", resultOf[api.BackupRestoreResult](r, api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir, Backup: first.ID}).Guest)
+	assert.Contains(t, r.Completes(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "old", Dir: dir}), "verified: 2")
+	assert.Equal(t, "old", ResultOf[api.BackupRestoreResult](r, api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir, Backup: first.ID}).Guest)
 
-	r.completes(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "old"})
+	r.Completes(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "old"})
 	assert.Equal(t, list("old"), list(UUID(1)))
-	r.completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "old", Dir: dir, Keep: 1})
+	r.Completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "old", Dir: dir, Keep: 1})
 	assert.Equal(t, []string{second.ID}, list("old"))
-	r.completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir})
-	assert.Equal(t, "old", nameOf(r.a, UUID(1)))
+	r.Completes(api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir})
+	assert.Equal(t, "old", NameOf(r.A, UUID(1)))
 	assert.Equal(t, []string{first.ID}, list("archive"))
 
 	// Earlier releases put the backups of both guests in one subdirectory.
 	require.NoError(t, os.RemoveAll(dir+"/archive/.lock"))
 	require.NoError(t, os.CopyFS(dir+"/vm1."+UUID(2), os.DirFS(dir+"/archive")))
 	latest = backUp("vm1")
-	r.completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
+	r.Completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
 	assert.Equal(t, []string{first.ID, latest.ID}, list("vm1"))
 }

@@ -18,123 +18,123 @@ import (
 
 const mib = 1 << 20
 
-// sees is what a guest sees of the image on vg_two/q, which is active on host a.
-func (r *rig) sees() int64 {
-	r.t.Helper()
-	i := domain.Inspector{Runner: r.a.LVM.Runner()}
+// visibleSize is what a guest sees of the image on vg_two/q, which is active on host a.
+func visibleSize(r *Rig) int64 {
+	r.T.Helper()
+	i := domain.Inspector{Runner: r.A.LVM.Runner()}
 	h, err := i.Inspect(ctx, domain.Source{Path: "/dev/vg_two/q", Format: "qcow2"})
-	require.NoError(r.t, err)
+	require.NoError(r.T, err)
 	return h.Size
 }
 
 func TestVolumeResize(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).end()
+	r := NewRig(t)
+	v := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4*mib + 1, Add: true}).End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB" + notZeroed}, v)
-	assert.EqualValues(t, 16*mib, r.size("vg_san/vm1"))
-	assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"), "as before")
+	assert.EqualValues(t, 16*mib, r.Size("vg_san/vm1"))
+	assert.Equal(t, "off", r.State(r.A, "vg_san/vm1"), "as before")
 
-	v = r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Shrink: true}).end()
+	v = r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize, Shrink: true}).End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 8.00 MiB"}, v)
-	r.sourceIntact()
+	r.SourceIntact()
 }
 
 func TestVolumeResizeRunning(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * rigSize})
-	assert.Equal(t, "vm1", w.c.Targets[1].Name)
-	v := w.end()
+	r := NewRig(t)
+	r.StartVM1()
+	w := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * RigSize})
+	assert.Equal(t, "vm1", w.Command.Targets[1].Name)
+	v := w.End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
-	assert.EqualValues(t, 3*rigSize, r.size("vg_san/vm1"))
-	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Shrink: true})
+	assert.EqualValues(t, 3*RigSize, r.Size("vg_san/vm1"))
+	_, err := r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize, Shrink: true})
 	require.EqualError(t, err, "cannot shrink vg_san/vm1 while guest vm1 is running; shut down the guest first")
-	assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
-	r.released(r.a)
+	assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
+	r.Released(r.A)
 
 	// On another host it is not for us.
-	_, err = r.ask(r.b, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 * rigSize})
+	_, err = r.Ask(r.B, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 * RigSize})
 	require.ErrorContains(t, err, "vg_san/vm1 is held exclusively by kvm-a")
 }
 
 func TestVolumeResizeQcow2(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 6 * mib, Format: "qcow2"}).end().Outcome)
+	r := NewRig(t)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 6 * mib, Format: "qcow2"}).End().Outcome)
 	resize := func(args api.ResizeArgs) command.Verdict {
 		t.Helper()
 		args.Volume = "vg_two/q"
-		return r.mustAsk(r.a, api.KindVolumeResize, args).end()
+		return r.MustAsk(r.A, api.KindVolumeResize, args).End()
 	}
 	// Off, and retained here.
 	v := resize(api.ResizeArgs{Size: 10 * mib, Add: true})
 	assert.Equal(t, "resized the disk on vg_two/q to 16.00 MiB (the volume has 20.00 MiB)", v.Reason)
-	assert.EqualValues(t, 16*mib, r.sees())
-	assert.Equal(t, "ex", r.state(r.a, "vg_two/q"), "still")
-	_, err := r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 8 * mib})
+	assert.EqualValues(t, 16*mib, visibleSize(r))
+	assert.Equal(t, "ex", r.State(r.A, "vg_two/q"), "still")
+	_, err := r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 8 * mib})
 	require.EqualError(t, err, "shrinking vg_two/q from 16.00 MiB to 8.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space")
 	v = resize(api.ResizeArgs{Size: 8 * mib, Shrink: true})
 	// What the guest keeps may lie anywhere on the volume, also at its end.
 	assert.Equal(t, "resized the disk on vg_two/q to 8.00 MiB (the volume has 20.00 MiB)", v.Reason)
-	assert.EqualValues(t, 20*mib, r.size("vg_two/q"))
-	assert.EqualValues(t, 8*mib, r.sees())
+	assert.EqualValues(t, 20*mib, r.Size("vg_two/q"))
+	assert.EqualValues(t, 8*mib, visibleSize(r))
 
 	// Running.
-	define(t, r.a, "vm2", 2, Disk{Path: "/dev/vg_two/q", Format: "qcow2"})
-	require.NoError(t, r.a.Virt.Start(ctx, "vm2"))
-	settled(t, r.a)
+	Define(t, r.A, "vm2", 2, Disk{Path: "/dev/vg_two/q", Format: "qcow2"})
+	require.NoError(t, r.A.Virt.Start(ctx, "vm2"))
+	AwaitSettled(t, r.A)
 	v = resize(api.ResizeArgs{Size: 1, Add: true})
 	assert.Equal(t, "resized the disk on vg_two/q to 8.00 MiB (the volume has 20.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
 	v = resize(api.ResizeArgs{Size: 32 * mib})
 	assert.Equal(t, "resized the disk on vg_two/q to 32.00 MiB (the volume has 36.00 MiB); guest vm2 sees the new size on disk vda", v.Reason)
-	assert.EqualValues(t, 32*mib, r.sees())
+	assert.EqualValues(t, 32*mib, visibleSize(r))
 
 	// Inactive: the header is read without activating the volume.
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm2"))
-	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib, Add: true})
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm2"))
+	_, err = r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib, Add: true})
 	require.NoError(t, err)
-	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib})
+	_, err = r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: mib})
 	require.ErrorContains(t, err, "shrinking vg_two/q from 32.00 MiB to 1.00 MiB")
-	assert.EqualValues(t, 36*mib, r.size("vg_two/q"))
-	assert.Equal(t, "off", r.state(r.a, "vg_two/q"))
+	assert.EqualValues(t, 36*mib, r.Size("vg_two/q"))
+	assert.Equal(t, "off", r.State(r.A, "vg_two/q"))
 }
 
 func TestVolumeResizeCrashes(t *testing.T) {
 	suite.Sweep(t)
-	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
+	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize}
 	t.Run("running", func(t *testing.T) {
-		eachCrash(t, (*rig).startVM1, func(t *testing.T, r *rig) {
-			v := r.mustAsk(r.a, api.KindVolumeResize, grow).end()
+		EachCrash(t, (*Rig).StartVM1, func(t *testing.T, r *Rig) {
+			v := r.MustAsk(r.A, api.KindVolumeResize, grow).End()
 			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
-			require.EqualValues(t, 2*rigSize, r.size("vg_san/vm1"))
-			require.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
-			r.released(r.a)
+			require.EqualValues(t, 2*RigSize, r.Size("vg_san/vm1"))
+			require.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
+			r.Released(r.A)
 		})
 	})
 	t.Run("off", func(t *testing.T) {
-		eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-			w := r.mustAsk(r.a, api.KindVolumeResize, grow)
-			w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
-			v := w.end()
+		EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+			w := r.MustAsk(r.A, api.KindVolumeResize, grow)
+			w.Restart = func() { w.Host.StartDaemon(); w.Cancel("operator uid 1: not any more") }
+			v := w.End()
 			if v.Outcome == command.NotDone {
 				require.Equal(t, "cannot resize vg_san/vm1: it was cancelled: operator uid 1: not any more", v.Reason)
-				require.EqualValues(t, rigSize, r.size("vg_san/vm1"))
+				require.EqualValues(t, RigSize, r.Size("vg_san/vm1"))
 			} else {
-				require.EqualValues(t, 2*rigSize, r.size("vg_san/vm1"))
+				require.EqualValues(t, 2*RigSize, r.Size("vg_san/vm1"))
 			}
-			require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
-			r.released(r.a)
+			require.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
+			r.Released(r.A)
 		})
 	})
 	t.Run("smaller", func(t *testing.T) {
-		eachCrash(t, func(*rig) {}, func(t *testing.T, r *rig) {
-			v := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize / 2, Shrink: true}).end()
-			want := map[command.Outcome]int64{command.Done: rigSize / 2, command.NotDone: rigSize}[v.Outcome]
-			require.Equal(t, want, r.size("vg_san/vm1"), v.Reason)
-			require.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
-			r.released(r.a)
+		EachCrash(t, func(*Rig) {}, func(t *testing.T, r *Rig) {
+			v := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize / 2, Shrink: true}).End()
+			want := map[command.Outcome]int64{command.Done: RigSize / 2, command.NotDone: RigSize}[v.Outcome]
+			require.Equal(t, want, r.Size("vg_san/vm1"), v.Reason)
+			require.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
+			r.Released(r.A)
 		})
 	})
 }
@@ -143,82 +143,82 @@ func TestVolumeResizeCrashes(t *testing.T) {
 func TestVolumeResizeQcow2Crashes(t *testing.T) {
 	suite.Sweep(t)
 	for _, cancelled := range []bool{false, true} {
-		eachCrash(t, func(r *rig) {
-			require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 8 * mib, Format: "qcow2"}).end().Outcome)
-			r.asked = 0
-		}, func(t *testing.T, r *rig) {
-			w := r.mustAsk(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 4 * mib, Shrink: true})
+		EachCrash(t, func(r *Rig) {
+			require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 8 * mib, Format: "qcow2"}).End().Outcome)
+			r.Asked = 0
+		}, func(t *testing.T, r *Rig) {
+			w := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 4 * mib, Shrink: true})
 			if cancelled {
-				w.restart = func() { w.h.StartDaemon(); w.cancel("operator uid 1: not any more") }
+				w.Restart = func() { w.Host.StartDaemon(); w.Cancel("operator uid 1: not any more") }
 			}
-			v := w.end()
-			r.released(r.a)
-			_, err := r.a.Engine().Acquire(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
+			v := w.End()
+			r.Released(r.A)
+			_, err := r.A.Engine().Acquire(ctx, activation.Work{Key: "kvm-a-9"}, "vg_two/q", model.RoleWritable)
 			require.NoError(t, err)
 			want := map[command.Outcome]int64{command.Done: 4 * mib, command.NotDone: 8 * mib}[v.Outcome]
-			require.Equal(t, want, r.sees(), "killed at %s: %s", r.kill.hit, v.Reason)
+			require.Equal(t, want, visibleSize(r), "killed at %s: %s", r.Kill.Hit, v.Reason)
 		})
 	}
 }
 
 func TestVolumeResizeFails(t *testing.T) {
 	suite.Ordinary(t)
-	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}
+	grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize}
 	t.Run("LVM refuses", func(t *testing.T) {
-		r := newRig(t)
-		r.startVM1()
-		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "lvextend", Stderr: "  Insufficient free space: 2 extents needed, but only 1 available\n"})
-		v := r.mustAsk(r.a, api.KindVolumeResize, grow).end()
+		r := NewRig(t)
+		r.StartVM1()
+		AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvextend", Stderr: "  Insufficient free space: 2 extents needed, but only 1 available\n"})
+		v := r.MustAsk(r.A, api.KindVolumeResize, grow).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Equal(t, "cannot resize vg_san/vm1: Insufficient free space: 2 extents needed, but only 1 available", v.Reason)
-		assert.EqualValues(t, rigSize, r.size("vg_san/vm1"))
-		assert.Equal(t, "ex", r.state(r.a, "vg_san/vm1"))
+		assert.EqualValues(t, RigSize, r.Size("vg_san/vm1"))
+		assert.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
 	})
 	t.Run("libvirt does not answer", func(t *testing.T) {
-		r := newRig(t)
-		r.startVM1()
-		r.unresponsive.Store(true)
-		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
+		r := NewRig(t)
+		r.StartVM1()
+		r.Unresponsive.Store(true)
+		w := r.MustAsk(r.A, api.KindVolumeResize, grow)
 		tries := 0
-		w.tick = func(command.Status) {
+		w.Tick = func(command.Status) {
 			if tries++; tries == 3 {
-				r.unresponsive.Store(false)
+				r.Unresponsive.Store(false)
 			}
 		}
-		assert.Equal(t, command.Done, w.end().Outcome)
+		assert.Equal(t, command.Done, w.End().Outcome)
 		assert.Equal(t, 3, tries)
 	})
 	t.Run("the guest ends on the way", func(t *testing.T) {
-		r := newRig(t)
-		r.startVM1()
-		w := r.mustAsk(r.a, api.KindVolumeResize, grow)
-		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		assert.Equal(t, "resized vg_san/vm1 to 16.00 MiB"+notZeroed, w.end().Reason)
-		assert.Equal(t, "off", r.state(r.a, "vg_san/vm1"))
+		r := NewRig(t)
+		r.StartVM1()
+		w := r.MustAsk(r.A, api.KindVolumeResize, grow)
+		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+		assert.Equal(t, "resized vg_san/vm1 to 16.00 MiB"+notZeroed, w.End().Reason)
+		assert.Equal(t, "off", r.State(r.A, "vg_san/vm1"))
 	})
 }
 
 // A volume has grown between the look of a command and its turn: what was to grow is not cut.
 func TestVolumeResizeOfAnotherSize(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	w := activation.Work{Key: "kvm-a-7"}
-	v, err := r.a.Engine().Acquire(ctx, w, "vg_san/vm1", model.RoleWritable)
+	v, err := r.A.Engine().Acquire(ctx, w, "vg_san/vm1", model.RoleWritable)
 	require.NoError(t, err)
-	out, err := r.a.Run("lvextend", "-L", "24m", "vg_san/vm1")
+	out, err := r.A.Run("lvextend", "-L", "24m", "vg_san/vm1")
 	require.NoError(t, err, out)
-	err = r.a.Engine().Resize(ctx, w, v, 2*rigSize)
+	err = r.A.Engine().Resize(ctx, w, v, 2*RigSize)
 	assert.Equal(t, api.KindUnknown, api.KindOf(err), "looked at again: %v", err)
-	assert.EqualValues(t, 3*rigSize, r.size("vg_san/vm1"))
+	assert.EqualValues(t, 3*RigSize, r.Size("vg_san/vm1"))
 }
 
 func TestVolumeResizeRefuses(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.template(san.Qcow2Image(3<<20, "", ""))
-	require.Equal(t, command.Done, r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"}).end().Outcome)
-	r.volume("vg_san", "old", rigSize)
-	_, err := r.a.Run("lvchange", "--addtag", model.TagSuperseded, "vg_san/old")
+	r := NewRig(t)
+	r.Template(san.Qcow2Image(3<<20, "", ""))
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"}).End().Outcome)
+	r.AddVolume("vg_san", "old", RigSize)
+	_, err := r.A.Run("lvchange", "--addtag", model.TagSuperseded, "vg_san/old")
 	require.NoError(t, err)
 	for _, tt := range []struct {
 		args api.ResizeArgs
@@ -229,20 +229,20 @@ func TestVolumeResizeRefuses(t *testing.T) {
 		{api.ResizeArgs{Volume: "vg_san/vm1"}, "invalid size of 0 bytes; the size must be positive and at most 4 EiB"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: -1, Add: true}, "invalid size of -1 bytes; the size must be positive"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 62, Add: true}, "invalid size of 4611686018427387904 bytes; the size must be positive and at most 4 EiB"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize - 1}, "the size of vg_san/vm1 is already 8.00 MiB"},
+		{api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize - 1}, "the size of vg_san/vm1 is already 8.00 MiB"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1}, "shrinking vg_san/vm1 from 8.00 MiB to 4.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "not enough free space in volume group vg_san"},
-		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rigSize}, "vg_san/base is a backing image of vg_two/child"},
-		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rigSize}, "vg_san/old is tagged virtlvm.superseded"},
-		{api.ResizeArgs{Volume: "vg_two/child", Size: 2 * rigSize, Format: "raw"}, "vg_two/child is qcow2, not raw"},
+		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * RigSize}, "vg_san/base is a backing image of vg_two/child"},
+		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * RigSize}, "vg_san/old is tagged virtlvm.superseded"},
+		{api.ResizeArgs{Volume: "vg_two/child", Size: 2 * RigSize, Format: "raw"}, "vg_two/child is qcow2, not raw"},
 	} {
-		_, err := r.ask(r.a, api.KindVolumeResize, tt.args)
+		_, err := r.Ask(r.A, api.KindVolumeResize, tt.args)
 		assert.ErrorContains(t, err, tt.want, "%+v", tt.args)
 	}
 	// Its content is frozen in the image of its guest's memory.
-	saved := r.b.dir + "/var/lib/libvirt/qemu/save"
+	saved := r.B.Dir + "/var/lib/libvirt/qemu/save"
 	require.NoError(t, os.MkdirAll(saved, 0o755))
 	require.NoError(t, os.WriteFile(saved+"/vm1.save", nil, 0o600))
-	_, err = r.ask(r.a, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize})
+	_, err = r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize})
 	require.ErrorContains(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-b and has a managed-save image there")
 }

@@ -18,14 +18,14 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-func (r *rig) notRestored() {
-	r.t.Helper()
-	assert.Regexp(r.t, `/dev/vg_san/vm1[^-]`, r.fileOnA("etc/libvirt/qemu/vm1.xml"))
-	assert.Empty(r.t, r.tags("vg_san/vm1"))
-	assert.Equal(r.t, "later", r.fileOnA("vm1_VARS.fd"))
-	all, err := r.a.Engine().ManagedVolumes(ctx)
-	require.NoError(r.t, err)
-	assert.NotContains(r.t, fmt.Sprint(all), model.TagIncomplete)
+func notRestored(r *Rig) {
+	r.T.Helper()
+	assert.Regexp(r.T, `/dev/vg_san/vm1[^-]`, r.FileOnA("etc/libvirt/qemu/vm1.xml"))
+	assert.Empty(r.T, r.Tags("vg_san/vm1"))
+	assert.Equal(r.T, "later", r.FileOnA("vm1_VARS.fd"))
+	all, err := r.A.Engine().ManagedVolumes(ctx)
+	require.NoError(r.T, err)
+	assert.NotContains(r.T, fmt.Sprint(all), model.TagIncomplete)
 }
 
 func TestBackupRestoreToANewGuest(t *testing.T) {
@@ -40,91 +40,91 @@ func TestBackupRestoreToANewGuest(t *testing.T) {
 		{"qcow2", "driver=qcow2,encrypt.key-secret=key", false, true},
 	} {
 		t.Run(tt.options[len("driver="):][:3], func(t *testing.T) {
-			r := newRig(t)
-			s, args := r.backupSeries()
+			r := NewRig(t)
+			s, args := r.BackupSeries()
 			if s.Disk.Format = tt.format; tt.encrypted {
-				s.Disk.Encryption = api.Encryption{Format: "luks", UUID: diskSecret}
+				s.Disk.Encryption = api.Encryption{Format: "luks", UUID: DiskSecret}
 			}
 			args.Backup, args.Name, args.ToVG, args.Thin = s.Add(t, 3)[1], "new", "vg_two", tt.thin
-			r.completes(api.KindBackupRestore, args)
-			s.Matches(t, args.Backup, tt.options+",file.filename="+r.data(r.restoredVolume("new")))
-			assert.Equal(t, tt.thin, slices.Contains(r.tags("vg_two/new-vda"), model.TagThin))
-			assert.Equal(t, tt.encrypted, bytes.Contains([]byte(r.fileOnA("etc/libvirt/qemu/new.xml")), []byte(diskSecret)))
-			r.notRestored()
+			r.Completes(api.KindBackupRestore, args)
+			s.Matches(t, args.Backup, tt.options+",file.filename="+r.Data(r.RestoredVolume("new")))
+			assert.Equal(t, tt.thin, slices.Contains(r.Tags("vg_two/new-vda"), model.TagThin))
+			assert.Equal(t, tt.encrypted, bytes.Contains([]byte(r.FileOnA("etc/libvirt/qemu/new.xml")), []byte(DiskSecret)))
+			notRestored(r)
 		})
 	}
 }
 
 func TestBackupRestoreOfAGuestFromAnotherHost(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	s, args := r.backupSeries()
+	r := NewRig(t)
+	s, args := r.BackupSeries()
 	ids := s.Add(t, 2)
-	require.NoError(t, os.Remove(r.a.dir+"/etc/libvirt/qemu/vm1.xml"))
-	r.volume("vg_two", "moved", rigSize)
-	define(t, r.b, "vm1", 1, Disk{Path: "/dev/vg_two/moved"})
-	r.rejects(api.KindBackupRestore, args, "--host kvm-b")
-	define(t, r.b, "vm1", 1, Disk{Path: "vm1"})
+	require.NoError(t, os.Remove(r.A.Dir+"/etc/libvirt/qemu/vm1.xml"))
+	r.AddVolume("vg_two", "moved", RigSize)
+	Define(t, r.B, "vm1", 1, Disk{Path: "/dev/vg_two/moved"})
+	r.Rejects(api.KindBackupRestore, args, "--host kvm-b")
+	Define(t, r.B, "vm1", 1, Disk{Path: "vm1"})
 	previous := "vg_san/vm1"
 	for _, args.Backup = range ids {
-		assert.NotContains(t, r.completes(api.KindBackupRestore, args), "warning")
-		assert.Equal(t, r.declared(r.a), r.declared(r.b))
-		assert.Contains(t, r.tags(previous), model.TagSuperseded)
-		previous = r.restoredVolume("vm1")
-		s.Matches(t, args.Backup, "driver=raw,file.filename="+r.data(previous))
+		assert.NotContains(t, r.Completes(api.KindBackupRestore, args), "warning")
+		assert.Equal(t, r.Declared(r.A), r.Declared(r.B))
+		assert.Contains(t, r.Tags(previous), model.TagSuperseded)
+		previous = r.RestoredVolume("vm1")
+		s.Matches(t, args.Backup, "driver=raw,file.filename="+r.Data(previous))
 	}
-	define(t, r.b, "vm1", 1, Disk{Path: "vm1"})
-	assert.Contains(t, string(r.mustAsk(r.b, api.KindBackupRestore, args).c.Plan), previous, "despite the outdated definition")
+	Define(t, r.B, "vm1", 1, Disk{Path: "vm1"})
+	assert.Contains(t, string(r.MustAsk(r.B, api.KindBackupRestore, args).Command.Plan), previous, "despite the outdated definition")
 }
 
 func TestBackupRestoreRefusals(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	s, args := r.backupSeries()
-	r.rejects(api.KindBackupRestore, args, "contains no backup of guest vm1")
+	r := NewRig(t)
+	s, args := r.BackupSeries()
+	r.Rejects(api.KindBackupRestore, args, "contains no backup of guest vm1")
 	ids := s.Add(t, 2)
 	for message, a := range map[string]api.BackupRestoreArgs{
 		"no backup ../x": {Backup: "../x"}, "already exists on kvm-a": {Name: "vm1"}, "invalid guest name": {Name: "a/b"},
 		"either --thin": {Thin: true, Thick: true}, "--to-vg": {ToVG: "vg_absent"},
 	} {
 		a.Guest, a.Dir = args.Guest, args.Dir
-		r.rejects(api.KindBackupRestore, a, message)
+		r.Rejects(api.KindBackupRestore, a, message)
 	}
 	encoded, err := json.Marshal(args)
 	require.NoError(t, err)
-	_, err = r.kind(r.a, api.KindBackupRestore).Plan(ctx, encoded)
+	_, err = r.Kind(r.A, api.KindBackupRestore).Plan(ctx, encoded)
 	require.ErrorContains(t, err, "only root")
-	r.rejects(api.KindBackupList, api.BackupListArgs{Dir: "/backups"}, "only root")
+	r.Rejects(api.KindBackupList, api.BackupListArgs{Dir: "/backups"}, "only root")
 	base := s.Image(ids[0], "vda").Path
 	backupfixture.Flip(t, base)
 	for _, kind := range []string{api.KindBackupRestore, api.KindBackupVerify} {
-		assert.Contains(t, r.mustAsk(r.a, kind, args).end().Reason, base+" is damaged")
+		assert.Contains(t, r.MustAsk(r.A, kind, args).End().Reason, base+" is damaged")
 	}
-	r.notRestored()
+	notRestored(r)
 	backupfixture.Flip(t, base)
-	assert.Equal(t, command.Done, r.mustAsk(r.a, api.KindBackupVerify, args).end().Outcome)
-	r.startVM1()
-	r.rejects(api.KindBackupRestore, args, "is running on kvm-a")
-	_, err = r.ask(r.b, api.KindBackupRestore, args)
+	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindBackupVerify, args).End().Outcome)
+	r.StartVM1()
+	r.Rejects(api.KindBackupRestore, args, "is running on kvm-a")
+	_, err = r.Ask(r.B, api.KindBackupRestore, args)
 	require.ErrorContains(t, err, "is running on kvm-a")
 	require.NoError(t, os.Remove(base))
-	list := r.mustAsk(r.a, api.KindBackupList, args)
-	list.end()
-	assert.Contains(t, string(list.result), base+" is missing")
+	list := r.MustAsk(r.A, api.KindBackupList, args)
+	list.End()
+	assert.Contains(t, string(list.Result), base+" is missing")
 }
 
 func TestBackupRestoreIsAllOrNothing(t *testing.T) {
 	suite.Sweep(t)
-	s, args := newRig(t).backupSeries()
+	s, args := NewRig(t).BackupSeries()
 	id := s.Add(t, 1)[0]
-	eachCrash(t, func(r *rig) { r.backupSeries() }, func(t *testing.T, r *rig) {
-		if v := r.mustAsk(r.a, api.KindBackupRestore, args).end(); v.Outcome == command.Done || r.kill.hit == "" {
-			assert.True(t, bytes.HasPrefix(r.content(r.restoredVolume("vm1")), s.Content[id]), v.Reason)
-			assert.Contains(t, r.tags("vg_san/vm1"), model.TagSuperseded)
+	EachCrash(t, func(r *Rig) { r.BackupSeries() }, func(t *testing.T, r *Rig) {
+		if v := r.MustAsk(r.A, api.KindBackupRestore, args).End(); v.Outcome == command.Done || r.Kill.Hit == "" {
+			assert.True(t, bytes.HasPrefix(r.Content(r.RestoredVolume("vm1")), s.Content[id]), v.Reason)
+			assert.Contains(t, r.Tags("vg_san/vm1"), model.TagSuperseded)
 		} else {
-			r.notRestored()
+			notRestored(r)
 		}
-		assert.True(t, bytes.Equal(pattern(), r.content("vg_san/vm1")))
-		assert.Empty(t, r.a.Engine().Holding())
+		assert.True(t, bytes.Equal(Pattern(), r.Content("vg_san/vm1")))
+		assert.Empty(t, r.A.Engine().Holding())
 	})
 }

@@ -12,25 +12,25 @@ import (
 
 func TestCommandResults(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	const name = "vg_san/new"
-	created := resultOf[api.VolumeResult](r, api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: rigSize - 1})
-	v, err := r.a.Engine().Lookup(ctx, name)
+	created := ResultOf[api.VolumeResult](r, api.KindVolumeCreate, api.CreateArgs{Volume: name, Size: RigSize - 1})
+	v, err := r.A.Engine().Lookup(ctx, name)
 	require.NoError(t, err)
-	want := api.VolumeResult{Volume: name, Path: "/dev/" + name, Format: "raw", UUID: v.ID.LV, Size: rigSize, VirtualSize: rigSize}
+	want := api.VolumeResult{Volume: name, Path: "/dev/" + name, Format: "raw", UUID: v.ID.LV, Size: RigSize, VirtualSize: RigSize}
 	assert.Equal(t, want, created)
 
-	want.Size, want.VirtualSize = 2*rigSize, 2*rigSize
-	assert.Equal(t, want, resultOf[api.VolumeResult](r, api.KindVolumeResize, api.ResizeArgs{Volume: name, Size: rigSize, Add: true}))
-	assert.Equal(t, "qcow2", resultOf[api.VolumeResult](r, api.KindVolumeCopy, api.CopyArgs{Source: name, Destination: "vg_two/q", ToFormat: "qcow2"}).Format)
-	assert.Equal(t, api.SnapshotResult{Volume: name, To: "vg_two/s"}, resultOf[api.SnapshotResult](r, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: name, To: "vg_two/s"}))
+	want.Size, want.VirtualSize = 2*RigSize, 2*RigSize
+	assert.Equal(t, want, ResultOf[api.VolumeResult](r, api.KindVolumeResize, api.ResizeArgs{Volume: name, Size: RigSize, Add: true}))
+	assert.Equal(t, "qcow2", ResultOf[api.VolumeResult](r, api.KindVolumeCopy, api.CopyArgs{Source: name, Destination: "vg_two/q", ToFormat: "qcow2"}).Format)
+	assert.Equal(t, api.SnapshotResult{Volume: name, To: "vg_two/s"}, ResultOf[api.SnapshotResult](r, api.KindVolumeSnapshot, api.SnapshotArgs{Volume: name, To: "vg_two/s"}))
 
 	disk := api.DiskResult{Guest: "vm1", Volume: name, Target: "vdb", Config: true}
-	assert.Equal(t, disk, resultOf[api.DiskResult](r, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: name}))
-	assert.Equal(t, disk, resultOf[api.DiskResult](r, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}))
-	assert.Equal(t, api.EraseResult{Volume: name, Size: 2 * rigSize, Deleted: true}, resultOf[api.EraseResult](r, api.KindVolumeDelete, api.DeleteArgs{Volume: name}))
+	assert.Equal(t, disk, ResultOf[api.DiskResult](r, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: name}))
+	assert.Equal(t, disk, ResultOf[api.DiskResult](r, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}))
+	assert.Equal(t, api.EraseResult{Volume: name, Size: 2 * RigSize, Deleted: true}, ResultOf[api.EraseResult](r, api.KindVolumeDelete, api.DeleteArgs{Volume: name}))
 
 	moved := api.MoveResult{Guest: "vm1", Disks: []api.MovedDisk{{From: "vg_san/vm1", To: "vg_two/vm1", Target: "vda", Format: "raw"}}}
-	assert.Equal(t, moved, resultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}))
-	assert.Equal(t, api.MoveResult{Guest: "vm1", Host: "kvm-b"}, resultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
+	assert.Equal(t, moved, ResultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}))
+	assert.Equal(t, api.MoveResult{Guest: "vm1", Host: "kvm-b"}, ResultOf[api.MoveResult](r, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
 }

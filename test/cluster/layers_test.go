@@ -17,12 +17,12 @@ import (
 	"virtlvm/test/san"
 )
 
-func (r *jobRig) setChain(names string) {
+func setChain(r *JobRig, names string) {
 	disk := ""
 	if names != "" {
-		disk = "<disk type='block'>" + jobChain(strings.Fields(names)...) + "<target dev='vda'/></disk>"
+		disk = "<disk type='block'>" + ChainXML(strings.Fields(names)...) + "<target dev='vda'/></disk>"
 	}
-	rewriteStatus(r.T, r.a, vm1With("<devices>"+strings.ReplaceAll(disk, "/dev/vg_san/file", "/srv/file")+"</devices>"))
+	RewriteStatus(r.T, r.A, VM1With("<devices>"+strings.ReplaceAll(disk, "/dev/vg_san/file", "/srv/file")+"</devices>"))
 }
 
 // outdated lists the volumes with tags that forbid a start or a revert.
@@ -60,17 +60,17 @@ func TestLayersFollowTheChain(t *testing.T) {
 		",other":                                             "",
 	} {
 		for _, daemon := range []string{"running", "restarted"} {
-			withJobRig(t, chains+" "+daemon, func(r *jobRig) {
+			WithJobRig(t, chains+" "+daemon, func(r *JobRig) {
 				for chain := range strings.SplitSeq(chains, ",") {
 					if daemon == "restarted" {
-						r.a.StopDaemon()
+						r.A.StopDaemon()
 					}
-					if r.setChain(chain); daemon == "restarted" {
-						r.a.StartDaemon()
+					if setChain(r, chain); daemon == "restarted" {
+						r.A.StartDaemon()
 					}
-					reconcile(r.a)
+					Reconcile(r.A)
 				}
-				assert.Equal(r, want, outdated(r.T, r.b))
+				assert.Equal(r, want, outdated(r.T, r.B))
 			})
 		}
 	}
@@ -78,30 +78,30 @@ func TestLayersFollowTheChain(t *testing.T) {
 
 func TestLayersAfterACopyOntoASupersededVolume(t *testing.T) {
 	suite.Ordinary(t)
-	withJobRig(t, "pivot", func(r *jobRig) {
-		r.lvchange(r.a, "--addtag", model.TagSuperseded, "vg_san/other")
-		r.run("", "<mirror type='block' job='copy'>"+jobChain("other")+"</mirror>")
-		assert.Equal(r, "other.superseded", outdated(r.T, r.b))
-		r.setChain("other")
-		reconcile(r.a)
-		assert.Equal(r, "top.superseded", outdated(r.T, r.b))
+	WithJobRig(t, "pivot", func(r *JobRig) {
+		r.LVChange(r.A, "--addtag", model.TagSuperseded, "vg_san/other")
+		r.RunJobs("", "<mirror type='block' job='copy'>"+ChainXML("other")+"</mirror>")
+		assert.Equal(r, "other.superseded", outdated(r.T, r.B))
+		setChain(r, "other")
+		Reconcile(r.A)
+		assert.Equal(r, "top.superseded", outdated(r.T, r.B))
 	})
 }
 
 func TestLayersOfSnapshots(t *testing.T) {
 	suite.Ordinary(t)
-	withJobRig(t, "a command sets its own tags", func(r *jobRig) {
-		_, err := record.Store{Engine: r.a.Engine(), Root: r.a.dir}.Open(ctx, activation.Work{Key: "k", Guest: UUID(1)}, UUID(1), "vm1", "vg_san")
+	WithJobRig(t, "a command sets its own tags", func(r *JobRig) {
+		_, err := record.Store{Engine: r.A.Engine(), Root: r.A.Dir}.Open(ctx, activation.Work{Key: "k", Guest: UUID(1)}, UUID(1), "vm1", "vg_san")
 		require.NoError(r, err)
-		r.setChain("other top mid base")
-		reconcile(r.a)
-		assert.Empty(r, outdated(r.T, r.b))
+		setChain(r, "other top mid base")
+		Reconcile(r.A)
+		assert.Empty(r, outdated(r.T, r.B))
 	})
-	withJobRig(t, "a manual commit invalidates a snapshot", func(r *jobRig) {
-		r.lvchange(r.a, "--addtag", model.TagLayer+UUID(1), "--addtag", model.TagFrozen, "--addtag", model.TagShared, "vg_san/base")
-		r.run(commitJob, "")
-		r.allowed("ex sh ex un")
-		assert.Equal(r, "base.frozen base.modified", outdated(r.T, r.b))
+	WithJobRig(t, "a manual commit invalidates a snapshot", func(r *JobRig) {
+		r.LVChange(r.A, "--addtag", model.TagLayer+UUID(1), "--addtag", model.TagFrozen, "--addtag", model.TagShared, "vg_san/base")
+		r.RunJobs(CommitJobXML, "")
+		r.Allowed("ex sh ex un")
+		assert.Equal(r, "base.frozen base.modified", outdated(r.T, r.B))
 	})
 }
 
@@ -110,31 +110,31 @@ func TestLayersOfAStoppedGuest(t *testing.T) {
 	overlay := Disk{Path: "spare", Format: "qcow2"}
 	for name, snapshot := range map[string]func(*testing.T, *Cluster, *Host){
 		"run": func(t *testing.T, _ *Cluster, a *Host) {
-			require.NoError(t, startTool(a, firstTool, wholeGuest))
-			define(t, a, "vm1", 1, overlay)
-			assert.Empty(t, exitTool(t, a, firstTool))
+			require.NoError(t, StartTool(a, FirstTool, WholeGuest))
+			Define(t, a, "vm1", 1, overlay)
+			assert.Empty(t, ExitTool(t, a, FirstTool))
 		},
 		"run, and tagging fails at first": func(t *testing.T, c *Cluster, a *Host) {
-			require.NoError(t, startTool(a, firstTool, wholeGuest))
-			define(t, a, "vm1", 1, overlay)
-			fault(t, c, san.Fault{Kind: san.FaultExit, Host: a.Name, Tool: "lvchange", Match: "--addtag", Stderr: "  I/O error\n"})
-			assert.NotEmpty(t, exitTool(t, a, firstTool))
-			reconcile(a)
+			require.NoError(t, StartTool(a, FirstTool, WholeGuest))
+			Define(t, a, "vm1", 1, overlay)
+			AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: a.Name, Tool: "lvchange", Match: "--addtag", Stderr: "  I/O error\n"})
+			assert.NotEmpty(t, ExitTool(t, a, FirstTool))
+			Reconcile(a)
 			assert.Equal(t, "ex", a.Mode("vm1"))
 			require.NoError(t, c.SAN.ClearFaults())
-			reconcile(a)
+			Reconcile(a)
 		},
 		"activate": func(t *testing.T, _ *Cluster, a *Host) {
 			_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
 			require.NoError(t, err)
-			define(t, a, "vm1", 1, overlay)
+			Define(t, a, "vm1", 1, overlay)
 			_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
 			require.NoError(t, err)
 		},
 		"seen only by the stopped hook": func(t *testing.T, _ *Cluster, a *Host) {
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
-			reconcile(a)
-			call := api.HookCall{Guest: "vm1", Op: "stopped", XML: []byte(vm1With(
+			Reconcile(a)
+			call := api.HookCall{Guest: "vm1", Op: "stopped", XML: []byte(VM1With(
 				"<devices><disk type='block'><driver type='qcow2'/><source dev='/dev/vg_san/spare'/><target dev='vda'/></disk></devices>"))}
 			call.Stamp.BootID = a.Engine().Engine.BootID
 			a.Engine().Hook(ctx, call)
@@ -143,21 +143,21 @@ func TestLayersOfAStoppedGuest(t *testing.T) {
 		"stopped while the daemon is down": func(t *testing.T, _ *Cluster, a *Host) {
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
 			a.StopDaemon()
-			define(t, a, "vm1", 1, overlay)
+			Define(t, a, "vm1", 1, overlay)
 			require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 			a.StartDaemon()
-			reconcile(a)
+			Reconcile(a)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, a, b := toolHosts(t)
-				qcow2(t, c, "spare", "/dev/vg_san/vm1", "qcow2")
+				c, a, b := ToolHosts(t)
+				MakeOverlay(t, c, "spare", "/dev/vg_san/vm1", "qcow2")
 				snapshot(t, c, a)
-				assert.Equal(t, "un un un", toolModes(a))
+				assert.Equal(t, "un un un", ToolModes(a))
 				assert.Empty(t, a.Engine().Status(ctx).Problems)
 				require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "vg_san/vm1 is an outdated layer")
-				define(t, b, "vm1", 1, overlay)
+				Define(t, b, "vm1", 1, overlay)
 				require.NoError(t, b.Virt.Start(ctx, "vm1"))
 			})
 		})
@@ -166,9 +166,9 @@ func TestLayersOfAStoppedGuest(t *testing.T) {
 
 func TestLayersIgnoreAnEditedDefinition(t *testing.T) {
 	suite.Ordinary(t)
-	_, a, _ := toolHosts(t)
-	require.NoError(t, startTool(a, firstTool, wholeGuest))
-	define(t, a, "vm1", 1, Disk{Path: "base"})
-	assert.Empty(t, exitTool(t, a, firstTool))
+	_, a, _ := ToolHosts(t)
+	require.NoError(t, StartTool(a, FirstTool, WholeGuest))
+	Define(t, a, "vm1", 1, Disk{Path: "base"})
+	assert.Empty(t, ExitTool(t, a, FirstTool))
 	assert.Empty(t, outdated(t, a))
 }

@@ -19,8 +19,8 @@ func (l leases) Local(ctx context.Context) (lease.Local, error) {
 	return l.Reader.Local(ctx)
 }
 
-// leases reads the locks of the host.
-func (h *Host) leases(r run.Runner) *lease.Reader {
+// Leases reads the locks of the host.
+func (h *Host) Leases(r run.Runner) *lease.Reader {
 	reader := lease.New(r, "/dev", h.uptime)
 	reader.Mapper = h.mappedDevices
 	return reader

@@ -45,7 +45,7 @@ func shown(t *testing.T, h *Host, volume string) string {
 func three(t *testing.T, volumes ...string) (c *Cluster, a, b, o *Host) {
 	t.Helper()
 	c = New(t, "kvm-a", "kvm-b", "kvm-c")
-	lvs(t, c, volumes...)
+	AddVolumes(t, c, volumes...)
 	return c, c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
 }
 
@@ -75,7 +75,7 @@ func refusedMove(t *testing.T, on *Host, to, volume string, kind api.Kind, text 
 func TestLockShowThroughAMigration(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	assert.Equal(t, "lease:", shown(t, o, "vg_san/vm1"))
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open yes,guest vm1)", shown(t, o, "vg_san/vm1"))
@@ -99,8 +99,8 @@ func TestLockShowThroughAMigration(t *testing.T) {
 		}
 		return nil
 	}}))
-	ends(t, a, "un")
-	ends(t, b, "ex")
+	AwaitMode(t, a, "un")
+	AwaitMode(t, b, "ex")
 	assert.Equal(t, "lease: kvm-b(ex,live,active yes,open yes,guest vm1)", shown(t, o, "vg_san/vm1"))
 
 	// The recorded holder was found wrong on the way.
@@ -121,8 +121,8 @@ func TestLockShowThroughAMigration(t *testing.T) {
 func TestLocksOfACluster(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base", "free", "hand")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
-	define(t, b, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
+	Define(t, b, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, b.Virt.Start(ctx, "vm2"))
 	_, err := b.Run("lvchange", "-asy", "vg_san/hand")
@@ -156,7 +156,7 @@ func TestLocksOfACluster(t *testing.T) {
 		{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1},
 		{Kind: san.FaultGarbage, Host: "kvm-c", Tool: "sanlock", Match: "direct", Stdout: "\x00\xfe garbage\n"},
 	} {
-		id := fault(t, c, f)
+		id := AddFault(t, c, f)
 		for volume, want := range list(false) {
 			assert.Equal(t, strings.Replace(whole[volume], "lease", "peers", 1), want, volume)
 		}
@@ -172,7 +172,7 @@ func TestLocksOfACluster(t *testing.T) {
 	}
 
 	// Of one volume the recorded host is asked first, and is enough.
-	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
 	c.Cut.Set(func(_, to, _ string) bool { return to == "kvm-b" })
 	assert.Equal(t, "hint: kvm-a(ex,live,active yes,open yes,guest vm1)", shown(t, o, "vg_san/vm1"))
 	k, err := o.Locks().Show(ctx, "vg_san/hand")
@@ -206,7 +206,7 @@ func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.SAN.AddLV("vg_san", san.LVSpec{Name: "thin", Type: "thin", Pool: "pool"})
 	require.NoError(t, err)
-	define(t, a, "vm1", 1, Disk{Path: "thin"})
+	Define(t, a, "vm1", 1, Disk{Path: "thin"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open yes,guest vm1)", shown(t, o, "vg_san/thin"))
 	refusedMove(t, o, "kvm-b", "vg_san/thin", api.KindUnsupported, "has no lock of its own (type thin)")
@@ -215,7 +215,7 @@ func TestLockOfAThinVolumeIsItsPools(t *testing.T) {
 func TestTransferRefused(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "hand", "open", "tagged")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindInUse, "vg_san/vm1 is used on kvm-a by guest vm1; stop or migrate that guest")
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -309,7 +309,7 @@ func TestTransferTakenBack(t *testing.T) {
 			}
 			before := shown(t, o, "vg_san/vm1")
 			assert.Contains(t, before, use)
-			id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  device-mapper: reload ioctl failed"})
+			id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  device-mapper: reload ioctl failed"})
 			refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindInternal, "kvm-a has reacquired the lock")
 			assert.Equal(t, before, shown(t, o, "vg_san/vm1"))
 			assert.NotEqual(t, "ex", b.Mode("vm1"))
@@ -382,7 +382,7 @@ func TestTransfersAtOnce(t *testing.T) {
 func TestTransferWhileAGuestStarts(t *testing.T) {
 	suite.Ordinary(t)
 	_, a, b, o := three(t, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	for range 10 {
 		move(t, o, "kvm-a", "vg_san/vm1")
 		var all sync.WaitGroup
@@ -407,8 +407,8 @@ func TestTransferWhileAGuestStarts(t *testing.T) {
 func TestTransferOfAGuest(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "data", "other")
-	a.retain.Store(true)
-	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
+	a.Retain.Store(true)
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
 	_, err := o.Locks().Transfer(ctx, api.TransferRequest{Guest: "vm1", To: "kvm-b"}, "test")
 	assert.Equal(t, api.KindNotFound, api.KindOf(err))
 	runAndStop(t, a)

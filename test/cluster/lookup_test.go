@@ -14,19 +14,19 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-func (r *rig) lookupOn(h *Host) lookup.Lookup { return r.deps(h.Daemon(), &killer{}).Lookup() }
+func lookupOn(r *Rig, h *Host) lookup.Lookup { return r.Deps(h.Daemon(), &Killer{}).Lookup() }
 
 // secondDiskOnA gives vm1 the disk vg_san/data on host a only.
-func (r *rig) secondDiskOnA() {
-	r.volume("vg_san", "data", rigSize)
-	r.defineOn(r.a, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}))
+func secondDiskOnA(r *Rig) {
+	r.AddVolume("vg_san", "data", RigSize)
+	r.DefineOn(r.A, XML("vm1", UUID(1), Disk{Path: "vm1"}, Disk{Path: "data"}))
 }
 
-func (r *rig) currentHosts() (hosts []string) {
-	r.t.Helper()
-	for _, h := range []*Host{r.a, r.b} {
-		g, err := r.lookupOn(h).Resolve(ctx, "vm1")
-		require.NoError(r.t, err)
+func currentHosts(r *Rig) (hosts []string) {
+	r.T.Helper()
+	for _, h := range []*Host{r.A, r.B} {
+		g, err := lookupOn(r, h).Resolve(ctx, "vm1")
+		require.NoError(r.T, err)
 		hosts = append(hosts, g.Host)
 	}
 	return hosts
@@ -34,63 +34,63 @@ func (r *rig) currentHosts() (hosts []string) {
 
 func TestStoppedGuestIsWhereItLastRan(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.secondDiskOnA()
-	r.runOnce(r.b)
-	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts())
-	r.runOnce(r.a)
-	r.defineOn(r.b, XML("vm1", UUID(1), Disk{Path: "vm1", Extra: "<serial>newer</serial>"}))
-	r.succeedsOn(r.b, api.KindVolumeCopy, copyArgs) // host b is now the last holder of the lock
-	assert.Equal(t, []string{"kvm-a", "kvm-a"}, r.currentHosts())
+	r := NewRig(t)
+	secondDiskOnA(r)
+	r.RunOnce(r.B)
+	assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r))
+	r.RunOnce(r.A)
+	r.DefineOn(r.B, XML("vm1", UUID(1), Disk{Path: "vm1", Extra: "<serial>newer</serial>"}))
+	r.SucceedsOn(r.B, api.KindVolumeCopy, CopyArgs) // host b is now the last holder of the lock
+	assert.Equal(t, []string{"kvm-a", "kvm-a"}, currentHosts(r))
 
 	// The storage overrides the runs.
-	r.tag("vg_san/data", "virtlvm.superseded")
-	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts())
+	r.Tag("vg_san/data", "virtlvm.superseded")
+	assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r))
 }
 
 func TestGuestWithoutRecordedRuns(t *testing.T) {
 	suite.Ordinary(t)
 	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
-	r := newRig(t)
-	r.runOnce(r.b)
-	require.NoError(t, os.RemoveAll(r.b.dir+"/state/runs"))
-	r.putFile(r.a, nvram, "older")
-	r.putFile(r.b, nvram, "newer")
-	r.edit(r.a, 64)
-	assert.Equal(t, []string{"kvm-b", "kvm-b"}, r.currentHosts(), "the lease")
-	r.secondDiskOnA()
-	assert.Equal(t, []string{"kvm-a", "kvm-a"}, r.currentHosts(), "the newest definition")
+	r := NewRig(t)
+	r.RunOnce(r.B)
+	require.NoError(t, os.RemoveAll(r.B.Dir+"/state/runs"))
+	r.PutFile(r.A, nvram, "older")
+	r.PutFile(r.B, nvram, "newer")
+	r.Edit(r.A, 64)
+	assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r), "the lease")
+	secondDiskOnA(r)
+	assert.Equal(t, []string{"kvm-a", "kvm-a"}, currentHosts(r), "the newest definition")
 }
 
 func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	r.secondDiskOnA()
-	r.runOnce(r.a)
-	args := api.BackupCreateArgs{Guest: "vm1", Dir: r.mountedDir()}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	secondDiskOnA(r)
+	r.RunOnce(r.A)
+	args := api.BackupCreateArgs{Guest: "vm1", Dir: r.MountedDir()}
 
-	reason := r.submitted(r.b, api.KindBackupCreate, args)
+	reason := r.Submitted(r.B, api.KindBackupCreate, args)
 	assert.Contains(t, reason, "vdb was copied in full")
 	assert.Contains(t, reason, "warning: kvm-b lacks disk vdb")
-	_, err := r.ask(r.b, api.KindBackupCreate, args)
+	_, err := r.Ask(r.B, api.KindBackupCreate, args)
 	require.ErrorContains(t, err, "is not the one on kvm-a, where it last ran: kvm-b lacks disk vdb")
 
-	r.a.StopDaemon()
-	assert.Contains(t, r.submitted(r.b, api.KindBackupCreate, args), "warning: kvm-a is unreachable")
-	r.a.PowerCut()
-	r.expire()
-	assert.Contains(t, r.submitted(r.b, api.KindBackupCreate, args), "warning: kvm-a is down")
+	r.A.StopDaemon()
+	assert.Contains(t, r.Submitted(r.B, api.KindBackupCreate, args), "warning: kvm-a is unreachable")
+	r.A.PowerCut()
+	r.Expire()
+	assert.Contains(t, r.Submitted(r.B, api.KindBackupCreate, args), "warning: kvm-a is down")
 }
 
 func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	mergeable(r)
-	r.runOnce(r.b)
-	r.b.StopDaemon()
+	r := NewRig(t)
+	Mergeable(r)
+	r.RunOnce(r.B)
+	r.B.StopDaemon()
 	for _, kind := range []string{api.KindSnapshotRevert, api.KindSnapshotDelete, api.KindSnapshotCreate} {
-		_, err := r.submit(r.a, kind, ofVM1("one"))
+		_, err := r.SubmitAsCLI(r.A, kind, SnapshotOfVM1("one"))
 		require.ErrorContains(t, err, "cannot determine", kind)
 		require.ErrorContains(t, err, "kvm-b", kind)
 	}
@@ -98,31 +98,31 @@ func TestUndeterminedGuestIsNotDestroyed(t *testing.T) {
 
 func TestDifferingDefinitionsAreReportedAndResolved(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	survey := func(h *Host) []string {
-		problems, err := r.lookupOn(h).Survey(ctx)
+		problems, err := lookupOn(r, h).Survey(ctx)
 		require.NoError(t, err)
-		return texts(problems)
+		return ProblemTexts(problems)
 	}
-	r.defineOn(r.b, XML("vm1", UUID(1), Disk{Path: "/dev/mapper/vg_san-vm1"}))
-	assert.Empty(t, survey(r.a), "another path of the same volume")
-	r.defineOn(r.b, bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte(">48<"), []byte(">64<"), 1))
-	r.secondDiskOnA()
-	for _, h := range r.c.Hosts {
+	r.DefineOn(r.B, XML("vm1", UUID(1), Disk{Path: "/dev/mapper/vg_san-vm1"}))
+	assert.Empty(t, survey(r.A), "another path of the same volume")
+	r.DefineOn(r.B, bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte(">48<"), []byte(">64<"), 1))
+	secondDiskOnA(r)
+	for _, h := range r.Cluster.Hosts {
 		require.Len(t, survey(h), 1)
 		assert.Contains(t, survey(h)[0], "kvm-b lacks disk vdb (vg_san/data, raw)")
 	}
-	g, err := r.lookupOn(r.b).Resolve(ctx, "vm1")
+	g, err := lookupOn(r, r.B).Resolve(ctx, "vm1")
 	require.NoError(t, err)
 	require.ErrorContains(t, g.CheckCertain(), "virtlvm guest resolve vm1 --keep HOST")
 
-	r.submitted(r.b, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"})
-	assert.Empty(t, survey(r.b))
-	assert.Equal(t, r.declared(r.a), r.declared(r.b))
-	assert.Contains(t, hostFile(r.b, vm1Definition), ">64<", "the rest of the definition is the host's own")
+	r.Submitted(r.B, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"})
+	assert.Empty(t, survey(r.B))
+	assert.Equal(t, r.Declared(r.A), r.Declared(r.B))
+	assert.Contains(t, HostFile(r.B, VM1Definition), ">64<", "the rest of the definition is the host's own")
 
-	r.defineOn(r.b, XML("vm1", UUID(1), Disk{Path: "gone"}))
-	_, err = r.submit(r.a, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
+	r.DefineOn(r.B, XML("vm1", UUID(1), Disk{Path: "gone"}))
+	_, err = r.SubmitAsCLI(r.A, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
 	require.ErrorContains(t, err, "missing or outdated")
 }
 
@@ -130,91 +130,91 @@ func TestDiskChangesReachAllHosts(t *testing.T) {
 	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
 		t.Run(fmt.Sprint("registered=", registered), func(t *testing.T) {
-			r := newRig(t, "kvm-c")
-			c := r.c.Hosts["kvm-c"]
+			r := NewRig(t, "kvm-c")
+			c := r.Cluster.Hosts["kvm-c"]
 			if registered {
-				r.completes(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+				r.Completes(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 			}
-			r.volume("vg_san", "data", rigSize)
-			assert.NotContains(t, r.submitted(r.b, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data"}), "warning")
-			for _, h := range r.c.Hosts {
-				assert.Equal(t, [][]string{{"vg_san/vm1"}, {"vg_san/data"}}, r.declared(h), h.Name)
+			r.AddVolume("vg_san", "data", RigSize)
+			assert.NotContains(t, r.Submitted(r.B, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data"}), "warning")
+			for _, h := range r.Cluster.Hosts {
+				assert.Equal(t, [][]string{{"vg_san/vm1"}, {"vg_san/data"}}, r.Declared(h), h.Name)
 			}
 			c.PowerCut()
-			r.expire()
-			assert.Contains(t, r.submitted(r.a, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}), "kvm-c was not updated (the host is down)")
-			assert.Len(t, r.declared(r.a), 1)
-			assert.Len(t, r.declared(r.b), 1)
+			r.Expire()
+			assert.Contains(t, r.Submitted(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}), "kvm-c was not updated (the host is down)")
+			assert.Len(t, r.Declared(r.A), 1)
+			assert.Len(t, r.Declared(r.B), 1)
 		})
 	}
 }
 
 func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.runOnce(r.b)
-	r.secondDiskOnA()
-	r.volume("vg_san", "more", rigSize)
-	assert.Contains(t, r.submitted(r.a, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/more", Target: "vdb"}), "kvm-a was not updated (kvm-a: its disk vdb is vg_san/data")
-	assert.Equal(t, []string{"vg_san/data"}, r.declared(r.a)[1])
+	r := NewRig(t)
+	r.RunOnce(r.B)
+	secondDiskOnA(r)
+	r.AddVolume("vg_san", "more", RigSize)
+	assert.Contains(t, r.Submitted(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/more", Target: "vdb"}), "kvm-a was not updated (kvm-a: its disk vdb is vg_san/data")
+	assert.Equal(t, []string{"vg_san/data"}, r.Declared(r.A)[1])
 }
 
 func TestNamesakesAndRenamedGuests(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.runOnce(r.a)
-	r.domrename(r.a, "new")
-	for _, h := range r.c.Hosts {
-		_, err := r.submit(h, api.KindSnapshotCreate, ofVM1("one"))
+	r := NewRig(t)
+	r.RunOnce(r.A)
+	domrename(r, r.A, "new")
+	for _, h := range r.Cluster.Hosts {
+		_, err := r.SubmitAsCLI(h, api.KindSnapshotCreate, SnapshotOfVM1("one"))
 		require.ErrorContains(t, err, "is named new on kvm-a", h.Name)
 	}
-	r.volume("vg_san", "other", rigSize)
-	r.defineOn(r.a, XML("vm1", UUID(2), Disk{Path: "other"}))
-	for _, h := range r.c.Hosts {
-		_, err := r.submit(h, api.KindSnapshotCreate, ofVM1("one"))
+	r.AddVolume("vg_san", "other", RigSize)
+	r.DefineOn(r.A, XML("vm1", UUID(2), Disk{Path: "other"}))
+	for _, h := range r.Cluster.Hosts {
+		_, err := r.SubmitAsCLI(h, api.KindSnapshotCreate, SnapshotOfVM1("one"))
 		require.ErrorContains(t, err, "different guests are named vm1", h.Name)
 	}
-	withSnapshot(r) // with --host
+	WithSnapshot(r) // with --host
 }
 
 func TestCommandsKeepASavedGuestResumable(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
-	r.startVM1()
-	r.saveVM1(r.a)
-	backup := api.BackupCreateArgs{Guest: "vm1", Dir: r.mountedDir()}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
+	r.StartVM1()
+	saveVM1(r, r.A)
+	backup := api.BackupCreateArgs{Guest: "vm1", Dir: r.MountedDir()}
 	for kind, args := range map[string]any{
-		api.KindBackupCreate: backup, api.KindVolumeSnapshot: snapshotArgs, api.KindVolumeCopy: copyArgs, api.KindGuestMove: guestMoveArgs,
-		api.KindVolumeExport: api.ExportArgs{Volume: "vg_san/vm1", File: r.mountedDir() + "/vm1.raw"},
-		api.KindGuestDetach:  api.DetachArgs{Guest: "vm1", Disk: "vda"}, api.KindGuestClone: cloneArgs, api.KindSnapshotCreate: ofVM1("one"),
+		api.KindBackupCreate: backup, api.KindVolumeSnapshot: SnapshotArgs, api.KindVolumeCopy: CopyArgs, api.KindGuestMove: GuestMoveArgs,
+		api.KindVolumeExport: api.ExportArgs{Volume: "vg_san/vm1", File: r.MountedDir() + "/vm1.raw"},
+		api.KindGuestDetach:  api.DetachArgs{Guest: "vm1", Disk: "vda"}, api.KindGuestClone: CloneArgs, api.KindSnapshotCreate: SnapshotOfVM1("one"),
 	} {
-		_, err := r.ask(r.b, kind, args)
+		_, err := r.Ask(r.B, kind, args)
 		require.ErrorContains(t, err, "managed-save image on kvm-a", kind)
 	}
-	_, err := r.b.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
+	_, err := r.B.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "root")
 	require.ErrorContains(t, err, "managed-save image on kvm-a")
-	v, err := r.submit(r.a, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"})
+	v, err := r.SubmitAsCLI(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"})
 	assert.Contains(t, fmt.Sprint(v, err), "managed-save image")
-	r.defineOn(r.a, XML("other", UUID(2)))
-	r.rejects(api.KindGuestAttach, api.AttachArgs{Guest: "other", Volume: "vg_san/vm1"}, "managed-save image")
+	r.DefineOn(r.A, XML("other", UUID(2)))
+	r.Rejects(api.KindGuestAttach, api.AttachArgs{Guest: "other", Volume: "vg_san/vm1"}, "managed-save image")
 
-	r.submitted(r.b, api.KindBackupCreate, backup)
-	r.submitted(r.b, api.KindVolumeSnapshot, snapshotArgs)
-	r.resumeVM1(r.a)
+	r.Submitted(r.B, api.KindBackupCreate, backup)
+	r.Submitted(r.B, api.KindVolumeSnapshot, SnapshotArgs)
+	resumeVM1(r, r.A)
 }
 
 func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
 	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
-		r := newRig(t)
+		r := NewRig(t)
 		if registered {
-			r.completes(api.KindGuestRegister, vm1Args)
-			r.sync()
+			r.Completes(api.KindGuestRegister, VM1Args)
+			r.Sync()
 		}
-		r.volume("vg_san", "data", rigSize)
-		r.startOn(r.b)
-		r.b.StopDaemon()
+		r.AddVolume("vg_san", "data", RigSize)
+		r.StartOn(r.B)
+		r.B.StopDaemon()
 		for _, c := range []struct {
 			kind string
 			args any
@@ -228,13 +228,13 @@ func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
 			{api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Memory: 128 << 20}},
 			{api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data"}},
 			{api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda"}},
-			{api.KindSnapshotCreate, ofVM1("one")},
+			{api.KindSnapshotCreate, SnapshotOfVM1("one")},
 			{api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: t.TempDir()}},
-			{api.KindGuestDelete, deleteVM1},
+			{api.KindGuestDelete, DeleteVM1},
 			{api.KindGuestDelete, api.GuestDeleteArgs{Guest: "only-there"}},
 			{api.KindGuestMigrate, api.MigrateArgs{Guest: "only-there", To: "kvm-a"}},
 		} {
-			_, err := r.submit(r.a, c.kind, c.args)
+			_, err := r.SubmitAsCLI(r.A, c.kind, c.args)
 			assert.Equal(t, api.KindUnknown, api.KindOf(err), "%s %+v: %v", c.kind, c.args, err)
 			assert.ErrorContains(t, err, "kvm-b", c.kind)
 		}
@@ -243,9 +243,9 @@ func TestGuestOnAnUnreachableHostIsNeitherHereNorStopped(t *testing.T) {
 
 func TestFreeLeaseProvesAGuestStopped(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.b.StopDaemon()
-	g, err := r.lookupOn(r.a).Resolve(ctx, "vm1")
+	r := NewRig(t)
+	r.B.StopDaemon()
+	g, err := lookupOn(r, r.A).Resolve(ctx, "vm1")
 	require.NoError(t, err)
 	require.NoError(t, g.CheckLocated())
 	require.NoError(t, g.CheckHere())

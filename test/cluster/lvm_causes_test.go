@@ -19,8 +19,8 @@ func TestLVMFlagsAndSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := New(t, "kvm-a")
 			a := c.Hosts["kvm-a"]
-			lvs(t, c, "vm1")
-			define(t, a, "vm1", 1, Disk{Path: "vm1"})
+			AddVolumes(t, c, "vm1")
+			Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 			_, err := a.RunContext(ctx, "lvchange", tt.flag, "vg_san/vm1")
 			require.NoError(t, err)
 			require.NoError(t, a.LVM.Set("volume_list", tt.list))
@@ -28,11 +28,11 @@ func TestLVMFlagsAndSettings(t *testing.T) {
 			err = a.Virt.Start(ctx, "vm1")
 			if tt.refusal == "" {
 				require.NoError(t, err)
-				ends(t, a, "ex")
+				AwaitMode(t, a, "ex")
 				return
 			}
 			assert.ErrorContains(t, err, tt.refusal)
-			ends(t, a, "un")
+			AwaitMode(t, a, "un")
 		})
 	}
 }

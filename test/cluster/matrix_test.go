@@ -41,9 +41,9 @@ func diskXML(lv, format, inner string) string {
 
 func properties() []property {
 	const (
-		secret = "<encryption format='luks'><secret type='passphrase' uuid='" + diskSecret + "'/></encryption>"
+		secret = "<encryption format='luks'><secret type='passphrase' uuid='" + DiskSecret + "'/></encryption>"
 		luks   = "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1"
-		rebase = "rebase -u -F raw -b /dev/vg_san/base --object " + keyObject + " --image-opts driver=qcow2,file.filename=IMAGE"
+		rebase = "rebase -u -F raw -b /dev/vg_san/base --object " + KeyObject + " --image-opts driver=qcow2,file.filename=IMAGE"
 	)
 	qcow2, top := diskXML("vm1", "qcow2", ""), diskXML("top", "qcow2", "")
 	return []property{
@@ -75,17 +75,17 @@ const (
 func (p property) build(t *testing.T) (image, overlay []byte) {
 	path := filepath.Join(t.TempDir(), "image")
 	img := func(args string) {
-		qemuTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(args, "IMAGE", path))...)
+		QEMUTool(t, strings.Fields("qemu-img "+strings.ReplaceAll(args, "IMAGE", path))...)
 	}
 	read := func() []byte {
-		require.NoError(t, os.Truncate(path, rigSize))
+		require.NoError(t, os.Truncate(path, RigSize))
 		data, err := os.ReadFile(path)
 		require.NoError(t, err)
 		return data
 	}
-	img(fmt.Sprintf("create --object %s -f %s -o %s IMAGE %d", keyObject, p.driver, cmp.Or(p.create, "preallocation=off"), matrixSize))
-	opts, _ := (&realImages{r: &rig{t: t}}).open(path, p.driver)
-	qemuTool(t, "qemu-io", "--object", keyObject, "--image-opts", opts, "-c", fmt.Sprintf("write -P %d 1M 1M", guestByte))
+	img(fmt.Sprintf("create --object %s -f %s -o %s IMAGE %d", KeyObject, p.driver, cmp.Or(p.create, "preallocation=off"), matrixSize))
+	opts, _ := (&RealImages{Rig: &Rig{T: t}}).Open(path, p.driver)
+	QEMUTool(t, "qemu-io", "--object", KeyObject, "--image-opts", opts, "-c", fmt.Sprintf("write -P %d 1M 1M", guestByte))
 	if p.after != "" {
 		img(p.after)
 	}
@@ -103,7 +103,7 @@ func (p property) build(t *testing.T) (image, overlay []byte) {
 
 // cell is one command applied to one property.
 type cell struct {
-	*rig
+	*Rig
 	property
 	image []byte
 }
@@ -113,41 +113,41 @@ func guestXML(name string, n int, os, devices string) []byte {
 }
 
 func newCell(t *testing.T, p property, image, overlay []byte) cell {
-	r := newRig(t)
-	r.images = &realImages{r: r, driver: p.driver}
-	r.volume("vg_san", "base", matrixSize)
-	r.volume("vg_san", "top", rigSize)
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r, Driver: p.driver}
+	r.AddVolume("vg_san", "base", matrixSize)
+	r.AddVolume("vg_san", "top", RigSize)
 	for name, data := range map[string][]byte{"vm1": image, "top": overlay, "base": bytes.Repeat([]byte{baseByte}, 1<<20)} {
-		require.NoError(t, os.WriteFile(r.data("vg_san/"+name), data, 0o600))
+		require.NoError(t, os.WriteFile(r.Data("vg_san/"+name), data, 0o600))
 	}
-	for _, h := range r.c.Hosts {
-		r.putFile(h, "/usr/bin/swtpm", "")
-		r.putFile(h, "/secrets/"+diskSecret, diskPassphrase)
+	for _, h := range r.Cluster.Hosts {
+		r.PutFile(h, "/usr/bin/swtpm", "")
+		r.PutFile(h, "/secrets/"+DiskSecret, DiskPassphrase)
 		_, err := h.Virt.Define(ctx, guestXML("vm1", 1, p.os, p.devices))
 		require.NoError(t, err)
 	}
-	define(t, r.a, "other", 2, Disk{Path: "base"})
+	Define(t, r.A, "other", 2, Disk{Path: "base"})
 	return cell{r, p, image}
 }
 
 // holds checks that an image has the guest's data and, unless edit changes them, all properties of the original.
-func (c cell) holds(path, driver string, edit func(*imageInfo)) {
-	original := filepath.Join(c.t.TempDir(), "original")
-	require.NoError(c.t, os.WriteFile(original, c.image, 0o600))
-	_, want := c.images.open(original, c.driver)
-	opts, got := c.images.open(path, driver)
-	argv := []string{"qemu-io", "-r", "--object", keyObject, "--image-opts", opts, "-c", fmt.Sprintf("read -P %d 1M 512k", guestByte)}
+func (c cell) holds(path, driver string, edit func(*ImageInfo)) {
+	original := filepath.Join(c.T.TempDir(), "original")
+	require.NoError(c.T, os.WriteFile(original, c.image, 0o600))
+	_, want := c.Images.Open(original, c.driver)
+	opts, got := c.Images.Open(path, driver)
+	argv := []string{"qemu-io", "-r", "--object", KeyObject, "--image-opts", opts, "-c", fmt.Sprintf("read -P %d 1M 512k", guestByte)}
 	if want.Backing != "" {
 		argv = append(argv, "-c", fmt.Sprintf("read -P %d 0 1M", baseByte))
 	}
-	qemuTool(c.t, argv...)
+	QEMUTool(c.T, argv...)
 	if edit != nil {
 		edit(&want)
 	}
-	assert.Equal(c.t, want, got)
-	data, err := os.ReadFile(c.images.file(path))
-	require.NoError(c.t, err)
-	assert.Equal(c.t, !want.Encrypted, bytes.Contains(data, bytes.Repeat([]byte{guestByte}, 64)), "clear text")
+	assert.Equal(c.T, want, got)
+	data, err := os.ReadFile(c.Images.File(path))
+	require.NoError(c.T, err)
+	assert.Equal(c.T, !want.Encrypted, bytes.Contains(data, bytes.Repeat([]byte{guestByte}, 64)), "clear text")
 }
 
 func (c cell) unchanged() {
@@ -155,17 +155,17 @@ func (c cell) unchanged() {
 	if c.driver == "raw" {
 		from = 4096 // the fake guest writes there
 	}
-	assert.True(c.t, bytes.Equal(c.image[from:], c.content("vg_san/vm1")[from:]), "the volume has changed")
+	assert.True(c.T, bytes.Equal(c.image[from:], c.Content("vg_san/vm1")[from:]), "the volume has changed")
 }
 
 func (c cell) resized(size int64) {
 	if c.driver != "qcow2" {
-		size = int64(len(c.content("vg_san/vm1")))
-		assert.NotEqual(c.t, int64(rigSize), size)
+		size = int64(len(c.Content("vg_san/vm1")))
+		assert.NotEqual(c.T, int64(RigSize), size)
 	}
-	c.holds("/dev/vg_san/vm1", c.driver, func(i *imageInfo) {
+	c.holds("/dev/vg_san/vm1", c.driver, func(i *ImageInfo) {
 		if c.driver == "luks" {
-			size -= rigSize - i.Size
+			size -= RigSize - i.Size
 		}
 		i.Size = size
 	})
@@ -173,11 +173,11 @@ func (c cell) resized(size int64) {
 
 func (c cell) movedEverywhere() {
 	c.holds("/dev/vg_two/vm1", c.driver, nil)
-	_ = c.a.Virt.Destroy(ctx, "vm1") // if it runs
-	for _, h := range []*Host{c.b, c.a} {
-		require.NoError(c.t, h.Virt.Start(ctx, "vm1"))
-		assert.Equal(c.t, "ex", c.state(h, "vg_two/vm1"))
-		require.NoError(c.t, h.Virt.Destroy(ctx, "vm1"))
+	_ = c.A.Virt.Destroy(ctx, "vm1") // if it runs
+	for _, h := range []*Host{c.B, c.A} {
+		require.NoError(c.T, h.Virt.Start(ctx, "vm1"))
+		assert.Equal(c.T, "ex", c.State(h, "vg_two/vm1"))
+		require.NoError(c.T, h.Virt.Destroy(ctx, "vm1"))
 	}
 }
 
@@ -190,13 +190,13 @@ func (c cell) otherFormat() string {
 
 // attachedTo checks the format and the secret of a guest's last disk.
 func (c cell) attachedTo(guest string) {
-	doc, err := os.ReadFile(filepath.Join(c.a.dir, "etc/libvirt/qemu", guest+".xml"))
-	require.NoError(c.t, err)
+	doc, err := os.ReadFile(filepath.Join(c.A.Dir, "etc/libvirt/qemu", guest+".xml"))
+	require.NoError(c.T, err)
 	d, err := domain.Parse(doc)
-	require.NoError(c.t, err)
+	require.NoError(c.T, err)
 	source := d.Disks[len(d.Disks)-1].Source
-	assert.Equal(c.t, strings.Replace(c.driver, "luks", "raw", 1), source.Format)
-	assert.Equal(c.t, strings.Contains(c.devices, diskSecret), source.Encryption != nil && source.Encryption.Secrets[0].UUID == diskSecret)
+	assert.Equal(c.T, strings.Replace(c.driver, "luks", "raw", 1), source.Format)
+	assert.Equal(c.T, strings.Contains(c.devices, DiskSecret), source.Encryption != nil && source.Encryption.Secrets[0].UUID == DiskSecret)
 	c.unchanged()
 }
 
@@ -212,55 +212,55 @@ func (c cell) operations() map[string]operation {
 	const vm1 = "vg_san/vm1"
 	attach := api.AttachArgs{Guest: "other", Volume: vm1, Config: true}
 	grow, grown := api.ResizeArgs{Volume: vm1, Size: 16 << 20}, func() { c.resized(16 << 20) }
-	file := filepath.Join(c.t.TempDir(), "snapshot")
-	onB := func() { assert.Equal(c.t, "off", c.state(c.a, vm1)); c.unchanged() }
-	flatten, flat := api.FlattenArgs{Volume: vm1}, func() { c.holds("/dev/"+vm1, c.driver, func(i *imageInfo) { i.Backing = "" }) }
+	file := filepath.Join(c.T.TempDir(), "snapshot")
+	onB := func() { assert.Equal(c.T, "off", c.State(c.A, vm1)); c.unchanged() }
+	flatten, flat := api.FlattenArgs{Volume: vm1}, func() { c.holds("/dev/"+vm1, c.driver, func(i *ImageInfo) { i.Backing = "" }) }
 	return map[string]operation{
 		"Flatten":      {api.KindVolumeFlatten, flatten, nil, flat},
-		"Flatten live": {api.KindVolumeFlatten, flatten, c.startVM1, flat},
+		"Flatten live": {api.KindVolumeFlatten, flatten, c.StartVM1, flat},
 		"Overlay": {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/clone", Backing: vm1}, func() {
-			_, err := c.a.Run("lvchange", "--addtag", model.TagShared, vm1)
-			require.NoError(c.t, err)
+			_, err := c.A.Run("lvchange", "--addtag", model.TagShared, vm1)
+			require.NoError(c.T, err)
 		}, func() {
-			assert.Contains(c.t, string(qemuTool(c.t, "qemu-img", "info", c.data("vg_two/clone"))), "backing file format: "+c.driver)
+			assert.Contains(c.T, string(QEMUTool(c.T, "qemu-img", "info", c.Data("vg_two/clone"))), "backing file format: "+c.driver)
 			c.unchanged()
 		}},
 		"Grow":      {api.KindVolumeResize, grow, nil, grown},
-		"Grow live": {api.KindVolumeResize, grow, c.startVM1, grown},
+		"Grow live": {api.KindVolumeResize, grow, c.StartVM1, grown},
 		"Shrink":    {api.KindVolumeResize, api.ResizeArgs{Volume: vm1, Size: 2 << 20, Shrink: true}, nil, func() { c.resized(2 << 20) }},
-		"Copy":      {api.KindVolumeCopy, copyArgs, nil, func() { c.holds("/dev/vg_two/copy", c.driver, nil) }},
+		"Copy":      {api.KindVolumeCopy, CopyArgs, nil, func() { c.holds("/dev/vg_two/copy", c.driver, nil) }},
 		"Convert": {api.KindVolumeCopy, api.CopyArgs{Source: vm1, Destination: "vg_two/copy", ToFormat: c.otherFormat()}, nil, func() {
-			c.holds("/dev/vg_two/copy", c.otherFormat(), func(i *imageInfo) { i.ClusterSize = map[string]int{"qcow2": 64 << 10}[c.otherFormat()] })
+			c.holds("/dev/vg_two/copy", c.otherFormat(), func(i *ImageInfo) { i.ClusterSize = map[string]int{"qcow2": 64 << 10}[c.otherFormat()] })
 		}},
-		"Move":      {api.KindVolumeMove, moveArgs, nil, c.movedEverywhere},
-		"Move live": {api.KindVolumeMove, moveArgs, c.startVM1, c.movedEverywhere},
+		"Move":      {api.KindVolumeMove, MoveArgs, nil, c.movedEverywhere},
+		"Move live": {api.KindVolumeMove, MoveArgs, c.StartVM1, c.movedEverywhere},
 		"Volume snapshot": {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: vm1, To: file}, nil, func() {
-			c.holds(file, c.driver, func(i *imageInfo) {
+			c.holds(file, c.driver, func(i *ImageInfo) {
 				if !i.Encrypted {
 					i.Backing = ""
 				}
 			})
 		}},
-		"Volume snapshot live": {api.KindVolumeSnapshot, snapshotArgs, c.startVM1, func() {
-			c.holds("/dev/vg_two/snap", c.driver, func(i *imageInfo) { i.Backing, i.Snapshots, i.Specific.Data.Bitmaps = "", nil, nil })
+		"Volume snapshot live": {api.KindVolumeSnapshot, SnapshotArgs, c.StartVM1, func() {
+			c.holds("/dev/vg_two/snap", c.driver, func(i *ImageInfo) { i.Backing, i.Snapshots, i.Specific.Data.Bitmaps = "", nil, nil })
 			c.unchanged()
 		}},
 		"Attach": {api.KindGuestAttach, attach, nil, func() { c.attachedTo("other") }},
-		"Detach": {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: vm1}, func() { undefine(c.t, c.b) }, func() {
-			if w, err := c.ask(c.a, api.KindGuestAttach, attach); err != nil {
-				require.ErrorContains(c.t, err, "external data file")
-			} else if assert.Equal(c.t, command.Done, w.end().Outcome) {
+		"Detach": {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: vm1}, func() { Undefine(c.T, c.B) }, func() {
+			if w, err := c.Ask(c.A, api.KindGuestAttach, attach); err != nil {
+				require.ErrorContains(c.T, err, "external data file")
+			} else if assert.Equal(c.T, command.Done, w.End().Outcome) {
 				c.attachedTo("other")
 			}
 		}},
 		"Erase": {api.KindVolumeErase, api.EraseArgs{Volume: vm1}, nil, func() {
-			assert.True(c.t, bytes.Equal(make([]byte, rigSize), c.content(vm1)))
-			assert.Equal(c.t, byte(baseByte), c.content("vg_san/base")[0])
+			assert.True(c.T, bytes.Equal(make([]byte, RigSize), c.Content(vm1)))
+			assert.Equal(c.T, byte(baseByte), c.Content("vg_san/base")[0])
 		}},
-		"Delete":       {api.KindVolumeDelete, api.DeleteArgs{Volume: vm1}, func() { undefine(c.t, c.a) }, nil},
-		"Migrate live": {api.KindGuestMigrate, migrateArgs, c.startVM1, onB},
-		"Migrate cold": {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, func() { undefine(c.t, c.b) }, func() {
-			require.NoError(c.t, c.b.Virt.Start(ctx, "vm1"))
+		"Delete":       {api.KindVolumeDelete, api.DeleteArgs{Volume: vm1}, func() { Undefine(c.T, c.A) }, nil},
+		"Migrate live": {api.KindGuestMigrate, MigrateArgs, c.StartVM1, onB},
+		"Migrate cold": {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, func() { Undefine(c.T, c.B) }, func() {
+			require.NoError(c.T, c.B.Virt.Start(ctx, "vm1"))
 			onB()
 		}},
 	}
@@ -270,26 +270,26 @@ func (c cell) run(op operation, refused bool) {
 	if op.before != nil {
 		op.before()
 	}
-	w, err := c.ask(c.a, op.kind, op.args)
+	w, err := c.Ask(c.A, op.kind, op.args)
 	if refused { // by the plan, which changes nothing
-		require.Error(c.t, err)
+		require.Error(c.T, err)
 		if op.kind != api.KindVolumeDelete {
-			assert.Regexp(c.t, c.refusal, err.Error())
+			assert.Regexp(c.T, c.refusal, err.Error())
 		} else {
-			require.ErrorContains(c.t, err, "guest vm1, which is defined on kvm-b")
+			require.ErrorContains(c.T, err, "guest vm1, which is defined on kvm-b")
 		}
 		c.unchanged()
 		return
 	}
-	require.NoError(c.t, err)
-	assert.NotContains(c.t, string(w.c.Plan), diskPassphrase)
-	w.tick = func(command.Status) { // if there is such a job
-		if c.completePull(c.a, "vm1", "vda") != nil {
-			_ = c.a.Virt.CatchUp(ctx, "vm1", "vda")
+	require.NoError(c.T, err)
+	assert.NotContains(c.T, string(w.Command.Plan), DiskPassphrase)
+	w.Tick = func(command.Status) { // if there is such a job
+		if c.CompletePull(c.A, "vm1", "vda") != nil {
+			_ = c.A.Virt.CatchUp(ctx, "vm1", "vda")
 		}
 	}
-	v := w.end()
-	require.Equal(c.t, command.Done, v.Outcome, v.Reason)
+	v := w.End()
+	require.Equal(c.T, command.Done, v.Outcome, v.Reason)
 	op.verify()
 }
 

@@ -16,16 +16,16 @@ import (
 	"virtlvm/test/san"
 )
 
-// devices reads a host's devices from the SAN's memory, because reading /sys takes a fifth of a simulation's time.
+// SANDevices reads a host's devices from the SAN's memory, because reading /sys takes a fifth of a simulation's time.
 // TestDevicesAreAsInSys compares the two.
-type devices struct {
+type SANDevices struct {
 	*lvm.LVM
-	host *san.Host
+	Host *san.Host
 }
 
 // Devices implements env.LVM.
-func (d devices) Devices() (map[string]lvm.Device, error) {
-	all, err := d.host.Devices()
+func (d SANDevices) Devices() (map[string]lvm.Device, error) {
+	all, err := d.Host.Devices()
 	byUUID := make(map[string]lvm.Device, len(all))
 	for _, k := range all {
 		byUUID[k.UUID] = lvm.Device(k)
@@ -42,7 +42,7 @@ type Memory struct {
 	holds    map[[3]string]model.Hold
 	running  map[int64]string // hook calls without a verdict
 	calls    []api.HookRecord // newest first
-	now      func() time.Time
+	Now      func() time.Time
 	fenced   map[string]model.Fenced
 	steps    []model.HandoffStep
 }
@@ -174,7 +174,7 @@ func (m *Memory) AddHookCall(_ context.Context, call api.HookCall) (id int64, er
 		m.last++
 		id = m.last
 		m.running[id] = call.Op + " " + call.Guest
-		r := api.HookRecord{ID: id, Guest: call.Guest, UUID: call.UUID, Op: call.Op, Extra: call.Extra, Received: m.now()}
+		r := api.HookRecord{ID: id, Guest: call.Guest, UUID: call.UUID, Op: call.Op, Extra: call.Extra, Received: m.Now()}
 		m.calls = slices.Insert(m.calls, 0, r)
 		return nil
 	})
@@ -213,7 +213,7 @@ func (m *Memory) InterruptHookCalls(context.Context) error {
 // Fenced lists the hosts that are declared fenced.
 func (m *Memory) Fenced(context.Context) (all []model.Fenced, err error) {
 	err = m.do(journal.HoldChange{}, func() error {
-		for _, host := range sortedKeys(m.fenced) {
+		for _, host := range SortedKeys(m.fenced) {
 			all = append(all, m.fenced[host])
 		}
 		return nil

@@ -24,13 +24,13 @@ import (
 // same of them: what they say of open commands and of holds, and what they refuse.
 func TestMemoryIsAsTheDatabase(t *testing.T) {
 	suite.Ordinary(t)
-	dir := scratch(t)
+	dir := Scratch(t)
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		runs++
 		db := journal.New(journal.Options{Path: filepath.Join(dir, fmt.Sprintf("%d.db", runs)), Now: time.Now})
 		defer func() { _ = db.Close() }()
-		both := []env.Journal{db, &Memory{now: time.Now}}
+		both := []env.Journal{db, &Memory{Now: time.Now}}
 		var commands, calls [2][]int64
 		same := func(what string, do func(i int, j env.Journal) error) {
 			var errs [2]error
@@ -148,7 +148,7 @@ func TestDevicesAreAsInSys(t *testing.T) {
 		t.Helper()
 		want, err := files.Devices()
 		require.NoError(t, err)
-		got, err := devices{LVM: files, host: a.LVM}.Devices()
+		got, err := SANDevices{LVM: files, Host: a.LVM}.Devices()
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 		seen[len(got)] = true

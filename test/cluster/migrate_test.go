@@ -28,9 +28,9 @@ func two(t *testing.T) (c *Cluster, a, b *Host) {
 	t.Helper()
 	c = New(t, "kvm-a", "kvm-b")
 	a, b = c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	return c, a, b
 }
@@ -59,9 +59,9 @@ func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
 	b.StartDaemon()
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepSwitched {
@@ -69,7 +69,7 @@ func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
 		}
 		return nil
 	}}))
-	assert.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, patience, 10*time.Millisecond)
+	assert.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, Patience, 10*time.Millisecond)
 }
 
 // refuse gives a migration an error at a step.
@@ -97,8 +97,8 @@ func TestMigrationThatFailsBeforeTheSwitchoverLeavesTheLockOnTheSource(t *testin
 			require.Error(t, err)
 			b.Engine().Kick()
 			a.Engine().Kick()
-			ends(t, b, "un")
-			ends(t, a, "ex")
+			AwaitMode(t, b, "un")
+			AwaitMode(t, a, "ex")
 		})
 	}
 }
@@ -109,13 +109,13 @@ func TestMigrationOfAVolumeThatCannotBeSharedIsRefused(t *testing.T) {
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "raid1"})
 	require.NoError(t, err)
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "virtlvm: cannot migrate vm1: kvm-a holds its volumes and did not share them: vg_san/vm1 is of type raid1, which LVM cannot share between two hosts")
-	ends(t, b, "un")
-	ends(t, a, "ex")
+	AwaitMode(t, b, "un")
+	AwaitMode(t, a, "ex")
 }
 
 // The daemon of either side dies at every step and comes back.
@@ -135,12 +135,12 @@ func TestMigrationWhileADaemonDiesAtEachStep(t *testing.T) {
 					return check(s)
 				}})
 				if err != nil { // refused, then: as if nothing had been asked
-					ends(t, b, "un")
-					ends(t, a, "ex")
+					AwaitMode(t, b, "un")
+					AwaitMode(t, a, "ex")
 					return
 				}
-				ends(t, a, "un")
-				ends(t, b, "ex")
+				AwaitMode(t, a, "un")
+				AwaitMode(t, b, "ex")
 			})
 		}
 	}
@@ -175,13 +175,13 @@ func TestMigrationWhoseRelayIsCutAtEachStep(t *testing.T) {
 				c.Advance(61 * time.Second)
 				b.Engine().Kick()
 				a.Engine().Kick()
-				ends(t, b, "un")
-				ends(t, a, "ex")
+				AwaitMode(t, b, "un")
+				AwaitMode(t, a, "ex")
 				return
 			}
 			require.NoError(t, err)
-			ends(t, a, "un")
-			ends(t, b, "ex")
+			AwaitMode(t, a, "un")
+			AwaitMode(t, b, "ex")
 		})
 	}
 }
@@ -203,9 +203,9 @@ func TestMigrationToAFailedDestinationIsEnded(t *testing.T) {
 		return nil
 	}})
 	require.ErrorIs(t, err, fakevirt.ErrAborted)
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 	assert.NotEmpty(t, aborts(t, a))
-	require.Eventually(t, func() bool { a.Engine().Kick(); return len(a.Engine().Status(ctx).Problems) == 0 }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { a.Engine().Kick(); return len(a.Engine().Status(ctx).Problems) == 0 }, Patience, 20*time.Millisecond)
 }
 
 // libvirt does not do what it is told.
@@ -216,14 +216,14 @@ func TestMigrationToAFailedDestinationIsReportedIfItDoesNotEnd(t *testing.T) {
 		if s != fakevirt.StepPerforming {
 			return nil
 		}
-		a.abortJob.Set(func(context.Context, string) error { return errors.New("libvirt does not answer") })
+		a.AbortJob.Set(func(context.Context, string) error { return errors.New("libvirt does not answer") })
 		b.PowerCut()
 		c.Advance(5 * time.Minute)
 		problem(t, a, "vm1: libvirt could not abort the migration (libvirt does not answer); run 'virsh domjobabort vm1' on kvm-a")
 		return fakevirt.ErrHostGone
 	}})
 	require.Error(t, err)
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 }
 
 // aborts are the migrations that a host has told its libvirt to end.
@@ -244,9 +244,9 @@ func TestSaveAndRestore(t *testing.T) {
 	suite.Ordinary(t)
 	_, a, b := two(t)
 	require.NoError(t, a.Virt.Save(ctx, "vm1"))
-	ends(t, a, "un")
+	AwaitMode(t, a, "un")
 	var ops []string
-	a.c.Spy.Set(func(_ string, call fakevirt.HookCall) { ops = append(ops, call.Op) })
+	a.Cluster.Spy.Set(func(_ string, call fakevirt.HookCall) { ops = append(ops, call.Op) })
 	require.NoError(t, a.Virt.Restore(ctx, "vm1"))
 	assert.Equal(t, []string{"restore", "prepare", "start", "started"}, ops)
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -262,9 +262,9 @@ func TestMigrationsInBothDirectionsAtOnce(t *testing.T) {
 	at := map[string][2]*Host{}
 	for i := range 10 {
 		name := fmt.Sprint("guest", i)
-		lvs(t, c, name)
-		define(t, a, name, i+1, Disk{Path: name})
-		define(t, b, name, i+1, Disk{Path: name})
+		AddVolumes(t, c, name)
+		Define(t, a, name, i+1, Disk{Path: name})
+		Define(t, b, name, i+1, Disk{Path: name})
 		at[name] = [][2]*Host{{a, b}, {b, a}}[i%2]
 		require.NoError(t, at[name][0].Virt.Start(ctx, name))
 	}
@@ -277,7 +277,7 @@ func TestMigrationsInBothDirectionsAtOnce(t *testing.T) {
 		}
 		all.Wait()
 		for name, h := range at {
-			require.Eventually(t, func() bool { return h[1].Mode(name) == "ex" && h[0].Mode(name) == "un" }, patience, 20*time.Millisecond, name)
+			require.Eventually(t, func() bool { return h[1].Mode(name) == "ex" && h[0].Mode(name) == "un" }, Patience, 20*time.Millisecond, name)
 			at[name] = [2]*Host{h[1], h[0]}
 		}
 	}
@@ -293,13 +293,13 @@ func TestMigrationWhoseClientDiesAtTheSwitchover(t *testing.T) {
 	require.Eventually(t, func() bool {
 		p := a.Engine().Status(ctx).Problems
 		return len(p) == 1 && assert.ObjectsAreEqual(isHere+isIsolated+destroyIt, p[0])
-	}, patience, 10*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
+	}, Patience, 10*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	assert.Equal(t, "sh", a.Mode("vm1"), "never two writers: neither has it alone")
 	assert.Equal(t, "sh", b.Mode("vm1"))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	ends(t, a, "un")
+	AwaitMode(t, a, "un")
 	b.Engine().Kick()
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 }
 
 // libvirt on the destination ends a guest whose migration was given up, which takes a while: its job has gone
@@ -328,7 +328,7 @@ func TestGivenUpAndNotGoneYet(t *testing.T) {
 	h, err := b.Engine().Handoff(ctx, "vm1")
 	require.NoError(t, err)
 	assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 }
 
 // libvirt on the destination could not kill the QEMU of a migration that was given up, and knows nothing of it any
@@ -359,7 +359,7 @@ func TestGivenUpAndCannotBeKilled(t *testing.T) {
 	h, err := b.Engine().Handoff(ctx, "vm1")
 	require.NoError(t, err)
 	assert.NotContains(t, fmt.Sprintf("%+v", h), "switched")
-	ends(t, a, "ex")
+	AwaitMode(t, a, "ex")
 }
 
 // Rule 7: a reader must not slip in while a writer is lent. A host that has just joined cannot
@@ -370,9 +370,9 @@ func TestReaderDuringAMigration(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := New(t, "kvm-a", "kvm-b", "kvm-c")
 			a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
-			lvs(t, c, "vm1")
-			define(t, a, "vm1", 1, Disk{Path: "vm1"})
-			define(t, other, "reader", 3, Disk{Path: "vm1", Extra: "<readonly/>"})
+			AddVolumes(t, c, "vm1")
+			Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+			Define(t, other, "reader", 3, Disk{Path: "vm1", Extra: "<readonly/>"})
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
 			require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 				if s == fakevirt.StepPerforming {
@@ -387,7 +387,7 @@ func TestReaderDuringAMigration(t *testing.T) {
 				}
 				return nil
 			}}))
-			ends(t, b, "ex")
+			AwaitMode(t, b, "ex")
 		})
 	}
 }
@@ -406,7 +406,7 @@ func TestGuestEndsWhileItIsLent(t *testing.T) {
 // guestEndsAt ends the guest at the place with a number, if there is one.
 func guestEndsAt(t *testing.T, n int) bool {
 	c, a, b := two(t)
-	settled(t, a)
+	AwaitSettled(t, a)
 	var met atomic.Int32
 	var lent atomic.Bool
 	ended := make(chan error, 1)
@@ -436,8 +436,8 @@ func guestEndsAt(t *testing.T, n int) bool {
 	}
 	require.Error(t, err)
 	require.NoError(t, <-ended)
-	ends(t, a, "un")
-	ends(t, b, "un")
+	AwaitMode(t, a, "un")
+	AwaitMode(t, b, "un")
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	return true
 }
@@ -459,7 +459,7 @@ func TestLendRefusesWithoutAMigration(t *testing.T) {
 func TestGuestRunsTwice(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c, a, b := twoWithoutGate(t)
-	a.report.Store(true)
+	a.ReportLeftover.Store(true)
 	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepSwitched, fakevirt.ErrReplyLost)})
 	require.Error(t, err)
 	alarm := func(h *Host, other string) bool {
@@ -503,8 +503,8 @@ func TestGuestRunsTwice(t *testing.T) {
 	c.Advance(time.Hour)
 
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	ends(t, b, "un")
-	ends(t, a, "ex")
+	AwaitMode(t, b, "un")
+	AwaitMode(t, a, "ex")
 	for _, h := range []*Host{a, b} {
 		require.Eventually(t, func() bool {
 			h.Engine().Kick()
@@ -525,15 +525,15 @@ func TestMigrateToWhereTheLeaseIsNotSeen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, a, b := two(t)
 			unseen.Host, unseen.Tool, unseen.Match = "kvm-b", "sanlock", "dump"
-			id := fault(t, c, unseen)
+			id := AddFault(t, c, unseen)
 			require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 				if s == fakevirt.StepPerforming { // `migrate` has taken the lock
 					return c.SAN.ClearFaults(id)
 				}
 				return nil
 			}}))
-			ends(t, a, "un")
-			ends(t, b, "ex")
+			AwaitMode(t, a, "un")
+			AwaitMode(t, b, "ex")
 		})
 	}
 }

@@ -19,15 +19,15 @@ import (
 )
 
 // monitored runs the sources about guests on all hosts, and returns their alarms.
-func (r *rig) monitored() (all []api.Alarm) {
-	for _, h := range r.c.Hosts {
-		r.setMemory(h, 4096)
-		r.putFile(h, "/usr/bin/swtpm", "")
+func monitored(r *Rig) (all []api.Alarm) {
+	for _, h := range r.Cluster.Hosts {
+		r.SetMemory(h, 4096)
+		r.PutFile(h, "/usr/bin/swtpm", "")
 	}
-	for _, name := range sortedKeys(r.c.Hosts) {
-		if h := r.c.Hosts[name]; h.Daemon() != nil {
+	for _, name := range SortedKeys(r.Cluster.Hosts) {
+		if h := r.Cluster.Hosts[name]; h.Daemon() != nil {
 			guests := h.Node().GuestMonitor()
-			guests.Deps = r.deps(h.Daemon(), &killer{})
+			guests.Deps = r.Deps(h.Daemon(), &Killer{})
 			h.Node().Monitor.Pass(ctx, guests.Sources()...)
 			alarms, _ := h.Node().Monitor.Alarms()
 			all = append(all, alarms...)
@@ -36,69 +36,69 @@ func (r *rig) monitored() (all []api.Alarm) {
 	return alarm.MergeByKey(all)
 }
 
-// alarmed waits until the monitors report one alarm with a cause, or none if that is empty.
-func (r *rig) alarmed(cause string) (a api.Alarm) {
-	r.t.Helper()
-	for end := time.Now().Add(patience); ; r.supervise(time.Second) {
-		all := r.monitored()
+// awaitAlarm waits until the monitors report one alarm with a cause, or none if that is empty.
+func awaitAlarm(r *Rig, cause string) (a api.Alarm) {
+	r.T.Helper()
+	for end := time.Now().Add(Patience); ; r.Supervise(time.Second) {
+		all := monitored(r)
 		if cause == "" && len(all) == 0 {
 			return a
-		} else if len(all) == 1 && slices.Contains(sortedKeys(all[0].Causes), cause) {
+		} else if len(all) == 1 && slices.Contains(SortedKeys(all[0].Causes), cause) {
 			return all[0]
 		}
-		require.True(r.t, time.Now().Before(end), "expected %q, found %v", cause, all)
+		require.True(r.T, time.Now().Before(end), "expected %q, found %v", cause, all)
 	}
 }
 
 func TestAGuestThatIsDownRaisesAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
-	rigs := map[string]func(*testing.T) *rig{
-		"unregistered": func(t *testing.T) *rig { return newRig(t) },
-		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
+	rigs := map[string]func(*testing.T) *Rig{
+		"unregistered": func(t *testing.T) *Rig { return NewRig(t) },
+		"registered":   func(t *testing.T) *Rig { r, _ := NewRegistered(t); return r },
 	}
 	for name, newRig := range rigs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
-			require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-			assert.Empty(t, r.monitored(), "a deliberate stop")
+			require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
+			require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+			assert.Empty(t, monitored(r), "a deliberate stop")
 
-			require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
-			require.NoError(t, r.a.Virt.Crash(ctx, "vm1"))
-			assert.Equal(t, "guest/vm1", r.alarmed("down").Key)
-			r.succeedsOn(r.b, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
-			r.alarmed("")
+			require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
+			require.NoError(t, r.A.Virt.Crash(ctx, "vm1"))
+			assert.Equal(t, "guest/vm1", awaitAlarm(r, "down").Key)
+			r.SucceedsOn(r.B, api.KindGuestStop, api.StopArgs{Guest: "vm1"})
+			awaitAlarm(r, "")
 
-			require.NoError(t, r.a.Virt.Start(ctx, "vm1"))
-			r.a.PowerCut()
-			r.a.Boot()
-			assert.Contains(t, r.alarmed("down").Detail, "failed")
-			r.until("the start on kvm-b", func() bool { return r.b.Virt.Start(ctx, "vm1") == nil })
-			r.alarmed("")
+			require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
+			r.A.PowerCut()
+			r.A.Boot()
+			assert.Contains(t, awaitAlarm(r, "down").Detail, "failed")
+			r.Until("the start on kvm-b", func() bool { return r.B.Virt.Start(ctx, "vm1") == nil })
+			awaitAlarm(r, "")
 
-			require.NoError(t, r.b.Virt.Panic(ctx, "vm1"))
-			r.alarmed("panicked")
+			require.NoError(t, r.B.Virt.Panic(ctx, "vm1"))
+			awaitAlarm(r, "panicked")
 		})
 	}
 }
 
 func TestAProtectedGuestWithoutASecondHostRaisesAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
-	assert.Equal(t, []string{"vm1"}, r.alarmed("no-takeover").Causes["no-takeover"])
-	r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{}})
-	r.alarmed("")
+	r, _ := NewWithHA(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
+	assert.Equal(t, []string{"vm1"}, awaitAlarm(r, "no-takeover").Causes["no-takeover"])
+	r.SucceedsOn(r.A, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{}})
+	awaitAlarm(r, "")
 }
 
 func TestADefinitionThatCannotStartRaisesAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	broken := XML("vm1", UUID(1), Disk{Path: "missing"})
-	r.defineOn(r.a, broken)
-	assert.Empty(t, r.monitored(), "kvm-b can start it")
-	r.defineOn(r.b, broken)
-	assert.Contains(t, r.alarmed("cannot-start").Detail, "vg_san/missing")
+	r.DefineOn(r.A, broken)
+	assert.Empty(t, monitored(r), "kvm-b can start it")
+	r.DefineOn(r.B, broken)
+	assert.Contains(t, awaitAlarm(r, "cannot-start").Detail, "vg_san/missing")
 }
 
 // overtaken is an engine that runs change while it evaluates a definition, and then rejects that.
@@ -115,27 +115,27 @@ func (e overtaken) StartNeeds(ctx context.Context, dom *domain.Domain) ([]model.
 
 func TestADefinitionThatChangesDuringTheCheckRaisesNoAlarm(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	assert.Empty(t, r.monitored())
+	r := NewRig(t)
+	assert.Empty(t, monitored(r))
 	alarms := func(change func()) []api.Alarm {
-		guests := r.a.Node().GuestMonitor()
-		guests.Deps = r.deps(r.a.Daemon(), &killer{})
+		guests := r.A.Node().GuestMonitor()
+		guests.Deps = r.Deps(r.A.Daemon(), &Killer{})
 		guests.Engine = overtaken{guests.Engine, change}
-		r.a.Node().Monitor.Pass(ctx, guests.Sources()...)
-		all, _ := r.a.Node().Monitor.Alarms()
+		r.A.Node().Monitor.Pass(ctx, guests.Sources()...)
+		all, _ := r.A.Node().Monitor.Alarms()
 		return all
 	}
 	assert.Len(t, alarms(func() {}), 1)
-	assert.Empty(t, alarms(func() { r.defineOn(r.a, XML("vm1", UUID(1), Disk{Path: "successor"})) }))
+	assert.Empty(t, alarms(func() { r.DefineOn(r.A, XML("vm1", UUID(1), Disk{Path: "successor"})) }))
 }
 
 func TestClocksThatDifferRaiseAnAlarm(t *testing.T) {
 	suite.Sweep(t)
-	withFleet(t, func(t *testing.T, f *fleet) {
+	WithFleet(t, func(t *testing.T, f *Fleet) {
 		differing := func(skew time.Duration) (hosts []string) {
-			f.hosts[1].Skew.Set(skew)
+			f.Hosts[1].Skew.Set(skew)
 			time.Sleep(time.Minute)
-			found, _ := f.a.Node().Monitored()
+			found, _ := f.A.Node().Monitored()
 			for _, a := range found {
 				hosts = append(hosts, a.Causes[alarm.Clocks.Cause]...)
 			}

@@ -50,13 +50,13 @@ func (fixedChecker) Fix(context.Context, string, string) (api.Command, error) {
 	return api.Command{}, api.NewError(api.KindNotFound, "nothing to repair")
 }
 
-func newSpecServer(t *testing.T, r *rig) *specServer {
-	spec, err := strictSpec()
+func newSpecServer(t *testing.T, r *Rig) *specServer {
+	spec, err := StrictSpec()
 	require.NoError(t, err)
-	m := r.manage()
-	t.Cleanup(m.stop)
-	r.newScheduler(r.a)
-	o := r.a.Node().ServerOptions()
+	m := r.Manage()
+	t.Cleanup(m.End)
+	r.NewScheduler(r.A)
+	o := r.A.Node().ServerOptions()
 	o.Checker, o.Metrics = fixedChecker{}, func(context.Context, io.Writer) error { return nil }
 	srv := server.New(o).HTTP(true)
 	s, mux := &specServer{t: t, spec: spec, socket: filepath.Join(t.TempDir(), "s")}, http.NewServeMux()

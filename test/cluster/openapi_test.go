@@ -27,7 +27,7 @@ func (s *specServer) run(kind string, args any) string {
 	path := fmt.Sprintf("/v1/commands/%d", c.ID)
 	require.NoError(s.t, json.Unmarshal(s.call(200, path+"?wait=60&fresh=true", nil), &c))
 	require.Empty(s.t, c.Error, kind)
-	checkSchemas(s.t, args, c)
+	CheckSchemas(s.t, args, c)
 	return path
 }
 
@@ -47,37 +47,37 @@ func (s *specServer) query() {
 
 func TestOpenAPIConformance(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.images = &realImages{r: r}
+	r := NewRig(t)
+	r.Images = &RealImages{Rig: r}
 	s := newSpecServer(t, r)
 	s.useSelftest()
 	s.query()
 
-	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/a", Size: rigSize})
+	ended := s.run(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/a", Size: RigSize})
 	s.run(api.KindVolumeCopy, api.CopyArgs{Source: "vg_two/a", Destination: "vg_san/c"})
-	r.runOnce(r.a) // the other host runs no commands
+	r.RunOnce(r.A) // the other host runs no commands
 	s.useBackups(r)
-	s.run(api.KindSnapshotCreate, ofVM1("one"))
+	s.run(api.KindSnapshotCreate, SnapshotOfVM1("one"))
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
-	s.run(api.KindSnapshotDelete, ofVM1("one"))
+	s.run(api.KindSnapshotDelete, SnapshotOfVM1("one"))
 	s.call(200, api.RouteGuestAddresses+"?guest=vm1", nil)
-	r.images = nil
-	r.startVM1()
+	r.Images = nil
+	r.StartVM1()
 	s.query()
 	s.call(404, "/v1/handoff?guest=vm1", nil)
-	s.run(api.KindGuestMigrate, migrateArgs)
+	s.run(api.KindGuestMigrate, MigrateArgs)
 	s.call(200, "/v1/handoff?guest=vm1", nil)
 	assert.Contains(t, string(s.call(200, "/v1/audit?limit=1000&since=2000-01-01T00:00:00Z", nil)), `"command":"guest.migrate"`)
 
-	r.volume("vg_san", "brief", rigSize)
-	define(t, r.a, "brief", 40, Disk{Path: "brief"})
+	r.AddVolume("vg_san", "brief", RigSize)
+	Define(t, r.A, "brief", 40, Disk{Path: "brief"})
 	s.run(api.KindGuestRegister, api.RegisterArgs{Guest: "brief"})
 	s.run(api.KindHAEnable, api.HAArgs{Guest: "brief", Priority: new(1), Hosts: &[]string{"kvm-a"}})
 	s.run(api.KindHASet, api.HASetArgs{NetworkFailover: new(false)})
 	s.call(200, api.RouteHA, nil)
 	s.call(200, api.RouteGuestSettings+"?guest=brief", nil)
 	s.call(400, api.RouteGuestConsole, api.ConsoleRequest{Guest: "brief"}) // without the upgrade
-	r.addDeadHost()
+	r.AddDeadHost()
 	s.run(api.KindHostRemove, api.HostRemoveArgs{Host: "kvm-x"})
 
 	s.call(200, api.RouteActivate, api.VolumeRequest{Volume: "vg_san/c", Mode: "sh"})
@@ -95,7 +95,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, api.RouteUnsilence, api.UnsilenceRequest{Key: "host/kvm-a"})
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-b", Seconds: 3600})
 	s.call(200, api.RouteNotifySet, api.NotifySetRequest{Name: "ops", Mail: &api.MailSettings{Server: "localhost", From: "a@localhost", To: []string{"b@localhost"}}})
-	s.call(200, api.RouteNotifySet, hookTarget)
+	s.call(200, api.RouteNotifySet, WebhookTarget)
 	s.call(200, api.RouteBackupRemotesSet, api.BackupRemotesRequest{Config: "[far]\ntype = local\n"})
 	s.call(200, api.RouteBackupRemotes, nil)
 	s.call(200, api.RouteNotifyTest, api.NotifyNameRequest{Name: "ops"})
@@ -105,7 +105,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(400, ended+"/resolve", api.ResolveRequest{As: "failed", Why: "test"})
 	s.call(200, "/v1/events?follow=true&after=0&limit=3", nil)
 	s.query()
-	r.b.StopDaemon()
+	r.B.StopDaemon()
 	s.query()
 	s.call(200, "/v1/handoff?guest=vm1", nil)
 
@@ -132,21 +132,21 @@ func TestGeneratedClient(t *testing.T) {
 	client := filepath.Join(dir, "client.go")
 	goCommand("tool", "-modfile=tools/openapi/go.mod", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", client, "docs/openapi.yaml")
 
-	r := newRig(t)
+	r := NewRig(t)
 	out := goCommand("run", filepath.Join(dir, "main.go"), client, newSpecServer(t, r).socket)
 	assert.Equal(t, "created vg_san/generated\nresized 12\nresized 12\nsize 12\ndeleted true\n", out)
-	assert.False(t, r.exists("vg_san/generated"))
+	assert.False(t, r.Exists("vg_san/generated"))
 }
 
-func (s *specServer) useBackups(r *rig) {
-	var b backupCommands
-	images := r.images
-	b.prepare(r)
-	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.read.Dir, Daily: new(7)})
+func (s *specServer) useBackups(r *Rig) {
+	var b BackupCommands
+	images := r.Images
+	b.Prepare(r)
+	s.run(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: b.Read.Dir, Daily: new(7)})
 	s.query()
-	s.run(api.KindBackupPolicyDelete, deleteNightly)
-	r.images = images
-	define(r.t, r.a, "vm1", 1, Disk{Path: "vm1"})
+	s.run(api.KindBackupPolicyDelete, DeleteNightly)
+	r.Images = images
+	Define(r.T, r.A, "vm1", 1, Disk{Path: "vm1"})
 }
 
 // useSelftest fails in its first step, because no command accepts a file in the rig's directories.

@@ -20,8 +20,8 @@ func TestPeerProtocolIsKept(t *testing.T) {
 	suite.Ordinary(t)
 	features := api.Features()
 	releases := []api.Version{
-		{Commit: firstRelease},
-		{Commit: secondRelease, Extends: true},
+		{Commit: FirstRelease},
+		{Commit: SecondRelease, Extends: true},
 		{Commit: "e2709d5", Extends: true},
 		{Commit: "24c8fcac", Features: features[:slices.Index(features, api.FeatureBuses)]},
 		{Commit: "0.3.0", Features: features[:slices.Index(features, api.FeatureTags)+1]},

@@ -31,11 +31,11 @@ func (p peers) Call(ctx context.Context, host, path string, in, out any) error {
 	if err != nil {
 		return err
 	}
-	if p.d.c.fault(ctx, "peer "+path) != nil {
-		return unreachable(host)
+	if p.d.c.FaultOf(ctx, "peer "+path) != nil {
+		return Unreachable(host)
 	}
 	var answer []byte
-	err = around(ctx, p.d, "call", host+" "+path, func() error {
+	err = Around(ctx, p.d, "call", host+" "+path, func() error {
 		answer, err = p.d.c.net().Call(ctx, p.d.Host.Name, host, path, body)
 		return err
 	})
@@ -61,37 +61,38 @@ func (c *Cluster) Direct() Net { return direct{c} }
 func (n direct) Call(ctx context.Context, from, to, path string, body []byte) ([]byte, error) {
 	host, known := n.c.Hosts[to]
 	if cut := n.c.Cut.Get(); !known || cut != nil && cut(from, to, path) {
-		return nil, unreachable(to)
+		return nil, Unreachable(to)
 	}
 	work, back := n.c.child(view.With(ctx, nil), path+" on "+to)
-	answer, err := host.serve(work, from, path, body)
+	answer, err := host.Serve(work, from, path, body)
 	back()
 	if lost := n.c.Lost.Get(); lost != nil && lost(from, to, path) {
-		return nil, brokenOff(to)
+		return nil, BrokenOff(to)
 	}
 	return answer, err
 }
 
-func unreachable(host string) error {
+// Unreachable returns the error of a call to a host that does not answer.
+func Unreachable(host string) error {
 	return api.NewError(api.KindUnreachable, fmt.Sprintf("cannot reach %s: no answer", host))
 }
 
-// brokenOff is the error for a request that was sent and not answered.
-func brokenOff(host string) error {
+// BrokenOff is the error for a request that was sent and not answered.
+func BrokenOff(host string) error {
 	return api.NewError(api.KindUnknown, fmt.Sprintf("%s may or may not have done it: the connection broke off", host))
 }
 
-// serve handles a request from another host, like the peer socket of virtlvmd.
-func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byte, error) {
+// Serve handles a request from another host, like the peer socket of virtlvmd.
+func (h *Host) Serve(ctx context.Context, from, path string, body []byte) ([]byte, error) {
 	d := h.Daemon()
-	if _, off := os.Stat(h.Virt.RunDir()); d == nil && off == nil && h.c.o.Patience > 0 {
+	if _, off := os.Stat(h.Virt.RunDir()); d == nil && off == nil && h.Cluster.Options.Patience > 0 {
 		// systemd keeps the socket open, so a client waits while the daemon restarts.
 		waiting, done := context.WithTimeout(ctx, 5*time.Second)
 		d = h.reach(waiting)
 		done()
 	}
 	if d == nil {
-		return nil, unreachable(h.Name)
+		return nil, Unreachable(h.Name)
 	}
 	type result struct {
 		data []byte
@@ -102,37 +103,37 @@ func (h *Host) serve(ctx context.Context, from, path string, body []byte) ([]byt
 	defer end() // ends the handler when the daemon is killed
 	go func() {
 		select {
-		case <-d.serving:
-		case <-d.dead:
+		case <-d.Serving:
+		case <-d.Dead:
 		}
 		d.alive()
 		var r result
-		r.data, r.err = h.answer(path)(d.handle(ctx, from, path, body))
+		r.data, r.err = h.Answer(path)(d.handle(ctx, from, path, body))
 		d.at(ctx, Point{Kind: "answer", What: path})
 		answered <- r
 	}()
 	select {
 	case r := <-answered:
 		return r.data, r.err
-	case <-d.dead:
+	case <-d.Dead:
 	case <-ctx.Done():
 	}
-	return nil, brokenOff(h.Name)
+	return nil, BrokenOff(h.Name)
 }
 
 // Values of Host.release.
 const (
-	firstRelease  = "553d5dd"
-	secondRelease = "5282abb"
+	FirstRelease  = "553d5dd"
+	SecondRelease = "5282abb"
 )
 
 // handle passes a request to its route, unless the host's release lacks it.
 func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (any, error) {
-	routes, release := d.routes, d.Host.release.Get()
+	routes, release := d.routes, d.Host.Release.Get()
 	if d.c.Commands.Get() != nil { // a test changes their dependencies at any time
 		routes = d.Node.PeerRoutes()
 	}
-	earlier := api.Version{Commit: release, Host: d.Host.Name, Extends: release != firstRelease}
+	earlier := api.Version{Commit: release, Host: d.Host.Name, Extends: release != FirstRelease}
 	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
 	if i < 0 || release != "" && routes[i].Feature != "" && !earlier.Has(routes[i].Feature) {
 		return nil, api.NewError(api.KindNotFound, "no route "+path)
@@ -145,10 +146,10 @@ func (d *Daemon) handle(ctx context.Context, from, path string, body []byte) (an
 	return answer, err
 }
 
-// answer encodes the result of a handler.
-func (h *Host) answer(path string) func(any, error) ([]byte, error) {
+// Answer encodes the result of a handler.
+func (h *Host) Answer(path string) func(any, error) ([]byte, error) {
 	return func(answer any, err error) ([]byte, error) {
-		if tamper := h.c.Tamper.Get(); err == nil && tamper != nil {
+		if tamper := h.Cluster.Tamper.Get(); err == nil && tamper != nil {
 			answer, err = tamper(path, answer)
 		}
 		if err != nil {

@@ -39,8 +39,8 @@ func (d *Daemon) at(ctx context.Context, p Point) {
 	}
 }
 
-// around reports the points before and after an access.
-func around[A any](ctx context.Context, d *Daemon, kind, what string, do func() A) A {
+// Around reports the points before and after an access.
+func Around[A any](ctx context.Context, d *Daemon, kind, what string, do func() A) A {
 	d.at(ctx, Point{Kind: kind, What: what})
 	a := do()
 	d.at(ctx, Point{Kind: kind, What: what, After: true})
@@ -54,10 +54,10 @@ type pointJournal struct {
 }
 
 func (j pointJournal) write(ctx context.Context, what string, do func() error) error {
-	if j.d.Host.diskFull.Load() {
+	if j.d.Host.DiskFull.Load() {
 		return api.NewError(api.KindDatabase, "the disk is full")
 	}
-	return around(ctx, j.d, "journal", what, do)
+	return Around(ctx, j.d, "journal", what, do)
 }
 
 func (j pointJournal) Begin(ctx context.Context, in journal.Intent, holds journal.HoldChange) (id int64, err error) {
@@ -149,15 +149,15 @@ func (r runner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error
 	}
 	call := cmd.Name
 	if r.kind == "look" {
-		call = lvmQuery
+		call = LVMQuery
 	}
-	if err := r.d.c.fault(ctx, call); err != nil {
+	if err := r.d.c.FaultOf(ctx, call); err != nil {
 		return run.Result{ExitCode: 5, Stderr: []byte(err.Error())}, &run.ExitError{Argv: cmd.Argv(), ExitCode: 5, Stderr: err.Error()}
 	}
 	what := strings.Join(cmd.Argv(), " ")
-	err = around(ctx, r.d, r.kind, what, func() error {
+	err = Around(ctx, r.d, r.kind, what, func() error {
 		work, back := r.d.c.child(ctx, what)
-		res, err = r.d.Host.programs.noting(r.d.Host.LVM.Runner()).Run(work, cmd)
+		res, err = r.d.Host.Programs.noting(r.d.Host.LVM.Runner()).Run(work, cmd)
 		var late *run.TimeoutError
 		if !errors.As(err, &late) {
 			back()

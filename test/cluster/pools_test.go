@@ -24,8 +24,8 @@ func TestPoolStartReleasesOnlyItsOwnIdleVolumes(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "idle", "manual", "later", "shared", "vm1", "open")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "idle", "manual", "later", "shared", "vm1", "open")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	activateExternally(t, a, "vg_san/manual")()
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/shared", Mode: "sh"}, "test")
 	require.NoError(t, err)
@@ -53,9 +53,9 @@ func TestPoolVolumeStartsOnAnotherHost(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1", "manual")
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm2", 2, Disk{Path: "manual"})
+	AddVolumes(t, c, "vm1", "manual")
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, b, "vm2", 2, Disk{Path: "manual"})
 	require.NoError(t, a.Engine().Collector.Collect(ctx, storagepool.Command{
 		VG: "vg_san", LV: "vm1", AwaitExit: activateExternally(t, a, "vg_san/vm1", "vg_san/manual"),
 	}))

@@ -98,8 +98,8 @@ func TestCanMigrate(t *testing.T) {
 			c := New(t, "kvm-a", "kvm-b")
 			a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 			for _, h := range []*Host{a, b} {
-				require.NoError(t, os.MkdirAll(filepath.Join(h.dir, "images"), 0o755))
-				require.NoError(t, os.WriteFile(filepath.Join(h.dir, "images", "data.raw"), nil, 0o600))
+				require.NoError(t, os.MkdirAll(filepath.Join(h.Dir, "images"), 0o755))
+				require.NoError(t, os.WriteFile(filepath.Join(h.Dir, "images", "data.raw"), nil, 0o600))
 			}
 			if tt.lvs == nil {
 				tt.lvs = []san.LVSpec{{Name: "vm1"}}
@@ -113,14 +113,14 @@ func TestCanMigrate(t *testing.T) {
 			}
 			if tt.old {
 				var err error
-				a.Virt, err = fakevirt.New(fakevirt.Options{Name: a.Name, Dir: a.dir, Hook: a.hook, Launcher: a.qemus, OldQEMU: true})
+				a.Virt, err = fakevirt.New(fakevirt.Options{Name: a.Name, Dir: a.Dir, Hook: a.Hook, Launcher: a.Qemus, OldQEMU: true})
 				require.NoError(t, err)
 			}
 			xml := "<domain type='qemu'><name>vm1</name><uuid>" + UUID(1) + "</uuid><memory unit='MiB'>48</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>" + tt.disk + "</devices></domain>"
 			_, err := a.Virt.Define(ctx, []byte(xml))
 			require.NoError(t, err)
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
-			settled(t, a)
+			AwaitSettled(t, a)
 			if tt.after != nil {
 				assert.Empty(t, guestOf(t, a).CannotMigrate)
 				out, err := a.Run(tt.after...)
@@ -156,13 +156,13 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 			}
 			return nil
 		}}))
-		ends(t, b, "ex")
+		AwaitMode(t, b, "ex")
 		assert.True(t, guestOf(t, b).CanMigrate)
 
 		// No host to go to, and a volume that is not as it should be.
-		b.alone.Set("there is no other host")
-		assert.Equal(t, []string{b.alone.Get()}, guestOf(t, b).CannotMigrate)
-		b.alone.Set("")
+		b.Alone.Set("there is no other host")
+		assert.Equal(t, []string{b.Alone.Get()}, guestOf(t, b).CannotMigrate)
+		b.Alone.Set("")
 		synctest.Wait() // no look is under way, and none begins before time passes
 		_, err := b.Run("lvchange", "-asy", "vg_san/vm1")
 		require.NoError(t, err)
@@ -178,16 +178,16 @@ func TestCannotMigrateMeanwhile(t *testing.T) {
 func TestPreflightAsksLVMOnce(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, _ := two(t)
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.True(t, guestOf(t, a).CanMigrate)
 	require.Eventually(t, func() bool { // a look in the background may run it meanwhile
-		a.programs.take()
+		a.Programs.Take()
 		for range 3 {
 			assert.True(t, guestOf(t, a).CanMigrate)
 		}
-		return a.programs.take()["lvs"] == 0
+		return a.Programs.Take()["lvs"] == 0
 	}, time.Minute, time.Millisecond)
-	id := fault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultMissing, Tool: "lvs"})
 	_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "other"})
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "-aey", "vg_san/other")

@@ -21,12 +21,12 @@ func (probeVirt) ResumePanicked(context.Context, string) error { return errors.E
 
 func (probeVirt) PingAgent(context.Context, string) error { return nil }
 
-func (v probeVirt) Ping(context.Context) error { return v.h.libvirtFault.Get() }
+func (v probeVirt) Ping(context.Context) error { return v.h.LibvirtFault.Get() }
 
 func (v probeVirt) Unanswered(ctx context.Context, uuids []string) (map[string]time.Duration, error) {
 	waits := map[string]time.Duration{}
 	for _, uuid := range uuids {
-		switch since, _ := v.h.frozen.Load(uuid); since := since.(type) {
+		switch since, _ := v.h.Frozen.Load(uuid); since := since.(type) {
 		case time.Time:
 			waits[uuid] = time.Since(since)
 		case time.Duration: // rpc.InJob
@@ -38,6 +38,6 @@ func (v probeVirt) Unanswered(ctx context.Context, uuids []string) (map[string]t
 
 // What the calls to a libvirt return that hangs, or that crashes in a loop.
 var (
-	errLibvirtHangs = api.NewError(api.KindUnknown, "libvirt timed out")
-	errLibvirtFails = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
+	ErrLibvirtHangs = api.NewError(api.KindUnknown, "libvirt timed out")
+	ErrLibvirtFails = api.NewError(api.KindUnreachable, "libvirt cannot be reached")
 )

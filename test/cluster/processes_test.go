@@ -16,15 +16,15 @@ import (
 
 func TestRunSelectsVolumes(t *testing.T) {
 	suite.Ordinary(t)
-	c, a, _ := toolHosts(t)
-	lvs(t, c, "blank", "dangling")
-	qcow2(t, c, "spare", "/dev/vg_san/base", "raw")
-	qcow2(t, c, "dangling", "/dev/vg_san/removed", "raw")
+	c, a, _ := ToolHosts(t)
+	AddVolumes(t, c, "blank", "dangling")
+	MakeOverlay(t, c, "spare", "/dev/vg_san/base", "raw")
+	MakeOverlay(t, c, "dangling", "/dev/vg_san/removed", "raw")
 	for name, tc := range map[string]struct {
 		req          api.ProcessHoldRequest
 		modes, error string
 	}{
-		"guest":          {req: wholeGuest, modes: "ex sh un"},
+		"guest":          {req: WholeGuest, modes: "ex sh un"},
 		"shared":         {req: api.ProcessHoldRequest{Guest: "vm1", Shared: true}, modes: "sh sh un"},
 		"volume twice":   {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/vm1", "/dev/vg_san/vm1"}}, modes: "ex sh un"},
 		"named base":     {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}, modes: "ex ex un"},
@@ -35,62 +35,62 @@ func TestRunSelectsVolumes(t *testing.T) {
 		"unknown volume": {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/nosuch"}}, error: "nosuch does not exist"},
 		"unknown format": {req: api.ProcessHoldRequest{Guest: "vm1", Format: "vdi"}, error: "invalid format"},
 	} {
-		if err := startTool(a, firstTool, tc.req); tc.error != "" {
+		if err := StartTool(a, FirstTool, tc.req); tc.error != "" {
 			require.ErrorContains(t, err, tc.error, name)
 		} else {
 			require.NoError(t, err, name)
-			assert.Equal(t, tc.modes, toolModes(a), name)
-			assert.Empty(t, exitTool(t, a, firstTool), name)
+			assert.Equal(t, tc.modes, ToolModes(a), name)
+			assert.Empty(t, ExitTool(t, a, FirstTool), name)
 		}
-		assert.Equal(t, "un un un", toolModes(a), name)
+		assert.Equal(t, "un un un", ToolModes(a), name)
 	}
 }
 
 func TestRunLastsAsLongAsTheProcess(t *testing.T) {
 	suite.Ordinary(t)
-	_, a, b := toolHosts(t)
-	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	_, a, b := ToolHosts(t)
+	require.NoError(t, StartTool(a, FirstTool, WholeGuest))
 	a.StopDaemon()
 	a.StartDaemon()
-	early, err := a.Engine().ReleaseProcess(ctx, firstTool.PID)
+	early, err := a.Engine().ReleaseProcess(ctx, FirstTool.PID)
 	require.NoError(t, err)
 	assert.Len(t, early.Remaining, 2)
 
 	const holder = `"a tool" (virtlvm run, pid 5000001)`
 	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), holder)
-	require.ErrorContains(t, startTool(a, secondTool, wholeGuest), holder)
+	require.ErrorContains(t, StartTool(a, SecondTool, WholeGuest), holder)
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
 	require.ErrorContains(t, err, holder)
-	assert.Equal(t, "ex sh un", toolModes(a))
+	assert.Equal(t, "ex sh un", ToolModes(a))
 
 	// Nothing reports the exit, and the PID is reused.
-	a.processes.Store(run.Process{PID: firstTool.PID, Start: 2}, true)
-	a.processes.Delete(firstTool)
-	require.Eventually(t, func() bool { return toolModes(a) == "un un un" }, patience, 10*time.Millisecond)
+	a.Processes.Store(run.Process{PID: FirstTool.PID, Start: 2}, true)
+	a.Processes.Delete(FirstTool)
+	require.Eventually(t, func() bool { return ToolModes(a) == "un un un" }, Patience, 10*time.Millisecond)
 }
 
 func TestRunKeepsAnOpenVolume(t *testing.T) {
 	suite.Ordinary(t)
-	_, a, _ := toolHosts(t)
-	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	_, a, _ := ToolHosts(t)
+	require.NoError(t, StartTool(a, FirstTool, WholeGuest))
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_san/vm1 is open on this host")
-	remaining := exitTool(t, a, firstTool)
+	remaining := ExitTool(t, a, FirstTool)
 	require.Len(t, remaining, 1)
 	assert.Contains(t, remaining[0], "cannot deactivate vg_san/vm1 yet: it is open")
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	require.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 4711))
-	require.NoError(t, startTool(a, secondTool, wholeGuest))
+	require.NoError(t, StartTool(a, SecondTool, WholeGuest))
 }
 
 func TestRunWithAGuestStart(t *testing.T) {
 	suite.Ordinary(t)
-	_, a, b := toolHosts(t)
-	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Shared: true}))
+	_, a, b := ToolHosts(t)
+	require.NoError(t, StartTool(a, FirstTool, api.ProcessHoldRequest{Guest: "vm1", Shared: true}))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "wait for that program to exit")
-	exitTool(t, a, firstTool)
+	ExitTool(t, a, FirstTool)
 
-	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}))
+	require.NoError(t, StartTool(a, FirstTool, api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}))
 	lockChanges := func() int {
 		all, err := a.Store().Commands(ctx, api.CommandFilter{Limit: 1000})
 		require.NoError(t, err)
@@ -106,21 +106,21 @@ func TestRunWithAGuestStart(t *testing.T) {
 	assert.Equal(t, before, lockChanges(), "the program's locks are neither converted nor released")
 
 	isSeen(t, a)
-	assert.Empty(t, exitTool(t, a, firstTool))
-	require.ErrorContains(t, startTool(a, secondTool, wholeGuest), "by guest vm1")
-	assert.Equal(t, "ex sh un", toolModes(a))
+	assert.Empty(t, ExitTool(t, a, FirstTool))
+	require.ErrorContains(t, StartTool(a, SecondTool, WholeGuest), "by guest vm1")
+	assert.Equal(t, "ex sh un", ToolModes(a))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 }
 
 func TestRunWithOperatorHolds(t *testing.T) {
 	suite.Ordinary(t)
-	_, a, b := toolHosts(t)
-	activateAsOperator(t, a, "spare", "ex")
-	require.NoError(t, startTool(a, firstTool, api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}))
-	assert.Empty(t, exitTool(t, a, firstTool))
-	activateAsOperator(t, b, "base", "ex")
-	require.ErrorContains(t, startTool(a, firstTool, wholeGuest), "vg_san/base is held exclusively by kvm-b")
-	assert.Equal(t, "un un ex", toolModes(a))
+	_, a, b := ToolHosts(t)
+	ActivateAsOperator(t, a, "spare", "ex")
+	require.NoError(t, StartTool(a, FirstTool, api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}))
+	assert.Empty(t, ExitTool(t, a, FirstTool))
+	ActivateAsOperator(t, b, "base", "ex")
+	require.ErrorContains(t, StartTool(a, FirstTool, WholeGuest), "vg_san/base is held exclusively by kvm-b")
+	assert.Equal(t, "un un ex", ToolModes(a))
 }
 
 func TestRunAndTakeoverWithClaims(t *testing.T) {
@@ -129,9 +129,9 @@ func TestRunAndTakeoverWithClaims(t *testing.T) {
 	a, b := hosts[0], hosts[1]
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_plain/vm1"}, "operator uid 0")
 	require.NoError(t, err)
-	require.NoError(t, startTool(a, firstTool, wholeGuest))
+	require.NoError(t, StartTool(a, FirstTool, WholeGuest))
 	runAndStop(t, a)
 	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "kvm-a")
-	assert.Empty(t, exitTool(t, a, firstTool))
+	assert.Empty(t, ExitTool(t, a, FirstTool))
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 }

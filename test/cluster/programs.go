@@ -30,15 +30,15 @@ func (n notingRunner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) 
 		n.programs.ran = map[string]int{}
 	}
 	n.programs.ran[cmd.Name]++
-	if ctx.Value(tracedKey{}) != nil {
+	if ctx.Value(TracedKey{}) != nil {
 		n.programs.traced = append(n.programs.traced, strings.Join(cmd.Argv(), " "))
 	}
 	n.programs.mu.Unlock()
 	return n.Runner.Run(ctx, cmd)
 }
 
-// take returns the programs that have run since the last call.
-func (p *programs) take() map[string]int {
+// Take returns the programs that have run since the last call.
+func (p *programs) Take() map[string]int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ran := p.ran
@@ -46,10 +46,11 @@ func (p *programs) take() map[string]int {
 	return ran
 }
 
-type tracedKey struct{}
+// TracedKey is the context key that marks the calls of commands; see Cluster.Traced.
+type TracedKey struct{}
 
-// takeTraced returns the traced command lines since the last call.
-func (p *programs) takeTraced() []string {
+// TakeTraced returns the traced command lines since the last call.
+func (p *programs) TakeTraced() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	traced := p.traced

@@ -28,11 +28,11 @@ func many(t *testing.T, n int) (a, b *Host) {
 	var disks []Disk
 	for i := range n {
 		name := fmt.Sprintf("lv%02d", i)
-		lvs(t, c, name)
+		AddVolumes(t, c, name)
 		disks = append(disks, Disk{Path: name})
 	}
-	define(t, a, "vm1", 1, disks...)
-	define(t, b, "vm1", 1, disks...)
+	Define(t, a, "vm1", 1, disks...)
+	Define(t, b, "vm1", 1, disks...)
 	return a, b
 }
 
@@ -69,7 +69,7 @@ func TestProgramsOfAStartAndAStop(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, _ := many(t, n)
 			for range 3 { // the first start gives the leases an owner, and the second reads the host table
-				settled(t, a)
+				AwaitSettled(t, a)
 				require.NoError(t, a.Virt.Start(ctx, "vm1"))
 				require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 			}
@@ -93,10 +93,10 @@ func TestProgramsOfAnUnmanagedGuest(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "-ay", "vg_plain/local")
 	require.NoError(t, err)
-	file := filepath.Join(a.dir, "disk.raw")
+	file := filepath.Join(a.Dir, "disk.raw")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	for _, disk := range []string{"/dev/vg_plain/local", "/disk.raw"} {
-		define(t, a, "vm1", 1, Disk{Path: disk})
+		Define(t, a, "vm1", 1, Disk{Path: disk})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 		looks := map[string]int{}
@@ -116,22 +116,22 @@ func TestProgramsOfAMigration(t *testing.T) {
 	for _, n := range []int{1, 8} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			a, b := many(t, n)
-			a.programs.take()
+			a.Programs.Take()
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))
 			lvs := 0 // for the hook, and when the guest is looked at
 			require.Eventually(t, func() bool {
-				lvs += a.programs.take()["lvs"]
+				lvs += a.Programs.Take()["lvs"]
 				s := a.Engine().Status(ctx)
 				return lvs >= 2 && s.Holds == api.HoldCounts{Exclusive: n} && len(s.Pending) == 0
-			}, patience, 10*time.Millisecond)
-			b.programs.take()
+			}, Patience, 10*time.Millisecond)
+			b.Programs.Take()
 			require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-			require.Eventually(t, func() bool { return b.Mode(fmt.Sprintf("lv%02d", n-1)) == "ex" }, patience, 10*time.Millisecond)
-			settled(t, b)
+			require.Eventually(t, func() bool { return b.Mode(fmt.Sprintf("lv%02d", n-1)) == "ex" }, Patience, 10*time.Millisecond)
+			AwaitSettled(t, b)
 			// They read a lease or a volume group at a time, not a volume, and change all
 			// volumes with one command; but a look in the background may come in between.
 			for _, h := range []*Host{a, b} {
-				ran := h.programs.take()
+				ran := h.Programs.Take()
 				assert.Equal(t, 2, ran["lvchange"], "%s: %v", h.Name, ran)
 				assert.LessOrEqual(t, ran["lvs"]+ran["sanlock"], 12, "%s: %v", h.Name, ran)
 				// The source lists again only after a pass that has overlapped the start. The destination lists for the
@@ -192,7 +192,7 @@ func (w *onTheWay) count(ctx context.Context, host string, p Point) {
 	case p.Kind != "look" && p.Kind != "change":
 		return
 	}
-	if t := taskOf(ctx); t != nil && strings.Contains(t.name, " looks for ") {
+	if t := TaskOf(ctx); t != nil && strings.Contains(t.Name, " looks for ") {
 		what = "beside: " + what
 	}
 	w.ran[host+" "+what]++
@@ -222,17 +222,17 @@ func TestProgramsOnTheWay(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := NewWith(t, Options{Hosts: []string{"kvm-a", "kvm-b"}, Memory: true, Timeout: 20 * time.Second, Patience: time.Minute})
-				c.o.Changed = func(host string, _ fakevirt.Change) { c.Hosts[host].Daemon().engine.Kick() }
+				c.Options.Changed = func(host string, _ fakevirt.Change) { c.Hosts[host].Daemon().Engine.Kick() }
 				var disks []Disk
 				for i := range n {
 					name := fmt.Sprintf("lv%02d", i)
-					lvs(t, c, name)
+					AddVolumes(t, c, name)
 					disks = append(disks, Disk{Path: name})
 				}
 				a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 				for _, h := range []*Host{a, b} {
 					h.StartDaemon()
-					define(t, h, vm1, 1, disks...)
+					Define(t, h, vm1, 1, disks...)
 				}
 				require.NoError(t, a.Virt.Start(ctx, vm1))
 				way := &onTheWay{}
@@ -267,7 +267,7 @@ func TestProgramsOnTheWay(t *testing.T) {
 // source to the end of the command that makes it exclusive on the destination.
 func moveCounting(t *testing.T, c *Cluster, way *onTheWay, from, to *Host) (hook, promoted map[string]int) {
 	t.Helper()
-	c.awaitSettled(time.Minute)
+	c.PollUnsettled(time.Minute)
 	time.Sleep(10 * time.Second)
 	way.from(map[string]Point{from.Name: {Kind: "answer", What: "/v1/peer/lend"}, to.Name: {Kind: "answer", What: "migrate"}}, "")
 	require.NoError(t, fakevirt.Migrate(ctx, from.Virt, to.Virt, vm1, fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {

@@ -20,54 +20,54 @@ import (
 const stillNeeded = "still needs its backing image"
 
 // pullUnseen starts vm1, and completes a block pull while the daemon is down.
-func (m *diskModel) pullUnseen() {
-	m.power(true)
-	m.a.StopDaemon()
-	require.NoError(m.t, m.blockPull(m.a, "vm1", "vda"))
+func pullUnseen(m *DiskModel) {
+	m.SetPower(true)
+	m.A.StopDaemon()
+	require.NoError(m.T, m.BlockPull(m.A, "vm1", "vda"))
 }
 
 // losePull kills QEMU after such a pull.
-func (m *diskModel) losePull() {
-	m.pullUnseen()
-	m.crashUnflushed()
+func losePull(m *DiskModel) {
+	pullUnseen(m)
+	crashUnflushed(m)
 }
 
-func (m *diskModel) crashUnflushed() {
-	require.NoError(m.t, m.a.Virt.Crash(ctx, "vm1"))
-	m.a.StartDaemon()
-	require.False(m.t, bytes.Equal(m.want, m.read("vm1")), "the pulled data is lost")
-	m.awaitRelease()
+func crashUnflushed(m *DiskModel) {
+	require.NoError(m.T, m.A.Virt.Crash(ctx, "vm1"))
+	m.A.StartDaemon()
+	require.False(m.T, bytes.Equal(m.Want, m.Read("vm1")), "the pulled data is lost")
+	awaitRelease(m)
 }
 
-func (m *diskModel) awaitRelease() {
-	require.Eventually(m.t, func() bool { return len(m.a.Engine().HoldsBy(UUID(1))) == 0 }, patience, time.Millisecond)
+func awaitRelease(m *DiskModel) {
+	require.Eventually(m.T, func() bool { return len(m.A.Engine().HoldsBy(UUID(1))) == 0 }, Patience, time.Millisecond)
 }
 
 // runsWith checks the data through the headers, and the number of images that QEMU has opened.
-func (m *diskModel) runsWith(h *Host, images int) {
-	m.t.Helper()
-	m.compare("vm1", m.want)
-	layers, err := m.liveLayers(h, "vm1", "vda")
-	require.NoError(m.t, err)
-	require.Len(m.t, layers, images)
+func runsWith(m *DiskModel, h *Host, images int) {
+	m.T.Helper()
+	m.Compare("vm1", m.Want)
+	layers, err := m.LiveLayers(h, "vm1", "vda")
+	require.NoError(m.T, err)
+	require.Len(m.T, layers, images)
 }
 
 func TestUnflushedPullIsUndoneOnAnotherHost(t *testing.T) {
 	suite.Ordinary(t)
 	for _, declared := range []bool{true, false} {
 		t.Run(fmt.Sprint("declared=", declared), func(t *testing.T) {
-			m := linkedClone(newRig(t), false)
+			m := LinkedClone(NewRig(t), false)
 			if !declared {
-				m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
+				m.RedefineVM1(Disk{Path: "top", Format: "qcow2"})
 			}
-			m.pullUnseen()
-			m.a.PowerCut()
-			m.expire()
-			m.a.Boot() // the model reads through its daemon
-			require.False(t, bytes.Equal(m.want, m.read("vm1")), "the pulled data is lost")
-			require.NoError(t, m.b.Virt.Start(ctx, "vm1"))
-			m.runsWith(m.b, 2)
-			assert.Equal(t, "sh", m.state(m.b, "vg_san/vm1"))
+			pullUnseen(m)
+			m.A.PowerCut()
+			m.Expire()
+			m.A.Boot() // the model reads through its daemon
+			require.False(t, bytes.Equal(m.Want, m.Read("vm1")), "the pulled data is lost")
+			require.NoError(t, m.B.Virt.Start(ctx, "vm1"))
+			runsWith(m, m.B, 2)
+			assert.Equal(t, "sh", m.State(m.B, "vg_san/vm1"))
 		})
 	}
 }
@@ -75,66 +75,66 @@ func TestUnflushedPullIsUndoneOnAnotherHost(t *testing.T) {
 // The header has long been repaired when the definition is used.
 func TestDefinitionAheadOfAPullIsRefusedAndRepaired(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.losePull()
-	require.NoError(t, m.b.Virt.Start(ctx, "vm1"))
-	require.NoError(t, m.b.Virt.Destroy(ctx, "vm1"))
-	settled(t, m.b)
-	require.ErrorContains(t, m.a.Virt.Start(ctx, "vm1"), stillNeeded)
-	require.Eventually(t, func() bool { return len(m.declared(m.a)[0]) == 2 }, patience, time.Millisecond)
-	m.power(true)
-	m.runsWith(m.a, 2)
+	m := LinkedClone(NewRig(t), false)
+	losePull(m)
+	require.NoError(t, m.B.Virt.Start(ctx, "vm1"))
+	require.NoError(t, m.B.Virt.Destroy(ctx, "vm1"))
+	AwaitSettled(t, m.B)
+	require.ErrorContains(t, m.A.Virt.Start(ctx, "vm1"), stillNeeded)
+	require.Eventually(t, func() bool { return len(m.Declared(m.A)[0]) == 2 }, Patience, time.Millisecond)
+	m.SetPower(true)
+	runsWith(m, m.A, 2)
 }
 
 func TestUnflushedPullOfSnapshotLayers(t *testing.T) {
 	suite.Ordinary(t)
 	for _, kind := range []string{"raw", storage.LUKS} {
 		t.Run(kind, func(t *testing.T) {
-			m := twoSnapshots(newRig(t), kind)
-			out, err := m.a.Run("lvextend", "-L", fmt.Sprint(8*rigSize, "b"), m.layerFiles("vm1")[0].Volume)
+			m := twoSnapshots(NewRig(t), kind)
+			out, err := m.A.Run("lvextend", "-L", fmt.Sprint(8*RigSize, "b"), m.LayerFiles("vm1")[0].Volume)
 			require.NoError(t, err, out)
-			m.losePull()
-			_, err = recovery.Guest(ctx, m.a.Node().Deps(), UUID(1)) // as 'guest start' does
+			losePull(m)
+			_, err = recovery.Guest(ctx, m.A.Node().Deps(), UUID(1)) // as 'guest start' does
 			require.NoError(t, err)
-			require.NoError(t, m.a.Virt.Start(ctx, "vm1")) // power would restore the old header
-			m.runsWith(m.a, 3)
-			m.delete("two")
-			m.verify()
+			require.NoError(t, m.A.Virt.Start(ctx, "vm1")) // power would restore the old header
+			runsWith(m, m.A, 3)
+			m.Delete("two")
+			m.Verify()
 		})
 	}
 }
 
 func TestCommandsRespectAnUnflushedPull(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
-	m.losePull()
-	m.rejects(api.KindVolumeTemplate, undoArgs, "is a backing image of vg_san/top")
-	m.rejects(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two"}, stillNeeded)
-	m.rejects(api.KindSnapshotCreate, ofVM1("one"), stillNeeded)
-	assert.Equal(t, []string{"vg_san/vm1"}, m.flatten("vg_san/top").FormerBacking)
-	m.completes(api.KindVolumeTemplate, undoArgs)
+	m := LinkedClone(NewRig(t), false)
+	m.RedefineVM1(Disk{Path: "top", Format: "qcow2"})
+	losePull(m)
+	m.Rejects(api.KindVolumeTemplate, UndoArgs, "is a backing image of vg_san/top")
+	m.Rejects(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two"}, stillNeeded)
+	m.Rejects(api.KindSnapshotCreate, SnapshotOfVM1("one"), stillNeeded)
+	assert.Equal(t, []string{"vg_san/vm1"}, flatten(m, "vg_san/top").FormerBacking)
+	m.Completes(api.KindVolumeTemplate, UndoArgs)
 }
 
 func TestFlushedPullIsKept(t *testing.T) {
 	suite.Ordinary(t)
-	for name, flush := range map[string]func(*diskModel){
-		"by a proper stop": func(m *diskModel) {
-			require.NoError(m.t, m.a.Virt.Destroy(ctx, "vm1"))
-			m.a.StartDaemon()
+	for name, flush := range map[string]func(*DiskModel){
+		"by a proper stop": func(m *DiskModel) {
+			require.NoError(m.T, m.A.Virt.Destroy(ctx, "vm1"))
+			m.A.StartDaemon()
 		},
-		"by the returning daemon": func(m *diskModel) {
-			m.a.StartDaemon()
-			require.NoError(m.t, m.a.Virt.Crash(ctx, "vm1"))
+		"by the returning daemon": func(m *DiskModel) {
+			m.A.StartDaemon()
+			require.NoError(m.T, m.A.Virt.Crash(ctx, "vm1"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := linkedClone(newRig(t), false)
-			m.pullUnseen()
+			m := LinkedClone(NewRig(t), false)
+			pullUnseen(m)
 			flush(m)
-			m.power(true)
-			m.runsWith(m.a, 1)
-			assert.Empty(t, m.lookUp("vg_san/top").TagsWith(storage.TagLink))
+			m.SetPower(true)
+			runsWith(m, m.A, 1)
+			assert.Empty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
 		})
 	}
 }
@@ -142,69 +142,69 @@ func TestFlushedPullIsKept(t *testing.T) {
 // QEMU's monitor does not report that a flush has failed.
 func TestLinkOutlastsAFlushWithoutEffect(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.pullUnseen()
-	require.NoError(t, m.a.Virt.LoseUnflushed("vm1"))
-	m.a.StartDaemon()
-	assert.Contains(t, fmt.Sprint(m.a.Engine().Status(ctx).Problems), "even after a flush")
-	assert.Contains(t, m.flattening("vg_san/top").end().Reason, "even after a flush")
-	assert.NotEmpty(t, m.lookUp("vg_san/top").TagsWith(storage.TagLink))
+	m := LinkedClone(NewRig(t), false)
+	pullUnseen(m)
+	require.NoError(t, m.A.Virt.LoseUnflushed("vm1"))
+	m.A.StartDaemon()
+	assert.Contains(t, fmt.Sprint(m.A.Engine().Status(ctx).Problems), "even after a flush")
+	assert.Contains(t, flattening(m, "vg_san/top").End().Reason, "even after a flush")
+	assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
 }
 
 func TestAdministratorGetsARepairedImageAndMayReplaceIt(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.losePull()
-	_, err := m.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/top"}, "root")
+	m := LinkedClone(NewRig(t), false)
+	losePull(m)
+	_, err := m.A.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/top"}, "root")
 	require.NoError(t, err)
-	m.compare("vm1", m.want)
-	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
-	m.want = m.read("vm1")
-	m.power(true)
-	m.runsWith(m.a, 1)
+	m.Compare("vm1", m.Want)
+	QEMUTool(t, "qemu-img", "rebase", "-u", "-b", "", m.Data("vg_san/top"))
+	m.Want = m.Read("vm1")
+	m.SetPower(true)
+	runsWith(m, m.A, 1)
 }
 
 func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
-	m.power(true)
-	m.power(false)
-	qemuTool(t, "qemu-img", "rebase", "-u", "-b", "", m.data("vg_san/top"))
-	m.want = m.read("vm1")
-	m.power(true)
-	m.runsWith(m.a, 1)
+	m := LinkedClone(NewRig(t), false)
+	m.RedefineVM1(Disk{Path: "top", Format: "qcow2"})
+	m.SetPower(true)
+	m.SetPower(false)
+	QEMUTool(t, "qemu-img", "rebase", "-u", "-b", "", m.Data("vg_san/top"))
+	m.Want = m.Read("vm1")
+	m.SetPower(true)
+	runsWith(m, m.A, 1)
 }
 
 func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.power(true)
-	w := m.mustAsk(m.a, api.KindVolumeFlatten, flattenArgs)
-	w.once()
+	m := LinkedClone(NewRig(t), false)
+	m.SetPower(true)
+	w := m.MustAsk(m.A, api.KindVolumeFlatten, FlattenArgs)
+	w.Once()
 	var plan map[string]json.RawMessage
-	require.NoError(t, json.Unmarshal(w.c.Plan, &plan))
+	require.NoError(t, json.Unmarshal(w.Command.Plan, &plan))
 	delete(plan, "recorded")
 	var err error
-	w.c.Plan, err = json.Marshal(plan)
+	w.Command.Plan, err = json.Marshal(plan)
 	require.NoError(t, err)
-	link := m.lookUp("vg_san/top").TagsWith(storage.TagLink)[0]
-	m.a.StopDaemon()
-	m.changeLV("--deltag", link, "vg_san/top")
-	require.NoError(t, m.completePull(m.a, "vm1", "vda"))
-	m.crashUnflushed()
-	v := w.end()
+	link := m.LookUp("vg_san/top").TagsWith(storage.TagLink)[0]
+	m.A.StopDaemon()
+	m.ChangeLV("--deltag", link, "vg_san/top")
+	require.NoError(t, m.CompletePull(m.A, "vm1", "vda"))
+	crashUnflushed(m)
+	v := w.End()
 	require.NotEqual(t, command.Done, v.Outcome, v.Reason)
-	m.verify()
+	m.Verify()
 }
 
 func TestStopRightAfterAPullFreesTheChain(t *testing.T) {
 	suite.Ordinary(t)
-	m := linkedClone(newRig(t), false)
-	m.redefineVM1(Disk{Path: "top", Format: "qcow2"})
-	m.power(true)
-	require.NoError(t, m.a.Virt.StartPull(ctx, "vm1", "vda"))
-	require.NoError(t, m.completePull(m.a, "vm1", "vda"))
-	m.power(false)
-	m.completes(api.KindVolumeTemplate, undoArgs)
+	m := LinkedClone(NewRig(t), false)
+	m.RedefineVM1(Disk{Path: "top", Format: "qcow2"})
+	m.SetPower(true)
+	require.NoError(t, m.A.Virt.StartPull(ctx, "vm1", "vda"))
+	require.NoError(t, m.CompletePull(m.A, "vm1", "vda"))
+	m.SetPower(false)
+	m.Completes(api.KindVolumeTemplate, UndoArgs)
 }

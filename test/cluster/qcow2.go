@@ -7,8 +7,8 @@ import (
 	"virtlvm/test/san"
 )
 
-// writeQcow2 writes a qcow2 header with a backing volume to a volume of vg_san, as qemu-img create -b does.
-func writeQcow2(s *san.SAN, lv, backing, format string) error {
+// WriteQcow2 writes a qcow2 header with a backing volume to a volume of vg_san, as qemu-img create -b does.
+func WriteQcow2(s *san.SAN, lv, backing, format string) error {
 	v, err := s.Volume("vg_san", lv)
 	if err != nil {
 		return err

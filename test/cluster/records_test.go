@@ -15,7 +15,7 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-func recordsOn(h *Host) record.Store { return record.Store{Engine: h.Engine(), Root: h.dir} }
+func recordsOn(h *Host) record.Store { return record.Store{Engine: h.Engine(), Root: h.Dir} }
 
 func openRecord(h *Host, key string) (*record.Writer, error) {
 	return recordsOn(h).Open(ctx, activation.Work{Key: key, Guest: UUID(9)}, UUID(9), "web 9", "vg_san")
@@ -23,65 +23,65 @@ func openRecord(h *Host, key string) (*record.Writer, error) {
 
 func TestRecordLifeCycle(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	_, err := recordsOn(r.b).Find(ctx, "web 9")
+	r := NewRig(t)
+	_, err := recordsOn(r.B).Find(ctx, "web 9")
 	require.ErrorIs(t, err, record.ErrNone)
-	wr, err := openRecord(r.a, "first")
+	wr, err := openRecord(r.A, "first")
 	require.NoError(t, err)
-	stale, err := openRecord(r.a, "first")
+	stale, err := openRecord(r.A, "first")
 	require.NoError(t, err)
 	wr.Sections["large"] = make([]byte, wr.Volume.Size)
 	_, _ = rand.Read(wr.Sections["large"])
 	require.NoError(t, wr.Save(ctx))
 	stale.Sections["large"] = []byte("other sections would be merged")
 	require.ErrorContains(t, stale.Save(ctx), "changed since it was opened")
-	for h, guest := range map[*Host]string{r.a: UUID(9), r.b: "web 9"} {
+	for h, guest := range map[*Host]string{r.A: UUID(9), r.B: "web 9"} {
 		_, err = openRecord(h, "second")
 		require.ErrorContains(t, err, "another operation on guest web 9")
 		found, err := recordsOn(h).Find(ctx, guest)
 		require.NoError(t, err)
 		assert.True(t, assert.ObjectsAreEqual(wr.Sections, found.Sections))
 	}
-	require.NoError(t, r.a.Engine().ReleaseHolds(ctx, "first"))
+	require.NoError(t, r.A.Engine().ReleaseHolds(ctx, "first"))
 
-	wr, err = openRecord(r.b, "second")
+	wr, err = openRecord(r.B, "second")
 	require.NoError(t, err)
 	for _, exists := range []bool{true, false} {
 		require.NoError(t, wr.RemoveIfEmpty(ctx))
-		assert.Equal(t, exists, r.exists(wr.Volume.Name()))
+		assert.Equal(t, exists, r.Exists(wr.Volume.Name()))
 		clear(wr.Sections)
 	}
-	require.NoError(t, r.b.Engine().ReleaseHolds(ctx, "second"))
-	assert.Empty(t, r.b.Engine().Status(ctx).Problems)
+	require.NoError(t, r.B.Engine().ReleaseHolds(ctx, "second"))
+	assert.Empty(t, r.B.Engine().Status(ctx).Problems)
 }
 
 func TestRecordAndLayersAreProtected(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	wr, err := openRecord(r.a, "k")
+	r := NewRig(t)
+	wr, err := openRecord(r.A, "k")
 	require.NoError(t, err)
-	require.NoError(t, r.a.Engine().ReleaseHolds(ctx, "k"))
-	r.volume("vg_san", "layer", rigSize)
+	require.NoError(t, r.A.Engine().ReleaseHolds(ctx, "k"))
+	r.AddVolume("vg_san", "layer", RigSize)
 	for _, tag := range append(model.FrozenTags(), model.TagLayer+UUID(9)) {
-		r.tag("vg_san/layer", tag)
+		r.Tag("vg_san/layer", tag)
 	}
 	for _, name := range []string{wr.Volume.Name(), "vg_san/layer"} {
 		for kind, args := range map[string]any{
 			api.KindVolumeDelete:   map[string]any{"volume": name},
 			api.KindVolumeErase:    map[string]any{"volume": name},
-			api.KindVolumeResize:   map[string]any{"volume": name, "size": 4 * rigSize},
+			api.KindVolumeResize:   map[string]any{"volume": name, "size": 4 * RigSize},
 			api.KindVolumeMove:     api.MoveArgs{Volume: name, ToVG: "vg_two"},
 			api.KindVolumeCopy:     api.CopyArgs{Source: "vg_san/vm1", Destination: name, Overwrite: true},
 			api.KindVolumeTemplate: api.TemplateArgs{Volume: name, Undo: true},
 			api.KindGuestAttach:    api.AttachArgs{Guest: "vm1", Volume: name},
 		} {
-			r.rejects(kind, args, "snapshot")
+			r.Rejects(kind, args, "snapshot")
 		}
 	}
 
-	require.NoError(t, os.WriteFile(r.data(wr.Volume.Name()), make([]byte, wr.Volume.Size), 0o600))
-	_, err = recordsOn(r.b).Find(ctx, "web 9")
+	require.NoError(t, os.WriteFile(r.Data(wr.Volume.Name()), make([]byte, wr.Volume.Size), 0o600))
+	_, err = recordsOn(r.B).Find(ctx, "web 9")
 	require.ErrorContains(t, err, "has no header")
-	_, err = openRecord(r.b, "k")
+	_, err = openRecord(r.B, "k")
 	require.ErrorContains(t, err, "has no header")
 }

@@ -49,7 +49,7 @@ func TestLendWithoutLvmlockd(t *testing.T) {
 func TestLendWhatIsNotExclusive(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
-		id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  no"})
+		id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  no"})
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
 		refusedIn(t, c, "kvm-b", "kvm-a", 40*time.Second, "vg_san/vm1 of guest vm1 is not yet held exclusively on kvm-b")
 		require.NoError(t, c.SAN.ClearFaults(id))
@@ -62,7 +62,7 @@ func TestMigrateBackWhileBothWait(t *testing.T) {
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
 		require.NoError(t, a.LVM.Open("vg_san", "vm1", 1))
-		id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  no"})
+		id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  no"})
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
 		time.AfterFunc(25*time.Second, func() { assert.NoError(t, a.LVM.CloseVolume("vg_san", "vm1", 1)) })
 		refusedIn(t, c, "kvm-b", "kvm-a", 50*time.Second, "vg_san/vm1 of guest vm1 is not yet held exclusively on kvm-b")
@@ -75,7 +75,7 @@ func TestLendOutOfScope(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
 	a.StopDaemon()
-	a.scope.Set(func(string) bool { return false })
+	a.Scope.Set(func(string) bool { return false })
 	a.StartDaemon()
 	require.ErrorContains(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}), "vg_san is no longer managed on kvm-a; see [scope]")
 	assert.Equal(t, "ex un", a.Mode("vm1")+" "+b.Mode("vm1"))
@@ -87,7 +87,7 @@ func TestReaderBesideAMigration(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, []string{"kvm-a", "kvm-b", "kvm-c"}, func(t *testing.T, c *Cluster) {
 		b := c.Hosts["kvm-b"]
-		define(t, b, "reader", 3, Disk{Path: vm1, Extra: "<readonly/>"})
+		Define(t, b, "reader", 3, Disk{Path: vm1, Extra: "<readonly/>"})
 		read, moved := make(chan error, 1), make(chan struct{})
 		c.Tamper.Set(func(path string, answer any) (any, error) {
 			if path == api.CallLend.Path {
@@ -114,14 +114,14 @@ func TestReaderBesideAMigration(t *testing.T) {
 func TestAnotherHookDropsTheGrant(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
-		c.o.Tamper = func(_ *Host, call *api.HookCall) {
+		c.Options.Tamper = func(_ *Host, call *api.HookCall) {
 			if call.Op == "prepare" {
 				call.XML = XML(vm1, UUID(1), Disk{Path: vm1})
 			}
 		}
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{})
 		require.ErrorContains(t, err, "guest vm1 is being migrated to this host from kvm-a; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)")
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		assert.Equal(t, []string{"ex", "un"}, []string{c.Hosts["kvm-a"].Mode(vm1), c.Hosts["kvm-b"].Mode(vm1)})
 	})
 }
@@ -130,13 +130,13 @@ func TestAnotherHookDropsTheGrant(t *testing.T) {
 // returns how the start ended.
 func slowly(t *testing.T, c *Cluster, h *Host, guest, volume string, meanwhile func()) error {
 	t.Helper()
-	id := fault(t, c, san.Fault{Kind: san.FaultHang, Host: h.Name, Tool: "lvchange", Volume: volume})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: h.Name, Tool: "lvchange", Volume: volume})
 	ended := make(chan error, 1)
 	go func() { ended <- h.Virt.Start(ctx, guest) }()
 	require.Eventually(t, func() bool {
 		all, err := c.SAN.Faults()
 		return err == nil && all[0].Hit > 0
-	}, patience, 5*time.Millisecond)
+	}, Patience, 5*time.Millisecond)
 	meanwhile()
 	require.NoError(t, c.SAN.ClearFaults(id))
 	return <-ended
@@ -147,18 +147,18 @@ func TestRefusedWhileTheOtherReaderEnds(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "base")
+	AddVolumes(t, c, "base")
 	secondVG(t, c)
 	base := Disk{Path: "base", Extra: "<readonly/>"}
-	define(t, a, "r1", 1, base)
-	define(t, a, "r2", 2, base, Disk{Path: "/dev/vg_two/data"})
-	define(t, b, "vm3", 3, Disk{Path: "/dev/vg_two/data"})
+	Define(t, a, "r1", 1, base)
+	Define(t, a, "r2", 2, base, Disk{Path: "/dev/vg_two/data"})
+	Define(t, b, "vm3", 3, Disk{Path: "/dev/vg_two/data"})
 	require.NoError(t, a.Virt.Start(ctx, "r1"))
 	require.NoError(t, b.Virt.Start(ctx, "vm3"))
 	require.ErrorContains(t, slowly(t, c, a, "r2", "vg_two/data", func() {
 		require.NoError(t, a.Virt.Destroy(ctx, "r1"))
 	}), "vg_two/data is held")
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "un", a.Mode("base"))
 }
 
@@ -167,16 +167,16 @@ func TestANameThatChangesDuringAStart(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1", "slow")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, a, "vm2", 2, Disk{Path: "slow"})
+	AddVolumes(t, c, "vm1", "slow")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm2", 2, Disk{Path: "slow"})
 	waits := make(chan error, 1)
 	require.NoError(t, slowly(t, c, a, "vm2", "vg_san/slow", func() {
 		go func() { waits <- a.Virt.Start(ctx, "vm1") }()
 		time.Sleep(300 * time.Millisecond) // it has read what vm1 is, and waits for the turn of vg_san
 		out, err := b.Run("lvremove", "-y", "vg_san/vm1")
 		require.NoError(t, err, out)
-		lvs(t, c, "vm1")
+		AddVolumes(t, c, "vm1")
 		c.Advance(10 * time.Second)
 	}))
 	require.ErrorContains(t, <-waits, "vg_san/vm1 was replaced or removed while the guest was starting")

@@ -14,13 +14,13 @@ import (
 type registryVirt struct{ d *Daemon }
 
 func (v registryVirt) do(ctx context.Context, what, uuid string, f func(name string) error) error {
-	if err := v.d.c.fault(ctx, "libvirt "+what); err != nil {
+	if err := v.d.c.FaultOf(ctx, "libvirt "+what); err != nil {
 		return err
 	}
-	if err := v.d.Host.libvirtFault.Get(); err != nil {
+	if err := v.d.Host.LibvirtFault.Get(); err != nil {
 		return err
 	}
-	return around(ctx, v.d, "change", "libvirt "+what, func() error {
+	return Around(ctx, v.d, "change", "libvirt "+what, func() error {
 		all, err := v.d.Host.Virt.List()
 		if err != nil {
 			return api.NewError(api.KindUnreachable, err.Error())
@@ -52,7 +52,7 @@ func (v registryVirt) Purge(ctx context.Context, uuid string) error {
 		if err := v.d.Host.Virt.UndefineStopped(ctx, name); err != nil {
 			return err
 		}
-		return os.RemoveAll(filepath.Join(v.d.Host.savedDir(), name+".save"))
+		return os.RemoveAll(filepath.Join(v.d.Host.SavedDir(), name+".save"))
 	})
 }
 
@@ -71,7 +71,7 @@ func (v registryVirt) Start(ctx context.Context, uuid string) error {
 }
 
 func (v registryVirt) RemoveManagedSave(ctx context.Context, uuid string) error {
-	return v.do(ctx, "managedsave-remove", uuid, func(name string) error { return os.RemoveAll(filepath.Join(v.d.Host.savedDir(), name+".save")) })
+	return v.do(ctx, "managedsave-remove", uuid, func(name string) error { return os.RemoveAll(filepath.Join(v.d.Host.SavedDir(), name+".save")) })
 }
 
 // ShutoffReason answers as libvirt does after a restart. The release hook is the usual source of the reason.

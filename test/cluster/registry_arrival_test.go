@@ -14,26 +14,26 @@ import (
 )
 
 // migrateWriting migrates vm1, and writes its NVRAM on the destination at the given steps.
-func (r *rig) migrateWriting(from, to *Host, o fakevirt.MigrateOptions, writes map[fakevirt.Step]string) {
-	r.t.Helper()
+func migrateWriting(r *Rig, from, to *Host, o fakevirt.MigrateOptions, writes map[fakevirt.Step]string) {
+	r.T.Helper()
 	o.Step = func(step fakevirt.Step) error {
 		if vars, ok := writes[step]; ok {
-			r.putFile(to, vm1Vars, vars)
+			r.PutFile(to, vm1Vars, vars)
 		}
 		return nil
 	}
-	require.NoError(r.t, fakevirt.Migrate(ctx, from.Virt, to.Virt, "vm1", o))
+	require.NoError(r.T, fakevirt.Migrate(ctx, from.Virt, to.Virt, "vm1", o))
 }
 
 // allHaveVars asserts that each host has this NVRAM of vm1, and has set no other aside.
-func (r *rig) allHaveVars(want string) {
-	r.t.Helper()
-	r.until("the run is closed", func() bool { return !r.registration(r.a).Run.Open })
-	r.sync()
-	for _, h := range r.c.Hosts {
-		assert.Equal(r.t, want, hostFile(h, vm1Vars), h.Name)
-		kept, _ := filepath.Glob(h.dir + vm1Vars + ".*")
-		assert.Empty(r.t, kept, h.Name)
+func allHaveVars(r *Rig, want string) {
+	r.T.Helper()
+	r.Until("the run is closed", func() bool { return !r.Registration(r.A).Run.Open })
+	r.Sync()
+	for _, h := range r.Cluster.Hosts {
+		assert.Equal(r.T, want, HostFile(h, vm1Vars), h.Name)
+		kept, _ := filepath.Glob(h.Dir + vm1Vars + ".*")
+		assert.Empty(r.T, kept, h.Name)
 	}
 }
 
@@ -41,55 +41,55 @@ func (r *rig) allHaveVars(want string) {
 func TestStateOfAGuestThatStopsOnArrival(t *testing.T) {
 	suite.Ordinary(t)
 	resumed := map[fakevirt.Step]string{fakevirt.StepSwitched: "destination"}
-	for name, run := range map[string]func(r *rig, c *Host){
-		"at once": func(r *rig, _ *Host) {
-			r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{}, resumed)
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+	for name, run := range map[string]func(r *Rig, c *Host){
+		"at once": func(r *Rig, _ *Host) {
+			migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{}, resumed)
+			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 		},
-		"before the source has ended": func(r *rig, _ *Host) {
-			require.NoError(r.t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+		"before the source has ended": func(r *Rig, _ *Host) {
+			require.NoError(r.T, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 				if step == fakevirt.StepConfirming {
-					r.putFile(r.b, vm1Vars, "destination")
-					assert.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+					r.PutFile(r.B, vm1Vars, "destination")
+					assert.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 				}
 				return nil
 			}}))
 		},
-		"without a daemon": func(r *rig, _ *Host) {
-			r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{}, resumed)
-			r.b.StopDaemon()
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
-			r.b.StartDaemon()
+		"without a daemon": func(r *Rig, _ *Host) {
+			migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{}, resumed)
+			r.B.StopDaemon()
+			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
+			r.B.StartDaemon()
 		},
-		"paused until the run is taken over": func(r *rig, c *Host) {
-			r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{Suspend: true}, nil)
-			r.until("kvm-b has taken over", func() bool { return r.registration(c).Run.Host.Name == "kvm-b" })
-			r.putFile(r.b, vm1Vars, "destination")
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "vm1"))
+		"paused until the run is taken over": func(r *Rig, c *Host) {
+			migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{Suspend: true}, nil)
+			r.Until("kvm-b has taken over", func() bool { return r.Registration(c).Run.Host.Name == "kvm-b" })
+			r.PutFile(r.B, vm1Vars, "destination")
+			require.NoError(r.T, r.B.Virt.Destroy(ctx, "vm1"))
 		},
-		"after a second migration": func(r *rig, c *Host) {
-			r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{}, map[fakevirt.Step]string{fakevirt.StepSwitched: "on the way"})
-			r.migrateWriting(r.b, c, fakevirt.MigrateOptions{}, resumed)
-			require.NoError(r.t, c.Virt.Destroy(ctx, "vm1"))
+		"after a second migration": func(r *Rig, c *Host) {
+			migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{}, map[fakevirt.Step]string{fakevirt.StepSwitched: "on the way"})
+			migrateWriting(r, r.B, c, fakevirt.MigrateOptions{}, resumed)
+			require.NoError(r.T, c.Virt.Destroy(ctx, "vm1"))
 		},
 	} {
 		for _, restart := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, " restart=", restart), func(t *testing.T) {
 				t.Parallel()
 				r, c := uefiRig(t)
-				r.startOn(r.a)
-				r.putFile(r.a, vm1Vars, "source")
+				r.StartOn(r.A)
+				r.PutFile(r.A, vm1Vars, "source")
 				run(r, c)
 				if restart {
-					r.startOn(r.a)
-					assert.Equal(t, "destination", hostFile(r.a, vm1Vars))
-					require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
+					r.StartOn(r.A)
+					assert.Equal(t, "destination", HostFile(r.A, vm1Vars))
+					require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 				}
-				r.allHaveVars("destination")
+				allHaveVars(r, "destination")
 
-				r.putFile(r.a, vm1Vars, "edited")
-				r.sync()
-				r.allHaveVars("edited")
+				r.PutFile(r.A, vm1Vars, "edited")
+				r.Sync()
+				allHaveVars(r, "edited")
 			})
 		}
 	}
@@ -99,44 +99,44 @@ func TestStateOfAGuestThatStopsOnArrival(t *testing.T) {
 func TestStateOfAGuestThatWasNeverResumed(t *testing.T) {
 	suite.Ordinary(t)
 	r, _ := uefiRig(t)
-	r.startOn(r.a)
-	r.putFile(r.a, vm1Vars, "source")
-	r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{Suspend: true}, map[fakevirt.Step]string{fakevirt.StepLaunched: "template"})
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-	r.allHaveVars("source")
+	r.StartOn(r.A)
+	r.PutFile(r.A, vm1Vars, "source")
+	migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{Suspend: true}, map[fakevirt.Step]string{fakevirt.StepLaunched: "template"})
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+	allHaveVars(r, "source")
 }
 
 // libvirt before 10.5 does not tell the release hook that the guest was migrated.
 func TestStateLeftBehindWithoutAReason(t *testing.T) {
 	suite.Ordinary(t)
 	r, _ := uefiRig(t)
-	r.a.hidesReasons.Store(true)
-	r.startOn(r.a)
-	r.putFile(r.a, vm1Vars, "source")
-	r.migrateWriting(r.a, r.b, fakevirt.MigrateOptions{}, map[fakevirt.Step]string{fakevirt.StepSwitched: "destination"})
+	r.A.HidesReasons.Store(true)
+	r.StartOn(r.A)
+	r.PutFile(r.A, vm1Vars, "source")
+	migrateWriting(r, r.A, r.B, fakevirt.MigrateOptions{}, map[fakevirt.Step]string{fakevirt.StepSwitched: "destination"})
 	require.Eventually(t, func() bool {
-		r.b.Engine().Kick()
-		r.c.Advance(time.Second)
-		r.b.Daemon().Node.Registry.Sync(ctx)
-		return r.registration(r.b).Run.Host.Name == "kvm-b"
-	}, patience, time.Millisecond)
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-	r.allHaveVars("destination")
+		r.B.Engine().Kick()
+		r.Cluster.Advance(time.Second)
+		r.B.Daemon().Node.Registry.Sync(ctx)
+		return r.Registration(r.B).Run.Host.Name == "kvm-b"
+	}, Patience, time.Millisecond)
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+	allHaveVars(r, "destination")
 }
 
 func TestStateOfAFailedMigrationIsNotStored(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
-	r.startOn(r.a)
-	require.Error(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
+	r.StartOn(r.A)
+	require.Error(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 		if step != fakevirt.StepPerformed {
 			return nil
 		}
-		r.putFile(r.b, vm1TPM, "received")
+		r.PutFile(r.B, VM1TPM, "received")
 		return fakevirt.ErrAborted
 	}}))
-	r.putFile(r.a, vm1TPM, "continued")
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	r.startOn(c)
-	assert.Equal(t, "continued", hostFile(c, vm1TPM))
+	r.PutFile(r.A, VM1TPM, "continued")
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	r.StartOn(c)
+	assert.Equal(t, "continued", HostFile(c, VM1TPM))
 }

@@ -17,12 +17,12 @@ import (
 
 func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := registeredRig(t)
-	commands, update := r.a.Daemon().engine.Commands, activation.Work{Key: model.RegistryKey(UUID(1)), Guest: UUID(1)}
-	_, err := commands.Acquire(ctx, update, vm1Record, model.RoleMirror)
+	r, _ := NewRegistered(t)
+	commands, update := r.A.Daemon().Engine.Commands, activation.Work{Key: model.RegistryKey(UUID(1)), Guest: UUID(1)}
+	_, err := commands.Acquire(ctx, update, VM1Record, model.RoleMirror)
 	require.NoError(t, err)
 	var ended sync.WaitGroup
-	r.c.Cut.Set(func(_, _, route string) bool {
+	r.Cluster.Cut.Set(func(_, _, route string) bool {
 		if route == api.CallRelease.Path {
 			ended.Go(func() {
 				time.Sleep(100 * time.Millisecond)
@@ -31,18 +31,18 @@ func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 		}
 		return false
 	})
-	assert.NoError(t, r.b.Virt.Start(ctx, "vm1"))
+	assert.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	ended.Wait()
-	assert.Equal(t, "ex", r.state(r.b, vm1Record))
+	assert.Equal(t, "ex", r.State(r.B, VM1Record))
 }
 
 func TestStartRetriesIfTheHolderHasJustReleased(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := registeredRig(t)
-	_, err := r.c.SAN.AddFault(san.Fault{
-		Kind: san.FaultExit, Host: r.b.Name, Tool: "lvchange", Match: "-aey", Times: 1, Stderr: "  LV locked by other host: " + vm1Record + "\n",
+	r, _ := NewRegistered(t)
+	_, err := r.Cluster.SAN.AddFault(san.Fault{
+		Kind: san.FaultExit, Host: r.B.Name, Tool: "lvchange", Match: "-aey", Times: 1, Stderr: "  LV locked by other host: " + VM1Record + "\n",
 	})
 	require.NoError(t, err)
-	require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, "ex", r.state(r.b, vm1Record))
+	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, "ex", r.State(r.B, VM1Record))
 }

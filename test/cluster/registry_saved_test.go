@@ -13,113 +13,113 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-func vm1Image(h *Host) string { return filepath.Join(h.savedDir(), "vm1.save") }
+func vm1Image(h *Host) string { return filepath.Join(h.SavedDir(), "vm1.save") }
 
 // saveVM1 is 'virsh managedsave vm1'.
-func (r *rig) saveVM1(h *Host) {
-	r.t.Helper()
-	r.save(h)
-	require.NoError(r.t, h.Virt.Save(ctx, "vm1"))
+func saveVM1(r *Rig, h *Host) {
+	r.T.Helper()
+	r.Save(h)
+	require.NoError(r.T, h.Virt.Save(ctx, "vm1"))
 }
 
 // resumeVM1 is 'virsh start vm1' on the host with the image.
-func (r *rig) resumeVM1(h *Host) {
-	r.t.Helper()
-	require.FileExists(r.t, vm1Image(h))
-	r.startOn(h)
-	require.NoError(r.t, os.RemoveAll(vm1Image(h)))
+func resumeVM1(r *Rig, h *Host) {
+	r.T.Helper()
+	require.FileExists(r.T, vm1Image(h))
+	r.StartOn(h)
+	require.NoError(r.T, os.RemoveAll(vm1Image(h)))
 }
 
-func (r *rig) savedOn(asked *Host) string { return r.registration(asked).Run.SavedOn() }
+func savedOn(r *Rig, asked *Host) string { return r.Registration(asked).Run.SavedOn() }
 
 func TestSavedGuestStartsNowhereElse(t *testing.T) {
 	suite.Ordinary(t)
-	for name, prepare := range map[string]func(t *testing.T) *rig{
-		"registered":   func(t *testing.T) *rig { r, _ := registeredRig(t); return r },
-		"unregistered": func(t *testing.T) *rig { return newRig(t) },
-		"older release": func(t *testing.T) *rig {
-			r := newRig(t)
-			r.a.release.Set(firstRelease)
+	for name, prepare := range map[string]func(t *testing.T) *Rig{
+		"registered":   func(t *testing.T) *Rig { r, _ := NewRegistered(t); return r },
+		"unregistered": func(t *testing.T) *Rig { return NewRig(t) },
+		"older release": func(t *testing.T) *Rig {
+			r := NewRig(t)
+			r.A.Release.Set(FirstRelease)
 			return r
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := prepare(t)
-			r.startOn(r.a)
-			r.saveVM1(r.a)
-			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "it has a managed-save image on kvm-a")
-			r.resumeVM1(r.a)
+			r.StartOn(r.A)
+			saveVM1(r, r.A)
+			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "it has a managed-save image on kvm-a")
+			resumeVM1(r, r.A)
 
-			r.saveVM1(r.a)
-			require.NoError(t, os.Remove(vm1Image(r.a))) // virsh managedsave-remove
-			r.startOn(r.b)
+			saveVM1(r, r.A)
+			require.NoError(t, os.Remove(vm1Image(r.A))) // virsh managedsave-remove
+			r.StartOn(r.B)
 		})
 	}
 }
 
 func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.a)
-	r.saveVM1(r.a)
-	for _, h := range []*Host{r.a, r.b} {
-		define(t, h, "other", 7, Disk{Path: "vm1"})
+	r := NewRig(t)
+	r.StartOn(r.A)
+	saveVM1(r, r.A)
+	for _, h := range []*Host{r.A, r.B} {
+		Define(t, h, "other", 7, Disk{Path: "vm1"})
 		require.ErrorContains(t, h.Virt.Start(ctx, "other"), "guest vm1 has a managed-save image on kvm-a, which writing to vg_san/vm1 would invalidate")
 	}
-	r.resumeVM1(r.a)
+	resumeVM1(r, r.A)
 }
 
 func TestRecordFollowsTheImage(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := registeredRig(t)
-	r.startOn(r.b)
-	require.NoError(t, r.b.Virt.Save(ctx, "vm1"))
-	assert.Empty(t, r.savedOn(c), "'virsh save' leaves no managed-save image")
+	r, c := NewRegistered(t)
+	r.StartOn(r.B)
+	require.NoError(t, r.B.Virt.Save(ctx, "vm1"))
+	assert.Empty(t, savedOn(r, c), "'virsh save' leaves no managed-save image")
 
-	r.startOn(r.b)
-	r.saveVM1(r.b)
-	assert.Equal(t, "kvm-b", r.savedOn(c))
-	r.b.qemus.FailNext.Store(true)
-	require.Error(t, r.b.Virt.Start(ctx, "vm1"))
-	assert.Equal(t, "kvm-b", r.savedOn(c), "libvirt keeps the image if it cannot resume")
+	r.StartOn(r.B)
+	saveVM1(r, r.B)
+	assert.Equal(t, "kvm-b", savedOn(r, c))
+	r.B.Qemus.FailNext.Store(true)
+	require.Error(t, r.B.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, "kvm-b", savedOn(r, c), "libvirt keeps the image if it cannot resume")
 
-	r.edit(r.a, 51)
-	r.sync()
-	r.hasVersion(51, r.b)
-	assert.Equal(t, "kvm-b", r.savedOn(c))
-	require.NoError(t, os.Remove(vm1Image(r.b)))
-	r.sync()
-	assert.Empty(t, r.savedOn(c))
+	r.Edit(r.A, 51)
+	r.Sync()
+	hasVersion(r, 51, r.B)
+	assert.Equal(t, "kvm-b", savedOn(r, c))
+	require.NoError(t, os.Remove(vm1Image(r.B)))
+	r.Sync()
+	assert.Empty(t, savedOn(r, c))
 }
 
 func TestSavedGuestIsRegisteredWithItsImage(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.b)
-	r.saveVM1(r.b)
-	r.rejects(api.KindGuestRegister, vm1Args, "run the command on kvm-b")
-	r.succeedsOn(r.b, api.KindGuestRegister, vm1Args)
-	assert.Equal(t, "kvm-b", r.savedOn(r.a))
-	r.rejects(api.KindGuestUnregister, vm1Args, "has a managed-save image on kvm-b")
-	r.succeedsOn(r.b, api.KindGuestUnregister, vm1Args)
-	r.resumeVM1(r.b)
+	r := NewRig(t)
+	r.StartOn(r.B)
+	saveVM1(r, r.B)
+	r.Rejects(api.KindGuestRegister, VM1Args, "run the command on kvm-b")
+	r.SucceedsOn(r.B, api.KindGuestRegister, VM1Args)
+	assert.Equal(t, "kvm-b", savedOn(r, r.A))
+	r.Rejects(api.KindGuestUnregister, VM1Args, "has a managed-save image on kvm-b")
+	r.SucceedsOn(r.B, api.KindGuestUnregister, VM1Args)
+	resumeVM1(r, r.B)
 }
 
 func TestHARestartsAGuestSavedAtShutdown(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{})
-	r.a.goingDown.Store(true)
-	r.saveVM1(r.a)
-	r.a.PowerCut()
-	assert.Equal(t, "kvm-a", r.savedOn(c))
-	other := r.restarted()
+	r, c := NewWithHA(t, api.HAArgs{})
+	r.A.GoingDown.Store(true)
+	saveVM1(r, r.A)
+	r.A.PowerCut()
+	assert.Equal(t, "kvm-a", savedOn(r, c))
+	other := r.Restarted()
 	require.NoError(t, other.Virt.Shutdown(ctx, "vm1"))
 
-	r.a.goingDown.Store(false)
-	r.a.Boot()
-	require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "its managed-save image on kvm-a is outdated")
-	r.until("the image is removed", func() bool { return hostFileMissing(vm1Image(r.a)) })
-	r.startOn(r.a)
+	r.A.GoingDown.Store(false)
+	r.A.Boot()
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "its managed-save image on kvm-a is outdated")
+	r.Until("the image is removed", func() bool { return hostFileMissing(vm1Image(r.A)) })
+	r.StartOn(r.A)
 }
 
 func hostFileMissing(path string) bool {
@@ -129,66 +129,66 @@ func hostFileMissing(path string) bool {
 
 func TestHAResumesIfNoOtherHostHasRestarted(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
-	r.a.goingDown.Store(true)
-	r.saveVM1(r.a)
-	r.a.goingDown.Store(false)
-	r.a.PowerCut()
-	r.a.Boot()
-	r.sync()
-	require.FileExists(t, vm1Image(r.a))
-	assert.Equal(t, r.a, r.restarted())
+	r, _ := NewWithHA(t, api.HAArgs{Hosts: &[]string{"kvm-a"}})
+	r.A.GoingDown.Store(true)
+	saveVM1(r, r.A)
+	r.A.GoingDown.Store(false)
+	r.A.PowerCut()
+	r.A.Boot()
+	r.Sync()
+	require.FileExists(t, vm1Image(r.A))
+	assert.Equal(t, r.A, r.Restarted())
 }
 
 func TestHALeavesASavedGuestAlone(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := haRig(t, api.HAArgs{})
-	r.saveVM1(r.a)
-	r.a.PowerCut()
-	r.supervise(4 * time.Minute)
-	assert.Nil(t, r.runner())
-	assert.Equal(t, "kvm-a", r.savedOn(c))
+	r, c := NewWithHA(t, api.HAArgs{})
+	saveVM1(r, r.A)
+	r.A.PowerCut()
+	r.Supervise(4 * time.Minute)
+	assert.Nil(t, r.RunningHost())
+	assert.Equal(t, "kvm-a", savedOn(r, c))
 	require.ErrorContains(t, c.Virt.Start(ctx, "vm1"), "'virtlvm guest start vm1 --discard-saved'")
 }
 
 func TestGuestStartOfASavedGuest(t *testing.T) {
 	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
-		r := newHostingRig(t)
+		r := NewHostingRig(t)
 		if registered {
-			r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+			r.SucceedsOn(r.A, api.KindGuestRegister, VM1Args)
 		}
-		r.startOn(r.third)
-		r.saveVM1(r.third)
-		assert.Contains(t, r.do(r.a, api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true}), "it keeps its managed-save image on kvm-c")
-		assert.Regexp(t, "^refused: .*image on kvm-c.*--discard-saved", r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}))
-		assert.Contains(t, r.do(r.a, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}), "saved here, and can resume only after 'virtlvm host restore': vm1")
-		assert.Regexp(t, "^refused: .*it is drained.*--discard-saved", r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"}))
-		r.do(r.a, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-c"})
-		assert.Contains(t, r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1"}), "guest vm1 was started on kvm-c")
+		r.StartOn(r.Third)
+		saveVM1(r.Rig, r.Third)
+		assert.Contains(t, r.Do(r.A, api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true}), "it keeps its managed-save image on kvm-c")
+		assert.Regexp(t, "^refused: .*image on kvm-c.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}))
+		assert.Contains(t, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}), "saved here, and can resume only after 'virtlvm host restore': vm1")
+		assert.Regexp(t, "^refused: .*it is drained.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}))
+		r.Do(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-c"})
+		assert.Contains(t, r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}), "guest vm1 was started on kvm-c")
 
-		require.NoError(t, os.RemoveAll(vm1Image(r.third)))
-		r.saveVM1(r.third)
+		require.NoError(t, os.RemoveAll(vm1Image(r.Third)))
+		saveVM1(r.Rig, r.Third)
 		assert.Equal(t, "guest vm1 was started on kvm-b; discarded its managed-save image on kvm-c",
-			r.do(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b", DiscardSaved: true}))
-		assert.NoFileExists(t, vm1Image(r.third))
+			r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b", DiscardSaved: true}))
+		assert.NoFileExists(t, vm1Image(r.Third))
 	}
 }
 
 func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
 	suite.Ordinary(t)
-	for name, fail := range map[string]func(*rig, *Host){
-		"dead":   (*rig).fails,
-		"silent": func(r *rig, h *Host) { r.c.Cut.Set(func(_, to, _ string) bool { return to == h.Name }) },
+	for name, fail := range map[string]func(*Rig, *Host){
+		"dead":   failHost,
+		"silent": func(r *Rig, h *Host) { r.Cluster.Cut.Set(func(_, to, _ string) bool { return to == h.Name }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, c := registeredRig(t)
-			r.startOn(c)
-			r.saveVM1(c)
-			r.sync()
+			r, c := NewRegistered(t)
+			r.StartOn(c)
+			saveVM1(r, c)
+			r.Sync()
 			fail(r, c)
-			r.rejects(api.KindVolumeCopy, copyArgs, "could not resume after kvm-a had locked the volume")
-			_, err := r.a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator uid 0")
+			r.Rejects(api.KindVolumeCopy, CopyArgs, "could not resume after kvm-a had locked the volume")
+			_, err := r.A.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1", Mode: "sh"}, "operator uid 0")
 			require.ErrorContains(t, err, "--discard-saved")
 		})
 	}
@@ -196,16 +196,16 @@ func TestReadersSpareTheImageOfAFailedHost(t *testing.T) {
 
 func TestDiscardTheImageOfAFailedHost(t *testing.T) {
 	suite.Ordinary(t)
-	r, c := registeredRig(t)
-	r.putFile(r.a, "/usr/bin/swtpm", "")
-	r.setMemory(r.a, 100)
-	r.startOn(c)
-	r.saveVM1(c)
-	r.sync()
+	r, c := NewRegistered(t)
+	r.PutFile(r.A, "/usr/bin/swtpm", "")
+	r.SetMemory(r.A, 100)
+	r.StartOn(c)
+	saveVM1(r, c)
+	r.Sync()
 	c.PowerCut()
-	r.rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1"}, "has a managed-save image on kvm-c, which does not respond")
-	r.succeedsOn(r.a, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a", DiscardSaved: true})
+	r.Rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1"}, "has a managed-save image on kvm-c, which does not respond")
+	r.SucceedsOn(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-a", DiscardSaved: true})
 	c.Boot()
-	r.until("the image is removed", func() bool { return hostFileMissing(vm1Image(c)) })
-	assert.Equal(t, r.a, r.runner())
+	r.Until("the image is removed", func() bool { return hostFileMissing(vm1Image(c)) })
+	assert.Equal(t, r.A, r.RunningHost())
 }

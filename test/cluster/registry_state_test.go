@@ -18,31 +18,31 @@ import (
 const vm1Vars = gueststate.LibvirtDir + "/qemu/nvram/vm1_VARS.fd"
 
 // defineUEFI defines vm1 with a UUID, a loader, NVRAM and a TPM.
-func (r *rig) defineUEFI(h *Host, uuid int, loader, vars string) {
-	r.t.Helper()
-	for _, h := range r.c.Hosts {
-		r.putFile(h, "/fw/"+loader, loader)
-		r.putFile(h, "/usr/bin/swtpm", "")
+func defineUEFI(r *Rig, h *Host, uuid int, loader, vars string) {
+	r.T.Helper()
+	for _, h := range r.Cluster.Hosts {
+		r.PutFile(h, "/fw/"+loader, loader)
+		r.PutFile(h, "/usr/bin/swtpm", "")
 	}
 	doc := bytes.Replace(XML("vm1", UUID(uuid), Disk{Path: "vm1"}), []byte("</os>"),
 		fmt.Appendf(nil, "<loader readonly='yes' type='pflash'>/fw/%s</loader><nvram>%s</nvram></os>", loader, vars), 1)
-	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte(emulatedTPM("")+"</devices>"), 1))
-	require.NoError(r.t, err)
+	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte(EmulatedTPM("")+"</devices>"), 1))
+	require.NoError(r.T, err)
 }
 
-// uefiRig is a registeredRig in which vm1 also has the NVRAM "keys".
-func uefiRig(t *testing.T) (r *rig, c *Host) {
+// uefiRig is a NewRegistered in which vm1 also has the NVRAM "keys".
+func uefiRig(t *testing.T) (r *Rig, c *Host) {
 	t.Helper()
-	r = newRig(t, "kvm-c")
-	c = r.c.Hosts["kvm-c"]
-	r.undefine(r.b)
-	r.undefine(c)
-	r.defineUEFI(r.a, 1, "2M", vm1Vars)
-	r.putFile(r.a, vm1Vars, "keys")
-	r.putFile(r.a, vm1TPM, "first")
-	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
-	r.sync()
-	require.Equal(t, "keys", hostFile(c, vm1Vars))
+	r = NewRig(t, "kvm-c")
+	c = r.Cluster.Hosts["kvm-c"]
+	r.RemoveDefinition(r.B)
+	r.RemoveDefinition(c)
+	defineUEFI(r, r.A, 1, "2M", vm1Vars)
+	r.PutFile(r.A, vm1Vars, "keys")
+	r.PutFile(r.A, VM1TPM, "first")
+	r.SucceedsOn(r.A, api.KindGuestRegister, VM1Args)
+	r.Sync()
+	require.Equal(t, "keys", HostFile(c, vm1Vars))
 	return r, c
 }
 
@@ -50,36 +50,36 @@ func TestStateEndsWithTheRegistration(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	c.StopDaemon()
-	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
+	r.SucceedsOn(r.A, api.KindGuestUnregister, VM1Args)
 	c.StartDaemon()
-	r.sync()
-	for _, h := range []*Host{r.b, c} {
-		assert.False(t, r.isDefined(h), h.Name)
-		left, _ := filepath.Glob(h.dir + vm1Vars + "*")
+	r.Sync()
+	for _, h := range []*Host{r.B, c} {
+		assert.False(t, r.IsDefined(h), h.Name)
+		left, _ := filepath.Glob(h.Dir + vm1Vars + "*")
 		assert.Empty(t, left)
-		assert.Empty(t, hostFile(h, vm1TPM))
+		assert.Empty(t, HostFile(h, VM1TPM))
 	}
-	assert.Equal(t, "keys", hostFile(r.a, vm1Vars))
+	assert.Equal(t, "keys", HostFile(r.A, vm1Vars))
 }
 
 func TestStateDoesNotPassToANamesake(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	c.StopDaemon()
-	r.succeedsOn(r.a, api.KindGuestUnregister, vm1Args)
-	r.undefine(r.a)
-	require.NoError(t, os.Remove(r.a.dir+vm1Vars))
-	r.putFile(r.b, vm1Vars, "left by an earlier release")
-	r.defineUEFI(r.a, 2, "2M", vm1Vars)
-	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	r.SucceedsOn(r.A, api.KindGuestUnregister, VM1Args)
+	r.RemoveDefinition(r.A)
+	require.NoError(t, os.Remove(r.A.Dir+vm1Vars))
+	r.PutFile(r.B, vm1Vars, "left by an earlier release")
+	defineUEFI(r, r.A, 2, "2M", vm1Vars)
+	r.SucceedsOn(r.A, api.KindGuestRegister, VM1Args)
 	c.StartDaemon()
-	r.sync()
-	for _, h := range []*Host{r.a, r.b, c} {
-		assert.Equal(t, "vm1", nameOf(h, UUID(2)), h.Name)
-		assert.Empty(t, hostFile(h, vm1Vars), h.Name)
-		assert.Empty(t, problemsOf(h))
+	r.Sync()
+	for _, h := range []*Host{r.A, r.B, c} {
+		assert.Equal(t, "vm1", NameOf(h, UUID(2)), h.Name)
+		assert.Empty(t, HostFile(h, vm1Vars), h.Name)
+		assert.Empty(t, ProblemsOf(h))
 	}
-	assert.Equal(t, "left by an earlier release", hostFile(r.b, vm1Vars+".replaced-conflict.1"))
+	assert.Equal(t, "left by an earlier release", HostFile(r.B, vm1Vars+".replaced-conflict.1"))
 }
 
 func TestNVRAMBelongsToOneFirmware(t *testing.T) {
@@ -89,26 +89,26 @@ func TestNVRAMBelongsToOneFirmware(t *testing.T) {
 			t.Run(fmt.Sprint(running, filepath.Base(vars)), func(t *testing.T) {
 				r, c := uefiRig(t)
 				if running {
-					r.startOn(r.b)
+					r.StartOn(r.B)
 				}
-				r.defineUEFI(r.a, 1, "4M", vars)
-				r.sync()
+				defineUEFI(r, r.A, 1, "4M", vars)
+				r.Sync()
 				if running {
-					assert.Equal(t, "keys", hostFile(r.b, vm1Vars))
-					require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+					assert.Equal(t, "keys", HostFile(r.B, vm1Vars))
+					require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
 				}
-				r.startOn(c)
-				assert.NoFileExists(t, c.dir+vars)
-				assert.Equal(t, "first", hostFile(c, vm1TPM))
-				r.putFile(c, vars, "new keys")
+				r.StartOn(c)
+				assert.NoFileExists(t, c.Dir+vars)
+				assert.Equal(t, "first", HostFile(c, VM1TPM))
+				r.PutFile(c, vars, "new keys")
 				require.NoError(t, c.Virt.Shutdown(ctx, "vm1"))
-				r.sync()
-				assert.Equal(t, "new keys", hostFile(r.b, vars))
+				r.Sync()
+				assert.Equal(t, "new keys", HostFile(r.B, vars))
 
-				r.defineUEFI(r.a, 1, "2M", vm1Vars)
-				r.sync()
-				r.startOn(r.b)
-				assert.Equal(t, "keys", hostFile(r.b, vm1Vars), "undoing the edit brings the variables back")
+				defineUEFI(r, r.A, 1, "2M", vm1Vars)
+				r.Sync()
+				r.StartOn(r.B)
+				assert.Equal(t, "keys", HostFile(r.B, vm1Vars), "undoing the edit brings the variables back")
 			})
 		}
 	}
@@ -117,12 +117,12 @@ func TestNVRAMBelongsToOneFirmware(t *testing.T) {
 func TestConvertedNVRAMIsAnEdit(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
-	r.putFile(r.a, vm1Vars+".4M", "converted")
-	r.defineUEFI(r.a, 1, "4M", vm1Vars+".4M")
-	r.putFile(r.b, vm1Vars+".4M", "of another guest")
-	r.sync()
-	for _, h := range []*Host{r.a, r.b, c} {
-		assert.Equal(t, "converted", hostFile(h, vm1Vars+".4M"), h.Name)
+	r.PutFile(r.A, vm1Vars+".4M", "converted")
+	defineUEFI(r, r.A, 1, "4M", vm1Vars+".4M")
+	r.PutFile(r.B, vm1Vars+".4M", "of another guest")
+	r.Sync()
+	for _, h := range []*Host{r.A, r.B, c} {
+		assert.Equal(t, "converted", HostFile(h, vm1Vars+".4M"), h.Name)
 	}
 }
 
@@ -130,76 +130,76 @@ func TestConvertedNVRAMIsAnEdit(t *testing.T) {
 func TestNVRAMResetByLibvirt(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
-	r.startOn(r.b)
-	r.putFile(r.b, vm1Vars, "template")
-	r.sync()
-	require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-	r.sync()
-	r.startOn(c)
-	assert.Equal(t, "template", hostFile(c, vm1Vars))
+	r.StartOn(r.B)
+	r.PutFile(r.B, vm1Vars, "template")
+	r.Sync()
+	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+	r.Sync()
+	r.StartOn(c)
+	assert.Equal(t, "template", HostFile(c, vm1Vars))
 }
 
 func TestResetState(t *testing.T) {
 	suite.Ordinary(t)
 	r, c := uefiRig(t)
 	args := api.ResetStateArgs{Guest: "vm1", NVRAM: true}
-	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1"}, "--nvram, --tpm or both")
-	r.startOn(r.b)
-	r.rejects(api.KindGuestResetState, args, "it is running on kvm-b")
-	r.saveVM1(r.b)
-	r.rejects(api.KindGuestResetState, args, "it has a managed-save image on kvm-b")
-	r.resumeVM1(r.b)
-	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
+	r.Rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1"}, "--nvram, --tpm or both")
+	r.StartOn(r.B)
+	r.Rejects(api.KindGuestResetState, args, "it is running on kvm-b")
+	saveVM1(r, r.B)
+	r.Rejects(api.KindGuestResetState, args, "it has a managed-save image on kvm-b")
+	resumeVM1(r, r.B)
+	require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
 
 	c.StopDaemon()
-	assert.Contains(t, r.mustAsk(r.a, api.KindGuestResetState, args).end().Reason, "kvm-c was not reset")
+	assert.Contains(t, r.MustAsk(r.A, api.KindGuestResetState, args).End().Reason, "kvm-c was not reset")
 	c.StartDaemon()
-	r.startOn(c)
-	r.sync()
-	for _, h := range []*Host{r.a, r.b, c} {
-		assert.NoFileExists(t, h.dir+vm1Vars)
-		assert.Equal(t, "first", hostFile(h, vm1TPM))
+	r.StartOn(c)
+	r.Sync()
+	for _, h := range []*Host{r.A, r.B, c} {
+		assert.NoFileExists(t, h.Dir+vm1Vars)
+		assert.Equal(t, "first", HostFile(h, VM1TPM))
 	}
 }
 
 func TestResetStateOfAnUnregisteredGuest(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "it has no emulated TPM")
-	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", NVRAM: true}, "it does not use UEFI")
-	for _, h := range []*Host{r.a, r.b} {
-		r.defineUEFI(h, 1, "2M", vm1Vars)
-		r.putFile(h, vm1Vars, "keys")
-		r.putFile(h, vm1TPM, "first")
+	r := NewRig(t)
+	r.Rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "it has no emulated TPM")
+	r.Rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", NVRAM: true}, "it does not use UEFI")
+	for _, h := range []*Host{r.A, r.B} {
+		defineUEFI(r, h, 1, "2M", vm1Vars)
+		r.PutFile(h, vm1Vars, "keys")
+		r.PutFile(h, VM1TPM, "first")
 	}
-	r.startOn(r.b)
-	r.b.StopDaemon()
-	r.rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "held exclusively by kvm-b")
-	r.b.StartDaemon()
-	require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
-	r.succeedsOn(r.a, api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true})
-	for _, h := range []*Host{r.a, r.b} {
-		assert.Equal(t, "keys", hostFile(h, vm1Vars))
-		assert.NoFileExists(t, h.dir+vm1TPM)
+	r.StartOn(r.B)
+	r.B.StopDaemon()
+	r.Rejects(api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true}, "held exclusively by kvm-b")
+	r.B.StartDaemon()
+	require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
+	r.SucceedsOn(r.A, api.KindGuestResetState, api.ResetStateArgs{Guest: "vm1", TPM: true})
+	for _, h := range []*Host{r.A, r.B} {
+		assert.Equal(t, "keys", HostFile(h, vm1Vars))
+		assert.NoFileExists(t, h.Dir+VM1TPM)
 	}
 }
 
 func TestStateThatCannotBeInstalled(t *testing.T) {
 	suite.Ordinary(t)
-	for want, obstruct := range map[string]func(r *rig){
-		"guest other uses that path": func(r *rig) { define(r.t, r.b, "other", 7, Disk{Path: vm1Vars}) },
-		"not a directory": func(r *rig) {
-			require.NoError(r.t, os.RemoveAll(r.b.dir+filepath.Dir(vm1Vars)))
-			r.putFile(r.b, filepath.Dir(vm1Vars), "")
+	for want, obstruct := range map[string]func(r *Rig){
+		"guest other uses that path": func(r *Rig) { Define(r.T, r.B, "other", 7, Disk{Path: vm1Vars}) },
+		"not a directory": func(r *Rig) {
+			require.NoError(r.T, os.RemoveAll(r.B.Dir+filepath.Dir(vm1Vars)))
+			r.PutFile(r.B, filepath.Dir(vm1Vars), "")
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
 			r, _ := uefiRig(t)
-			r.setMemory(r.b, 100)
+			r.SetMemory(r.B, 100)
 			obstruct(r)
-			r.rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1"}, "kvm-b could not install its state")
-			r.rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}, want)
-			r.succeedsOn(r.a, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-a", "kvm-c"}})
+			r.Rejects(api.KindHAEnable, api.HAArgs{Guest: "vm1"}, "kvm-b could not install its state")
+			r.Rejects(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}, want)
+			r.SucceedsOn(r.A, api.KindHAEnable, api.HAArgs{Guest: "vm1", Hosts: &[]string{"kvm-a", "kvm-c"}})
 		})
 	}
 }

@@ -26,17 +26,17 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 	require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
 	spooled := h.Spooled()
 	require.NotEmpty(t, spooled)
-	h.glass.Store(true) // the administrator breaks the glass and starts it again
+	h.BreakGlass.Store(true) // the administrator breaks the glass and starts it again
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	h.glass.Store(false)
+	h.BreakGlass.Store(false)
 	h.StartDaemon()
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "ex", h.Mode("vm1"))
 	// And once more while it runs, as from a hook that had been slow.
 	h.StopDaemon()
 	h.SetSpool(spooled)
 	h.StartDaemon()
-	settled(t, h)
+	AwaitSettled(t, h)
 	assert.Equal(t, "ex", h.Mode("vm1"))
 	require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
 	assert.Equal(t, "un", h.Mode("vm1"))
@@ -46,16 +46,16 @@ func TestStaleReleaseKeepsTheRunningGuest(t *testing.T) {
 func TestStaleReleaseDuringAStart(t *testing.T) {
 	suite.Ordinary(t)
 	_, h := one(t)
-	old := api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", SubOp: "end", Extra: "destroyed", Stamp: h.stamp()}
-	h.c.Advance(time.Second)
+	old := api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", SubOp: "end", Extra: "destroyed", Stamp: h.Stamp()}
+	h.Cluster.Advance(time.Second)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
-	prepare := api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()}
+	prepare := api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}
 	require.True(t, h.Engine().Hook(ctx, prepare).Allow)
-	h.c.Advance(100 * time.Millisecond)
+	h.Cluster.Advance(100 * time.Millisecond)
 	h.Engine().Hook(ctx, old)
 	assert.Equal(t, "ex", h.Mode("vm1"), "the event is older than the start")
 	fresh := old
-	fresh.Stamp = h.stamp()
+	fresh.Stamp = h.Stamp()
 	h.Engine().Hook(ctx, fresh)
 	assert.Equal(t, "un", h.Mode("vm1"), "the start has failed")
 }
@@ -64,25 +64,25 @@ func TestStartThatNeverBecomesAGuest(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
-	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()}).Allow)
+	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}).Allow)
 	h.Engine().Kick()
 	time.Sleep(50 * time.Millisecond)
 	assert.Equal(t, "ex", h.Mode("vm1"), "libvirt has time to start QEMU")
-	h.c.Advance(61 * time.Second)
+	h.Cluster.Advance(61 * time.Second)
 	h.Engine().Kick()
-	settled(t, h)
-	require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, patience, 5*time.Millisecond)
+	AwaitSettled(t, h)
+	require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, Patience, 5*time.Millisecond)
 }
 
 func TestLibvirtdThatAskedIsGone(t *testing.T) {
 	suite.Ordinary(t)
 	_, h := one(t)
 	xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
-	stamp := h.stamp()
+	stamp := h.Stamp()
 	stamp.LibvirtdPID = 1 // not the test's own process, so not alive
 	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: stamp}).Allow)
 	h.Engine().Kick()
-	require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return h.Mode("vm1") == "un" }, Patience, 5*time.Millisecond)
 }
 
 // The hook gives up while its start waits: what was done for it is undone.
@@ -90,12 +90,12 @@ func TestHookGoneBeforeTheVerdict(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
-		fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
+		AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
 		impatient, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
 		xml := XML("vm1", UUID(1), Disk{Path: "vm1"})
-		h.Engine().Hook(impatient, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.stamp()})
-		settled(t, h)
+		h.Engine().Hook(impatient, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()})
+		AwaitSettled(t, h)
 		assert.Equal(t, "un", h.Mode("vm1"))
 		calls, err := h.Store().HookCalls(ctx, 1, "")
 		require.NoError(t, err)
@@ -118,9 +118,9 @@ func TestDeadHolder(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	b.PowerCut()
 	c.Advance(20 * time.Second)
@@ -136,16 +136,16 @@ func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	a.StopDaemon()
 	for _, h := range []*Host{a, b} {
 		_, err := h.Run("lvchange", "-asy", "vg_san/vm1")
 		require.NoError(t, err)
 	}
-	a.glass.Store(true)
+	a.BreakGlass.Store(true)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	a.glass.Store(false)
+	a.BreakGlass.Store(false)
 	a.StartDaemon()
 	s := a.Engine().Status(ctx)
 	require.Len(t, s.Pending, 1)
@@ -153,7 +153,7 @@ func TestAdoptionRefusedIsAnAlarm(t *testing.T) {
 	assert.Contains(t, s.Pending[0].Reason, "held shared by kvm-b")
 	_, err := b.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "ex", a.Mode("vm1"), "taken when the other has gone")
 }
 
@@ -165,15 +165,15 @@ func TestLostLockIsTakenAgain(t *testing.T) {
 	_, err := h.Run("lvchange", "-asy", "vg_san/vm1")
 	require.NoError(t, err)
 	h.Engine().Kick()
-	require.Eventually(t, func() bool { return h.Mode("vm1") == "ex" }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return h.Mode("vm1") == "ex" }, Patience, 5*time.Millisecond)
 }
 
 func TestOperator(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1", "other")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1", "other")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	row, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator uid 0")
 	require.NoError(t, err)
 	assert.Equal(t, "COMPLETED", row.State)
@@ -209,12 +209,12 @@ func TestOperatorsVolumeIsRemoved(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "image")
+	AddVolumes(t, c, "image")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/image"}, "operator uid 0")
 	require.NoError(t, err)
 	_, err = a.Run("lvremove", "-y", "vg_san/image")
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, Patience, 20*time.Millisecond)
 }
 
 // A guest that has ignored a `virsh reboot`: libvirt writes its status file, without a process, before
@@ -225,12 +225,12 @@ func TestStartAfterAnIgnoredReboot(t *testing.T) {
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
 	b.StartDaemon()
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	for range 2 {
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-		ends(t, b, "ex")
+		AwaitMode(t, b, "ex")
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	}
 }
@@ -240,7 +240,7 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "image")
+	AddVolumes(t, c, "image")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/image"}, "operator uid 0")
 	require.NoError(t, err)
 	a.StopDaemon()
@@ -248,12 +248,12 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("vgchange", "--lockstop", "vg_san")
 	require.NoError(t, err)
-	fault(t, c, san.Fault{
+	AddFault(t, c, san.Fault{
 		Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", ExitCode: 5,
 		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
 	})
 	a.StartDaemon()
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, Patience, 20*time.Millisecond)
 	assert.Empty(t, a.Engine().Status(ctx).Pending)
 }
 
@@ -261,14 +261,14 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 func TestAttachOfAnOperatorsVolume(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
-	lvs(t, c, "data")
+	AddVolumes(t, c, "data")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/data"}, "operator uid 0")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: "/dev/vg_san/data", Target: "vdb", Format: "raw"}, false))
 	require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
 	assert.Empty(t, a.Engine().HoldsBy(model.OwnerOperator))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 	assert.Equal(t, "ex", b.Mode("data"))
 }
 
@@ -279,7 +279,7 @@ func TestPanickedGuestKeepsItsVolumes(t *testing.T) {
 	require.NoError(t, a.Virt.Panic(ctx, "vm1"))
 	c.Advance(10 * time.Minute)
 	a.Engine().Kick()
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "vg_san/vm1 is held exclusively by kvm-a")
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))

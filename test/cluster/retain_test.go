@@ -36,7 +36,7 @@ func isSeen(t *testing.T, h *Host) {
 			seen = seen && (hold.Guest != guest || !model.IsGuest(hold.Owner) || hold.Attempt.Seen)
 		}
 		return seen
-	}, patience, 5*time.Millisecond)
+	}, Patience, 5*time.Millisecond)
 }
 
 // retaining makes two hosts whose configuration retains, and vm1 defined on both.
@@ -44,10 +44,10 @@ func retaining(t *testing.T) (c *Cluster, a, b *Host) {
 	t.Helper()
 	c = New(t, "kvm-a", "kvm-b")
 	a, b = c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
+	AddVolumes(t, c, "vm1")
 	for _, h := range []*Host{a, b} {
-		h.retain.Store(true)
-		define(t, h, "vm1", 1, Disk{Path: "vm1"})
+		h.Retain.Store(true)
+		Define(t, h, "vm1", 1, Disk{Path: "vm1"})
 	}
 	return c, a, b
 }
@@ -70,7 +70,7 @@ func TestRetain(t *testing.T) {
 	_, a, b := retaining(t)
 	runAndStop(t, a)
 	assert.Equal(t, "ex", a.Mode("vm1"))
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open no,retained vm1)", shown(t, b, "vg_san/vm1"))
 	vols, err := a.Engine().Volumes(ctx, "vg_san")
 	require.NoError(t, err)
@@ -87,7 +87,7 @@ func TestRetain(t *testing.T) {
 	// It outlives the daemon, and another host gets it when it is needed there.
 	a.StopDaemon()
 	a.StartDaemon()
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "un ex", a.Mode("vm1")+" "+b.Mode("vm1"))
@@ -125,10 +125,10 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 	assert.Contains(t, err.Error(), "(release request to kvm-a failed: cannot reach kvm-a: no answer)")
 	c.Cut.Set(nil)
 
-	id := fault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Match: "-an"})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Match: "-an"})
 	require.Error(t, b.Virt.Start(ctx, "vm1"), "it said that it was off, and was not")
 	require.NoError(t, c.SAN.ClearFaults(id))
-	settled(t, a)
+	AwaitSettled(t, a)
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "ex", b.Mode("vm1"))
 }
@@ -137,16 +137,16 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 func TestRetainedSurvivesAFailedStart(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := retaining(t)
-	lvs(t, c, "more")
+	AddVolumes(t, c, "more")
 	runAndStop(t, a)
 	_, err := b.Run("lvchange", "-aey", "vg_san/more")
 	require.NoError(t, err)
-	define(t, a, "both", 2, Disk{Path: "vm1"}, Disk{Path: "more"})
+	Define(t, a, "both", 2, Disk{Path: "vm1"}, Disk{Path: "more"})
 	require.Error(t, a.Virt.Start(ctx, "both"))
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open no,retained vm1)", shown(t, a, "vg_san/vm1"))
 	// A reader gets it shared, and what was retained is no more.
-	define(t, a, "reader", 3, Disk{Path: "vm1", Extra: "<readonly/>"})
+	Define(t, a, "reader", 3, Disk{Path: "vm1", Extra: "<readonly/>"})
 	require.NoError(t, a.Virt.Start(ctx, "reader"))
 	assert.Equal(t, "sh", a.Mode("vm1"))
 	require.NoError(t, a.Virt.Destroy(ctx, "reader"))
@@ -159,8 +159,8 @@ func TestRetainEndsWithEveryOtherEnd(t *testing.T) {
 	// Migrated away.
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	ends(t, a, "un")
-	ends(t, b, "ex")
+	AwaitMode(t, a, "un")
+	AwaitMode(t, b, "ex")
 	runStop := b.Virt.Destroy(ctx, "vm1")
 	require.NoError(t, runStop)
 	// An operator.
@@ -174,24 +174,24 @@ func TestRetainEndsWithEveryOtherEnd(t *testing.T) {
 	_, err := a.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
 	a.Engine().Kick()
-	settled(t, a)
+	AwaitSettled(t, a)
 	require.Eventually(t, func() bool {
 		holds, err := a.Store().Holds(ctx)
 		return err == nil && len(holds) == 0
-	}, patience, 5*time.Millisecond)
+	}, Patience, 5*time.Millisecond)
 	assert.Equal(t, "un", a.Mode("vm1"))
 	// By hand into shared: neither ours nor anybody's, and closed.
 	runAndStop(t, a)
 	_, err = a.Run("lvchange", "-asy", "vg_san/vm1")
 	require.NoError(t, err)
 	a.Engine().Kick()
-	require.Eventually(t, func() bool { return a.Mode("vm1") == "un" }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { return a.Mode("vm1") == "un" }, Patience, 5*time.Millisecond)
 	// The host.
 	runAndStop(t, a)
 	a.PowerCut()
 	c.Advance(90 * time.Second)
 	a.Boot()
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.NotEqual(t, "ex", a.Mode("vm1"))
 }
 
@@ -199,8 +199,8 @@ func TestRetainEndsWithEveryOtherEnd(t *testing.T) {
 func TestRetainedAtShutdown(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, _ := retaining(t)
-	lvs(t, c, "vm2")
-	define(t, a, "vm2", 2, Disk{Path: "vm2"})
+	AddVolumes(t, c, "vm2")
+	Define(t, a, "vm2", 2, Disk{Path: "vm2"})
 	runAndStop(t, a)
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -230,8 +230,8 @@ func TestRetainAndStartsAtOnce(t *testing.T) {
 				require.NoError(t, h.Virt.Destroy(ctx, "vm1"))
 			}
 		}
-		settled(t, a)
-		settled(t, b)
+		AwaitSettled(t, a)
+		AwaitSettled(t, b)
 	}
 }
 
@@ -248,9 +248,9 @@ func TestRetainedThinVolumeGivesWay(t *testing.T) {
 		require.NoError(t, err, cmd)
 	}
 	for _, h := range []*Host{a, b} {
-		h.retain.Store(true)
-		define(t, h, "vm1", 1, Disk{Path: "t1"})
-		define(t, h, "vm2", 2, Disk{Path: "t2"})
+		h.Retain.Store(true)
+		Define(t, h, "vm1", 1, Disk{Path: "t1"})
+		Define(t, h, "vm2", 2, Disk{Path: "t2"})
 	}
 	runAndStop(t, a)
 	assert.Equal(t, "ex", a.Mode("t1"))

@@ -16,39 +16,39 @@ import (
 // cutAtPivot cuts the power when libvirt has switched the definition, and calls meanwhile with the result of kvm-b's recovery.
 func (m fileMove) cutAtPivot(meanwhile func(recovered error)) command.Verdict {
 	w := m.submit()
-	m.kill.arm(0, "pivot", true)
-	w.restart = func() {
-		m.a.PowerCut()
-		m.c.Advance(10 * time.Minute)
-		_, err := recovery.Guest(ctx, m.deps(m.b.Daemon(), &killer{}), UUID(1))
+	m.Kill.Arm(0, "pivot", true)
+	w.Restart = func() {
+		m.A.PowerCut()
+		m.Cluster.Advance(10 * time.Minute)
+		_, err := recovery.Guest(ctx, m.Deps(m.B.Daemon(), &Killer{}), UUID(1))
 		meanwhile(err)
-		m.a.Boot()
-		w.c.Rebooted = true
+		m.A.Boot()
+		w.Command.Rebooted = true
 	}
-	return w.end()
+	return w.End()
 }
 
 func TestReturningHostDoesNotCompleteAnUndoneMoveToAFile(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.completes(api.KindGuestRegister, vm1Args)
-	r.sync()
+	r := NewRig(t)
+	r.Completes(api.KindGuestRegister, VM1Args)
+	r.Sync()
 	m := newFileMove(r, "volume to file, running")
 	v := m.cutAtPivot(func(recovered error) {
 		require.NoError(t, recovered)
-		r.startOn(r.b)
+		r.StartOn(r.B)
 	})
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.NotContains(t, r.tags("vg_san/vm1"), "virtlvm.superseded")
-	assert.Equal(t, "vg_san/vm1", r.declared(r.a)[0][0])
+	assert.NotContains(t, r.Tags("vg_san/vm1"), "virtlvm.superseded")
+	assert.Equal(t, "vg_san/vm1", r.Declared(r.A)[0][0])
 }
 
 func TestUnregisteredGuestWaitsForTheHostThatMovedItToAFile(t *testing.T) {
 	suite.Ordinary(t)
-	m := newFileMove(newRig(t), "volume to file, running")
+	m := newFileMove(NewRig(t), "volume to file, running")
 	v := m.cutAtPivot(func(recovered error) {
 		require.ErrorContains(t, recovered, "wait for that host")
-		require.ErrorContains(t, m.b.Virt.Start(ctx, "vm1"), "superseded")
+		require.ErrorContains(t, m.B.Virt.Start(ctx, "vm1"), "superseded")
 	})
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
 }
@@ -58,27 +58,27 @@ func TestReturningHostDoesNotCompleteARestoreAfterALaterRun(t *testing.T) {
 	for name, registered := range map[string]bool{"registered": true, "unregistered": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
-			series, args := r.backupSeries()
+			r := NewRig(t)
+			series, args := r.BackupSeries()
 			series.Add(t, 1)
 			if registered {
-				r.completes(api.KindGuestRegister, vm1Args)
-				r.sync()
+				r.Completes(api.KindGuestRegister, VM1Args)
+				r.Sync()
 			}
-			w := r.mustAsk(r.a, api.KindBackupRestore, args)
-			r.kill.arm(0, "define", true)
-			w.restart = func() {
-				r.a.PowerCut()
-				r.c.Advance(10 * time.Minute)
-				require.NoError(t, r.b.Virt.Start(ctx, "vm1"))
-				require.NoError(t, r.b.Virt.Destroy(ctx, "vm1"))
-				r.a.Boot()
-				w.c.Rebooted = true
+			w := r.MustAsk(r.A, api.KindBackupRestore, args)
+			r.Kill.Arm(0, "define", true)
+			w.Restart = func() {
+				r.A.PowerCut()
+				r.Cluster.Advance(10 * time.Minute)
+				require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+				require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
+				r.A.Boot()
+				w.Command.Rebooted = true
 			}
-			v := w.end()
+			v := w.End()
 			assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-			assert.NotContains(t, r.tags("vg_san/vm1"), "virtlvm.superseded")
-			assert.Equal(t, "vg_san/vm1", r.declared(r.b)[0][0])
+			assert.NotContains(t, r.Tags("vg_san/vm1"), "virtlvm.superseded")
+			assert.Equal(t, "vg_san/vm1", r.Declared(r.B)[0][0])
 		})
 	}
 }

@@ -19,103 +19,111 @@ import (
 	"virtlvm/internal/service/autobackup"
 )
 
+// Arguments that delete the policy nightly, and that exclude the first disk of vm1.
 var (
-	deleteNightly = api.BackupPolicyDeleteArgs{Name: "nightly"}
+	DeleteNightly = api.BackupPolicyDeleteArgs{Name: "nightly"}
 	excludeVDA    = api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}}
 )
 
-// newScheduler replaces the scheduler of a host, as a restart of its daemon does.
-func (r *rig) newScheduler(h *Host) *autobackup.Scheduler {
+// NewScheduler replaces the scheduler of a host, as a restart of its daemon does.
+func (r *Rig) NewScheduler(h *Host) *autobackup.Scheduler {
 	h.Node().RenewBackups()
 	return h.Node().Backups()
 }
 
-// backupSim is two hosts whose wall clock can be set without the daemons living through the time in between.
-type backupSim struct {
-	*adminSim
-	offset atomic.Int64
+// BackupSim is two hosts whose wall clock can be set without the daemons living through the time in between.
+type BackupSim struct {
+	*AdminSim
+	Offset atomic.Int64
 }
 
-// withBackupSim runs a test that starts on 1 January 2027 at noon.
-func withBackupSim(t *testing.T, test func(*testing.T, *backupSim), adapt ...func(*Host, *deps.Deps)) {
+// WithBackupSim runs a test that starts on 1 January 2027 at noon.
+func WithBackupSim(t *testing.T, test func(*testing.T, *BackupSim), adapt ...func(*Host, *deps.Deps)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &backupSim{}
-		clock := func(_ *Host, d *deps.Deps) { d.Now = s.now }
-		s.adminSim = newAdminSim(t, []string{"kvm-a", "kvm-b"}, append(adapt, clock)...)
-		s.b = s.c.Hosts["kvm-b"]
-		s.setClock(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
-		s.newScheduler(s.a)
-		s.newScheduler(s.b)
+		s := &BackupSim{}
+		clock := func(_ *Host, d *deps.Deps) { d.Now = s.Now }
+		s.AdminSim = NewAdminSim(t, []string{"kvm-a", "kvm-b"}, append(adapt, clock)...)
+		s.B = s.Cluster.Hosts["kvm-b"]
+		s.SetClock(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))
+		s.NewScheduler(s.A)
+		s.NewScheduler(s.B)
 		test(t, s)
 	})
 }
 
-func (s *backupSim) now() time.Time { return time.Now().Add(time.Duration(s.offset.Load())) }
+// Now returns the time on the hosts' wall clocks.
+func (s *BackupSim) Now() time.Time { return time.Now().Add(time.Duration(s.Offset.Load())) }
 
-func (s *backupSim) setClock(to time.Time) { s.offset.Store(int64(time.Until(to))) }
+// SetClock sets the hosts' wall clocks.
+func (s *BackupSim) SetClock(to time.Time) { s.Offset.Store(int64(time.Until(to))) }
 
-// live returns the hosts that are up and run policies.
-func (s *backupSim) live() (hosts []*Host) {
-	for _, h := range []*Host{s.a, s.b} {
-		if h.Daemon() != nil && h.release.Get() == "" {
+// Live returns the hosts that are up and run policies.
+func (s *BackupSim) Live() (hosts []*Host) {
+	for _, h := range []*Host{s.A, s.B} {
+		if h.Daemon() != nil && h.Release.Get() == "" {
 			hosts = append(hosts, h)
 		}
 	}
 	return hosts
 }
 
-// after advances the wall clock, and lets the hosts do what is due.
-func (s *backupSim) after(d time.Duration) {
-	s.offset.Add(int64(d))
+// After advances the wall clock, and lets the hosts do what is due.
+func (s *BackupSim) After(d time.Duration) {
+	s.Offset.Add(int64(d))
 	for range 4 {
-		for _, h := range s.live() {
+		for _, h := range s.Live() {
 			h.Node().Backups().Pass(ctx)
 		}
-		for _, h := range s.live() {
+		for _, h := range s.Live() {
 			h.Node().Backups().Wait()
 		}
 	}
 }
 
-func (s *backupSim) recover(h *Host) {
+// RecoverHost brings a failed host back, with a new scheduler.
+func (s *BackupSim) RecoverHost(h *Host) {
 	s.Recover(h.Name)
-	s.newScheduler(h)
+	s.NewScheduler(h)
 }
 
-func (s *backupSim) must(kind string, args any) api.Command {
-	s.t.Helper()
-	c := s.Submit(s.live()[0].Name, kind, args)
-	require.Empty(s.t, c.Error, kind)
-	require.NotZero(s.t, c.Finished, kind)
+// Must runs a command on the first live host, and requires its success.
+func (s *BackupSim) Must(kind string, args any) api.Command {
+	s.T.Helper()
+	c := s.Submit(s.Live()[0].Name, kind, args)
+	require.Empty(s.T, c.Error, kind)
+	require.NotZero(s.T, c.Finished, kind)
 	return c
 }
 
-// addGuest defines vmN on kvm-a, with a thin disk and further ones.
-func (s *backupSim) addGuest(n int, more ...Disk) {
+// AddGuest defines vmN on kvm-a, with a thin disk and further ones.
+func (s *BackupSim) AddGuest(n int, more ...Disk) {
 	name := fmt.Sprint("vm", n)
-	s.must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + name, Size: 1 << 20, Thin: true})
-	define(s.t, s.a, name, n, append([]Disk{{Path: name, Format: "qcow2"}}, more...)...)
+	s.Must(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + name, Size: 1 << 20, Thin: true})
+	Define(s.T, s.A, name, n, append([]Disk{{Path: name, Format: "qcow2"}}, more...)...)
 }
 
-func (s *backupSim) setPolicy(a api.BackupPolicySetArgs) string {
-	s.t.Helper()
-	a.Name, a.Dir, a.TimeZone = cmp.Or(a.Name, "nightly"), cmp.Or(a.Dir, s.dir), cmp.Or(a.TimeZone, "UTC")
-	defer s.after(0)
-	return s.must(api.KindBackupPolicySet, a).Outcome
+// SetPolicy sets a policy, by default nightly, and lets the hosts do what is due. It returns the outcome.
+func (s *BackupSim) SetPolicy(a api.BackupPolicySetArgs) string {
+	s.T.Helper()
+	a.Name, a.Dir, a.TimeZone = cmp.Or(a.Name, "nightly"), cmp.Or(a.Dir, s.Dir), cmp.Or(a.TimeZone, "UTC")
+	defer s.After(0)
+	return s.Must(api.KindBackupPolicySet, a).Outcome
 }
 
-func (s *backupSim) backups(guest string) []api.Backup {
-	s.t.Helper()
+// Backups lists the backups of a guest.
+func (s *BackupSim) Backups(guest string) []api.Backup {
+	s.T.Helper()
 	var list api.BackupList
-	require.NoError(s.t, json.Unmarshal(s.must(api.KindBackupList, api.BackupListArgs{Guest: guest, Dir: s.dir}).Answer, &list))
+	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupList, api.BackupListArgs{Guest: guest, Dir: s.Dir}).Answer, &list))
 	return list.Backups
 }
 
-func (s *backupSim) status() map[string]api.BackupStatus {
-	s.t.Helper()
-	all, err := s.live()[0].Node().Backups().Status(ctx)
-	require.NoError(s.t, err)
+// Status returns the backup status of each guest, by name.
+func (s *BackupSim) Status() map[string]api.BackupStatus {
+	s.T.Helper()
+	all, err := s.Live()[0].Node().Backups().Status(ctx)
+	require.NoError(s.T, err)
 	byGuest := map[string]api.BackupStatus{}
 	for _, g := range all {
 		byGuest[g.Guest] = g
@@ -123,40 +131,43 @@ func (s *backupSim) status() map[string]api.BackupStatus {
 	return byGuest
 }
 
-func (s *backupSim) restore(a api.BackupRestoreArgs) (r api.BackupRestoreResult) {
-	s.t.Helper()
-	a.Guest, a.Dir = "vm1", s.dir
-	require.NoError(s.t, json.Unmarshal(s.must(api.KindBackupRestore, a).Answer, &r))
+// Restore restores vm1, and requires success.
+func (s *BackupSim) Restore(a api.BackupRestoreArgs) (r api.BackupRestoreResult) {
+	s.T.Helper()
+	a.Guest, a.Dir = "vm1", s.Dir
+	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupRestore, a).Answer, &r))
 	return r
 }
 
-// flatContent reads a qcow2 volume without any backing image.
-func (s *backupSim) flatContent(volume string) []byte {
-	s.t.Helper()
-	raw := filepath.Join(s.a.dir, "flat")
-	qemuTool(s.t, "qemu-img", "convert", fmt.Sprintf(`json:{"driver":"qcow2","backing":null,"file.filename":%q}`, s.data(volume)), raw)
+// FlatContent reads a qcow2 volume without any backing image.
+func (s *BackupSim) FlatContent(volume string) []byte {
+	s.T.Helper()
+	raw := filepath.Join(s.A.Dir, "flat")
+	QEMUTool(s.T, "qemu-img", "convert", fmt.Sprintf(`json:{"driver":"qcow2","backing":null,"file.filename":%q}`, s.Data(volume)), raw)
 	content, err := os.ReadFile(raw)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	return content
 }
 
-const clusterBytes = 64 << 10
+// ClusterBytes is the size of a qcow2 cluster.
+const ClusterBytes = 64 << 10
 
-func (s *backupSim) backUp(exclude ...string) api.Command {
-	return s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.dir, ExcludeDisks: exclude})
+// BackUp submits a backup of vm1 on kvm-b.
+func (s *BackupSim) BackUp(exclude ...string) api.Command {
+	return s.Submit("kvm-b", api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir, ExcludeDisks: exclude})
 }
 
-// showToGuests copies a directory below the root of each host, where the hooks and the fake libvirt look for images.
-func (r *rig) showToGuests(dir string) {
-	for _, h := range r.c.Hosts {
-		require.NoError(r.t, os.RemoveAll(h.dir+dir))
-		require.NoError(r.t, os.CopyFS(h.dir+dir, os.DirFS(dir)))
+// ShowToGuests copies a directory below the root of each host, where the hooks and the fake libvirt look for images.
+func (r *Rig) ShowToGuests(dir string) {
+	for _, h := range r.Cluster.Hosts {
+		require.NoError(r.T, os.RemoveAll(h.Dir+dir))
+		require.NoError(r.T, os.CopyFS(h.Dir+dir, os.DirFS(dir)))
 	}
 }
 
-// noSteps gives commands a manager that refuses all others.
-func (r *rig) noSteps() {
-	r.adapt = func(_ *Host, d *deps.Deps) {
-		d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.b.Store(), Now: time.Now}) }
+// NoSteps gives commands a manager that refuses all others.
+func (r *Rig) NoSteps() {
+	r.Adapt = func(_ *Host, d *deps.Deps) {
+		d.Commands = func() *command.Manager { return command.New(command.Options{Journal: r.B.Store(), Now: time.Now}) }
 	}
 }

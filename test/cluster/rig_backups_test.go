@@ -17,79 +17,84 @@ import (
 	"virtlvm/test/backupfixture"
 )
 
-// newBackup is a backup.create of vm1.
-type newBackup struct{ api.BackupCreateArgs }
+// Backup is a backup.create of vm1.
+type Backup struct{ api.BackupCreateArgs }
 
-func (b *newBackup) stopped(r *rig) { b.Guest, b.Dir = "vm1", r.t.TempDir() }
+// Stopped prepares a backup of the stopped guest.
+func (b *Backup) Stopped(r *Rig) { b.Guest, b.Dir = "vm1", r.T.TempDir() }
 
-func (b *newBackup) running(r *rig) {
-	b.stopped(r)
-	r.startVM1()
+// Running prepares a backup of the running guest.
+func (b *Backup) Running(r *Rig) {
+	b.Stopped(r)
+	r.StartVM1()
 }
 
-func (b *newBackup) files(suffix string) []string {
+// Files lists the files of the backups of vm1 that have a suffix.
+func (b *Backup) Files(suffix string) []string {
 	all, _ := filepath.Glob(b.Dir + "/vm1/[0-9]*" + suffix)
 	return all
 }
 
-func (b *newBackup) complete(r *rig) { assert.Len(r.t, b.files(".manifest.json"), 1) }
+// Complete asserts that vm1 has exactly one complete backup.
+func (b *Backup) Complete(r *Rig) { assert.Len(r.T, b.Files(".manifest.json"), 1) }
 
-// backupSeries prepares backups of vm1 whose disk and UEFI variables differ from the current ones.
-func (r *rig) backupSeries() (*backupfixture.Series, api.BackupRestoreArgs) {
-	r.images = &realImages{r: r}
-	r.cloneSource()
-	variables, err := gueststate.Capture(r.a.dir + "/vm1_VARS.fd")
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.a.dir+"/vm1_VARS.fd", []byte("later"), 0o600))
-	dir := r.t.TempDir()
+// BackupSeries prepares backups of vm1 whose disk and UEFI variables differ from the current ones.
+func (r *Rig) BackupSeries() (*backupfixture.Series, api.BackupRestoreArgs) {
+	r.Images = &RealImages{Rig: r}
+	r.CloneSource()
+	variables, err := gueststate.Capture(r.A.Dir + "/vm1_VARS.fd")
+	require.NoError(r.T, err)
+	require.NoError(r.T, os.WriteFile(r.A.Dir+"/vm1_VARS.fd", []byte("later"), 0o600))
+	dir := r.T.TempDir()
 	return &backupfixture.Series{
-		Repo: backupdir.Repo{FS: &hostfile.FS{}, Path: dir + "/vm1"}, Name: "vm1", UUID: UUID(1), Key: diskPassphrase,
-		XML: []byte(r.fileOnA("etc/libvirt/qemu/vm1.xml")), State: gueststate.Bundle{gueststate.NVRAM: variables}, Content: map[string][]byte{},
+		Repo: backupdir.Repo{FS: &hostfile.FS{}, Path: dir + "/vm1"}, Name: "vm1", UUID: UUID(1), Key: DiskPassphrase,
+		XML: []byte(r.FileOnA("etc/libvirt/qemu/vm1.xml")), State: gueststate.Bundle{gueststate.NVRAM: variables}, Content: map[string][]byte{},
 		Disk: backupdir.Disk{Target: "vda", Source: "vg_san/vm1", Format: "raw", VirtualSize: 1 << 20},
 	}, api.BackupRestoreArgs{Guest: "vm1", Dir: dir}
 }
 
-// backupCommands are the arguments of the commands that use existing backups.
-type backupCommands struct {
-	read    api.BackupListArgs
-	prune   api.BackupPruneArgs
-	restore api.BackupRestoreArgs
+// BackupCommands are the arguments of the commands that use existing backups.
+type BackupCommands struct {
+	Read    api.BackupListArgs
+	Prune   api.BackupPruneArgs
+	Restore api.BackupRestoreArgs
 	test    api.BackupTestArgs
 	remove  api.BackupDeleteArgs
 	upload  api.BackupCopyArgs
 	site    api.ClusterRestoreArgs
 }
 
-// prepare stores two backups of vm1.
-func (b *backupCommands) prepare(r *rig) {
-	s, args := r.backupSeries()
-	ids := s.Add(r.t, 2)
+// Prepare stores two backups of vm1.
+func (b *BackupCommands) Prepare(r *Rig) {
+	s, args := r.BackupSeries()
+	ids := s.Add(r.T, 2)
 	args.Name = "restored"
-	*b = backupCommands{
-		read: api.BackupListArgs{Dir: args.Dir}, prune: api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, restore: args,
+	*b = BackupCommands{
+		Read: api.BackupListArgs{Dir: args.Dir}, Prune: api.BackupPruneArgs{Guest: "vm1", Dir: args.Dir, Keep: 1}, Restore: args,
 		test: api.BackupTestArgs{Guest: "vm1", Dir: args.Dir}, remove: api.BackupDeleteArgs{Guest: "vm1", Dir: args.Dir, Backup: ids[0]},
-		upload: api.BackupCopyArgs{Guest: "vm1", Dir: args.Dir, Remote: r.t.TempDir()}, site: api.ClusterRestoreArgs{From: args.Dir},
+		upload: api.BackupCopyArgs{Guest: "vm1", Dir: args.Dir, Remote: r.T.TempDir()}, site: api.ClusterRestoreArgs{From: args.Dir},
 	}
-	r.setMemory(r.a, 1024)
+	r.SetMemory(r.A, 1024)
 }
 
-func (b *backupCommands) count(want int) func(*rig) {
-	return func(r *rig) {
-		manifests, _ := filepath.Glob(b.read.Dir + "/vm1/*.json")
-		assert.Len(r.t, manifests, want)
+func (b *BackupCommands) count(want int) func(*Rig) {
+	return func(r *Rig) {
+		manifests, _ := filepath.Glob(b.Read.Dir + "/vm1/*.json")
+		assert.Len(r.T, manifests, want)
 	}
 }
 
-func (r *rig) fileOnA(path string) string {
-	data, _ := os.ReadFile(filepath.Join(r.a.dir, path))
+// FileOnA returns the content of a file on kvm-a, or "" if it is missing.
+func (r *Rig) FileOnA(path string) string {
+	data, _ := os.ReadFile(filepath.Join(r.A.Dir, path))
 	return string(data)
 }
 
-// restoredVolume checks that a guest is ready to start, and returns the volume of its disk.
-func (r *rig) restoredVolume(guest string) string {
-	r.t.Helper()
-	name := regexp.MustCompile(`vg_\w+/[\w-]+`).FindString(r.fileOnA("etc/libvirt/qemu/" + guest + ".xml"))
-	assert.NotContains(r.t, fmt.Sprint(r.tags(name)), model.TagIncomplete)
-	assert.Equal(r.t, "variables", r.fileOnA(guest+"_VARS.fd"))
+// RestoredVolume checks that a guest is ready to start, and returns the volume of its disk.
+func (r *Rig) RestoredVolume(guest string) string {
+	r.T.Helper()
+	name := regexp.MustCompile(`vg_\w+/[\w-]+`).FindString(r.FileOnA("etc/libvirt/qemu/" + guest + ".xml"))
+	assert.NotContains(r.T, fmt.Sprint(r.Tags(name)), model.TagIncomplete)
+	assert.Equal(r.T, "variables", r.FileOnA(guest+"_VARS.fd"))
 	return name
 }

@@ -19,123 +19,124 @@ import (
 	"virtlvm/test/san"
 )
 
-// lostKind is a command whose executor's host dies, and what its origin makes of it.
-type lostKind struct {
-	kind   string
-	args   any
-	before func(*rig)
+// LostKind is a command whose executor's host dies, and what its origin makes of it.
+type LostKind struct {
+	Kind   string
+	Args   any
+	Before func(*Rig)
 	// what the origin finds where it was done, and where it was never begun.
-	done, never command.Outcome
-	// unheard are the same where the executor has never said that it accepted it; nil: as above.
-	unheard *[2]command.Outcome
+	Done, Never command.Outcome
+	// Unheard are the same where the executor has never said that it accepted it; nil: as above.
+	Unheard *[2]command.Outcome
 }
 
-func lostKinds(dir string) map[string]lostKind {
-	none, off := func(*rig) {}, func(r *rig) {
-		require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml")))
+// LostKinds returns the cases of commands whose executor's host dies, by name. Their files are in dir.
+func LostKinds(dir string) map[string]LostKind {
+	none, off := func(*Rig) {}, func(r *Rig) {
+		require.NoError(r.T, os.Remove(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml")))
 	}
-	full := func(r *rig) { r.volume("vg_two", "old", rigSize) }
-	data := func(r *rig) { r.volume("vg_two", "data", rigSize) }
+	full := func(r *Rig) { r.AddVolume("vg_two", "old", RigSize) }
+	data := func(r *Rig) { r.AddVolume("vg_two", "data", RigSize) }
 	in, out, toDir := new(api.ImportArgs), new(api.ExportArgs), new(api.GuestMoveArgs)
-	backups, created := new(backupCommands), new(newBackup)
+	backups, created := new(BackupCommands), new(Backup)
 	imported := new(api.GuestImportArgs)
-	appliance := func(r *rig) { r.images, *imported = &realImages{r: r}, rawSource(r.t, "") }
+	appliance := func(r *Rig) { r.Images, *imported = &RealImages{Rig: r}, RawSource(r.T, "") }
 	nightly := api.BackupPolicySetArgs{Name: "nightly", Dir: dir}
-	blind := &[2]command.Outcome{notYet, notYet}
-	return map[string]lostKind{
-		"migrate":                    {api.KindGuestMigrate, migrateArgs, (*rig).startVM1, done, notDone, nil},
-		"migrate, off":               {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, off, done, notDone, &[2]command.Outcome{notYet, notDone}},
-		"migrate, off, defined":      {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, none, notYet, notYet, nil},
-		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*rig).startVM1, done, notDone, &[2]command.Outcome{done, notYet}},
-		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, done, notDone, blind},
-		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, done, notDone, blind},
-		"file to group":              {api.KindGuestMove, fileToVG, func(r *rig) { r.vm1InFile("vm1.img") }, done, notDone, blind},
-		"guest to dir":               {api.KindGuestMove, toDir, toDirectory(toDir, ""), notYet, notDone, blind},
-		"with volumes":               {api.KindGuestMove, withVolumes, (*rig).startVM1, notYet, notDone, blind},
-		"with volumes, off":          {api.KindGuestMove, withVolumes, off, notYet, notDone, blind},
-		"guest snapshot, delete":     {api.KindSnapshotDelete, ofVM1("one"), mergeable, done, notDone, &[2]command.Outcome{notYet, notDone}},
-		"copy":                       {api.KindVolumeCopy, copyArgs, none, done, notDone, nil},
-		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, notYet, notYet, nil},
-		"move":                       {api.KindVolumeMove, moveArgs, none, done, notDone, nil},
-		"move, other name":           {api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, done, notDone, nil},
-		"relocate":                   {api.KindVolumeRelocate, relocateVM1, none, done, notDone, blind},
-		"move lock":                  {api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, done, notDone, nil},
-		"create":                     {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize}, none, done, notDone, nil},
-		"create image":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize, Format: "qcow2"}, none, done, notDone, nil},
-		"resize":                     {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2*rigSize - 1}, none, done, notDone, nil},
-		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true}, none, done, notDone, blind},
-		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * rigSize, Format: "qcow2"}, image, notYet, notDone, nil},
-		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: rigSize + 512, Format: "qcow2"}, image, notYet, notYet, nil},
-		"compact":                    {api.KindVolumeCompact, compactArgs, sparseImage, done, notDone, blind},
-		"flatten":                    {api.KindVolumeFlatten, flattenArgs, func(r *rig) { linkedClone(r, false) }, done, notDone, nil},
-		"clone":                      {api.KindGuestClone, cloneArgs, none, done, notDone, blind},
-		"guest create":               {api.KindGuestCreate, createArgs(), (*rig).addTemplate, done, notDone, blind},
-		"guest import":               {api.KindGuestImport, imported, appliance, done, notDone, blind},
-		"guest delete":               {api.KindGuestDelete, deleteVM1, none, done, notDone, blind},
-		"guest delete, keep":         {api.KindGuestDelete, keepVM1, none, done, notDone, blind},
-		"guest delete, only there":   {api.KindGuestDelete, keepVM1, (*rig).undefineElsewhere, notYet, notYet, nil},
-		"guest set":                  {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, notDone, notDone, nil},
-		"guest rename":               {api.KindGuestRename, renameVM1, none, done, notDone, blind},
-		"backup create":              {api.KindBackupCreate, created, created.running, done, notYet, blind},
-		"backup list":                {api.KindBackupList, &backups.read, backups.prepare, notYet, notYet, nil},
-		"backup verify":              {api.KindBackupVerify, &backups.read, backups.prepare, notYet, notYet, nil},
-		"backup copy":                {api.KindBackupCopy, &backups.upload, backups.prepare, notYet, notYet, nil},
-		"cluster restore":            {api.KindClusterRestore, &backups.site, backups.prepare, notDone, notDone, nil},
-		"backup prune":               {api.KindBackupPrune, &backups.prune, backups.prepare, notYet, notYet, nil},
-		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.prepare, notYet, notYet, nil},
-		"backup test":                {api.KindBackupTest, &backups.test, backups.prepare, notDone, notDone, nil},
-		"backup restore":             {api.KindBackupRestore, &backups.restore, backups.prepare, done, notDone, blind},
-		"policy set":                 {api.KindBackupPolicySet, nightly, none, done, notDone, blind},
-		"policy delete":              {api.KindBackupPolicyDelete, deleteNightly, func(r *rig) { r.completes(api.KindBackupPolicySet, nightly) }, done, notDone, blind},
-		"backup exclude":             {api.KindBackupExclude, excludeVDA, none, done, notDone, blind},
-		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, done, notDone, nil},
-		"import":                     {api.KindVolumeImport, in, withImageFile(in), done, notDone, nil},
-		"export":                     {api.KindVolumeExport, out, withImageFile(out), notYet, notYet, nil},
-		"erase":                      {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, notYet, notYet, nil},
-		"delete":                     {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, done, notDone, nil},
-		"delete zeroed":              {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, done, notDone, nil},
-		"snapshot":                   {api.KindVolumeSnapshot, snapshotArgs, none, done, notDone, nil},
-		"snapshot, running":          {api.KindVolumeSnapshot, snapshotArgs, (*rig).startVM1, done, notDone, nil},
-		"snapshot to file":           {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")}, none, notYet, notYet, nil},
-		"guest snapshot":             {api.KindSnapshotCreate, ofVM1("one"), none, done, notDone, nil},
-		"guest snapshot, revert":     {api.KindSnapshotRevert, ofVM1("one"), withSnapshot, done, notDone, nil},
-		"guest snapshot, repair":     {api.KindSnapshotRepair, repairArgs, withSnapshot, notDone, notDone, nil},
-		"attach":                     {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, notYet, notYet, nil},
-		"detach":                     {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, notYet, notYet, nil},
+	blind := &[2]command.Outcome{command.NotYet, command.NotYet}
+	return map[string]LostKind{
+		"migrate":                    {api.KindGuestMigrate, MigrateArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
+		"migrate, off":               {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, off, command.Done, command.NotDone, &[2]command.Outcome{command.NotYet, command.NotDone}},
+		"migrate, off, defined":      {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, none, command.NotYet, command.NotYet, nil},
+		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*Rig).StartVM1, command.Done, command.NotDone, &[2]command.Outcome{command.Done, command.NotYet}},
+		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, command.Done, command.NotDone, blind},
+		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, command.Done, command.NotDone, blind},
+		"file to group":              {api.KindGuestMove, FileToVG, func(r *Rig) { r.Vm1InFile("vm1.img") }, command.Done, command.NotDone, blind},
+		"guest to dir":               {api.KindGuestMove, toDir, toDirectory(toDir, ""), command.NotYet, command.NotDone, blind},
+		"with volumes":               {api.KindGuestMove, WithVolumes, (*Rig).StartVM1, command.NotYet, command.NotDone, blind},
+		"with volumes, off":          {api.KindGuestMove, WithVolumes, off, command.NotYet, command.NotDone, blind},
+		"guest snapshot, delete":     {api.KindSnapshotDelete, SnapshotOfVM1("one"), Mergeable, command.Done, command.NotDone, &[2]command.Outcome{command.NotYet, command.NotDone}},
+		"copy":                       {api.KindVolumeCopy, CopyArgs, none, command.Done, command.NotDone, nil},
+		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, command.NotYet, command.NotYet, nil},
+		"move":                       {api.KindVolumeMove, MoveArgs, none, command.Done, command.NotDone, nil},
+		"move, other name":           {api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, command.Done, command.NotDone, nil},
+		"relocate":                   {api.KindVolumeRelocate, relocateVM1, none, command.Done, command.NotDone, blind},
+		"move lock":                  {api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, command.Done, command.NotDone, nil},
+		"create":                     {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: RigSize}, none, command.Done, command.NotDone, nil},
+		"create image":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: RigSize, Format: "qcow2"}, none, command.Done, command.NotDone, nil},
+		"resize":                     {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2*RigSize - 1}, none, command.Done, command.NotDone, nil},
+		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize, Add: true}, none, command.Done, command.NotDone, blind},
+		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * RigSize, Format: "qcow2"}, image, command.NotYet, command.NotDone, nil},
+		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: RigSize + 512, Format: "qcow2"}, image, command.NotYet, command.NotYet, nil},
+		"compact":                    {api.KindVolumeCompact, CompactArgs, SparseImage, command.Done, command.NotDone, blind},
+		"flatten":                    {api.KindVolumeFlatten, FlattenArgs, func(r *Rig) { LinkedClone(r, false) }, command.Done, command.NotDone, nil},
+		"clone":                      {api.KindGuestClone, CloneArgs, none, command.Done, command.NotDone, blind},
+		"guest create":               {api.KindGuestCreate, CreateArgs(), (*Rig).AddTemplate, command.Done, command.NotDone, blind},
+		"guest import":               {api.KindGuestImport, imported, appliance, command.Done, command.NotDone, blind},
+		"guest delete":               {api.KindGuestDelete, DeleteVM1, none, command.Done, command.NotDone, blind},
+		"guest delete, keep":         {api.KindGuestDelete, KeepVM1, none, command.Done, command.NotDone, blind},
+		"guest delete, only there":   {api.KindGuestDelete, KeepVM1, (*Rig).undefineElsewhere, command.NotYet, command.NotYet, nil},
+		"guest set":                  {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, command.NotDone, command.NotDone, nil},
+		"guest rename":               {api.KindGuestRename, RenameVM1, none, command.Done, command.NotDone, blind},
+		"backup create":              {api.KindBackupCreate, created, created.Running, command.Done, command.NotYet, blind},
+		"backup list":                {api.KindBackupList, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup verify":              {api.KindBackupVerify, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup copy":                {api.KindBackupCopy, &backups.upload, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"cluster restore":            {api.KindClusterRestore, &backups.site, backups.Prepare, command.NotDone, command.NotDone, nil},
+		"backup prune":               {api.KindBackupPrune, &backups.Prune, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup test":                {api.KindBackupTest, &backups.test, backups.Prepare, command.NotDone, command.NotDone, nil},
+		"backup restore":             {api.KindBackupRestore, &backups.Restore, backups.Prepare, command.Done, command.NotDone, blind},
+		"policy set":                 {api.KindBackupPolicySet, nightly, none, command.Done, command.NotDone, blind},
+		"policy delete":              {api.KindBackupPolicyDelete, DeleteNightly, func(r *Rig) { r.Completes(api.KindBackupPolicySet, nightly) }, command.Done, command.NotDone, blind},
+		"backup exclude":             {api.KindBackupExclude, excludeVDA, none, command.Done, command.NotDone, blind},
+		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, command.Done, command.NotDone, nil},
+		"import":                     {api.KindVolumeImport, in, WithImageFile(in), command.Done, command.NotDone, nil},
+		"export":                     {api.KindVolumeExport, out, WithImageFile(out), command.NotYet, command.NotYet, nil},
+		"erase":                      {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, command.NotYet, command.NotYet, nil},
+		"delete":                     {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, command.Done, command.NotDone, nil},
+		"delete zeroed":              {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, command.Done, command.NotDone, nil},
+		"snapshot":                   {api.KindVolumeSnapshot, SnapshotArgs, none, command.Done, command.NotDone, nil},
+		"snapshot, running":          {api.KindVolumeSnapshot, SnapshotArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
+		"snapshot to file":           {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")}, none, command.NotYet, command.NotYet, nil},
+		"guest snapshot":             {api.KindSnapshotCreate, SnapshotOfVM1("one"), none, command.Done, command.NotDone, nil},
+		"guest snapshot, revert":     {api.KindSnapshotRevert, SnapshotOfVM1("one"), WithSnapshot, command.Done, command.NotDone, nil},
+		"guest snapshot, repair":     {api.KindSnapshotRepair, RepairArgs, WithSnapshot, command.NotDone, command.NotDone, nil},
+		"attach":                     {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, command.NotYet, command.NotYet, nil},
+		"detach":                     {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, command.NotYet, command.NotYet, nil},
 	}
 }
 
 // image makes vg_two/q with an image on it, which nobody holds.
-func image(r *rig) {
-	_, err := r.c.SAN.AddLV("vg_two", san.LVSpec{Name: "q", Size: 12 << 20, Tags: []string{"virtlvm.format=qcow2"}})
-	require.NoError(r.t, err)
-	require.NoError(r.t, os.WriteFile(r.data("vg_two/q"), san.Qcow2Image(rigSize, "", ""), 0o600))
+func image(r *Rig) {
+	_, err := r.Cluster.SAN.AddLV("vg_two", san.LVSpec{Name: "q", Size: 12 << 20, Tags: []string{"virtlvm.format=qcow2"}})
+	require.NoError(r.T, err)
+	require.NoError(r.T, os.WriteFile(r.Data("vg_two/q"), san.Qcow2Image(RigSize, "", ""), 0o600))
 }
 
-// unseen hides a volume group from LVM on a host.
-func unseen(t *testing.T, c *Cluster, host, vg string) {
+// Unseen hides a volume group from LVM on a host.
+func Unseen(t *testing.T, c *Cluster, host, vg string) {
 	t.Helper()
-	fault(t, c, san.Fault{
+	AddFault(t, c, san.Fault{
 		Kind: san.FaultExit, Host: host, Tool: "lvs", Match: vg, Stderr: fmt.Sprintf("  Volume group %q not found\n  Cannot process volume group %s\n", vg, vg),
 	})
 }
 
-// longKind is a command whose backend waits in the middle of its work until it is let go on.
-type longKind struct {
-	kind string
-	args any
-	// before lets the backend wait; there: it does.
-	before func(*rig) (open func(), there func() bool)
-	after  func(*rig) // what must be so when it is done
-	// all: it ends only when every host has said that it does not need the volume.
-	all bool
+// LongKind is a command whose backend waits in the middle of its work until it is let go on.
+type LongKind struct {
+	Kind string
+	Args any
+	// Before lets the backend wait; there: it does.
+	Before func(*Rig) (open func(), there func() bool)
+	After  func(*Rig) // what must be so when it is done
+	// All: it ends only when every host has said that it does not need the volume.
+	All bool
 }
 
-// gated lets the jobs of host a wait.
-func gated(r *rig) (open func(), there func() bool) {
+// Gated lets the jobs of host a wait.
+func Gated(r *Rig) (open func(), there func() bool) {
 	var waits atomic.Bool
 	gate := make(chan struct{})
-	r.jobs["kvm-a"].Gate = func(string, int) {
+	r.Jobs["kvm-a"].Gate = func(string, int) {
 		waits.Store(true)
 		<-gate
 	}
@@ -143,19 +144,19 @@ func gated(r *rig) (open func(), there func() bool) {
 }
 
 // and makes what is there before a gate.
-func and(first func(*rig)) func(*rig) (func(), func() bool) {
-	return func(r *rig) (func(), func() bool) {
+func and(first func(*Rig)) func(*Rig) (func(), func() bool) {
+	return func(r *Rig) (func(), func() bool) {
 		first(r)
-		return gated(r)
+		return Gated(r)
 	}
 }
 
-// midMigration lets a live migration wait while memory moves.
-func midMigration(r *rig) (open func(), there func() bool) {
-	r.startVM1()
+// MidMigration lets a live migration wait while memory moves.
+func MidMigration(r *Rig) (open func(), there func() bool) {
+	r.StartVM1()
 	var waits atomic.Bool
 	gate := make(chan struct{})
-	r.step = func(s fakevirt.Step) error {
+	r.Step = func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
 			waits.Store(true)
 			<-gate
@@ -166,17 +167,17 @@ func midMigration(r *rig) (open func(), there func() bool) {
 }
 
 // copying: the disk of a running guest catches up when it is let go on.
-func copying(r *rig) (open func(), there func() bool) {
-	r.startVM1()
-	return func() { require.NoError(r.t, r.a.Virt.CatchUp(ctx, "vm1", "vda")) }, func() bool { return true }
+func copying(r *Rig) (open func(), there func() bool) {
+	r.StartVM1()
+	return func() { require.NoError(r.T, r.A.Virt.CatchUp(ctx, "vm1", "vda")) }, func() bool { return true }
 }
 
 // backingUp lets libvirt's backup of a running guest wait.
-func backingUp(r *rig) (open func(), there func() bool) {
-	r.startVM1()
+func backingUp(r *Rig) (open func(), there func() bool) {
+	r.StartVM1()
 	var waits atomic.Bool
 	gate := make(chan struct{})
-	r.duringBackup = func(context.Context) error {
+	r.DuringBackup = func(context.Context) error {
 		waits.Store(true)
 		<-gate
 		return nil
@@ -184,65 +185,65 @@ func backingUp(r *rig) (open func(), there func() bool) {
 	return func() { close(gate) }, waits.Load
 }
 
-// longKinds are all commands with a backend, by a name.
-func longKinds() map[string]longKind {
-	moved := func(r *rig) {
-		assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt())
-		assert.Equal(r.t, []string{"virtlvm.superseded"}, r.tags("vg_san/vm1"))
+// LongKinds are all commands with a backend, by a name.
+func LongKinds() map[string]LongKind {
+	moved := func(r *Rig) {
+		assert.Equal(r.T, "/dev/vg_two/vm1", r.DefinedAt())
+		assert.Equal(r.T, []string{"virtlvm.superseded"}, r.Tags("vg_san/vm1"))
 	}
-	complete := func(name string) func(*rig) {
-		return func(r *rig) {
-			assert.True(r.t, bytes.Equal(r.content("vg_san/vm1"), r.content(name)))
-			for _, tag := range r.tags(name) {
-				assert.NotContains(r.t, tag, model.TagIncomplete)
+	complete := func(name string) func(*Rig) {
+		return func(r *Rig) {
+			assert.True(r.T, bytes.Equal(r.Content("vg_san/vm1"), r.Content(name)))
+			for _, tag := range r.Tags(name) {
+				assert.NotContains(r.T, tag, model.TagIncomplete)
 			}
-			assert.Equal(r.t, "off", r.state(r.a, name))
+			assert.Equal(r.T, "off", r.State(r.A, name))
 		}
 	}
 	toDir, withFiles := new(api.GuestMoveArgs), new(api.GuestMoveArgs)
-	onVolume := func(r *rig) { assert.Equal(r.t, "/dev/vg_two/vm1", r.definedAt()) }
-	inFile := func(r *rig) {
-		assert.Equal(r.t, toDir.ToDir+"/vm1.raw", r.definedAt())
+	onVolume := func(r *Rig) { assert.Equal(r.T, "/dev/vg_two/vm1", r.DefinedAt()) }
+	inFile := func(r *Rig) {
+		assert.Equal(r.T, toDir.ToDir+"/vm1.raw", r.DefinedAt())
 		r.movedToFile(toDir)
 	}
 	in, out := new(api.ImportArgs), new(api.ExportArgs)
-	backups, created := new(backupCommands), new(newBackup)
-	onB := func(r *rig) {
-		assert.True(r.t, r.isDefined(r.b))
-		assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
+	backups, created := new(BackupCommands), new(Backup)
+	onB := func(r *Rig) {
+		assert.True(r.T, r.IsDefined(r.B))
+		assert.Equal(r.T, "off", r.State(r.A, "vg_san/vm1"))
 	}
-	only := func(r *rig) { require.NoError(r.t, os.Remove(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"))) }
-	return map[string]longKind{
-		"with volumes":          {api.KindGuestMove, withVolumes, midMigration, (*rig).migratedWithVolumes, false},
-		"with volumes, off":     {api.KindGuestMove, withVolumes, gated, (*rig).migratedWithVolumes, false},
-		"with volumes, sending": {api.KindGuestMove, withVolumes, sending, (*rig).migratedWithVolumes, false},
-		"with files, off":       {api.KindGuestMove, withFiles, and(toDirectory(withFiles, "kvm-b")), func(r *rig) { r.movedToFile(withFiles) }, false},
-		"copy":                  {api.KindVolumeCopy, copyArgs, gated, complete("vg_two/copy"), false},
-		"snapshot delete":       {api.KindSnapshotDelete, ofVM1("one"), and(mergeable), func(r *rig) { assert.Equal(r.t, "/dev/vg_san/vm1", r.definedAt()) }, false},
-		"move, running":         {api.KindVolumeMove, moveArgs, copying, moved, false},
-		"move, off":             {api.KindVolumeMove, moveArgs, gated, moved, false},
-		"migrate":               {api.KindGuestMigrate, migrateArgs, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
+	only := func(r *Rig) { require.NoError(r.T, os.Remove(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"))) }
+	return map[string]LongKind{
+		"with volumes":          {api.KindGuestMove, WithVolumes, MidMigration, (*Rig).MigratedWithVolumes, false},
+		"with volumes, off":     {api.KindGuestMove, WithVolumes, Gated, (*Rig).MigratedWithVolumes, false},
+		"with volumes, sending": {api.KindGuestMove, WithVolumes, sending, (*Rig).MigratedWithVolumes, false},
+		"with files, off":       {api.KindGuestMove, withFiles, and(toDirectory(withFiles, "kvm-b")), func(r *Rig) { r.movedToFile(withFiles) }, false},
+		"copy":                  {api.KindVolumeCopy, CopyArgs, Gated, complete("vg_two/copy"), false},
+		"snapshot delete":       {api.KindSnapshotDelete, SnapshotOfVM1("one"), and(Mergeable), func(r *Rig) { assert.Equal(r.T, "/dev/vg_san/vm1", r.DefinedAt()) }, false},
+		"move, running":         {api.KindVolumeMove, MoveArgs, copying, moved, false},
+		"move, off":             {api.KindVolumeMove, MoveArgs, Gated, moved, false},
+		"migrate":               {api.KindGuestMigrate, MigrateArgs, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false},
 		"migrate, off":          {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
-		"guest to group":        {api.KindGuestMove, guestMoveArgs, copying, moved, false},
-		"guest to group, off":   {api.KindGuestMove, guestMoveArgs, gated, moved, false},
-		"file to group":         {api.KindGuestMove, fileToVG, func(r *rig) (func(), func() bool) { r.vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
-		"file to group, off":    {api.KindGuestMove, fileToVG, and(func(r *rig) { r.vm1InFile("vm1.img") }), onVolume, false},
-		"guest to dir":          {api.KindGuestMove, toDir, func(r *rig) (func(), func() bool) { toDirectory(toDir, "")(r); return copying(r) }, inFile, false},
+		"guest to group":        {api.KindGuestMove, GuestMoveArgs, copying, moved, false},
+		"guest to group, off":   {api.KindGuestMove, GuestMoveArgs, Gated, moved, false},
+		"file to group":         {api.KindGuestMove, FileToVG, func(r *Rig) (func(), func() bool) { r.Vm1InFile("vm1.img"); return copying(r) }, onVolume, false},
+		"file to group, off":    {api.KindGuestMove, FileToVG, and(func(r *Rig) { r.Vm1InFile("vm1.img") }), onVolume, false},
+		"guest to dir":          {api.KindGuestMove, toDir, func(r *Rig) (func(), func() bool) { toDirectory(toDir, "")(r); return copying(r) }, inFile, false},
 		"guest to dir, off":     {api.KindGuestMove, toDir, and(toDirectory(toDir, "")), inFile, false},
-		"guest to host":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, midMigration, func(r *rig) { r.runsOn(r.b) }, false},
-		"compact":               {api.KindVolumeCompact, compactArgs, and(sparseImage), compacted, true},
-		"clone":                 {api.KindGuestClone, cloneArgs, gated, complete("vg_san/new-vda"), false},
-		"backup create":         {api.KindBackupCreate, created, and(created.running), created.complete, false},
-		"backup verify":         {api.KindBackupVerify, &backups.read, and(backups.prepare), backups.count(2), false},
-		"backup prune":          {api.KindBackupPrune, &backups.prune, and(backups.prepare), backups.count(1), false},
-		"backup delete":         {api.KindBackupDelete, &backups.remove, and(backups.prepare), backups.count(1), false},
-		"backup test":           {api.KindBackupTest, &backups.test, and(backups.prepare), backups.count(2), false},
-		"backup restore":        {api.KindBackupRestore, &backups.restore, and(backups.prepare), func(r *rig) { r.restoredVolume("restored") }, false},
-		"import":                {api.KindVolumeImport, in, and(withImageFile(in)), complete("vg_two/imported"), false},
-		"export":                {api.KindVolumeExport, out, and(withImageFile(out)), exportedTo(out), false},
-		"erase":                 {api.KindVolumeErase, eraseArgs, and(eraseRig), func(r *rig) { r.zeros(rigSize); assert.Empty(r.t, r.tags("vg_san/old")) }, false},
-		"delete, zeroed":        {api.KindVolumeDelete, deleteArgs, and(eraseRig), func(r *rig) { assert.False(r.t, r.exists("vg_san/old")) }, true},
-		"snapshot":              {api.KindVolumeSnapshot, snapshotArgs, gated, complete("vg_two/snap"), false},
-		"snapshot, of running":  {api.KindVolumeSnapshot, snapshotArgs, backingUp, complete("vg_two/snap"), false},
+		"guest to host":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false},
+		"compact":               {api.KindVolumeCompact, CompactArgs, and(SparseImage), Compacted, true},
+		"clone":                 {api.KindGuestClone, CloneArgs, Gated, complete("vg_san/new-vda"), false},
+		"backup create":         {api.KindBackupCreate, created, and(created.Running), created.Complete, false},
+		"backup verify":         {api.KindBackupVerify, &backups.Read, and(backups.Prepare), backups.count(2), false},
+		"backup prune":          {api.KindBackupPrune, &backups.Prune, and(backups.Prepare), backups.count(1), false},
+		"backup delete":         {api.KindBackupDelete, &backups.remove, and(backups.Prepare), backups.count(1), false},
+		"backup test":           {api.KindBackupTest, &backups.test, and(backups.Prepare), backups.count(2), false},
+		"backup restore":        {api.KindBackupRestore, &backups.Restore, and(backups.Prepare), func(r *Rig) { r.RestoredVolume("restored") }, false},
+		"import":                {api.KindVolumeImport, in, and(WithImageFile(in)), complete("vg_two/imported"), false},
+		"export":                {api.KindVolumeExport, out, and(WithImageFile(out)), exportedTo(out), false},
+		"erase":                 {api.KindVolumeErase, EraseArgs, and(NewWithOldVolume), func(r *Rig) { r.Zeros(RigSize); assert.Empty(r.T, r.Tags("vg_san/old")) }, false},
+		"delete, zeroed":        {api.KindVolumeDelete, DeleteArgs, and(NewWithOldVolume), func(r *Rig) { assert.False(r.T, r.Exists("vg_san/old")) }, true},
+		"snapshot":              {api.KindVolumeSnapshot, SnapshotArgs, Gated, complete("vg_two/snap"), false},
+		"snapshot, of running":  {api.KindVolumeSnapshot, SnapshotArgs, backingUp, complete("vg_two/snap"), false},
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // addFaults lets Fault fail the calls of commands that pass through neither the daemon's runner nor its transport.
-func (c *Cluster) addFaults(d *deps.Deps) {
+func addFaults(c *Cluster, d *deps.Deps) {
 	d.Virt = failingVirt{d.Virt, c}
 	d.Virsh = failingVirsh{d.Virsh, c}
 	d.LUNs = failingLUNs{d.LUNs, c}
@@ -23,14 +23,14 @@ func (c *Cluster) addFaults(d *deps.Deps) {
 }
 
 func unlessFailed[T any](ctx context.Context, c *Cluster, what string, call func() (T, error)) (none T, _ error) {
-	if err := c.fault(ctx, what); err != nil {
+	if err := c.FaultOf(ctx, what); err != nil {
 		return none, err
 	}
 	return call()
 }
 
 func doUnlessFailed(ctx context.Context, c *Cluster, what string, call func() error) error {
-	if err := c.fault(ctx, what); err != nil {
+	if err := c.FaultOf(ctx, what); err != nil {
 		return err
 	}
 	return call()
@@ -61,7 +61,7 @@ type failingLookup struct {
 }
 
 func (f failingLookup) Lookup(ctx context.Context, name string) (model.Volume, error) {
-	return unlessFailed(ctx, f.c, lvmQuery, func() (model.Volume, error) { return f.Engine.Lookup(ctx, name) })
+	return unlessFailed(ctx, f.c, LVMQuery, func() (model.Volume, error) { return f.Engine.Lookup(ctx, name) })
 }
 
 // failingVirt does not embed its interface, so that it cannot miss a new method.

@@ -7,37 +7,40 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// The files in which vm1 has its NVRAM and its TPM state; see WithGuestState.
 const (
-	coldNVRAM  = "/var/lib/libvirt/qemu/nvram/vm1_VARS.qcow2"
-	coldTPMDir = "/var/lib/libvirt/swtpm/11111111-2222-4333-8444-000000000001"
-	coldTPM    = coldTPMDir + "/tpm2/tpm2-00.permall"
+	ColdNVRAM  = "/var/lib/libvirt/qemu/nvram/vm1_VARS.qcow2"
+	ColdTPMDir = "/var/lib/libvirt/swtpm/11111111-2222-4333-8444-000000000001"
+	ColdTPM    = ColdTPMDir + "/tpm2/tpm2-00.permall"
 )
 
-func emulatedTPM(children string) string {
+// EmulatedTPM returns the element of an emulated TPM whose backend has the given children.
+func EmulatedTPM(children string) string {
 	return "<tpm><backend type='emulator' version='2.0'>" + children + "</backend></tpm>"
 }
 
-// withGuestState defines vm1 on host a only, with NVRAM and TPM state.
-func withGuestState(r *rig) {
-	require.NoError(r.t, r.b.Virt.UndefineStopped(ctx, "vm1"))
-	r.extendVM1(r.a, "<nvram format='qcow2'>"+coldNVRAM+"</nvram>", emulatedTPM(""))
-	r.putFile(r.a, coldNVRAM, "variables")
-	r.putFile(r.a, coldTPM, "seed")
-	r.putFile(r.a, "/usr/bin/swtpm", "")
-	r.putFile(r.b, "/usr/bin/swtpm", "")
+// WithGuestState defines vm1 on host a only, with NVRAM and TPM state.
+func WithGuestState(r *Rig) {
+	require.NoError(r.T, r.B.Virt.UndefineStopped(ctx, "vm1"))
+	r.ExtendVM1(r.A, "<nvram format='qcow2'>"+ColdNVRAM+"</nvram>", EmulatedTPM(""))
+	r.PutFile(r.A, ColdNVRAM, "variables")
+	r.PutFile(r.A, ColdTPM, "seed")
+	r.PutFile(r.A, "/usr/bin/swtpm", "")
+	r.PutFile(r.B, "/usr/bin/swtpm", "")
 }
 
-func coldRig(t *testing.T) *rig {
-	r := newRig(t)
-	withGuestState(r)
+// NewWithGuestState is New, followed by WithGuestState.
+func NewWithGuestState(t *testing.T) *Rig {
+	r := NewRig(t)
+	WithGuestState(r)
 	return r
 }
 
-// hasGuest asserts that vm1 is defined on a host, with its NVRAM and its TPM state.
-func (r *rig) hasGuest(h *Host) {
+// HasGuest asserts that vm1 is defined on a host, with its NVRAM and its TPM state.
+func (r *Rig) HasGuest(h *Host) {
 	const tpm = "seed"
-	r.t.Helper()
-	assert.True(r.t, r.isDefined(h))
-	assert.Equal(r.t, "variables", hostFile(h, coldNVRAM))
-	assert.Equal(r.t, tpm, hostFile(h, coldTPM))
+	r.T.Helper()
+	assert.True(r.T, r.IsDefined(h))
+	assert.Equal(r.T, "variables", HostFile(h, ColdNVRAM))
+	assert.Equal(r.T, tpm, HostFile(h, ColdTPM))
 }

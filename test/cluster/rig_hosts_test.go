@@ -15,83 +15,89 @@ import (
 	"virtlvm/internal/cluster/ha"
 )
 
-// boot brings host a back after a power cut, in both volume groups.
-func (r *rig) boot() {
-	r.t.Helper()
-	r.a.Boot()
-	require.NoError(r.t, r.a.LVM.LockStart("vg_two"))
+// BootA brings host a back after a power cut, in both volume groups.
+func (r *Rig) BootA() {
+	r.T.Helper()
+	r.A.Boot()
+	require.NoError(r.T, r.A.LVM.LockStart("vg_two"))
 }
 
-var hookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}
+// WebhookTarget adds a webhook whose URL and header are secret.
+var WebhookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}
 
-func texts(problems []*alarm.Problem) (all []string) {
+// ProblemTexts renders problems as the texts of their alarms.
+func ProblemTexts(problems []*alarm.Problem) (all []string) {
 	for _, a := range alarm.Render("", problems...) {
 		all = append(all, alarm.Text(a))
 	}
 	return all
 }
 
-// haRig is a registeredRig in which vm1 runs on kvm-a with automatic restart.
-func haRig(t *testing.T, a api.HAArgs) (r *rig, c *Host) {
+// NewWithHA is a NewRegistered in which vm1 runs on kvm-a with automatic restart.
+func NewWithHA(t *testing.T, a api.HAArgs) (r *Rig, c *Host) {
 	t.Helper()
-	r, c = registeredRig(t)
-	r.startOn(r.a)
+	r, c = NewRegistered(t)
+	r.StartOn(r.A)
 	a.Guest = "vm1"
-	r.succeedsOn(r.a, api.KindHAEnable, a)
-	r.sync()
+	r.SucceedsOn(r.A, api.KindHAEnable, a)
+	r.Sync()
 	return r, c
 }
 
-// supervise lets time pass for the registries and supervisors.
-func (r *rig) supervise(d time.Duration) {
+// Supervise lets time pass for the registries and supervisors.
+func (r *Rig) Supervise(d time.Duration) {
 	const step = 10 * time.Second
 	for ; d > 0; d -= step {
-		for _, name := range sortedKeys(r.c.Hosts) {
-			if d := r.c.Hosts[name].Daemon(); d != nil {
-				d.engine.Kick()
+		for _, name := range SortedKeys(r.Cluster.Hosts) {
+			if d := r.Cluster.Hosts[name].Daemon(); d != nil {
+				d.Engine.Kick()
 				d.Node.Registry.Flush(ctx)
 				d.Node.Supervisor.Pass(ctx)
 			}
 		}
-		r.c.Advance(step)
+		r.Cluster.Advance(step)
 	}
 }
 
-func (r *rig) restarted() *Host {
-	r.t.Helper()
-	for end := time.Now().Add(patience); r.runner() == nil; r.supervise(time.Second) {
-		require.True(r.t, time.Now().Before(end), "vm1 is not restarted")
+// Restarted lets time pass until vm1 runs, and returns its host.
+func (r *Rig) Restarted() *Host {
+	r.T.Helper()
+	for end := time.Now().Add(Patience); r.RunningHost() == nil; r.Supervise(time.Second) {
+		require.True(r.T, time.Now().Before(end), "vm1 is not restarted")
 	}
-	return r.runner()
+	return r.RunningHost()
 }
 
-func (r *rig) haStatus(h *Host) api.ClusterGuest {
+// HAStatus returns a host's view of the first registered guest.
+func (r *Rig) HAStatus(h *Host) api.ClusterGuest {
 	return ha.Overview(ctx, h.Node().Registry, api.GuestDirectory{}).Guests[0]
 }
 
-// addDeadHost adds kvm-x, which has joined the lockspaces, and left them again.
-func (r *rig) addDeadHost() {
-	h, err := r.c.SAN.AddHost("kvm-x")
-	require.NoError(r.t, err)
-	r.a.Engine().Survey(ctx)
-	for _, vg := range r.a.Engine().KnownVGs() {
-		require.NoError(r.t, h.LockStop(vg))
+// AddDeadHost adds kvm-x, which has joined the lockspaces, and left them again.
+func (r *Rig) AddDeadHost() {
+	h, err := r.Cluster.SAN.AddHost("kvm-x")
+	require.NoError(r.T, err)
+	r.A.Engine().Survey(ctx)
+	for _, vg := range r.A.Engine().KnownVGs() {
+		require.NoError(r.T, h.LockStop(vg))
 	}
 }
 
-func (r *rig) putFile(h *Host, path, content string) {
-	r.t.Helper()
-	require.NoError(r.t, os.MkdirAll(filepath.Dir(h.dir+path), 0o700))
-	require.NoError(r.t, os.WriteFile(h.dir+path, []byte(content), 0o600))
+// PutFile writes a file below the root of a host.
+func (r *Rig) PutFile(h *Host, path, content string) {
+	r.T.Helper()
+	require.NoError(r.T, os.MkdirAll(filepath.Dir(h.Dir+path), 0o700))
+	require.NoError(r.T, os.WriteFile(h.Dir+path, []byte(content), 0o600))
 }
 
-// expire lets the leases of a silent host be freed.
-func (r *rig) expire() { r.c.Advance(200e9) }
+// Expire lets the leases of a silent host be freed.
+func (r *Rig) Expire() { r.Cluster.Advance(200e9) }
 
-// setMemory sets the available memory of a host. Each guest needs 48 MiB.
-func (r *rig) setMemory(h *Host, mib int) {
-	require.NoError(r.t, os.MkdirAll(filepath.Join(h.dir, "proc"), 0o755))
-	require.NoError(r.t, os.WriteFile(filepath.Join(h.dir, "proc/meminfo"), fmt.Appendf(nil, "MemAvailable: %d kB\n", mib<<10), 0o600))
+// SetMemory sets the available memory of a host. Each guest needs 48 MiB.
+func (r *Rig) SetMemory(h *Host, mib int) {
+	require.NoError(r.T, os.MkdirAll(filepath.Join(h.Dir, "proc"), 0o755))
+	require.NoError(r.T, os.WriteFile(filepath.Join(h.Dir, "proc/meminfo"), fmt.Appendf(nil, "MemAvailable: %d kB\n", mib<<10), 0o600))
 }
 
-func problemsOf(h *Host) string { return strings.Join(h.Engine().Status(ctx).Problems, "\n") }
+// ProblemsOf returns the problems in the status of a host, one in each line.
+func ProblemsOf(h *Host) string { return strings.Join(h.Engine().Status(ctx).Problems, "\n") }

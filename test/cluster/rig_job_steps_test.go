@@ -23,16 +23,16 @@ import (
 )
 
 // jobStep runs a real job step against the fake SAN and libvirt, without its delays.
-func (r *rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
+func (r *Rig) jobStep(ctx context.Context, h *Host, args []string, stdout, stderr io.Writer) int {
 	return step.Host{
-		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx}, Files: r.files(h),
+		Libvirt: &stepLibvirt{r: r, h: h, job: ctx}, Devices: stepDevice{h: h, job: ctx}, Files: r.Files(h),
 		Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{r: r, h: h},
 	}.Run(ctx, args)
 }
 
-// files accesses real files, with the rig's programs.
-func (r *rig) files(h *Host) *hostfile.FS {
-	return &hostfile.FS{Receipts: h.dir + "/files", Link: r.link, Exec: r.program(h), Timeout: patience}
+// Files accesses real files, with the rig's programs.
+func (r *Rig) Files(h *Host) *hostfile.FS {
+	return &hostfile.FS{Receipts: h.Dir + "/files", Link: r.Link, Exec: r.Program(h), Timeout: Patience}
 }
 
 // stepDevice maps ioctls to the fake SAN's blkdiscard, where tests inject faults.
@@ -74,7 +74,7 @@ func (d stepDevice) exec(offset, length int64, flags ...string) error {
 type stepLibvirt struct {
 	step.Libvirt
 
-	r         *rig
+	r         *Rig
 	h         *Host
 	job       context.Context
 	guest     string
@@ -96,19 +96,19 @@ func (l *stepLibvirt) AbortJob(context.Context, string) error {
 
 // export begins a pull backup.
 func (l *stepLibvirt) export(uuid string, pull *libvirtxml.DomainBackupPull) error {
-	if l.r.duringBackup != nil {
-		if err := l.r.duringBackup(l.job); err != nil {
+	if l.r.DuringBackup != nil {
+		if err := l.r.DuringBackup(l.job); err != nil {
 			return err
 		}
 	}
-	doc, err := os.ReadFile(l.h.Virt.RunDir() + "/" + nameOf(l.h, uuid) + ".xml")
+	doc, err := os.ReadFile(l.h.Virt.RunDir() + "/" + NameOf(l.h, uuid) + ".xml")
 	dom, invalid := admin.ParseDomain(string(doc))
 	if err := cmp.Or(err, invalid); err != nil {
 		return err
 	}
-	l.endExport, err = fakevirt.Export(ctx, l.h.dir, pull, diskPassphrase, func(target string) (all []fakevirt.ExportLayer) {
+	l.endExport, err = fakevirt.Export(ctx, l.h.Dir, pull, DiskPassphrase, func(target string) (all []fakevirt.ExportLayer) {
 		for _, image := range dom.Disk(target).Layers {
-			all = append(all, fakevirt.ExportLayer{File: strings.Replace(image.Path(), "/dev/vg_", l.h.dir+"/dev/vg_", 1), Format: image.Format})
+			all = append(all, fakevirt.ExportLayer{File: strings.Replace(image.Path(), "/dev/vg_", l.h.Dir+"/dev/vg_", 1), Format: image.Format})
 		}
 		return all
 	})
@@ -122,8 +122,8 @@ func (l *stepLibvirt) TryBoot(_ context.Context, doc string, _ time.Duration) (r
 		return rpc.Boot{}, err
 	}
 	for _, d := range dom.Disks { // the fake QEMU opens files below the host's root
-		link := l.h.dir + filepath.Dir(filepath.Dir(d.Layers[1].Path()))
-		_, _, _ = os.RemoveAll(link), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(strings.TrimPrefix(link, l.h.dir), link)
+		link := l.h.Dir + filepath.Dir(filepath.Dir(d.Layers[1].Path()))
+		_, _, _ = os.RemoveAll(link), os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink(strings.TrimPrefix(link, l.h.Dir), link)
 	}
 	_, err = l.h.Virt.Define(ctx, []byte(doc))
 	if err == nil {
@@ -132,12 +132,12 @@ func (l *stepLibvirt) TryBoot(_ context.Context, doc string, _ time.Duration) (r
 	if err := errors.Join(err, l.h.Virt.Undefine(ctx, dom.Name, false)); err != nil {
 		return rpc.Boot{}, err
 	}
-	boot := rpc.Boot{Screen: []byte("P6 0 0 255\n"), Agent: l.r.boots != nil && l.r.boots(l.job, doc)}
+	boot := rpc.Boot{Screen: []byte("P6 0 0 255\n"), Agent: l.r.Boots != nil && l.r.Boots(l.job, doc)}
 	return boot, cmp.Or(l.h.Virt.Destroy(ctx, dom.Name), l.job.Err())
 }
 
 func (l *stepLibvirt) Thaw(context.Context, string) error {
-	if l.r.staysFrozen {
+	if l.r.StaysFrozen {
 		return errors.New("the guest agent is not responding")
 	}
 	return nil
@@ -150,8 +150,8 @@ func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
 		return err
 	case backup.Pull != nil:
 		return l.export(uuid, backup.Pull)
-	case l.r.images != nil:
-		l.r.images.backup(doc)
+	case l.r.Images != nil:
+		l.r.Images.backup(doc)
 		return nil
 	}
 	disk := backup.Push.Disks.Disks[0]
@@ -164,7 +164,7 @@ func (l *stepLibvirt) BeginBackup(ctx context.Context, uuid, doc string) error {
 	if disk.Driver.Type == "qcow2" {
 		offset = 1 << 20
 	}
-	l.guest = nameOf(l.h, uuid)
+	l.guest = NameOf(l.h, uuid)
 	return l.h.Virt.BackupBegin(ctx, l.guest, disk.Name, to, offset, l.device)
 }
 
@@ -172,9 +172,9 @@ func (l *stepLibvirt) JobStats(ctx context.Context, _ string) (rpc.Job, error) {
 	if l.endExport != nil || l.pulled {
 		return rpc.Job{Backup: !l.pulled}, nil
 	}
-	if l.r.images == nil {
-		if l.r.duringBackup != nil {
-			l.failed = l.r.duringBackup(l.job)
+	if l.r.Images == nil {
+		if l.r.DuringBackup != nil {
+			l.failed = l.r.DuringBackup(l.job)
 		}
 		l.failed = errors.Join(l.failed, l.h.Virt.BackupEnd(context.WithoutCancel(ctx), l.guest, l.device))
 	}

@@ -16,25 +16,25 @@ import (
 // errKilled is the end of a daemon, as a panic through the kind that it runs.
 var errKilled = errors.New("the daemon was killed")
 
-// killer ends the daemon at one place: before or after a call that a kind makes, or a
+// Killer ends the daemon at one place: before or after a call that a kind makes, or a
 // command that the engine runs.
-type killer struct {
+type Killer struct {
 	mu     sync.Mutex
-	at     int    // the place; 0: none
+	At     int    // the place; 0: none
 	name   string // or the first call of that name
-	after  bool
+	After  bool
 	n      int
 	passed int // the value of n when it was disarmed
 	dead   bool
-	hit    string // what it hit
+	Hit    string // what it hit
 }
 
-func (k *killer) step(what string, after bool) {
+func (k *Killer) step(what string, after bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if after == k.after && k.hit == "" {
-		if k.n++; k.n == k.at || what == k.name {
-			k.dead, k.hit = true, what
+	if after == k.After && k.Hit == "" {
+		if k.n++; k.n == k.At || what == k.name {
+			k.dead, k.Hit = true, what
 		}
 	}
 	if k.dead {
@@ -42,66 +42,69 @@ func (k *killer) step(what string, after bool) {
 	}
 }
 
-// arm sets the place where the daemon dies: the nth, or the first call of a name.
-func (k *killer) arm(at int, name string, after bool) {
+// Arm sets the place where the daemon dies: the nth, or the first call of a name.
+func (k *Killer) Arm(at int, name string, after bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.at, k.name, k.after, k.n, k.passed = at, name, after, 0, max(k.n, k.passed)
+	k.At, k.name, k.After, k.n, k.passed = at, name, after, 0, max(k.n, k.passed)
 	if at > 0 {
 		k.passed = 0
 	}
 }
 
-func (k *killer) isDead() bool {
+// IsDead reports whether the daemon has been killed and not revived.
+func (k *Killer) IsDead() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.dead
 }
 
-func (k *killer) revive() {
+// Revive lets the next daemon work.
+func (k *Killer) Revive() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.dead = false
 }
 
-func guarded[T any](k *killer, what string, f func() (T, error)) (T, error) {
+func guarded[T any](k *Killer, what string, f func() (T, error)) (T, error) {
 	k.step(what, false)
 	v, err := f()
 	k.step(what, true)
 	return v, err
 }
 
-func guardedErr(k *killer, what string, f func() error) error {
+func guardedErr(k *Killer, what string, f func() error) error {
 	_, err := guarded(k, what, func() (struct{}, error) { return struct{}{}, f() })
 	return err
 }
 
-// runner and journal make killer a mortal: a dead daemon runs and writes nothing.
-func (k *killer) runner(r run.Runner) run.Runner { return mortalRunner{r, k} }
+// Runner wraps a runner, so that a dead daemon runs nothing.
+func (k *Killer) Runner(r run.Runner) run.Runner { return mortalRunner{r, k} }
 
-func (k *killer) journal(j env.Journal) env.Journal { return mortalJournal{j, k} }
+// Journal wraps a journal, so that a dead daemon writes nothing.
+func (k *Killer) Journal(j env.Journal) env.Journal { return mortalJournal{j, k} }
 
-// mortal lets the daemon of host a die where the killer is armed.
-func (r *rig) mortal() {
-	r.a.StopDaemon()
-	r.a.mortal = r.kill
-	r.a.StartDaemon()
+// MakeMortal lets the daemon of host a die where the killer is armed.
+func (r *Rig) MakeMortal() {
+	r.A.StopDaemon()
+	r.A.Mortal = r.Kill
+	r.A.StartDaemon()
 }
 
-// eachCrash runs a story with the daemon of host a killed before and after each point. A first run counts the points, and
+// EachCrash runs a story with the daemon of host a killed before and after each point. A first run counts the points, and
 // a sample is spread evenly over them. The function before runs without a crash.
-func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
+func EachCrash(t *testing.T, before func(*Rig), story func(*testing.T, *Rig)) {
 	t.Helper()
 	run := func(at int, after bool) (points int) {
 		t.Run(fmt.Sprintf("%d after=%v", at, after), func(t *testing.T) {
-			r := newRig(t)
-			r.mortal()
+			r := NewRig(t)
+			r.MakeMortal()
 			before(r)
-			r.kill.arm(at, "", after)
+			r.Kill.Arm(at, "", after)
 			defer func() {
-				r.kill.arm(0, "", false)
-				if points = r.kill.passed; t.Failed() {
-					t.Logf("killed at: %s", r.kill.hit)
+				r.Kill.Arm(0, "", false)
+				if points = r.Kill.passed; t.Failed() {
+					t.Logf("killed at: %s", r.Kill.Hit)
 				}
 			}()
 			story(t, r)
@@ -121,9 +124,9 @@ func eachCrash(t *testing.T, before func(*rig), story func(*testing.T, *rig)) {
 	}
 }
 
-// again arms the killer once more.
-func (k *killer) again(at int, after bool) {
+// ArmAgain arms the killer once more.
+func (k *Killer) ArmAgain(at int, after bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.at, k.name, k.after, k.n, k.hit = at, "", after, 0, ""
+	k.At, k.name, k.After, k.n, k.Hit = at, "", after, 0, ""
 }

@@ -24,7 +24,8 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-func nameOf(h *Host, uuid string) string {
+// NameOf returns the name of a running guest, or "" if none has the UUID.
+func NameOf(h *Host, uuid string) string {
 	all, err := h.Virt.List()
 	if err != nil {
 		return ""
@@ -40,21 +41,21 @@ func nameOf(h *Host, uuid string) string {
 // virtOf is libvirt's RPC on a fake libvirt.
 type virtOf struct {
 	h *Host
-	r *rig
+	r *Rig
 }
 
 var errUnresponsive = api.NewError(api.KindUnknown, "libvirt has not answered in time")
 
 func (v virtOf) call(uuid string, f func(name string) error) error {
-	if v.r.unresponsive.Load() && v.h == v.r.a {
-		return cmp.Or(v.r.away, errUnresponsive)
+	if v.r.Unresponsive.Load() && v.h == v.r.A {
+		return cmp.Or(v.r.Away, errUnresponsive)
 	}
 	if late := v.r.late; late != nil { // one after the other
 		v.r.late = nil
 		late()
 	}
 	var err error
-	if do := func() { err = f(nameOf(v.h, uuid)) }; v.r.sim == nil {
+	if do := func() { err = f(NameOf(v.h, uuid)) }; v.r.sim == nil {
 		do()
 	} else {
 		v.r.sim.point(v.h, "libvirt", do)
@@ -67,11 +68,11 @@ func (v virtOf) call(uuid string, f func(name string) error) error {
 
 // slowly does something only before the next call, where libvirt is slow.
 func (v virtOf) slowly(do func() error) error {
-	if !v.r.slow {
+	if !v.r.Slow {
 		return do()
 	}
-	v.r.slow = false
-	v.r.late = func() { require.NoError(v.r.t, do()) }
+	v.r.Slow = false
+	v.r.late = func() { require.NoError(v.r.T, do()) }
 	return errUnresponsive
 }
 
@@ -81,7 +82,7 @@ func (v virtOf) JobStats(context.Context, string) (rpc.Job, error) {
 
 func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJob, err error) {
 	return job, v.call(uuid, func(string) error {
-		snap, err := running.New(v.h.Virt.RunDir(), filepath.Join(v.h.dir, "proc")).Observe()
+		snap, err := running.New(v.h.Virt.RunDir(), filepath.Join(v.h.Dir, "proc")).Observe()
 		if err != nil {
 			return err
 		}
@@ -99,9 +100,9 @@ func (v virtOf) BlockJob(_ context.Context, uuid, target string) (job rpc.BlockJ
 }
 
 func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64, backing ...string) error {
-	v.r.copies++
-	if v.r.images != nil {
-		v.r.images.mirror(device)
+	v.r.Copies++
+	if v.r.Images != nil {
+		v.r.Images.mirror(device)
 	}
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error { return v.h.Virt.BlockCopy(ctx, name, target, device, format, backing...) })
@@ -109,8 +110,8 @@ func (v virtOf) BlockCopy(ctx context.Context, uuid, target, device, format stri
 }
 
 func (v virtOf) Pivot(ctx context.Context, uuid, target string) error {
-	if v.r.images != nil {
-		defer v.r.images.pivoted()
+	if v.r.Images != nil {
+		defer v.r.Images.Pivoted()
 	}
 	return v.call(uuid, func(name string) error { return v.h.Virt.Pivot(ctx, name, target) })
 }
@@ -120,12 +121,12 @@ func (v virtOf) AbortBlockJob(ctx context.Context, uuid, target string) error {
 }
 
 func (v virtOf) Thaw(_ context.Context, uuid string) error {
-	return v.call(uuid, func(string) error { v.r.thawed++; return nil })
+	return v.call(uuid, func(string) error { v.r.Thawed++; return nil })
 }
 
 func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64) error {
 	return v.call(uuid, func(name string) error {
-		v.r.grown = size - rigSize
+		v.r.Grown = size - RigSize
 		return v.h.Virt.BlockResize(ctx, name, target, size)
 	})
 }
@@ -141,12 +142,12 @@ func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where r
 func (virtOf) Confine(context.Context, string, string, ...string) error { return nil }
 
 func (v virtOf) DetachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
-	if v.r.ignoresDetach && where == rpc.InGuest {
+	if v.r.IgnoresDetach && where == rpc.InGuest {
 		return nil
 	}
 	err := v.call(uuid, func(name string) error { return v.h.Virt.Detach(ctx, name, d.Target, where == rpc.InDefinition) })
-	if v.r.detached != nil && where == rpc.InGuest {
-		v.r.detached()
+	if v.r.Detached != nil && where == rpc.InGuest {
+		v.r.Detached()
 	}
 	return err
 }
@@ -215,7 +216,7 @@ func (v virtOf) ActivateDisks(_ context.Context, uuid string) error {
 func (virtOf) ActiveNetworks(context.Context) ([]string, error) { return []string{"default"}, nil }
 
 func (v virtOf) ActivePools(context.Context) ([]string, error) {
-	names, err := filepath.Glob(v.h.dir + "/etc/libvirt/storage/*.xml")
+	names, err := filepath.Glob(v.h.Dir + "/etc/libvirt/storage/*.xml")
 	for i, name := range names {
 		names[i] = strings.TrimSuffix(filepath.Base(name), ".xml")
 	}
@@ -224,7 +225,7 @@ func (v virtOf) ActivePools(context.Context) ([]string, error) {
 
 // FindSecret reads the file secrets/ID of the host.
 func (v virtOf) FindSecret(_ context.Context, id string) ([]byte, error) {
-	value, err := os.ReadFile(filepath.Join(v.h.dir, "secrets", id))
+	value, err := os.ReadFile(filepath.Join(v.h.Dir, "secrets", id))
 	if err != nil {
 		return nil, api.NewError(api.KindNotFound, err.Error())
 	}
@@ -232,13 +233,13 @@ func (v virtOf) FindSecret(_ context.Context, id string) ([]byte, error) {
 }
 
 func (v virtOf) Active(_ context.Context, uuid string) (bool, error) {
-	return v.h.Virt.Active(nameOf(v.h, uuid))
+	return v.h.Virt.Active(NameOf(v.h, uuid))
 }
 
 // Run stands in for virsh.
 func (v virtOf) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	var stderr strings.Builder
-	if v.r.program(v.h)(ctx, cmd.Argv(), io.Discard, &stderr) != 0 {
+	if v.r.Program(v.h)(ctx, cmd.Argv(), io.Discard, &stderr) != 0 {
 		return run.Result{}, errors.New(stderr.String())
 	}
 	return run.Result{}, nil
@@ -253,7 +254,7 @@ func (v virtOf) Platform(context.Context) (platform.Host, error) {
 
 func (virtOf) Provides(context.Context, platform.Virtual) error { return nil }
 
-func (v virtOf) TryStart(context.Context, platform.Virtual) error { return v.h.libvirtFault.Get() }
+func (v virtOf) TryStart(context.Context, platform.Virtual) error { return v.h.LibvirtFault.Get() }
 
 func (v virtOf) Addresses(context.Context, string) ([]api.GuestAddress, error) {
 	return []api.GuestAddress{{Address: "192.0.2.1", Interface: v.h.Name, Source: "agent"}}, nil
@@ -278,14 +279,14 @@ func (v virtOf) Migratable(_ context.Context, uuid string, where rpc.Where) (doc
 func (virtOf) Written(context.Context, string, string) (int64, error) { return 0, nil }
 
 func (v virtOf) Capacity(_ context.Context, uuid, _ string) (size int64, err error) {
-	err = v.call(uuid, func(string) error { size = rigSize + v.r.grown; return nil })
+	err = v.call(uuid, func(string) error { size = RigSize + v.r.Grown; return nil })
 	return size, err
 }
 
 func (virtOf) Checkpoints(context.Context, string) (int, error) { return 0, nil }
 
 func (virtOf) SecretUUID(_ context.Context, e api.Encryption) (string, error) {
-	if e.UUID != diskSecret {
+	if e.UUID != DiskSecret {
 		return "", api.NewError(api.KindNotFound, "cannot find the secret "+e.UUID)
 	}
 	return e.UUID, nil
@@ -293,15 +294,15 @@ func (virtOf) SecretUUID(_ context.Context, e api.Encryption) (string, error) {
 
 func (v virtOf) Passphrase(ctx context.Context, e api.Encryption) ([]byte, error) {
 	_, err := v.SecretUUID(ctx, e)
-	return []byte(diskPassphrase), err
+	return []byte(DiskPassphrase), err
 }
 
 func (v virtOf) AwaitOperation(ctx context.Context, uuid string) error {
 	return v.h.EngineVirt().AwaitOperation(ctx, uuid)
 }
 
-// commitWithoutGate begins an active commit as a host without the gate does.
-func commitWithoutGate(h *Host, guest, target string) error {
-	defer h.ungated.Store(h.ungated.Swap(true))
+// CommitWithoutGate begins an active commit as a host without the gate does.
+func CommitWithoutGate(h *Host, guest, target string) error {
+	defer h.Ungated.Store(h.Ungated.Swap(true))
 	return h.Virt.BlockCommit(ctx, guest, target, 0)
 }

@@ -15,10 +15,10 @@ import (
 	"virtlvm/internal/command/all"
 )
 
-// manager is the commands' part of a daemon, with the real kinds.
-type manager struct {
+// Manager is the commands' part of a daemon, with the real kinds.
+type Manager struct {
 	*command.Manager
-	stop func()
+	End func()
 }
 
 type noHosts struct{}
@@ -27,33 +27,35 @@ func (noHosts) Generation(context.Context, string) string { return "1" }
 
 func (noHosts) Dead(context.Context, string, string) bool { return false }
 
-func (r *rig) manage() *manager {
-	r.t.Helper()
-	return r.manageOn(r.a, r.a.Daemon().Peers(), func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
+// Manage starts a command manager on kvm-a, whose timers run 50 times as fast.
+func (r *Rig) Manage() *Manager {
+	r.T.Helper()
+	return r.ManageOn(r.A, r.A.Daemon().Peers(), func(d time.Duration) <-chan time.Time { return time.After(d / 50) })
 }
 
-// manageOn is manage for any host whose daemon runs.
-func (r *rig) manageOn(h *Host, others api.Caller, after func(time.Duration) <-chan time.Time) *manager {
-	r.t.Helper()
+// ManageOn is manage for any host whose daemon runs.
+func (r *Rig) ManageOn(h *Host, others api.Caller, after func(time.Duration) <-chan time.Time) *Manager {
+	r.T.Helper()
 	d := h.Daemon()
 	d.Node.RenewCommands(func(o *command.Options) {
-		o.Kinds, o.Now, o.After = all.All(r.deps(d, r.kill)), time.Now, after
+		o.Kinds, o.Now, o.After = all.All(r.Deps(d, r.Kill)), time.Now, after
 		if r.sim == nil {
 			o.Peers, o.Hosts = others, noHosts{}
 		}
 	})
 	m := d.Node.Commands()
-	require.NoError(r.t, m.Resume(ctx))
-	within, cancel := context.WithCancel(r.c.traced(ctx))
+	require.NoError(r.T, m.Resume(ctx))
+	within, cancel := context.WithCancel(r.Cluster.Traced(ctx))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		m.Run(within)
 	}()
-	return &manager{m, func() { cancel(); <-done }}
+	return &Manager{m, func() { cancel(); <-done }}
 }
 
-func (m *manager) ask(t *testing.T, kind string, args any) api.Command {
+// Ask submits a command, and requires that it is accepted.
+func (m *Manager) Ask(t *testing.T, kind string, args any) api.Command {
 	t.Helper()
 	doc, err := json.Marshal(args)
 	require.NoError(t, err)
@@ -62,7 +64,8 @@ func (m *manager) ask(t *testing.T, kind string, args any) api.Command {
 	return c
 }
 
-func (m *manager) until(t *testing.T, id int64, state model.CommandState) api.Command {
+// Until waits until a command has a state, and returns it.
+func (m *Manager) Until(t *testing.T, id int64, state model.CommandState) api.Command {
 	t.Helper()
 	var c api.Command
 	require.Eventually(t, func() bool {
@@ -74,7 +77,7 @@ func (m *manager) until(t *testing.T, id int64, state model.CommandState) api.Co
 	return c
 }
 
-func (m *manager) dispatch(ctx context.Context, from, path string, body []byte) (any, error) {
+func (m *Manager) dispatch(ctx context.Context, from, path string, body []byte) (any, error) {
 	routes := m.PeerRoutes()
 	i := slices.IndexFunc(routes, func(r api.PeerRoute) bool { return r.Path == path })
 	return routes[i].Handle(ctx, from, func(q any) error { return json.Unmarshal(body, q) })

@@ -23,11 +23,11 @@ import (
 
 type mortalRunner struct {
 	run.Runner
-	k *killer
+	k *Killer
 }
 
 func (m mortalRunner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err error) {
-	if m.k.isDead() {
+	if m.k.IsDead() {
 		return run.Result{ExitCode: -1}, errKilled
 	}
 	changes := cmd.Name == "lvcreate" || cmd.Name == "lvremove" || cmd.Name == "lvchange" || cmd.Name == "lvextend" || cmd.Name == "lvreduce"
@@ -44,32 +44,32 @@ func (m mortalRunner) Run(ctx context.Context, cmd run.Cmd) (res run.Result, err
 
 type mortalJournal struct {
 	env.Journal
-	k *killer
+	k *Killer
 }
 
 func (m mortalJournal) Begin(ctx context.Context, in journal.Intent, change journal.HoldChange) (int64, error) {
-	if m.k.isDead() {
+	if m.k.IsDead() {
 		return 0, errKilled
 	}
 	return m.Journal.Begin(ctx, in, change)
 }
 
 func (m mortalJournal) Finish(ctx context.Context, id int64, r journal.Result, change journal.HoldChange, queries ...journal.Query) error {
-	if m.k.isDead() {
+	if m.k.IsDead() {
 		return errKilled
 	}
 	return m.Journal.Finish(ctx, id, r, change, queries...)
 }
 
 func (m mortalJournal) ChangeHolds(ctx context.Context, change journal.HoldChange) error {
-	if m.k.isDead() {
+	if m.k.IsDead() {
 		return errKilled
 	}
 	return m.Journal.ChangeHolds(ctx, change)
 }
 
 func (m mortalJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error {
-	if m.k.isDead() {
+	if m.k.IsDead() {
 		return errKilled
 	}
 	return m.Journal.ReplaceHolds(ctx, all)
@@ -77,7 +77,7 @@ func (m mortalJournal) ReplaceHolds(ctx context.Context, all []model.Hold) error
 
 type mortalEngine struct {
 	deps.Engine
-	k *killer
+	k *Killer
 }
 
 func (m mortalEngine) Acquire(ctx context.Context, w activation.Work, name string, role model.Role) (model.Volume, error) {
@@ -114,7 +114,7 @@ func (m mortalEngine) Settle(ctx context.Context, uuid string) error {
 
 type mortalLocks struct {
 	deps.Locks
-	k *killer
+	k *Killer
 }
 
 func (m mortalLocks) Transfer(ctx context.Context, req api.TransferRequest, by string) (api.TransferResult, error) {
@@ -127,7 +127,7 @@ func (m mortalEngine) Remove(ctx context.Context, w activation.Work, v model.Vol
 
 type mortalJobs struct {
 	*jobtest.InProcess
-	k *killer
+	k *Killer
 }
 
 func (m mortalJobs) Start(ctx context.Context, job job.Job) error {
@@ -144,7 +144,7 @@ func (m mortalJobs) Stop(ctx context.Context, id string) error {
 
 type mortalVirt struct {
 	virtOf
-	k *killer
+	k *Killer
 }
 
 func (m mortalVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, n int64, backing ...string) error {
@@ -191,14 +191,14 @@ func (m mortalVirt) FlushDisks(ctx context.Context, uuid string) error {
 
 func (m mortalVirt) BlockCommit(ctx context.Context, uuid, target string, depth int) error {
 	commit := func(name string) error {
-		layers := m.r.layerFiles(name)
+		layers := m.r.LayerFiles(name)
 		for _, l := range layers[max(depth-1, 0) : depth+2] {
-			assert.Equal(m.r.t, "ex", m.r.state(m.h, l.Volume), l.Volume)
+			assert.Equal(m.r.T, "ex", m.r.State(m.h, l.Volume), l.Volume)
 		}
-		m.r.images.pivoted = func() {}
-		m.r.asQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
+		m.r.Images.Pivoted = func() {}
+		m.r.AsQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
 		if top := layers[depth].Header; depth > 0 {
-			m.r.asQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", top.BackingFormat, "-b", top.Backing)
+			m.r.AsQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", top.BackingFormat, "-b", top.Backing)
 		}
 		m.r.carryBitmaps(layers[depth], layers[depth+1])
 		return m.h.Virt.BlockCommit(ctx, name, target, depth)
@@ -218,15 +218,15 @@ func (m mortalVirt) SetPaused(ctx context.Context, uuid string, paused bool) err
 }
 
 func (m mortalVirt) DefineCheckpoint(_ context.Context, uuid, _, name string) (bool, error) {
-	return slices.Contains(m.r.bitmapsIn(m.r.layerFiles(nameOf(m.h, uuid))[0]), name), nil
+	return slices.Contains(m.r.BitmapsIn(m.r.LayerFiles(NameOf(m.h, uuid))[0]), name), nil
 }
 
 func (m mortalVirt) RemoveBitmap(_ context.Context, uuid, _, name string, backing ...string) error {
-	for i, l := range m.r.layerFiles(nameOf(m.h, uuid)) {
-		if slices.Contains(m.r.bitmapsIn(l), name) {
-			assert.Equal(m.r.t, "ex", m.r.state(m.h, l.Volume), l.Volume)
-			assert.Equal(m.r.t, i > 0, slices.Contains(backing, deps.Device(l.Volume)), "write access to %s", l.Volume)
-			m.r.editBitmap(l, name, "--remove")
+	for i, l := range m.r.LayerFiles(NameOf(m.h, uuid)) {
+		if slices.Contains(m.r.BitmapsIn(l), name) {
+			assert.Equal(m.r.T, "ex", m.r.State(m.h, l.Volume), l.Volume)
+			assert.Equal(m.r.T, i > 0, slices.Contains(backing, deps.Device(l.Volume)), "write access to %s", l.Volume)
+			m.r.EditBitmap(l, name, "--remove")
 		}
 	}
 	return nil
@@ -242,11 +242,11 @@ func (m mortalVirt) Define(ctx context.Context, xml string) error {
 }
 
 func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
-	if m.r.beforeUndefine != nil {
-		m.r.beforeUndefine()
+	if m.r.BeforeUndefine != nil {
+		m.r.BeforeUndefine()
 	}
 	return guardedErr(m.k, "undefine", func() error {
-		if name := nameOf(m.h, uuid); name != "" {
+		if name := NameOf(m.h, uuid); name != "" {
 			return m.h.Virt.UndefineStopped(ctx, name)
 		}
 		return nil
@@ -255,7 +255,7 @@ func (m mortalVirt) Undefine(ctx context.Context, uuid string) error {
 
 type mortalPeers struct {
 	api.Caller
-	k *killer
+	k *Killer
 }
 
 func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) error {
@@ -268,7 +268,7 @@ func (m mortalPeers) Call(ctx context.Context, host, path string, in, out any) e
 func (m mortalVirt) UpdateDrive(ctx context.Context, uuid, element string, where rpc.Where) error {
 	return guardedErr(m.k, "update drive "+string(where), func() error {
 		return m.call(uuid, func(name string) error {
-			if m.r.ignoresDetach && where == rpc.InGuest {
+			if m.r.IgnoresDetach && where == rpc.InGuest {
 				return errors.New("the tray is locked")
 			}
 			return m.h.Virt.UpdateDrive(ctx, name, element, where == rpc.InDefinition)

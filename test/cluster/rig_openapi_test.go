@@ -14,8 +14,8 @@ import (
 	"virtlvm/internal/api"
 )
 
-// strictSpec is docs/openapi.yaml, with undocumented fields forbidden.
-var strictSpec = sync.OnceValues(func() (*openapi3.T, error) {
+// StrictSpec is docs/openapi.yaml, with undocumented fields forbidden.
+var StrictSpec = sync.OnceValues(func() (*openapi3.T, error) {
 	spec, err := openapi3.NewLoader().LoadFromData(docs.OpenAPI)
 	if err != nil {
 		return nil, err
@@ -28,13 +28,13 @@ var strictSpec = sync.OnceValues(func() (*openapi3.T, error) {
 	return spec, nil
 })
 
-// checkSchemas validates the arguments and the result of a command that has succeeded. TestPowerCuts reaches it with
+// CheckSchemas validates the arguments and the result of a command that has succeeded. TestPowerCuts reaches it with
 // every command type.
-func checkSchemas(t *testing.T, args any, c api.Command) {
+func CheckSchemas(t *testing.T, args any, c api.Command) {
 	if c.Error != "" || len(c.Answer) == 0 {
 		return
 	}
-	spec, err := strictSpec()
+	spec, err := StrictSpec()
 	require.NoError(t, err)
 	schemas := spec.Components.Schemas
 	variants := schemas["CommandRequest"].Value.OneOf

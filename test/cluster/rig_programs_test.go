@@ -14,22 +14,22 @@ import (
 	"virtlvm/test/fakevirt"
 )
 
-// program stands in for programs in units.
-func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Writer) int {
+// Program stands in for programs in units.
+func (r *Rig) Program(h *Host) func(context.Context, []string, io.Writer, io.Writer) int {
 	return func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
 		if argv[0] == "virtlvmd" {
 			return r.jobStep(ctx, h, argv[2:], stdout, stderr)
 		}
-		if (argv[0] == "qemu-img" || argv[0] == "qemu-io") && r.images != nil {
-			return r.images.exec(argv, stdout, stderr)
+		if (argv[0] == "qemu-img" || argv[0] == "qemu-io") && r.Images != nil {
+			return r.Images.exec(argv, stdout, stderr)
 		}
 		if argv[0] == "pvmove" {
-			require.NoError(r.t, arrayPort{&r.array, h, r.c, &killer{}}.Run(ctx, argv...))
+			require.NoError(r.T, arrayPort{&r.Array, h, r.Cluster, &Killer{}}.Run(ctx, argv...))
 			return 0
 		}
 		if argv[0] == "systemd-analyze" {
 			code, err := new(hostfile.FS).Run(context.Background(), nil, argv, stdout, stderr)
-			require.NoError(r.t, err)
+			require.NoError(r.T, err)
 			return code
 		}
 		if argv[0] == "qemu-storage-daemon" {
@@ -44,11 +44,11 @@ func (r *rig) program(h *Host) func(context.Context, []string, io.Writer, io.Wri
 		// virsh -c qemu:///system migrate OPTIONS UUID qemu+ssh://HOST/system?...
 		uri := argv[len(argv)-1]
 		to, _, _ := strings.Cut(strings.TrimPrefix(uri, "qemu+ssh://"), "/")
-		dst := r.c.Hosts[to]
-		o := fakevirt.MigrateOptions{Persistent: slices.Contains(argv, "--persistent"), UndefineSource: slices.Contains(argv, "--undefinesource"), Offline: slices.Contains(argv, "--offline"), Step: r.step}
+		dst := r.Cluster.Hosts[to]
+		o := fakevirt.MigrateOptions{Persistent: slices.Contains(argv, "--persistent"), UndefineSource: slices.Contains(argv, "--undefinesource"), Offline: slices.Contains(argv, "--offline"), Step: r.Step}
 		err := fmt.Errorf("no host %q in %q", to, uri)
 		if dst != nil {
-			err = fakevirt.Migrate(ctx, h.Virt, dst.Virt, nameOf(h, argv[len(argv)-2]), o.WithStorage(argv))
+			err = fakevirt.Migrate(ctx, h.Virt, dst.Virt, NameOf(h, argv[len(argv)-2]), o.WithStorage(argv))
 		}
 		if err == nil {
 			return 0
@@ -72,18 +72,18 @@ func storageDaemon(ctx context.Context, h *Host, argv []string, stderr io.Writer
 // onFiles replaces the devices in the arguments of qemu-storage-daemon with the files behind them.
 func onFiles(h *Host, argv []string) (args []string) {
 	for _, arg := range argv {
-		args = append(args, strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`, `"`+h.dir+"/dev/vg_").Replace(arg))
+		args = append(args, strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`, `"`+h.Dir+"/dev/vg_").Replace(arg))
 	}
 	return args
 }
 
 // power stands in for: virsh -c URI start|shutdown|destroy --domain GUEST. A guest named "deaf" ignores a shutdown.
-func (r *rig) power(ctx context.Context, h *Host, argv []string, stderr io.Writer) int {
+func (r *Rig) power(ctx context.Context, h *Host, argv []string, stderr io.Writer) int {
 	if host, remote := strings.CutPrefix(argv[2], "qemu+ssh://"); remote {
-		h = r.c.Hosts[strings.TrimSuffix(host, "/system")]
+		h = r.Cluster.Hosts[strings.TrimSuffix(host, "/system")]
 	}
 	name := argv[5]
-	if byUUID := nameOf(h, name); byUUID != "" {
+	if byUUID := NameOf(h, name); byUUID != "" {
 		name = byUUID
 	}
 	if name == "deaf" && argv[3] == "shutdown" {

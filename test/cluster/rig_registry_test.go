@@ -14,61 +14,64 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
-const vm1Definition = "/etc/libvirt/qemu/vm1.xml"
+// VM1Definition is the file that defines vm1, below the root of a host.
+const VM1Definition = "/etc/libvirt/qemu/vm1.xml"
 
+// The arguments that register vm1, the volume of its record, and the file with its TPM state.
 var (
-	vm1Args   = api.RegisterArgs{Guest: "vm1"}
-	vm1Record = "vg_san/" + model.RecordLV(UUID(1))
-	vm1TPM    = gueststate.LibvirtDir + "/swtpm/" + UUID(1) + "/tpm2/permall"
+	VM1Args   = api.RegisterArgs{Guest: "vm1"}
+	VM1Record = "vg_san/" + model.RecordLV(UUID(1))
+	VM1TPM    = gueststate.LibvirtDir + "/swtpm/" + UUID(1) + "/tpm2/permall"
 )
 
-// edit defines vm1 with a TPM and an amount of memory that identifies the version.
-func (r *rig) edit(h *Host, mib int) {
-	r.t.Helper()
+// Edit defines vm1 with a TPM and an amount of memory that identifies the version.
+func (r *Rig) Edit(h *Host, mib int) {
+	r.T.Helper()
 	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte(">48<"), fmt.Appendf(nil, ">%d<", mib), 1)
 	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte("<tpm model='tpm-tis'><backend type='emulator'/></tpm></devices>"), 1))
-	require.NoError(r.t, err)
+	require.NoError(r.T, err)
 }
 
-// registeredRig has three hosts and vm1, in version 50 with the TPM state "first", registered from kvm-a.
-func registeredRig(t *testing.T) (r *rig, c *Host) {
+// NewRegistered has three hosts and vm1, in version 50 with the TPM state "first", registered from kvm-a.
+func NewRegistered(t *testing.T) (r *Rig, c *Host) {
 	t.Helper()
-	r = newRig(t, "kvm-c")
-	c = r.c.Hosts["kvm-c"]
-	r.undefine(r.b)
-	r.undefine(c)
-	r.edit(r.a, 50)
-	r.putFile(r.a, vm1TPM, "first")
-	r.succeedsOn(r.a, api.KindGuestRegister, vm1Args)
+	r = NewRig(t, "kvm-c")
+	c = r.Cluster.Hosts["kvm-c"]
+	r.RemoveDefinition(r.B)
+	r.RemoveDefinition(c)
+	r.Edit(r.A, 50)
+	r.PutFile(r.A, VM1TPM, "first")
+	r.SucceedsOn(r.A, api.KindGuestRegister, VM1Args)
 	return r, c
 }
 
-// sync lets the running daemons reconcile twice, so that each sees what the others have stored.
-func (r *rig) sync() {
+// Sync lets the running daemons reconcile twice, so that each sees what the others have stored.
+func (r *Rig) Sync() {
 	for range 2 {
-		for _, name := range sortedKeys(r.c.Hosts) {
-			if d := r.c.Hosts[name].Daemon(); d != nil {
-				d.engine.Kick()
+		for _, name := range SortedKeys(r.Cluster.Hosts) {
+			if d := r.Cluster.Hosts[name].Daemon(); d != nil {
+				d.Engine.Kick()
 				d.Node.Registry.Sync(ctx)
 			}
 		}
 	}
 }
 
-// until syncs while the clock advances.
-func (r *rig) until(what string, reached func() bool) {
-	r.t.Helper()
-	for end := time.Now().Add(patience); !reached(); r.c.Advance(time.Second) {
-		require.True(r.t, time.Now().Before(end), "timed out: %s", what)
-		r.sync()
+// Until syncs while the clock advances.
+func (r *Rig) Until(what string, reached func() bool) {
+	r.T.Helper()
+	for end := time.Now().Add(Patience); !reached(); r.Cluster.Advance(time.Second) {
+		require.True(r.T, time.Now().Before(end), "timed out: %s", what)
+		r.Sync()
 	}
 }
 
-func (r *rig) registration(h *Host) *registration.Guest {
-	r.t.Helper()
+// Registration rescans the registry of a host, and returns the registration of vm1.
+func (r *Rig) Registration(h *Host) *registration.Guest {
+	r.T.Helper()
 	h.Node().Registry.Rescan(ctx)
 	e, ok := h.Node().Registry.Lookup(UUID(1))
-	require.True(r.t, ok)
-	require.NoError(r.t, e.Err)
+	require.True(r.T, ok)
+	require.NoError(r.T, e.Err)
 	return e.Guest
 }

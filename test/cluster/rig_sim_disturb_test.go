@@ -23,7 +23,7 @@ import (
 
 // disturber counts the points of a hostile round, and acts at the selected ones.
 type disturber struct {
-	s *adminSim
+	s *AdminSim
 	admin.Disturbance
 	jitter bool
 	cancel chan struct{}
@@ -36,9 +36,9 @@ type disturber struct {
 }
 
 // recordHeaders changes whenever a record is written, which runs no program.
-func (s *adminSim) recordHeaders() (all string) {
-	volumes := s.volumes()
-	for _, name := range sortedKeys(volumes) {
+func (s *AdminSim) recordHeaders() (all string) {
+	volumes := s.Volumes()
+	for _, name := range SortedKeys(volumes) {
 		if header := make([]byte, 128); strings.Contains(name, model.RecordLV("")) {
 			_, _ = volumes[name].ReadAt(header, 0)
 			all += string(header)
@@ -65,21 +65,21 @@ func (x *disturber) at(_ context.Context, d *Daemon, p Point) {
 	}
 	delay := time.Duration(x.random.ExpFloat64() * float64(20*time.Millisecond))
 	x.mu.Unlock()
-	if x.jitter && !d.gone() && p.What != "resumed" {
+	if x.jitter && !d.Gone() && p.What != "resumed" {
 		time.Sleep(delay)
 	}
 }
 
 // Disturb implements admin.HostileDriver.
-func (s *adminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) admin.Aftermath {
+func (s *AdminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) admin.Aftermath {
 	x := &disturber{
 		s: s, Disturbance: trouble, jitter: len(requests) > 1, cancel: make(chan struct{}), cut: make(chan *Host, 1),
 		random: rand.New(rand.NewPCG(trouble.Seed, 0)), records: s.recordHeaders(),
 	}
 	if slices.ContainsFunc(requests, func(r admin.Request) bool { return r.Kind == api.KindBackupRestore }) {
-		s.showToGuests(s.dir)
+		s.ShowToGuests(s.Dir)
 	}
-	s.c.At.Set(x.at)
+	s.Cluster.At.Set(x.at)
 	waiting, stop := context.WithTimeout(ctx, 20*time.Minute)
 	defer stop()
 	commands, ended := make([]api.Command, len(requests)), make(chan struct{})
@@ -97,7 +97,7 @@ func (s *adminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) 
 		x.cut <- h
 	case <-ended:
 	}
-	s.c.At.Set(nil)
+	s.Cluster.At.Set(nil)
 	x.mu.Lock()
 	result := x.result
 	x.CutAt = 0
@@ -112,7 +112,7 @@ func (s *adminSim) Disturb(requests []admin.Request, trouble admin.Disturbance) 
 }
 
 func (x *disturber) submit(waiting context.Context, r admin.Request, cancellable bool) api.Command {
-	m := x.s.c.Hosts[r.Host].Node().Commands()
+	m := x.s.Cluster.Hosts[r.Host].Node().Commands()
 	c, err := m.Request(waiting, command.NewRequest(r.Kind, "", r.Args), "operator uid 0")
 	if err != nil {
 		return api.Command{Error: err.Error()}
@@ -128,12 +128,12 @@ func (x *disturber) submit(waiting context.Context, r admin.Request, cancellable
 	}
 	m.AwaitEnd(waiting, c.ID)
 	result, _ := m.View(ctx, c.ID, false) // the host may have lost power
-	checkSchemas(x.s.t, r.Args, result)
+	CheckSchemas(x.s.T, r.Args, result)
 	return result
 }
 
 // cutPower lets the guests of a host whose daemon has been killed write for the last time.
-func (s *adminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
+func (s *AdminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
 	synctest.Wait()
 	for _, dom := range s.domains(h.Virt.RunDir()) {
 		if !dom.Paused {
@@ -141,39 +141,39 @@ func (s *adminSim) cutPower(h *Host, dying func(string, admin.Domain)) {
 		}
 	}
 	h.PowerCut()
-	s.jobs[h.Name].LoseAll(job.Rebooted)
-	s.stop[h]()
-	delete(s.stop, h)
+	s.Jobs[h.Name].LoseAll(job.Rebooted)
+	s.StopLoops[h]()
+	delete(s.StopLoops, h)
 	time.Sleep(90 * time.Second)
 	// A goroutine of the killed daemon runs until its next point, and may have started a job meanwhile.
-	s.jobs[h.Name].LoseAll(job.Rebooted)
-	for other := range s.stop { // libvirt's keepalive ends the migrations from that host
+	s.Jobs[h.Name].LoseAll(job.Rebooted)
+	for other := range s.StopLoops { // libvirt's keepalive ends the migrations from that host
 		for _, dom := range s.domains(other.Virt.RunDir()) {
-			require.NoError(s.t, other.Virt.ConnectionLost(ctx, dom.Name))
+			require.NoError(s.T, other.Virt.ConnectionLost(ctx, dom.Name))
 		}
 	}
 }
 
 // point is a change that libvirt or a job makes for a command. A host without power makes none.
-func (s *adminSim) point(h *Host, what string, do func()) {
+func (s *AdminSim) point(h *Host, what string, do func()) {
 	d := h.Daemon()
 	if d == nil {
 		runtime.Goexit()
 	}
-	around(ctx, d, "change", what, func() (none struct{}) { do(); return none })
+	Around(ctx, d, "change", what, func() (none struct{}) { do(); return none })
 }
 
 // RunPolicies implements admin.HostileDriver.
-func (s *adminSim) RunPolicies() { close(s.scheduling) }
+func (s *AdminSim) RunPolicies() { close(s.scheduling) }
 
 // Wait implements admin.HostileDriver.
-func (*adminSim) Wait(d time.Duration) { time.Sleep(d) }
+func (*AdminSim) Wait(d time.Duration) { time.Sleep(d) }
 
 // Unfinished implements admin.HostileDriver.
-func (s *adminSim) Unfinished() (open []string) {
-	for h := range s.stop {
+func (s *AdminSim) Unfinished() (open []string) {
+	for h := range s.StopLoops {
 		tasks, err := h.Store().Tasks(ctx)
-		require.NoError(s.t, err)
+		require.NoError(s.T, err)
 		for _, task := range tasks {
 			if c, _ := h.Node().Commands().View(ctx, task.ID, false); c.Finished.IsZero() && !strings.Contains(c.Cause, "backup policy") {
 				open = append(open, fmt.Sprintf("%s on %s is %s: %s %+v", c.Kind, h.Name, c.State, c.Why, c.Progress))

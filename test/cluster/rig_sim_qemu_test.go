@@ -37,29 +37,29 @@ import (
 // qemuHost does the work of QEMU with the real tools, on any disk of any guest of a host.
 type qemuHost struct {
 	h *Host
-	s *adminSim
+	s *AdminSim
 }
 
-func (s *adminSim) useQEMU(h *Host, d *deps.Deps) {
+func (s *AdminSim) useQEMU(h *Host, d *deps.Deps) {
 	q := qemuHost{h, s}
 	d.Virt = qemuVirt{d.Virt.(mortalVirt), q}
 	d.LUNs = pointLUNs{d.LUNs, q}
-	d.Virsh, d.Dirs.Selftest = observingVirsh{virtOf{h, s.rig}, s}, s.dir+"/selftest-"+h.Name
+	d.Virsh, d.Dirs.Selftest = observingVirsh{virtOf{h, s.Rig}, s}, s.Dir+"/selftest-"+h.Name
 	d.Images = qemuimg.Tool{Inspector: &domain.Inspector{Runner: q.tools()}, Runner: q.tools()}
-	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.dir} }
+	d.Files, d.FileDirs = q.files(), func() []string { return []string{s.Dir} }
 }
 
-func (q qemuHost) tools() *realImages { return &realImages{r: &rig{t: q.s.t, a: q.h}} }
+func (q qemuHost) tools() *RealImages { return &RealImages{Rig: &Rig{T: q.s.T, A: q.h}} }
 
 func (q qemuHost) files() *hostfile.FS {
-	return &hostfile.FS{Receipts: q.h.dir + "/files", Exec: q.exec, Timeout: patience}
+	return &hostfile.FS{Receipts: q.h.Dir + "/files", Exec: q.exec, Timeout: Patience}
 }
 
 // step runs one step of a job.
 func (q qemuHost) step(ctx context.Context, argv []string, stdout, stderr io.Writer) (code int) {
-	ctx = q.s.c.traced(ctx)
+	ctx = q.s.Cluster.Traced(ctx)
 	if argv[0] == "virsh" || argv[0] == "pvmove" {
-		if err := q.s.c.fault(ctx, argv[0]+" job"); err != nil {
+		if err := q.s.Cluster.FaultOf(ctx, argv[0]+" job"); err != nil {
 			fmt.Fprintln(stderr, "error:", err)
 			return 1
 		}
@@ -72,29 +72,29 @@ func (q qemuHost) exec(ctx context.Context, argv []string, stdout, stderr io.Wri
 	switch argv[0] {
 	case "virtlvmd":
 		return step.Host{
-			Libvirt: failingSteps{qemuSteps{&stepLibvirt{r: q.s.rig, h: q.h, job: ctx}, q}, q.s.c},
+			Libvirt: failingSteps{qemuSteps{&stepLibvirt{r: q.s.Rig, h: q.h, job: ctx}, q}, q.s.Cluster},
 			Devices: stepDevice{h: q.h, job: ctx}, Files: q.files(),
-			Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.rig},
+			Sleep: func(context.Context, time.Duration) bool { return true }, Stdout: stdout, Stderr: stderr, Secrets: virtOf{q.h, q.s.Rig},
 		}.Run(ctx, argv[2:])
 	case "qemu-img", "qemu-io":
 		return q.tools().exec(argv, stdout, stderr)
 	case "qemu-storage-daemon":
 		return q.storageDaemon(ctx, argv, stderr)
 	}
-	return q.s.program(q.h)(ctx, argv, stdout, stderr)
+	return q.s.Program(q.h)(ctx, argv, stdout, stderr)
 }
 
 // storageDaemon runs until ctx ends. Its client sleeps between queries, and the bubble's clock would stand still
 // while a goroutine waited for the process.
 func (q qemuHost) storageDaemon(ctx context.Context, argv []string, stderr io.Writer) int {
-	messages, err := os.CreateTemp(q.h.dir, "storage-daemon")
-	if !assert.NoError(q.s.t, err) {
+	messages, err := os.CreateTemp(q.h.Dir, "storage-daemon")
+	if !assert.NoError(q.s.T, err) {
 		return 1
 	}
 	defer messages.Close()
 	cmd := exec.Command(argv[0], onFiles(q.h, argv[1:])...)
 	cmd.Stderr = messages
-	if !assert.NoError(q.s.t, cmd.Start()) {
+	if !assert.NoError(q.s.T, cmd.Start()) {
 		return 1
 	}
 	ended := func() bool {
@@ -129,9 +129,9 @@ func (q qemuHost) storageDaemon(ctx context.Context, argv []string, stderr io.Wr
 // disk returns the disk of a running guest.
 func (q qemuHost) disk(guest, target string) admin.Disk {
 	doc, err := os.ReadFile(q.h.Virt.RunDir() + "/" + guest + ".xml")
-	require.NoError(q.s.t, err)
+	require.NoError(q.s.T, err)
 	dom, err := admin.ParseDomain(string(doc))
-	require.NoError(q.s.t, err)
+	require.NoError(q.s.T, err)
 	return *dom.Disk(target)
 }
 
@@ -140,12 +140,12 @@ func (q qemuHost) layer(path, format string) storage.Layer {
 	l := storage.Layer{Volume: strings.TrimPrefix(path, "/dev/"), Image: api.Image{Path: path, Format: format}}
 	var err error
 	if strings.HasPrefix(path, "/dev/vg_") {
-		l.Path, err = filepath.EvalSymlinks(q.h.dir + path)
-		require.NoError(q.s.t, err)
+		l.Path, err = filepath.EvalSymlinks(q.h.Dir + path)
+		require.NoError(q.s.T, err)
 	}
 	if format == storage.Qcow2 {
 		l.Header, err = storage.ReadHeader(ctx, l.Path, format)
-		require.NoError(q.s.t, err)
+		require.NoError(q.s.T, err)
 	}
 	return l
 }
@@ -163,25 +163,25 @@ func (q qemuHost) capacity(guest, target string) (int64, error) {
 	if size, known := q.s.rawSizes.Load(top.Volume); known && top.Format == storage.Raw {
 		return size.(int64), nil
 	}
-	return admin.State{Volumes: q.s.volumes()}.Size(top)
+	return admin.State{Volumes: q.s.Volumes()}.Size(top)
 }
 
 // copyTo copies all data of a disk into an existing image.
 func (q qemuHost) copyTo(guest, target, path, format string) {
 	from, to := q.layers(guest, target), q.layer(path, format)
 	if info, err := os.Stat(to.Path); err == nil && to.Path != path {
-		defer q.s.images.keepSize(to.Path, info.Size())
+		defer q.s.Images.KeepSize(to.Path, info.Size())
 	}
-	qemuTool(q.s.t, "qemu-img", "convert", "-n", "-O", format, qemuimg.ChainName(from[0], from[1:]), qemuimg.ChainName(to, nil))
+	QEMUTool(q.s.T, "qemu-img", "convert", "-n", "-O", format, qemuimg.ChainName(from[0], from[1:]), qemuimg.ChainName(to, nil))
 }
 
 // commit copies the layer at a depth into the next one, which the host must have locked exclusively.
 func (q qemuHost) commit(guest string, layers []storage.Layer, depth int) {
 	vg, lv, _ := strings.Cut(layers[depth+1].Volume, "/")
-	assert.Equal(q.s.t, "ex", q.h.LVM.LockMode(vg, lv), "%s commits into %s/%s", guest, vg, lv)
-	q.s.asQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
+	assert.Equal(q.s.T, "ex", q.h.LVM.LockMode(vg, lv), "%s commits into %s/%s", guest, vg, lv)
+	q.s.AsQEMU(layers[depth:], "qemu-img", "commit", "-d", "-t", "unsafe")
 	if base := layers[depth+1]; depth > 0 {
-		q.s.asQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", base.Format, "-b", "/dev/"+base.Volume)
+		q.s.AsQEMU(layers[depth-1:depth], "qemu-img", "rebase", "-u", "-F", base.Format, "-b", "/dev/"+base.Volume)
 	}
 	q.s.carryBitmaps(layers[depth], layers[depth+1])
 }
@@ -191,7 +191,7 @@ func (q qemuHost) commitAndPivot(guest, target string) error {
 	layers := q.layers(guest, target)
 	err := q.h.Virt.BlockCommit(ctx, guest, target, 0)
 	if err != nil && strings.Contains(err.Error(), "is part of a snapshot") { // commands must also cope with a host that allows it
-		err = commitWithoutGate(q.h, guest, target)
+		err = CommitWithoutGate(q.h, guest, target)
 	}
 	if err != nil {
 		return err
@@ -211,19 +211,19 @@ func (q qemuHost) snapshot(guest, target, device string) error {
 	if err == nil {
 		var stderr strings.Builder
 		argv := []string{"qemu-img", "create", "-f", "qcow2", "-u", "-F", top.Format, "-b", top.Path(), device, fmt.Sprint(size)}
-		require.Zero(q.s.t, q.exec(ctx, argv, io.Discard, &stderr), stderr.String())
+		require.Zero(q.s.T, q.exec(ctx, argv, io.Discard, &stderr), stderr.String())
 		err = q.h.Virt.ExternalSnapshot(ctx, guest, target, device)
 	}
 	return err
 }
 
 func (q qemuHost) defineCheckpoint(uuid, target, name string) (bool, error) {
-	return slices.Contains(q.s.bitmapsIn(q.layers(nameOf(q.h, uuid), target)[0]), name), nil
+	return slices.Contains(q.s.BitmapsIn(q.layers(NameOf(q.h, uuid), target)[0]), name), nil
 }
 
 func (q qemuHost) removeBitmap(uuid, target, name string) error {
-	for _, l := range q.layers(nameOf(q.h, uuid), target) {
-		if slices.Contains(q.s.bitmapsIn(l), name) {
+	for _, l := range q.layers(NameOf(q.h, uuid), target) {
+		if slices.Contains(q.s.BitmapsIn(l), name) {
 			q.editBitmap(l, name, "--remove")
 		}
 	}
@@ -232,9 +232,9 @@ func (q qemuHost) removeBitmap(uuid, target, name string) error {
 
 func (q qemuHost) editBitmap(l storage.Layer, name string, options ...string) {
 	info, err := os.Stat(l.Path)
-	require.NoError(q.s.t, err)
-	q.s.editBitmap(l, name, options...)
-	q.s.images.keepSize(l.Path, info.Size())
+	require.NoError(q.s.T, err)
+	q.s.EditBitmap(l, name, options...)
+	q.s.Images.KeepSize(l.Path, info.Size())
 }
 
 // qemuVirt is libvirt for commands. Its block jobs complete when they are first queried.
@@ -244,10 +244,10 @@ type qemuVirt struct {
 }
 
 func (v qemuVirt) Capacity(_ context.Context, uuid, target string) (int64, error) {
-	if _, err := os.Stat(v.h.Virt.RunDir() + "/" + nameOf(v.h, uuid) + ".xml"); err != nil {
+	if _, err := os.Stat(v.h.Virt.RunDir() + "/" + NameOf(v.h, uuid) + ".xml"); err != nil {
 		return 0, api.NewError(api.KindBadRequest, "the guest is not running")
 	}
-	return v.q.capacity(nameOf(v.h, uuid), target)
+	return v.q.capacity(NameOf(v.h, uuid), target)
 }
 
 func (v qemuVirt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
@@ -257,13 +257,13 @@ func (v qemuVirt) BlockResize(ctx context.Context, uuid, target string, size int
 			v.q.s.rawSizes.Store(layers[0].Volume, size)
 			return v.h.Virt.BlockResize(ctx, guest, target, size)
 		}
-		v.r.asQEMU(layers, "qemu-io", "-t", "unsafe", "-c", fmt.Sprint("truncate ", size))
+		v.r.AsQEMU(layers, "qemu-io", "-t", "unsafe", "-c", fmt.Sprint("truncate ", size))
 		return nil
 	})
 }
 
 func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJob, error) {
-	if guest := nameOf(v.h, uuid); v.r.completePull(v.h, guest, target) != nil {
+	if guest := NameOf(v.h, uuid); v.r.CompletePull(v.h, guest, target) != nil {
 		_ = v.h.Virt.CatchUp(ctx, guest, target) // fails without a job
 	}
 	return v.mortalVirt.BlockJob(ctx, uuid, target)
@@ -291,7 +291,7 @@ func (v qemuVirt) BlockCommit(ctx context.Context, uuid, target string, depth in
 
 func (v qemuVirt) SwitchToOverlays(ctx context.Context, uuid string, _ []string, overlays map[string]api.Image) error {
 	return v.call(uuid, func(guest string) error {
-		for _, target := range sortedKeys(overlays) {
+		for _, target := range SortedKeys(overlays) {
 			if err := v.h.Virt.ExternalSnapshot(ctx, guest, target, overlays[target].Path); err != nil {
 				return err
 			}
@@ -319,25 +319,25 @@ func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
 	if err := backup.Unmarshal(doc); err != nil {
 		return err
 	}
-	if active, err := l.h.Virt.Active(nameOf(l.h, uuid)); !active { // a simultaneous command has stopped it
+	if active, err := l.h.Virt.Active(NameOf(l.h, uuid)); !active { // a simultaneous command has stopped it
 		return cmp.Or(err, errors.New("domain is not running"))
 	}
 	if backup.Pull != nil {
 		return l.export(uuid, backup.Pull)
 	}
 	for _, d := range backup.Push.Disks.Disks {
-		l.q.copyTo(nameOf(l.h, uuid), d.Name, fakevirt.Path(d.Target), d.Driver.Type)
+		l.q.copyTo(NameOf(l.h, uuid), d.Name, fakevirt.Path(d.Target), d.Driver.Type)
 	}
 	return nil
 }
 
 func (l qemuSteps) AddBitmap(_ context.Context, uuid, target, name string) error {
-	l.q.editBitmap(l.q.layers(nameOf(l.h, uuid), target)[0], name, "--add")
+	l.q.editBitmap(l.q.layers(NameOf(l.h, uuid), target)[0], name, "--add")
 	return nil
 }
 
 func (l qemuSteps) CopyBitmap(_ context.Context, uuid, target, from, to string) error {
-	l.q.editBitmap(l.q.layers(nameOf(l.h, uuid), target)[0], to, "--merge", from)
+	l.q.editBitmap(l.q.layers(NameOf(l.h, uuid), target)[0], to, "--merge", from)
 	return nil
 }
 
@@ -349,8 +349,8 @@ func (l qemuSteps) RemoveBitmap(_ context.Context, uuid, target, name string, _ 
 	return l.q.removeBitmap(uuid, target, name)
 }
 
-// layersOn returns the chain of a disk of a guest on a host, top first.
-func (s *adminSim) layersOn(h *Host, guest, target string) []storage.Layer {
+// LayersOn returns the chain of a disk of a guest on a host, top first.
+func (s *AdminSim) LayersOn(h *Host, guest, target string) []storage.Layer {
 	return qemuHost{h, s}.layers(guest, target)
 }
 
@@ -359,8 +359,8 @@ func (s *adminSim) layersOn(h *Host, guest, target string) []storage.Layer {
 type numberWriter struct {
 	mu   sync.Mutex
 	last map[string]lastWrite // by UUID
-	// lose is a number whose write is acknowledged, but not made.
-	lose int
+	// Lose is a number whose write is acknowledged, but not made.
+	Lose int
 }
 
 // lastWrite has the number that a guest has written last, the host of that QEMU, and the count of its writes.
@@ -372,7 +372,7 @@ type lastWrite struct {
 // observingVirsh adds suspend, resume and domblkstat to the virsh of a host.
 type observingVirsh struct {
 	virtOf
-	s *adminSim
+	s *AdminSim
 }
 
 func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
@@ -385,16 +385,16 @@ func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error
 	case !slices.Contains(cmd.Args, "domblkstat"):
 		return v.virtOf.Run(ctx, cmd)
 	}
-	h, guest, w := v.h, cmd.Args[4], &v.s.writer
+	h, guest, w := v.h, cmd.Args[4], &v.s.Writer
 	if host, remote := strings.CutPrefix(cmd.Args[1], "qemu+ssh://"); remote {
-		h = v.s.c.Hosts[strings.TrimSuffix(host, "/system")]
+		h = v.s.Cluster.Hosts[strings.TrimSuffix(host, "/system")]
 	}
 	status, err := os.ReadFile(filepath.Join(h.Virt.RunDir(), guest+".xml"))
 	if err != nil || h.Daemon() == nil {
 		return run.Result{}, fmt.Errorf("guest %s is not running on %s", guest, h.Name)
 	}
 	dom, err := admin.ParseDomain(string(status))
-	require.NoError(v.s.t, err)
+	require.NoError(v.s.T, err)
 	w.mu.Lock()
 	last := w.last[dom.UUID]
 	if last.host != h.Name {
@@ -412,10 +412,10 @@ func (v observingVirsh) Run(ctx context.Context, cmd run.Cmd) (run.Result, error
 	}
 	argv := []string{"qemu-io", "-t", "unsafe"}
 	for n := first; n <= first+1; n++ {
-		if n != w.lose {
+		if n != w.Lose {
 			argv = append(argv, "-c", fmt.Sprintf("write -P %d %d 1", n, 512*int(bits.RotateLeft16(uint16(n), 7))))
 		}
 	}
-	v.s.asQEMU(qemuHost{h, v.s}.layers(guest, "vda"), argv...)
+	v.s.AsQEMU(qemuHost{h, v.s}.layers(guest, "vda"), argv...)
 	return run.Result{Stdout: out}, nil
 }

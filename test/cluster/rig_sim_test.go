@@ -29,29 +29,30 @@ import (
 	"virtlvm/test/san"
 )
 
-// adminSim is an admin.Driver for simulated hosts. It runs in a synctest bubble, with the daemons' real loops.
-type adminSim struct {
-	*rig
-	dir        string
-	stop       map[*Host]func() // ends the loops
+// AdminSim is an admin.Driver for simulated hosts. It runs in a synctest bubble, with the daemons' real loops.
+type AdminSim struct {
+	*Rig
+	Dir        string
+	StopLoops  map[*Host]func() // ends the loops
 	daemons    []*Daemon        // including the dead ones
 	scheduling chan struct{}    // closed to let the hosts run backup policies
 	parsed     map[string]admin.Domain
-	plainLines map[string]string // cache of withoutIncidentals
+	PlainLines map[string]string // cache of withoutIncidentals
 	// rawSizes has the sizes of the raw volumes of running guests, as QEMU knows them.
 	rawSizes sync.Map
-	writer   numberWriter
+	Writer   numberWriter
 }
 
-func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps)) *adminSim {
+// NewAdminSim creates simulated hosts and starts their loops. It must be called in a synctest bubble.
+func NewAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps)) *AdminSim {
 	dir := t.TempDir() // commands do not accept files in /dev/shm
 	info, err := os.Stat(dir)
 	require.NoError(t, err)
 	time.Sleep(time.Until(info.ModTime())) // the bubble's clock begins in 2000, and that of files does not
 
-	s := &adminSim{dir: dir, scheduling: make(chan struct{}), stop: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
-	s.writer.last = map[string]lastWrite{}
-	s.plainLines = map[string]string{}
+	s := &AdminSim{Dir: dir, scheduling: make(chan struct{}), StopLoops: map[*Host]func(){}, parsed: map[string]admin.Domain{}}
+	s.Writer.last = map[string]lastWrite{}
+	s.PlainLines = map[string]string{}
 	var locks sync.Map
 	c := NewWith(t, Options{
 		Hosts: hosts, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}},
@@ -61,33 +62,33 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 			return func() { <-lock.(chan struct{}) }, nil
 		},
 		Changed: func(host string, _ fakevirt.Change) {
-			if d := s.c.Hosts[host].Daemon(); d != nil {
-				d.engine.Kick()
+			if d := s.Cluster.Hosts[host].Daemon(); d != nil {
+				d.Engine.Kick()
 			}
 		},
 	})
-	s.rig = &rig{t: t, c: c, a: c.Hosts[hosts[0]], jobs: map[string]*jobtest.InProcess{}, kill: &killer{}, sim: s}
-	s.adapt = func(h *Host, d *deps.Deps) {
+	s.Rig = &Rig{T: t, Cluster: c, A: c.Hosts[hosts[0]], Jobs: map[string]*jobtest.InProcess{}, Kill: &Killer{}, sim: s}
+	s.Adapt = func(h *Host, d *deps.Deps) {
 		s.useQEMU(h, d)
 		for _, change := range adapt {
 			change(h, d)
 		}
-		c.addFaults(d)
+		addFaults(c, d)
 	}
-	s.images = &realImages{r: s.rig}
+	s.Images = &RealImages{Rig: s.Rig}
 	for _, host := range hosts {
 		h := c.Hosts[host]
-		h.abortBlockJob.Set(virtOf{h, s.rig}.AbortBlockJob)
-		s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
-		s.setMemory(h, 1024)
-		s.putFile(h, "/dev/urandom", "") // a new guest needs it to migrate
+		h.AbortBlockJob.Set(virtOf{h, s.Rig}.AbortBlockJob)
+		s.Jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
+		s.SetMemory(h, 1024)
+		s.PutFile(h, "/dev/urandom", "") // a new guest needs it to migrate
 	}
 	c.Commands.Set(s.connect)
 	for _, host := range hosts {
-		s.launch(c.Hosts[host])
+		s.Launch(c.Hosts[host])
 	}
 	t.Cleanup(func() {
-		for _, stop := range s.stop {
+		for _, stop := range s.StopLoops {
 			stop()
 		}
 		for _, h := range c.Hosts {
@@ -101,14 +102,15 @@ func newAdminSim(t *testing.T, hosts []string, adapt ...func(*Host, *deps.Deps))
 	return s
 }
 
-func (s *adminSim) launch(h *Host) {
+// Launch starts the daemon of a host, with its command manager and its loops.
+func (s *AdminSim) Launch(h *Host) {
 	h.StartDaemon()
 	d := h.Daemon()
 	s.daemons = append(s.daemons, d)
-	m := s.manageOn(h, d.Peers(), time.After)
+	m := s.ManageOn(h, d.Peers(), time.After)
 	loops, cancel := context.WithCancel(ctx)
 	go func() {
-		<-d.dead
+		<-d.Dead
 		cancel()
 	}()
 	for _, background := range d.Node.Tasks() {
@@ -119,20 +121,21 @@ func (s *adminSim) launch(h *Host) {
 			background.Run = func(ctx context.Context) {
 				select {
 				case <-s.scheduling:
-					s.newScheduler(h).Run(ctx)
+					s.NewScheduler(h).Run(ctx)
 				case <-ctx.Done():
 				}
 			}
 		}
 		d.Node.Background.Start(loops, background)
 	}
-	s.stop[h] = func() { cancel(); m.stop() }
+	s.StopLoops[h] = func() { cancel(); m.End() }
 }
 
-func (s *adminSim) Submit(host, kind string, args any) api.Command {
+// Submit implements admin.Driver.
+func (s *AdminSim) Submit(host, kind string, args any) api.Command {
 	doc, err := json.Marshal(args)
-	require.NoError(s.t, err)
-	m := s.c.Hosts[host].Node().Commands()
+	require.NoError(s.T, err)
+	m := s.Cluster.Hosts[host].Node().Commands()
 	c, err := m.Request(ctx, api.CommandRequest{Kind: kind, Args: doc}, "operator uid 0")
 	if err != nil {
 		return api.Command{Error: err.Error()}
@@ -141,18 +144,19 @@ func (s *adminSim) Submit(host, kind string, args any) api.Command {
 	defer cancel()
 	m.AwaitEnd(waiting, c.ID)
 	c, err = m.View(ctx, c.ID, false)
-	require.NoError(s.t, err)
-	checkSchemas(s.t, args, c)
+	require.NoError(s.T, err)
+	CheckSchemas(s.T, args, c)
 	return c
 }
 
-func (s *adminSim) Request(host, route string, body, answer any) (err error) {
+// Request implements admin.Driver.
+func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 	var result any
-	switch n := s.c.Hosts[host].Node().Alarms; route {
+	switch n := s.Cluster.Hosts[host].Node().Alarms; route {
 	case api.RouteAlarms:
 		result = n.Alarms(ctx)
 	case api.RouteAudit:
-		result = s.c.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
+		result = s.Cluster.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
 	case api.RouteSilences:
 		result, err = n.Silences()
 	case api.RouteSilence:
@@ -172,8 +176,9 @@ func (s *adminSim) Request(host, route string, body, answer any) (err error) {
 	return cmp.Or(err, json.Unmarshal(doc, answer))
 }
 
-func (s *adminSim) Run(host, stdin string, argv ...string) error {
-	h := s.c.Hosts[host]
+// Run implements admin.Driver.
+func (s *AdminSim) Run(host, stdin string, argv ...string) error {
+	h := s.Cluster.Hosts[host]
 	if argv[0] != "virsh" {
 		_, err := h.Run(argv...)
 		return err
@@ -194,39 +199,42 @@ func (s *adminSim) Run(host, stdin string, argv ...string) error {
 	case "managedsave":
 		return h.Virt.ManagedSave(ctx, guest)
 	case "managedsave-remove":
-		return os.Remove(filepath.Join(h.savedDir(), guest+".save"))
+		return os.Remove(filepath.Join(h.SavedDir(), guest+".save"))
 	case "migrate":
-		return fakevirt.Migrate(ctx, h.Virt, s.c.Hosts[last].Virt, argv[len(argv)-2], fakevirt.MigrateOptions{Persistent: true})
+		return fakevirt.Migrate(ctx, h.Virt, s.Cluster.Hosts[last].Virt, argv[len(argv)-2], fakevirt.MigrateOptions{Persistent: true})
 	case "snapshot-create-as":
 		target, device, _ := strings.Cut(argv[slices.Index(argv, "--diskspec")+1], ",stype=block,file=")
 		return q.snapshot(guest, target, device)
 	case "blockcommit":
 		return q.commitAndPivot(guest, argv[3])
 	case "blockpull":
-		return s.blockPull(h, guest, argv[3])
+		return s.BlockPull(h, guest, argv[3])
 	}
-	s.t.Fatalf("cannot simulate %q", argv)
+	s.T.Fatalf("cannot simulate %q", argv)
 	return nil
 }
 
-func (s *adminSim) Write(host, guest, target string, offset int64, value byte) {
-	q := qemuHost{s.c.Hosts[host], s}
-	s.asQEMU(q.layers(guest, target), "qemu-io", "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", value, offset, admin.BlockSize))
+// Write implements admin.Driver.
+func (s *AdminSim) Write(host, guest, target string, offset int64, value byte) {
+	q := qemuHost{s.Cluster.Hosts[host], s}
+	s.AsQEMU(q.layers(guest, target), "qemu-io", "-t", "unsafe", "-c", fmt.Sprintf("write -P %d %d %d", value, offset, admin.BlockSize))
 }
 
-func (s *adminSim) Snapshots(host, guest string) ([]api.GuestSnapshot, error) {
-	h := s.c.Hosts[host]
-	return snapshot.Lister(s.deps(h.Daemon(), s.kill))(ctx, guest)
+// Snapshots implements admin.Driver.
+func (s *AdminSim) Snapshots(host, guest string) ([]api.GuestSnapshot, error) {
+	h := s.Cluster.Hosts[host]
+	return snapshot.Lister(s.Deps(h.Daemon(), s.Kill))(ctx, guest)
 }
 
-func (s *adminSim) Observe() admin.State {
+// Observe implements admin.Driver.
+func (s *AdminSim) Observe() admin.State {
 	time.Sleep(2100 * time.Millisecond) // one round of the registry stores an edit, and the next installs it
 	synctest.Wait()
-	state := admin.State{Hosts: map[string]admin.Host{}, Volumes: s.volumes()}
+	state := admin.State{Hosts: map[string]admin.Host{}, Volumes: s.Volumes()}
 	s.rawSizes.Clear()
-	for h := range s.stop {
-		host := admin.Host{Defined: s.domains(h.dir + "/etc/libvirt/qemu"), Running: s.domains(h.Virt.RunDir())}
-		images, _ := os.ReadDir(h.savedDir())
+	for h := range s.StopLoops {
+		host := admin.Host{Defined: s.domains(h.Dir + "/etc/libvirt/qemu"), Running: s.domains(h.Virt.RunDir())}
+		images, _ := os.ReadDir(h.SavedDir())
 		for _, image := range images {
 			host.Saved = append(host.Saved, strings.TrimSuffix(image.Name(), ".save"))
 		}
@@ -256,9 +264,10 @@ func (v volumeFile) ReadAt(p []byte, offset int64) (int, error) {
 	return f.ReadAt(p, offset)
 }
 
-func (s *adminSim) volumes() map[string]io.ReaderAt {
-	all, err := s.c.SAN.Volumes()
-	require.NoError(s.t, err)
+// Volumes returns the content of each volume, by name.
+func (s *AdminSim) Volumes() map[string]io.ReaderAt {
+	all, err := s.Cluster.SAN.Volumes()
+	require.NoError(s.T, err)
 	files := map[string]io.ReaderAt{}
 	for _, v := range all {
 		files[v.VG+"/"+v.Name] = volumeFile(v.Data)
@@ -266,18 +275,18 @@ func (s *adminSim) volumes() map[string]io.ReaderAt {
 	return files
 }
 
-func (s *adminSim) domains(dir string) (all []admin.Domain) {
+func (s *AdminSim) domains(dir string) (all []admin.Domain) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name(), ".xml") {
 			continue
 		}
 		doc, err := os.ReadFile(filepath.Join(dir, e.Name()))
-		require.NoError(s.t, err)
+		require.NoError(s.T, err)
 		dom, known := s.parsed[string(doc)]
 		if !known {
 			dom, err = admin.ParseDomain(string(doc))
-			require.NoError(s.t, err)
+			require.NoError(s.T, err)
 			s.parsed[dom.XML] = dom
 		}
 		all = append(all, dom)
@@ -286,46 +295,50 @@ func (s *adminSim) domains(dir string) (all []admin.Domain) {
 }
 
 // Fail cuts the power, and waits until the host's leases have expired.
-func (s *adminSim) Fail(host string) {
-	h := s.c.Hosts[host]
-	s.stop[h]()
-	delete(s.stop, h)
+func (s *AdminSim) Fail(host string) {
+	h := s.Cluster.Hosts[host]
+	s.StopLoops[h]()
+	delete(s.StopLoops, h)
 	h.PowerCut()
 	time.Sleep(90 * time.Second)
 }
 
-func (s *adminSim) Reinstall(host string, definitions []admin.Domain) {
-	h := s.c.Hosts[host]
+// Reinstall implements admin.Driver.
+func (s *AdminSim) Reinstall(host string, definitions []admin.Domain) {
+	h := s.Cluster.Hosts[host]
 	for _, dir := range []string{"state", "files", "etc/libvirt/qemu"} {
-		require.NoError(s.t, os.RemoveAll(filepath.Join(h.dir, dir)))
+		require.NoError(s.T, os.RemoveAll(filepath.Join(h.Dir, dir)))
 	}
-	require.NoError(s.t, os.Mkdir(h.dir+"/etc/libvirt/qemu", 0o755))
+	require.NoError(s.T, os.Mkdir(h.Dir+"/etc/libvirt/qemu", 0o755))
 	for _, d := range definitions {
-		path, then := h.dir+"/etc/libvirt/qemu/"+d.Name+".xml", time.Now().AddDate(0, -1, 0)
-		require.NoError(s.t, os.WriteFile(path, []byte(d.XML), 0o600))
-		require.NoError(s.t, os.Chtimes(path, then, then))
+		path, then := h.Dir+"/etc/libvirt/qemu/"+d.Name+".xml", time.Now().AddDate(0, -1, 0)
+		require.NoError(s.T, os.WriteFile(path, []byte(d.XML), 0o600))
+		require.NoError(s.T, os.Chtimes(path, then, then))
 	}
-	s.jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
+	s.Jobs[host] = &jobtest.InProcess{Run: qemuHost{h, s}.step}
 }
 
-func (s *adminSim) Readmit(host string) {
-	for other := range s.stop {
+// Readmit implements admin.Driver.
+func (s *AdminSim) Readmit(host string) {
+	for other := range s.StopLoops {
 		for _, vg := range other.Engine().Scope.VGs() {
 			tags, _ := model.Removals(vg.Tags, host)
 			for _, tag := range tags {
 				_, err := other.Run("vgchange", "--deltag", tag, vg.Name)
-				require.NoError(s.t, err)
+				require.NoError(s.T, err)
 			}
 		}
 		other.Engine().Survey(ctx)
 	}
 }
 
-func (s *adminSim) Recover(host string) {
-	s.c.Hosts[host].PowerOn()
-	_, _ = s.c.Hosts[host].Run("vgchange", "--lockstart") // as lvmlocks.service does, for new VGs too
-	s.launch(s.c.Hosts[host])
+// Recover implements admin.Driver.
+func (s *AdminSim) Recover(host string) {
+	s.Cluster.Hosts[host].PowerOn()
+	_, _ = s.Cluster.Hosts[host].Run("vgchange", "--lockstart") // as lvmlocks.service does, for new VGs too
+	s.Launch(s.Cluster.Hosts[host])
 	time.Sleep(20 * time.Second) // the other hosts see its new generation
 }
 
-var showStory = flag.Bool("sim.story", false, "print what happens in each schedule")
+// ShowStory is the flag that prints what happens in each schedule.
+var ShowStory = flag.Bool("sim.story", false, "print what happens in each schedule")

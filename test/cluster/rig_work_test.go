@@ -17,110 +17,111 @@ import (
 	"virtlvm/test/san"
 )
 
-// work is one command on its way, as the framework takes it: the state is written before a
+// Work is one command on its way, as the framework takes it: the state is written before a
 // method is called, so that after a crash the next one is called.
-type work struct {
-	r     *rig
-	h     *Host
-	kind  string
-	c     command.Command
-	begun bool
+type Work struct {
+	Rig     *Rig
+	Host    *Host
+	Kind    string
+	Command command.Command
+	Begun   bool
 	// mu guards c in once and cancel, because a job may cancel its own command.
 	mu sync.Mutex
-	// result is the typed result, which once takes out of the verdict.
-	result json.RawMessage
+	// Result is the typed result, which once takes out of the verdict.
+	Result json.RawMessage
 	// warnings are appended to the reason of the verdict, as in the journal.
 	warnings []api.Warning
-	// tick is called each time that nothing is decided yet.
-	tick func(command.Status)
-	// restart is what happens to the host when its daemon has died; nil: it is started.
-	restart func()
+	// Tick is called each time that nothing is decided yet.
+	Tick func(command.Status)
+	// Restart is what happens to the host when its daemon has died; nil: it is started.
+	Restart func()
 }
 
-// ask plans a command on a host.
-func (r *rig) ask(h *Host, kind string, args any) (*work, error) {
-	r.t.Helper()
+// Ask plans a command on a host.
+func (r *Rig) Ask(h *Host, kind string, args any) (*Work, error) {
+	r.T.Helper()
 	doc, err := json.Marshal(args)
-	require.NoError(r.t, err)
+	require.NoError(r.T, err)
 	var warnings []api.Warning
-	p, stored, err := command.Prepare(command.WithRoot(api.CollectWarnings(ctx, &warnings), needsRoot(kind)), r.kind(h, kind), doc)
+	p, stored, err := command.Prepare(command.WithRoot(api.CollectWarnings(ctx, &warnings), needsRoot(kind)), r.Kind(h, kind), doc)
 	if err != nil {
 		return nil, err
 	}
-	r.asked++
-	return &work{r: r, h: h, kind: kind, warnings: warnings, c: command.Command{
-		Key: fmt.Sprint(h.Name, "-", 6+r.asked), ID: 7, Kind: kind, Args: doc, Plan: stored, Targets: p.Targets, Origin: h.Name, Executor: h.Name,
+	r.Asked++
+	return &Work{Rig: r, Host: h, Kind: kind, warnings: warnings, Command: command.Command{
+		Key: fmt.Sprint(h.Name, "-", 6+r.Asked), ID: 7, Kind: kind, Args: doc, Plan: stored, Targets: p.Targets, Origin: h.Name, Executor: h.Name,
 		State: model.StateBackend,
 	}}, nil
 }
 
-func (r *rig) mustAsk(h *Host, kind string, args any) *work {
-	r.t.Helper()
-	w, err := r.ask(h, kind, args)
-	require.NoError(r.t, err)
+// MustAsk is Ask, and requires that the command is accepted.
+func (r *Rig) MustAsk(h *Host, kind string, args any) *Work {
+	r.T.Helper()
+	w, err := r.Ask(h, kind, args)
+	require.NoError(r.T, err)
 	return w
 }
 
-// end takes the command to its end.
-func (w *work) end() command.Verdict {
-	w.r.t.Helper()
-	deadline := time.Now().Add(patience)
+// End takes the command to its end.
+func (w *Work) End() command.Verdict {
+	w.Rig.T.Helper()
+	deadline := time.Now().Add(Patience)
 	for {
-		v, s := w.once()
+		v, s := w.Once()
 		if v.Outcome == command.Done || v.Outcome == command.NotDone {
-			w.r.kill.arm(0, "", false) // what is looked at afterwards is not the command's
-			if w.r.kill.isDead() {
-				w.die()
+			w.Rig.Kill.Arm(0, "", false) // what is looked at afterwards is not the command's
+			if w.Rig.Kill.IsDead() {
+				w.Die()
 				continue
 			}
 			return v
 		}
-		require.True(w.r.t, time.Now().Before(deadline), "no end: %+v, %+v", s, v)
-		if w.tick != nil {
-			w.tick(s)
+		require.True(w.Rig.T, time.Now().Before(deadline), "no end: %+v, %+v", s, v)
+		if w.Tick != nil {
+			w.Tick(s)
 		}
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// tries calls what the framework would for so many times.
-func (w *work) tries(n int) (v command.Verdict) {
+// Tries calls what the framework would for so many times.
+func (w *Work) Tries(n int) (v command.Verdict) {
 	for range n {
 		var s command.Status
-		if v, s = w.once(); w.tick != nil {
-			w.tick(s)
+		if v, s = w.Once(); w.Tick != nil {
+			w.Tick(s)
 		}
 	}
 	return v
 }
 
-// once calls what the framework would call next. An error of a method is a verdict that
+// Once calls what the framework would call next. An error of a method is a verdict that
 // nothing is decided yet.
-func (w *work) once() (v command.Verdict, s command.Status) {
+func (w *Work) Once() (v command.Verdict, s command.Status) {
 	defer func() {
 		if p := recover(); p != nil {
 			if p != any(errKilled) {
 				panic(p)
 			}
 			v = command.Verdict{Outcome: command.NotYet, Reason: "killed"}
-			w.die()
+			w.Die()
 		}
 	}()
-	k := w.r.kind(w.h, w.kind)
+	k := w.Rig.Kind(w.Host, w.Kind)
 	ctx := api.CollectWarnings(ctx, &w.warnings)
 	var began error
-	if !w.begun {
-		w.begun = true
-		began = k.Start(ctx, w.command())
+	if !w.Begun {
+		w.Begun = true
+		began = k.Start(ctx, w.current())
 	}
-	s, err := k.Status(ctx, w.command())
+	s, err := k.Status(ctx, w.current())
 	if err == nil && (s.Where == command.Ended || s.Where == command.Gone) {
 		s.Began = began
-		v, err = k.Finish(ctx, w.command(), s)
-		w.result, v.Answer, v.Reason = v.Answer, nil, api.JoinWarnings(v.Reason, w.warnings)
+		v, err = k.Finish(ctx, w.current(), s)
+		w.Result, v.Answer, v.Reason = v.Answer, nil, api.JoinWarnings(v.Reason, w.warnings)
 	}
 	if tender, ok := k.(command.Tender); ok && err == nil && s.Where == command.Running {
-		err = tender.Tend(ctx, w.command(), s)
+		err = tender.Tend(ctx, w.current(), s)
 	}
 	if err != nil {
 		v = command.Verdict{Outcome: command.NotYet, Reason: err.Error()}
@@ -128,125 +129,129 @@ func (w *work) once() (v command.Verdict, s command.Status) {
 	return v, s
 }
 
-func (w *work) command() command.Command {
+func (w *Work) current() command.Command {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.c
+	return w.Command
 }
 
-func (w *work) die() {
-	w.h.StopDaemon()
-	w.r.kill.revive()
-	if w.restart != nil {
-		w.restart()
+// Die stops the daemon of the command's host, and restarts it.
+func (w *Work) Die() {
+	w.Host.StopDaemon()
+	w.Rig.Kill.Revive()
+	if w.Restart != nil {
+		w.Restart()
 		return
 	}
-	w.h.StartDaemon()
+	w.Host.StartDaemon()
 }
 
-// cancel asks it to end.
-func (w *work) cancel(why string) {
-	w.r.t.Helper()
+// Cancel asks it to end.
+func (w *Work) Cancel(why string) {
+	w.Rig.T.Helper()
 	w.mu.Lock()
-	w.c.Cancelled = why
+	w.Command.Cancelled = why
 	w.mu.Unlock()
 	defer func() {
 		if p := recover(); p != nil && p != any(errKilled) {
 			panic(p)
 		} else if p != nil {
-			w.die()
+			w.Die()
 		}
 	}()
-	_ = w.r.kind(w.h, w.kind).Cancel(ctx, w.command())
+	_ = w.Rig.Kind(w.Host, w.Kind).Cancel(ctx, w.current())
 }
 
-// released: no command holds anything on a host.
-func (r *rig) released(h *Host) {
-	r.t.Helper()
-	require.Empty(r.t, h.Engine().Holding(), "commands with holds on %s", h.Name)
+// Released requires that no command holds anything on a host.
+func (r *Rig) Released(h *Host) {
+	r.T.Helper()
+	require.Empty(r.T, h.Engine().Holding(), "commands with holds on %s", h.Name)
 }
 
 func needsRoot(kind string) bool {
 	return slices.ContainsFunc(all.Types(deps.Deps{}), func(t deps.Type) bool { return t.Name == kind && !t.Access.Members })
 }
 
-func (r *rig) rejects(kind string, args any, message string) {
-	r.t.Helper()
-	_, err := r.ask(r.a, kind, args)
-	require.ErrorContains(r.t, err, message)
+// Rejects requires that the plan of a command on kvm-a fails with a message.
+func (r *Rig) Rejects(kind string, args any, message string) {
+	r.T.Helper()
+	_, err := r.Ask(r.A, kind, args)
+	require.ErrorContains(r.T, err, message)
 }
 
-func (w *work) endsAs(want command.Outcome) string {
-	w.r.t.Helper()
-	v := w.end()
-	require.Equal(w.r.t, want, v.Outcome, v.Reason)
+// EndsAs takes the command to its end, requires an outcome, and returns the reason.
+func (w *Work) EndsAs(want command.Outcome) string {
+	w.Rig.T.Helper()
+	v := w.End()
+	require.Equal(w.Rig.T, want, v.Outcome, v.Reason)
 	return v.Reason
 }
 
-func (r *rig) succeedsOn(h *Host, kind string, args any) {
-	r.t.Helper()
-	v := r.mustAsk(h, kind, args).end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+// SucceedsOn runs a command on a host, and requires its success.
+func (r *Rig) SucceedsOn(h *Host, kind string, args any) {
+	r.T.Helper()
+	v := r.MustAsk(h, kind, args).End()
+	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
 }
 
-const notYet, notDone, done = command.NotYet, command.NotDone, command.Done
-
-// endWhile lets a program of host a hang while something happens.
-func (w *work) endWhile(f san.Fault, meanwhile func()) command.Verdict {
-	w.r.t.Helper()
+// EndWhile lets a program of host a hang while something happens.
+func (w *Work) EndWhile(f san.Fault, meanwhile func()) command.Verdict {
+	w.Rig.T.Helper()
 	f.Kind, f.Host, f.Times = san.FaultHang, "kvm-a", 1
-	id := fault(w.r.t, w.r.c, f)
+	id := AddFault(w.Rig.T, w.Rig.Cluster, f)
 	ended := make(chan command.Verdict)
-	go func() { ended <- w.end() }()
-	require.Eventually(w.r.t, func() bool {
-		all, err := w.r.c.SAN.Faults()
+	go func() { ended <- w.End() }()
+	require.Eventually(w.Rig.T, func() bool {
+		all, err := w.Rig.Cluster.SAN.Faults()
 		return err == nil && len(all) == 1 && all[0].Hit == 1
 	}, 20*time.Second, time.Millisecond)
 	meanwhile()
-	require.NoError(w.r.t, w.r.c.SAN.ClearFaults(id))
+	require.NoError(w.Rig.T, w.Rig.Cluster.SAN.ClearFaults(id))
 	return <-ended
 }
 
-// resultOf runs a command on host a and decodes its typed result.
-func resultOf[T any](r *rig, kind string, args any) (result T) {
-	r.t.Helper()
-	w := r.mustAsk(r.a, kind, args)
-	v := w.end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
-	require.NoError(r.t, deps.DecodeArgs(w.result, &result))
+// ResultOf runs a command on host a and decodes its typed result.
+func ResultOf[T any](r *Rig, kind string, args any) (result T) {
+	r.T.Helper()
+	w := r.MustAsk(r.A, kind, args)
+	v := w.End()
+	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
+	require.NoError(r.T, deps.DecodeArgs(w.Result, &result))
 	return result
 }
 
-// submit runs a command as the CLI does on a host without --host.
-func (r *rig) submit(h *Host, kind string, args any) (command.Verdict, error) {
-	r.t.Helper()
-	host, err := r.place(h, kind, args)
+// SubmitAsCLI runs a command as the CLI does on a host without --host.
+func (r *Rig) SubmitAsCLI(h *Host, kind string, args any) (command.Verdict, error) {
+	r.T.Helper()
+	host, err := r.Place(h, kind, args)
 	if err != nil {
 		return command.Verdict{}, err
 	}
 	if host != "" {
-		h = r.c.Hosts[host]
+		h = r.Cluster.Hosts[host]
 	}
-	w, err := r.ask(h, kind, args)
+	w, err := r.Ask(h, kind, args)
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	return w.end(), nil
+	return w.End(), nil
 }
 
-func (r *rig) submitted(h *Host, kind string, args any) string {
-	r.t.Helper()
-	v, err := r.submit(h, kind, args)
-	require.NoError(r.t, err)
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+// Submitted is SubmitAsCLI. It requires success, and returns the reason.
+func (r *Rig) Submitted(h *Host, kind string, args any) string {
+	r.T.Helper()
+	v, err := r.SubmitAsCLI(h, kind, args)
+	require.NoError(r.T, err)
+	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
 	return v.Reason
 }
 
-func (r *rig) completes(kind string, args any) string {
-	r.t.Helper()
-	w := r.mustAsk(r.a, kind, args)
-	w.tick = func(command.Status) { _ = r.a.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
-	v := w.end()
-	require.Equal(r.t, command.Done, v.Outcome, v.Reason)
+// Completes runs a command on kvm-a and lets its block copy catch up. It requires success, and returns the reason.
+func (r *Rig) Completes(kind string, args any) string {
+	r.T.Helper()
+	w := r.MustAsk(r.A, kind, args)
+	w.Tick = func(command.Status) { _ = r.A.Virt.CatchUp(ctx, "vm1", "vda") } // if there is a block copy
+	v := w.End()
+	require.Equal(r.T, command.Done, v.Outcome, v.Reason)
 	return v.Reason
 }

@@ -22,9 +22,9 @@ func inBubble(t *testing.T, hosts []string, test func(t *testing.T, c *Cluster))
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := NewWith(t, Options{Hosts: hosts, Timeout: 20 * time.Second, Patience: time.Minute})
-		c.o.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
+		c.Options.Changed = func(host string, _ fakevirt.Change) { // what internal/libvirt/running watches
 			if d := c.Hosts[host].Daemon(); d != nil {
-				d.engine.Kick()
+				d.Engine.Kick()
 			}
 		}
 		for _, host := range hosts {
@@ -32,7 +32,7 @@ func inBubble(t *testing.T, hosts []string, test func(t *testing.T, c *Cluster))
 		}
 		vm1Runs(t, c)
 		test(t, c)
-		c.awaitSettled(5 * time.Minute)
+		c.PollUnsettled(5 * time.Minute)
 		assert.Empty(t, c.Unsettled(ctx))
 		assert.Empty(t, c.Unsafe(nobody))
 	})
@@ -65,7 +65,7 @@ func TestMigrationWithDuplicateHookCalls(t *testing.T) {
 		b := c.Hosts["kvm-b"]
 		var migrating []byte // the domain as the migration's own `migrate` made it
 		again := func(op string, xml []byte) api.HookVerdict {
-			return b.Engine().Hook(ctx, api.HookCall{Guest: vm1, UUID: UUID(1), Op: op, SubOp: "begin", Extra: "-", XML: xml, Stamp: b.stamp()})
+			return b.Engine().Hook(ctx, api.HookCall{Guest: vm1, UUID: UUID(1), Op: op, SubOp: "begin", Extra: "-", XML: xml, Stamp: b.Stamp()})
 		}
 		c.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-b" && call.Op == "prepare" {
@@ -86,7 +86,7 @@ func TestMigrationWithDuplicateHookCalls(t *testing.T) {
 			}
 			return nil
 		}}))
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		assert.Equal(t, []string{"kvm-b"}, runsOn(c))
 		grant, ok, err := domain.GrantOf(migrating)
 		require.NoError(t, err)
@@ -104,13 +104,13 @@ func TestMigrationBackBeforeTheSourcesFirstScan(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
-		a.c.o.Patience = time.Second
+		a.Cluster.Options.Patience = time.Second
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepConfirming, func() error {
 			a.StopDaemon()
 			return nil
 		})}))
-		a.c.o.Patience = time.Minute
-		slow := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "vgs", For: 5 * time.Second, Times: 1}) // the first look
+		a.Cluster.Options.Patience = time.Minute
+		slow := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "vgs", For: 5 * time.Second, Times: 1}) // the first look
 		time.AfterFunc(time.Second, a.StartDaemon)
 		began := time.Now()
 		require.NoError(t, migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{}))
@@ -124,7 +124,7 @@ func TestSpooledHookCallsArriveAfterTheGuestIsBack(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *Cluster) {
 		a := c.Hosts["kvm-a"]
-		a.c.o.Patience = time.Second
+		a.Cluster.Options.Patience = time.Second
 		var spooled []api.HookCall
 		require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepConfirming, func() error {
 			a.StopDaemon()
@@ -133,15 +133,15 @@ func TestSpooledHookCallsArriveAfterTheGuestIsBack(t *testing.T) {
 		spooled = append(spooled, a.Spooled()...)
 		require.NotEmpty(t, spooled, "stopped and release of the source")
 		a.StartDaemon()
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		assert.Equal(t, "un", a.Mode(vm1))
-		a.c.o.Patience = time.Minute
+		a.Cluster.Options.Patience = time.Minute
 		require.NoError(t, migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepPerforming, func() error {
 			a.AddToSpool(spooled) // while it arrives,
 			time.Sleep(10 * time.Second)
 			return nil
 		})}))
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		a.AddToSpool(spooled) // and while it runs
 		time.Sleep(10 * time.Second)
 		assert.Equal(t, "ex", a.Mode(vm1))
@@ -155,7 +155,7 @@ func TestReorderedHookCallsChangeNothing(t *testing.T) {
 		a := c.Hosts["kvm-a"]
 		xml := XML(vm1, UUID(1), Disk{Path: vm1})
 		for _, op := range []string{"release", "stopped", "started", "start", "reconnect", "release", "release", "stopped"} {
-			v := a.Engine().Hook(ctx, api.HookCall{Guest: vm1, Op: op, SubOp: "end", Extra: "-", XML: xml, Stamp: a.stamp()})
+			v := a.Engine().Hook(ctx, api.HookCall{Guest: vm1, Op: op, SubOp: "end", Extra: "-", XML: xml, Stamp: a.Stamp()})
 			assert.True(t, v.Allow, "%s: %s", op, v.Message)
 			time.Sleep(2 * time.Minute)
 			assert.Equal(t, "ex", a.Mode(vm1), op)
@@ -203,11 +203,11 @@ func TestMigrationWhileLibvirtRestartsAtEachStep(t *testing.T) {
 						assert.NoError(t, c.Hosts[host].RestartLibvirtd(ctx), "a hook has failed, or a guest was not found as it was")
 						return nil
 					}})
-					c.awaitSettled(5 * time.Minute)
+					c.PollUnsettled(5 * time.Minute)
 					for _, h := range c.Hosts {
 						require.NoError(t, h.RestartLibvirtd(ctx))
 					}
-					c.awaitSettled(5 * time.Minute)
+					c.PollUnsettled(5 * time.Minute)
 					if len(runsOn(c)) == 2 { // as after the death of the client: paused here, running there
 						require.NoError(t, c.Hosts["kvm-a"].Virt.Destroy(ctx, vm1))
 					}
@@ -235,7 +235,7 @@ func TestPostCopyMigrationLosesItsNetwork(t *testing.T) {
 			assert.Equal(t, []string{"sh", "sh"}, []string{a.Mode(vm1), b.Mode(vm1)})
 			assert.Error(t, other.Virt.Start(ctx, vm1))
 		}
-		assert.Contains(t, strings.Join(a.Daemon().engine.Status(ctx).Problems, "\n"), "--postcopy-resume")
+		assert.Contains(t, strings.Join(a.Daemon().Engine.Status(ctx).Problems, "\n"), "--postcopy-resume")
 		for _, h := range []*Host{a, b} { // nor by a daemon that comes anew, connected or not
 			h.StopDaemon()
 			h.StartDaemon()
@@ -245,7 +245,7 @@ func TestPostCopyMigrationLosesItsNetwork(t *testing.T) {
 		assert.Equal(t, []string{"sh", "sh"}, []string{a.Mode(vm1), b.Mode(vm1)})
 		require.NoError(t, a.Virt.Destroy(ctx, vm1))
 		require.NoError(t, b.Virt.Destroy(ctx, vm1))
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		require.NoError(t, other.Virt.Start(ctx, vm1))
 	})
 }
@@ -269,7 +269,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 			return nil
 		})})
 		require.NoError(t, err)
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		// And earlier than the destination: then the destination is refused.
 		err = migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{Step: safely(c, fakevirt.StepBegun, func() error {
 			granted, err = c.Hosts["kvm-b"].Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: vm1})
@@ -277,7 +277,7 @@ func TestStrangerAsksForTheGuest(t *testing.T) {
 		})})
 		require.True(t, granted.Migrating)
 		require.ErrorContains(t, err, "guest vm1 is already being migrated to kvm-c")
-		c.awaitSettled(time.Minute)
+		c.PollUnsettled(time.Minute)
 		assert.Equal(t, "ex", c.Hosts["kvm-b"].Mode(vm1))
 	})
 }

@@ -27,7 +27,7 @@ import (
 // Each test of this file says in its comment what would go wrong, and shows that it does not.
 
 func hookCall(h *Host, op string, disks ...Disk) api.HookCall {
-	return api.HookCall{Guest: "vm1", Op: op, SubOp: "begin", Extra: "-", XML: XML("vm1", UUID(1), disks...), Stamp: h.stamp()}
+	return api.HookCall{Guest: "vm1", Op: op, SubOp: "begin", Extra: "-", XML: XML("vm1", UUID(1), disks...), Stamp: h.Stamp()}
 }
 
 func commandsWith(t *testing.T, h *Host, words string) (found []string) {
@@ -48,8 +48,8 @@ func TestSafetySharedByAnOperatorWhileItMoves(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b, other := c.Hosts["kvm-a"], c.Hosts["kvm-b"], c.Hosts["kvm-c"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
 		if s == fakevirt.StepPerforming {
@@ -59,7 +59,7 @@ func TestSafetySharedByAnOperatorWhileItMoves(t *testing.T) {
 		}
 		return nil
 	}}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 }
 
 // libvirt removes the status file even where it could not kill the QEMU (it hangs in the
@@ -68,10 +68,10 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	require.Eventually(t, func() bool { return a.Engine().Status(ctx).Guests == 1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return a.Engine().Status(ctx).Guests == 1 }, Patience, time.Millisecond)
 	require.NoError(t, os.Remove(filepath.Join(a.Virt.RunDir(), "vm1.xml")))
 	require.Equal(t, 1, a.Engine().Status(ctx).Guests, "its QEMU is still known to run")
 	err := a.Virt.Start(ctx, "vm1")
@@ -84,12 +84,12 @@ func TestSafetyStaleLookTakesALockBack(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, b, "vm1", 1, Disk{Path: "vm1"})
-	hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2}) // 1: prepare, 2: adoption
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"})
+	hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2}) // 1: prepare, 2: adoption
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	hit(t, c, hang)
+	AwaitFault(t, c, hang)
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.Equal(t, "un", a.Mode("vm1"))
 	before := len(commandsWith(t, a, "lvchange -aey"))
@@ -104,12 +104,12 @@ func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "vm1", "vm2")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
-	define(t, a, "vm2", 2, Disk{Path: "vm2"})
-	hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
+	AddVolumes(t, c, "vm1", "vm2")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	Define(t, a, "vm2", 2, Disk{Path: "vm2"})
+	hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	hit(t, c, hang)
+	AwaitFault(t, c, hang)
 	require.NoError(t, a.Virt.Start(ctx, "vm2"))
 	c.Advance(70 * time.Second)
 	require.NoError(t, c.SAN.ClearFaults(hang))
@@ -122,17 +122,17 @@ func TestSafetyAdoptionIsAllOrNothing(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "good", "bad")
-	define(t, a, "vm1", 1, Disk{Path: "good"}, Disk{Path: "bad"})
-	define(t, a, "clone", 2, Disk{Path: "good"})
-	a.glass.Store(true)
+	AddVolumes(t, c, "good", "bad")
+	Define(t, a, "vm1", 1, Disk{Path: "good"}, Disk{Path: "bad"})
+	Define(t, a, "clone", 2, Disk{Path: "good"})
+	a.BreakGlass.Store(true)
 	_, err := a.Run("lvchange", "-aey", "vg_san/good", "vg_san/bad")
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "--addtag", "virtlvm.shared", "vg_san/bad")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	a.glass.Store(false)
-	require.Eventually(t, func() bool { return len(a.Engine().Status(ctx).Problems) > 0 }, patience, time.Millisecond)
+	a.BreakGlass.Store(false)
+	require.Eventually(t, func() bool { return len(a.Engine().Status(ctx).Problems) > 0 }, Patience, time.Millisecond)
 	err = a.Virt.Start(ctx, "clone")
 	require.Error(t, err, "vm1 runs and writes vg_san/good")
 }
@@ -142,11 +142,11 @@ func TestSafetyOpenedBySomebodyHere(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Run("lvchange", "-aey", "vg_san/disk")
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242)) // mounted, say
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
+	Define(t, a, "vm1", 1, Disk{Path: "disk"})
 	require.Error(t, a.Virt.Start(ctx, "vm1"))
 }
 
@@ -156,11 +156,11 @@ func TestSafetyForeignExclusiveLockIsDowngraded(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Run("lvchange", "-aey", "vg_san/disk")
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242))
-	define(t, a, "vm1", 1, Disk{Path: "disk", Extra: "<readonly/>"})
+	Define(t, a, "vm1", 1, Disk{Path: "disk", Extra: "<readonly/>"})
 	_ = a.Virt.Start(ctx, "vm1")
 	assert.Equal(t, "ex", a.Mode("disk"))
 }
@@ -171,13 +171,13 @@ func TestSafetyVanishedVGIsTakenForUnmanaged(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "disk")
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
+	AddVolumes(t, c, "disk")
+	Define(t, a, "vm1", 1, Disk{Path: "disk"})
 	_, err := a.Run("lvchange", "-asy", "vg_san/disk")
 	require.NoError(t, err)
 	_, err = b.Run("lvchange", "-asy", "vg_san/disk")
 	require.NoError(t, err)
-	fault(t, c, san.Fault{
+	AddFault(t, c, san.Fault{
 		Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", ExitCode: 5,
 		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
 	})
@@ -190,7 +190,7 @@ func TestSafetyStartLooksAtTheLock(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	v := a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "disk"}))
 	require.True(t, v.Allow, v.Message)
 	_, err := a.Run("lvchange", "-asy", "vg_san/disk")
@@ -206,7 +206,7 @@ func TestSafetySanlockDead(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Run("lvchange", "-aey", "vg_san/disk")
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.KillSanlock())
@@ -219,11 +219,11 @@ func TestSafetyHoldsSurviveAnUnreadableDatabase(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	require.NoError(t, err)
 	a.StopDaemon()
-	db := filepath.Join(a.dir, "state", "virtlvm.db")
+	db := filepath.Join(a.Dir, "state", "virtlvm.db")
 	require.NoError(t, os.Rename(db, db+".away"))
 	require.NoError(t, os.Mkdir(db, 0o700))
 	a.StartDaemon()
@@ -246,10 +246,10 @@ func TestSafetyNewDatabaseGetsTheHolds(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	require.NoError(t, err)
-	a.loseJournal()
+	a.LoseJournal()
 	a.Engine().Kick()
 	time.Sleep(200 * time.Millisecond)
 	holds, err := a.Store().Holds(ctx)
@@ -263,15 +263,15 @@ func TestSafetyAbandonedStartLeavesNoHold(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
-	hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
+	AddVolumes(t, c, "disk")
+	hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
 	gone, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		a.Engine().Hook(gone, hookCall(a, "prepare", Disk{Path: "disk"}))
 	}()
-	hit(t, c, hang)
+	AwaitFault(t, c, hang)
 	cancel()
 	require.NoError(t, c.SAN.ClearFaults(hang))
 	<-done
@@ -291,15 +291,15 @@ func TestSafetyLateRefusalSparesANewerStart(t *testing.T) {
 		require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "zz"}))
 		_, err := c.SAN.AddLV("zz", san.LVSpec{Name: "two"})
 		require.NoError(t, err)
-		lvs(t, c, "one")
+		AddVolumes(t, c, "one")
 		_, err = b.Run("lvchange", "-aey", "zz/two")
 		require.NoError(t, err)
-		hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Volume: "zz/two"})
+		hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Volume: "zz/two"})
 		first := make(chan api.HookVerdict, 1)
 		go func() {
 			first <- a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "one"}, Disk{Path: "/dev/zz/two"}))
 		}()
-		hit(t, c, hang)
+		AwaitFault(t, c, hang)
 		// The administrator has taken the second disk out and starts the guest again.
 		second := a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "one"}))
 		require.True(t, second.Allow, second.Message)
@@ -316,8 +316,8 @@ func TestSafetyReadsHaveTheConfiguredDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, "kvm-a")
 		a := c.Hosts["kvm-a"]
-		lvs(t, c, "disk")
-		hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs"})
+		AddVolumes(t, c, "disk")
+		hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs"})
 		done := make(chan api.HookVerdict, 1)
 		go func() { done <- a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "disk"})) }()
 		select {
@@ -337,12 +337,12 @@ func TestSafetyVGTakenOutOfScope(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	var out atomic.Bool
 	a.StopDaemon()
-	a.scope.Set(func(string) bool { return !out.Load() })
+	a.Scope.Set(func(string) bool { return !out.Load() })
 	a.StartDaemon()
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
+	Define(t, a, "vm1", 1, Disk{Path: "disk"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	time.Sleep(100 * time.Millisecond)
 	out.Store(true)
@@ -362,12 +362,12 @@ func TestSafetyThinPoolLockLeftBehind(t *testing.T) {
 	require.NoError(t, err)
 	_, err = c.SAN.AddLV("vg_san", san.LVSpec{Name: "thin", Type: "thin", Pool: "pool"})
 	require.NoError(t, err)
-	define(t, a, "vm1", 1, Disk{Path: "thin"})
+	Define(t, a, "vm1", 1, Disk{Path: "thin"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.Equal(t, "ex", a.Mode("thin"))
-	fault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Times: 1})
+	AddFault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Times: 1})
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Mode("thin") == "un" }, patience, 50*time.Millisecond,
+	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Mode("thin") == "un" }, Patience, 50*time.Millisecond,
 		"the lock of the pool is still held: %s", a.Mode("thin"))
 }
 
@@ -376,10 +376,10 @@ func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "top", "base")
-	qcow2(t, c, "top", "/dev/vg_san/base", "qcow2")
-	qcow2(t, c, "base", "", "")
-	define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2"})
+	AddVolumes(t, c, "top", "base")
+	MakeOverlay(t, c, "top", "/dev/vg_san/base", "qcow2")
+	MakeOverlay(t, c, "base", "", "")
+	Define(t, a, "vm1", 1, Disk{Path: "top", Format: "qcow2"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	time.Sleep(100 * time.Millisecond)
 	file := filepath.Join(a.Virt.RunDir(), "vm1.xml")
@@ -392,7 +392,7 @@ func TestSafetyActiveCommitIsNoDoubleUse(t *testing.T) {
 	require.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
 	require.NoError(t, os.Rename(file+".new", file))
 	a.Engine().Kick()
-	require.Eventually(t, func() bool { return a.Mode("base") == "ex" }, patience, 10*time.Millisecond, "QEMU writes the base")
+	require.Eventually(t, func() bool { return a.Mode("base") == "ex" }, Patience, 10*time.Millisecond, "QEMU writes the base")
 	assert.Empty(t, a.Engine().Status(ctx).Problems)
 }
 
@@ -401,15 +401,15 @@ func TestSafetyOperatorReleasesWithoutDatabase(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	require.NoError(t, err)
-	a.breakDatabase(t)
+	a.BreakDatabase(t)
 	c.Advance(3 * time.Second)
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/disk"}, "test")
 	assert.NoError(t, err)
 	assert.Equal(t, "un", a.Mode("disk"))
-	a.swapState(t)
+	a.SwapState(t)
 }
 
 // A volume whose guest is gone but that something still has open must not go to another
@@ -418,9 +418,9 @@ func TestSafetyEndingButOpen(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
-	define(t, a, "clone", 2, Disk{Path: "disk"})
+	AddVolumes(t, c, "disk")
+	Define(t, a, "vm1", 1, Disk{Path: "disk"})
+	Define(t, a, "clone", 2, Disk{Path: "disk"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
@@ -437,7 +437,7 @@ func TestSafetyLeftoverWithoutPid(t *testing.T) {
 	t.Run("its guest is released", func(t *testing.T) {
 		leftoverWithoutPid(t, func(a *Host, end func()) {
 			later(end)
-			_, told := a.tell(ctx, api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", Stamp: a.stamp()})
+			_, told := a.Tell(ctx, api.HookCall{Guest: "vm1", UUID: UUID(1), Op: "release", Stamp: a.Stamp()})
 			assert.True(t, told)
 		})
 	})
@@ -445,8 +445,8 @@ func TestSafetyLeftoverWithoutPid(t *testing.T) {
 		leftoverWithoutPid(t, func(a *Host, end func()) {
 			later(end)
 			d := a.Daemon()
-			d.stop()
-			<-d.done
+			d.Stop()
+			<-d.Done
 			a.StopDaemon()
 			a.Launch()
 		})
@@ -454,10 +454,10 @@ func TestSafetyLeftoverWithoutPid(t *testing.T) {
 	t.Run("host shutdown", func(t *testing.T) {
 		leftoverWithoutPid(t, func(a *Host, end func()) {
 			d := a.Daemon()
-			d.stop()
-			<-d.done
+			d.Stop()
+			<-d.Done
 			later(end)
-			d.engine.Shutdown(ctx)
+			d.Engine.Shutdown(ctx)
 			assert.Equal(t, "un", a.Mode("disk"))
 			assert.NotContains(t, lockspaces(t, a), "LS sanlock lvm_vg_san")
 			a.StopDaemon()
@@ -468,9 +468,9 @@ func TestSafetyLeftoverWithoutPid(t *testing.T) {
 		leftoverWithoutPid(t, func(a *Host, end func()) {
 			for range 2 { // daemons
 				require.Eventually(t, func() bool {
-					a.c.Advance(time.Minute)
+					a.Cluster.Advance(time.Minute)
 					return a.Engine().Status(ctx).Ready
-				}, patience, 10*time.Millisecond)
+				}, Patience, 10*time.Millisecond)
 				all, err := a.Store().Commands(ctx, api.CommandFilter{Limit: 1})
 				require.NoError(t, err)
 				assert.Equal(t, "PROCESSING", all[0].State)
@@ -488,7 +488,7 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 	t.Helper()
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	v, err := c.SAN.Volume("vg_san", "disk")
 	require.NoError(t, err)
 	g, err := a.Run("lvs", "--noheadings", "-o", "vg_uuid,lv_uuid", "vg_san/disk")
@@ -497,18 +497,18 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 	require.Len(t, ids, 2, "%v %v", g, v)
 	id := model.VolumeID{VG: ids[0], LV: ids[1]}
 	vol := model.Volume{ID: id, VG: "vg_san", LV: "disk", LockLV: id.LV}
-	_, err = a.Store().Begin(ctx, journal.Intent{Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.bootID()},
+	_, err = a.Store().Begin(ctx, journal.Intent{Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.BootID()},
 		journal.HoldChange{Put: []model.Hold{{
 			Owner: UUID(1), Guest: "vm1", Volume: id, LockLV: id.LV, Name: "vg_san/disk", Role: model.RoleWritable, Mode: model.ModeEX,
-			Phase: model.PhaseHeld, BootID: a.bootID(), Attempt: model.Attempt{LibvirtdPID: os.Getpid(), LibvirtdStart: 1},
+			Phase: model.PhaseHeld, BootID: a.BootID(), Attempt: model.Attempt{LibvirtdPID: os.Getpid(), LibvirtdStart: 1},
 		}}})
 	require.NoError(t, err)
 	a.StopDaemon()
-	hang := fault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
+	hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "-aey"})
 	done := make(chan struct{})
 	go func() { defer close(done); _, _ = a.Run("lvchange", "-aey", "vg_san/disk") }()
-	hit(t, c, hang)
-	a.orphan.Set(func() []string {
+	AwaitFault(t, c, hang)
+	a.Orphan.Set(func() []string {
 		select {
 		case <-done:
 			return nil
@@ -516,11 +516,11 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *Host, end func())) {
 			return []string{"lvchange", "-aey", "vg_san/disk"}
 		}
 	})
-	<-a.Launch().serving
+	<-a.Launch().Serving
 	meanwhile(a, func() { _ = c.SAN.ClearFaults(hang) })
 	<-done
 	a.Engine().Kick()
-	require.Eventually(t, func() bool { return a.Mode("disk") == "un" }, patience, 10*time.Millisecond, "active, locked, and nobody's")
+	require.Eventually(t, func() bool { return a.Mode("disk") == "un" }, Patience, 10*time.Millisecond, "active, locked, and nobody's")
 }
 
 // A hold is ended by mistake while its guest runs (see the stale look): the kernel keeps
@@ -529,9 +529,9 @@ func TestSafetyEndingWriterLosesItsExclusiveLock(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
-	define(t, a, "vm1", 1, Disk{Path: "disk"})
-	define(t, a, "reader", 2, Disk{Path: "disk", Extra: "<readonly/>"})
+	AddVolumes(t, c, "disk")
+	Define(t, a, "vm1", 1, Disk{Path: "disk"})
+	Define(t, a, "reader", 2, Disk{Path: "disk", Extra: "<readonly/>"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242)) // what is left of vm1's QEMU
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
@@ -546,7 +546,7 @@ func TestSafetyNoConvertBesideASharer(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "disk")
+	AddVolumes(t, c, "disk")
 	for _, h := range []*Host{a, b} {
 		_, err := h.Run("lvchange", "-asy", "vg_san/disk")
 		require.NoError(t, err)
@@ -568,10 +568,10 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "disk")
-	define(t, b, "vm1", 1, Disk{Path: "disk"})
+	AddVolumes(t, c, "disk")
+	Define(t, b, "vm1", 1, Disk{Path: "disk"})
 	a.StopDaemon()
-	blind := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "vgs"})
+	blind := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "vgs"})
 	a.StartDaemon()
 	require.NoError(t, c.SAN.ClearFaults(blind))
 	v, err := a.Engine().Lookup(ctx, "vg_san/disk")
@@ -608,8 +608,8 @@ func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 		}
 		for range 2 { // the second time the first look has ended
 			before := asked.Load()
-			d.engine.Kick()
-			require.Eventually(t, func() bool { return asked.Load() > before }, patience, time.Millisecond)
+			d.Engine.Kick()
+			require.Eventually(t, func() bool { return asked.Load() > before }, Patience, time.Millisecond)
 		}
 		all, err := a.Store().Commands(ctx, api.CommandFilter{Limit: 1})
 		require.NoError(t, err)
@@ -625,9 +625,9 @@ func TestSafetyMediumIsExchanged(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "one", "two")
+	AddVolumes(t, c, "one", "two")
 	for i, name := range []string{"vm1", "vm2"} {
-		define(t, a, name, i+1, Disk{Path: "one", Extra: "<readonly/>"})
+		Define(t, a, name, i+1, Disk{Path: "one", Extra: "<readonly/>"})
 		require.NoError(t, a.Virt.Start(ctx, name))
 	}
 	isSeen(t, a)
@@ -642,14 +642,14 @@ func TestSafetyMediumIsExchanged(t *testing.T) {
 		a.Engine().Kick()
 		s := a.Engine().Status(ctx)
 		return s.Holds == api.HoldCounts{Shared: 2} && len(s.Problems) == 0
-	}, patience, 50*time.Millisecond, "%+v", a.Engine().Status(ctx))
+	}, Patience, 50*time.Millisecond, "%+v", a.Engine().Status(ctx))
 }
 
 // A disk is taken out while a backup runs, and another volume of its name put in: that is no renaming.
 func TestSafetyDiskIsExchanged(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, _ := two(t)
-	lvs(t, c, "data")
+	AddVolumes(t, c, "data")
 	data := fakevirt.Device{Path: "/dev/vg_san/data", Target: "vdb", Format: "raw"}
 	_, err := a.Run("lvchange", "-aey", "vg_san/data")
 	require.NoError(t, err)
@@ -660,21 +660,21 @@ func TestSafetyDiskIsExchanged(t *testing.T) {
 			a.Engine().Kick()
 			s := a.Engine().Status(ctx)
 			return s.Holds.Exclusive == n && s.Holds.Ending == 0 && len(s.Problems) == 0
-		}, patience, 50*time.Millisecond, "%+v", a.Engine().Status(ctx))
+		}, Patience, 50*time.Millisecond, "%+v", a.Engine().Status(ctx))
 	}
 	held(2)
-	require.Eventually(t, func() bool { holds, err := a.Store().Holds(ctx); return err == nil && len(holds) == 2 }, patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool { holds, err := a.Store().Holds(ctx); return err == nil && len(holds) == 2 }, Patience, 5*time.Millisecond)
 	require.NoError(t, a.Engine().Settle(ctx, UUID(1)))
 	c.WithoutGate() // it would refuse a disk while the daemon is down
 	a.StopDaemon()
 	require.NoError(t, a.Virt.Detach(ctx, "vm1", "vdb", false))
 	require.NoError(t, c.SAN.Rename("kvm-a", "vg_san", "data", "data-old"))
-	lvs(t, c, "data")
+	AddVolumes(t, c, "data")
 	_, err = a.Run("lvchange", "-aey", "vg_san/data")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Attach(ctx, "vm1", data, false))
 	a.StartDaemon()
-	require.Eventually(t, func() bool { c.Advance(2 * time.Minute); return a.Mode("data-old") == "un" }, patience, 50*time.Millisecond)
+	require.Eventually(t, func() bool { c.Advance(2 * time.Minute); return a.Mode("data-old") == "un" }, Patience, 50*time.Millisecond)
 	held(2)
 }
 
@@ -687,7 +687,7 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(a.Virt.RunDir(), "vm1.xml")))
 	a.StopDaemon()
 	a.StartDaemon()
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds.Ending == 1 }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds.Ending == 1 }, Patience, 20*time.Millisecond)
 	v := a.Engine().Hook(ctx, hookCall(a, "prepare", Disk{Path: "vm1"}))
 	assert.False(t, v.Allow)
 	assert.Contains(t, v.Message, "vg_san/vm1 is open on this host (kvm-a), but not by a known guest")
@@ -700,17 +700,17 @@ func TestSafetyListingThatHangs(t *testing.T) {
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
 	b.StartDaemon()
-	lvs(t, c, "vm1")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"})
+	AddVolumes(t, c, "vm1")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
-	fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgs", Host: "kvm-b", Stuck: true})
+	AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "vgs", Host: "kvm-b", Stuck: true})
 	for range 3 {
 		c.Advance(2 * time.Minute) // the next look is a full one
 		b.Engine().Kick()
 		time.Sleep(2500 * time.Millisecond)
 	}
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
-	require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return b.Mode("vm1") == "ex" }, Patience, 20*time.Millisecond)
 	faults, err := c.SAN.Faults()
 	require.NoError(t, err)
 	require.Len(t, faults, 1)
@@ -725,7 +725,7 @@ func TestSafetyRenamedUnderAGuest(t *testing.T) {
 		c, a, b := two(t)
 		isSeen(t, a)
 		require.NoError(t, c.SAN.Rename("kvm-a", "vg_san", "vm1", "vm1-old"))
-		lvs(t, c, "vm1")
+		AddVolumes(t, c, "vm1")
 		if restarted {
 			a.StopDaemon()
 			a.StartDaemon()
@@ -735,7 +735,7 @@ func TestSafetyRenamedUnderAGuest(t *testing.T) {
 		require.Eventually(t, func() bool {
 			a.Engine().Kick()
 			return strings.Contains(strings.Join(a.Engine().Status(ctx).Problems, " "), text)
-		}, patience, 20*time.Millisecond)
+		}, Patience, 20*time.Millisecond)
 		assert.Equal(t, "ex un", a.Mode("vm1-old")+" "+a.Mode("vm1"))
 		err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 		require.ErrorContains(t, err, text)
@@ -750,22 +750,22 @@ func TestEndedOutOfScope(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
+	AddVolumes(t, c, "vm1")
 	secondVG(t, c)
 	var out atomic.Bool
 	b.StopDaemon()
-	b.scope.Set(func(vg string) bool { return vg != "vg_two" || !out.Load() })
+	b.Scope.Set(func(vg string) bool { return vg != "vg_two" || !out.Load() })
 	b.StartDaemon()
-	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "/dev/vg_two/data"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "/dev/vg_two/data"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	out.Store(true)
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	for _, h := range c.Hosts {
-		define(t, h, "vm1", 1, Disk{Path: "vm1"})
+		Define(t, h, "vm1", 1, Disk{Path: "vm1"})
 	}
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{}))
-	ends(t, b, "ex")
+	AwaitMode(t, b, "ex")
 	assert.Equal(t, "ex", b.LVM.LockMode("vg_two", "data"), "left as it was")
 }
 
@@ -774,7 +774,7 @@ func TestActiveWithoutItsLock(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1")
+	AddVolumes(t, c, "vm1")
 	secondVG(t, c)
 	byHand := func() {
 		_, err := a.Run("lvchange", "-aey", "vg_san/vm1")
@@ -785,11 +785,11 @@ func TestActiveWithoutItsLock(t *testing.T) {
 		require.NoError(t, a.LVM.LockStart("vg_san"))
 	}
 	byHand()
-	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "/dev/vg_two/data"})
-	define(t, b, "vm2", 2, Disk{Path: "/dev/vg_two/data"})
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "/dev/vg_two/data"})
+	Define(t, b, "vm2", 2, Disk{Path: "/dev/vg_two/data"})
 	require.NoError(t, b.Virt.Start(ctx, "vm2"))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_two/data is held")
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "un", a.Mode("vm1"), "its lock stays for nobody")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm2"))
 	byHand()

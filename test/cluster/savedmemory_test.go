@@ -21,27 +21,27 @@ import (
 const outdatedMemory = "its saved memory is outdated"
 
 // stampVM1 runs a host's stamper until vm1 has a new stamp.
-func (r *rig) stampVM1(h *Host) {
-	r.t.Helper()
-	running, stop := context.WithTimeout(ctx, patience)
+func stampVM1(r *Rig, h *Host) {
+	r.T.Helper()
+	running, stop := context.WithTimeout(ctx, Patience)
 	defer stop()
 	h.Node().Memory.Renew(UUID(1))
 	h.Node().Memory.Run(running, func(_ context.Context, _, stamp string) error {
 		defer stop()
 		element := func(live []byte) (string, error) { return domain.StampXML(live, stamp) }
 		err := h.Virt.SetLiveMetadata(ctx, "vm1", domain.StampPrefix, domain.StampNamespace, element)
-		assert.NoError(r.t, err)
+		assert.NoError(r.T, err)
 		return err
 	})
-	require.ErrorIs(r.t, running.Err(), context.Canceled)
+	require.ErrorIs(r.T, running.Err(), context.Canceled)
 }
 
 // imageOfVM1 is 'virsh save vm1'.
-func (r *rig) imageOfVM1(h *Host) fakevirt.Image {
-	r.t.Helper()
-	r.stampVM1(h)
+func imageOfVM1(r *Rig, h *Host) fakevirt.Image {
+	r.T.Helper()
+	stampVM1(r, h)
 	image, err := h.Virt.SaveImage(ctx, "vm1")
-	require.NoError(r.t, err)
+	require.NoError(r.T, err)
 	return image
 }
 
@@ -51,161 +51,161 @@ func memoryWarned(h *Host) bool {
 
 func TestSavedMemoryResumesOnce(t *testing.T) {
 	suite.Ordinary(t)
-	for name, prepare := range map[string]func(*rig){
-		"unregistered": func(*rig) {},
-		"registered": func(r *rig) {
-			r.completes(api.KindGuestRegister, vm1Args)
-			r.sync()
+	for name, prepare := range map[string]func(*Rig){
+		"unregistered": func(*Rig) {},
+		"registered": func(r *Rig) {
+			r.Completes(api.KindGuestRegister, VM1Args)
+			r.Sync()
 		},
-		"thin pool": func(r *rig) {
+		"thin pool": func(r *Rig) {
 			for _, command := range []string{
 				"lvcreate --type thin-pool -L 8m -n pool vg_san", "lvcreate -V 8m --thinpool pool -n t1 vg_san", "lvchange -an vg_san/t1 vg_san/pool",
 			} {
-				_, err := r.a.Run(strings.Fields(command)...)
-				require.NoError(r.t, err, command)
+				_, err := r.A.Run(strings.Fields(command)...)
+				require.NoError(r.T, err, command)
 			}
-			r.redefineVM1(Disk{Path: "t1"})
+			r.RedefineVM1(Disk{Path: "t1"})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := NewRig(t)
 			prepare(r)
-			r.startOn(r.a)
-			first := r.imageOfVM1(r.a)
-			require.NoError(t, r.b.Virt.RestoreImage(ctx, first))
-			second := r.imageOfVM1(r.b)
-			require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, first), outdatedMemory)
-			require.NoError(t, r.a.Virt.RestoreImage(ctx, second))
-			require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-			require.ErrorContains(t, r.b.Virt.RestoreImage(ctx, second), outdatedMemory)
-			assert.False(t, memoryWarned(r.a) || memoryWarned(r.b))
-			r.startOn(r.b)
+			r.StartOn(r.A)
+			first := imageOfVM1(r, r.A)
+			require.NoError(t, r.B.Virt.RestoreImage(ctx, first))
+			second := imageOfVM1(r, r.B)
+			require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, first), outdatedMemory)
+			require.NoError(t, r.A.Virt.RestoreImage(ctx, second))
+			require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+			require.ErrorContains(t, r.B.Virt.RestoreImage(ctx, second), outdatedMemory)
+			assert.False(t, memoryWarned(r.A) || memoryWarned(r.B))
+			r.StartOn(r.B)
 		})
 	}
 }
 
 func TestSavedMemoryIsOutdatedByEveryWriter(t *testing.T) {
 	suite.Ordinary(t)
-	for name, write := range map[string]func(*rig){
-		"boot": func(r *rig) { r.runOnce(r.b) },
-		"another guest": func(r *rig) {
-			r.defineOn(r.b, XML("other", UUID(2), Disk{Path: "vm1"}))
-			require.NoError(r.t, r.b.Virt.Start(ctx, "other"))
-			require.NoError(r.t, r.b.Virt.Destroy(ctx, "other"))
+	for name, write := range map[string]func(*Rig){
+		"boot": func(r *Rig) { r.RunOnce(r.B) },
+		"another guest": func(r *Rig) {
+			r.DefineOn(r.B, XML("other", UUID(2), Disk{Path: "vm1"}))
+			require.NoError(r.T, r.B.Virt.Start(ctx, "other"))
+			require.NoError(r.T, r.B.Virt.Destroy(ctx, "other"))
 		},
-		"run": func(r *rig) {
-			require.NoError(r.t, startTool(r.a, firstTool, wholeGuest))
-			require.Empty(r.t, exitTool(r.t, r.a, firstTool))
+		"run": func(r *Rig) {
+			require.NoError(r.T, StartTool(r.A, FirstTool, WholeGuest))
+			require.Empty(r.T, ExitTool(r.T, r.A, FirstTool))
 		},
-		"activation": func(r *rig) {
+		"activation": func(r *Rig) {
 			request := api.VolumeRequest{Volume: "vg_san/vm1"}
-			c, err := r.b.Engine().Activate(ctx, request, "root")
-			require.NoError(r.t, err)
-			assert.Contains(r.t, c.Outcome, "can no longer resume")
-			_, err = r.b.Engine().Deactivate(ctx, request, "root")
-			require.NoError(r.t, err)
+			c, err := r.B.Engine().Activate(ctx, request, "root")
+			require.NoError(r.T, err)
+			assert.Contains(r.T, c.Outcome, "can no longer resume")
+			_, err = r.B.Engine().Deactivate(ctx, request, "root")
+			require.NoError(r.T, err)
 		},
-		"overwrite": func(r *rig) {
-			r.volume("vg_san", "monday", rigSize)
-			r.completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/monday", Destination: "vg_san/vm1", Overwrite: true})
+		"overwrite": func(r *Rig) {
+			r.AddVolume("vg_san", "monday", RigSize)
+			r.Completes(api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/monday", Destination: "vg_san/vm1", Overwrite: true})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.startOn(r.a)
-			image := r.imageOfVM1(r.a)
+			r := NewRig(t)
+			r.StartOn(r.A)
+			image := imageOfVM1(r, r.A)
 			write(r)
-			require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, image), outdatedMemory)
+			require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, image), outdatedMemory)
 
-			r.changeLV("--addtag", model.TagAnyMemory, "vg_san/vm1")
-			require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
-			assert.True(t, memoryWarned(r.a))
-			assert.NotContains(t, r.allTags("vg_san/vm1"), model.TagAnyMemory)
+			r.ChangeLV("--addtag", model.TagAnyMemory, "vg_san/vm1")
+			require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
+			assert.True(t, memoryWarned(r.A))
+			assert.NotContains(t, r.AllTags("vg_san/vm1"), model.TagAnyMemory)
 		})
 	}
 }
 
 func TestSavedMemoryWithoutADaemon(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.a)
-	r.stampVM1(r.a)
-	r.a.StopDaemon()
-	image, err := r.a.Virt.SaveImage(ctx, "vm1")
+	r := NewRig(t)
+	r.StartOn(r.A)
+	stampVM1(r, r.A)
+	r.A.StopDaemon()
+	image, err := r.A.Virt.SaveImage(ctx, "vm1")
 	require.NoError(t, err)
-	r.a.StartDaemon()
-	ends(t, r.a, "un")
-	require.NoError(t, r.b.Virt.RestoreImage(ctx, image))
-	assert.False(t, memoryWarned(r.b))
+	r.A.StartDaemon()
+	AwaitMode(t, r.A, "un")
+	require.NoError(t, r.B.Virt.RestoreImage(ctx, image))
+	assert.False(t, memoryWarned(r.B))
 }
 
 func TestSavedMemoryOfASnapshotIsRefused(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.a)
-	r.stampVM1(r.a)
-	snapshot, err := r.a.Virt.SnapshotMemory(ctx, "vm1")
+	r := NewRig(t)
+	r.StartOn(r.A)
+	stampVM1(r, r.A)
+	snapshot, err := r.A.Virt.SnapshotMemory(ctx, "vm1")
 	require.NoError(t, err)
-	image := r.imageOfVM1(r.a)
-	require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, snapshot), outdatedMemory)
-	require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
+	image := imageOfVM1(r, r.A)
+	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, snapshot), outdatedMemory)
+	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
 }
 
 func TestSavedMemoryOfAnEarlierRelease(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	require.NoError(t, r.a.Virt.Restore(ctx, "vm1")) // neither a stamp nor a mark
-	assert.True(t, memoryWarned(r.a))
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	require.ErrorContains(t, r.b.Virt.Restore(ctx, "vm1"), outdatedMemory)
+	r := NewRig(t)
+	require.NoError(t, r.A.Virt.Restore(ctx, "vm1")) // neither a stamp nor a mark
+	assert.True(t, memoryWarned(r.A))
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	require.ErrorContains(t, r.B.Virt.Restore(ctx, "vm1"), outdatedMemory)
 }
 
 func TestSavedMemoryAfterAHostWithAnEarlierRelease(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.b.release.Set(firstRelease)
-	r.startOn(r.a)
-	image := r.imageOfVM1(r.a)
+	r := NewRig(t)
+	r.B.Release.Set(FirstRelease)
+	r.StartOn(r.A)
+	image := imageOfVM1(r, r.A)
 	for _, mode := range []string{"-aey", "-an"} {
-		_, err := r.b.Run("lvchange", mode, "vg_san/vm1")
+		_, err := r.B.Run("lvchange", mode, "vg_san/vm1")
 		require.NoError(t, err)
 	}
-	require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, image), "kvm-b has held vg_san/vm1 since the save")
+	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, image), "kvm-b has held vg_san/vm1 since the save")
 }
 
 func TestSavedMemoryNeedsItsLastHolder(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.a)
-	image := r.imageOfVM1(r.a)
-	id := fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "sanlock", Stderr: "input/output error"})
-	require.ErrorContains(t, r.a.Virt.RestoreImage(ctx, image), "cannot read which host last locked vg_san/vm1")
-	require.NoError(t, r.c.SAN.ClearFaults(id))
-	require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
+	r := NewRig(t)
+	r.StartOn(r.A)
+	image := imageOfVM1(r, r.A)
+	id := AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "sanlock", Stderr: "input/output error"})
+	require.ErrorContains(t, r.A.Virt.RestoreImage(ctx, image), "cannot read which host last locked vg_san/vm1")
+	require.NoError(t, r.Cluster.SAN.ClearFaults(id))
+	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
 }
 
 func TestSavedMemoryMarkThatAStartHasMissed(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startOn(r.a)
-	r.changeLV("--addtag", model.TagMemory+"1:saved:"+UUID(2)+":A.1:1:2", "vg_san/vm1")
-	r.a.StopDaemon()
-	r.a.StartDaemon()
-	voided := func() bool { return strings.Contains(fmt.Sprint(r.allTags("vg_san/vm1")), ":written:") }
-	require.Eventually(t, voided, patience, 20*time.Millisecond)
+	r := NewRig(t)
+	r.StartOn(r.A)
+	r.ChangeLV("--addtag", model.TagMemory+"1:saved:"+UUID(2)+":A.1:1:2", "vg_san/vm1")
+	r.A.StopDaemon()
+	r.A.StartDaemon()
+	voided := func() bool { return strings.Contains(fmt.Sprint(r.AllTags("vg_san/vm1")), ":written:") }
+	require.Eventually(t, voided, Patience, 20*time.Millisecond)
 }
 
 // A compaction locks the volume exclusively.
 func TestSavedMemorySurvivesACompaction(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	sparseImage(r)
-	r.startOn(r.a)
-	image := r.imageOfVM1(r.a)
-	m := r.manage()
-	defer m.stop()
-	m.until(t, m.ask(t, api.KindVolumeCompact, compactArgs).ID, model.StateCompleted)
-	ends(t, r.a, "un")
-	require.NoError(t, r.a.Virt.RestoreImage(ctx, image))
-	assert.False(t, memoryWarned(r.a))
+	r := NewRig(t)
+	SparseImage(r)
+	r.StartOn(r.A)
+	image := imageOfVM1(r, r.A)
+	m := r.Manage()
+	defer m.End()
+	m.Until(t, m.Ask(t, api.KindVolumeCompact, CompactArgs).ID, model.StateCompleted)
+	AwaitMode(t, r.A, "un")
+	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
+	assert.False(t, memoryWarned(r.A))
 }

@@ -23,77 +23,77 @@ func TestScenarios(t *testing.T) {
 	suite.Sweep(t)
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
-	scenarios := map[string]func(s *scene, goOn func()){
-		"1 connection lost": func(s *scene, goOn func()) {
-			s.cut.Store(true)
+	scenarios := map[string]func(s *Scene, goOn func()){
+		"1 connection lost": func(s *Scene, goOn func()) {
+			s.Cut.Store(true)
 			goOn()
-			s.works()
+			s.Works()
 			time.Sleep(20 * time.Minute)
-			assert.Equal(s.t, "CREATED", s.row(origin).State, "nobody guesses")
-			s.cut.Store(false)
-			s.until(origin, done)
+			assert.Equal(s.T, "CREATED", s.Row(origin).State, "nobody guesses")
+			s.Cut.Store(false)
+			s.UntilState(origin, done)
 		},
-		"2 daemon killed": func(s *scene, goOn func()) {
-			s.down(executor)
+		"2 daemon killed": func(s *Scene, goOn func()) {
+			s.Down(executor)
 			goOn() // and what has a backend ends meanwhile
 			time.Sleep(5 * time.Minute)
-			assert.Equal(s.t, "CREATED", s.row(origin).State)
-			s.up(executor)
-			s.until(executor, done)
-			assert.Contains(s.t, s.path(executor), "DANGLED_IN_BACKEND")
-			s.until(origin, done)
+			assert.Equal(s.T, "CREATED", s.Row(origin).State)
+			s.Up(executor)
+			s.UntilState(executor, done)
+			assert.Contains(s.T, s.Path(executor), "DANGLED_IN_BACKEND")
+			s.UntilState(origin, done)
 		},
-		"3 daemon restarted": func(s *scene, goOn func()) {
-			s.down(executor)
-			s.up(executor)
-			s.until(executor, model.StateBackend)
+		"3 daemon restarted": func(s *Scene, goOn func()) {
+			s.Down(executor)
+			s.Up(executor)
+			s.UntilState(executor, model.StateBackend)
 			goOn()
-			s.until(executor, done)
-			assert.Equal(s.t, []string{"DANGLED_IN_BACKEND", "PROCESSING_IN_BACKEND", "COMPLETED"}, s.path(executor)[1:])
-			s.until(origin, done)
+			s.UntilState(executor, done)
+			assert.Equal(s.T, []string{"DANGLED_IN_BACKEND", "PROCESSING_IN_BACKEND", "COMPLETED"}, s.Path(executor)[1:])
+			s.UntilState(origin, done)
 		},
-		"4 done but timed out": func(s *scene, goOn func()) {
-			s.cut.Store(true)
+		"4 done but timed out": func(s *Scene, goOn func()) {
+			s.Cut.Store(true)
 			goOn()
-			s.works()
+			s.Works()
 			time.Sleep(10 * time.Minute)
-			assert.Contains(s.t, s.path(origin), "TIMED_OUT")
-			s.cut.Store(false)
-			s.until(origin, model.StateReconciled)
-			assert.Empty(s.t, s.row(origin).Error)
+			assert.Contains(s.T, s.Path(origin), "TIMED_OUT")
+			s.Cut.Store(false)
+			s.UntilState(origin, model.StateReconciled)
+			assert.Empty(s.T, s.Row(origin).Error)
 		},
-		"5 origin restarted": func(s *scene, goOn func()) {
-			s.down(origin)
+		"5 origin restarted": func(s *Scene, goOn func()) {
+			s.Down(origin)
 			goOn()
-			s.works()
-			assert.True(s.t, s.row(executor).Unacknowledged, "the answer is kept")
+			s.Works()
+			assert.True(s.T, s.Row(executor).Unacknowledged, "the answer is kept")
 			time.Sleep(5 * time.Minute)
-			s.up(origin)
-			s.until(origin, done)
+			s.Up(origin)
+			s.UntilState(origin, done)
 		},
-		"1 and 5 at once": func(s *scene, goOn func()) {
-			s.cut.Store(true)
-			s.down(origin)
+		"1 and 5 at once": func(s *Scene, goOn func()) {
+			s.Cut.Store(true)
+			s.Down(origin)
 			goOn()
-			s.works()
-			s.up(origin)
+			s.Works()
+			s.Up(origin)
 			time.Sleep(5 * time.Minute)
-			assert.Equal(s.t, "CREATED", s.row(origin).State)
-			s.cut.Store(false)
-			s.until(origin, done)
+			assert.Equal(s.T, "CREATED", s.Row(origin).State)
+			s.Cut.Store(false)
+			s.UntilState(origin, done)
 		},
 	}
-	all := longKinds()
+	all := LongKinds()
 	for i, name := range slices.Sorted(maps.Keys(scenarios)) {
 		for j, kind := range slices.Sorted(maps.Keys(all)) {
-			happens, k := scenarios[name], longKinds()[kind] // a set-up may write to its arguments
+			happens, k := scenarios[name], LongKinds()[kind] // a set-up may write to its arguments
 			// The hook of a test's guest would start the daemon, which the simulation cannot.
-			if suite.Sampled(t) && (i+j)%len(scenarios) != 0 || k.kind == api.KindBackupTest && name == "2 daemon killed" {
+			if suite.Sampled(t) && (i+j)%len(scenarios) != 0 || k.Kind == api.KindBackupTest && name == "2 daemon killed" {
 				continue
 			}
 			t.Run(name+" "+kind, func(t *testing.T) {
 				t.Parallel()
-				play(t, k, model.StateBackend, strings.HasPrefix(name, "4"), happens)
+				Play(t, k, model.StateBackend, strings.HasPrefix(name, "4"), happens)
 			})
 		}
 	}
@@ -101,33 +101,33 @@ func TestScenarios(t *testing.T) {
 
 // shortKinds are commands that run inside of the daemon and cannot go on for now, since libvirt
 // or LVM does not answer.
-func shortKinds() map[string]longKind {
-	deaf := func(first func(*rig)) func(*rig) (func(), func() bool) {
-		return func(r *rig) (func(), func() bool) {
+func shortKinds() map[string]LongKind {
+	deaf := func(first func(*Rig)) func(*Rig) (func(), func() bool) {
+		return func(r *Rig) (func(), func() bool) {
 			first(r)
-			r.unresponsive.Store(true)
-			return func() { r.unresponsive.Store(false) }, func() bool { return true }
+			r.Unresponsive.Store(true)
+			return func() { r.Unresponsive.Store(false) }, func() bool { return true }
 		}
 	}
-	return map[string]longKind{
-		"attach": {api.KindGuestAttach, attachArgs, deaf(withData), func(r *rig) {
-			assert.Equal(r.t, "ex", r.state(r.a, "vg_two/data"))
-			assert.Equal(r.t, map[string]string{"vda": "/dev/vg_san/vm1", "vdb": "/dev/vg_two/data"}, r.disks())
-		}, false},
-		"detach": {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, deaf(func(r *rig) { r.threeDisks(); r.startVM1() }), func(r *rig) {
-			assert.Equal(r.t, "off", r.state(r.a, "vg_san/data"))
-			assert.NotContains(r.t, r.disks(), "vdb")
-		}, false},
-		"linked clone": {api.KindGuestClone, linkedArgs, deaf(func(r *rig) { r.cloneSource(); r.completes(api.KindVolumeTemplate, templateArgs) }), func(r *rig) {
-			r.cloned(true, "vg_san/new-vda")
-		}, false},
-		"template": {api.KindVolumeTemplate, templateArgs, taggingHangs, func(r *rig) {
-			assert.Contains(r.t, r.tags("vg_san/vm1"), model.TagShared)
-			assert.Equal(r.t, "off", r.state(r.a, "vg_san/vm1"))
-		}, false},
-		"resize": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize}, deaf((*rig).startVM1), func(r *rig) {
-			assert.EqualValues(r.t, 2*rigSize, r.size("vg_san/vm1"))
-		}, false},
+	return map[string]LongKind{
+		"attach": {Kind: api.KindGuestAttach, Args: AttachArgs, Before: deaf(WithData), After: func(r *Rig) {
+			assert.Equal(r.T, "ex", r.State(r.A, "vg_two/data"))
+			assert.Equal(r.T, map[string]string{"vda": "/dev/vg_san/vm1", "vdb": "/dev/vg_two/data"}, r.Disks())
+		}, All: false},
+		"detach": {Kind: api.KindGuestDetach, Args: api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, Before: deaf(func(r *Rig) { r.ThreeDisks(); r.StartVM1() }), After: func(r *Rig) {
+			assert.Equal(r.T, "off", r.State(r.A, "vg_san/data"))
+			assert.NotContains(r.T, r.Disks(), "vdb")
+		}, All: false},
+		"linked clone": {Kind: api.KindGuestClone, Args: LinkedArgs, Before: deaf(func(r *Rig) { r.CloneSource(); r.Completes(api.KindVolumeTemplate, TemplateArgs) }), After: func(r *Rig) {
+			r.Cloned(true, "vg_san/new-vda")
+		}, All: false},
+		"template": {Kind: api.KindVolumeTemplate, Args: TemplateArgs, Before: taggingHangs, After: func(r *Rig) {
+			assert.Contains(r.T, r.Tags("vg_san/vm1"), model.TagShared)
+			assert.Equal(r.T, "off", r.State(r.A, "vg_san/vm1"))
+		}, All: false},
+		"resize": {Kind: api.KindVolumeResize, Args: api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize}, Before: deaf((*Rig).StartVM1), After: func(r *Rig) {
+			assert.EqualValues(r.T, 2*RigSize, r.Size("vg_san/vm1"))
+		}, All: false},
 	}
 }
 
@@ -138,76 +138,76 @@ func TestScenariosInside(t *testing.T) {
 	const origin, executor = "kvm-c", "kvm-a"
 	done := model.StateCompleted
 	// known: kvm-c has the outcome, which it had to find out if it asked in the meantime.
-	known := func(s *scene) {
-		s.until(origin, done, model.StateReconciled)
-		assert.Empty(s.t, s.row(origin).Error)
+	known := func(s *Scene) {
+		s.UntilState(origin, done, model.StateReconciled)
+		assert.Empty(s.T, s.Row(origin).Error)
 	}
-	for name, happens := range map[string]func(s *scene, goOn func()){
-		"1 connection lost": func(s *scene, goOn func()) {
-			s.cut.Store(true)
+	for name, happens := range map[string]func(s *Scene, goOn func()){
+		"1 connection lost": func(s *Scene, goOn func()) {
+			s.Cut.Store(true)
 			goOn()
-			s.works()
+			s.Works()
 			time.Sleep(20 * time.Minute)
-			assert.Equal(s.t, "CREATED", s.row(origin).State, "nobody guesses")
-			s.cut.Store(false)
+			assert.Equal(s.T, "CREATED", s.Row(origin).State, "nobody guesses")
+			s.Cut.Store(false)
 			known(s)
 		},
-		"2 daemon killed": func(s *scene, goOn func()) {
-			s.down(executor)
+		"2 daemon killed": func(s *Scene, goOn func()) {
+			s.Down(executor)
 			goOn()
 			time.Sleep(5 * time.Minute)
-			assert.Equal(s.t, "CREATED", s.row(origin).State)
-			s.up(executor)
-			s.until(executor, done)
-			assert.Contains(s.t, s.path(executor), "INTERRUPTED")
+			assert.Equal(s.T, "CREATED", s.Row(origin).State)
+			s.Up(executor)
+			s.UntilState(executor, done)
+			assert.Contains(s.T, s.Path(executor), "INTERRUPTED")
 			known(s)
 		},
-		"3 daemon restarted": func(s *scene, goOn func()) {
-			s.down(executor)
-			s.up(executor)
+		"3 daemon restarted": func(s *Scene, goOn func()) {
+			s.Down(executor)
+			s.Up(executor)
 			time.Sleep(20 * time.Minute)
-			assert.Equal(s.t, "INTERRUPTED", s.row(executor).State)
-			assert.Equal(s.t, "RECONCILE_RETRY", s.row(origin).State, "%+v", s.row(origin))
+			assert.Equal(s.T, "INTERRUPTED", s.Row(executor).State)
+			assert.Equal(s.T, "RECONCILE_RETRY", s.Row(origin).State, "%+v", s.Row(origin))
 			goOn()
-			s.until(executor, done)
+			s.UntilState(executor, done)
 			known(s)
 		},
-		"4 done but timed out": func(s *scene, goOn func()) {
-			s.cut.Store(true)
+		"4 done but timed out": func(s *Scene, goOn func()) {
+			s.Cut.Store(true)
 			goOn()
-			s.works()
+			s.Works()
 			time.Sleep(10 * time.Minute)
-			assert.Contains(s.t, s.path(origin), "TIMED_OUT")
-			s.cut.Store(false)
+			assert.Contains(s.T, s.Path(origin), "TIMED_OUT")
+			s.Cut.Store(false)
 			known(s)
 		},
-		"4 timed out before it is done": func(s *scene, goOn func()) {
+		"4 timed out before it is done": func(s *Scene, goOn func()) {
 			time.Sleep(20 * time.Minute)
-			assert.Contains(s.t, s.path(executor), "TIMED_OUT")
+			assert.Contains(s.T, s.Path(executor), "TIMED_OUT")
 			goOn()
-			s.until(executor, done)
+			s.UntilState(executor, done)
 			known(s)
 		},
-		"5 origin restarted": func(s *scene, goOn func()) {
-			s.down(origin)
+		"5 origin restarted": func(s *Scene, goOn func()) {
+			s.Down(origin)
 			goOn()
-			s.works()
+			s.Works()
 			time.Sleep(5 * time.Minute)
-			s.up(origin)
+			s.Up(origin)
 			known(s)
 		},
 	} {
 		for kind, k := range shortKinds() {
 			t.Run(name+" "+kind, func(t *testing.T) {
 				t.Parallel()
-				play(t, k, model.StateProcessing, strings.HasPrefix(name, "4"), happens)
+				Play(t, k, model.StateProcessing, strings.HasPrefix(name, "4"), happens)
 			})
 		}
 	}
 }
 
 // taggingHangs lets every attempt to add a tag time out.
-func taggingHangs(r *rig) (open func(), there func() bool) {
-	fault(r.t, r.c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "--addtag"})
-	return func() { require.NoError(r.t, r.c.SAN.ClearFaults()) }, func() bool { return true }
+func taggingHangs(r *Rig) (open func(), there func() bool) {
+	AddFault(r.T, r.Cluster, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvchange", Match: "--addtag"})
+	return func() { require.NoError(r.T, r.Cluster.SAN.ClearFaults()) }, func() bool { return true }
 }

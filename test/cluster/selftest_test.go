@@ -22,11 +22,11 @@ import (
 )
 
 // withSelftest runs a test on three hosts, and checks that the self-tests in it have left nothing.
-func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminSim)) {
+func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*AdminSim)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := newAdminSim(t, []string{"kvm-a", "kvm-b", "kvm-c"}, adapt)
-		s.a.configureLockDriver("lockd", true)
+		s := NewAdminSim(t, []string{"kvm-a", "kvm-b", "kvm-c"}, adapt)
+		s.A.ConfigureLockDriver("lockd", true)
 		test(s)
 		state := s.Observe()
 		for name := range state.Volumes {
@@ -36,7 +36,7 @@ func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminS
 			assert.Empty(t, h.Defined, name)
 			assert.Empty(t, h.Running, name)
 		}
-		d := s.deps(s.a.Daemon(), s.kill)
+		d := s.Deps(s.A.Daemon(), s.Kill)
 		_, err := os.Stat(d.Dirs.Selftest)
 		require.ErrorIs(t, err, os.ErrNotExist)
 		dirs, err := d.RecentBackupDirs().List()
@@ -47,17 +47,17 @@ func withSelftest(t *testing.T, adapt func(*Host, *deps.Deps), test func(*adminS
 
 func unchanged(*Host, *deps.Deps) {}
 
-func (s *adminSim) lastSelftest() api.SelftestResult {
-	r, err := selftest.Last(s.deps(s.a.Daemon(), s.kill))
-	require.NoError(s.t, err)
+func lastSelftest(s *AdminSim) api.SelftestResult {
+	r, err := selftest.Last(s.Deps(s.A.Daemon(), s.Kill))
+	require.NoError(s.T, err)
 	return r
 }
 
 func TestSelftestMigratesBetweenAllHosts(t *testing.T) {
 	suite.Ordinary(t)
-	withSelftest(t, unchanged, func(s *adminSim) {
+	withSelftest(t, unchanged, func(s *AdminSim) {
 		assert.Empty(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error)
-		r := s.lastSelftest()
+		r := lastSelftest(s)
 		assert.True(t, r.Passed)
 		var migrations []string
 		for _, step := range r.Steps {
@@ -77,27 +77,27 @@ func TestSelftestNamesTheCauseOfAFailure(t *testing.T) {
 			return ports.Result{Blocked: []ports.Blocked{{Problem: "a closed port", Fix: "open it"}}}
 		}
 	}
-	withSelftest(t, blocked, func(s *adminSim) {
+	withSelftest(t, blocked, func(s *AdminSim) {
 		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "a closed port; open it")
-		assert.False(t, s.lastSelftest().Passed)
+		assert.False(t, lastSelftest(s).Passed)
 	})
-	withSelftest(t, unchanged, func(s *adminSim) {
-		s.c.WithoutGate()
+	withSelftest(t, unchanged, func(s *AdminSim) {
+		s.Cluster.WithoutGate()
 		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "although the gate was closed")
 	})
-	withSelftest(t, unchanged, func(s *adminSim) {
-		s.writer.lose = 9
+	withSelftest(t, unchanged, func(s *AdminSim) {
+		s.Writer.Lose = 9
 		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "write 9 of the guest is lost")
 	})
 }
 
 func TestSelftestEndsAtOnceIfItCannotCreateItsGuest(t *testing.T) {
 	suite.Ordinary(t)
-	withSelftest(t, unchanged, func(s *adminSim) {
-		s.c.Hosts["kvm-b"].StopDaemon()
-		defer s.c.Hosts["kvm-b"].StartDaemon()
+	withSelftest(t, unchanged, func(s *AdminSim) {
+		s.Cluster.Hosts["kvm-b"].StopDaemon()
+		defer s.Cluster.Hosts["kvm-b"].StartDaemon()
 		assert.Contains(t, s.Submit("kvm-a", api.KindClusterSelftest, api.SelftestArgs{}).Error, "cannot ask kvm-b")
-		steps := s.lastSelftest().Steps
+		steps := lastSelftest(s).Steps
 		require.Len(t, steps, 2)
 		assert.Equal(t, api.CheckPass, steps[1].State, steps[1].Detail)
 	})
@@ -113,8 +113,8 @@ func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 			return ports.Result{}
 		}
 	}
-	withSelftest(t, signal, func(s *adminSim) {
-		m := s.a.Node().Commands()
+	withSelftest(t, signal, func(s *AdminSim) {
+		m := s.A.Node().Commands()
 		request := api.CommandRequest{Kind: api.KindClusterSelftest, Args: []byte("{}")}
 		_, err := m.Request(ctx, request, "operator uid 0")
 		require.NoError(t, err)
@@ -126,7 +126,7 @@ func TestSelftestCleansUpAfterItsHostHasFailed(t *testing.T) {
 		s.Fail("kvm-a")
 		s.Recover("kvm-a")
 		time.Sleep(5 * time.Minute)
-		r := s.lastSelftest()
+		r := lastSelftest(s)
 		assert.NotZero(t, r.Finished)
 		assert.Contains(t, r.Steps[len(r.Steps)-2].Detail, "interrupted")
 		assert.Equal(t, api.CheckPass, r.Steps[len(r.Steps)-1].State)
@@ -152,11 +152,11 @@ func TestSelftestGivesUpOnAHungCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hung atomic.Bool
 		hung.Store(true)
-		s := newAdminSim(t, []string{"kvm-a", "kvm-b"}, func(_ *Host, d *deps.Deps) { d.Jobs = hungJobs{d.Jobs, &hung} })
-		_, err := s.a.Node().Commands().Request(ctx, api.CommandRequest{Kind: api.KindClusterSelftest, Args: []byte("{}")}, "operator uid 0")
+		s := NewAdminSim(t, []string{"kvm-a", "kvm-b"}, func(_ *Host, d *deps.Deps) { d.Jobs = hungJobs{d.Jobs, &hung} })
+		_, err := s.A.Node().Commands().Request(ctx, api.CommandRequest{Kind: api.KindClusterSelftest, Args: []byte("{}")}, "operator uid 0")
 		require.NoError(t, err)
 		time.Sleep(31 * time.Minute)
-		r := s.lastSelftest()
+		r := lastSelftest(s)
 		hung.Store(false)
 		time.Sleep(time.Minute)
 

@@ -31,9 +31,9 @@ const (
 const hookProgram = "\x7fELF virtlvm/hooks/qemu"
 
 // setUp makes files of a host that is set up right.
-func (h *Host) setUp() *setup {
-	t := h.c.T
-	s := &setup{Host: h, space: 1 << 40}
+func setUp(h *Host) *Setup {
+	t := h.Cluster.T
+	s := &Setup{Host: h, Space: 1 << 40}
 	for path, text := range map[string]string{
 		"etc/sanlock/sanlock.conf":              "our_host_name = " + h.Name + "\nuse_watchdog = 1\n",
 		"etc/libvirt/hooks/qemu":                hookProgram,
@@ -44,29 +44,29 @@ func (h *Host) setUp() *setup {
 		"proc/900001/stat":                      "900001 (wdmd) S 1 1 1 0 -1 0 1 2 3 4 5 6 7 8 20 0 1 0 6000 1 2\n",
 		"sys/class/watchdog/watchdog0/identity": "Software Watchdog\n",
 	} {
-		s.write(path, text)
+		s.Write(path, text)
 	}
-	h.configureLockDriver("lockd", true)
-	old := h.c.Now().Add(-48 * time.Hour)
+	h.ConfigureLockDriver("lockd", true)
+	old := h.Cluster.Now().Add(-48 * time.Hour)
 	for _, path := range []string{"etc/libvirt/hooks/qemu", "usr/lib/virtlvm/qemu"} {
-		require.NoError(t, os.Chmod(filepath.Join(h.dir, path), 0o755))
-		require.NoError(t, os.Chtimes(filepath.Join(h.dir, path), old, old))
+		require.NoError(t, os.Chmod(filepath.Join(h.Dir, path), 0o755))
+		require.NoError(t, os.Chtimes(filepath.Join(h.Dir, path), old, old))
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(h.dir, "proc/900001/fd"), 0o755))
-	require.NoError(t, os.Symlink("/dev/watchdog0", filepath.Join(h.dir, "proc/900001/fd/6")))
+	require.NoError(t, os.MkdirAll(filepath.Join(h.Dir, "proc/900001/fd"), 0o755))
+	require.NoError(t, os.Symlink("/dev/watchdog0", filepath.Join(h.Dir, "proc/900001/fd/6")))
 	runner := h.LVM.Runner()
 	s.Sources = check.Sources{
-		LVM: lvm.New(runner, h.LVM.SysDir()), Leases: h.leases(runner), Engine: h.Engine(),
-		Guests:   running.New(h.Virt.RunDir(), filepath.Join(h.dir, "proc")),
-		Resolver: &domain.Resolver{Root: h.dir, PoolDirs: []string{"/etc/libvirt/storage"}},
+		LVM: lvm.New(runner, h.LVM.SysDir()), Leases: h.Leases(runner), Engine: h.Engine(),
+		Guests:   running.New(h.Virt.RunDir(), filepath.Join(h.Dir, "proc")),
+		Resolver: &domain.Resolver{Root: h.Dir, PoolDirs: []string{"/etc/libvirt/storage"}},
 		Peers:    noPeers{}, Runner: systemd{},
-		Journal: func() (check.Journal, error) { return journal.Inspect(filepath.Join(h.dir, "state/virtlvm.db")) },
-		Root:    os.DirFS(h.dir), Proc: os.DirFS(filepath.Join(h.dir, "proc")), Sys: os.DirFS(h.LVM.SysDir()),
-		Have: func(string) bool { return true }, Stat: s.socket,
+		Journal: func() (check.Journal, error) { return journal.Inspect(filepath.Join(h.Dir, "state/virtlvm.db")) },
+		Root:    os.DirFS(h.Dir), Proc: os.DirFS(filepath.Join(h.Dir, "proc")), Sys: os.DirFS(h.LVM.SysDir()),
+		Have: func(string) bool { return true }, Stat: s.Socket,
 		Version: func(context.Context, string) error { return nil },
-		Space:   func(path string) check.Space { return check.Space{Path: path, Free: s.space, Files: 1 << 20} },
+		Space:   func(path string) check.Space { return check.Space{Path: path, Free: s.Space, Files: 1 << 20} },
 		Label:   func(string) (string, error) { return "", nil },
-		Host:    h.Name, BootID: h.bootID(), Now: h.c.Now, Uptime: func() time.Duration { return 24 * time.Hour },
+		Host:    h.Name, BootID: h.BootID(), Now: h.Cluster.Now, Uptime: func() time.Duration { return 24 * time.Hour },
 		Scope: func() []string { return nil }, Keep: func() time.Duration { return time.Hour }, Config: func() error { return nil },
 		RunDir: "/run/virtlvm", StateDir: "/var/lib/virtlvm", BreakGlass: func() string { return "" },
 		Spool: func() api.SpoolSummary { return api.SpoolSummary{} },
@@ -75,19 +75,19 @@ func (h *Host) setUp() *setup {
 	return s
 }
 
-func set(name, value string) func(*setup) {
-	return func(s *setup) {
-		s.write("bin/true", "")
-		s.must(os.Chmod(s.path("bin/true"), 0o755))
-		s.must(s.LVM.Set(name, value))
+func set(name, value string) func(*Setup) {
+	return func(s *Setup) {
+		s.Write("bin/true", "")
+		s.Must(os.Chmod(s.Path("bin/true"), 0o755))
+		s.Must(s.LVM.Set(name, value))
 	}
 }
 
-func write(path, text string) func(*setup) { return func(s *setup) { s.write(path, text) } }
-func remove(path string) func(*setup)      { return func(s *setup) { s.must(os.Remove(s.path(path))) } }
+func write(path, text string) func(*Setup) { return func(s *Setup) { s.Write(path, text) } }
+func remove(path string) func(*Setup)      { return func(s *Setup) { s.Must(os.Remove(s.Path(path))) } }
 
 // disk defines the guest vm9 with one disk.
-func disk(driver, path string) func(*setup) {
+func disk(driver, path string) func(*Setup) {
 	return write("etc/libvirt/qemu/vm9.xml", "<domain><name>vm9</name><uuid>"+UUID(9)+"</uuid><devices><disk type='block'><driver name='qemu' "+driver+
 		"/><source dev='"+path+"'/><target dev='vda'/></disk></devices></domain>")
 }
@@ -119,7 +119,7 @@ func (systemd) Run(_ context.Context, cmd run.Cmd) (run.Result, error) {
 // broken is a thing that is wrong with a host, and the line that says so.
 type broken struct {
 	name      string
-	spoil     func(*setup)
+	spoil     func(*Setup)
 	id, state string
 	detail    string
 }
@@ -136,20 +136,20 @@ func settings() []broken {
 		{"kill command", set("lvmlockctl_kill_command", `"/bin/true"`), "lvm.kill_command", f, "split brain"},
 		{"guests' VGs scanned", set("scan_lvs", "1"), "lvm.devices", w, ""},
 		{"host name changed", write("etc/sanlock/sanlock.conf", "our_host_name = kvm-x\n"), "sanlock.host_name", f, "sanlock is running as kvm-a"},
-		{"hook cannot be run", func(s *setup) { s.must(os.Chmod(s.path(hookFile), 0o644)) }, "libvirt.hook", f, "is not executable"},
+		{"hook cannot be run", func(s *Setup) { s.Must(os.Chmod(s.Path(hookFile), 0o644)) }, "libvirt.hook", f, "is not executable"},
 		{"hook gone", remove(hookFile), "libvirt.hook", f, "unprotected"},
 		{"hook of yesterday", write("usr/lib/virtlvm/qemu", hookProgram+"2"), "libvirt.hook_current", f, ""},
-		{"hook newer", func(s *setup) { s.must(os.Chtimes(s.path(hookFile), s.c.Now(), s.c.Now())) }, "libvirt.hook_seen", w, "was started before the hook was installed"},
-		{"a pool", func(s *setup) {
-			s.write("etc/libvirt/storage/p.xml", pool)
-			s.write("etc/libvirt/storage/autostart/p.xml", pool)
+		{"hook newer", func(s *Setup) { s.Must(os.Chtimes(s.Path(hookFile), s.Cluster.Now(), s.Cluster.Now())) }, "libvirt.hook_seen", w, "was started before the hook was installed"},
+		{"a pool", func(s *Setup) {
+			s.Write("etc/libvirt/storage/p.xml", pool)
+			s.Write("etc/libvirt/storage/autostart/p.xml", pool)
 		}, "libvirt.pools", w, "pool p"},
 		{"cache mode", disk("cache='unsafe'", "/dev/vg_san/vm2"), "guests.cache", f, "guest vm9"},
 		{"two paths", disk("cache='none'", "/dev/mapper/vg_san-vm1"), "guests.twice", w, "vm9 vda as /dev/mapper/vg_san-vm1"},
 		{"cannot migrate", disk("cache='none'", "/dev/vg_san/r1"), "guests.migratable", w, "vg_san/r1 (vda) is of type raid1"},
 		{"plain volume group", disk("cache='none'", "/dev/vg_plain/x"), "lvm.unshared", w, "vg_plain"},
-		{"disk full", func(s *setup) { s.space = 1 << 20 }, "virtlvm.space", f, "1.00 MiB free"},
-		{"autoactivation", func(s *setup) { s.run("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "enabled for vg_san"},
+		{"disk full", func(s *Setup) { s.Space = 1 << 20 }, "virtlvm.space", f, "1.00 MiB free"},
+		{"autoactivation", func(s *Setup) { s.RunLine("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "enabled for vg_san"},
 	}
 }
 
@@ -157,13 +157,13 @@ func settings() []broken {
 func accidents() []broken {
 	const w, f = api.CheckWarn, api.CheckFail
 	return []broken{
-		{"taken by hand", func(s *setup) { s.run("lvchange -aey vg_san/vm2") }, "volumes.strangers", w, "vg_san/vm2 is active (ex)"},
-		{"device taken away", func(s *setup) { s.run("dmsetup remove vg_san-vm2") }, "volumes.lock_without_dm", w, "vg_san/vm2"},
-		{"lvmlockd killed", func(s *setup) { s.must(s.LVM.StopLvmlockd()) }, "lvm.lvmlockd", f, "its locks are orphaned"},
-		{"its orphan", func(*setup) {}, "sanlock.orphans", f, "vg_san/vm1 (ex)"},
-		{"lockspace not started", func(*setup) {}, "lvm.lockspaces", f, "lockspace of vg_san"},
-		{"storage stalled", func(s *setup) { s.must(s.LVM.Stall()) }, "sanlock.renewal", f, "the last renewal in vg_san failed"},
-		{"sanlock killed", func(s *setup) { s.must(s.LVM.KillSanlock()) }, "sanlock.daemon", f, "not running"},
+		{"taken by hand", func(s *Setup) { s.RunLine("lvchange -aey vg_san/vm2") }, "volumes.strangers", w, "vg_san/vm2 is active (ex)"},
+		{"device taken away", func(s *Setup) { s.RunLine("dmsetup remove vg_san-vm2") }, "volumes.lock_without_dm", w, "vg_san/vm2"},
+		{"lvmlockd killed", func(s *Setup) { s.Must(s.LVM.StopLvmlockd()) }, "lvm.lvmlockd", f, "its locks are orphaned"},
+		{"its orphan", func(*Setup) {}, "sanlock.orphans", f, "vg_san/vm1 (ex)"},
+		{"lockspace not started", func(*Setup) {}, "lvm.lockspaces", f, "lockspace of vg_san"},
+		{"storage stalled", func(s *Setup) { s.Must(s.LVM.Stall()) }, "sanlock.renewal", f, "the last renewal in vg_san failed"},
+		{"sanlock killed", func(s *Setup) { s.Must(s.LVM.KillSanlock()) }, "sanlock.daemon", f, "not running"},
 	}
 }
 
@@ -182,22 +182,22 @@ func TestCheckFindsWhatIsBroken(t *testing.T) {
 	_, err = a.Virt.Define(t.Context(), XML("vm1", UUID(1), Disk{Path: "vm1"}))
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Start(t.Context(), "vm1"))
-	judge := func(b broken, s *setup) {
+	judge := func(b broken, s *Setup) {
 		t.Run(b.name, func(t *testing.T) {
 			b.spoil(s)
-			line := s.line(b.id)
+			line := s.Line(b.id)
 			assert.Equal(t, b.state, line.State, line.Detail)
 			assert.Contains(t, line.Detail, b.detail)
 			assert.NotEmpty(t, line.Fix)
 		})
 	}
 	for _, b := range settings() {
-		judge(b, a.setUp())
-		a.putRight()
+		judge(b, setUp(a))
+		putRight(a)
 	}
-	s := a.setUp()
+	s := setUp(a)
 	t.Run("nothing", func(t *testing.T) {
-		for _, r := range s.report() {
+		for _, r := range s.Results() {
 			assert.NotContains(t, []string{api.CheckWarn, api.CheckFail}, r.State, "%s: %s", r.ID, r.Detail)
 		}
 	})
@@ -211,27 +211,27 @@ func TestCheckRepairs(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	s := a.setUp()
+	s := setUp(a)
 	checker := check.New(s.Sources, nil)
-	require.Equal(t, []api.Repair{{ID: "lvm.autoactivation:vg_san", Argv: []string{"vgchange", "--setautoactivation", "n", "vg_san"}}}, s.line("lvm.autoactivation").Repairs)
+	require.Equal(t, []api.Repair{{ID: "lvm.autoactivation:vg_san", Argv: []string{"vgchange", "--setautoactivation", "n", "vg_san"}}}, s.Line("lvm.autoactivation").Repairs)
 	done, err := checker.Fix(t.Context(), "lvm.autoactivation:vg_san", "operator uid 0")
 	require.NoError(t, err)
 	assert.Equal(t, "COMPLETED", done.State)
-	assert.Equal(t, api.CheckPass, s.line("lvm.autoactivation").State)
+	assert.Equal(t, api.CheckPass, s.Line("lvm.autoactivation").State)
 	_, err = checker.Fix(t.Context(), "lvm.autoactivation:vg_san", "operator uid 0")
 	assert.Equal(t, api.KindNotFound, api.KindOf(err))
 
-	s.run("vgchange --lockstop vg_san")
+	s.RunLine("vgchange --lockstop vg_san")
 	_, err = checker.Fix(t.Context(), "lvm.lockspaces:vg_san", "operator uid 0")
 	require.NoError(t, err)
-	assert.Equal(t, api.CheckPass, s.line("lvm.lockspaces").State)
+	assert.Equal(t, api.CheckPass, s.Line("lvm.lockspaces").State)
 }
 
 // putRight undoes what settings has spoilt.
-func (h *Host) putRight() {
-	t := h.c.T
+func putRight(h *Host) {
+	t := h.Cluster.T
 	for _, path := range []string{"etc/libvirt/storage", "etc/libvirt/qemu/vm9.xml", "proc/900001", "usr"} {
-		require.NoError(t, os.RemoveAll(filepath.Join(h.dir, path)))
+		require.NoError(t, os.RemoveAll(filepath.Join(h.Dir, path)))
 	}
 	for _, name := range []string{"use_watchdog", "use_lvmlockd", "host_id", "lvmlockctl_kill_command", "scan_lvs"} {
 		require.NoError(t, h.LVM.Set(name, ""))

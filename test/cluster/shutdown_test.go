@@ -20,7 +20,7 @@ import (
 	"virtlvm/test/san"
 )
 
-// goingDown is two hosts, vm1 running on kvm-a, where time passes by itself.
+// GoingDown is two hosts, vm1 running on kvm-a, where time passes by itself.
 func goingDown(t *testing.T, test func(t *testing.T, c *Cluster, a, b *Host)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -56,14 +56,14 @@ func TestHostGoesDown(t *testing.T) {
 func TestHostGoesDownWithAnothersVolume(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, _ := two(t)
-	lvs(t, c, "vm2")
+	AddVolumes(t, c, "vm2")
 	_, err := a.Run("lvchange", "-aey", "vg_san/vm2")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.KillQEMU(ctx, "vm1"))
 	a.Engine().Shutdown(ctx)
 	assert.Equal(t, "un", a.Mode("vm1"))
 	assert.Equal(t, "ex", a.Mode("vm2"))
-	assert.Contains(t, a.log.String(), "vg_san-vm2 is active")
+	assert.Contains(t, a.Log.String(), "vg_san-vm2 is active")
 }
 
 // Where nothing makes systemd end the guests before libvirt, the daemon may be told first.
@@ -97,7 +97,7 @@ func TestHostGoesDownUnderAGuest(t *testing.T) {
 func TestHostGoesDownWithAnOperatorsVolume(t *testing.T) {
 	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *Cluster, a, _ *Host) {
-		lvs(t, c, "image", "mounted")
+		AddVolumes(t, c, "image", "mounted")
 		for _, lv := range []string{"image", "mounted"} {
 			_, err := a.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/" + lv}, "root")
 			require.NoError(t, err)
@@ -139,11 +139,11 @@ func goingDownWithTwo(t *testing.T, test func(t *testing.T, c *Cluster, a *Host)
 		c := NewWith(t, Options{Hosts: []string{"kvm-a"}, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}}, Timeout: 40 * time.Second, Patience: time.Minute})
 		c.SAN.Grace = 10 * time.Second
 		a := c.Hosts["kvm-a"]
-		lvs(t, c, vm1)
+		AddVolumes(t, c, vm1)
 		_, err := c.SAN.AddLV("vg_two", san.LVSpec{Name: "vm2"})
 		require.NoError(t, err)
-		define(t, a, vm1, 1, Disk{Path: vm1})
-		define(t, a, "vm2", 2, Disk{Path: "/dev/vg_two/vm2"})
+		Define(t, a, vm1, 1, Disk{Path: vm1})
+		Define(t, a, "vm2", 2, Disk{Path: "/dev/vg_two/vm2"})
 		a.StartDaemon()
 		require.NoError(t, a.Virt.Start(ctx, vm1))
 		require.NoError(t, a.Virt.Start(ctx, "vm2"))
@@ -169,14 +169,14 @@ func TestHostGoesDownWithStorageThatHangs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			goingDownWithTwo(t, func(t *testing.T, c *Cluster, a *Host) {
-				hang := fault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: tt.volume, Stuck: true})
+				hang := AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: tt.volume, Stuck: true})
 				require.NoError(t, a.Virt.KillQEMU(ctx, vm1))
 				require.NoError(t, a.Virt.KillQEMU(ctx, "vm2"))
 				assert.LessOrEqual(t, shutdown(a), downPatience)
 				for _, vg := range []string{"vg_san", "vg_two"} {
 					stays := vg != tt.stopped
 					assert.Equal(t, stays, strings.Contains(lockspaces(t, a), "LS sanlock lvm_"+vg), vg)
-					assert.Equal(t, stays, strings.Contains(a.log.String(), "vg="+vg+" err="), "%s in the log", vg)
+					assert.Equal(t, stays, strings.Contains(a.Log.String(), "vg="+vg+" err="), "%s in the log", vg)
 				}
 				require.NoError(t, c.SAN.ClearFaults(hang))
 				time.Sleep(time.Minute)
@@ -190,11 +190,11 @@ func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 	suite.Ordinary(t)
 	goingDownWithTwo(t, func(t *testing.T, _ *Cluster, a *Host) {
 		argv := []string{"lvchange", "-an", "vg_san/vm1"}
-		_, err := a.Store().Begin(ctx, journal.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.bootID()}, journal.HoldChange{})
+		_, err := a.Store().Begin(ctx, journal.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.BootID()}, journal.HoldChange{})
 		require.NoError(t, err)
 		a.StopDaemon()
 		var ended atomic.Bool
-		a.orphan.Set(func() []string {
+		a.Orphan.Set(func() []string {
 			if ended.Load() {
 				return nil
 			}
@@ -203,9 +203,9 @@ func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 		require.NoError(t, a.Virt.KillQEMU(ctx, vm1))
 		require.NoError(t, a.Virt.KillQEMU(ctx, "vm2"))
 		d := a.Launch()
-		<-d.serving
-		d.stop()
-		<-d.done
+		<-d.Serving
+		d.Stop()
+		<-d.Done
 		assert.LessOrEqual(t, shutdown(a), downPatience)
 		assert.Equal(t, "ex", a.Mode(vm1), "its end is not known")
 		assert.NotContains(t, lockspaces(t, a), "LS sanlock lvm_vg_two")
@@ -235,7 +235,7 @@ func TestHostGoesDownWithAHoldOutOfScope(t *testing.T) {
 		require.NoError(t, a.LVM.Open("vg_san", vm1, 4711))
 		require.NoError(t, a.Virt.Destroy(ctx, vm1))
 		a.StopDaemon()
-		a.scope.Set(func(string) bool { return false })
+		a.Scope.Set(func(string) bool { return false })
 		a.StartDaemon()
 		assert.Less(t, shutdown(a), 5*time.Second)
 		assert.Equal(t, "ex", a.Mode(vm1))
@@ -248,10 +248,10 @@ func TestHostGoesDownWithALookThatFails(t *testing.T) {
 	c := NewWith(t, Options{Hosts: []string{"kvm-a"}, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}}})
 	a := c.Hosts["kvm-a"]
 	a.StartDaemon()
-	require.Eventually(t, func() bool { return len(a.Engine().KnownVGs()) == 2 }, patience, time.Millisecond)
-	id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvmlockctl", Times: 1, Stderr: "no"})
+	require.Eventually(t, func() bool { return len(a.Engine().KnownVGs()) == 2 }, Patience, time.Millisecond)
+	id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvmlockctl", Times: 1, Stderr: "no"})
 	a.Engine().Shutdown(ctx)
-	hit(t, c, id)
+	AwaitFault(t, c, id)
 	assert.NotContains(t, lockspaces(t, a), "LS sanlock lvm_vg")
 }
 
@@ -259,7 +259,7 @@ func TestHostGoesDownWithALookThatFails(t *testing.T) {
 func TestHostGoesDownUnderACommand(t *testing.T) {
 	suite.Ordinary(t)
 	goingDown(t, func(t *testing.T, c *Cluster, a, _ *Host) {
-		lvs(t, c, "copy")
+		AddVolumes(t, c, "copy")
 		_, err := a.Engine().Acquire(ctx, activation.Work{Key: "1"}, "vg_san/copy", model.RoleWritable)
 		require.NoError(t, err)
 		require.NoError(t, a.LVM.Open("vg_san", "copy", 4711))

@@ -64,7 +64,7 @@ type event struct {
 // waiter is a goroutine that is blocked at a point.
 type waiter struct {
 	seq  int
-	task *task
+	task *Task
 	d    *Daemon // nil for a program or an administrator
 	what string
 	// point is set for a goroutine of a daemon. changes is set if it has just had a side effect.
@@ -143,8 +143,8 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 	s.Net.Set(s)
 	for i, name := range hosts {
 		h := s.Hosts[name]
-		h.report.Store(!o.isolate)
-		h.ungated.Store(slices.Contains(o.ungated, h.Name))
+		h.ReportLeftover.Store(!o.isolate)
+		h.Ungated.Store(slices.Contains(o.ungated, h.Name))
 		if o.skew {
 			h.Skew.Set(time.Duration(3*i-4) * time.Hour)
 		}
@@ -156,17 +156,17 @@ func newSim(t TB, hosts []string, o swarm, dice dice, tally *tally, docs *fakevi
 // Blocking a goroutine at a point.
 
 func (s *sim) at(ctx context.Context, d *Daemon, p Point) {
-	t := taskOf(ctx)
+	t := TaskOf(ctx)
 	if t == nil {
-		t = &task{name: d.Host.Name + " aside"}
+		t = &Task{Name: d.Host.Name + " aside"}
 	}
-	if t.free {
+	if t.Free {
 		return
 	}
 	if p.Kind == "look" && p.After {
 		if strings.HasPrefix(p.What, "sanlock direct dump") {
 			s.mu.Lock()
-			t.looked = s.events
+			t.Looked = s.events
 			s.mu.Unlock()
 		}
 		return
@@ -177,7 +177,7 @@ func (s *sim) at(ctx context.Context, d *Daemon, p Point) {
 // wait blocks until the schedule resumes the goroutine.
 func (s *sim) wait(w *waiter) {
 	s.mu.Lock()
-	if s.over || w.d != nil && w.d.gone() {
+	if s.over || w.d != nil && w.d.Gone() {
 		s.mu.Unlock()
 		return
 	}
@@ -198,16 +198,16 @@ func (s *sim) program(ctx context.Context, host string, command []string, _ time
 	if command[0] != "lvchange" {
 		return
 	}
-	t := taskOf(ctx)
+	t := TaskOf(ctx)
 	if t == nil {
-		t = &task{name: host + " program"}
+		t = &Task{Name: host + " program"}
 	}
 	s.wait(&waiter{task: t, what: strings.Join(command, " ") + " runs on " + host, changes: true})
 }
 
 // pause is the point at which several operations may be woken together.
 func (s *sim) pause(ctx context.Context, what string) {
-	if t := taskOf(ctx); t != nil {
+	if t := TaskOf(ctx); t != nil {
 		s.wait(&waiter{task: t, what: what})
 	}
 }
@@ -218,7 +218,7 @@ func (s *sim) onChange(host string, change fakevirt.Change) {
 	s.note(host, "status of "+change.Guest+": "+change.State+" "+change.Async)
 	s.mu.Unlock()
 	if d := s.Hosts[host].Daemon(); d != nil && s.o.hints {
-		d.engine.Kick()
+		d.Engine.Kick()
 	}
 }
 
@@ -240,7 +240,7 @@ func (s *sim) lock(host, name string) (func(), error) {
 		s.mu.Unlock()
 		return func() { s.unlock(l) }, nil
 	}
-	w := &waiter{task: &task{name: host + " libvirt"}, what: "lock of " + name, wake: make(chan struct{})}
+	w := &waiter{task: &Task{Name: host + " libvirt"}, what: "lock of " + name, wake: make(chan struct{})}
 	l.queue = append(l.queue, w)
 	s.mu.Unlock()
 	<-w.wake
@@ -286,8 +286,8 @@ func (s *sim) come() {
 	s.mu.Lock()
 	sort.SliceStable(s.parked, func(i, j int) bool {
 		a, b := s.parked[i], s.parked[j]
-		if a.task.name != b.task.name {
-			return a.task.name < b.task.name
+		if a.task.Name != b.task.Name {
+			return a.task.Name < b.task.Name
 		}
 		return a.seq < b.seq
 	})
@@ -304,7 +304,7 @@ func (s *sim) come() {
 			continue
 		}
 		w.seen = true
-		s.note(w.task.name, w.what)
+		s.note(w.task.Name, w.what)
 		s.dirty = s.dirty || w.changes || w.point.Kind == "change"
 		if !w.point.After && strings.HasPrefix(w.point.What, "lvchange -aey ") {
 			convert = append(convert, w)
@@ -320,12 +320,12 @@ func (s *sim) come() {
 // eager returns a goroutine or a request that has budget left.
 func (s *sim) eager() (w *waiter, l *letter) {
 	for _, w := range s.parked {
-		if w.task.budget > 0 {
+		if w.task.Budget > 0 {
 			return w, nil
 		}
 	}
 	for _, l := range s.mail {
-		if l.task.budget > 0 {
+		if l.task.Budget > 0 {
 			return nil, l
 		}
 	}
@@ -337,7 +337,7 @@ func (s *sim) goOn() {
 	for s.come(); s.bad == ""; s.come() {
 		switch w, l := s.eager(); {
 		case w != nil:
-			w.task.budget--
+			w.task.Budget--
 			s.release(w)
 		case l != nil:
 			s.take(l)
@@ -444,7 +444,7 @@ func (s *sim) end() {
 		close(w.wake)
 	}
 	for _, l := range s.mail {
-		l.answer(nil, unreachable(l.to))
+		l.answer(nil, Unreachable(l.to))
 	}
 	time.Sleep(time.Hour)
 }
@@ -493,12 +493,12 @@ func (s *sim) verify() {
 	if !dirty {
 		return
 	}
-	table, err := s.table()
+	table, err := s.Table()
 	bad := ""
 	if err != nil {
 		bad = err.Error()
 	} else {
-		bad = s.unsafe(table, s.allowed)
+		bad = s.UnsafeIn(table, s.allowed)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -522,17 +522,17 @@ func (s *sim) verify() {
 
 // allowed reports whether libvirt or an administrator has let two QEMUs of one guest run together, one of them on a host
 // without the gate. Between hosts that have it, nothing is allowed.
-func (s *sim) allowed(a, b qemu) bool {
-	if !a.host.ungated.Load() && !b.host.ungated.Load() {
+func (s *sim) allowed(a, b QEMU) bool {
+	if !a.Host.Ungated.Load() && !b.Host.Ungated.Load() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return a.guest.Name == b.guest.Name && (s.twice[a.PID] || s.twice[b.PID])
+	return a.Watched.Name == b.Watched.Name && (s.twice[a.PID] || s.twice[b.PID])
 }
 
 // mayConvert checks rule 6: a shared lock becomes exclusive only if the lease shows no other live holder.
-func (s *sim) mayConvert(t *task, h *Host, volumes []string) {
+func (s *sim) mayConvert(t *Task, h *Host, volumes []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range volumes {
@@ -540,7 +540,7 @@ func (s *sim) mayConvert(t *task, h *Host, volumes []string) {
 			continue
 		}
 		for _, other := range s.hosts {
-			if since, too := s.shared[other+" "+v]; too && other != h.Name && since < t.looked {
+			if since, too := s.shared[other+" "+v]; too && other != h.Name && since < t.Looked {
 				s.fail("%s converts %s to exclusive although its lease shows %s", h.Name, v, other)
 			}
 		}
@@ -551,7 +551,7 @@ func (s *sim) mayConvert(t *task, h *Host, volumes []string) {
 
 // letter is a request in transit.
 type letter struct {
-	task                 *task
+	task                 *Task
 	seq                  int
 	from, to, path, name string
 	body                 []byte
@@ -574,7 +574,7 @@ func (l *letter) answerWith(budget int, data []byte, err error) {
 	defer l.mu.Unlock()
 	if !l.answered {
 		l.answered = true
-		l.task.budget = budget
+		l.task.Budget = budget
 		l.reply <- reply{data, err}
 	}
 }
@@ -596,16 +596,16 @@ func (s *sim) Call(ctx context.Context, from, to, path string, body []byte) ([]b
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 	}
-	t := taskOf(ctx)
+	t := TaskOf(ctx)
 	if t == nil {
-		t = &task{name: from + " aside"}
+		t = &Task{Name: from + " aside"}
 	}
 	l := &letter{task: t, from: from, to: to, path: path, body: body, ctx: ctx, reply: make(chan reply, 1)}
-	l.name = t.name + " > " + path + " on " + to
+	l.name = t.Name + " > " + path + " on " + to
 	s.mu.Lock()
 	if s.over || s.Hosts[to] == nil || s.cut[link(from, to)] {
 		s.mu.Unlock()
-		return nil, unreachable(to)
+		return nil, Unreachable(to)
 	}
 	s.seq++
 	l.seq = s.seq
@@ -617,7 +617,7 @@ func (s *sim) Call(ctx context.Context, from, to, path string, body []byte) ([]b
 	case <-ctx.Done():
 	}
 	l.forget()
-	return nil, brokenOff(to)
+	return nil, BrokenOff(to)
 }
 
 func link(a, b string) string {
@@ -635,20 +635,20 @@ func (s *sim) take(l *letter) {
 
 // deliver passes a request to its host with the sender's remaining budget, and returns the response unless it is lost.
 func (s *sim) deliver(l *letter, lost bool) {
-	work := &task{name: l.name, budget: l.task.budget, looked: l.task.looked}
-	l.task.budget = 0
+	work := &Task{Name: l.name, Budget: l.task.Budget, Looked: l.task.Looked}
+	l.task.Budget = 0
 	ctx := l.ctx
 	if lost {
 		ctx = context.WithoutCancel(ctx) // the receiver does not learn of the cancellation
 	}
 	go func() {
-		data, err := s.Hosts[l.to].serve(withTask(ctx, work), l.from, l.path, l.body)
+		data, err := s.Hosts[l.to].Serve(WithTask(ctx, work), l.from, l.path, l.body)
 		switch {
 		case lost:
 		case ctx.Err() != nil: // the handler continues with its budget
 			l.answer(data, err)
 		default:
-			l.answerWith(work.budget, data, err)
+			l.answerWith(work.Budget, data, err)
 		}
 	}()
 }

@@ -32,8 +32,8 @@ func (s *sim) define() {
 			require.NoError(s.t, err)
 		}
 	}
-	require.NoError(s.t, writeQcow2(s.SAN, "top", "/dev/vg_san/base", "qcow2"))
-	require.NoError(s.t, writeQcow2(s.SAN, "base", "", ""))
+	require.NoError(s.t, WriteQcow2(s.SAN, "top", "/dev/vg_san/base", "qcow2"))
+	require.NoError(s.t, WriteQcow2(s.SAN, "base", "", ""))
 	s.all = []Guest{
 		{
 			Name: "vm1", UUID: UUID(1), XML: XML("vm1", UUID(1), Disk{Path: "d1"}, Disk{Path: "/dev/vg_two/d2"}),
@@ -84,11 +84,11 @@ func (s *sim) run(patience time.Duration, done func() bool) {
 		s.come()
 		switch {
 		case len(s.parked) > 0:
-			s.parked[0].task.budget = toTheEnd
+			s.parked[0].task.Budget = toTheEnd
 			s.goOn()
 			continue
 		case len(s.mail) > 0:
-			s.mail[0].task.budget = toTheEnd
+			s.mail[0].task.Budget = toTheEnd
 			s.goOn()
 			continue
 		case done() || !time.Now().Before(end):
@@ -185,8 +185,8 @@ func (s *sim) letOne() {
 	if w.step != nil {
 		w.fault = s.stepFault(w.step)
 	}
-	s.say("%s goes on from %s, %d points, fault %v", w.task.name, w.what, budget, w.fault)
-	w.task.budget = budget
+	s.say("%s goes on from %s, %d points, fault %v", w.task.Name, w.what, budget, w.fault)
+	w.task.Budget = budget
 	s.release(w)
 }
 
@@ -196,7 +196,7 @@ func (s *sim) carry(l *letter, budget int) {
 	if s.o.net {
 		how = s.draw(10, "mail")
 	}
-	l.task.budget = budget
+	l.task.Budget = budget
 	if how != 6 {
 		s.take(l)
 	}
@@ -207,13 +207,13 @@ func (s *sim) carry(l *letter, budget int) {
 	case 7:
 		s.say("answer lost: %s", l.name)
 		s.deliver(l, true)
-		l.answer(nil, brokenOff(l.to))
+		l.answer(nil, BrokenOff(l.to))
 	case 8:
 		s.say("not sent: %s", l.name)
-		l.answer(nil, unreachable(l.to))
+		l.answer(nil, Unreachable(l.to))
 	case 9:
 		s.say("lost: %s", l.name)
-		l.task.budget = 0
+		l.task.Budget = 0
 	default:
 		s.say("arrives: %s, %d points", l.name, budget)
 		s.deliver(l, false)
@@ -276,9 +276,9 @@ func (s *sim) guest() Guest {
 // place draws a host, usually one on which the guest runs.
 func (s *sim) place(g Guest) *Host {
 	var here []*Host
-	for _, q := range s.alive() {
-		if q.guest.Name == g.Name {
-			here = append(here, q.host)
+	for _, q := range s.Alive() {
+		if q.Watched.Name == g.Name {
+			here = append(here, q.Host)
 		}
 	}
 	if len(here) > 0 && s.draw(16, "where") < 15 {
@@ -307,7 +307,7 @@ func (s *sim) begin(name string, hosts []*Host, do func(context.Context) error) 
 	s.ops = append(s.ops, o)
 	s.mu.Unlock()
 	s.say("%s", o.name)
-	ctx := s.named(context.Background(), o.name)
+	ctx := s.Named(context.Background(), o.name)
 	go func() {
 		err := do(ctx)
 		s.mu.Lock()
@@ -326,12 +326,12 @@ func (s *sim) start(h *Host, guest string) *op {
 
 // startAll starts every guest on one host at the same time. Those that run elsewhere are refused within the batch.
 func (s *sim) startAll(h *Host) {
-	var tasks []*task
+	var tasks []*Task
 	for _, g := range s.all {
 		s.start(h, g.Name)
 		s.come()
 		for _, w := range s.parked {
-			if strings.Contains(w.task.name, "virsh start "+g.Name+" on "+h.Name) {
+			if strings.Contains(w.task.Name, "virsh start "+g.Name+" on "+h.Name) {
 				tasks = append(tasks, w.task)
 			}
 		}
@@ -339,8 +339,8 @@ func (s *sim) startAll(h *Host) {
 	// In lockstep, so that they meet in the queue.
 	for range s.draw(24, "lockstep") {
 		for _, t := range tasks {
-			if i := slices.IndexFunc(s.parked, func(w *waiter) bool { return strings.HasPrefix(w.task.name, t.name) }); i >= 0 {
-				s.parked[i].task.budget = 0
+			if i := slices.IndexFunc(s.parked, func(w *waiter) bool { return strings.HasPrefix(w.task.Name, t.Name) }); i >= 0 {
+				s.parked[i].task.Budget = 0
 				s.release(s.parked[i])
 				s.come()
 			}
@@ -361,7 +361,7 @@ func (s *sim) moves(g Guest) bool {
 
 // isRunning reports whether the guest has a QEMU somewhere.
 func (s *sim) isRunning(g Guest) bool {
-	return slices.ContainsFunc(s.alive(), func(q qemu) bool { return q.guest.Name == g.Name })
+	return slices.ContainsFunc(s.Alive(), func(q QEMU) bool { return q.Watched.Name == g.Name })
 }
 
 // operate draws an action of an administrator.
@@ -404,8 +404,8 @@ func (s *sim) operate() {
 // the disk is attached, it runs `virsh detach-disk`.
 func (s *sim) plug(g Guest, h *Host) {
 	const volume, target = "vg_san/plug", "vdz"
-	for _, q := range s.alive() {
-		if q.host == h && q.guest.Name == g.Name && q.Disks > g.Disks {
+	for _, q := range s.Alive() {
+		if q.Host == h && q.Watched.Name == g.Name && q.Disks > g.Disks {
 			s.begin("virsh detach-disk "+g.Name+" on "+h.Name, []*Host{h}, func(ctx context.Context) error {
 				return h.Virt.Detach(ctx, g.Name, target, false)
 			})
@@ -415,11 +415,11 @@ func (s *sim) plug(g Guest, h *Host) {
 	s.hand[h.Name+" "+volume] = true
 	s.begin("virsh attach-disk "+g.Name+" on "+h.Name, []*Host{h}, func(ctx context.Context) error {
 		req := api.VolumeRequest{Volume: volume, Mode: "ex"}
-		if err := h.operate(ctx, req, true); err != nil {
+		if err := h.Operate(ctx, req, true); err != nil {
 			return err
 		}
 		err := h.Virt.Attach(ctx, g.Name, fakevirt.Device{Path: "/dev/" + volume, Target: target, Format: "raw"}, false)
-		_ = h.operate(ctx, req, false) // it reports that the guest has the volume open
+		_ = h.Operate(ctx, req, false) // it reports that the guest has the volume open
 		return err
 	})
 }
@@ -428,7 +428,7 @@ func (s *sim) plug(g Guest, h *Host) {
 func (s *sim) askToLend(g Guest, holder *Host) {
 	from := s.other(holder)
 	quiet := func() bool {
-		return !s.moves(g) && !slices.ContainsFunc(s.alive(), func(q qemu) bool { return q.guest.Name == g.Name && q.Async != "" })
+		return !s.moves(g) && !slices.ContainsFunc(s.Alive(), func(q QEMU) bool { return q.Watched.Name == g.Name && q.Async != "" })
 	}
 	if from == holder || !quiet() {
 		return
@@ -458,11 +458,11 @@ func (s *sim) askToLend(g Guest, holder *Host) {
 
 // resume runs `virsh resume`, for which libvirt calls no hook, also on a stale source.
 func (s *sim) resume(ctx context.Context, h *Host, guest string) error {
-	var here, others []qemu
-	for _, q := range s.alive() {
+	var here, others []QEMU
+	for _, q := range s.Alive() {
 		switch {
-		case q.guest.Name != guest:
-		case q.host == h:
+		case q.Watched.Name != guest:
+		case q.Host == h:
 			here = append(here, q)
 		default:
 			others = append(others, q)
@@ -503,7 +503,7 @@ func (s *sim) activate() {
 	on := s.draw(2, "on") == 0
 	s.hand[h.Name+" "+req.Volume] = true
 	s.begin(fmt.Sprintf("virtlvm activate %v %s %s on %s", on, req.Volume, req.Mode, h.Name), []*Host{h}, func(ctx context.Context) error {
-		return h.operate(ctx, req, on)
+		return h.Operate(ctx, req, on)
 	})
 }
 
@@ -562,7 +562,7 @@ func (s *sim) migrate(g Guest, src, dst *Host) {
 			if refused && step == fakevirt.StepMigrateHook {
 				return errors.New("libvirt refuses")
 			}
-			w := &waiter{task: taskOf(ctx), what: "step " + string(step), step: &migrating{src, dst, g, step, o}}
+			w := &waiter{task: TaskOf(ctx), what: "step " + string(step), step: &migrating{src, dst, g, step, o}}
 			s.wait(w)
 			if w.fault != nil {
 				return w.fault
@@ -609,7 +609,7 @@ func (s *sim) stepFault(m *migrating) error {
 		return errors.New("libvirt refuses")
 	case 249:
 		s.say("QEMU of %s killed on %s", m.guest.Name, m.dst.Name)
-		_ = m.dst.qemus.End(s.pid(m.dst.Name, m.guest.Name), m.guest.UUID, true)
+		_ = m.dst.Qemus.End(s.pid(m.dst.Name, m.guest.Name), m.guest.UUID, true)
 	}
 	return nil
 }
@@ -682,7 +682,7 @@ func (s *sim) breakSomething() {
 		}},
 		choice{when(!dead, 6), func() {
 			s.say("the next QEMU on %s does not start", h.Name)
-			h.qemus.FailNext.Store(true)
+			h.Qemus.FailNext.Store(true)
 		}},
 		choice{when(s.o.hostDeath && !dead, 8), func() { s.powerCut(h) }},
 		choice{when(s.o.hostDeath && d != nil, 4), func() { s.goDown(h) }},
@@ -703,7 +703,7 @@ func (s *sim) declareFenced(on, dead *Host) {
 		return
 	}
 	s.begin("host fenced "+dead.Name+" on "+on.Name, []*Host{on, dead}, func(ctx context.Context) error {
-		return on.request(ctx, func(ctx context.Context, m *Engine) error {
+		return on.Request(ctx, func(ctx context.Context, m *Engine) error {
 			_, err := m.DeclareFenced(ctx, api.FencedRequest{Host: dead.Name}, "operator")
 			return err
 		})
@@ -713,7 +713,7 @@ func (s *sim) declareFenced(on, dead *Host) {
 // odd returns a host whose member list is incomplete, or nil if all lists agree.
 func (s *sim) odd() (h *Host) {
 	for _, name := range s.hosts {
-		if len(s.Hosts[name].claims()["vg_old"]) < len(s.hosts) {
+		if len(s.Hosts[name].ClaimMembers()["vg_old"]) < len(s.hosts) {
 			h = s.Hosts[name]
 		}
 	}
@@ -737,7 +737,7 @@ func (s *sim) unequal(h *Host) {
 	if len(members) == 1 {
 		members = slices.Clone(s.hosts) // a host that lists only itself queries nobody
 	}
-	h.setMembers("vg_old", members...)
+	h.SetMembers("vg_old", members...)
 	s.say("members of vg_old on %s: %v", h.Name, members)
 	if without && !s.down(h) {
 		s.start(h, s.all[3].Name)
@@ -819,12 +819,12 @@ func (s *sim) powerCut(h *Host) {
 // releases their volumes.
 func (s *sim) goDown(h *Host) {
 	o := s.begin("systemctl poweroff on "+h.Name, []*Host{h}, func(ctx context.Context) error {
-		for _, q := range s.alive() {
-			if q.host == h {
-				_ = h.Virt.KillQEMU(ctx, q.guest.Name) // it may have just exited
+		for _, q := range s.Alive() {
+			if q.Host == h {
+				_ = h.Virt.KillQEMU(ctx, q.Watched.Name) // it may have just exited
 			}
 		}
-		return h.request(ctx, func(ctx context.Context, m *Engine) error { m.Shutdown(ctx); return nil })
+		return h.Request(ctx, func(ctx context.Context, m *Engine) error { m.Shutdown(ctx); return nil })
 	})
 	s.run(2*time.Minute, func() bool { return o.done })
 	s.powerCut(h)

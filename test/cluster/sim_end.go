@@ -22,7 +22,7 @@ func (s *sim) settleAll() {
 	}
 	_ = s.SAN.ClearFaults(s.faults...)
 	for _, name := range s.hosts {
-		s.Hosts[name].qemus.FailNext.Store(false)
+		s.Hosts[name].Qemus.FailNext.Store(false)
 		if s.lockd[name] {
 			s.startLockd(s.Hosts[name])
 		}
@@ -38,7 +38,7 @@ func (s *sim) settleAll() {
 	for range 3 {
 		s.run(2*time.Minute, func() bool { return false })
 		// The daemons can reach each other again, so nothing excuses a guest that still runs twice.
-		if bad := s.Unsafe(func(a, b qemu) bool { return !s.o.isolate && s.allowed(a, b) }); bad != "" {
+		if bad := s.Unsafe(func(a, b QEMU) bool { return !s.o.isolate && s.allowed(a, b) }); bad != "" {
 			s.fail("a stale source is not fenced: %s", bad)
 		}
 		if !s.cleanUp() {
@@ -53,19 +53,19 @@ func (s *sim) settleAll() {
 
 // wantResumed requires that the gate holds back no guest of a settled cluster.
 func (s *sim) wantResumed() {
-	for _, q := range s.alive() {
+	for _, q := range s.Alive() {
 		if s.bad != "" {
 			return
 		}
-		state, err := q.host.Node().Engine.Gate.Read(q.UUID)
+		state, err := q.Host.Node().Engine.Gate.Read(q.UUID)
 		if d := state.Departure; err != nil || (d != nil && (!d.Open || d.Resume)) {
-			s.fail("the gate of %s still holds %s: %+v, %v", q.host.Name, q.guest.Name, d, err)
+			s.fail("the gate of %s still holds %s: %+v, %v", q.Host.Name, q.Watched.Name, d, err)
 		}
 	}
 }
 
 func (s *sim) settle() {
-	ctx := withTask(context.Background(), &task{name: "test", free: true})
+	ctx := WithTask(context.Background(), &Task{Name: "test", Free: true})
 	s.run(10*time.Minute, func() bool { return len(s.Unsettled(ctx)) == 0 })
 	if s.bad != "" {
 		return // tasks may still be parked, and a status query would queue behind them
@@ -82,9 +82,9 @@ func (s *sim) settle() {
 func (s *sim) contend() {
 	old := s.all[3]
 	s.o.net = false // no request is lost
-	for _, q := range s.alive() {
-		if q.guest.Name == old.Name {
-			s.destroy(q.host, old.Name)
+	for _, q := range s.Alive() {
+		if q.Watched.Name == old.Name {
+			s.destroy(q.Host, old.Name)
 		}
 	}
 	idle := func() bool { return s.busy() == 0 }
@@ -115,9 +115,9 @@ func (s *sim) contend() {
 			s.fail("%d win of those that start at once: %v", len(won), won)
 			return
 		}
-		for _, q := range s.alive() {
-			if q.guest.Name == old.Name {
-				s.destroy(q.host, old.Name)
+		for _, q := range s.Alive() {
+			if q.Watched.Name == old.Name {
+				s.destroy(q.Host, old.Name)
 			}
 		}
 		s.run(2*time.Minute, idle)
@@ -133,20 +133,20 @@ func (s *sim) useAgain() {
 			s.fail("nothing is wrong any more, but %s (ended %v): %v", o.name, o.done, o.err)
 		}
 	}
-	for _, q := range s.alive() {
-		must(s.destroy(q.host, q.guest.Name))
+	for _, q := range s.Alive() {
+		must(s.destroy(q.Host, q.Watched.Name))
 	}
-	for _, key := range sortedKeys(s.hand) {
+	for _, key := range SortedKeys(s.hand) {
 		must(s.giveUp(key)) // including what a guest used until now
 	}
 	src, dst := s.Hosts[s.hosts[0]], s.Hosts[s.hosts[len(s.hosts)-1]]
-	must(s.begin("keep the disks", []*Host{src}, src.keepDisks))
+	must(s.begin("keep the disks", []*Host{src}, src.KeepDisks))
 	must(s.start(src, "vm1"))
 	must(s.begin("last migration: virsh migrate vm1", []*Host{src, dst}, func(ctx context.Context) error {
 		return fakevirt.Migrate(ctx, src.Virt, dst.Virt, "vm1", fakevirt.MigrateOptions{Persistent: true, Step: func(fakevirt.Step) error {
 			for _, h := range []*Host{src, dst} {
 				if d := h.Daemon(); d != nil {
-					d.engine.Kick()
+					d.Engine.Kick()
 				}
 			}
 			time.Sleep(300 * time.Millisecond) // the daemons reconcile
@@ -183,15 +183,15 @@ func (s *sim) up() {
 }
 
 // wantReported requires that a host's status reports a guest that has two QEMUs outside a migration.
-func (s *sim) wantReported(guest string, qs []qemu) {
+func (s *sim) wantReported(guest string, qs []QEMU) {
 	for _, q := range qs {
 		if q.Async != "" {
 			return
 		}
 	}
-	ctx := withTask(context.Background(), &task{name: "test", free: true})
+	ctx := WithTask(context.Background(), &Task{Name: "test", Free: true})
 	for _, q := range qs {
-		status := q.host.Engine().Status(ctx)
+		status := q.Host.Engine().Status(ctx)
 		for _, p := range status.Problems {
 			if strings.Contains(p, guest) {
 				return
@@ -217,35 +217,35 @@ func writes(g Guest) bool {
 }
 
 // mayBeOutOfDate reports whether the host's status shows the QEMU as a stale source, paused or crashed.
-func (s *sim) mayBeOutOfDate(q qemu) bool {
-	d := q.host.Daemon()
+func (s *sim) mayBeOutOfDate(q QEMU) bool {
+	d := q.Host.Daemon()
 	if d == nil || q.State == "running" {
 		return false
 	}
-	ctx := withTask(context.Background(), &task{name: "test", free: true})
-	return slices.ContainsFunc(d.engine.Status(ctx).Problems, func(p string) bool {
-		return strings.Contains(p, "'virsh destroy "+q.guest.Name+"'")
+	ctx := WithTask(context.Background(), &Task{Name: "test", Free: true})
+	return slices.ContainsFunc(d.Engine.Status(ctx).Problems, func(p string) bool {
+		return strings.Contains(p, "'virsh destroy "+q.Watched.Name+"'")
 	})
 }
 
 // cleanUp performs an administrator's final steps, and reports whether any were needed. It destroys one of two QEMUs of
 // a guest, preferably the paused one, destroys stale sources, and deactivates manually activated volumes.
 func (s *sim) cleanUp() (any bool) {
-	byGuest := map[string][]qemu{}
-	for _, q := range s.alive() {
-		byGuest[q.guest.Name] = append(byGuest[q.guest.Name], q)
+	byGuest := map[string][]QEMU{}
+	for _, q := range s.Alive() {
+		byGuest[q.Watched.Name] = append(byGuest[q.Watched.Name], q)
 	}
-	for _, name := range sortedKeys(byGuest) {
+	for _, name := range SortedKeys(byGuest) {
 		qs := byGuest[name]
 		if len(qs) < 2 {
 			if s.mayBeOutOfDate(qs[0]) {
 				any = true
-				s.destroy(qs[0].host, name)
+				s.destroy(qs[0].Host, name)
 			}
 			continue
 		}
 		any = true
-		if writes(qs[0].guest) { // a guest without exclusive volumes may run on two hosts
+		if writes(qs[0].Watched) { // a guest without exclusive volumes may run on two hosts
 			s.wantReported(name, qs)
 		}
 		stay := 0
@@ -256,12 +256,12 @@ func (s *sim) cleanUp() (any bool) {
 		}
 		for i, q := range qs {
 			if i != stay || q.Async != "" { // post-copy has failed, and the memory is split between the hosts
-				s.destroy(q.host, name)
+				s.destroy(q.Host, name)
 			}
 		}
 	}
 	// Include inactive volumes, for which an administrator's hold would wait forever.
-	for _, key := range sortedKeys(s.hand) {
+	for _, key := range SortedKeys(s.hand) {
 		if s.hand[key] {
 			s.hand[key], any = false, true
 			s.giveUp(key)
@@ -270,9 +270,9 @@ func (s *sim) cleanUp() (any bool) {
 	return any
 }
 
-// giveUp deactivates a manually activated volume, unless a guest uses it.
+// GiveUp deactivates a manually activated volume, unless a guest uses it.
 func (s *sim) giveUp(key string) *op {
 	name, volume, _ := strings.Cut(key, " ")
 	h := s.Hosts[name]
-	return s.begin("clean up "+volume+" on "+name, []*Host{h}, func(ctx context.Context) error { return h.giveUp(ctx, volume) })
+	return s.begin("clean up "+volume+" on "+name, []*Host{h}, func(ctx context.Context) error { return h.GiveUp(ctx, volume) })
 }

@@ -36,7 +36,7 @@ func TestSim(t *testing.T) {
 					rapid.SyncTest(rt, func(rt *rapid.T) { do(rt) })
 				}, drawn(rt))
 				s.count("schedules")
-				if *showStory {
+				if *ShowStory {
 					fmt.Println(story())
 				}
 				if bad != "" {
@@ -175,7 +175,7 @@ func (c schedule) drawSchedules(t *testing.T) {
 			rapid.SyncTest(rt, func(rt *rapid.T) { do(rt) })
 		}, drawn(rt))
 		s.count("schedules")
-		if *showStory {
+		if *ShowStory {
 			fmt.Println(story())
 		}
 		if bad != "" {

@@ -61,10 +61,10 @@ func TestSimHA(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed+i), func(t *testing.T) {
 			t.Parallel()
 			if (seed+i)%fleetShare == 2 {
-				withFleet(t, func(_ *testing.T, f *fleet) {
-					s := &fleetSim{fleet: f, rand: rand.New(rand.NewPCG(seed+i, 0)), tally: counts}
-					f.step = slowMigrations
-					f.enableFailover()
+				WithFleet(t, func(_ *testing.T, f *Fleet) {
+					s := &fleetSim{Fleet: f, rand: rand.New(rand.NewPCG(seed+i, 0)), tally: counts}
+					f.Step = slowMigrations
+					f.EnableFailover()
 					for range haBatch {
 						s.schedule()
 					}
@@ -115,16 +115,16 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	doc := bytes.Replace(XML("vm1", UUID(1), Disk{Path: "vm1"}), []byte("</devices>"), []byte("<tpm><backend type='emulator'/></tpm></devices>"), 1)
 	for i, name := range names {
 		h := s.Hosts[name]
-		h.setUplink(true)
+		h.SetUplink(true)
 		if i == 2 && s.rand.IntN(3) == 0 {
-			h.release.Set(firstRelease)
+			h.Release.Set(FirstRelease)
 		} else {
 			s.hosts = append(s.hosts, h)
 		}
 		h.Launch()
 	}
 	synctest.Wait()
-	_, err = s.hosts[0].Virt.Define(ctx, onBridge(doc))
+	_, err = s.hosts[0].Virt.Define(ctx, OnBridge(doc))
 	require.NoError(t, err)
 	s.Watch(Guest{Name: "vm1", UUID: UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 	s.writeState(s.hosts[0])
@@ -155,7 +155,7 @@ func (s *haSim) require(ok bool, format string, args ...any) {
 			if e, _ := d.Node.Registry.Lookup(UUID(1)); e.Guest != nil {
 				s.say("%s knows %+v with tags %v", h.Name, e.Guest.Run, e.Volume.Tags)
 			}
-			s.say("%s reports: %s", h.Name, problemsOf(h))
+			s.say("%s reports: %s", h.Name, ProblemsOf(h))
 		}
 	}
 	s.t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), strings.Join(s.story[max(0, len(s.story)-25):], "\n"))
@@ -173,7 +173,7 @@ func onDaemon(h *Host, f func(*Daemon)) {
 func (s *haSim) register(h *Host) {
 	d, w := h.Daemon(), activation.Work{Key: "register", Guest: UUID(1)}
 	err := d.Node.Registry.Register(ctx, w, UUID(1), "vm1", "vg_san")
-	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
+	require.NoError(s.t, errors.Join(err, d.Engine.ReleaseHolds(ctx, w.Key)))
 	require.NoError(s.t, d.Node.Registry.Change(ctx, UUID(1), func(g *registration.Guest) error {
 		g.HA = &registration.Policy{MaxRestarts: 1000}
 		return nil
@@ -183,8 +183,8 @@ func (s *haSim) register(h *Host) {
 
 func (s *haSim) writeState(h *Host) {
 	s.written++
-	require.NoError(s.t, os.MkdirAll(filepath.Dir(h.dir+vm1TPM), 0o700))
-	require.NoError(s.t, os.WriteFile(h.dir+vm1TPM, []byte(strconv.Itoa(s.written)), 0o600))
+	require.NoError(s.t, os.MkdirAll(filepath.Dir(h.Dir+VM1TPM), 0o700))
+	require.NoError(s.t, os.WriteFile(h.Dir+VM1TPM, []byte(strconv.Itoa(s.written)), 0o600))
 }
 
 // spy checks each start, and cuts the power of a restarting host if that is planned.
@@ -192,7 +192,7 @@ func (s *haSim) spy(host string, call fakevirt.HookCall) {
 	h := s.Hosts[host]
 	s.mu.Lock()
 	cut := !s.manual && call.Op == s.cutAt
-	state, _ := strconv.Atoi(hostFile(h, vm1TPM))
+	state, _ := strconv.Atoi(HostFile(h, VM1TPM))
 	switch {
 	case call.Op != "start":
 	case !s.wanted && !s.manual:
@@ -212,7 +212,7 @@ func (s *haSim) spy(host string, call fakevirt.HookCall) {
 
 func (s *haSim) migrating(h *Host) bool {
 	d := h.Daemon()
-	return d != nil && d.engine.Any(func(h model.Hold) bool { return h.Phase == model.PhaseIncoming })
+	return d != nil && d.Engine.Any(func(h model.Hold) bool { return h.Phase == model.PhaseIncoming })
 }
 
 func (s *haSim) powerCut(h *Host) {
@@ -227,9 +227,9 @@ func (s *haSim) powerCut(h *Host) {
 
 // runner returns the host whose CPUs run the guest, or nil.
 func (s *haSim) runner() *Host {
-	for _, q := range s.alive() {
-		if q.runsCPUs() {
-			return q.host
+	for _, q := range s.Alive() {
+		if q.RunsCPUs() {
+			return q.Host
 		}
 	}
 	return nil
@@ -260,14 +260,14 @@ func (s *haSim) check() {
 	synctest.Wait()
 	s.require(s.bad == "", "%s", s.bad)
 	writers := 0
-	for _, q := range s.alive() {
-		if q.runsCPUs() {
+	for _, q := range s.Alive() {
+		if q.RunsCPUs() {
 			writers++
 		}
 	}
 	s.require(writers <= 1, "the guest has %d writers", writers)
 	if writers > 0 {
-		unsafe := s.Unsafe(func(qemu, qemu) bool { return false })
+		unsafe := s.Unsafe(func(QEMU, QEMU) bool { return false })
 		s.require(unsafe == "", "%s", unsafe)
 	}
 }
@@ -332,7 +332,7 @@ func (s *haSim) converge() {
 	for ticks := 0; !s.quiet() || s.wanted && (!s.settled() || !s.wellPlaced()); ticks++ {
 		s.require(ticks < 60, "in the end, the guest does not run, or is cut off")
 		if ticks%10 == 9 {
-			skipNoReturn(s.hosts)
+			SkipNoReturn(s.hosts)
 		}
 		for _, h := range s.hosts {
 			s.restore(h)
@@ -361,8 +361,8 @@ func (s *haSim) settled() bool {
 		return false
 	}
 	e, _ := h.Node().Registry.Lookup(UUID(1))
-	return h.Mode(model.RecordLV(UUID(1))) == "ex" && e.Guest != nil && e.Guest.Run.Open && e.Guest.Run.Host.Boot == h.bootID() &&
-		!h.Daemon().engine.Any(func(h model.Hold) bool { return h.Phase != model.PhaseHeld })
+	return h.Mode(model.RecordLV(UUID(1))) == "ex" && e.Guest != nil && e.Guest.Run.Open && e.Guest.Run.Host.Boot == h.BootID() &&
+		!h.Daemon().Engine.Any(func(h model.Hold) bool { return h.Phase != model.PhaseHeld })
 }
 
 func (s *haSim) repair(h *Host) {
@@ -401,7 +401,7 @@ func (s *haSim) stop(h *Host) {
 	end := h.Virt.Shutdown
 	if s.rand.IntN(2) == 0 {
 		// Until the daemon has noticed the switchover, this would look like a failed migration.
-		onDaemon(h, func(d *Daemon) { d.engine.Hooks.Tracker.Sync(ctx, UUID(1)) })
+		onDaemon(h, func(d *Daemon) { d.Engine.Hooks.Tracker.Sync(ctx, UUID(1)) })
 		end = h.Virt.Destroy
 	}
 	require.NoError(s.t, end(ctx, "vm1"))
@@ -434,8 +434,8 @@ func (s *haSim) migrate(from, to, victim *Host) {
 	err := s.byHand(func() error {
 		return fakevirt.Migrate(ctx, from.Virt, to.Virt, "vm1", fakevirt.MigrateOptions{Step: func(step fakevirt.Step) error {
 			if step == fakevirt.StepPerformed { // QEMU transfers the state
-				require.NoError(s.t, os.MkdirAll(filepath.Dir(to.dir+vm1TPM), 0o700))
-				require.NoError(s.t, os.WriteFile(to.dir+vm1TPM, []byte(hostFile(from, vm1TPM)), 0o600))
+				require.NoError(s.t, os.MkdirAll(filepath.Dir(to.Dir+VM1TPM), 0o700))
+				require.NoError(s.t, os.WriteFile(to.Dir+VM1TPM, []byte(HostFile(from, VM1TPM)), 0o600))
 			}
 			if step == at && victim != nil {
 				s.powerCut(victim)
@@ -464,9 +464,9 @@ func (s *haSim) arriveAndCut(h *Host) {
 
 // shareAndCut cuts the power while a command holds the guest's volumes and has written its own section of the record.
 func (s *haSim) shareAndCut(h *Host) {
-	e, w := h.Daemon().engine, activation.Work{Key: "merge", Guest: UUID(1)}
+	e, w := h.Daemon().Engine, activation.Work{Key: "merge", Guest: UUID(1)}
 	if s.settled() {
-		wr, err := record.Store{Engine: e, Root: h.dir}.Open(context.Background(), w, UUID(1), "vm1", "")
+		wr, err := record.Store{Engine: e, Root: h.Dir}.Open(context.Background(), w, UUID(1), "vm1", "")
 		require.NoError(s.t, err)
 		s.writeState(h)
 		onDaemon(h, func(d *Daemon) { d.Node.Registry.Flush(ctx) })
@@ -512,8 +512,8 @@ func (s *haSim) corrupt(h *Host) {
 	s.tick(30 * time.Second)
 	s.require(s.runner() == nil, "the guest starts with a corrupt record")
 	d, w := h.Daemon(), activation.Work{Key: "unregister", Guest: UUID(1)}
-	err := d.Node.Registry.Unregister(ctx, w, UUID(1), vm1Record)
-	require.NoError(s.t, errors.Join(err, d.engine.ReleaseHolds(ctx, w.Key)))
+	err := d.Node.Registry.Unregister(ctx, w, UUID(1), VM1Record)
+	require.NoError(s.t, errors.Join(err, d.Engine.ReleaseHolds(ctx, w.Key)))
 	s.wanted = false
 	s.register(h)
 }
@@ -523,7 +523,7 @@ func (s *haSim) loseStorage(h *Host) {
 	if s.off[h] {
 		return
 	}
-	if now, err := h.Daemon().engine.Observe(ctx); err != nil || !now.Started("vg_san") {
+	if now, err := h.Daemon().Engine.Observe(ctx); err != nil || !now.Started("vg_san") {
 		return
 	}
 	s.lost[h] = true

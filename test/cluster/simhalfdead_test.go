@@ -31,11 +31,11 @@ func (s *haSim) halfDead(*Host) {
 	}
 	s.cutOneWay()
 	hangs := s.rand.IntN(4) == 0
-	unnoticed := !hangs && h.libvirtFault.Get() != nil
+	unnoticed := !hangs && h.LibvirtFault.Get() != nil
 	switch {
 	case hangs:
 		s.note("hung QEMU", h)
-		h.frozen.Store(UUID(1), time.Now())
+		h.Frozen.Store(UUID(1), time.Now())
 	case unnoticed:
 		require.NoError(s.t, h.Virt.KillQEMU(ctx, "vm1"))
 		h.Engine().Kick()
@@ -43,7 +43,7 @@ func (s *haSim) halfDead(*Host) {
 		require.NoError(s.t, h.Virt.Crash(ctx, "vm1"))
 	}
 	progresses := func() bool { return !hangs && s.runner() != nil }
-	s.require(watch(alarmTime+deliveryTime, func() bool { return progresses() || alarmed() }), "the guest is down without an alarm")
+	s.require(watch(AlarmTime+deliveryTime, func() bool { return progresses() || alarmed() }), "the guest is down without an alarm")
 	if !progresses() {
 		s.count("delivered alarm")
 	}
@@ -66,13 +66,13 @@ func (s *haSim) impair(h *Host) {
 	switch s.rand.IntN(5) {
 	case 0:
 		s.note("hung libvirt", h)
-		h.libvirtFault.Set(errLibvirtHangs)
+		h.LibvirtFault.Set(ErrLibvirtHangs)
 	case 1:
 		s.note("failing libvirt", h)
-		h.libvirtFault.Set(errLibvirtFails)
+		h.LibvirtFault.Set(ErrLibvirtFails)
 	case 2:
 		s.note("full disk", h)
-		h.diskFull.Store(true)
+		h.DiskFull.Store(true)
 	}
 }
 
@@ -93,9 +93,9 @@ func (s *haSim) heal() {
 	s.say("the faults end")
 	s.Cut.Set(nil)
 	for _, h := range s.hosts {
-		h.libvirtFault.Set(nil)
-		h.diskFull.Store(false)
-		h.frozen.Clear()
+		h.LibvirtFault.Set(nil)
+		h.DiskFull.Store(false)
+		h.Frozen.Clear()
 	}
 }
 
@@ -104,7 +104,7 @@ func (s *haSim) heal() {
 func (s *haSim) startWatching() func(time.Duration, func() bool) bool {
 	sources := map[*Host][]monitor.Source{}
 	for _, h := range s.hosts {
-		require.NoError(s.t, os.MkdirAll(h.dir+"/state", 0o700))
+		require.NoError(s.t, os.MkdirAll(h.Dir+"/state", 0o700))
 		sources[h] = slices.DeleteFunc(h.Node().GuestMonitor().Sources(), func(source monitor.Source) bool {
 			return source.Name == "definitions" || source.Name == "takeover" // they need the commands' libvirt, and only warn
 		})

@@ -30,7 +30,7 @@ type outages struct {
 func (s *haSim) setLink(h *Host, up bool) {
 	s.noteLinks()
 	s.say("uplink of %s: %t", h.Name, up)
-	if h.setUplink(up); up {
+	if h.SetUplink(up); up {
 		delete(s.downSince, h)
 	} else if s.downSince[h].IsZero() {
 		s.downSince[h] = time.Now()
@@ -66,7 +66,7 @@ func (c simCommands) Find(_ context.Context, key string) (command.Child, error) 
 }
 
 func (c simCommands) Ensure(_ context.Context, key string, req api.CommandRequest) (command.Child, error) {
-	s, h, boot := c.s, c.h, c.h.bootID()
+	s, h, boot := c.s, c.h, c.h.BootID()
 	var args struct {
 		To    string
 		Force bool
@@ -79,7 +79,7 @@ func (c simCommands) Ensure(_ context.Context, key string, req api.CommandReques
 	s.children[key] = command.Child{Status: command.ChildRunning}
 	s.queued = append(s.queued, func() {
 		switch to := s.Hosts[args.To]; {
-		case s.runner() != h || h.bootID() != boot:
+		case s.runner() != h || h.BootID() != boot:
 		case to != nil && s.Cut.Get() == nil:
 			s.migrate(h, to, nil)
 		case args.Force:
@@ -127,7 +127,7 @@ func (s *haSim) ticks(n int) {
 // cutLink sometimes cuts the management network too.
 func (s *haSim) cutLink(h *Host) {
 	if s.setLink(h, false); s.rand.IntN(2) == 0 {
-		h.isolate()
+		h.Isolate()
 	}
 	s.ticks(s.rand.IntN(8))
 }
@@ -184,7 +184,7 @@ func (s *haSim) request(h *Host) {
 
 // reboot shuts a host down in order.
 func (s *haSim) reboot(h *Host) {
-	h.goingDown.Store(true)
+	h.GoingDown.Store(true)
 	if to := s.other(h); s.rand.IntN(2) == 0 {
 		s.migrate(h, to, nil)
 	}
@@ -192,12 +192,12 @@ func (s *haSim) reboot(h *Host) {
 		require.NoError(s.t, h.Virt.Shutdown(ctx, "vm1"))
 	}
 	s.powerCut(h)
-	h.goingDown.Store(false)
+	h.GoingDown.Store(false)
 }
 
 // restore returns a drained host to service.
 func (s *haSim) restore(h *Host) {
-	if file := placement.MarkIn(h.dir + "/state"); file.Drained() {
+	if file := placement.MarkIn(h.Dir + "/state"); file.Drained() {
 		require.NoError(s.t, file.Write(placement.Mark{}))
 	}
 }

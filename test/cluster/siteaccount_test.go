@@ -16,47 +16,47 @@ import (
 )
 
 // accounts runs cluster.restore, which may fail, and returns the state and backup of each guest by UUID.
-func (s *backupSim) accounts(a api.ClusterRestoreArgs) (map[string]string, api.Command) {
-	s.t.Helper()
+func accounts(s *BackupSim, a api.ClusterRestoreArgs) (map[string]string, api.Command) {
+	s.T.Helper()
 	c := s.Submit("kvm-a", api.KindClusterRestore, a)
 	var r api.ClusterRestoreResult
-	require.NoError(s.t, json.Unmarshal(c.Answer, &r), c.Error)
+	require.NoError(s.T, json.Unmarshal(c.Answer, &r), c.Error)
 	all := map[string]string{}
 	for _, g := range r.Guests {
 		all[g.UUID] = strings.TrimSpace(g.State + " " + g.Backup)
-		assert.Equal(s.t, g.Backup == "", g.Time.IsZero())
+		assert.Equal(s.T, g.Backup == "", g.Time.IsZero())
 	}
 	return all, c
 }
 
 // saveGuest backs up a guest a little later, and returns the ID.
-func (s *backupSim) saveGuest(guest string) string {
+func saveGuest(s *BackupSim, guest string) string {
 	time.Sleep(2 * time.Second)
 	var b api.Backup
-	require.NoError(s.t, json.Unmarshal(s.must(api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: s.dir}).Answer, &b))
+	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: s.Dir}).Answer, &b))
 	return b.ID
 }
 
-func (s *backupSim) loseGuests(names ...string) {
+func loseGuests(s *BackupSim, names ...string) {
 	for _, name := range names {
-		s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: name})
+		s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: name})
 	}
 }
 
 func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		for n := range 4 {
-			s.addGuest(n + 1)
+			s.AddGuest(n + 1)
 		}
-		s.saveGuest("vm4")
-		s.loseGuests("vm4")
-		urgent, other := s.saveGuest("vm1"), s.saveGuest("vm2")
-		s.loseGuests("vm1", "vm2", "vm3")
-		got, _ := s.accounts(api.ClusterRestoreArgs{From: s.dir, Except: []string{"vm2"}})
+		saveGuest(s, "vm4")
+		loseGuests(s, "vm4")
+		urgent, other := saveGuest(s, "vm1"), saveGuest(s, "vm2")
+		loseGuests(s, "vm1", "vm2", "vm3")
+		got, _ := accounts(s, api.ClusterRestoreArgs{From: s.Dir, Except: []string{"vm2"}})
 		assert.Equal(t, map[string]string{UUID(1): "restored " + urgent, UUID(2): "skipped", UUID(3): "missing", UUID(4): "deleted"}, got)
-		s.saveGuest("vm1")
-		got, _ = s.accounts(api.ClusterRestoreArgs{From: s.dir})
+		saveGuest(s, "vm1")
+		got, _ = accounts(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Equal(t, map[string]string{
 			UUID(1): "present " + urgent, UUID(2): "restored " + other, UUID(3): "missing", UUID(4): "deleted",
 		}, got)
@@ -65,35 +65,35 @@ func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 
 func TestClusterRestoreDoesNotStartLaterData(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.startOn(s.a)
-		s.saveGuest("vm1")
-		clean := s.now()
-		attacked := s.saveGuest("vm1")
-		s.must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
-		s.loseGuests("vm1")
-		s.restoreCluster(api.ClusterRestoreArgs{From: s.dir})
-		_, c := s.accounts(api.ClusterRestoreArgs{From: s.dir, AsOf: clean, Start: true})
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.StartOn(s.A)
+		saveGuest(s, "vm1")
+		clean := s.Now()
+		attacked := saveGuest(s, "vm1")
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		loseGuests(s, "vm1")
+		restoreCluster(s, api.ClusterRestoreArgs{From: s.Dir})
+		_, c := accounts(s, api.ClusterRestoreArgs{From: s.Dir, AsOf: clean, Start: true})
 		assert.Regexp(t, "started: 0.*it was not started, because it has the later backup "+attacked, c.Error)
 	})
 }
 
 func TestClusterRestoreFallsBackInARemote(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		remote := t.TempDir()
-		s.addGuest(1)
+		s.AddGuest(1)
 		var ids []string
 		for range 3 {
-			ids = append(ids, s.saveGuest("vm1"))
-			s.must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "vm1", Dir: s.dir, Remote: remote})
+			ids = append(ids, saveGuest(s, "vm1"))
+			s.Must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "vm1", Dir: s.Dir, Remote: remote})
 		}
-		s.loseGuests("vm1")
+		loseGuests(s, "vm1")
 		require.NoError(t, os.Remove(lastCopy(t, remote, ids[2]+"*.qcow2")))
 		backupfixture.Flip(t, lastCopy(t, remote, ids[1]+"*.sums"))
 		for _, want := range []string{"missing", "restored " + ids[0]} { // the first attempt finds the damage
-			got, _ := s.accounts(api.ClusterRestoreArgs{From: remote})
+			got, _ := accounts(s, api.ClusterRestoreArgs{From: remote})
 			assert.Equal(t, want, got[UUID(1)])
 		}
 	})
@@ -101,23 +101,23 @@ func TestClusterRestoreFallsBackInARemote(t *testing.T) {
 
 func TestClusterRestoreDoesNotTakeARenamedGuestForDeleted(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
 		remote := t.TempDir()
-		rename := func(guest, name string) { s.must(api.KindGuestRename, api.GuestRenameArgs{Guest: guest, Name: name}) }
+		rename := func(guest, name string) { s.Must(api.KindGuestRename, api.GuestRenameArgs{Guest: guest, Name: name}) }
 		var ids []string
 		for n, guest := range []string{"vm1", "vm2"} {
-			s.addGuest(n + 1)
+			s.AddGuest(n + 1)
 			rename(guest, "db")
-			ids = append(ids, s.saveGuest("db"))
-			s.must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "db", Dir: s.dir, Remote: remote})
+			ids = append(ids, saveGuest(s, "db"))
+			s.Must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "db", Dir: s.Dir, Remote: remote})
 			rename("db", guest)
 		}
-		s.loseGuests("vm1", "vm2")
-		got, c := s.accounts(api.ClusterRestoreArgs{From: remote})
+		loseGuests(s, "vm1", "vm2")
+		got, c := accounts(s, api.ClusterRestoreArgs{From: remote})
 		assert.Equal(t, map[string]string{UUID(1): "missing", UUID(2): "restored " + ids[1]}, got)
 		assert.Contains(t, c.Error, "had the same name")
 		rename("db", "vm2")
-		got, _ = s.accounts(api.ClusterRestoreArgs{From: remote})
+		got, _ = accounts(s, api.ClusterRestoreArgs{From: remote})
 		assert.Equal(t, map[string]string{UUID(1): "restored " + ids[0], UUID(2): "present " + ids[1]}, got)
 	})
 }

@@ -28,7 +28,7 @@ func fenced(t *testing.T, c *Cluster, source, destination *Host) {
 	require.Eventually(t, func() bool {
 		source.Engine().Kick()
 		return target(t, source) == "error" && stateOn(c, source) == "paused"
-	}, patience, 20*time.Millisecond)
+	}, Patience, 20*time.Millisecond)
 	assert.Equal(t, "running", stateOn(c, destination))
 	assert.True(t, canWrite(destination, "vm1"))
 	assert.Equal(t, "sh sh", source.Mode("vm1")+" "+destination.Mode("vm1"))
@@ -54,7 +54,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 
 		// It needs neither the destination nor the daemon's memory to stay so.
 		require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-		ends(t, b, "un")
+		AwaitMode(t, b, "un")
 		b.StopDaemon()
 		a.StopDaemon()
 		require.NoError(t, a.Virt.Resume(ctx, "vm1"))
@@ -65,7 +65,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		require.ErrorContains(t, err, "was left paused on kvm-a")
 
 		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
-		ends(t, a, "un")
+		AwaitMode(t, a, "un")
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		assert.True(t, canWrite(a, "vm1"))
 	})
@@ -85,7 +85,7 @@ func TestResumedSourceIsFenced(t *testing.T) {
 			a.Engine().Kick()
 			steps, err := a.Store().HandoffSteps(ctx, "vm1", 50)
 			return err == nil && slices.ContainsFunc(steps, func(s model.HandoffStep) bool { return s.Step == model.StepTakenBack })
-		}, patience, 20*time.Millisecond)
+		}, Patience, 20*time.Millisecond)
 		// Further attempts, before and after the restart, do not erase which side this host is.
 		attempt := func() {
 			answer, err := a.Engine().Share(ctx, "kvm-c", api.LendRequest{UUID: UUID(1), Guest: "vm1"})
@@ -113,14 +113,14 @@ func TestResumedSourceIsFenced(t *testing.T) {
 		c.WithoutGate()
 		_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Type: "striped"})
 		require.NoError(t, err)
-		define(t, a, "vm1", 1, Disk{Path: "vm1"})
+		Define(t, a, "vm1", 1, Disk{Path: "vm1"})
 		require.NoError(t, a.Virt.Start(ctx, "vm1"))
 		loseReply(t, a, b, func() {})
 		fenced(t, c, a, b)
 	})
 	t.Run("paused although dmsetup fails", func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
-		fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "Command failed.\n"})
+		AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "Command failed.\n"})
 		loseReply(t, a, b, func() {})
 		problem(t, a, "stale domain cannot be isolated from its volumes")
 		assert.Equal(t, "paused", stateOn(c, a))
@@ -132,7 +132,7 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
-		id := fault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
+		id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
 		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrAborted)}))
 		require.Error(t, b.Virt.Start(ctx, "vm1"))
 		time.Sleep(2 * time.Minute)

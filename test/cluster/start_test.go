@@ -25,9 +25,9 @@ func TestRawDiskIsNeverRead(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "raw", "victim")
-	qcow2(t, c, "raw", "/dev/vg_san/victim", "raw") // what a guest could write itself
-	define(t, a, "vm1", 1, Disk{Path: "raw"})
+	AddVolumes(t, c, "raw", "victim")
+	MakeOverlay(t, c, "raw", "/dev/vg_san/victim", "raw") // what a guest could write itself
+	Define(t, a, "vm1", 1, Disk{Path: "raw"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "un", a.Mode("victim"))
 }
@@ -36,14 +36,14 @@ func TestChainWithCycle(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "one", "two")
-	qcow2(t, c, "one", "/dev/vg_san/two", "qcow2")
-	qcow2(t, c, "two", "/dev/vg_san/one", "qcow2")
-	define(t, a, "vm1", 1, Disk{Path: "one", Format: "qcow2"})
+	AddVolumes(t, c, "one", "two")
+	MakeOverlay(t, c, "one", "/dev/vg_san/two", "qcow2")
+	MakeOverlay(t, c, "two", "/dev/vg_san/one", "qcow2")
+	Define(t, a, "vm1", 1, Disk{Path: "one", Format: "qcow2"})
 	err := a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "cycle")
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, []string{"un", "un"}, []string{a.Mode("one"), a.Mode("two")}, "nothing is left half-activated")
 }
 
@@ -53,16 +53,16 @@ func TestOneOfEightIsHeldElsewhere(t *testing.T) {
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	var disks []Disk
 	for i := range 8 {
-		lvs(t, c, fmt.Sprintf("d%d", i))
+		AddVolumes(t, c, fmt.Sprintf("d%d", i))
 		disks = append(disks, Disk{Path: fmt.Sprintf("d%d", i)})
 	}
-	define(t, a, "vm1", 1, disks...)
+	Define(t, a, "vm1", 1, disks...)
 	_, err := b.Run("lvchange", "-aey", "vg_san/d5")
 	require.NoError(t, err)
 	err = a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "vg_san/d5 is held exclusively by kvm-b")
-	settled(t, a)
+	AwaitSettled(t, a)
 	for i := range 8 {
 		assert.Equal(t, "un", a.Mode(fmt.Sprintf("d%d", i)), "the seven others are undone")
 	}
@@ -76,14 +76,14 @@ func TestAnotherVolumeGroupAtFault(t *testing.T) {
 	require.NoError(t, c.SAN.AddVG(san.VGSpec{Name: "zz-2"}))
 	_, err := c.SAN.AddLV("zz-2", san.LVSpec{Name: "data-1"})
 	require.NoError(t, err)
-	lvs(t, c, "root")
-	define(t, a, "vm1", 1, Disk{Path: "root"}, Disk{Path: "/dev/mapper/zz--2-data--1"})
+	AddVolumes(t, c, "root")
+	Define(t, a, "vm1", 1, Disk{Path: "root"}, Disk{Path: "/dev/mapper/zz--2-data--1"})
 	_, err = b.Run("lvchange", "-asy", "zz-2/data-1")
 	require.NoError(t, err)
 	err = a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "zz-2/data-1 is held shared by kvm-b")
-	settled(t, a)
+	AwaitSettled(t, a)
 	assert.Equal(t, "un", a.Mode("root"), "what was taken in the first group is undone")
 	_, err = b.Run("lvchange", "-an", "zz-2/data-1")
 	require.NoError(t, err)
@@ -98,7 +98,7 @@ func TestUnmanagedDisks(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "-aey", "vg_plain/local")
 	require.NoError(t, err)
-	define(t, a, "vm1", 1, Disk{Path: "/dev/vg_plain/local"})
+	Define(t, a, "vm1", 1, Disk{Path: "/dev/vg_plain/local"})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	assert.True(t, a.LVM.Active("vg_plain", "local"), "what is out of scope is never touched")
@@ -108,7 +108,7 @@ func TestMissingVolume(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	define(t, a, "vm1", 1, Disk{Path: "nosuch"})
+	Define(t, a, "vm1", 1, Disk{Path: "nosuch"})
 	err := a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "virtlvm: cannot start vm1: volume vg_san/nosuch (disk vda) does not exist")
@@ -118,12 +118,12 @@ func TestSameVolumeTwice(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "disk")
-	define(t, a, "vm1", 1, Disk{Path: "disk"}, Disk{Path: "/dev/mapper/vg_san-disk"})
+	AddVolumes(t, c, "disk")
+	Define(t, a, "vm1", 1, Disk{Path: "disk"}, Disk{Path: "/dev/mapper/vg_san-disk"})
 	err := a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "vg_san/disk is used twice (disk vda as writable, disk vdb as writable)")
-	define(t, a, "vm2", 2, Disk{Path: "disk", Extra: "<readonly/>"}, Disk{Path: "disk", Extra: "<readonly/>"})
+	Define(t, a, "vm2", 2, Disk{Path: "disk", Extra: "<readonly/>"}, Disk{Path: "disk", Extra: "<readonly/>"})
 	require.NoError(t, a.Virt.Start(ctx, "vm2"), "reading it twice harms nobody")
 	assert.Equal(t, "sh", a.Mode("disk"))
 }
@@ -134,10 +134,10 @@ func TestHundredDisks(t *testing.T) {
 	a := c.Hosts["kvm-a"]
 	var disks []Disk
 	for i := range 100 {
-		lvs(t, c, fmt.Sprintf("d%d", i))
+		AddVolumes(t, c, fmt.Sprintf("d%d", i))
 		disks = append(disks, Disk{Path: fmt.Sprintf("d%d", i)})
 	}
-	a.timeout.Set(time.Minute) // the fake is slow with many volumes under the race detector
+	a.LVMTimeout.Set(time.Minute) // the fake is slow with many volumes under the race detector
 	xml := XML("vm1", UUID(1), disks...)
 	_, err := a.Virt.Define(ctx, xml)
 	require.NoError(t, err)
@@ -166,7 +166,7 @@ func TestReaderOfWhatCannotBeShared(t *testing.T) {
 	require.NoError(t, err)
 	for _, h := range []*Host{a, b} {
 		for i, name := range []string{"vm1", "vm2"} {
-			define(t, h, name, i+1, Disk{Path: "cd", Extra: "<readonly/>"})
+			Define(t, h, name, i+1, Disk{Path: "cd", Extra: "<readonly/>"})
 		}
 	}
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))

@@ -13,38 +13,38 @@ import (
 )
 
 // addDeaf adds a protected guest on kvm-a that ignores the request to shut down.
-func (f *fleet) addDeaf() {
-	f.volume("vg_san", "deaf", 4<<20)
+func addDeaf(f *Fleet) {
+	f.AddVolume("vg_san", "deaf", 4<<20)
 	doc := bytes.Replace(XML("deaf", UUID(11), Disk{Path: "deaf"}), []byte("</os>"), []byte("</os><features><acpi/></features>"), 1)
-	f.defineOn(f.a, doc)
-	f.c.Watch(Guest{Name: "deaf", UUID: UUID(11)})
-	require.NoError(f.t, f.a.Virt.Start(ctx, "deaf"))
-	f.must(api.KindGuestRegister, api.RegisterArgs{Guest: "deaf"})
-	f.must(api.KindHAEnable, api.HAArgs{Guest: "deaf"})
+	f.DefineOn(f.A, doc)
+	f.Cluster.Watch(Guest{Name: "deaf", UUID: UUID(11)})
+	require.NoError(f.T, f.A.Virt.Start(ctx, "deaf"))
+	f.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "deaf"})
+	f.Must(api.KindHAEnable, api.HAArgs{Guest: "deaf"})
 }
 
 func TestARequestedStopStaysAStop(t *testing.T) {
 	suite.Sweep(t)
-	ends := map[string]func(*fleet){
-		"power cut": func(f *fleet) { f.cut(f.a) },
-		"crash":     func(f *fleet) { require.NoError(f.t, f.a.Virt.Crash(ctx, "deaf")) },
-		"reboot of the host": func(f *fleet) {
-			f.a.goingDown.Store(true)
-			require.NoError(f.t, f.a.Virt.Shutdown(ctx, "deaf"))
-			f.cut(f.a)
+	ends := map[string]func(*Fleet){
+		"power cut": func(f *Fleet) { f.Cut(f.A) },
+		"crash":     func(f *Fleet) { require.NoError(f.T, f.A.Virt.Crash(ctx, "deaf")) },
+		"reboot of the host": func(f *Fleet) {
+			f.A.GoingDown.Store(true)
+			require.NoError(f.T, f.A.Virt.Shutdown(ctx, "deaf"))
+			f.Cut(f.A)
 		},
 	}
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			withFleet(t, func(t *testing.T, f *fleet) {
-				f.addDeaf()
-				f.submitOn(f.hosts[1], api.KindGuestStop, api.StopArgs{Guest: "deaf"})
+			WithFleet(t, func(t *testing.T, f *Fleet) {
+				addDeaf(f)
+				f.SubmitOn(f.Hosts[1], api.KindGuestStop, api.StopArgs{Guest: "deaf"})
 				time.Sleep(10 * time.Second)
 				end(f)
-				f.awaitRunning(len(f.policies))
+				f.AwaitRunning(len(f.Policies))
 				time.Sleep(2 * time.Minute)
-				assert.NotContains(t, f.places(), "deaf")
+				assert.NotContains(t, f.Places(), "deaf")
 			})
 		})
 	}
@@ -52,22 +52,22 @@ func TestARequestedStopStaysAStop(t *testing.T) {
 
 func TestAGuestThatIgnoresItsStopIsProtectedAgain(t *testing.T) {
 	suite.Sweep(t)
-	withFleet(t, func(t *testing.T, f *fleet) {
-		f.addDeaf()
-		assert.Contains(t, f.submit(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
-		f.cut(f.a)
-		assert.Contains(t, f.awaitRunning(len(f.policies)+1), "deaf")
+	WithFleet(t, func(t *testing.T, f *Fleet) {
+		addDeaf(f)
+		assert.Contains(t, f.SubmitOnLast(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
+		f.Cut(f.A)
+		assert.Contains(t, f.AwaitRunning(len(f.Policies)+1), "deaf")
 	})
 }
 
 func TestAStopThatTimesOutLeavesAnotherInForce(t *testing.T) {
 	suite.Sweep(t)
-	withFleet(t, func(t *testing.T, f *fleet) {
-		f.addDeaf()
-		f.submitOn(f.a, api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 600})
-		assert.Contains(t, f.submit(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
-		require.NoError(t, f.a.Virt.Crash(ctx, "deaf"))
+	WithFleet(t, func(t *testing.T, f *Fleet) {
+		addDeaf(f)
+		f.SubmitOn(f.A, api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 600})
+		assert.Contains(t, f.SubmitOnLast(api.KindGuestStop, api.StopArgs{Guest: "deaf", Timeout: 20}).Error, "did not shut down")
+		require.NoError(t, f.A.Virt.Crash(ctx, "deaf"))
 		time.Sleep(2 * time.Minute)
-		assert.NotContains(t, f.places(), "deaf")
+		assert.NotContains(t, f.Places(), "deaf")
 	})
 }

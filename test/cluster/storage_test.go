@@ -18,31 +18,31 @@ import (
 // What depends on vg_san/old is found wherever it is named, and nothing else blocks its deletion.
 func TestDependents(t *testing.T) {
 	suite.Ordinary(t)
-	overlay := func(r *rig, spec san.LVSpec, backing, format string) {
-		_, err := r.c.SAN.AddLV("vg_san", spec)
-		require.NoError(r.t, err)
-		require.NoError(r.t, os.WriteFile(r.data("vg_san/"+spec.Name), san.Qcow2Image(rigSize, backing, format), 0o600))
+	overlay := func(r *Rig, spec san.LVSpec, backing, format string) {
+		_, err := r.Cluster.SAN.AddLV("vg_san", spec)
+		require.NoError(r.T, err)
+		require.NoError(r.T, os.WriteFile(r.Data("vg_san/"+spec.Name), san.Qcow2Image(RigSize, backing, format), 0o600))
 	}
-	guest := func(spec san.LVSpec, backing, format string) func(*rig) {
-		return func(r *rig) {
+	guest := func(spec san.LVSpec, backing, format string) func(*Rig) {
+		return func(r *Rig) {
 			overlay(r, san.LVSpec{Name: "mid"}, "/dev/vg_san/old", "raw")
 			overlay(r, spec, backing, "qcow2")
-			define(r.t, r.b, "vm2", 2, Disk{Path: "top", Format: format})
+			Define(r.T, r.B, "vm2", 2, Disk{Path: "top", Format: format})
 		}
 	}
-	definition := func(doc []byte) func(*rig) {
-		return func(r *rig) {
-			require.NoError(r.t, os.WriteFile(filepath.Join(r.b.dir, "top.qcow2"), san.Qcow2Image(rigSize, "/dev/vg_san/old", "raw"), 0o600))
-			require.NoError(r.t, os.WriteFile(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm2.xml"), doc, 0o600))
+	definition := func(doc []byte) func(*Rig) {
+		return func(r *Rig) {
+			require.NoError(r.T, os.WriteFile(filepath.Join(r.B.Dir, "top.qcow2"), san.Qcow2Image(RigSize, "/dev/vg_san/old", "raw"), 0o600))
+			require.NoError(r.T, os.WriteFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm2.xml"), doc, 0o600))
 		}
 	}
-	disk := func(kind, source string) func(*rig) {
+	disk := func(kind, source string) func(*Rig) {
 		return definition(guestXML("vm2", 2, "", "<disk type='"+kind+"'><driver type='qcow2'/><source "+source+"/><target dev='vda'/></disk>"))
 	}
 	const backing, unknown = "is a backing image of disk vda of guest vm2, which is defined on kvm-b", "may be used by guest vm2"
 	top := san.LVSpec{Name: "top"}
 	for name, tt := range map[string]struct {
-		setUp   func(*rig)
+		setUp   func(*Rig)
 		refusal string
 	}{
 		"two headers down":        {guest(top, "/dev/mapper/vg_san-mid", "qcow2"), backing},
@@ -58,66 +58,66 @@ func TestDependents(t *testing.T) {
 		"its name in such a pool": {disk("volume", "pool='p' volume='old'"), unknown},
 		"a broken definition":     {definition([]byte("<domain><source dev='/dev/vg_san/vm1'")), ""},
 		"its name in such a one":  {definition([]byte("<domain><source dev='/dev/vg_san/old'")), unknown},
-		"a detached overlay": {func(r *rig) {
+		"a detached overlay": {func(r *Rig) {
 			overlay(r, san.LVSpec{Name: "top", Tags: []string{model.TagFormat + "qcow2"}}, "/dev/vg_san/old", "raw")
 		}, "is a backing image of vg_san/top"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.volume("vg_san", "old", rigSize)
+			r := NewRig(t)
+			r.AddVolume("vg_san", "old", RigSize)
 			tt.setUp(r)
-			_, err := r.ask(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"})
+			_, err := r.Ask(r.A, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"})
 			if tt.refusal == "" {
 				require.NoError(t, err)
 				return
 			}
 			require.ErrorContains(t, err, tt.refusal)
-			assert.Empty(t, r.b.Engine().Holding())
+			assert.Empty(t, r.B.Engine().Holding())
 		})
 	}
 }
 
 func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	require.NoError(t, os.WriteFile(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"), guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
-	for kind, args := range map[string]any{api.KindVolumeMove: moveArgs, api.KindVolumeCopy: copyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"}} {
-		_, err := r.ask(r.a, kind, args)
+	r := NewRig(t)
+	require.NoError(t, os.WriteFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"), guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
+	for kind, args := range map[string]any{api.KindVolumeMove: MoveArgs, api.KindVolumeCopy: CopyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"}} {
+		_, err := r.Ask(r.A, kind, args)
 		require.ErrorContains(t, err, "<future>, which virtlvm does not recognise", kind)
 	}
 }
 
 func TestMoveConvertsByRemoteDefinition(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.image("vg_san/vm1")
-	undefine(t, r.a)
-	define(t, r.b, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-	assert.Contains(t, r.completes(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "raw"}), alsoOnB("vg_two/vm1"))
-	assert.True(t, bytes.Equal(make([]byte, rigSize/2), r.content("vg_two/vm1")))
-	doc, err := os.ReadFile(filepath.Join(r.b.dir, "etc/libvirt/qemu/vm1.xml"))
+	r := NewRig(t)
+	r.Image("vg_san/vm1")
+	Undefine(t, r.A)
+	Define(t, r.B, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+	assert.Contains(t, r.Completes(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "raw"}), AlsoOnB("vg_two/vm1"))
+	assert.True(t, bytes.Equal(make([]byte, RigSize/2), r.Content("vg_two/vm1")))
+	doc, err := os.ReadFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"))
 	require.NoError(t, err)
 	assert.NotContains(t, string(doc), "qcow2")
 }
 
 func TestMoveNamesUnreachableHosts(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.startVM1()
-	r.b.StopDaemon()
-	assert.Contains(t, r.completes(api.KindVolumeMove, moveArgs), "warning: definitions on kvm-b were not updated")
+	r := NewRig(t)
+	r.StartVM1()
+	r.B.StopDaemon()
+	assert.Contains(t, r.Completes(api.KindVolumeMove, MoveArgs), "warning: definitions on kvm-b were not updated")
 }
 
 func TestOverwriteKeepsTheGuestStartable(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.volume("vg_two", "plain", rigSize/2)
+	r := NewRig(t)
+	r.AddVolume("vg_two", "plain", RigSize/2)
 	restore := api.CopyArgs{Source: "vg_two/plain", Destination: "vg_san/vm1", Overwrite: true, ToFormat: "qcow2"}
-	_, err := r.ask(r.a, api.KindVolumeCopy, restore)
+	_, err := r.Ask(r.A, api.KindVolumeCopy, restore)
 	require.ErrorContains(t, err, "expects format raw")
-	_, err = r.b.Virt.Define(ctx, guestXML("vm1", 1, "", diskXML("vm1", "raw", "<encryption format='luks'/>")))
+	_, err = r.B.Virt.Define(ctx, guestXML("vm1", 1, "", diskXML("vm1", "raw", "<encryption format='luks'/>")))
 	require.NoError(t, err)
 	restore.ToFormat = ""
-	_, err = r.ask(r.a, api.KindVolumeCopy, restore)
+	_, err = r.Ask(r.A, api.KindVolumeCopy, restore)
 	require.ErrorContains(t, err, "expects an encrypted image")
 }

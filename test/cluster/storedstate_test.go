@@ -35,10 +35,10 @@ var incidental = regexp.MustCompile(strings.Join([]string{
 var unescape = strings.NewReplacer(`\n`, "\n", `\u003c`, "<", `\u003e`, ">", `"end": "stopped"`, `"end": "shutdown"`)
 
 // storedState describes the guests, volumes, records and files as sorted lines, which two clusters can have in common.
-func (s *adminSim) storedState() (lines []string) {
+func storedState(s *AdminSim) (lines []string) {
 	add := func(object, content string) {
 		for line := range strings.Lines(content) {
-			lines = append(lines, s.withoutIncidentals(object+": "+strings.Trim(line, " ,\n")))
+			lines = append(lines, withoutIncidentals(s, object+": "+strings.Trim(line, " ,\n")))
 		}
 	}
 	hosts := s.Observe().Hosts
@@ -47,48 +47,48 @@ func (s *adminSim) storedState() (lines []string) {
 			add(name+" defines "+dom.Name, dom.XML)
 		}
 		for _, dom := range h.Running {
-			add(name+" runs "+dom.Name, s.asJSON([]any{dom.Paused, dom.Disks}))
+			add(name+" runs "+dom.Name, asJSON(s, []any{dom.Paused, dom.Disks}))
 		}
 		add(name+" has saved", strings.Join(h.Saved, "\n"))
 	}
-	s.describeSAN(s.c.Hosts[sortedKeys(hosts)[0]], add)
-	s.describeFiles(add)
+	describeSAN(s, s.Cluster.Hosts[SortedKeys(hosts)[0]], add)
+	describeFiles(s, add)
 	slices.Sort(lines)
 	return lines
 }
 
-func (s *adminSim) withoutIncidentals(line string) string {
-	plain, known := s.plainLines[line]
+func withoutIncidentals(s *AdminSim, line string) string {
+	plain, known := s.PlainLines[line]
 	if !known {
-		plain = incidental.ReplaceAllString(strings.ReplaceAll(line, s.dir, "DIR"), "*")
-		s.plainLines[line] = plain
+		plain = incidental.ReplaceAllString(strings.ReplaceAll(line, s.Dir, "DIR"), "*")
+		s.PlainLines[line] = plain
 	}
 	return plain
 }
 
-func (s *adminSim) asJSON(value any) string {
+func asJSON(s *AdminSim, value any) string {
 	doc, err := json.Marshal(value)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	return string(doc)
 }
 
-func (s *adminSim) describeSAN(h *Host, add func(object, content string)) {
+func describeSAN(s *AdminSim, h *Host, add func(object, content string)) {
 	ctx := view.Ensure(ctx)
 	d := h.Node().UnwrappedDeps()
 	groups, err := d.Engine.Groups(ctx)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	for _, vg := range groups {
 		add(vg.Name, "exists\n"+strings.Join(vg.Tags, "\n"))
 	}
 	volumes, err := d.Engine.ManagedVolumes(ctx)
-	require.NoError(s.t, err)
+	require.NoError(s.T, err)
 	for _, v := range volumes {
 		object := v.Name()
 		uuid, isRecord := v.HasTagOf(model.TagRecord)
 		if uuid == model.ClusterRecord { // it can be in any VG, and an empty one is as good as none
 			object = "the cluster's record"
 		} else {
-			add(object, s.asJSON(v.Size>>20)+" MiB\n"+strings.Join(v.Tags, "\n"))
+			add(object, asJSON(s, v.Size>>20)+" MiB\n"+strings.Join(v.Tags, "\n"))
 		}
 		if !isRecord {
 			continue
@@ -107,8 +107,8 @@ func (s *adminSim) describeSAN(h *Host, add func(object, content string)) {
 	}
 }
 
-func (s *adminSim) describeFiles(add func(object, content string)) {
-	require.NoError(s.t, filepath.WalkDir(s.dir, func(path string, e fs.DirEntry, err error) error {
+func describeFiles(s *AdminSim, add func(object, content string)) {
+	require.NoError(s.T, filepath.WalkDir(s.Dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}

@@ -27,22 +27,22 @@ func TestSummary(t *testing.T) {
 		a.Engine().Kick()
 		s = a.Engine().Summary()
 		return s.Holds.Exclusive+s.Holds.Ending == 0 && s.Passes["ok"] > 0
-	}, patience, 20*time.Millisecond)
+	}, Patience, 20*time.Millisecond)
 	assert.Empty(t, s.Pending)
 	assert.Zero(t, s.Problems)
 }
 
 func TestStatusCountsVolumesImmediately(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
+	r := NewRig(t)
 	count := func() (n int) {
-		for _, vg := range r.a.Engine().Status(ctx).VGs {
+		for _, vg := range r.A.Engine().Status(ctx).VGs {
 			n += vg.Volumes
 		}
 		return n
 	}
-	r.mustAsk(r.a, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rigSize}).end()
+	r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: RigSize}).End()
 	assert.Equal(t, 2, count(), "vm1 and the new volume")
-	r.mustAsk(r.a, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/new"}).end()
+	r.MustAsk(r.A, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/new"}).End()
 	assert.Equal(t, 1, count())
 }

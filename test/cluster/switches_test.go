@@ -24,94 +24,94 @@ const (
 )
 
 // withNextVolume activates a new volume on kvm-a with LVM alone.
-func (r *rig) withNextVolume(tags ...string) {
-	r.t.Helper()
-	r.volume("vg_san", "next", rigSize)
+func withNextVolume(r *Rig, tags ...string) {
+	r.T.Helper()
+	r.AddVolume("vg_san", "next", RigSize)
 	for _, tag := range tags {
-		_, err := r.a.Run("lvchange", "--addtag", tag, nextVolume)
-		require.NoError(r.t, err)
+		_, err := r.A.Run("lvchange", "--addtag", tag, nextVolume)
+		require.NoError(r.T, err)
 	}
-	_, err := r.a.Run("lvchange", "-aey", nextVolume)
-	require.NoError(r.t, err)
+	_, err := r.A.Run("lvchange", "-aey", nextVolume)
+	require.NoError(r.T, err)
 }
 
 // switchRig runs the unregistered vm1 on kvm-a, beside nextVolume.
-func switchRig(t *testing.T, tags ...string) *rig {
+func switchRig(t *testing.T, tags ...string) *Rig {
 	t.Helper()
-	r := newRig(t)
-	r.startOn(r.a)
-	r.withNextVolume(tags...)
+	r := NewRig(t)
+	r.StartOn(r.A)
+	withNextVolume(r, tags...)
 	return r
 }
 
-func (r *rig) switching() bool {
-	return strings.Contains(strings.Join(r.allTags("vg_san/vm1"), " "), model.TagSwitching)
+func switching(r *Rig) bool {
+	return strings.Contains(strings.Join(r.AllTags("vg_san/vm1"), " "), model.TagSwitching)
 }
 
-func (r *rig) awaitSettled() {
-	r.t.Helper()
-	r.until("the switch from vg_san/vm1 is settled", func() bool { return !r.switching() })
+func awaitSwitchSettled(r *Rig) {
+	r.T.Helper()
+	r.Until("the switch from vg_san/vm1 is settled", func() bool { return !switching(r) })
 }
 
 // failUnseen lets libvirt do something on kvm-a that its daemon misses, and then lets that host die.
-func (r *rig) failUnseen(operation func() error) {
-	r.t.Helper()
-	r.a.StopDaemon()
-	require.NoError(r.t, operation())
-	r.a.PowerCut()
-	r.c.Advance(10 * time.Minute)
+func failUnseen(r *Rig, operation func() error) {
+	r.T.Helper()
+	r.A.StopDaemon()
+	require.NoError(r.T, operation())
+	r.A.PowerCut()
+	r.Cluster.Advance(10 * time.Minute)
 }
 
-func (r *rig) failAfterPivot() {
-	r.t.Helper()
-	require.NoError(r.t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-	r.failUnseen(func() error { return r.a.Virt.Pivot(ctx, "vm1", "vda") })
+func failAfterPivot(r *Rig) {
+	r.T.Helper()
+	require.NoError(r.T, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
+	failUnseen(r, func() error { return r.A.Virt.Pivot(ctx, "vm1", "vda") })
 }
 
 func TestSwitchOfACopy(t *testing.T) {
 	suite.Ordinary(t)
-	for name, test := range map[string]func(*testing.T, *rig){
-		"pivoted": func(t *testing.T, r *rig) {
-			require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-			require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
-			r.awaitSettled()
-			assert.Contains(t, r.tags("vg_san/vm1"), model.TagSuperseded)
+	for name, test := range map[string]func(*testing.T, *Rig){
+		"pivoted": func(t *testing.T, r *Rig) {
+			require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
+			require.NoError(t, r.A.Virt.Pivot(ctx, "vm1", "vda"))
+			awaitSwitchSettled(r)
+			assert.Contains(t, r.Tags("vg_san/vm1"), model.TagSuperseded)
 		},
-		"aborted while the daemon is down": func(t *testing.T, r *rig) {
-			r.a.StopDaemon()
-			require.NoError(t, r.a.Virt.AbortCopy(ctx, "vm1", "vda"))
-			r.a.StartDaemon()
-			r.awaitSettled()
-			assert.Empty(t, outdated(t, r.b))
+		"aborted while the daemon is down": func(t *testing.T, r *Rig) {
+			r.A.StopDaemon()
+			require.NoError(t, r.A.Virt.AbortCopy(ctx, "vm1", "vda"))
+			r.A.StartDaemon()
+			awaitSwitchSettled(r)
+			assert.Empty(t, outdated(t, r.B))
 		},
-		"the guest stops": func(t *testing.T, r *rig) {
-			require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-			r.startOn(r.b)
+		"the guest stops": func(t *testing.T, r *Rig) {
+			require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+			r.StartOn(r.B)
 		},
-		"the host fails and returns": func(t *testing.T, r *rig) {
-			r.failAfterPivot()
-			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), inDoubt)
-			_, err := r.b.Engine().Acquire(ctx, activation.Work{Key: "k"}, "vg_san/vm1", model.RoleReadOnly)
+		"the host fails and returns": func(t *testing.T, r *Rig) {
+			failAfterPivot(r)
+			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), inDoubt)
+			_, err := r.B.Engine().Acquire(ctx, activation.Work{Key: "k"}, "vg_san/vm1", model.RoleReadOnly)
 			require.ErrorContains(t, err, inDoubt, "no command copies or moves it")
-			r.a.Boot()
-			r.startOn(r.a)
-			r.awaitSettled()
-			require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), model.TagSuperseded)
+			r.A.Boot()
+			r.StartOn(r.A)
+			awaitSwitchSettled(r)
+			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), model.TagSuperseded)
 		},
-		"the host fails, and the source is chosen": func(t *testing.T, r *rig) {
-			r.failAfterPivot()
-			r.succeedsOn(r.b, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
-			r.startOn(r.b)
-			r.a.Boot()
-			require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), nextVolume+" is outdated")
+		"the host fails, and the source is chosen": func(t *testing.T, r *Rig) {
+			failAfterPivot(r)
+			r.SucceedsOn(r.B, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
+			r.StartOn(r.B)
+			r.A.Boot()
+			require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), nextVolume+" is outdated")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := switchRig(t)
-			require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-			require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
-			require.True(t, r.switching())
+			require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
+			require.NoError(t, r.A.Engine().Settle(ctx, UUID(1)))
+			require.True(t, switching(r))
 			test(t, r)
 		})
 	}
@@ -120,57 +120,57 @@ func TestSwitchOfACopy(t *testing.T) {
 func TestSwitchOfACommit(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
-	require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", nextDevice))
-	define(t, r.b, "vm1", 1, Disk{Path: "next", Format: "qcow2"})
-	require.NoError(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 0))
-	r.failAfterPivot()
-	require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), inDoubt)
-	define(t, r.b, "vm1", 1, Disk{Path: "vm1"})
-	require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), "virtlvm guest resolve")
-	r.succeedsOn(r.b, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
-	r.startOn(r.b)
-	assert.Equal(t, "next.superseded", outdated(t, r.b))
+	MakeOverlay(t, r.Cluster, "next", "/dev/vg_san/vm1", "raw")
+	require.NoError(t, r.A.Virt.ExternalSnapshot(ctx, "vm1", "vda", nextDevice))
+	Define(t, r.B, "vm1", 1, Disk{Path: "next", Format: "qcow2"})
+	require.NoError(t, r.A.Virt.BlockCommit(ctx, "vm1", "vda", 0))
+	failAfterPivot(r)
+	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), inDoubt)
+	Define(t, r.B, "vm1", 1, Disk{Path: "vm1"})
+	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "virtlvm guest resolve")
+	r.SucceedsOn(r.B, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
+	r.StartOn(r.B)
+	assert.Equal(t, "next.superseded", outdated(t, r.B))
 }
 
 func TestSwitchOfAHotPlug(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	require.NoError(t, r.a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: nextDevice, Target: "vdb", Format: "raw"}, false))
-	assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2)
-	r.awaitSettled()
-	assert.Empty(t, outdated(t, r.b))
+	require.NoError(t, r.A.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: nextDevice, Target: "vdb", Format: "raw"}, false))
+	assert.Len(t, r.A.Engine().HoldsBy(UUID(1)), 2)
+	awaitSwitchSettled(r)
+	assert.Empty(t, outdated(t, r.B))
 }
 
 func TestSwitchThatNeverHappens(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	require.NoError(t, r.a.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() {
-		require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
-		assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 2, "libvirt may still use the image")
-		assert.True(t, r.switching())
+	require.NoError(t, r.A.Virt.AskForImage(ctx, "vm1", nextDevice, false, func() {
+		require.NoError(t, r.A.Engine().Settle(ctx, UUID(1)))
+		assert.Len(t, r.A.Engine().HoldsBy(UUID(1)), 2, "libvirt may still use the image")
+		assert.True(t, switching(r))
 	}))
-	r.awaitSettled()
-	r.until("the image is given up", func() bool { return len(r.a.Engine().HoldsBy(UUID(1))) == 1 })
-	assert.Equal(t, "ex", r.a.Mode("next"), "it is left as it was prepared")
+	awaitSwitchSettled(r)
+	r.Until("the image is given up", func() bool { return len(r.A.Engine().HoldsBy(UUID(1))) == 1 })
+	assert.Equal(t, "ex", r.A.Mode("next"), "it is left as it was prepared")
 }
 
 func TestSwitchBetweenFileOverlays(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
+	MakeOverlay(t, r.Cluster, "next", "/dev/vg_san/vm1", "raw")
 	for _, file := range []string{"/srv/first overlay", "/srv/second"} {
-		r.putFile(r.a, file, string(r.content(nextVolume)))
+		r.PutFile(r.A, file, string(r.Content(nextVolume)))
 	}
-	require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", "/srv/first overlay"))
-	former := hostFile(r.a, "/etc/libvirt/qemu/vm1.xml")
-	require.NoError(t, r.a.Virt.ExternalSnapshot(ctx, "vm1", "vda", "/srv/second"))
-	require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-	_, err := r.a.Virt.Define(ctx, []byte(former))
+	require.NoError(t, r.A.Virt.ExternalSnapshot(ctx, "vm1", "vda", "/srv/first overlay"))
+	former := HostFile(r.A, "/etc/libvirt/qemu/vm1.xml")
+	require.NoError(t, r.A.Virt.ExternalSnapshot(ctx, "vm1", "vda", "/srv/second"))
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	_, err := r.A.Virt.Define(ctx, []byte(former))
 	require.NoError(t, err)
-	require.ErrorContains(t, r.a.Virt.Start(ctx, "vm1"), "/srv/first overlay is outdated")
-	r.succeedsOn(r.a, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"})
-	r.startOn(r.a)
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "/srv/first overlay is outdated")
+	r.SucceedsOn(r.A, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-a"})
+	r.StartOn(r.A)
 }
 
 func TestSwitchOfASnapshotAtARestart(t *testing.T) {
@@ -178,25 +178,25 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 	for name, reused := range map[string]bool{"a new overlay is taken": false, "an earlier overlay proves nothing": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r, _ := haRig(t, api.HAArgs{})
-			r.withNextVolume()
+			r, _ := NewWithHA(t, api.HAArgs{})
+			withNextVolume(r)
 			if reused {
-				qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
+				MakeOverlay(t, r.Cluster, "next", "/dev/vg_san/vm1", "raw")
 			}
-			require.NoError(t, r.a.Virt.AskForImage(ctx, "vm1", nextDevice, true, func() {
-				qcow2(t, r.c, "next", "/dev/vg_san/vm1", "raw")
-				r.a.PowerCut()
+			require.NoError(t, r.A.Virt.AskForImage(ctx, "vm1", nextDevice, true, func() {
+				MakeOverlay(t, r.Cluster, "next", "/dev/vg_san/vm1", "raw")
+				r.A.PowerCut()
 			}))
 			if reused {
-				r.supervise(4 * time.Minute)
-				require.ErrorContains(t, r.b.Virt.Start(ctx, "vm1"), inDoubt)
-				r.succeedsOn(r.b, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: api.KeepStored})
-				r.startOn(r.b)
+				r.Supervise(4 * time.Minute)
+				require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), inDoubt)
+				r.SucceedsOn(r.B, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: api.KeepStored})
+				r.StartOn(r.B)
 				return
 			}
-			assert.Equal(t, [][]string{{nextVolume, "vg_san/vm1"}}, r.declared(r.restarted()))
-			r.awaitSettled()
-			assert.Equal(t, "vm1.frozen", outdated(t, r.b))
+			assert.Equal(t, [][]string{{nextVolume, "vg_san/vm1"}}, r.Declared(r.Restarted()))
+			awaitSwitchSettled(r)
+			assert.Equal(t, "vm1.frozen", outdated(t, r.B))
 		})
 	}
 }
@@ -205,14 +205,14 @@ func TestSwitchOfASnapshotAtARestart(t *testing.T) {
 func TestSwitchEndsAfterTheDefinitionIsStored(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	r.completes(api.KindGuestRegister, vm1Args)
-	r.sync()
-	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-	require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
-	require.NoError(t, r.a.Virt.Pivot(ctx, "vm1", "vda"))
-	require.NoError(t, r.a.Engine().Settle(ctx, UUID(1)))
-	require.False(t, r.switching())
-	assert.Contains(t, r.registration(r.a).Definition.XML, nextDevice)
+	r.Completes(api.KindGuestRegister, VM1Args)
+	r.Sync()
+	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
+	require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
+	require.NoError(t, r.A.Virt.Pivot(ctx, "vm1", "vda"))
+	require.NoError(t, r.A.Engine().Settle(ctx, UUID(1)))
+	require.False(t, switching(r))
+	assert.Contains(t, r.Registration(r.A).Definition.XML, nextDevice)
 }
 
 func TestSwitchIsRefused(t *testing.T) {
@@ -226,83 +226,83 @@ func TestSwitchIsRefused(t *testing.T) {
 		t.Run(tag, func(t *testing.T) {
 			t.Parallel()
 			r := switchRig(t, tag)
-			require.ErrorContains(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"), reason)
-			assert.False(t, r.switching())
-			assert.Len(t, r.a.Engine().HoldsBy(UUID(1)), 1)
+			require.ErrorContains(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"), reason)
+			assert.False(t, switching(r))
+			assert.Len(t, r.A.Engine().HoldsBy(UUID(1)), 1)
 		})
 	}
 	t.Run("a commit into a template", func(t *testing.T) {
 		t.Parallel()
 		r := switchRig(t, model.TagShared)
-		require.NoError(t, r.a.Virt.Destroy(ctx, "vm1"))
-		qcow2(t, r.c, "vm1", nextDevice, "raw")
-		define(t, r.a, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
-		r.startOn(r.a)
-		require.ErrorContains(t, r.a.Virt.BlockCommit(ctx, "vm1", "vda", 0), nextVolume+" is a template")
+		require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+		MakeOverlay(t, r.Cluster, "vm1", nextDevice, "raw")
+		Define(t, r.A, "vm1", 1, Disk{Path: "vm1", Format: "qcow2"})
+		r.StartOn(r.A)
+		require.ErrorContains(t, r.A.Virt.BlockCommit(ctx, "vm1", "vda", 0), nextVolume+" is a template")
 	})
 	t.Run("a commit into a snapshot, but not above it", func(t *testing.T) {
-		m := newDiskModel(newRig(t), "raw")
-		m.succeedsOn(m.a, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
-		m.startOn(m.a)
-		require.ErrorContains(t, m.a.Virt.BlockCommit(ctx, "vm1", "vda", 0), "is part of a snapshot")
-		m.withNextVolume()
-		require.NoError(t, m.a.Virt.PushOverlay(ctx, "vm1", "vda", nextDevice))
-		require.ErrorContains(t, m.a.Virt.BlockCommit(ctx, "vm1", "vda", 1), "is part of a snapshot")
-		require.NoError(t, m.a.Virt.BlockCommit(ctx, "vm1", "vda", 0))
+		m := NewDiskModel(NewRig(t), "raw")
+		m.SucceedsOn(m.A, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: "vm1", Name: "one"})
+		m.StartOn(m.A)
+		require.ErrorContains(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 0), "is part of a snapshot")
+		withNextVolume(m.Rig)
+		require.NoError(t, m.A.Virt.PushOverlay(ctx, "vm1", "vda", nextDevice))
+		require.ErrorContains(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 1), "is part of a snapshot")
+		require.NoError(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 0))
 	})
 }
 
 func TestSwitchBarsAManualResume(t *testing.T) {
 	suite.Ordinary(t)
 	r := switchRig(t)
-	d := r.deps(r.a.Daemon(), r.kill)
+	d := r.Deps(r.A.Daemon(), r.Kill)
 	_, err := d.Engine.Acquire(ctx, activation.Work{Key: "k", Guest: UUID(1)}, nextVolume, model.RoleMirror)
 	require.NoError(t, err)
-	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-	assert.False(t, r.switching(), "a command records its own switch")
-	require.NoError(t, r.a.Virt.CatchUp(ctx, "vm1", "vda"))
+	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
+	assert.False(t, switching(r), "a command records its own switch")
+	require.NoError(t, r.A.Virt.CatchUp(ctx, "vm1", "vda"))
 	s := deps.Switch{Virt: d.Virt, Gate: d.Engine, Guests: d.Guests, Log: d.Log, UUID: UUID(1), Paused: new(false)}
 	s.Save = func(context.Context) error { return nil }
 	require.ErrorIs(t, s.Run(ctx, []string{"vda"}, func(context.Context) error { return assert.AnError }), assert.AnError)
-	require.ErrorContains(t, r.a.Virt.Resume(ctx, "vm1"), "while a command switches its disks")
+	require.ErrorContains(t, r.A.Virt.Resume(ctx, "vm1"), "while a command switches its disks")
 	require.NoError(t, d.Engine.Settle(ctx, UUID(1)))
 	require.NoError(t, d.Engine.ReleaseHolds(ctx, "k"))
-	r.until("the bar has ended with its command", func() bool { return r.a.Virt.Resume(ctx, "vm1") == nil })
+	r.Until("the bar has ended with its command", func() bool { return r.A.Virt.Resume(ctx, "vm1") == nil })
 }
 
 func TestSwitchOnAReturningHostIsOverruled(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{})
-	r.c.WithoutGate()
-	r.withNextVolume()
-	require.NoError(t, r.a.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
-	r.failAfterPivot()
-	survivor := r.restarted()
-	r.a.Boot()
-	r.until("the returning host has given way", func() bool { return r.declared(r.a)[0][0] == "vg_san/vm1" })
-	assert.NotContains(t, r.registration(survivor).Definition.XML, nextDevice)
+	r, _ := NewWithHA(t, api.HAArgs{})
+	r.Cluster.WithoutGate()
+	withNextVolume(r)
+	require.NoError(t, r.A.Virt.BlockCopy(ctx, "vm1", "vda", nextDevice, "raw"))
+	failAfterPivot(r)
+	survivor := r.Restarted()
+	r.A.Boot()
+	r.Until("the returning host has given way", func() bool { return r.Declared(r.A)[0][0] == "vg_san/vm1" })
+	assert.NotContains(t, r.Registration(survivor).Definition.XML, nextDevice)
 }
 
 // A command that took the guest for unregistered would edit this host's definition, and cause a conflict.
 func TestGuestIsRegisteredBeforeTheFirstScan(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.completes(api.KindGuestRegister, vm1Args)
-	r.sync()
-	r.a.PowerCut()
-	r.a.Boot()
-	assert.True(t, r.a.Node().UnwrappedDeps().Registered(UUID(1)))
-	assert.False(t, r.a.Node().UnwrappedDeps().Registered(UUID(2)))
+	r := NewRig(t)
+	r.Completes(api.KindGuestRegister, VM1Args)
+	r.Sync()
+	r.A.PowerCut()
+	r.A.Boot()
+	assert.True(t, r.A.Node().UnwrappedDeps().Registered(UUID(1)))
+	assert.False(t, r.A.Node().UnwrappedDeps().Registered(UUID(2)))
 }
 
 func TestOtherEditOnAReturningHostStands(t *testing.T) {
 	suite.Ordinary(t)
-	r, _ := haRig(t, api.HAArgs{})
-	r.failUnseen(func() error {
-		r.edit(r.a, 51)
+	r, _ := NewWithHA(t, api.HAArgs{})
+	failUnseen(r, func() error {
+		r.Edit(r.A, 51)
 		return nil
 	})
-	survivor := r.restarted()
-	r.a.Boot()
-	r.until("the edit is stored", func() bool { return strings.Contains(r.registration(survivor).Definition.XML, ">51<") })
+	survivor := r.Restarted()
+	r.A.Boot()
+	r.Until("the edit is stored", func() bool { return strings.Contains(r.Registration(survivor).Definition.XML, ">51<") })
 }

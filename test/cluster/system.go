@@ -27,24 +27,24 @@ import (
 func (d *Daemon) system() node.System {
 	h := d.Host
 	return node.System{
-		Host: h.Name, BootID: h.bootID(), Config: h.config(), Now: h.now, Uptime: h.uptime, Monotonic: h.uptime,
-		Log:   slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Host: h.Name, BootID: h.BootID(), Config: h.config(), Now: h.Now, Uptime: h.uptime, Monotonic: h.uptime,
+		Log:   slog.New(slog.NewTextHandler(h.Log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Store: h.openJournal(), Runner: runner{d, "look"}, Transport: peers{d},
-		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.goingDown.Load,
+		Virt: engineVirt{h: h}, RegistryVirt: registryVirt{d}, GoingDown: h.GoingDown.Load,
 		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {
-			if wire := h.c.Commands.Get(); wire != nil {
+			if wire := h.Cluster.Commands.Get(); wire != nil {
 				wire(d, k)
 			}
 		},
 		Files:       func() *hostfile.FS { return &hostfile.FS{} },
-		Alone:       func(context.Context) string { return h.alone.Get() },
+		Alone:       func(context.Context) string { return h.Alone.Get() },
 		URI:         func(_ context.Context, host string) (string, error) { return "qemu+ssh://" + host + "/system", nil },
-		LiveHosts:   func(ctx context.Context) ([]string, error) { return d.engine.LiveHosts(ctx) },
-		FenceStatus: func(_ context.Context, host string) (bool, error) { return h.fenceStatus.Get()(host) },
+		LiveHosts:   func(ctx context.Context) ([]string, error) { return d.Engine.LiveHosts(ctx) },
+		FenceStatus: func(_ context.Context, host string) (bool, error) { return h.FenceStatus.Get()(host) },
 		Watchdog: func(context.Context) error {
-			if h.unguarded.Load() {
+			if h.Unguarded.Load() {
 				return errors.New("watchdog: disabled in sanlock")
 			}
 			return nil
@@ -52,8 +52,8 @@ func (d *Daemon) system() node.System {
 		GuestLoad: func(context.Context) (map[string]api.LoadCounters, error) {
 			return map[string]api.LoadCounters{h.Name: {Epoch: "1", Disk: &api.Traffic{In: 1}}}, nil
 		},
-		Notify: h.c.Inbox.send,
-		Report: diagnostics.Host{Definitions: h.dir + "/etc/libvirt/qemu"}.Part,
+		Notify: h.Cluster.Inbox.send,
+		Report: diagnostics.Host{Definitions: h.Dir + "/etc/libvirt/qemu"}.Part,
 		CompleteStatus: func(_ context.Context, s api.Status) api.Status {
 			s.Alarms = append(alarm.OfFields(s), s.Alarms...)
 			return s
@@ -67,13 +67,13 @@ func (h *Host) config() func() *config.Config {
 	fixed.LVM.LockstartRetry, fixed.Journal.Keep, fixed.Boot.Wait = 50*time.Millisecond, time.Hour, 0
 	fixed.Thin, fixed.Volumes.SnapshotDirs = capacity.Policy{}, []string{os.TempDir()}
 	fixed.Paths = config.Paths{
-		Root: h.dir, StateDir: h.dir + "/state", RunDir: h.dir + "/run/" + h.bootID(), Proc: h.dir + "/proc", Sys: h.LVM.SysDir(), Dev: "/dev",
-		LibvirtRun: h.Virt.RunDir(), Definitions: h.dir + "/etc/libvirt/qemu", ManagedSave: h.savedDir(),
+		Root: h.Dir, StateDir: h.Dir + "/state", RunDir: h.Dir + "/run/" + h.BootID(), Proc: h.Dir + "/proc", Sys: h.LVM.SysDir(), Dev: "/dev",
+		LibvirtRun: h.Virt.RunDir(), Definitions: h.Dir + "/etc/libvirt/qemu", ManagedSave: h.SavedDir(),
 		PoolDirs: []string{"/etc/libvirt/storage"},
 	}
 	return func() *config.Config {
 		c := *fixed
-		c.LVM.Timeout, c.Migration.Isolate, c.Locks.Retain = h.timeout.Get(), !h.report.Load(), h.retain.Load()
+		c.LVM.Timeout, c.Migration.Isolate, c.Locks.Retain = h.LVMTimeout.Get(), !h.ReportLeftover.Load(), h.Retain.Load()
 		return &c
 	}
 }
@@ -82,31 +82,31 @@ func (h *Host) config() func() *config.Config {
 func (d *Daemon) injectFaults(e *engine.Deps) {
 	h, volumes, reader, settings := d.Host, e.LVM.(*lvm.LVM), e.Leases.(*lease.Reader), e.Settings
 	volumes.DataStart, reader.Mapper = noLabel, h.mappedDevices
-	if h.c.o.Memory {
-		e.Journal, e.LVM = h.memory, devices{volumes, h.LVM}
+	if h.Cluster.Options.Memory {
+		e.Journal, e.LVM = h.memory, SANDevices{volumes, h.LVM}
 	}
 	e.Journal, e.Runner = pointJournal{e.Journal, d}, runner{d, "change"}
 	e.Leases, e.Guests = leases{reader, d}, observer{e.Guests.(*running.Observer), d}
-	if h.mortal != nil {
-		e.Runner, e.Journal = h.mortal.runner(e.Runner), h.mortal.journal(e.Journal)
+	if h.Mortal != nil {
+		e.Runner, e.Journal = h.Mortal.Runner(e.Runner), h.Mortal.Journal(e.Journal)
 	}
 	e.Settings = func() env.Settings {
 		s := settings()
-		s.Scope, s.BreakGlass, s.Claims = h.scope.Get(), h.glass.Load, h.claims()
+		s.Scope, s.BreakGlass, s.Claims = h.Scope.Get(), h.BreakGlass.Load, h.ClaimMembers()
 		return s
 	}
 	e.Alive, e.Find, e.After = d.isAlive, d.find, d.after
 	e.Resumed = func(ctx context.Context) { d.at(ctx, Point{Kind: "look", What: "resumed"}) }
 	e.Branch = func(ctx context.Context, what string) context.Context {
-		ctx = h.c.named(ctx, h.Name+" "+what)
+		ctx = h.Cluster.Named(ctx, h.Name+" "+what)
 		if strings.HasPrefix(what, env.WorkerLabel) {
-			h.c.pause(ctx, "starts") // the schedule decides the order of workers
+			h.Cluster.pause(ctx, "starts") // the schedule decides the order of workers
 			d.alive()
 		}
 		return ctx
 	}
-	if h.c.o.Break != nil {
-		h.c.o.Break(d, e)
+	if h.Cluster.Options.Break != nil {
+		h.Cluster.Options.Break(d, e)
 	}
 }
 
@@ -123,11 +123,11 @@ type engineVirt struct {
 func (h *Host) EngineVirt() deps.Virt { return engineVirt{h: h} }
 
 func (v engineVirt) AbortJob(ctx context.Context, uuid string) error {
-	return v.h.abortJob.Get()(ctx, uuid)
+	return v.h.AbortJob.Get()(ctx, uuid)
 }
 
 func (v engineVirt) AbortBlockJob(ctx context.Context, uuid, target string) error {
-	return v.h.abortBlockJob.Get()(ctx, uuid, target)
+	return v.h.AbortBlockJob.Get()(ctx, uuid, target)
 }
 
 // SetPaused only suspends, because the engine resumes through sourceVirt.
@@ -137,9 +137,9 @@ func (v engineVirt) SetPaused(ctx context.Context, uuid string, _ bool) error {
 
 // runningName returns the name of a guest that has a status file, or "".
 func (h *Host) runningName(uuid string) string {
-	h.c.watch.Lock()
-	defer h.c.watch.Unlock()
-	for name, change := range h.c.runs[h.Name] {
+	h.Cluster.watch.Lock()
+	defer h.Cluster.watch.Unlock()
+	for name, change := range h.Cluster.runs[h.Name] {
 		if change.UUID == uuid {
 			return name
 		}

@@ -11,16 +11,16 @@ import (
 	"virtlvm/test/cluster/suite"
 )
 
-func (s *backupSim) tag(guest string, tags ...string) {
-	s.t.Helper()
-	s.must(api.KindGuestSet, api.GuestSetArgs{Guest: guest, AddTags: tags})
+func tagGuest(s *BackupSim, guest string, tags ...string) {
+	s.T.Helper()
+	s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: guest, AddTags: tags})
 }
 
 // listedTags returns the tags of all guests by name, as kvm-b lists them.
-func (s *backupSim) listedTags() map[string][]string {
-	s.t.Helper()
-	all, err := s.b.Node().ClusterGuests(ctx)
-	require.NoError(s.t, err)
+func listedTags(s *BackupSim) map[string][]string {
+	s.T.Helper()
+	all, err := s.B.Node().ClusterGuests(ctx)
+	require.NoError(s.T, err)
 	tags := map[string][]string{}
 	for _, g := range all.Guests {
 		tags[g.Name] = g.Tags
@@ -31,38 +31,38 @@ func (s *backupSim) listedTags() map[string][]string {
 func TestTagsSurviveCloneRevertAndRestore(t *testing.T) {
 	suite.Ordinary(t)
 	for _, registered := range []bool{false, true} {
-		withBackupSim(t, func(t *testing.T, s *backupSim) {
-			if s.addGuest(1); registered {
-				s.must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
+		WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+			if s.AddGuest(1); registered {
+				s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 			}
-			s.tag("vm1", "web", "env=test", "web")
-			s.must(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "clone"})
-			s.newBackup()
-			s.must(api.KindSnapshotCreate, ofVM1("one"))
-			c := s.must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", AddTags: []string{"env=prod"}, RemoveTags: []string{"env=test"}})
+			tagGuest(s, "vm1", "web", "env=test", "web")
+			s.Must(api.KindGuestClone, api.CloneArgs{Guest: "vm1", Name: "clone"})
+			takeBackup(s)
+			s.Must(api.KindSnapshotCreate, SnapshotOfVM1("one"))
+			c := s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", AddTags: []string{"env=prod"}, RemoveTags: []string{"env=test"}})
 			assert.Contains(t, c.Outcome, "tags: env=prod, web")
 			before, now := []string{"env=test", "web"}, []string{"env=prod", "web"}
 
-			s.must(api.KindSnapshotRevert, ofVM1("one"))
-			assert.Equal(t, now, s.listedTags()["vm1"])
-			s.must(api.KindSnapshotDelete, ofVM1("one"))
-			s.restore(api.BackupRestoreArgs{})
-			s.restore(api.BackupRestoreArgs{Name: "copy"})
-			assert.Equal(t, map[string][]string{"vm1": now, "clone": before, "copy": before}, s.listedTags())
+			s.Must(api.KindSnapshotRevert, SnapshotOfVM1("one"))
+			assert.Equal(t, now, listedTags(s)["vm1"])
+			s.Must(api.KindSnapshotDelete, SnapshotOfVM1("one"))
+			s.Restore(api.BackupRestoreArgs{})
+			s.Restore(api.BackupRestoreArgs{Name: "copy"})
+			assert.Equal(t, map[string][]string{"vm1": now, "clone": before, "copy": before}, listedTags(s))
 
-			s.must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", RemoveTags: now})
-			assert.NotContains(t, s.definitionOf(s.a, "vm1"), "tags")
-			s.must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})
-			s.restore(api.BackupRestoreArgs{})
-			assert.Equal(t, before, s.listedTags()["vm1"])
+			s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", RemoveTags: now})
+			assert.NotContains(t, s.DefinitionOf(s.A, "vm1"), "tags")
+			s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm1"})
+			s.Restore(api.BackupRestoreArgs{})
+			assert.Equal(t, before, listedTags(s)["vm1"])
 		})
 	}
 }
 
 func TestInvalidTagsChangeNothing(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
 		var many []string
 		for i := range api.MaxTags + 1 {
 			many = append(many, fmt.Sprint("t", i))
@@ -76,52 +76,52 @@ func TestInvalidTagsChangeNothing(t *testing.T) {
 			a.Guest = "vm1"
 			assert.Contains(t, s.Submit("kvm-b", api.KindGuestSet, a).Error, want)
 		}
-		assert.Empty(t, s.listedTags()["vm1"])
+		assert.Empty(t, listedTags(s)["vm1"])
 	})
 }
 
 func TestPolicySelectsByTag(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.addGuest(2)
-		s.tag("vm1", "prod")
-		assert.Contains(t, s.setPolicy(api.BackupPolicySetArgs{Tags: []string{"prod", "prdo"}}), "no guest has the tag prdo yet")
-		s.after(oneDay)
-		assert.Equal(t, api.BackupOK, s.status()["vm1"].State)
-		assert.Equal(t, api.BackupNoPolicy, s.status()["vm2"].State)
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		s.AddGuest(2)
+		tagGuest(s, "vm1", "prod")
+		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{Tags: []string{"prod", "prdo"}}), "no guest has the tag prdo yet")
+		s.After(oneDay)
+		assert.Equal(t, api.BackupOK, s.Status()["vm1"].State)
+		assert.Equal(t, api.BackupNoPolicy, s.Status()["vm2"].State)
 
-		s.tag("vm2", "prod")
-		c := s.must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", RemoveTags: []string{"prod"}})
+		tagGuest(s, "vm2", "prod")
+		c := s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", RemoveTags: []string{"prod"}})
 		assert.Contains(t, c.Outcome, "no backup policy selects guest vm1 any more")
-		s.setPolicy(api.BackupPolicySetArgs{Last: new(5)})
-		s.after(oneDay)
-		assert.Len(t, s.backups("vm1"), 1)
-		assert.Len(t, s.backups("vm2"), 1)
-		assert.Contains(t, s.setPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1"}}), "no policy backs up these guests any more: vm2")
+		s.SetPolicy(api.BackupPolicySetArgs{Last: new(5)})
+		s.After(oneDay)
+		assert.Len(t, s.Backups("vm1"), 1)
+		assert.Len(t, s.Backups("vm2"), 1)
+		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1"}}), "no policy backs up these guests any more: vm2")
 	})
 }
 
 func TestOlderHostRefusesTagsInPolicies(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.b.release.Set(secondRelease)
-		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.dir, Tags: []string{"prod"}})
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.B.Release.Set(SecondRelease)
+		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Dir: s.Dir, Tags: []string{"prod"}})
 		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
 	})
 }
 
 func TestOlderHostRefusesTagsInARestoredPolicy(t *testing.T) {
 	suite.Ordinary(t)
-	withBackupSim(t, func(t *testing.T, s *backupSim) {
-		s.addGuest(1)
-		s.tag("vm1", "prod")
-		s.setPolicy(api.BackupPolicySetArgs{Tags: []string{"prod"}})
-		s.after(oneDay)
-		s.must(api.KindBackupPolicyDelete, deleteNightly)
-		result, _ := s.restoreCluster(api.ClusterRestoreArgs{From: s.dir})
+	WithBackupSim(t, func(t *testing.T, s *BackupSim) {
+		s.AddGuest(1)
+		tagGuest(s, "vm1", "prod")
+		s.SetPolicy(api.BackupPolicySetArgs{Tags: []string{"prod"}})
+		s.After(oneDay)
+		s.Must(api.KindBackupPolicyDelete, DeleteNightly)
+		result, _ := restoreCluster(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Equal(t, []string{"nightly"}, result.Policies)
-		s.b.release.Set(secondRelease)
+		s.B.Release.Set(SecondRelease)
 		c := s.Submit("kvm-a", api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: "nightly", Resume: true})
 		assert.Contains(t, c.Error, "virtlvm on kvm-b is too old")
 	})

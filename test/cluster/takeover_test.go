@@ -14,7 +14,7 @@ func TestTakeover(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a")
 	a := c.Hosts["kvm-a"]
-	lvs(t, c, "vm1")
+	AddVolumes(t, c, "vm1")
 	for _, tc := range []struct {
 		activated        string
 		extra            string
@@ -25,8 +25,8 @@ func TestTakeover(t *testing.T) {
 		{"ex", "<readonly/>", "sh", "un"},
 		{"sh", "<readonly/>", "sh", "sh"},
 	} {
-		define(t, a, "vm1", 1, Disk{Path: "vm1", Extra: tc.extra})
-		activateAsOperator(t, a, "vm1", tc.activated)
+		Define(t, a, "vm1", 1, Disk{Path: "vm1", Extra: tc.extra})
+		ActivateAsOperator(t, a, "vm1", tc.activated)
 		require.NoError(t, a.Virt.Start(ctx, "vm1"), tc)
 		assert.Equal(t, tc.running, a.Mode("vm1"), tc)
 		require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
@@ -38,10 +38,10 @@ func TestRefusedTakeoverKeepsTheOperatorsHold(t *testing.T) {
 	suite.Ordinary(t)
 	c := New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
-	lvs(t, c, "vm1", "data")
-	define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
-	activateAsOperator(t, a, "vm1", "sh")
-	activateAsOperator(t, b, "data", "ex")
+	AddVolumes(t, c, "vm1", "data")
+	Define(t, a, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "data"})
+	ActivateAsOperator(t, a, "vm1", "sh")
+	ActivateAsOperator(t, b, "data", "ex")
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_san/data is held exclusively by kvm-b")
 	require.NoError(t, a.LVM.Open("vg_san", "vm1", 4711))
 	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "vg_san/vm1 is open on this host")

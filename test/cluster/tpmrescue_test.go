@@ -14,27 +14,27 @@ import (
 
 func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
 	suite.Ordinary(t)
-	r := coldRig(t)
+	r := NewWithGuestState(t)
 	options := fakevirt.MigrateOptions{Offline: true, Persistent: true, UndefineSource: true}
-	r.a.StopDaemon()
-	require.ErrorContains(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", options), "cannot read its TPM state on kvm-a")
-	r.a.StartDaemon()
-	require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", options))
-	assert.Equal(t, "seed", hostFile(r.b, coldTPM))
+	r.A.StopDaemon()
+	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read its TPM state on kvm-a")
+	r.A.StartDaemon()
+	require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
+	assert.Equal(t, "seed", HostFile(r.B, ColdTPM))
 }
 
 func TestTPMStateReturnsFromATransientRun(t *testing.T) {
 	suite.Ordinary(t)
 	for want, age := range map[string]time.Duration{"new key": time.Hour, "seed": -time.Hour} {
-		r := coldRig(t)
-		require.NoError(t, os.Chtimes(r.a.dir+coldTPM, time.Time{}, time.Now().Add(-age)))
-		r.startOn(r.a)
-		require.NoError(t, fakevirt.Migrate(ctx, r.a.Virt, r.b.Virt, "vm1", fakevirt.MigrateOptions{}))
-		ends(t, r.b, "ex")
-		r.putFile(r.b, coldTPM, "new key")
-		require.NoError(t, r.b.Virt.Shutdown(ctx, "vm1"))
-		require.NoError(t, os.RemoveAll(r.b.dir+coldTPM)) // as libvirt does
-		r.startOn(r.a)
-		assert.Equal(t, want, hostFile(r.a, coldTPM))
+		r := NewWithGuestState(t)
+		require.NoError(t, os.Chtimes(r.A.Dir+ColdTPM, time.Time{}, time.Now().Add(-age)))
+		r.StartOn(r.A)
+		require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{}))
+		AwaitMode(t, r.B, "ex")
+		r.PutFile(r.B, ColdTPM, "new key")
+		require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
+		require.NoError(t, os.RemoveAll(r.B.Dir+ColdTPM)) // as libvirt does
+		r.StartOn(r.A)
+		assert.Equal(t, want, HostFile(r.A, ColdTPM))
 	}
 }

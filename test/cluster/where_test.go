@@ -19,8 +19,8 @@ import (
 func TestWhere(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base", "free")
-	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
-	define(t, o, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<shareable/>"})
+	Define(t, o, "vm2", 2, Disk{Path: "base", Extra: "<shareable/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	require.NoError(t, o.Virt.Start(ctx, "vm2"))
 	where := func(h *Host, volume, op, on string) string {
@@ -47,7 +47,7 @@ func TestWhere(t *testing.T) {
 
 	a.StopDaemon()
 	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-a)", where(o, "vg_san/free", "", ""))
-	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
 	assert.Contains(t, where(o, "vg_san/free", "", ""), "unknown: cannot determine who holds vg_san/free: ")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	a.StartDaemon()
@@ -65,7 +65,7 @@ func TestWhere(t *testing.T) {
 func TestHostList(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b, o := three(t, "vm1", "base")
-	define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
+	Define(t, b, "vm1", 1, Disk{Path: "vm1"}, Disk{Path: "base", Extra: "<readonly/>"})
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
 	b.Skew.Set(3 * time.Second)
 	a.StopDaemon()
@@ -101,7 +101,7 @@ func TestHostList(t *testing.T) {
 	assert.Equal(t, 0, all[1].Exclusive)
 	assert.Nil(t, all[1].Daemon, "nobody asks the dead")
 
-	id := fault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
+	id := AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
 	all, err = o.Locks().HostList(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, -1, all[0].Exclusive)
@@ -124,7 +124,7 @@ func events(t *testing.T, h *Host, want ...string) {
 			}
 		}
 		return len(texts) == len(want)
-	}, patience, 10*time.Millisecond, "want (newest first):\n%s\nevents:\n%s", strings.Join(want, "\n"), &lazy{&texts})
+	}, Patience, 10*time.Millisecond, "want (newest first):\n%s\nevents:\n%s", strings.Join(want, "\n"), &lazy{&texts})
 }
 
 type lazy struct{ texts *[]string }
@@ -136,7 +136,7 @@ func TestHandmadeChanges(t *testing.T) {
 	suite.Ordinary(t)
 	_, h := one(t)
 	look := func() { h.Engine().DevicesChanged(ctx) }
-	lvs(t, h.c, "x", "y", "z")
+	AddVolumes(t, h.Cluster, "x", "y", "z")
 	for range 3 { // ours alone, looked at in the midst of it and afterwards
 		require.NoError(t, h.Virt.Start(ctx, "vm1"))
 		look()
@@ -163,7 +163,7 @@ func TestHandmadeChanges(t *testing.T) {
 	_, err = h.Run("lvchange", "-asy", "vg_san/y")
 	require.NoError(t, err)
 	look()
-	h.c.Advance(2 * time.Minute)
+	h.Cluster.Advance(2 * time.Minute)
 	h.Engine().Kick()
 	events(t, h, "mode vg_san/y: the lock of vg_san/y on this host was changed from ex to sh outside virtlvm", "activated", "deactivated", "activated")
 	for _, lv := range []string{"x", "y", "z"} {
@@ -177,14 +177,14 @@ func TestHandmadeUnderAGuest(t *testing.T) {
 	_, h := one(t)
 	h.Engine().DevicesChanged(ctx)
 	require.NoError(t, h.Virt.Start(ctx, "vm1"))
-	settled(t, h)
+	AwaitSettled(t, h)
 	h.Engine().DevicesChanged(ctx)
 	require.NoError(t, h.LVM.CloseVolume("vg_san", "vm1", 0))
 	_, err := h.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)
 	h.Engine().DevicesChanged(ctx)
 	events(t, h, "deactivated vg_san/vm1: deactivated on this host outside virtlvm: vg_san/vm1 (needed by guest vm1)")
-	require.Eventually(t, func() bool { return h.Mode("vm1") == "ex" }, patience, 10*time.Millisecond, "and it is taken again")
+	require.Eventually(t, func() bool { return h.Mode("vm1") == "ex" }, Patience, 10*time.Millisecond, "and it is taken again")
 	h.Engine().DevicesChanged(ctx)
 	assert.Len(t, h.Engine().Status(ctx).Events, 1)
 }
@@ -197,7 +197,7 @@ func TestMadeIsNotHandmade(t *testing.T) {
 	looked := 0
 	c.At.Set(func(ctx context.Context, d *Daemon, p Point) {
 		if p.After && strings.Contains(p.What, "lvcreate ") {
-			d.engine.DevicesChanged(ctx)
+			d.Engine.DevicesChanged(ctx)
 			looked++
 		}
 	})

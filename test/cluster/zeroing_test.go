@@ -19,8 +19,8 @@ import (
 const notZeroed = "; warning: the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there" +
 	" (--zero writes the zeros, --no-zero suppresses this warning)"
 
-func (r *rig) hasOldData(name string) bool {
-	return bytes.Contains(r.content(name), []byte(r.c.SAN.OldData))
+func hasOldData(r *Rig, name string) bool {
+	return bytes.Contains(r.Content(name), []byte(r.Cluster.SAN.OldData))
 }
 
 func TestNewSpaceIsZeroed(t *testing.T) {
@@ -35,78 +35,78 @@ func TestNewSpaceIsZeroed(t *testing.T) {
 		"--no-zero":     {Zeroing: api.Zeroing{NoZero: true}, offload: true, old: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			r.c.SAN.OldData, r.c.SAN.OffloadsZeroing = "OLDSECRET", tt.offload
+			r := NewRig(t)
+			r.Cluster.SAN.OldData, r.Cluster.SAN.OffloadsZeroing = "OLDSECRET", tt.offload
 			check := func(volume, result string) {
-				assert.Equal(t, tt.old, r.hasOldData(volume), result)
+				assert.Equal(t, tt.old, hasOldData(r, volume), result)
 				assert.Equal(t, tt.warning, strings.Contains(result, notZeroed), result)
 			}
-			check("vg_two/new", r.completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rigSize, Zeroing: tt.Zeroing}))
-			grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: rigSize, Add: true, Zeroing: tt.Zeroing}
-			check("vg_san/vm1", r.completes(api.KindVolumeResize, grow))
-			assert.True(t, bytes.HasPrefix(r.content("vg_san/vm1"), pattern()))
-			r.startVM1()
-			before := r.content("vg_san/vm1")
-			check("vg_san/vm1", r.completes(api.KindVolumeResize, grow))
-			assert.True(t, bytes.HasPrefix(r.content("vg_san/vm1"), before))
-			assert.Empty(t, r.tags("vg_san/vm1"))
+			check("vg_two/new", r.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: RigSize, Zeroing: tt.Zeroing}))
+			grow := api.ResizeArgs{Volume: "vg_san/vm1", Size: RigSize, Add: true, Zeroing: tt.Zeroing}
+			check("vg_san/vm1", r.Completes(api.KindVolumeResize, grow))
+			assert.True(t, bytes.HasPrefix(r.Content("vg_san/vm1"), Pattern()))
+			r.StartVM1()
+			before := r.Content("vg_san/vm1")
+			check("vg_san/vm1", r.Completes(api.KindVolumeResize, grow))
+			assert.True(t, bytes.HasPrefix(r.Content("vg_san/vm1"), before))
+			assert.Empty(t, r.Tags("vg_san/vm1"))
 		})
 	}
 }
 
-var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rigSize, Zeroing: api.Zeroing{Zero: true}}
+var growZeroed = api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * RigSize, Zeroing: api.Zeroing{Zero: true}}
 
 // Once the guest has the new size it may write there: no retry zeroes that again.
 func TestVolumeResizeZeroedCrashes(t *testing.T) {
 	suite.Sweep(t)
-	eachCrash(t, func(r *rig) { r.c.SAN.OldData = "OLDSECRET"; r.startVM1() }, func(t *testing.T, r *rig) {
-		w, want := r.mustAsk(r.a, api.KindVolumeResize, growZeroed), append(r.content("vg_san/vm1"), make([]byte, rigSize)...)
-		w.restart = func() {
-			if r.grown > 0 {
-				require.False(t, r.hasOldData("vg_san/vm1"))
-				want = append(pattern(), pattern()...)
-				require.NoError(t, os.WriteFile(r.data("vg_san/vm1"), want, 0o600))
+	EachCrash(t, func(r *Rig) { r.Cluster.SAN.OldData = "OLDSECRET"; r.StartVM1() }, func(t *testing.T, r *Rig) {
+		w, want := r.MustAsk(r.A, api.KindVolumeResize, growZeroed), append(r.Content("vg_san/vm1"), make([]byte, RigSize)...)
+		w.Restart = func() {
+			if r.Grown > 0 {
+				require.False(t, hasOldData(r, "vg_san/vm1"))
+				want = append(Pattern(), Pattern()...)
+				require.NoError(t, os.WriteFile(r.Data("vg_san/vm1"), want, 0o600))
 			}
-			r.a.StartDaemon()
+			r.A.StartDaemon()
 		}
-		v := w.end()
+		v := w.End()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
-		assert.True(t, bytes.Equal(want, r.content("vg_san/vm1")))
-		assert.Empty(t, r.tags("vg_san/vm1"))
+		assert.True(t, bytes.Equal(want, r.Content("vg_san/vm1")))
+		assert.Empty(t, r.Tags("vg_san/vm1"))
 	})
 }
 
 func TestSpaceInUseIsNotZeroed(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	r.mortal()
-	r.startVM1()
-	r.c.SAN.OldData = "written by the guest"
-	w := r.mustAsk(r.a, api.KindVolumeResize, growZeroed)
-	r.kill.arm(0, "Resize", true)
-	w.restart = func() { r.grown = rigSize; r.a.StartDaemon() } // virsh blockresize
-	assert.Contains(t, w.end().Reason, "not zeroed because it may be in use")
-	assert.True(t, r.hasOldData("vg_san/vm1"))
-	assert.Empty(t, r.tags("vg_san/vm1"))
+	r := NewRig(t)
+	r.MakeMortal()
+	r.StartVM1()
+	r.Cluster.SAN.OldData = "written by the guest"
+	w := r.MustAsk(r.A, api.KindVolumeResize, growZeroed)
+	r.Kill.Arm(0, "Resize", true)
+	w.Restart = func() { r.Grown = RigSize; r.A.StartDaemon() } // virsh blockresize
+	assert.Contains(t, w.End().Reason, "not zeroed because it may be in use")
+	assert.True(t, hasOldData(r, "vg_san/vm1"))
+	assert.Empty(t, r.Tags("vg_san/vm1"))
 }
 
 func TestCancelledZeroingIsUndone(t *testing.T) {
 	suite.Ordinary(t)
-	r := newRig(t)
-	fault(t, r.c, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
+	r := NewRig(t)
+	AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
 	large := growZeroed
 	large.Size = 512 << 20
 	for kind, args := range map[string]any{api.KindVolumeResize: large, api.KindVolumeCreate: api.CreateArgs{Volume: "vg_two/new", Size: large.Size, Zeroing: large.Zeroing}} {
-		w := r.mustAsk(r.a, kind, args)
-		w.once()
-		_, s := w.once()
+		w := r.MustAsk(r.A, kind, args)
+		w.Once()
+		_, s := w.Once()
 		require.Equal(t, "zeroing", s.Progress.Phase)
-		w.cancel("test")
-		assert.Equal(t, command.NotDone, w.end().Outcome)
+		w.Cancel("test")
+		assert.Equal(t, command.NotDone, w.End().Outcome)
 	}
-	assert.False(t, r.exists("vg_two/new"))
-	assert.True(t, bytes.Equal(pattern(), r.content("vg_san/vm1")))
-	assert.Empty(t, r.tags("vg_san/vm1"))
+	assert.False(t, r.Exists("vg_two/new"))
+	assert.True(t, bytes.Equal(Pattern(), r.Content("vg_san/vm1")))
+	assert.Empty(t, r.Tags("vg_san/vm1"))
 }
 
 func TestFailedCopyIsZeroed(t *testing.T) {
@@ -114,20 +114,20 @@ func TestFailedCopyIsZeroed(t *testing.T) {
 	for kind, tt := range map[string]struct {
 		args any
 		copy string
-	}{api.KindVolumeCopy: {copyArgs, "vg_two/copy"}, api.KindVolumeMove: {moveArgs, "vg_two/vm1"}, api.KindVolumeSnapshot: {snapshotArgs, "vg_two/snap"}} {
-		r := newRig(t)
-		r.zeroFirst = "vg_two"
-		fault(t, r.c, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1})
-		open, _ := gated(r)
-		w := r.mustAsk(r.a, kind, tt.args)
-		w.once()
-		extents := filepath.Join(r.a.dir, "extents") // they outlive the volume
-		assert.NoError(t, os.Link(r.data(tt.copy), extents))
+	}{api.KindVolumeCopy: {CopyArgs, "vg_two/copy"}, api.KindVolumeMove: {MoveArgs, "vg_two/vm1"}, api.KindVolumeSnapshot: {SnapshotArgs, "vg_two/snap"}} {
+		r := NewRig(t)
+		r.ZeroFirst = "vg_two"
+		AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1})
+		open, _ := Gated(r)
+		w := r.MustAsk(r.A, kind, tt.args)
+		w.Once()
+		extents := filepath.Join(r.A.Dir, "extents") // they outlive the volume
+		assert.NoError(t, os.Link(r.Data(tt.copy), extents))
 		open()
-		require.Equal(t, command.NotDone, w.end().Outcome)
-		assert.False(t, r.exists(tt.copy))
+		require.Equal(t, command.NotDone, w.End().Outcome)
+		assert.False(t, r.Exists(tt.copy))
 		left, err := os.ReadFile(extents)
 		require.NoError(t, err)
-		assert.True(t, bytes.Equal(make([]byte, rigSize), left), kind)
+		assert.True(t, bytes.Equal(make([]byte, RigSize), left), kind)
 	}
 }
