@@ -3,7 +3,7 @@
 set -euo pipefail
 dir=$1 seed=$2 sequences=$3 shards=$4 replay=$5
 shift 5
-cd "$(dirname "$0")/../test/cluster"
+cd "$(dirname "$0")/../test/cluster/random"
 test=("$dir/cluster.test" -test.run "^${ADMIN_TEST:?}\$" -test.v -test.timeout 0)
 [ -z "$replay" ] || exec "${test[@]}" -admin.replay "$replay" "$@"
 

@@ -14,7 +14,7 @@ import (
 // independent of the volume size, and a sparse 10 GiB copy if qemu-img is installed.
 func (b *bench) moveTiers(ctx context.Context) error {
 	const large = 10 << 30
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestMoveCost$", "-v", "virtlvm/test/cluster")
+	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestMoveCost$", "-v", "virtlvm/test/cluster/move")
 	cmd.Env = append(os.Environ(), "VIRTLVM_BENCH=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {

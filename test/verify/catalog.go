@@ -49,7 +49,7 @@ func catalog(ctx context.Context, packages string) ([]group, error) {
 
 func longSteps() []group {
 	steps := []group{
-		step("calls", "go test -vet=off -count=1 -timeout=3h ./test/cluster -run '^TestFailedCalls$' -calls.match ."),
+		step("calls", "go test -vet=off -count=1 -timeout=3h ./test/cluster/random -run '^TestFailedCalls$' -calls.match ."),
 		step("systemd", "test/systemd/run.sh"),
 		step("packages", "make build && test/packages/run.sh build go"),
 	}

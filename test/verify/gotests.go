@@ -18,7 +18,7 @@ type goBuild struct {
 	pattern string
 	env     []string
 	flags   []string
-	// clusterFlags are for test/cluster only.
+	// clusterFlags are only for the packages below test/cluster.
 	clusterFlags []string
 }
 
@@ -70,7 +70,7 @@ func (b goBuild) groups(ctx context.Context) (all []group, _ error) {
 func (b goBuild) testArgv(p goPackage, tests []string) []string {
 	selection := "-run=^(" + strings.Join(tests, "|") + ")$"
 	argv := b.argv("test", "-json", "-vet=off", "-count=1", "-timeout=2h", "-parallel=6", selection, p.ImportPath)
-	if p.ImportPath == "virtlvm/test/cluster" {
+	if strings.HasPrefix(p.ImportPath, "virtlvm/test/cluster/") {
 		return append(argv, b.clusterFlags...)
 	}
 	return argv

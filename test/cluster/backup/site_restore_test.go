@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"encoding/json"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+)
+
+// accounts runs cluster.restore, which may fail, and returns the state and backup of each guest by UUID.
+func accounts(s *rig.BackupSim, a api.ClusterRestoreArgs) (map[string]string, api.Command) {
+	s.T.Helper()
+	c := s.Submit("kvm-a", api.KindClusterRestore, a)
+	var r api.ClusterRestoreResult
+	require.NoError(s.T, json.Unmarshal(c.Answer, &r), c.Error)
+	all := map[string]string{}
+	for _, g := range r.Guests {
+		all[g.UUID] = strings.TrimSpace(g.State + " " + g.Backup)
+		assert.Equal(s.T, g.Backup == "", g.Time.IsZero())
+	}
+	return all, c
+}
+
+// saveGuest backs up a guest a little later, and returns the ID.
+func saveGuest(s *rig.BackupSim, guest string) string {
+	time.Sleep(2 * time.Second)
+	var b api.Backup
+	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: guest, Dir: s.Dir}).Answer, &b))
+	return b.ID
+}
+
+func loseGuests(s *rig.BackupSim, names ...string) {
+	for _, name := range names {
+		s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: name})
+	}
+}
+
+func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		for n := range 4 {
+			s.AddGuest(n + 1)
+		}
+		saveGuest(s, "vm4")
+		loseGuests(s, "vm4")
+		urgent, other := saveGuest(s, "vm1"), saveGuest(s, "vm2")
+		loseGuests(s, "vm1", "vm2", "vm3")
+		got, _ := accounts(s, api.ClusterRestoreArgs{From: s.Dir, Except: []string{"vm2"}})
+		assert.Equal(t, map[string]string{cluster.UUID(1): "restored " + urgent, cluster.UUID(2): "skipped", cluster.UUID(3): "missing", cluster.UUID(4): "deleted"}, got)
+		saveGuest(s, "vm1")
+		got, _ = accounts(s, api.ClusterRestoreArgs{From: s.Dir})
+		assert.Equal(t, map[string]string{
+			cluster.UUID(1): "present " + urgent, cluster.UUID(2): "restored " + other, cluster.UUID(3): "missing", cluster.UUID(4): "deleted",
+		}, got)
+	})
+}
+
+func TestClusterRestoreDoesNotStartLaterData(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		s.AddGuest(1)
+		s.StartOn(s.A)
+		saveGuest(s, "vm1")
+		clean := s.Now()
+		attacked := saveGuest(s, "vm1")
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		loseGuests(s, "vm1")
+		restoreCluster(s, api.ClusterRestoreArgs{From: s.Dir})
+		_, c := accounts(s, api.ClusterRestoreArgs{From: s.Dir, AsOf: clean, Start: true})
+		assert.Regexp(t, "started: 0.*it was not started, because it has the later backup "+attacked, c.Error)
+	})
+}
+
+func TestClusterRestoreFallsBackInARemote(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		remote := t.TempDir()
+		s.AddGuest(1)
+		var ids []string
+		for range 3 {
+			ids = append(ids, saveGuest(s, "vm1"))
+			s.Must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "vm1", Dir: s.Dir, Remote: remote})
+		}
+		loseGuests(s, "vm1")
+		require.NoError(t, os.Remove(lastCopy(t, remote, ids[2]+"*.qcow2")))
+		backupfixture.Flip(t, lastCopy(t, remote, ids[1]+"*.sums"))
+		for _, want := range []string{"missing", "restored " + ids[0]} { // the first attempt finds the damage
+			got, _ := accounts(s, api.ClusterRestoreArgs{From: remote})
+			assert.Equal(t, want, got[cluster.UUID(1)])
+		}
+	})
+}
+
+func TestClusterRestoreDoesNotTakeARenamedGuestForDeleted(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		remote := t.TempDir()
+		rename := func(guest, name string) { s.Must(api.KindGuestRename, api.GuestRenameArgs{Guest: guest, Name: name}) }
+		var ids []string
+		for n, guest := range []string{"vm1", "vm2"} {
+			s.AddGuest(n + 1)
+			rename(guest, "db")
+			ids = append(ids, saveGuest(s, "db"))
+			s.Must(api.KindBackupCopy, api.BackupCopyArgs{Guest: "db", Dir: s.Dir, Remote: remote})
+			rename("db", guest)
+		}
+		loseGuests(s, "vm1", "vm2")
+		got, c := accounts(s, api.ClusterRestoreArgs{From: remote})
+		assert.Equal(t, map[string]string{cluster.UUID(1): "missing", cluster.UUID(2): "restored " + ids[1]}, got)
+		assert.Contains(t, c.Error, "had the same name")
+		rename("db", "vm2")
+		got, _ = accounts(s, api.ClusterRestoreArgs{From: remote})
+		assert.Equal(t, map[string]string{cluster.UUID(1): "restored " + ids[0], cluster.UUID(2): "present " + ids[1]}, got)
+	})
+}

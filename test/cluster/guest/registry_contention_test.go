@@ -1,0 +1,50 @@
+package guest
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+	"virtlvm/test/san"
+)
+
+func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
+	suite.Ordinary(t)
+	r, _ := rig.NewRegistered(t)
+	commands, update := r.A.Daemon().Engine.Commands, activation.Work{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
+	_, err := commands.Acquire(ctx, update, rig.VM1Record, model.RoleMirror)
+	require.NoError(t, err)
+	var ended sync.WaitGroup
+	r.Cluster.Cut.Set(func(_, _, route string) bool {
+		if route == api.CallRelease.Path {
+			ended.Go(func() {
+				time.Sleep(100 * time.Millisecond)
+				assert.NoError(t, commands.ReleaseHolds(ctx, update.Key))
+			})
+		}
+		return false
+	})
+	assert.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+	ended.Wait()
+	assert.Equal(t, "ex", r.State(r.B, rig.VM1Record))
+}
+
+func TestStartRetriesIfTheHolderHasJustReleased(t *testing.T) {
+	suite.Ordinary(t)
+	r, _ := rig.NewRegistered(t)
+	_, err := r.Cluster.SAN.AddFault(san.Fault{
+		Kind: san.FaultExit, Host: r.B.Name, Tool: "lvchange", Match: "-aey", Times: 1, Stderr: "  LV locked by other host: " + rig.VM1Record + "\n",
+	})
+	require.NoError(t, err)
+	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
+	assert.Equal(t, "ex", r.State(r.B, rig.VM1Record))
+}

@@ -1,0 +1,42 @@
+package guest
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+	"virtlvm/test/fakevirt"
+)
+
+func TestTPMStateFollowsAnOfflineMigrationByVirsh(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.NewWithGuestState(t)
+	options := fakevirt.MigrateOptions{Offline: true, Persistent: true, UndefineSource: true}
+	r.A.StopDaemon()
+	require.ErrorContains(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options), "cannot read its TPM state on kvm-a")
+	r.A.StartDaemon()
+	require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", options))
+	assert.Equal(t, "seed", cluster.HostFile(r.B, rig.ColdTPM))
+}
+
+func TestTPMStateReturnsFromATransientRun(t *testing.T) {
+	suite.Ordinary(t)
+	for want, age := range map[string]time.Duration{"new key": time.Hour, "seed": -time.Hour} {
+		r := rig.NewWithGuestState(t)
+		require.NoError(t, os.Chtimes(r.A.Dir+rig.ColdTPM, time.Time{}, time.Now().Add(-age)))
+		r.StartOn(r.A)
+		require.NoError(t, fakevirt.Migrate(ctx, r.A.Virt, r.B.Virt, "vm1", fakevirt.MigrateOptions{}))
+		cluster.AwaitMode(t, r.B, "ex")
+		r.PutFile(r.B, rig.ColdTPM, "new key")
+		require.NoError(t, r.B.Virt.Shutdown(ctx, "vm1"))
+		require.NoError(t, os.RemoveAll(r.B.Dir+rig.ColdTPM)) // as libvirt does
+		r.StartOn(r.A)
+		assert.Equal(t, want, cluster.HostFile(r.A, rig.ColdTPM))
+	}
+}

@@ -1,0 +1,58 @@
+package random
+
+import (
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/test/cluster/suite"
+)
+
+// adminFault is a fault that the random administrator must find when its fixes are taken out.
+type adminFault struct {
+	name string
+	// violation is a regular expression for the expected report.
+	violation string
+	// mutants are applied together. Their files are relative to internal/engine, as in "../command/snapshot/delete.go".
+	mutants []mutant
+}
+
+var adminFaults = []adminFault{
+	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
+		{"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
+		{"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
+		{"commits into a newer base", "../command/snapshot/delete_check.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
+	}},
+	{"revert-delete-data-disk", "vanished unasked", []mutant{
+		{"removes a data volume", "../command/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
+		{"removes any layer", "../command/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
+	}},
+	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
+		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
+	}},
+	{"backup-stale-definition", "silently omitted a disk", []mutant{
+		{"backs up where it is submitted", "../command/backup/create.go", ":= k.HostOf(ctx, a.Guest)", `:= "", error(nil)`},
+		{"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
+		{"does not name the differences", "../command/backup/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
+	}},
+}
+
+// TestAdminMutants builds the product once for each fault, so only make mutants runs it.
+func TestAdminMutants(t *testing.T) {
+	suite.Ordinary(t)
+	if *withMutants == "" {
+		t.Skip("only with -mutants")
+	}
+	for _, fault := range adminFaults {
+		t.Run(fault.name, func(t *testing.T) {
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-timeout=30m", "-failfast", overlayOf(t, fault.mutants...),
+				"-run=^TestAdministrator$", ".", "-admin.sequences=1000").CombinedOutput()
+			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindSubmatch(out)
+			require.NotNil(t, found, "nothing notices: %s", out)
+			t.Logf("%s: %s\n%s", found[1], found[3], found[2])
+			require.Regexp(t, fault.violation, string(found[3]))
+		})
+	}
+}
