@@ -28,8 +28,10 @@ type JobRig struct {
 
 // The elements of a status file for a commit of mid into base, and for a backup to the volume other.
 const (
-	CommitJobXML = "<blockjobs active='yes'><blockjob type='commit'><disk dst='vda'/><base node='base'/><top node='mid'/><topparent node='top'/></blockjob></blockjobs>"
-	BackupJobXML = "<backups><domainbackup><disks><disk name='vda' type='block'><target dev='/dev/vg_san/other'/></disk></disks></domainbackup></backups>"
+	CommitJobXML = "<blockjobs active='yes'><blockjob type='commit'><disk dst='vda'/><base node='base'/><top node='mid'/>" +
+		"<topparent node='top'/></blockjob></blockjobs>"
+	BackupJobXML = "<backups><domainbackup><disks><disk name='vda' type='block'><target dev='/dev/vg_san/other'/></disk></disks>" +
+		"</domainbackup></backups>"
 )
 
 // WithJobRig runs a subtest on a new JobRig, in simulated time.
@@ -68,7 +70,8 @@ func (r *JobRig) cancel() error {
 
 // ChainXML returns the source and the backing stores of a disk on volumes of vg_san, top first.
 func ChainXML(names ...string) string {
-	xml := "<source dev='/dev/vg_san/" + names[0] + "'><privateData><nodenames><nodename name='" + names[0] + "'/></nodenames></privateData></source>"
+	xml := "<source dev='/dev/vg_san/" + names[0] + "'><privateData><nodenames><nodename name='" + names[0] +
+		"'/></nodenames></privateData></source>"
 	if len(names) == 1 {
 		return xml + "<backingStore/>"
 	}
@@ -100,7 +103,8 @@ func Reconcile(h *Host) {
 
 // WriteStatus gives the status file of vm1 the elements of jobs and of a mirror.
 func (r *JobRig) WriteStatus(jobs, mirror string) {
-	RewriteStatus(r.T, r.A, jobs+VM1With("<devices><disk type='block'>"+ChainXML("top", "mid", "base")+"<target dev='vda'/>"+mirror+"</disk></devices>"))
+	RewriteStatus(r.T, r.A, jobs+VM1With("<devices><disk type='block'>"+ChainXML("top", "mid",
+		"base")+"<target dev='vda'/>"+mirror+"</disk></devices>"))
 }
 
 // RunJobs is WriteStatus, followed by Reconcile.

@@ -226,7 +226,9 @@ func (c *Cluster) newHost(name string) *Host {
 	require.NoError(c.T, err)
 	h.Dir = h.LVM.Dir()
 	h.Qemus = fakevirt.NewInProcess(filepath.Join(h.Dir, "proc"))
-	o := fakevirt.Options{Name: name, Dir: h.Dir, Hook: h.Hook, Launcher: h.Qemus, Documents: c.Options.Documents, IgnoredReboot: c.Options.IgnoredReboot}
+	o := fakevirt.Options{
+		Name: name, Dir: h.Dir, Hook: h.Hook, Launcher: h.Qemus, Documents: c.Options.Documents, IgnoredReboot: c.Options.IgnoredReboot,
+	}
 	o.LockDriver = h.lockDriver
 	if c.Options.Lock != nil {
 		o.Lock = func(lock string) (func(), error) { return c.Options.Lock(name, lock) }
@@ -373,7 +375,8 @@ type Disk struct {
 // XML returns a domain document.
 func XML(name, uuid string, disks ...Disk) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><memory unit='MiB'>48</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>\n", name, uuid)
+	fmt.Fprintf(&b, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><memory unit='MiB'>48</memory><os>"+
+		"<type arch='x86_64' machine='pc'>hvm</type></os><devices>\n", name, uuid)
 	for i, d := range disks {
 		path, format := d.Path, d.Format
 		if !strings.HasPrefix(path, "/") {
@@ -382,7 +385,8 @@ func XML(name, uuid string, disks ...Disk) []byte {
 		if format == "" {
 			format = "raw"
 		}
-		fmt.Fprintf(&b, "<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='%s'/><target dev='vd%s%c' bus='virtio'/>%s</disk>\n", format, path, strings.Repeat("a", i/26), 'a'+i%26, d.Extra)
+		fmt.Fprintf(&b, "<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='%s'/>"+
+			"<target dev='vd%s%c' bus='virtio'/>%s</disk>\n", format, path, strings.Repeat("a", i/26), 'a'+i%26, d.Extra)
 	}
 	b.WriteString("</devices></domain>")
 	return []byte(b.String())

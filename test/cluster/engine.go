@@ -49,7 +49,8 @@ type Engine struct {
 func newEngine(e *engine.Engine) *Engine {
 	return &Engine{
 		e, e.Signals, e.Holds, e.Scope, e.Fencing, e.ClaimBackend, e.Cluster, e.Observer, e.Catalog, e.History, e.Commands,
-		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Source, e.Responder, e.Hooks, e.Inspector, e.Editor, e.Drift, e.Reporter,
+		e.Operator, e.Processes, e.Transfers, e.Lockspaces, e.Adopter, e.Preflight, e.Destination.Arrivals, e.Source, e.Responder, e.Hooks,
+		e.Inspector, e.Editor, e.Drift, e.Reporter,
 	}
 }
 

@@ -15,7 +15,9 @@ func (h *Host) Hook(ctx context.Context, fc fakevirt.HookCall) fakevirt.HookResu
 	if spy := h.Cluster.Spy.Get(); spy != nil {
 		spy(h.Name, fc)
 	}
-	call := api.HookCall{Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.BreakGlass.Load(), Stamp: h.Stamp()}
+	call := api.HookCall{
+		Guest: fc.Guest, Op: fc.Op, SubOp: fc.SubOp, Extra: fc.Extra, XML: fc.XML, Bypassed: h.BreakGlass.Load(), Stamp: h.Stamp(),
+	}
 	if fc.Op == "release" && h.HidesReasons.Load() {
 		h.hiddenReason.Store(&fc.Extra)
 		call.Extra = "-"

@@ -148,7 +148,8 @@ func together(a, b QEMU) string {
 	for _, volume := range SortedKeys(a.Watched.Needs) {
 		ma, mb := a.Watched.Needs[volume], b.Watched.Needs[volume]
 		if ma == "ex" && mb != "" || mb == "ex" && ma != "" {
-			return fmt.Sprintf("%s can be written by %s on %s while %s uses it on %s", volume, a.Watched.Name, a.Host.Name, b.Watched.Name, b.Host.Name)
+			return fmt.Sprintf("%s can be written by %s on %s while %s uses it on %s", volume, a.Watched.Name, a.Host.Name,
+				b.Watched.Name, b.Host.Name)
 		}
 	}
 	return ""

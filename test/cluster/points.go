@@ -111,7 +111,9 @@ func (j pointJournal) AddHookCall(ctx context.Context, call api.HookCall) (id in
 	return id, err
 }
 
-func (j pointJournal) FinishHookCall(ctx context.Context, id int64, v journal.HookVerdict, queries []journal.Query, holds journal.HoldChange) error {
+func (j pointJournal) FinishHookCall(
+	ctx context.Context, id int64, v journal.HookVerdict, queries []journal.Query, holds journal.HoldChange,
+) error {
 	return j.write(ctx, "verdict "+v.Verdict, func() error { return j.Journal.FinishHookCall(ctx, id, v, queries, holds) })
 }
 

@@ -71,7 +71,9 @@ func (v registryVirt) Start(ctx context.Context, uuid string) error {
 }
 
 func (v registryVirt) RemoveManagedSave(ctx context.Context, uuid string) error {
-	return v.do(ctx, "managedsave-remove", uuid, func(name string) error { return os.RemoveAll(filepath.Join(v.d.Host.SavedDir(), name+".save")) })
+	return v.do(ctx, "managedsave-remove", uuid, func(name string) error {
+		return os.RemoveAll(filepath.Join(v.d.Host.SavedDir(), name+".save"))
+	})
 }
 
 // ShutoffReason answers as libvirt does after a restart. The release hook is the usual source of the reason.

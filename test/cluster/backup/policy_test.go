@@ -36,7 +36,9 @@ func TestPolicyYear(t *testing.T) {
 		s.SetClock(time.Date(2027, 1, 1, 0, 0, 0, 0, berlin))
 		s.AddGuest(1)
 		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
-		s.SetPolicy(api.BackupPolicySetArgs{Schedule: "02:30", TimeZone: berlin.String(), Verify: "weekly", Daily: new(3), Weekly: new(4), Monthly: new(6), Yearly: new(2)})
+		s.SetPolicy(api.BackupPolicySetArgs{
+			Schedule: "02:30", TimeZone: berlin.String(), Verify: "weekly", Daily: new(3), Weekly: new(4), Monthly: new(6), Yearly: new(2),
+		})
 		here, there := s.A, s.B
 		s.StartOn(here)
 		disk, contents := make([]byte, 1<<20), map[string][]byte{}
@@ -111,7 +113,8 @@ func TestPolicyFollowsGuests(t *testing.T) {
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
 		s.AddGuest(1)
 		s.AddGuest(20)
-		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1", "vm2*", "typo"}, Except: &[]string{"vm20"}}), "no guest typo")
+		assert.Contains(t, s.SetPolicy(api.BackupPolicySetArgs{Guests: []string{"vm1", "vm2*", "typo"}, Except: &[]string{"vm20"}}),
+			"no guest typo")
 		s.AddGuest(21)
 		s.After(oneDay)
 		assert.Equal(t, api.BackupNoPolicy, s.Status()["vm20"].State)
@@ -211,7 +214,9 @@ func TestPolicySetRefuses(t *testing.T) {
 		r.Rejects(api.KindBackupPolicySet, a, message)
 	}
 	r.Rejects(api.KindBackupPolicyDelete, rig.DeleteNightly, "does not exist")
-	r.Rejects(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir, Scheduled: &api.ScheduledBackup{UUID: cluster.UUID(1), Mount: dir}}, "nothing is mounted")
+	r.Rejects(api.KindBackupCreate, api.BackupCreateArgs{
+		Guest: "vm1", Dir: dir, Scheduled: &api.ScheduledBackup{UUID: cluster.UUID(1), Mount: dir},
+	}, "nothing is mounted")
 	_, err := r.Kind(r.A, api.KindBackupPolicySet).Plan(command.WithRoot(ctx, false), []byte(`{"name":"a"}`))
 	require.ErrorContains(t, err, "root")
 }

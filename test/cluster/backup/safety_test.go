@@ -22,7 +22,8 @@ import (
 
 func takeBackup(s *rig.BackupSim, exclude ...string) (b api.Backup) {
 	s.T.Helper()
-	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir, ExcludeDisks: exclude}).Answer, &b))
+	require.NoError(s.T, json.Unmarshal(s.Must(api.KindBackupCreate,
+		api.BackupCreateArgs{Guest: "vm1", Dir: s.Dir, ExcludeDisks: exclude}).Answer, &b))
 	return b
 }
 
@@ -78,7 +79,8 @@ func TestPolicyPrunesOnlyItsOwnBackups(t *testing.T) {
 			s.SetPolicy(api.BackupPolicySetArgs{Name: name, Last: new(1), Bandwidth: new(int64(100))})
 			s.After(oneDay)
 			s.After(oneDay)
-			assert.Contains(t, s.Must(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: name}).Outcome, "no policy backs up these guests any more: vm1")
+			assert.Contains(t, s.Must(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: name}).Outcome,
+				"no policy backs up these guests any more: vm1")
 		}
 		var policies []string
 		for _, b := range s.Backups("vm1") {
@@ -131,7 +133,8 @@ func TestKnownDamage(t *testing.T) {
 		assert.Contains(t, s.Submit("kvm-b", api.KindBackupVerify, api.BackupVerifyArgs{Dir: s.Dir}).Error, "damaged")
 		assert.Contains(t, s.Backups("vm1")[1].Problem, "damaged")
 		assert.Equal(t, api.BackupFailed, s.Status()["vm1"].State)
-		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, Name: "copy", Start: true}).Error, "--allow-damaged")
+		assert.Contains(t, s.Submit("kvm-a", api.KindBackupRestore,
+			api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, Name: "copy", Start: true}).Error, "--allow-damaged")
 		// A bandwidth would wait for the simulated clock, which stands still while qemu-img runs.
 		copied := s.Restore(api.BackupRestoreArgs{Name: "copy", AllowDamaged: true}).Disks[0].To
 		assert.Equal(t, "\xcdx", string(s.FlatContent(copied)[511:513]))
@@ -162,7 +165,8 @@ func TestBackupWithoutDisksIsNotOK(t *testing.T) {
 func TestRestoreChecksReferences(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
-		s.AddGuest(1, cluster.Disk{Path: rawDisk(s, "common").Path, Extra: "<shareable/>"}, cluster.Disk{Path: rawDisk(s, "gone").Path, Extra: "<readonly/>"})
+		s.AddGuest(1, cluster.Disk{Path: rawDisk(s, "common").Path, Extra: "<shareable/>"},
+			cluster.Disk{Path: rawDisk(s, "gone").Path, Extra: "<readonly/>"})
 		s.Must(api.KindGuestRegister, api.RegisterArgs{Guest: "vm1"})
 		s.Must(api.KindHAEnable, api.HAArgs{Guest: "vm1", Priority: new(7)})
 		takeBackup(s)

@@ -56,7 +56,9 @@ func TestClusterRestoreInStagesAccountsForEveryGuest(t *testing.T) {
 		urgent, other := saveGuest(s, "vm1"), saveGuest(s, "vm2")
 		loseGuests(s, "vm1", "vm2", "vm3")
 		got, _ := accounts(s, api.ClusterRestoreArgs{From: s.Dir, Except: []string{"vm2"}})
-		assert.Equal(t, map[string]string{cluster.UUID(1): "restored " + urgent, cluster.UUID(2): "skipped", cluster.UUID(3): "missing", cluster.UUID(4): "deleted"}, got)
+		assert.Equal(t, map[string]string{
+			cluster.UUID(1): "restored " + urgent, cluster.UUID(2): "skipped", cluster.UUID(3): "missing", cluster.UUID(4): "deleted",
+		}, got)
 		saveGuest(s, "vm1")
 		got, _ = accounts(s, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Equal(t, map[string]string{

@@ -96,7 +96,8 @@ func TestInvestigatedOfAHostThatLives(t *testing.T) {
 	r.Expire()
 	doc, err := json.Marshal(api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Live: true})
 	require.NoError(t, err)
-	v, err := r.Kind(r.B, api.KindGuestAttach).Investigate(ctx, command.Command{Key: "kvm-b-7", Kind: api.KindGuestAttach, Args: doc, Executor: "kvm-a"})
+	v, err := r.Kind(r.B, api.KindGuestAttach).Investigate(ctx,
+		command.Command{Key: "kvm-b-7", Kind: api.KindGuestAttach, Args: doc, Executor: "kvm-a"})
 	require.NoError(t, err)
 	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "kvm-a is powered off, so guest vm1 has stopped"}, v)
 }
@@ -150,14 +151,17 @@ func TestMigrationInvestigatedWithoutLockspaces(t *testing.T) {
 	suite.Ordinary(t)
 	c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a", "kvm-b"}, VGs: []san.VGSpec{{Name: "vg_plain", LockType: san.LockNone}}})
 	c.Members("vg_plain")
-	r := &rig.Rig{T: t, Cluster: c, A: c.Hosts["kvm-a"], B: c.Hosts["kvm-b"], Jobs: map[string]*jobtest.InProcess{"kvm-a": {}}, Kill: &rig.Killer{}}
+	r := &rig.Rig{
+		T: t, Cluster: c, A: c.Hosts["kvm-a"], B: c.Hosts["kvm-b"], Jobs: map[string]*jobtest.InProcess{"kvm-a": {}}, Kill: &rig.Killer{},
+	}
 	r.A.StartDaemon()
 	r.B.StartDaemon()
 	var silent atomic.Bool
 	c.Cut.Set(func(_, to, _ string) bool { return silent.Load() && to == "kvm-b" })
 	investigate := func() command.Verdict {
 		v, err := r.Kind(r.A, api.KindGuestMigrate).Investigate(ctx, command.Command{
-			Key: "kvm-a-7", Args: json.RawMessage(`{"guest":"vm1","to":"kvm-b"}`), Plan: json.RawMessage(`{"guest":"vm1","to":"kvm-b","from":"kvm-a","uuid":"` + cluster.UUID(1) + `"}`), Executor: "kvm-a",
+			Key: "kvm-a-7", Args: json.RawMessage(`{"guest":"vm1","to":"kvm-b"}`),
+			Plan: json.RawMessage(`{"guest":"vm1","to":"kvm-b","from":"kvm-a","uuid":"` + cluster.UUID(1) + `"}`), Executor: "kvm-a",
 		})
 		require.NoError(t, err)
 		return v
@@ -178,7 +182,8 @@ func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
 	r := rig.New(t)
 	investigate := func() command.Verdict {
 		v, err := r.Kind(r.A, api.KindGuestMigrate).Investigate(ctx, command.Command{
-			Key: "kvm-a-7", Args: json.RawMessage(`{"guest":"vm1","to":"kvm-b"}`), Plan: json.RawMessage(`{"guest":"vm1","to":"kvm-b","from":"kvm-a","uuid":"` + cluster.UUID(1) + `"}`), Executor: "kvm-a",
+			Key: "kvm-a-7", Args: json.RawMessage(`{"guest":"vm1","to":"kvm-b"}`),
+			Plan: json.RawMessage(`{"guest":"vm1","to":"kvm-b","from":"kvm-a","uuid":"` + cluster.UUID(1) + `"}`), Executor: "kvm-a",
 		})
 		require.NoError(t, err)
 		return v
@@ -193,7 +198,8 @@ func TestMigrationInvestigatedWhereNotAllHostsAreKnown(t *testing.T) {
 	require.NoError(t, err)
 	v := investigate()
 	assert.Equal(t, command.NotYet, v.Outcome)
-	assert.Contains(t, v.Reason, "vm1 is not running on kvm-a, kvm-b, but the list of hosts is incomplete: cannot read the hosts of volume group vg_two")
+	assert.Contains(t, v.Reason,
+		"vm1 is not running on kvm-a, kvm-b, but the list of hosts is incomplete: cannot read the hosts of volume group vg_two")
 	_, err = r.A.Run("vgchange", "--lockstart", "vg_two")
 	require.NoError(t, err)
 	assert.Equal(t, command.NotDone, investigate().Outcome)

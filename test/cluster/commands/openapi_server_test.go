@@ -78,7 +78,9 @@ func (s *specServer) validate(route *routers.Route, next http.Handler) http.Hand
 	options := &openapi3filter.Options{SkipSettingDefaults: true}
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.called.Store(route.Operation.OperationID, true)
-		in := &openapi3filter.RequestValidationInput{Request: r, Route: route, PathParams: map[string]string{"id": r.PathValue("id")}, Options: options}
+		in := &openapi3filter.RequestValidationInput{
+			Request: r, Route: route, PathParams: map[string]string{"id": r.PathValue("id")}, Options: options,
+		}
 		assert.NoError(s.t, openapi3filter.ValidateRequest(r.Context(), in), r.URL.String())
 		rec := httptest.NewRecorder()
 		next.ServeHTTP(rec, r)

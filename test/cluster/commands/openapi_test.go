@@ -36,7 +36,8 @@ func (s *specServer) run(kind string, args any) string {
 // query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots || path == api.RouteGuestSettings || path == api.RouteGuestAddresses {
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots ||
+			path == api.RouteGuestSettings || path == api.RouteGuestAddresses {
 			continue
 		}
 		if item.Get.Parameters.GetByInAndName("query", "volume") != nil {
@@ -96,7 +97,9 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-a", Seconds: 60})
 	s.call(200, api.RouteUnsilence, api.UnsilenceRequest{Key: "host/kvm-a"})
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-b", Seconds: 3600})
-	s.call(200, api.RouteNotifySet, api.NotifySetRequest{Name: "ops", Mail: &api.MailSettings{Server: "localhost", From: "a@localhost", To: []string{"b@localhost"}}})
+	s.call(200, api.RouteNotifySet, api.NotifySetRequest{
+		Name: "ops", Mail: &api.MailSettings{Server: "localhost", From: "a@localhost", To: []string{"b@localhost"}},
+	})
 	s.call(200, api.RouteNotifySet, rig.WebhookTarget)
 	s.call(200, api.RouteBackupRemotesSet, api.BackupRemotesRequest{Config: "[far]\ntype = local\n"})
 	s.call(200, api.RouteBackupRemotes, nil)
@@ -132,7 +135,8 @@ func TestGeneratedClient(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/apiclient")))
 	client := filepath.Join(dir, "client.go")
-	goCommand("tool", "-modfile=tools/openapi/go.mod", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", client, "docs/openapi.yaml")
+	goCommand("tool", "-modfile=tools/openapi/go.mod", "oapi-codegen", "-generate", "types,client", "-package", "main", "-o", client,
+		"docs/openapi.yaml")
 
 	r := rig.New(t)
 	out := goCommand("run", filepath.Join(dir, "main.go"), client, newSpecServer(t, r).socket)

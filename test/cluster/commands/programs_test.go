@@ -296,7 +296,8 @@ func (r *programRig) programStory() {
 	r.Tag("vg_san/"+model.RecordLV(cluster.UUID(9)), model.TagEdited+"kvm-x")
 	r.count("guest.resolve", api.ResolveEditArgs{Guest: "vm9", Keep: api.KeepStored})
 	r.count("guest.unregister", vm9)
-	r.DefineOn(r.A, bytes.Replace(cluster.XML("vm8", cluster.UUID(8)), []byte("</devices>"), []byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
+	r.DefineOn(r.A, bytes.Replace(cluster.XML("vm8", cluster.UUID(8)), []byte("</devices>"),
+		[]byte("<tpm><backend type='emulator' version='2.0'/></tpm></devices>"), 1))
 	r.count("guest.reset-state", api.ResetStateArgs{Guest: "vm8", TPM: true})
 	r.count("guest.rename", api.GuestRenameArgs{Guest: "vm9", Name: "vm10"})
 	r.count("guest.delete", api.GuestDeleteArgs{Guest: "vm10"})

@@ -139,7 +139,9 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 
 	// One of this host, and one that kvm-b has asked for. Both run.
 	here := m.Ask(t, api.KindVolumeCopy, rig.CopyArgs)
-	q := api.PeerCommand{Sequence: 5, Kind: api.KindVolumeErase, Args: json.RawMessage(`{"volume":"vg_two/old"}`), Cause: "operator uid 0", Timeout: 3600}
+	q := api.PeerCommand{
+		Sequence: 5, Kind: api.KindVolumeErase, Args: json.RawMessage(`{"volume":"vg_two/old"}`), Cause: "operator uid 0", Timeout: 3600,
+	}
 	r.AddVolume("vg_two", "old", rig.Size)
 	status, message := d.peer(api.CallCommand.Path, q)
 	require.Equal(t, http.StatusOK, status, message)
@@ -163,12 +165,16 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 		d.refused(http.StatusBadRequest, fmt.Sprintf(runs, there.ID), operator(there.ID, "resolve", `{"as":"`+as+`","why":"x"}`))
 		d.refused(http.StatusBadRequest, fmt.Sprintf(runs, there.ID), ack(as))
 	}
-	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILED"`, operator(here.ID, "resolve", `{"as":"RECONCILED","why":"x"}`))
-	d.refused(http.StatusBadRequest, "a reason (--reason) is required; it is recorded in the journal", operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
+	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILED"`,
+		operator(here.ID, "resolve", `{"as":"RECONCILED","why":"x"}`))
+	d.refused(http.StatusBadRequest, "a reason (--reason) is required; it is recorded in the journal",
+		operator(here.ID, "resolve", `{"as":"failed","why":" \n"}`))
 	d.refused(http.StatusBadRequest, fmt.Sprintf("command %d has not ended on kvm-a (PROCESSING_IN_BACKEND)", there.ID), ack(""))
-	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILE_SKIPPED"`, ack("RECONCILE_SKIPPED"))
+	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "RECONCILE_SKIPPED"`,
+		ack("RECONCILE_SKIPPED"))
 	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'", operator(4711, "cancel", `{}`))
-	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'", operator(4711, "resolve", `{"as":"failed","why":"x"}`))
+	d.refused(http.StatusNotFound, "there is no background command 4711; see 'virtlvm command list'",
+		operator(4711, "resolve", `{"as":"failed","why":"x"}`))
 	// The same request, and it is another one.
 	other := q
 	other.Args = json.RawMessage(`{"volume":"vg_san/vm1"}`)
@@ -178,7 +184,9 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	}
 	other = q
 	other.Sequence, other.Kind = 6, "rm"
-	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not support the command type "rm"`, func() (int, string) { return d.peer(api.CallCommand.Path, other) })
+	d.refused(http.StatusBadRequest, `virtlvmd on kvm-a does not support the command type "rm"`, func() (int, string) {
+		return d.peer(api.CallCommand.Path, other)
+	})
 
 	// Both have ended.
 	open()
@@ -187,7 +195,8 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	ended := "command %d has ended (COMPLETED); there is nothing to cancel"
 	for _, id := range []int64{here.ID, there.ID} {
 		d.refused(http.StatusBadRequest, fmt.Sprintf(ended, id), operator(id, "cancel", `{}`))
-		d.refused(http.StatusBadRequest, fmt.Sprintf("command %d is COMPLETED: only a command whose outcome is not known can be resolved", id), operator(id, "resolve", `{"as":"failed","why":"x"}`))
+		d.refused(http.StatusBadRequest, fmt.Sprintf("command %d is COMPLETED: only a command whose outcome is not known can be resolved", id),
+			operator(id, "resolve", `{"as":"failed","why":"x"}`))
 	}
 	d.refused(http.StatusBadRequest, `a command can be resolved as completed or as failed, not as "nonsense"`, ack("nonsense"))
 	// A wish to cancel that comes with the question is too late, and no error.
@@ -201,7 +210,8 @@ func TestIllegalTransitionsOverTheAPI(t *testing.T) {
 	c := m.Until(t, there.ID, model.StateCompleted)
 	assert.Empty(t, c.Error)
 	assert.False(t, c.Unacknowledged)
-	assert.Equal(t, "kvm-b recorded the command as failed (I say so), which differs from the result on this host; compare both journals", c.History[len(c.History)-1].Cause)
+	assert.Equal(t, "kvm-b recorded the command as failed (I say so), which differs from the result on this host; compare both journals",
+		c.History[len(c.History)-1].Cause)
 	for _, found := range []string{"failed", "", "completed"} {
 		d.refused(http.StatusOK, "", ack(found))
 	}

@@ -36,7 +36,8 @@ func attached(r *rig.Rig) {
 func notAttached(r *rig.Rig) {
 	r.T.Helper()
 	// A pass that has observed the guest just before a detach adopts the volume again, until the next one.
-	for end := time.Now().Add(cluster.Patience); len(r.A.Engine().HoldsBy(cluster.UUID(1))) > 1 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(cluster.Patience); len(r.A.Engine().HoldsBy(cluster.UUID(1))) > 1 &&
+		time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		r.A.Engine().Kick()
 	}
 	require.Equal(r.T, "off", r.State(r.A, "vg_two/data"))
@@ -51,16 +52,21 @@ func TestGuestAttach(t *testing.T) {
 	// Another host only retains it.
 	require.NoError(t, r.B.Engine().Keep(ctx, retainRequest(r, "vg_two/data")))
 	v := r.MustAsk(r.A, api.KindGuestAttach, rig.AttachArgs).End()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb, both live and in its definition"}, v)
+	require.Equal(t, command.Verdict{
+		Outcome: command.Done, Reason: "guest vm1 now uses vg_two/data as disk vdb, both live and in its definition",
+	}, v)
 	attached(r)
 	assert.Equal(t, "off", r.State(r.B, "vg_two/data"))
 	_, err := r.Ask(r.A, api.KindGuestAttach, rig.AttachArgs)
 	require.EqualError(t, err, "guest vm1 already uses vg_two/data as disk vdb")
 
 	v = r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_two/data", Live: true, Config: true}).End()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, v)
+	require.Equal(t, command.Verdict{
+		Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition",
+	}, v)
 	notAttached(r)
-	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", ReadOnly: true}).End().Outcome)
+	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestAttach,
+		api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Target: "vdc", ReadOnly: true}).End().Outcome)
 	assert.Equal(t, "sh", r.State(r.A, "vg_two/data"))
 	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdc"}).End().Outcome)
 	notAttached(r)
@@ -110,7 +116,10 @@ func TestGuestAttachFails(t *testing.T) {
 	suite.Sweep(t)
 	rig.EachCrash(t, func(r *rig.Rig) {
 		rig.WithData(r)
-		cluster.AddFault(r.T, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data", Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n"})
+		cluster.AddFault(r.T, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "lvchange", Match: "vg_two/data",
+			Stderr: "  LV locked by other host: vg_two/data\n  Failed to lock logical volume vg_two/data.\n",
+		})
 	}, func(t *testing.T, r *rig.Rig) {
 		v := r.MustAsk(r.A, api.KindGuestAttach, rig.AttachArgs).End()
 		require.Equal(t, command.NotDone, v.Outcome)
@@ -139,7 +148,8 @@ func TestGuestAttachImage(t *testing.T) {
 	r := rig.New(t)
 	r.StartVM1()
 	r.Template(san.Qcow2Image(3<<20, "", ""))
-	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/data", Backing: "vg_san/base"}).End().Outcome)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate,
+		api.CreateArgs{Volume: "vg_two/data", Backing: "vg_san/base"}).End().Outcome)
 	v := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data"}).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Equal(t, "ex", r.State(r.A, "vg_two/data"))
@@ -191,7 +201,10 @@ func TestGuestDetachClings(t *testing.T) {
 	w.Command.Created = r.A.Now()
 	assert.Equal(t, "waiting for guest vm1 to release disk vdb", w.Tries(3).Reason)
 	w.Command.Created = r.A.Now().Add(-time.Hour)
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "guest vm1 did not release disk vdb (vg_two/data) within 1m0s; if it does so later, the lock is released automatically"}, w.End())
+	assert.Equal(t, command.Verdict{
+		Outcome: command.NotDone,
+		Reason:  "guest vm1 did not release disk vdb (vg_two/data) within 1m0s; if it does so later, the lock is released automatically",
+	}, w.End())
 	attached(r)
 	// It does so after all.
 	require.NoError(t, r.A.Virt.Detach(ctx, "vm1", "vdb", false))
@@ -210,7 +223,9 @@ func TestGuestDetachUnseen(t *testing.T) {
 	r.Detached = func() { r.Unreadable.Store(true) }
 	tries := 0
 	w.Tick = func(command.Status) { tries++; r.Unreadable.Store(false) }
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition"}, w.End())
+	assert.Equal(t, command.Verdict{
+		Outcome: command.Done, Reason: "guest vm1 no longer uses disk vdb (vg_two/data), both live and in its definition",
+	}, w.End())
 	assert.Equal(t, 1, tries)
 	notAttached(r)
 }
@@ -231,11 +246,20 @@ func TestGuestAttachRefuses(t *testing.T) {
 		args api.AttachArgs
 		want string
 	}{
-		{with(func(a *api.AttachArgs) { a.Guest = "vm9" }), "guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'"},
-		{with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }), "guest vm2 is not running on kvm-a; specify --config to change its definition"},
+		{
+			with(func(a *api.AttachArgs) { a.Guest = "vm9" }),
+			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'",
+		},
+		{
+			with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }),
+			"guest vm2 is not running on kvm-a; specify --config to change its definition",
+		},
 		{with(func(a *api.AttachArgs) { a.Volume = "vg_two/none" }), "volume none does not exist in volume group vg_two"},
 		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/vm1" }), "guest vm1 already uses vg_san/vm1 as disk vda"},
-		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/base" }), "vg_san/base is tagged virtlvm.shared (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only"},
+		{
+			with(func(a *api.AttachArgs) { a.Volume = "vg_san/base" }),
+			"vg_san/base is tagged virtlvm.shared (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only",
+		},
 		{with(func(a *api.AttachArgs) { a.Target = "vda" }), "guest vm1 already has a disk vda; specify another --target"},
 		{with(func(a *api.AttachArgs) { a.Target = "../x" }), `invalid disk target "../x"; specify a name such as vdb or sdb`},
 		{with(func(a *api.AttachArgs) { a.Format = "vmdk" }), `unsupported format "vmdk"; specify raw or qcow2`},
@@ -276,7 +300,10 @@ func TestPlainAttachDisk(t *testing.T) {
 		}
 		return texts
 	}
-	assert.Equal(t, []string{"libvirt could not open vg_san/data, which is not active on this host; 'virsh attach-disk' does not activate volumes, so use 'virtlvm guest attach GUEST vg_san/data'"}, unopened())
+	assert.Equal(t, []string{
+		"libvirt could not open vg_san/data, which is not active on this host; 'virsh attach-disk' does not activate volumes, " +
+			"so use 'virtlvm guest attach GUEST vg_san/data'",
+	}, unopened())
 	_, err := r.A.Run("lvchange", "-aey", "vg_san/data")
 	require.NoError(t, err)
 	assert.Empty(t, unopened())

@@ -65,7 +65,9 @@ func created(r *rig.Rig, want bool, guest string, volumes ...string) {
 	require.NoError(r.T, r.B.Node().Registry.Refresh(ctx, guest))
 	all, err := r.B.Engine().ManagedVolumes(ctx)
 	require.NoError(r.T, err)
-	assert.Equal(r.T, want, slices.ContainsFunc(all, func(v model.Volume) bool { return strings.HasPrefix(v.LV, model.RecordLV("")) }), "the record")
+	assert.Equal(r.T, want, slices.ContainsFunc(all, func(v model.Volume) bool {
+		return strings.HasPrefix(v.LV, model.RecordLV(""))
+	}), "the record")
 	for _, h := range r.Cluster.Hosts {
 		assert.Equal(r.T, want, r.DefinitionOf(h, guest) != "", "the definition on %s", h.Name)
 	}
@@ -124,7 +126,9 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	r := rig.New(t)
 	r.AddTemplate()
 	setPlatform(r, r.B, func(h *platform.Host) {
-		h.QEMU, h.CPU, h.Machines = 7_002_000, "<cpu><model>EPYC</model></cpu>", map[string]string{"q35": "pc-q35-7.2", "pc-q35-7.2": "pc-q35-7.2"}
+		h.QEMU, h.CPU, h.Machines = 7_002_000, "<cpu><model>EPYC</model></cpu>", map[string]string{
+			"q35": "pc-q35-7.2", "pc-q35-7.2": "pc-q35-7.2",
+		}
 	}, "default", "other")
 	r.Completes(api.KindGuestCreate, rig.CreateArgs())
 	doc := r.DefinitionOf(r.B, "web")
@@ -132,7 +136,8 @@ func TestGuestCreateFitsAllHosts(t *testing.T) {
 	assert.NotContains(t, doc, "discard_no_unref")
 
 	r.B.Release.Set(cluster.FirstRelease)
-	assert.Contains(t, r.Completes(api.KindGuestCreate, rig.CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })), "kvm-b may be unable to run the guest")
+	assert.Contains(t, r.Completes(api.KindGuestCreate, rig.CreateArgs(func(a *api.GuestCreateArgs) { a.Name = "next" })),
+		"kvm-b may be unable to run the guest")
 }
 
 func TestNewGuestHardwareChoices(t *testing.T) {
@@ -275,7 +280,8 @@ func TestCloneGetsANewInstanceID(t *testing.T) {
 	var result api.CloneResult
 	require.NoError(t, json.Unmarshal(w.Result, &result))
 	copied := string(r.Content(result.Disks[1].To))
-	assert.True(t, strings.Contains(copied, fmt.Sprintf("instance-id: %q\nlocal-hostname: \"web-2\"", result.UUID)) && strings.Contains(copied, rig.SSHKey))
+	assert.True(t, strings.Contains(copied, fmt.Sprintf("instance-id: %q\nlocal-hostname: \"web-2\"", result.UUID)) &&
+		strings.Contains(copied, rig.SSHKey))
 	assert.True(t, bytes.Equal(original, r.Content("vg_san/web-vdb")))
 }
 

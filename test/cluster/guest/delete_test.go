@@ -266,7 +266,9 @@ func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	r.RemoveDefinition(r.B)
-	cluster.Define(t, r.A, "vm1", 1, cluster.Disk{Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + cluster.UUID(7) + "'/></encryption>"})
+	cluster.Define(t, r.A, "vm1", 1, cluster.Disk{
+		Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + cluster.UUID(7) + "'/></encryption>",
+	})
 	assert.Contains(t, r.Completes(api.KindGuestDelete, rig.KeepVM1), "the libvirt secret "+cluster.UUID(7)+" stays")
 	assert.Equal(t, []string{storage.TagLUKS + cluster.UUID(7)}, r.Tags("vg_san/vm1"))
 }

@@ -37,7 +37,8 @@ func TestImageByDefinitionAlone(t *testing.T) {
 		r := rig.New(t)
 		cluster.Define(t, r.B, "vm1", 1, cluster.Disk{Path: "vm1", Format: "qcow2"})
 		_, err := r.Ask(r.A, api.KindVolumeResize, shrink)
-		require.EqualError(t, err, "vg_san/vm1 is raw according to guest vm1 on kvm-a, but qcow2 according to guest vm1 on kvm-b; correct one of them, or specify the format")
+		require.EqualError(t, err, "vg_san/vm1 is raw according to guest vm1 on kvm-a, but qcow2 according to guest vm1 on kvm-b; "+
+			"correct one of them, or specify the format")
 		v := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size, Format: "raw"}).End()
 		require.Equal(t, command.Done, v.Outcome, v.Reason)
 	})
@@ -115,7 +116,8 @@ func TestSupersededAndStillNamed(t *testing.T) {
 	cluster.Define(t, r.B, "vm1", 1, cluster.Disk{Path: "vm1"}) // an outdated definition
 	over := api.CopyArgs{Source: "vg_san/monday", Destination: "vg_san/vm1", Overwrite: true}
 	_, err := r.Ask(r.A, api.KindVolumeCopy, over)
-	require.ErrorContains(t, err, "vg_san/vm1 was moved elsewhere, and vg_san/vm1 is a disk of guest vm1, which is defined on kvm-b: change that definition first")
+	require.ErrorContains(t, err,
+		"vg_san/vm1 was moved elsewhere, and vg_san/vm1 is a disk of guest vm1, which is defined on kvm-b: change that definition first")
 	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "virtlvm.superseded")
 	rig.Undefine(t, r.B)
 	assert.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCopy, over).End().Outcome)
@@ -171,7 +173,9 @@ func TestGuestDetachImageWithoutTags(t *testing.T) {
 	r.Image("vg_san/data")
 	cluster.Define(t, r.A, "vm1", 1, cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "data", Format: "qcow2"})
 	r.StartVM1()
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "--addtag", ExitCode: 5, Stderr: "  Cannot change VG vg_san while PVs are missing.\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "lvchange", Match: "--addtag", ExitCode: 5, Stderr: "  Cannot change VG vg_san while PVs are missing.\n",
+	})
 	v := r.MustAsk(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}).End()
 	assert.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Contains(t, v.Reason, "could not be tagged: specify '--format qcow2'")

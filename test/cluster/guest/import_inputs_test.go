@@ -42,11 +42,13 @@ func TestImportKeepsASettingOrSaysSo(t *testing.T) {
 		"ovirt-unplugged.ovf": `"vdb".*<readonly.*state="down".*dropped the disk "b"`, "vbox-cores.ovf": `sockets="1" cores="4"`,
 		"five-disks.vmx": `(bus="sata".*){5}`, "generation-id.vmx": "<genid>.*dropped the value of the generation ID",
 		"network-boot.vmx": `boot order="2".*<interface.*boot order="1"`, "locked.conf": `is locked \(backup\)`,
-		"100.conf": `<genid>7c1e.*"MiB">96<.*cores="2".*localtime.*<serial>data 1<.*virtio-scsi.*bc:24:11:00:00:01.*tag id="42".*notes.*snapshots.*option firewall.*hostpci0`,
+		"100.conf": `<genid>7c1e.*"MiB">96<.*cores="2".*localtime.*<serial>data 1<.*virtio-scsi.*bc:24:11:00:00:01.*tag ` +
+			`id="42".*notes.*snapshots.*option firewall.*hostpci0`,
 	} {
 		assert.Regexp(t, "(?s)"+want, describe(api.GuestImportArgs{Source: file}), file)
 	}
-	assert.Contains(t, describe(api.GuestImportArgs{Source: "100.conf", Networks: []string{"br0,vlan=7"}}), `moves from "br0,vlan=42" to br0,vlan=7`)
+	assert.Contains(t, describe(api.GuestImportArgs{Source: "100.conf", Networks: []string{"br0,vlan=7"}}),
+		`moves from "br0,vlan=42" to br0,vlan=7`)
 	setPlatform(r, nil, func(*platform.Host) {})
 	assert.Contains(t, describe(api.GuestImportArgs{Source: "host-only.vmx"}), `no network for "hostonly"`)
 

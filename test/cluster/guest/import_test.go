@@ -46,7 +46,8 @@ func packOVA(t *testing.T, disk func(vmdk []byte)) api.GuestImportArgs {
 func intact([]byte) {}
 
 func guestWithImportedMAC(name string) []byte {
-	return []byte(strings.Replace(string(cluster.XML(name, cluster.UUID(2))), "</devices>", rig.NICWith(rig.ImportedMAC, "default")+"</devices>", 1))
+	return []byte(strings.Replace(string(cluster.XML(name, cluster.UUID(2))), "</devices>",
+		rig.NICWith(rig.ImportedMAC, "default")+"</devices>", 1))
 }
 
 func newImportRig(t *testing.T) *rig.Rig {
@@ -61,7 +62,9 @@ func planImport(r *rig.Rig, a api.GuestImportArgs, byRoot bool) (command.Plan, *
 	require.NoError(r.T, err)
 	p, stored, err := command.Prepare(command.WithRoot(ctx, byRoot), r.Kind(r.A, api.KindGuestImport), doc)
 	r.Asked++
-	c := command.Command{Key: fmt.Sprint("kvm-a-", 6+r.Asked), Kind: api.KindGuestImport, Args: doc, Plan: stored, Executor: "kvm-a", State: model.StateBackend}
+	c := command.Command{
+		Key: fmt.Sprint("kvm-a-", 6+r.Asked), Kind: api.KindGuestImport, Args: doc, Plan: stored, Executor: "kvm-a", State: model.StateBackend,
+	}
 	return p, &rig.Work{Rig: r, Host: r.A, Kind: c.Kind, Command: c}, err
 }
 
@@ -74,7 +77,9 @@ func devicesOf(t *testing.T, definition string) string {
 		bus := d.Target.Bus
 		if bus == "scsi" {
 			at := d.Address.Drive
-			i := slices.IndexFunc(dom.Devices.Controllers, func(c libvirtxml.DomainController) bool { return c.Type == bus && *c.Index == *at.Controller })
+			i := slices.IndexFunc(dom.Devices.Controllers, func(c libvirtxml.DomainController) bool {
+				return c.Type == bus && *c.Index == *at.Controller
+			})
 			bus = fmt.Sprintf("%s%d:%d", dom.Devices.Controllers[i].Model, *at.Controller, *at.Target)
 		}
 		parts = append(parts, fmt.Sprintf("%s=%s,%d", d.Target.Dev, bus, d.Boot.Order))
@@ -136,12 +141,21 @@ func TestGuestImportChoosesDevices(t *testing.T) {
 	const pc, q35 = "pc-i440fx-10.0 ", "pc-q35-10.0 "
 	for _, tt := range []struct{ devices, settings, want, note string }{
 		{"ide0:0 sata0:0", "", pc + "sda=sata,1 hda=ide,2", ""},
-		{"scsi0:0 scsi0:1 scsi0:2", "scsi0.virtualDev=pvscsi bios.hddOrder=scsi0:1", pc + "sda=vmpvscsi0:0,2 sdb=vmpvscsi0:1,1 sdc=vmpvscsi0:2,3", ""},
-		{"scsi0:0 scsi0:1 scsi0:2 scsi0:3 scsi0:4", "scsi0.virtualDev=lsilogic", pc + "sda=sata,1 sdb=sata,2 sdc=sata,3 sdd=sata,4 sde=sata,5", "sda is on SATA instead of LSI Logic Parallel"},
+		{
+			"scsi0:0 scsi0:1 scsi0:2", "scsi0.virtualDev=pvscsi bios.hddOrder=scsi0:1",
+			pc + "sda=vmpvscsi0:0,2 sdb=vmpvscsi0:1,1 sdc=vmpvscsi0:2,3", "",
+		},
+		{
+			"scsi0:0 scsi0:1 scsi0:2 scsi0:3 scsi0:4", "scsi0.virtualDev=lsilogic", pc + "sda=sata,1 sdb=sata,2 sdc=sata,3 sdd=sata,4 sde=sata,5",
+			"sda is on SATA instead of LSI Logic Parallel",
+		},
 		{"scsi0:0 sata0", "scsi0.virtualDev=lsisas1068", pc + "sda=sata,1", "sda is on SATA instead of LSI Logic SAS"}, // kvm-b lacks it
 		{"nvme0:0", "", pc + "sda=sata,1", "sda is on SATA instead of NVMe"},
 		{"scsi0:0 ide0:0", "scsi0.virtualDev=pvscsi firmware=efi", q35 + "sda=sata,1 sdb=sata,2", "sda is on SATA instead of PVSCSI"},
-		{"ide0:0 ethernet0 ethernet1", "ethernet0.virtualDev=vmxnet3 ethernet1.virtualDev=vlance", pc + "hda=ide,1 vmxnet3@lan e1000@lan", "interface 2 is e1000 instead of pcnet"},
+		{
+			"ide0:0 ethernet0 ethernet1", "ethernet0.virtualDev=vmxnet3 ethernet1.virtualDev=vlance", pc + "hda=ide,1 vmxnet3@lan e1000@lan",
+			"interface 2 is e1000 instead of pcnet",
+		},
 	} {
 		vmx := "memsize=64\n" + strings.ReplaceAll(tt.settings, " ", "\n")
 		for device := range strings.FieldsSeq(tt.devices) {

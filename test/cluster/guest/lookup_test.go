@@ -146,7 +146,8 @@ func TestDiskChangesReachAllHosts(t *testing.T) {
 			}
 			c.PowerCut()
 			r.Expire()
-			assert.Contains(t, r.Submitted(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}), "kvm-c was not updated (the host is down)")
+			assert.Contains(t, r.Submitted(r.A, api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vdb"}),
+				"kvm-c was not updated (the host is down)")
 			assert.Len(t, r.Declared(r.A), 1)
 			assert.Len(t, r.Declared(r.B), 1)
 		})
@@ -159,7 +160,8 @@ func TestDiskChangeKeepsAnotherDiskAtItsTarget(t *testing.T) {
 	r.RunOnce(r.B)
 	secondDiskOnA(r)
 	r.AddVolume("vg_san", "more", rig.Size)
-	assert.Contains(t, r.Submitted(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/more", Target: "vdb"}), "kvm-a was not updated (kvm-a: its disk vdb is vg_san/data")
+	assert.Contains(t, r.Submitted(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/more", Target: "vdb"}),
+		"kvm-a was not updated (kvm-a: its disk vdb is vg_san/data")
 	assert.Equal(t, []string{"vg_san/data"}, r.Declared(r.A)[1])
 }
 
@@ -189,9 +191,11 @@ func TestCommandsKeepASavedGuestResumable(t *testing.T) {
 	saveVM1(r, r.A)
 	backup := api.BackupCreateArgs{Guest: "vm1", Dir: r.MountedDir()}
 	for kind, args := range map[string]any{
-		api.KindBackupCreate: backup, api.KindVolumeSnapshot: rig.SnapshotArgs, api.KindVolumeCopy: rig.CopyArgs, api.KindGuestMove: rig.GuestMoveArgs,
+		api.KindBackupCreate: backup, api.KindVolumeSnapshot: rig.SnapshotArgs, api.KindVolumeCopy: rig.CopyArgs,
+		api.KindGuestMove:    rig.GuestMoveArgs,
 		api.KindVolumeExport: api.ExportArgs{Volume: "vg_san/vm1", File: r.MountedDir() + "/vm1.raw"},
-		api.KindGuestDetach:  api.DetachArgs{Guest: "vm1", Disk: "vda"}, api.KindGuestClone: rig.CloneArgs, api.KindSnapshotCreate: rig.SnapshotOfVM1("one"),
+		api.KindGuestDetach:  api.DetachArgs{Guest: "vm1", Disk: "vda"}, api.KindGuestClone: rig.CloneArgs,
+		api.KindSnapshotCreate: rig.SnapshotOfVM1("one"),
 	} {
 		_, err := r.Ask(r.B, kind, args)
 		require.ErrorContains(t, err, "managed-save image on kvm-a", kind)

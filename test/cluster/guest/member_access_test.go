@@ -67,7 +67,8 @@ func TestRootMayUseABackingFile(t *testing.T) {
 	r := rig.New(t)
 	forgeHeader(r, "medium", "backing_fmt=raw,backing_file=/srv/install.iso")
 	r.ChangeLV("--addtag", model.TagFormat+"qcow2", "vg_san/medium")
-	plan, err := r.Kind(r.A, api.KindGuestCreate).Plan(command.WithRoot(ctx, true), []byte(`{"name":"web","cdrom":"vg_san/medium","vg":"vg_san"}`))
+	plan, err := r.Kind(r.A, api.KindGuestCreate).Plan(command.WithRoot(ctx, true),
+		[]byte(`{"name":"web","cdrom":"vg_san/medium","vg":"vg_san"}`))
 	require.NoError(t, err)
 	assert.Contains(t, plan.Definition, `<source file="/srv/install.iso">`)
 }

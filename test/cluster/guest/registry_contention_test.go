@@ -42,7 +42,8 @@ func TestStartRetriesIfTheHolderHasJustReleased(t *testing.T) {
 	suite.Ordinary(t)
 	r, _ := rig.NewRegistered(t)
 	_, err := r.Cluster.SAN.AddFault(san.Fault{
-		Kind: san.FaultExit, Host: r.B.Name, Tool: "lvchange", Match: "-aey", Times: 1, Stderr: "  LV locked by other host: " + rig.VM1Record + "\n",
+		Kind: san.FaultExit, Host: r.B.Name, Tool: "lvchange", Match: "-aey", Times: 1,
+		Stderr: "  LV locked by other host: " + rig.VM1Record + "\n",
 	})
 	require.NoError(t, err)
 	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))

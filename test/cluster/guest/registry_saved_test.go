@@ -66,7 +66,8 @@ func TestSavedGuestKeepsItsDisksFromOtherGuests(t *testing.T) {
 	saveVM1(r, r.A)
 	for _, h := range []*cluster.Host{r.A, r.B} {
 		cluster.Define(t, h, "other", 7, cluster.Disk{Path: "vm1"})
-		require.ErrorContains(t, h.Virt.Start(ctx, "other"), "guest vm1 has a managed-save image on kvm-a, which writing to vg_san/vm1 would invalidate")
+		require.ErrorContains(t, h.Virt.Start(ctx, "other"),
+			"guest vm1 has a managed-save image on kvm-a, which writing to vg_san/vm1 would invalidate")
 	}
 	resumeVM1(r, r.A)
 }
@@ -164,7 +165,8 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 		saveVM1(r.Rig, r.Third)
 		assert.Contains(t, r.Do(r.A, api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true}), "it keeps its managed-save image on kvm-c")
 		assert.Regexp(t, "^refused: .*image on kvm-c.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}))
-		assert.Contains(t, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}), "saved here, and can resume only after 'virtlvm host restore': vm1")
+		assert.Contains(t, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}),
+			"saved here, and can resume only after 'virtlvm host restore': vm1")
 		assert.Regexp(t, "^refused: .*it is drained.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}))
 		r.Do(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-c"})
 		assert.Contains(t, r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}), "guest vm1 was started on kvm-c")

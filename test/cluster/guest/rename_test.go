@@ -130,7 +130,8 @@ func TestGuestRenameRefuses(t *testing.T) {
 		"older host":  {func(r *rig.Rig) { r.B.Release.Set(cluster.FirstRelease) }, "new", "kvm-b"},
 		"NVRAM in use": {func(r *rig.Rig) {
 			withNVRAM(r)
-			r.DefineOn(r.A, []byte(strings.NewReplacer(">vm1<", ">other<", cluster.UUID(1), cluster.UUID(2), "vm1_VARS", "new_VARS").Replace(cluster.HostFile(r.A, rig.VM1Definition))))
+			r.DefineOn(r.A, []byte(strings.NewReplacer(">vm1<", ">other<", cluster.UUID(1), cluster.UUID(2), "vm1_VARS",
+				"new_VARS").Replace(cluster.HostFile(r.A, rig.VM1Definition))))
 		}, "new", "guest other uses"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -211,7 +212,8 @@ func TestBackupsFollowTheGuest(t *testing.T) {
 	assert.Equal(t, first.ID, second.Disks[0].Parent)
 	assert.Equal(t, []string{first.ID, second.ID}, list("old"))
 	assert.Contains(t, r.Completes(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "old", Dir: dir}), "verified: 2")
-	assert.Equal(t, "old", rig.ResultOf[api.BackupRestoreResult](r, api.KindBackupRestore, api.BackupRestoreArgs{Guest: "old", Dir: dir, Backup: first.ID}).Guest)
+	assert.Equal(t, "old", rig.ResultOf[api.BackupRestoreResult](r, api.KindBackupRestore,
+		api.BackupRestoreArgs{Guest: "old", Dir: dir, Backup: first.ID}).Guest)
 
 	r.Completes(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "old"})
 	assert.Equal(t, list("old"), list(cluster.UUID(1)))

@@ -34,7 +34,9 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 		s.Must(api.KindGuestStart, api.StartArgs{Guest: "web", On: "kvm-b"})
 		addBridge(t, s.A, "1")
 		addBridge(t, s.B, "1")
-		set := api.GuestSetArgs{Guest: "web", CPUs: 2, Memory: 64 << 20, AddNetworks: []string{"br0,vlan=42", "default,portgroup=dmz"}, AddCDROM: true}
+		set := api.GuestSetArgs{
+			Guest: "web", CPUs: 2, Memory: 64 << 20, AddNetworks: []string{"br0,vlan=42", "default,portgroup=dmz"}, AddCDROM: true,
+		}
 		assert.Contains(t, s.Must(api.KindGuestSet, set).Outcome, "pending until")
 		assert.Regexp(t, `(?s)<tag id=.42.*portgroup=.dmz`, s.DefinitionOf(s.A, "web"))
 		s.Must(api.KindGuestReboot, api.StopArgs{Guest: "web"})
@@ -47,7 +49,8 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 		before := s.DefinitionOf(s.B, "web")
 		for want, a := range map[string]api.GuestSetArgs{
 			"from 1 to 4094": {Network: "br0,vlan=4095", Interface: "br0"}, "would ignore the tag": {AddNetworks: []string{"br0,vlan=7"}},
-			"no port group": {AddNetworks: []string{"default,portgroup=lan"}}, "several such": {Network: "br0"}, "unknown option": {AddNetworks: []string{"br0,vlna=7"}},
+			"no port group": {AddNetworks: []string{"default,portgroup=lan"}}, "several such": {Network: "br0"},
+			"unknown option":      {AddNetworks: []string{"br0,vlna=7"}},
 			"cannot apply VLAN 7": {AddNetworks: []string{"default,vlan=7"}},
 			"no boot device":      {Boot: []string{"vdz"}}, "invalid memory": {Memory: 5}, "control characters": {Description: new("\x1b")},
 		} {
@@ -61,7 +64,8 @@ func TestGuestSetReachesEveryHost(t *testing.T) {
 
 		s.AddGuest(1)
 		s.Must(api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", Network: "default,mac=" + rig.ImportedMAC})
-		assert.Contains(t, s.Submit("kvm-a", api.KindGuestSet, api.GuestSetArgs{Guest: "web", AddNetworks: []string{"default,mac=" + rig.ImportedMAC}}).Error, "already has the MAC")
+		assert.Contains(t, s.Submit("kvm-a", api.KindGuestSet,
+			api.GuestSetArgs{Guest: "web", AddNetworks: []string{"default,mac=" + rig.ImportedMAC}}).Error, "already has the MAC")
 	})
 }
 
@@ -108,9 +112,13 @@ func TestWindowsGetsTheFeaturesOfAllHosts(t *testing.T) {
 			}
 		}, []string{"default"}}
 	}
-	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{Name: "win", OS: "windows", CDROM: "vg_san/base", Drivers: "vg_san/base", VG: "vg_san"})
+	r.Completes(api.KindGuestCreate, api.GuestCreateArgs{
+		Name: "win", OS: "windows", CDROM: "vg_san/base", Drivers: "vg_san/base", VG: "vg_san",
+	})
 	doc := r.DefinitionOf(r.A, "win")
-	for _, part := range []string{"<relaxed", "<vpindex", "hypervclock", "localtime", "<tpm", "<genid>", `enabled=.yes. name=.enrolled-keys`, "sdb", "listen type=.socket"} {
+	for _, part := range []string{
+		"<relaxed", "<vpindex", "hypervclock", "localtime", "<tpm", "<genid>", `enabled=.yes. name=.enrolled-keys`, "sdb", "listen type=.socket",
+	} {
 		assert.Regexp(t, part, doc)
 	}
 	assert.NotRegexp(t, "synic|stimer|reenlightenment", doc)

@@ -25,7 +25,10 @@ import (
 func newGuestNamed(s *rig.BackupSim, host, name, vg string) admin.Request {
 	image := s.Dir + "/empty.qcow2"
 	rig.QEMUTool(s.T, "qemu-img", "create", "-q", "-f", "qcow2", image, "4M")
-	return admin.Request{Host: host, Kind: api.KindGuestCreate, Args: api.GuestCreateArgs{Name: name, Image: image, VG: vg, Memory: 48 << 20, Networks: []string{"none"}}}
+	return admin.Request{
+		Host: host, Kind: api.KindGuestCreate,
+		Args: api.GuestCreateArgs{Name: name, Image: image, VG: vg, Memory: 48 << 20, Networks: []string{"none"}},
+	}
 }
 
 func TestSimultaneousCommandsKeepNamesUnique(t *testing.T) {
@@ -167,7 +170,8 @@ func TestAbandonedRestoreCanBeDeleted(t *testing.T) {
 		s.AddGuest(1)
 		require.Empty(t, s.BackUp().Error)
 		for range 3 { // the hosts do not see the backup, so the guest never starts
-			require.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, Start: true}).Error, "guest.start failed")
+			require.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, api.BackupRestoreArgs{Guest: "vm1", Dir: s.Dir, Start: true}).Error,
+				"guest.start failed")
 		}
 		require.NoError(t, os.RemoveAll(s.Dir+"/vm1"))
 		abandoned := slices.DeleteFunc(s.VolumeNames(), func(name string) bool {

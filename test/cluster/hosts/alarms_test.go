@@ -96,5 +96,9 @@ func TestAlarmsOfAnOlderHost(t *testing.T) {
 	assert.Equal(t, "status/kvm-b", alarmKeys(s.Alarms(ctx)))
 	stored, err := s.Set(ctx, rig.WebhookTarget)
 	require.NoError(t, err)
-	assert.Equal(t, api.Replication{Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{{Host: "kvm-b", Problem: "virtlvm on kvm-b is too old: it lacks the feature notifications; upgrade it"}}}, stored)
+	assert.Equal(t, api.Replication{
+		Hosts: []string{"kvm-a"}, Missed: []api.MissedHost{
+			{Host: "kvm-b", Problem: "virtlvm on kvm-b is too old: it lacks the feature notifications; upgrade it"},
+		},
+	}, stored)
 }

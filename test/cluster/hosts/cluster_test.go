@@ -110,7 +110,8 @@ func TestPlacementByHardware(t *testing.T) {
 
 		f.Must(api.KindHAEnable, api.HAArgs{Guest: "db", Hosts: &[]string{"kvm-a", "kvm-c"}})
 		d := f.Deps(f.A.Daemon(), f.Kill)
-		ties := d.Placement().Ties(ctx, d.Peers, cluster.SortedKeys(f.Cluster.Hosts), func(uuid string) placement.Rules { return d.Rules(uuid, d.Members(ctx)) })
+		ties := d.Placement().Ties(ctx, d.Peers, cluster.SortedKeys(f.Cluster.Hosts),
+			func(uuid string) placement.Rules { return d.Rules(uuid, d.Members(ctx)) })
 		assert.Contains(t, ties.Model, "Nehalem")
 		require.Len(t, ties.Warnings, 4)
 		assert.Equal(t, "dc1 cannot run on kvm-b (the machine 'pc' is not supported)", ties.Warnings[0])
@@ -129,7 +130,8 @@ func TestClusterShutdownAndStart(t *testing.T) {
 		f.Add("off", 9)
 		f.Must(api.KindGuestStop, api.StopArgs{Guest: "off"})
 		f.Calls("")
-		assert.Regexp(t, `^these guests may still be running: deaf \(`, f.SubmitOnLast(api.KindClusterShutdown, api.ShutdownArgs{Timeout: 20}).Error)
+		assert.Regexp(t, `^these guests may still be running: deaf \(`,
+			f.SubmitOnLast(api.KindClusterShutdown, api.ShutdownArgs{Timeout: 20}).Error)
 		stopped, _ := f.Calls("stopped")
 		assert.Regexp(t, `^\[web. web. db dc. dc.\]$`, fmt.Sprint(stopped))
 		assert.Contains(t, f.Must(api.KindClusterShutdown, api.ShutdownArgs{Timeout: 20, Force: true}), "powered off by force: deaf")
@@ -139,7 +141,8 @@ func TestClusterShutdownAndStart(t *testing.T) {
 		f.PowerOn(f.Hosts[2])
 		time.Sleep(5 * time.Minute)
 		require.Empty(t, f.Places())
-		assert.Contains(t, f.SubmitOnLast(api.KindClusterStart, api.ClusterStartArgs{}).Error, "deaf (it is not registered, and its host kvm-a is down")
+		assert.Contains(t, f.SubmitOnLast(api.KindClusterStart, api.ClusterStartArgs{}).Error,
+			"deaf (it is not registered, and its host kvm-a is down")
 		f.RequireBootOrder()
 		f.RequireApart()
 		f.Recover("kvm-a")

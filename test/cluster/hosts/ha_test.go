@@ -152,7 +152,11 @@ func TestHASurvivesAnAbortedArrival(t *testing.T) {
 		return assert.AnError
 	}}))
 	first := r.Registration(r.A).Run.Serial
-	r.Until("the source has opened a new run", func() bool { r.Supervise(time.Second); r.Sync(); return r.Registration(r.A).Run.Serial > first })
+	r.Until("the source has opened a new run", func() bool {
+		r.Supervise(time.Second)
+		r.Sync()
+		return r.Registration(r.A).Run.Serial > first
+	})
 	r.A.PowerCut()
 	r.Restarted()
 }

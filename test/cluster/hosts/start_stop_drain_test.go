@@ -88,13 +88,15 @@ func TestHostingStartAndStop(t *testing.T) {
 
 	r.B.Release.Set(cluster.FirstRelease)
 	assert.Regexp(t, `^guest vm1 was started on kvm-c.*kvm-b \(its virtlvm is too old`, start(vm1))
-	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "vm1", Force: true}))
+	assert.Equal(t, "guest vm1 was stopped on kvm-c; it was powered off at once, without a shutdown",
+		stop(api.StopArgs{Guest: "vm1", Force: true}))
 	assert.Regexp(t, "^guest vm1 was started on kvm-b; warning", start(api.StartArgs{Guest: "vm1", On: "kvm-b"}))
 	assert.Equal(t, "guest vm1 was stopped on kvm-b", stop(api.StopArgs{Guest: "vm1"}))
 
 	w := r.MustAsk(r.A, api.KindGuestStop, api.StopArgs{Guest: "deaf"}) // its time has long run out
 	assert.Contains(t, w.End().Reason, "did not shut down within 5m0s")
-	assert.Equal(t, "guest deaf was stopped on kvm-a; it was powered off at once, without a shutdown", stop(api.StopArgs{Guest: "deaf", Force: true}))
+	assert.Equal(t, "guest deaf was stopped on kvm-a; it was powered off at once, without a shutdown",
+		stop(api.StopArgs{Guest: "deaf", Force: true}))
 }
 
 func TestHostingWithASilentHostAndARegistry(t *testing.T) {
@@ -124,7 +126,8 @@ func TestHostingDrainAndRestore(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.NewHostingRig(t, "vm1", "vm2", "vm3", "vm4")
 	drain, mark := api.DrainArgs{Host: "kvm-a"}, placement.MarkIn(r.A.Dir+"/state")
-	assert.Regexp(t, `^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
+	assert.Regexp(t,
+		`^failed: kvm-a is out of placement.*vm4 \(no destination: .*not enough memory.*migrated vm1 to kvm-b, vm2 to kvm-c, vm3 to kvm-b;`,
 		r.Do(r.B, api.KindHostDrain, drain))
 	assert.True(t, mark.Drained())
 	r.B.Release.Set(cluster.FirstRelease)
@@ -211,7 +214,10 @@ func TestHostingInvestigated(t *testing.T) {
 	r.On[r.A].End()
 	r.A.PowerCut()
 	r.Expire()
-	for w, want := range map[*rig.Work]command.Outcome{drain: command.NotDone, restore: command.NotYet, stop: command.Done, start: command.NotDone, balance: command.NotDone, shutdown: command.Done, startup: command.NotYet} {
+	for w, want := range map[*rig.Work]command.Outcome{
+		drain: command.NotDone, restore: command.NotYet, stop: command.Done, start: command.NotDone, balance: command.NotDone,
+		shutdown: command.Done, startup: command.NotYet,
+	} {
 		v, err := r.Kind(r.B, w.Kind).Investigate(ctx, w.Command)
 		if err != nil {
 			v.Outcome = command.NotYet

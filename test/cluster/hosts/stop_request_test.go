@@ -17,7 +17,8 @@ import (
 // addDeaf adds a protected guest on kvm-a that ignores the request to shut down.
 func addDeaf(f *rig.Fleet) {
 	f.AddVolume("vg_san", "deaf", 4<<20)
-	doc := bytes.Replace(cluster.XML("deaf", cluster.UUID(11), cluster.Disk{Path: "deaf"}), []byte("</os>"), []byte("</os><features><acpi/></features>"), 1)
+	doc := bytes.Replace(cluster.XML("deaf", cluster.UUID(11), cluster.Disk{Path: "deaf"}), []byte("</os>"),
+		[]byte("</os><features><acpi/></features>"), 1)
 	f.DefineOn(f.A, doc)
 	f.Cluster.Watch(cluster.Guest{Name: "deaf", UUID: cluster.UUID(11)})
 	require.NoError(f.T, f.A.Virt.Start(ctx, "deaf"))

@@ -22,18 +22,36 @@ func TestLentVolumesThatDoNotMatch(t *testing.T) {
 		change func(*api.LendAnswer)
 		want   string
 	}{
-		"another volume of that name": {func(a *api.LendAnswer) { a.Volumes[0].LVUUID = strings.Repeat("x", 32) }, "vg_san/vm1 is a different volume on this host"},
-		"another VG of that name":     {func(a *api.LendAnswer) { a.Volumes[0].VGUUID = "" }, "vg_san/vm1 is a different volume on this host"},
-		"no such volume here":         {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_san/none" }, "a volume of the guest is unavailable on the destination host: volume none does not exist in volume group vg_san"},
-		"no such VG here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_none/vm1" }, "a volume of the guest is unavailable on the destination host: volume group vg_none was not found"},
-		"not shared here":             {func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_plain/vm1" }, "a volume of the guest is unavailable on the destination host"},
-		"no name":                     {func(a *api.LendAnswer) { a.Volumes[0].Name = "-an" }, "invalid logical volume \"-an\""},
-		"a role of a later release":   {func(a *api.LendAnswer) { a.Volumes[0].Role = "witness" }, `the source host uses vg_san/vm1 in role "witness", which this version does not support`},
-		"not the guest's":             {func(a *api.LendAnswer) { a.Volumes = nil }, "the definition of vm1 refers to vg_san/vm1, but the guest does not use that volume on kvm-a"},
-		"no grant":                    {func(a *api.LendAnswer) { a.Grant = "" }, "kvm-a returned an invalid migration grant"},
-		"a grant that is markup":      {func(a *api.LendAnswer) { a.Grant = "'/><disk/>" }, "kvm-a returned an invalid migration grant"},
-		"a huge grant":                {func(a *api.LendAnswer) { a.Grant = strings.Repeat("A", 65) }, "kvm-a returned an invalid migration grant"},
-		"twice":                       {func(a *api.LendAnswer) { a.Volumes = append(a.Volumes, a.Volumes[0]) }, ""},
+		"another volume of that name": {func(a *api.LendAnswer) {
+			a.Volumes[0].LVUUID = strings.Repeat("x", 32)
+		}, "vg_san/vm1 is a different volume on this host"},
+		"another VG of that name": {func(a *api.LendAnswer) { a.Volumes[0].VGUUID = "" }, "vg_san/vm1 is a different volume on this host"},
+		"no such volume here": {
+			func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_san/none" },
+			"a volume of the guest is unavailable on the destination host: volume none does not exist in volume group vg_san",
+		},
+		"no such VG here": {
+			func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_none/vm1" },
+			"a volume of the guest is unavailable on the destination host: volume group vg_none was not found",
+		},
+		"not shared here": {
+			func(a *api.LendAnswer) { a.Volumes[0].Name = "vg_plain/vm1" }, "a volume of the guest is unavailable on the destination host",
+		},
+		"no name": {func(a *api.LendAnswer) { a.Volumes[0].Name = "-an" }, "invalid logical volume \"-an\""},
+		"a role of a later release": {
+			func(a *api.LendAnswer) { a.Volumes[0].Role = "witness" },
+			`the source host uses vg_san/vm1 in role "witness", which this version does not support`,
+		},
+		"not the guest's": {
+			func(a *api.LendAnswer) { a.Volumes = nil },
+			"the definition of vm1 refers to vg_san/vm1, but the guest does not use that volume on kvm-a",
+		},
+		"no grant":               {func(a *api.LendAnswer) { a.Grant = "" }, "kvm-a returned an invalid migration grant"},
+		"a grant that is markup": {func(a *api.LendAnswer) { a.Grant = "'/><disk/>" }, "kvm-a returned an invalid migration grant"},
+		"a huge grant": {
+			func(a *api.LendAnswer) { a.Grant = strings.Repeat("A", 65) }, "kvm-a returned an invalid migration grant",
+		},
+		"twice": {func(a *api.LendAnswer) { a.Volumes = append(a.Volumes, a.Volumes[0]) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -77,7 +95,8 @@ func TestGrantOfAnother(t *testing.T) {
 		require.NoError(t, err)
 		grant = holds[0].Grant.ID
 		assert.True(t, ask("kvm-b", cluster.UUID(1), grant).Good)
-		assert.Equal(t, api.GrantAnswer{Reason: "kvm-a did not issue the grant or has revoked it"}, ask("kvm-c", cluster.UUID(1), grant), "a stranger's")
+		assert.Equal(t, api.GrantAnswer{Reason: "kvm-a did not issue the grant or has revoked it"},
+			ask("kvm-c", cluster.UUID(1), grant), "a stranger's")
 		assert.False(t, ask("kvm-b", cluster.UUID(2), grant).Good, "another guest's")
 		assert.False(t, ask("kvm-b", cluster.UUID(1), grant+"A").Good)
 		assert.False(t, ask("kvm-b", cluster.UUID(1), "").Good)
@@ -89,7 +108,8 @@ func TestGrantOfAnother(t *testing.T) {
 	cluster.AwaitMode(t, a, "un")
 	assert.False(t, ask("kvm-b", cluster.UUID(1), grant).Good, "it is over")
 	m := told(t, c, a)
-	assert.Equal(t, "kvm-b exclusive, kvm-a released", m.Destination.Host+" "+m.Destination.State+", "+m.Source.Host+" "+m.Source.State, "the stranger's question hides nothing")
+	assert.Equal(t, "kvm-b exclusive, kvm-a released", m.Destination.Host+" "+m.Destination.State+", "+m.Source.Host+" "+m.Source.State,
+		"the stranger's question hides nothing")
 }
 
 // No host's clock is compared with another's.
@@ -128,13 +148,17 @@ func TestTwoHostsWithOneName(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	names, err := b.Run("sanlock", "client", "host_status", "-D")
 	require.NoError(t, err)
-	id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "sanlock", Match: "host_status", Stdout: strings.ReplaceAll(names, "owner_name=kvm-c", "owner_name=kvm-a")})
+	id := cluster.AddFault(t, c, san.Fault{
+		Kind: san.FaultGarbage, Host: "kvm-b", Tool: "sanlock", Match: "host_status",
+		Stdout: strings.ReplaceAll(names, "owner_name=kvm-c", "owner_name=kvm-a"),
+	})
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "cannot migrate vm1: its volumes are held by kvm-a (host_id 1), but two hosts have that name")
 	assert.Equal(t, "ex", a.Mode("vm1"))
 	c.Advance(61 * time.Second) // a look at everything is due
-	problem(t, b, "two hosts are named kvm-a (host_id 1 and 3), so guests cannot be migrated from or to them; set a unique our_host_name in /etc/sanlock/sanlock.conf on each host")
+	problem(t, b, "two hosts are named kvm-a (host_id 1 and 3), so guests cannot be migrated from or to them; "+
+		"set a unique our_host_name in /etc/sanlock/sanlock.conf on each host")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 }

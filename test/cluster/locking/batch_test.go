@@ -30,7 +30,8 @@ func crowd(t *testing.T, n int, test func(t *testing.T, a, b *cluster.Host, all 
 		for i := range n {
 			name := fmt.Sprint("g", i)
 			cluster.AddVolumes(t, c, name, name+"data")
-			cluster.Define(t, a, name, i+1, cluster.Disk{Path: name}, cluster.Disk{Path: name + "data"}, cluster.Disk{Path: "base", Extra: "<readonly/>"})
+			cluster.Define(t, a, name, i+1, cluster.Disk{Path: name}, cluster.Disk{Path: name + "data"},
+				cluster.Disk{Path: "base", Extra: "<readonly/>"})
 		}
 		a.StartDaemon()
 		b.StartDaemon()
@@ -107,7 +108,9 @@ func TestRefusalDoesNotFailItsBatch(t *testing.T) {
 		require.ErrorContains(t, failed["g4"], "g4")
 		require.ErrorContains(t, failed["g6"], "by guest g0")
 		r := &rig.Rig{T: t}
-		for lv, want := range map[string]string{"g0": "ex", "g2": "off", "g3data": "ex", "g4": "off", "g4data": "off", "g6": "off", "g7": "ex", "base": "sh"} {
+		for lv, want := range map[string]string{
+			"g0": "ex", "g2": "off", "g3data": "ex", "g4": "off", "g4data": "off", "g6": "off", "g7": "ex", "base": "sh",
+		} {
 			assert.Equal(t, want, r.State(a, "vg_san/"+lv), lv)
 		}
 	})

@@ -23,7 +23,9 @@ func bootsBeside(t *testing.T, before, then func(c *cluster.Cluster, a, b *clust
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var booted time.Time
-		c := cluster.NewWith(t, cluster.Options{Hosts: pair(), Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-b", &booted)})
+		c := cluster.NewWith(t, cluster.Options{
+			Hosts: pair(), Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-b", &booted),
+		})
 		a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 		a.StartDaemon()
 		before(c, a, b)
@@ -120,7 +122,10 @@ func TestMigrateToAHostThatBoots(t *testing.T) {
 	slow := san.Fault{Kind: san.FaultHang, Tool: "vgchange", Match: "--lockstart", Times: 3} // sanlock lets it in late
 	late := []san.Fault{
 		{Kind: san.FaultGarbage, Host: "kvm-b", Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`, Times: 10},
-		{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvs", Match: "vg_san", Times: 4, Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n"},
+		{
+			Kind: san.FaultExit, Host: "kvm-b", Tool: "lvs", Match: "vg_san", Times: 4,
+			Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
+		},
 	}
 	for name, faults := range map[string][]san.Fault{"its lockspace starts late": {slow}, "its storage comes late": late} {
 		t.Run(name, func(t *testing.T) {

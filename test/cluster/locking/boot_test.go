@@ -44,7 +44,9 @@ func booting(t *testing.T, ago time.Duration, fault san.Fault, times int, test f
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		booted := time.Now().Add(-ago)
-		c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a"}, Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-a", &booted)})
+		c := cluster.NewWith(t, cluster.Options{
+			Hosts: []string{"kvm-a"}, Timeout: 20 * time.Second, Patience: time.Minute + bootWait, Break: bootedAt("kvm-a", &booted),
+		})
 		h := c.Hosts["kvm-a"]
 		cluster.AddVolumes(t, c, vm1)
 		cluster.Define(t, h, vm1, 1, cluster.Disk{Path: vm1})
@@ -149,7 +151,10 @@ func TestBootOfAGuestWithLateStorage(t *testing.T) {
 	suite.Ordinary(t)
 	none := san.Fault{Kind: san.FaultGarbage, Tool: "vgs", Stdout: `{"report":[{"vg":[]}]}`}
 	booting(t, time.Minute, none, 10, func(h *cluster.Host) {
-		cluster.AddFault(t, h.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6, Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n"})
+		cluster.AddFault(t, h.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "lvs", Match: "vg_san", Times: 6,
+			Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
+		})
 		require.NoError(t, h.Virt.Start(ctx, vm1))
 		assert.Equal(t, "ex", h.Mode(vm1))
 	})

@@ -94,8 +94,9 @@ func remove(path string) func(*cluster.Setup) {
 
 // disk defines the guest vm9 with one disk.
 func disk(driver, path string) func(*cluster.Setup) {
-	return write("etc/libvirt/qemu/vm9.xml", "<domain><name>vm9</name><uuid>"+cluster.UUID(9)+"</uuid><devices><disk type='block'><driver name='qemu' "+driver+
-		"/><source dev='"+path+"'/><target dev='vda'/></disk></devices></domain>")
+	return write("etc/libvirt/qemu/vm9.xml",
+		"<domain><name>vm9</name><uuid>"+cluster.UUID(9)+"</uuid><devices><disk type='block'><driver name='qemu' "+driver+
+			"/><source dev='"+path+"'/><target dev='vda'/></disk></devices></domain>")
 }
 
 type noPeers struct{}
@@ -141,11 +142,15 @@ func settings() []broken {
 		{"somebody's host_id", set("host_id", "2"), "lvm.host_id_unique", f, "belongs to kvm-b"},
 		{"kill command", set("lvmlockctl_kill_command", `"/bin/true"`), "lvm.kill_command", f, "split brain"},
 		{"guests' VGs scanned", set("scan_lvs", "1"), "lvm.devices", w, ""},
-		{"host name changed", write("etc/sanlock/sanlock.conf", "our_host_name = kvm-x\n"), "sanlock.host_name", f, "sanlock is running as kvm-a"},
+		{
+			"host name changed", write("etc/sanlock/sanlock.conf", "our_host_name = kvm-x\n"), "sanlock.host_name", f, "sanlock is running as kvm-a",
+		},
 		{"hook cannot be run", func(s *cluster.Setup) { s.Must(os.Chmod(s.Path(hookFile), 0o644)) }, "libvirt.hook", f, "is not executable"},
 		{"hook gone", remove(hookFile), "libvirt.hook", f, "unprotected"},
 		{"hook of yesterday", write("usr/lib/virtlvm/qemu", hookProgram+"2"), "libvirt.hook_current", f, ""},
-		{"hook newer", func(s *cluster.Setup) { s.Must(os.Chtimes(s.Path(hookFile), s.Cluster.Now(), s.Cluster.Now())) }, "libvirt.hook_seen", w, "was started before the hook was installed"},
+		{"hook newer", func(s *cluster.Setup) {
+			s.Must(os.Chtimes(s.Path(hookFile), s.Cluster.Now(), s.Cluster.Now()))
+		}, "libvirt.hook_seen", w, "was started before the hook was installed"},
 		{"a pool", func(s *cluster.Setup) {
 			s.Write("etc/libvirt/storage/p.xml", pool)
 			s.Write("etc/libvirt/storage/autostart/p.xml", pool)
@@ -155,7 +160,9 @@ func settings() []broken {
 		{"cannot migrate", disk("cache='none'", "/dev/vg_san/r1"), "guests.migratable", w, "vg_san/r1 (vda) is of type raid1"},
 		{"plain volume group", disk("cache='none'", "/dev/vg_plain/x"), "lvm.unshared", w, "vg_plain"},
 		{"disk full", func(s *cluster.Setup) { s.Space = 1 << 20 }, "virtlvm.space", f, "1.00 MiB free"},
-		{"autoactivation", func(s *cluster.Setup) { s.RunLine("vgchange --setautoactivation y vg_san") }, "lvm.autoactivation", w, "enabled for vg_san"},
+		{"autoactivation", func(s *cluster.Setup) {
+			s.RunLine("vgchange --setautoactivation y vg_san")
+		}, "lvm.autoactivation", w, "enabled for vg_san"},
 	}
 }
 
@@ -219,7 +226,8 @@ func TestCheckRepairs(t *testing.T) {
 	a := c.Hosts["kvm-a"]
 	s := setUp(a)
 	checker := check.New(s.Sources, nil)
-	require.Equal(t, []api.Repair{{ID: "lvm.autoactivation:vg_san", Argv: []string{"vgchange", "--setautoactivation", "n", "vg_san"}}}, s.Line("lvm.autoactivation").Repairs)
+	require.Equal(t, []api.Repair{{ID: "lvm.autoactivation:vg_san", Argv: []string{"vgchange", "--setautoactivation", "n", "vg_san"}}},
+		s.Line("lvm.autoactivation").Repairs)
 	done, err := checker.Fix(t.Context(), "lvm.autoactivation:vg_san", "operator uid 0")
 	require.NoError(t, err)
 	assert.Equal(t, "COMPLETED", done.State)

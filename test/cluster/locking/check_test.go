@@ -40,7 +40,9 @@ func TestConditions(t *testing.T) {
 	suite.Ordinary(t)
 	c := cluster.New(t, "kvm-a", "kvm-b")
 	a := c.Hosts["kvm-a"]
-	for _, lv := range []san.LVSpec{{Name: "vm1"}, {Name: "loose"}, {Name: "r1", Type: "raid1"}, {Name: "pool", Type: "thin-pool"}, {Name: "t1", Type: "thin", Pool: "pool"}} {
+	for _, lv := range []san.LVSpec{
+		{Name: "vm1"}, {Name: "loose"}, {Name: "r1", Type: "raid1"}, {Name: "pool", Type: "thin-pool"}, {Name: "t1", Type: "thin", Pool: "pool"},
+	} {
 		_, err := c.SAN.AddLV("vg_san", lv)
 		require.NoError(t, err)
 	}

@@ -81,7 +81,9 @@ func TestClaimsKeepOthersAway(t *testing.T) {
 
 	rows, err := b.Store().Commands(ctx, api.CommandFilter{Limit: 100})
 	require.NoError(t, err)
-	assert.True(t, slices.ContainsFunc(rows, func(c api.Command) bool { return slices.Equal(c.Argv, []string{"lvchange", "-ay", "vg_plain/vm1"}) }), "no lock is asked of LVM")
+	assert.True(t, slices.ContainsFunc(rows, func(c api.Command) bool {
+		return slices.Equal(c.Argv, []string{"lvchange", "-ay", "vg_plain/vm1"})
+	}), "no lock is asked of LVM")
 }
 
 func TestClaimsNotOptedIn(t *testing.T) {
@@ -105,7 +107,8 @@ func TestClaimsSeeWhatIsActive(t *testing.T) {
 	a, b := hosts[0], hosts[1]
 	_, err := b.Run("lvchange", "-ay", "vg_plain/vm1")
 	require.NoError(t, err)
-	startFails(t, a, "vg_plain/vm1 is active on kvm-b but was not activated by virtlvm; to deactivate it, run 'lvchange -an vg_plain/vm1' on kvm-b")
+	startFails(t, a,
+		"vg_plain/vm1 is active on kvm-b but was not activated by virtlvm; to deactivate it, run 'lvchange -an vg_plain/vm1' on kvm-b")
 
 	// There it may be used; its device is refreshed, it may be old.
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -121,7 +124,8 @@ func TestClaimsNeedTheSameMembers(t *testing.T) {
 	_, hosts := claiming(t, "kvm-a", "kvm-b", "kvm-c")
 	a, b := hosts[0], hosts[1]
 	b.SetMembers("vg_plain", "kvm-a", "kvm-b")
-	startFails(t, a, "the members of vg_plain are kvm-a, kvm-b, kvm-c on kvm-a, but kvm-a, kvm-b on kvm-b; configure the same members in virtlvm.toml on all hosts")
+	startFails(t, a, "the members of vg_plain are kvm-a, kvm-b, kvm-c on kvm-a, but kvm-a, kvm-b on kvm-b; "+
+		"configure the same members in virtlvm.toml on all hosts")
 	startFails(t, b, "the members of vg_plain are")
 	startFails(t, hosts[2], "the members of vg_plain are")
 	b.SetMembers("vg_plain", "kvm-a", "kvm-b", "kvm-c")
@@ -148,7 +152,9 @@ func TestClaimsSilenceAndFencing(t *testing.T) {
 	require.ErrorContains(t, err, "kvm-a is not declared fenced on kvm-b; fenced hosts: none")
 
 	a.PowerCut()
-	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims (cannot reach kvm-a: no answer), so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, run 'virtlvm host fenced kvm-a' on kvm-b")
+	startFails(t, b, "kvm-a, a member of vg_plain, did not report its claims (cannot reach kvm-a: no answer), "+
+		"so no volume in the group can be activated; bring that host back online or, if you are certain that it is powered off, "+
+		"run 'virtlvm host fenced kvm-a' on kvm-b")
 	_, err = b.Engine().DeclareFenced(ctx, api.FencedRequest{Host: "kvm-a"}, "tester")
 	require.NoError(t, err)
 	startFails(t, other, "kvm-a, a member of vg_plain, did not report its claims") // it has not been told
@@ -310,7 +316,8 @@ func TestClaimsMigrate(t *testing.T) {
 	startFails(t, a, "is claimed exclusively by kvm-b")
 
 	// It fails: the source has it alone again.
-	require.Error(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerforming, fakevirt.ErrAborted)}))
+	require.Error(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1",
+		fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerforming, fakevirt.ErrAborted)}))
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()
 		b.Engine().Kick()
@@ -421,7 +428,8 @@ func TestClaimsWithoutLvmlockd(t *testing.T) {
 	require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{}))
 	require.Eventually(t, func() bool {
 		b.Engine().Kick()
-		return b.Engine().Status(ctx).Holds.Exclusive == 1 && len(b.Engine().Status(ctx).Pending) == 0 && slices.Equal(active(hosts), []string{"kvm-b"})
+		return b.Engine().Status(ctx).Holds.Exclusive == 1 && len(b.Engine().Status(ctx).Pending) == 0 && slices.Equal(active(hosts),
+			[]string{"kvm-b"})
 	}, 20*time.Second, 50*time.Millisecond)
 	cluster.AwaitSettled(t, b)
 }

@@ -97,11 +97,15 @@ func crashRows() []crashRow {
 		stays(t, c, nil)
 	}
 	return []crashRow{
-		{"start", both[:1], vm1Defined, func(c *cluster.Cluster) error { return c.Hosts["kvm-a"].Virt.Start(ctx, vm1) }, func(t *testing.T, c *cluster.Cluster, err error) {
+		{"start", both[:1], vm1Defined, func(c *cluster.Cluster) error {
+			return c.Hosts["kvm-a"].Virt.Start(ctx, vm1)
+		}, func(t *testing.T, c *cluster.Cluster, err error) {
 			require.NoError(t, err)
 			assert.Equal(t, []string{"kvm-a"}, runsOn(c))
 		}},
-		{"stop", both[:1], vm1Runs, func(c *cluster.Cluster) error { return c.Hosts["kvm-a"].Virt.Destroy(ctx, vm1) }, func(t *testing.T, c *cluster.Cluster, err error) {
+		{"stop", both[:1], vm1Runs, func(c *cluster.Cluster) error {
+			return c.Hosts["kvm-a"].Virt.Destroy(ctx, vm1)
+		}, func(t *testing.T, c *cluster.Cluster, err error) {
 			require.NoError(t, err, "a stop is never refused")
 			require.NoError(t, c.Hosts["kvm-b"].Virt.Start(ctx, vm1), "and then it is free")
 		}},
@@ -113,7 +117,10 @@ func crashRows() []crashRow {
 			c.Watch(cluster.Guest{Name: vm1, UUID: cluster.UUID(1), Needs: map[string]string{"vg_san/vm1": "ex"}})
 			require.NoError(t, c.Hosts["kvm-a"].Virt.Start(ctx, vm1))
 		}, moves(fakevirt.MigrateOptions{}), notMoved},
-		{"b2", both, vm1Runs, moves(fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, fmt.Errorf("domain is already active"))}), notMoved},
+		{
+			"b2", both, vm1Runs, moves(fakevirt.MigrateOptions{Step: failAt(fakevirt.StepMigrateHook, fmt.Errorf("domain is already active"))}),
+			notMoved,
+		},
 		{"c", both, vm1Runs, moves(fakevirt.MigrateOptions{Step: failAt(fakevirt.StepStartHook, fmt.Errorf("QEMU does not start"))}), notMoved},
 		{"d", both, vm1Runs, moves(fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerforming, fakevirt.ErrAborted)}), notMoved},
 		{"f", both, vm1Runs, linkDown, moved},
@@ -139,7 +146,8 @@ func manyVolumes(t *testing.T, c *cluster.Cluster) {
 	require.NoError(t, err)
 	cluster.MakeOverlay(t, c, vm1, "/dev/vg_san/base", "qcow2")
 	cluster.MakeOverlay(t, c, "base", "", "")
-	xml := cluster.XML(vm1, cluster.UUID(1), cluster.Disk{Path: vm1, Format: "qcow2"}, cluster.Disk{Path: "quorum", Extra: "<shareable/>"}, cluster.Disk{Path: "/dev/vg_two/data"})
+	xml := cluster.XML(vm1, cluster.UUID(1), cluster.Disk{Path: vm1, Format: "qcow2"}, cluster.Disk{Path: "quorum", Extra: "<shareable/>"},
+		cluster.Disk{Path: "/dev/vg_two/data"})
 	_, err = c.Hosts["kvm-a"].Virt.Define(ctx, xml)
 	require.NoError(t, err)
 	c.Watch(cluster.Guest{Name: vm1, UUID: cluster.UUID(1), Needs: map[string]string{

@@ -33,7 +33,8 @@ func TestDeviceLocks(t *testing.T) {
 		"tpm":       {"<devices><tpm><backend type='emulator'><source type='file' path='/dev/vg_san/x'/></backend></tpm></devices>", "ex un"},
 		"transient": {"<devices><disk><source file='/dev/vg_san/x'/><transient shareBacking='yes'/></disk></devices>", "sh un"},
 		"qemu argument": {
-			"<commandline xmlns='http://libvirt.org/schemas/domain/qemu/1.0'><arg value='-drive'/><arg value='file=/dev/vg_san/x,format=qcow2'/></commandline>", "ex sh",
+			"<commandline xmlns='http://libvirt.org/schemas/domain/qemu/1.0'><arg value='-drive'/><arg value='file=/dev/vg_san/x,format=qcow2'/>" +
+				"</commandline>", "ex sh",
 		},
 		"optional":         {qcow2Drive("block", "dev='/dev/vg_san/gone' startupPolicy='optional'"), "un un"},
 		"requisite":        {qcow2Drive("block", "dev='/dev/vg_san/gone' startupPolicy='requisite'"), "un un"},
@@ -68,7 +69,8 @@ func TestDeviceLocks(t *testing.T) {
 func TestOptionalDiskInUseIsRefused(t *testing.T) {
 	suite.Ordinary(t)
 	_, _, b := two(t)
-	assert.Contains(t, prepareWith(b, qcow2Drive("block", "dev='/dev/vg_san/vm1' startupPolicy='optional'")).Message, "held exclusively by kvm-a")
+	assert.Contains(t, prepareWith(b, qcow2Drive("block", "dev='/dev/vg_san/vm1' startupPolicy='optional'")).Message,
+		"held exclusively by kvm-a")
 }
 
 func TestUnknownPoolWithActiveVolumeIsRefused(t *testing.T) {

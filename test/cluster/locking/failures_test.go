@@ -41,17 +41,24 @@ func TestToolsMisbehave(t *testing.T) {
 		text string // "" : the start succeeds all the same
 		left string // lock mode afterwards, while the fault is there
 	}{
-		"lvs missing":                {san.Fault{Kind: san.FaultMissing, Tool: "lvs"}, "cannot run lvs", "un"},
-		"lvs garbage":                {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot parse the output of lvs", "un"},
-		"lvs warns":                  {san.Fault{Kind: san.FaultWarnings, Tool: "lvs"}, "", "ex"},
-		"lvs hangs":                  {san.Fault{Kind: san.FaultHang, Tool: "lvs"}, "cannot read volume group vg_san", "un"},
-		"lvchange missing":           {san.Fault{Kind: san.FaultMissing, Tool: "lvchange", Times: 1}, "cannot run lvchange", "un"},
-		"lvchange fails":             {san.Fault{Kind: san.FaultExit, Tool: "lvchange", Times: 1, Stderr: "  device-mapper: reload ioctl failed"}, "device-mapper: reload ioctl failed", "un"},
-		"lock but no device":         {san.Fault{Kind: san.FaultActivate, Tool: "lvchange", Times: 1}, "vg_san/vm1", "un"},
-		"lvmlockctl garbage":         {san.Fault{Kind: san.FaultGarbage, Tool: "lvmlockctl", Stdout: "what?\n", Times: 1}, "locks", "un"},
-		"lvmlockctl missing":         {san.Fault{Kind: san.FaultMissing, Tool: "lvmlockctl"}, "lvmlock", "un"},
-		"killed by SIGTERM mid-way":  {san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un"},
-		"done, but the answer hangs": {san.Fault{Kind: san.FaultHang, After: true, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un"},
+		"lvs missing":      {san.Fault{Kind: san.FaultMissing, Tool: "lvs"}, "cannot run lvs", "un"},
+		"lvs garbage":      {san.Fault{Kind: san.FaultGarbage, Tool: "lvs"}, "cannot parse the output of lvs", "un"},
+		"lvs warns":        {san.Fault{Kind: san.FaultWarnings, Tool: "lvs"}, "", "ex"},
+		"lvs hangs":        {san.Fault{Kind: san.FaultHang, Tool: "lvs"}, "cannot read volume group vg_san", "un"},
+		"lvchange missing": {san.Fault{Kind: san.FaultMissing, Tool: "lvchange", Times: 1}, "cannot run lvchange", "un"},
+		"lvchange fails": {
+			san.Fault{Kind: san.FaultExit, Tool: "lvchange", Times: 1, Stderr: "  device-mapper: reload ioctl failed"},
+			"device-mapper: reload ioctl failed", "un",
+		},
+		"lock but no device": {san.Fault{Kind: san.FaultActivate, Tool: "lvchange", Times: 1}, "vg_san/vm1", "un"},
+		"lvmlockctl garbage": {san.Fault{Kind: san.FaultGarbage, Tool: "lvmlockctl", Stdout: "what?\n", Times: 1}, "locks", "un"},
+		"lvmlockctl missing": {san.Fault{Kind: san.FaultMissing, Tool: "lvmlockctl"}, "lvmlock", "un"},
+		"killed by SIGTERM mid-way": {
+			san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un",
+		},
+		"done, but the answer hangs": {
+			san.Fault{Kind: san.FaultHang, After: true, Tool: "lvchange", Match: "-aey", Times: 1}, "timed out and was terminated", "un",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -64,7 +71,8 @@ func TestToolsMisbehave(t *testing.T) {
 					return
 				}
 				refused(t, h, f.text)
-				require.Eventually(t, func() bool { return h.Mode("vm1") == f.left }, cluster.Patience, 10*time.Millisecond, "nothing is left half-activated")
+				require.Eventually(t, func() bool { return h.Mode("vm1") == f.left }, cluster.Patience, 10*time.Millisecond,
+					"nothing is left half-activated")
 				require.NoError(t, c.SAN.ClearFaults(id))
 				h.Engine().Kick()
 				cluster.AwaitSettled(t, h)
@@ -122,7 +130,8 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 		assert.Contains(t, pending, "vg_san/vm3")
 
 		require.NoError(t, c.SAN.ClearFaults(id))
-		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, cluster.Patience, 20*time.Millisecond, "when the command ends it goes on by itself")
+		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, cluster.Patience, 20*time.Millisecond,
+			"when the command ends it goes on by itself")
 		ended(t, h)
 	})
 }
@@ -308,7 +317,8 @@ func TestBadDomains(t *testing.T) {
 	suite.Ordinary(t)
 	_, h := one(t)
 	for name, xml := range map[string]string{
-		"empty": "", "truncated": "<domain type='kvm'><name>vm1</na", "not XML": "\xff\xfe\x00", "entities": "<!DOCTYPE d [<!ENTITY x 'y'>]><domain><name>&x;</name></domain>",
+		"empty": "", "truncated": "<domain type='kvm'><name>vm1</na", "not XML": "\xff\xfe\x00",
+		"entities": "<!DOCTYPE d [<!ENTITY x 'y'>]><domain><name>&x;</name></domain>",
 	} {
 		call := api.HookCall{Guest: "vm 1\n-x", Op: "prepare", SubOp: "begin", Extra: "-", XML: []byte(xml), Stamp: h.Stamp()}
 		v := h.Engine().Hook(ctx, call)

@@ -116,9 +116,13 @@ func TestHandoffThatFailsIsTold(t *testing.T) {
 		at                  fakevirt.Step
 		source, destination string
 	}{
-		"aborted":            {fakevirt.StepPerforming, "asked, lent, confirmed, moving, taken back, exclusive", "asked, taken, confirmed, moving, failed, released"},
-		"QEMU did not start": {fakevirt.StepStartHook, "asked, lent, confirmed, taken back, exclusive", "asked, taken, confirmed, failed, released"},
-		"given up at once":   {fakevirt.StepMigrateHook, "asked, lent, taken back, exclusive", "asked, taken, failed, released"},
+		"aborted": {
+			fakevirt.StepPerforming, "asked, lent, confirmed, moving, taken back, exclusive", "asked, taken, confirmed, moving, failed, released",
+		},
+		"QEMU did not start": {
+			fakevirt.StepStartHook, "asked, lent, confirmed, taken back, exclusive", "asked, taken, confirmed, failed, released",
+		},
+		"given up at once": {fakevirt.StepMigrateHook, "asked, lent, taken back, exclusive", "asked, taken, failed, released"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -132,7 +136,8 @@ func TestHandoffThatFailsIsTold(t *testing.T) {
 						a.Engine().Kick()
 						b.Engine().Kick()
 						answer, err := a.Engine().Handoff(ctx, "vm1")
-						return err == nil && strings.HasSuffix(steps(answer.Migrations[0].Source), "moving") && strings.HasSuffix(steps(answer.Migrations[0].Destination), "moving")
+						return err == nil && strings.HasSuffix(steps(answer.Migrations[0].Source), "moving") &&
+							strings.HasSuffix(steps(answer.Migrations[0].Destination), "moving")
 					}, time.Minute, 20*time.Millisecond)
 				}
 				return fakevirt.ErrAborted

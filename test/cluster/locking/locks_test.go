@@ -115,7 +115,8 @@ func TestLockShowThroughAMigration(t *testing.T) {
 	assert.Empty(t, stale)
 
 	b.StopDaemon()
-	assert.Equal(t, "lease: kvm-b(ex,live,active unknown,open unknown)silent kvm-b", shown(t, o, "vg_san/vm1"), "what it holds is on disk; what uses it is not known")
+	assert.Equal(t, "lease: kvm-b(ex,live,active unknown,open unknown)silent kvm-b", shown(t, o, "vg_san/vm1"),
+		"what it holds is on disk; what uses it is not known")
 	_ = c
 }
 
@@ -167,7 +168,8 @@ func TestLocksOfACluster(t *testing.T) {
 		assert.Equal(t, "unknown: silent kvm-b", found["vg_san/free"])
 		assert.Equal(t, "unknown: silent kvm-b", found["vg_san/hand"])
 		assert.Equal(t, "unknown: kvm-a(sh,live,active yes,open yes,guest vm1)silent kvm-b", found["vg_san/base"])
-		assert.Equal(t, "peers: kvm-a(ex,live,active yes,open yes,guest vm1)silent kvm-b", found["vg_san/vm1"], "who holds it exclusively holds it alone")
+		assert.Equal(t, "peers: kvm-a(ex,live,active yes,open yes,guest vm1)silent kvm-b", found["vg_san/vm1"],
+			"who holds it exclusively holds it alone")
 		c.Cut.Set(nil)
 		require.NoError(t, c.SAN.ClearFaults(id))
 	}
@@ -223,7 +225,8 @@ func TestTransferRefused(t *testing.T) {
 
 	_, err := a.Run("lvchange", "-aey", "vg_san/hand")
 	require.NoError(t, err)
-	refusedMove(t, o, "kvm-b", "vg_san/hand", api.KindInUse, "was not activated by virtlvm on kvm-a (ex); to deactivate it, run 'lvchange -an vg_san/hand' on that host")
+	refusedMove(t, o, "kvm-b", "vg_san/hand", api.KindInUse,
+		"was not activated by virtlvm on kvm-a (ex); to deactivate it, run 'lvchange -an vg_san/hand' on that host")
 	assert.Equal(t, "ex", a.Mode("hand"))
 
 	move(t, o, "kvm-a", "vg_san/open")
@@ -236,7 +239,8 @@ func TestTransferRefused(t *testing.T) {
 	require.NoError(t, err)
 	refusedMove(t, o, "kvm-b", "vg_san/tagged", api.KindUnsupported, "is tagged virtlvm.shared")
 
-	refusedMove(t, o, "kvm-x", "vg_san/open", api.KindNotFound, "host kvm-x is not in the lockspace of vg_san; live hosts: kvm-a, kvm-b, kvm-c")
+	refusedMove(t, o, "kvm-x", "vg_san/open", api.KindNotFound,
+		"host kvm-x is not in the lockspace of vg_san; live hosts: kvm-a, kvm-b, kvm-c")
 	refusedMove(t, o, "kvm-a", "vg_san/none", api.KindNotFound, "volume none does not exist")
 	refusedMove(t, o, "kvm-a", "vg_none/x", api.KindNotFound, "volume group vg_none was not found")
 	refusedMove(t, o, "kvm-a", "vg_plain/x", api.KindOutOfScope, "not managed by virtlvm")
@@ -256,7 +260,8 @@ func TestTransferRefused(t *testing.T) {
 	_, err = a.Run("lvchange", "-an", "vg_san/hand")
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.LockStop("vg_san"))
-	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindLocking, "kvm-a is not active in the lockspace of vg_san: the host is down or has not started the lockspace ('vgchange --lockstart vg_san')")
+	refusedMove(t, o, "kvm-a", "vg_san/open", api.KindLocking,
+		"kvm-a is not active in the lockspace of vg_san: the host is down or has not started the lockspace ('vgchange --lockstart vg_san')")
 	assert.Equal(t, "ex", b.Mode("open"))
 	_ = c
 }
@@ -267,7 +272,8 @@ func TestTransferDeadHolderAndTarget(t *testing.T) {
 	move(t, o, "kvm-a", "vg_san/vm1")
 	a.PowerCut()
 	c.Advance(20 * time.Second)
-	refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindHeld, "vg_san/vm1 is held exclusively by kvm-a, a host that is not renewing its leases (sanlock: fail); sanlock frees it in about ")
+	refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindHeld,
+		"vg_san/vm1 is held exclusively by kvm-a, a host that is not renewing its leases (sanlock: fail); sanlock frees it in about ")
 	refusedMove(t, o, "kvm-a", "vg_san/vm1", api.KindLocking, "kvm-a is not renewing its leases")
 	assert.Contains(t, shown(t, o, "vg_san/vm1"), "lease: kvm-a(ex,fail,active unknown,open unknown)")
 
@@ -310,7 +316,9 @@ func TestTransferTakenBack(t *testing.T) {
 			}
 			before := shown(t, o, "vg_san/vm1")
 			assert.Contains(t, before, use)
-			id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  device-mapper: reload ioctl failed"})
+			id := cluster.AddFault(t, c, san.Fault{
+				Kind: san.FaultExit, Host: "kvm-b", Tool: "lvchange", Match: "-aey", Stderr: "  device-mapper: reload ioctl failed",
+			})
 			refusedMove(t, o, "kvm-b", "vg_san/vm1", api.KindInternal, "kvm-a has reacquired the lock")
 			assert.Equal(t, before, shown(t, o, "vg_san/vm1"))
 			assert.NotEqual(t, "ex", b.Mode("vm1"))

@@ -66,7 +66,9 @@ func TestMigrationWithDuplicateHookCalls(t *testing.T) {
 		b := c.Hosts["kvm-b"]
 		var migrating []byte // the domain as the migration's own `migrate` made it
 		again := func(op string, xml []byte) api.HookVerdict {
-			return b.Engine().Hook(ctx, api.HookCall{Guest: vm1, UUID: cluster.UUID(1), Op: op, SubOp: "begin", Extra: "-", XML: xml, Stamp: b.Stamp()})
+			return b.Engine().Hook(ctx, api.HookCall{
+				Guest: vm1, UUID: cluster.UUID(1), Op: op, SubOp: "begin", Extra: "-", XML: xml, Stamp: b.Stamp(),
+			})
 		}
 		c.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-b" && call.Op == "prepare" {
@@ -111,7 +113,8 @@ func TestMigrationBackBeforeTheSourcesFirstScan(t *testing.T) {
 			return nil
 		})}))
 		a.Cluster.Options.Patience = time.Minute
-		slow := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "vgs", For: 5 * time.Second, Times: 1}) // the first look
+		// the first look
+		slow := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "vgs", For: 5 * time.Second, Times: 1})
 		time.AfterFunc(time.Second, a.StartDaemon)
 		began := time.Now()
 		require.NoError(t, migrate(c, "kvm-b", "kvm-a", fakevirt.MigrateOptions{}))

@@ -37,7 +37,8 @@ func guestOf(t *testing.T, h *cluster.Host) api.Guest {
 func TestCanMigrate(t *testing.T) {
 	suite.Ordinary(t)
 	block := func(lv, driver, extra string) string {
-		return "<disk type='block' device='disk'><driver name='qemu' type='raw'" + driver + "/><source dev='/dev/vg_san/" + lv + "'/><target dev='vda' bus='virtio'/>" + extra + "</disk>"
+		return "<disk type='block' device='disk'><driver name='qemu' type='raw'" + driver + "/><source dev='/dev/vg_san/" + lv +
+			"'/><target dev='vda' bus='virtio'/>" + extra + "</disk>"
 	}
 	for name, tt := range map[string]struct {
 		lvs    []san.LVSpec
@@ -51,10 +52,19 @@ func TestCanMigrate(t *testing.T) {
 	}{
 		"linear":  {},
 		"striped": {lvs: []san.LVSpec{{Name: "vm1", Type: "striped"}}},
-		"raid1":   {lvs: []san.LVSpec{{Name: "vm1", Type: "raid1"}}, want: "vg_san/vm1 is of type raid1, which LVM cannot share between two hosts"},
-		"mirror":  {lvs: []san.LVSpec{{Name: "vm1", Type: "mirror"}}, want: "vg_san/vm1 is of type mirror, which LVM cannot share between two hosts"},
-		"cache":   {lvs: []san.LVSpec{{Name: "vm1", Type: "cache"}}, want: "vg_san/vm1 is of type cache, which LVM cannot share between two hosts"},
-		"pvmove":  {lvs: []san.LVSpec{{Name: "vm1", Moving: true}}, want: "vg_san/vm1 is being moved by pvmove (try again when pvmove has finished), which LVM cannot share between two hosts"},
+		"raid1": {
+			lvs: []san.LVSpec{{Name: "vm1", Type: "raid1"}}, want: "vg_san/vm1 is of type raid1, which LVM cannot share between two hosts",
+		},
+		"mirror": {
+			lvs: []san.LVSpec{{Name: "vm1", Type: "mirror"}}, want: "vg_san/vm1 is of type mirror, which LVM cannot share between two hosts",
+		},
+		"cache": {
+			lvs: []san.LVSpec{{Name: "vm1", Type: "cache"}}, want: "vg_san/vm1 is of type cache, which LVM cannot share between two hosts",
+		},
+		"pvmove": {
+			lvs:  []san.LVSpec{{Name: "vm1", Moving: true}},
+			want: "vg_san/vm1 is being moved by pvmove (try again when pvmove has finished), which LVM cannot share between two hosts",
+		},
 		"writecache": {
 			lvs: []san.LVSpec{{Name: "vm1", Type: "writecache"}}, want: "vg_san/vm1 is of type writecache, which LVM cannot share between two hosts",
 		},
@@ -81,17 +91,24 @@ func TestCanMigrate(t *testing.T) {
 		"read-only, old QEMU":  {disk: block("vm1", "", "<readonly/>"), old: true},
 		"shareable, old QEMU":  {disk: block("vm1", "", "<shareable/>"), old: true},
 		"as a file": {
-			disk: "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/dev/vg_san/vm1'/><target dev='vda' bus='virtio'/></disk>",
-			want: "disk vda is declared as a file, which libvirt treats as local and migrates only with --unsafe; declare it as <disk type='block'>", unsafe: true,
-			virsh: "Migration without shared storage is unsafe",
+			disk: "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/dev/vg_san/vm1'/>" +
+				"<target dev='vda' bus='virtio'/></disk>",
+			want: "disk vda is declared as a file, which libvirt treats as local and migrates only with --unsafe; " +
+				"declare it as <disk type='block'>",
+			unsafe: true,
+			virsh:  "Migration without shared storage is unsafe",
 		},
 		"beside a file": {
-			disk:  block("vm1", " cache='none'", "") + "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/images/data.raw'/><target dev='vdb' bus='virtio'/></disk>",
+			disk: block("vm1", " cache='none'",
+				"") + "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/images/data.raw'/>" +
+				"<target dev='vdb' bus='virtio'/></disk>",
 			want:  "disk vdb is a local file (/images/data.raw); for live migration, move it to shared storage",
 			virsh: "Migration without shared storage is unsafe",
 		},
 		"beside a file that is only read": {
-			disk: block("vm1", " cache='none'", "") + "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/images/data.raw'/><target dev='vdb' bus='virtio'/><readonly/></disk>",
+			disk: block("vm1", " cache='none'",
+				"") + "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/images/data.raw'/>" +
+				"<target dev='vdb' bus='virtio'/><readonly/></disk>",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,7 +134,8 @@ func TestCanMigrate(t *testing.T) {
 				a.Virt, err = fakevirt.New(fakevirt.Options{Name: a.Name, Dir: a.Dir, Hook: a.Hook, Launcher: a.Qemus, OldQEMU: true})
 				require.NoError(t, err)
 			}
-			xml := "<domain type='qemu'><name>vm1</name><uuid>" + cluster.UUID(1) + "</uuid><memory unit='MiB'>48</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>" + tt.disk + "</devices></domain>"
+			xml := "<domain type='qemu'><name>vm1</name><uuid>" + cluster.UUID(1) +
+				"</uuid><memory unit='MiB'>48</memory><os><type arch='x86_64' machine='pc'>hvm</type></os><devices>" + tt.disk + "</devices></domain>"
 			_, err := a.Virt.Define(ctx, []byte(xml))
 			require.NoError(t, err)
 			require.NoError(t, a.Virt.Start(ctx, "vm1"))

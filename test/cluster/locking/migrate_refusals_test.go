@@ -121,7 +121,8 @@ func TestAnotherHookDropsTheGrant(t *testing.T) {
 			}
 		}
 		err := migrate(c, "kvm-a", "kvm-b", fakevirt.MigrateOptions{})
-		require.ErrorContains(t, err, "guest vm1 is being migrated to this host from kvm-a; wait for the migration to finish (if the migration itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)")
+		require.ErrorContains(t, err, "guest vm1 is being migrated to this host from kvm-a; wait for the migration to finish (if the migration "+
+			"itself fails with this error, another hook in /etc/libvirt/hooks/qemu.d removed the virtlvm grant from the domain XML)")
 		c.PollUnsettled(time.Minute)
 		assert.Equal(t, []string{"ex", "un"}, []string{c.Hosts["kvm-a"].Mode(vm1), c.Hosts["kvm-b"].Mode(vm1)})
 	})

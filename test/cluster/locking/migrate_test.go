@@ -51,12 +51,14 @@ func neverTwice(t *testing.T, a, b *cluster.Host) func(fakevirt.Step) error {
 // ever, and this one does not.
 func TestTheEndOfAMigrationIsSeenAtOnce(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
-	c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a", "kvm-b"}, After: func(_ *cluster.Daemon, pause time.Duration) <-chan time.Time {
-		if pause == 50*time.Millisecond {
-			return nil
-		}
-		return time.After(pause)
-	}})
+	c := cluster.NewWith(t, cluster.Options{
+		Hosts: []string{"kvm-a", "kvm-b"}, After: func(_ *cluster.Daemon, pause time.Duration) <-chan time.Time {
+			if pause == 50*time.Millisecond {
+				return nil
+			}
+			return time.After(pause)
+		},
+	})
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	a.StartDaemon()
 	b.StartDaemon()
@@ -114,7 +116,8 @@ func TestMigrationOfAVolumeThatCannotBeSharedIsRefused(t *testing.T) {
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
 	require.Error(t, err)
-	assert.Contains(t, err.Error(), "virtlvm: cannot migrate vm1: kvm-a holds its volumes and did not share them: vg_san/vm1 is of type raid1, which LVM cannot share between two hosts")
+	assert.Contains(t, err.Error(), "virtlvm: cannot migrate vm1: kvm-a holds its volumes and did not share them: "+
+		"vg_san/vm1 is of type raid1, which LVM cannot share between two hosts")
 	cluster.AwaitMode(t, b, "un")
 	cluster.AwaitMode(t, a, "ex")
 }
@@ -206,7 +209,10 @@ func TestMigrationToAFailedDestinationIsEnded(t *testing.T) {
 	require.ErrorIs(t, err, fakevirt.ErrAborted)
 	cluster.AwaitMode(t, a, "ex")
 	assert.NotEmpty(t, aborts(t, a))
-	require.Eventually(t, func() bool { a.Engine().Kick(); return len(a.Engine().Status(ctx).Problems) == 0 }, cluster.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool {
+		a.Engine().Kick()
+		return len(a.Engine().Status(ctx).Problems) == 0
+	}, cluster.Patience, 20*time.Millisecond)
 }
 
 // libvirt does not do what it is told.
@@ -278,7 +284,9 @@ func TestMigrationsInBothDirectionsAtOnce(t *testing.T) {
 		}
 		all.Wait()
 		for name, h := range at {
-			require.Eventually(t, func() bool { return h[1].Mode(name) == "ex" && h[0].Mode(name) == "un" }, cluster.Patience, 20*time.Millisecond, name)
+			require.Eventually(t, func() bool {
+				return h[1].Mode(name) == "ex" && h[0].Mode(name) == "un"
+			}, cluster.Patience, 20*time.Millisecond, name)
 			at[name] = [2]*cluster.Host{h[1], h[0]}
 		}
 	}
@@ -316,7 +324,8 @@ func TestGivenUpAndNotGoneYet(t *testing.T) {
 		path := filepath.Join(b.Virt.RunDir(), "vm1.xml")
 		status, err := os.ReadFile(path)
 		require.NoError(t, err)
-		given := regexp.MustCompile(`(?s)<job type='none' async='migration in'.*?(/>|</job>)`).ReplaceAll(status, []byte("<job type='destroy' async='none'/>"))
+		given := regexp.MustCompile(`(?s)<job type='none' async='migration in'.*?(/>|</job>)`).ReplaceAll(status,
+			[]byte("<job type='destroy' async='none'/>"))
 		require.NotEqual(t, status, given)
 		require.NoError(t, os.WriteFile(path, given, 0o600))
 		for range 3 {
@@ -491,7 +500,8 @@ func TestGuestRunsTwice(t *testing.T) {
 	require.Eventually(t, func() bool {
 		a.Engine().Kick()
 		p := a.Engine().Status(ctx).Problems
-		return len(p) == 1 && p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
+		return len(p) == 1 &&
+			p[0] == "cannot determine whether guest vm1 is also running on kvm-b, which shares its volumes: cannot reach kvm-b: no answer"
 	}, time.Minute, 20*time.Millisecond, "%v", a.Engine().Status(ctx).Problems)
 	c.Cut.Set(nil)
 	require.Eventually(t, func() bool { return alarm(a, "kvm-b") }, time.Minute, 20*time.Millisecond)

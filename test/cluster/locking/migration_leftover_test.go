@@ -237,7 +237,10 @@ func TestLeftOverIsLeftAlone(t *testing.T) {
 	})
 	t.Run("where dmsetup fails", func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
-		id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table", Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n"})
+		id := cluster.AddFault(t, c, san.Fault{
+			Kind: san.FaultExit, Tool: "dmsetup", Match: "wipe_table",
+			Stderr: "device-mapper: reload ioctl on vg_san-vm1 (253:0) failed: Device or resource busy\nCommand failed.\n",
+		})
 		leftOver(t, a, b)
 		problem(t, a, "stale domain cannot be isolated from its volumes (vg_san/vm1: ")
 		assert.Equal(t, "linear", target(t, a))
@@ -399,7 +402,10 @@ func TestPausedOnASharedVolumeIsNoLeftOver(t *testing.T) {
 	require.NoError(t, a.Virt.Suspend(ctx, "vm1"))
 	a.BreakGlass.Store(false)
 	a.StartDaemon()
-	require.Eventually(t, func() bool { a.Engine().Kick(); return len(a.Engine().Status(ctx).Pending) == 1 }, cluster.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool {
+		a.Engine().Kick()
+		return len(a.Engine().Status(ctx).Pending) == 1
+	}, cluster.Patience, 20*time.Millisecond)
 	assert.Empty(t, a.Engine().Status(ctx).Problems)
 	_, err := b.Run("lvchange", "-an", "vg_san/vm1")
 	require.NoError(t, err)

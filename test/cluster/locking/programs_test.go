@@ -222,7 +222,9 @@ func TestProgramsOnTheWay(t *testing.T) {
 	for _, n := range []int{1, 8, 32} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a", "kvm-b"}, Memory: true, Timeout: 20 * time.Second, Patience: time.Minute})
+				c := cluster.NewWith(t, cluster.Options{
+					Hosts: []string{"kvm-a", "kvm-b"}, Memory: true, Timeout: 20 * time.Second, Patience: time.Minute,
+				})
 				c.Options.Changed = func(host string, _ fakevirt.Change) { c.Hosts[host].Daemon().Engine.Kick() }
 				var disks []cluster.Disk
 				for i := range n {
@@ -280,7 +282,9 @@ func moveCounting(t *testing.T, c *cluster.Cluster, way *onTheWay, from, to *clu
 		case fakevirt.StepSwitched:
 			time.Sleep(3 * time.Second) // the destination waits for the source
 		case fakevirt.StepStopped:
-			way.from(map[string]cluster.Point{from.Name: {Kind: "change", What: "lvchange -an", After: true}, to.Name: {Kind: "journal", What: "finish"}}, from.Name)
+			way.from(map[string]cluster.Point{
+				from.Name: {Kind: "change", What: "lvchange -an", After: true}, to.Name: {Kind: "journal", What: "finish"},
+			}, from.Name)
 		default:
 		}
 		return nil

@@ -65,7 +65,8 @@ func TestStartThatNeverBecomesAGuest(t *testing.T) {
 	suite.Ordinary(t, suite.Alone)
 	_, h := one(t)
 	xml := cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"})
-	require.True(t, h.Engine().Hook(ctx, api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}).Allow)
+	require.True(t, h.Engine().Hook(ctx,
+		api.HookCall{Guest: "vm1", Op: "prepare", SubOp: "begin", Extra: "-", XML: xml, Stamp: h.Stamp()}).Allow)
 	h.Engine().Kick()
 	time.Sleep(50 * time.Millisecond)
 	assert.Equal(t, "ex", h.Mode("vm1"), "libvirt has time to start QEMU")
@@ -91,7 +92,9 @@ func TestHookGoneBeforeTheVerdict(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, h := one(t)
-		cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1})
+		cluster.AddFault(t, c, san.Fault{
+			Kind: san.FaultHang, Tool: "lvchange", Match: "-aey", After: true, For: 300 * time.Millisecond, Times: 1,
+		})
 		impatient, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
 		xml := cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"})
@@ -127,7 +130,8 @@ func TestDeadHolder(t *testing.T) {
 	c.Advance(20 * time.Second)
 	err := a.Virt.Start(ctx, "vm1")
 	require.Error(t, err)
-	assert.Regexp(t, `vg_san/vm1 is held exclusively by kvm-b, a host that is not renewing its leases \(sanlock: fail\); sanlock frees it in about .*s, at \d\d:\d\d:\d\d: try again then; do not force the lock`, err.Error())
+	assert.Regexp(t, `vg_san/vm1 is held exclusively by kvm-b, a host that is not renewing its leases \(sanlock: fail\); `+
+		`sanlock frees it in about .*s, at \d\d:\d\d:\d\d: try again then; do not force the lock`, err.Error())
 	c.Advance(90 * time.Second)
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "ex", a.Mode("vm1"))
@@ -198,7 +202,8 @@ func TestOperator(t *testing.T) {
 	_, err = a.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/other"}, "operator uid 0")
 	assert.Equal(t, api.KindInUse, api.KindOf(err), "somebody else's activation is not touched")
 	for name, kind := range map[string]api.Kind{
-		"vm1": api.KindBadRequest, "vg_san/-an": api.KindBadRequest, "vg_san/nosuch": api.KindNotFound, "nosuch/lv": api.KindNotFound, "vg_plain/x": api.KindOutOfScope,
+		"vm1": api.KindBadRequest, "vg_san/-an": api.KindBadRequest, "vg_san/nosuch": api.KindNotFound, "nosuch/lv": api.KindNotFound,
+		"vg_plain/x": api.KindOutOfScope,
 	} {
 		_, err = a.Engine().Activate(ctx, api.VolumeRequest{Volume: name}, "operator uid 0")
 		assert.Equal(t, kind, api.KindOf(err), "%s: %v", name, err)
@@ -215,7 +220,10 @@ func TestOperatorsVolumeIsRemoved(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("lvremove", "-y", "vg_san/image")
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, cluster.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool {
+		a.Engine().Kick()
+		return a.Engine().Status(ctx).Holds == api.HoldCounts{}
+	}, cluster.Patience, 20*time.Millisecond)
 }
 
 // A guest that has ignored a `virsh reboot`: libvirt writes its status file, without a process, before
@@ -254,7 +262,10 @@ func TestOperatorsVolumeGroupIsRemoved(t *testing.T) {
 		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
 	})
 	a.StartDaemon()
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds == api.HoldCounts{} }, cluster.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool {
+		a.Engine().Kick()
+		return a.Engine().Status(ctx).Holds == api.HoldCounts{}
+	}, cluster.Patience, 20*time.Millisecond)
 	assert.Empty(t, a.Engine().Status(ctx).Pending)
 }
 

@@ -242,7 +242,8 @@ func TestRetainedThinVolumeGivesWay(t *testing.T) {
 	c := cluster.New(t, "kvm-a", "kvm-b")
 	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
 	for _, cmd := range []string{
-		"lvcreate --type thin-pool -L 1g -n pool vg_san", "lvcreate -V 1g --thinpool pool -n t1 vg_san", "lvcreate -V 1g --thinpool pool -n t2 vg_san",
+		"lvcreate --type thin-pool -L 1g -n pool vg_san", "lvcreate -V 1g --thinpool pool -n t1 vg_san",
+		"lvcreate -V 1g --thinpool pool -n t2 vg_san",
 		"lvchange -an vg_san/t1 vg_san/t2 vg_san/pool",
 	} {
 		_, err := a.Run(strings.Fields(cmd)...)

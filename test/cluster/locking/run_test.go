@@ -25,12 +25,14 @@ func TestRunSelectsVolumes(t *testing.T) {
 		req          api.ProcessHoldRequest
 		modes, error string
 	}{
-		"guest":          {req: cluster.WholeGuest, modes: "ex sh un"},
-		"shared":         {req: api.ProcessHoldRequest{Guest: "vm1", Shared: true}, modes: "sh sh un"},
-		"volume twice":   {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/vm1", "/dev/vg_san/vm1"}}, modes: "ex sh un"},
-		"named base":     {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}, modes: "ex ex un"},
-		"never probed":   {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}, modes: "un un ex"},
-		"damaged images": {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare", "vg_san/blank", "vg_san/dangling"}, Format: "qcow2"}, modes: "un sh ex"},
+		"guest":        {req: cluster.WholeGuest, modes: "ex sh un"},
+		"shared":       {req: api.ProcessHoldRequest{Guest: "vm1", Shared: true}, modes: "sh sh un"},
+		"volume twice": {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/vm1", "/dev/vg_san/vm1"}}, modes: "ex sh un"},
+		"named base":   {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/base"}}, modes: "ex ex un"},
+		"never probed": {req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare"}}, modes: "un un ex"},
+		"damaged images": {
+			req: api.ProcessHoldRequest{Volumes: []string{"vg_san/spare", "vg_san/blank", "vg_san/dangling"}, Format: "qcow2"}, modes: "un sh ex",
+		},
 		"nothing":        {error: "specify a guest"},
 		"unknown guest":  {req: api.ProcessHoldRequest{Guest: "vm9"}, error: "guest vm9 is not defined on kvm-a"},
 		"unknown volume": {req: api.ProcessHoldRequest{Guest: "vm1", Volumes: []string{"vg_san/nosuch"}}, error: "nosuch does not exist"},

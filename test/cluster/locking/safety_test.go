@@ -498,7 +498,9 @@ func leftoverWithoutPid(t *testing.T, meanwhile func(a *cluster.Host, end func()
 	require.Len(t, ids, 2, "%v %v", g, v)
 	id := model.VolumeID{VG: ids[0], LV: ids[1]}
 	vol := model.Volume{ID: id, VG: "vg_san", LV: "disk", LockLV: id.LV}
-	_, err = a.Store().Begin(ctx, journal.Intent{Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.BootID()},
+	_, err = a.Store().Begin(ctx, journal.Intent{
+		Kind: "activate", Argv: []string{"lvchange", "-aey", "vg_san/disk"}, Targets: []model.Volume{vol}, BootID: a.BootID(),
+	},
 		journal.HoldChange{Put: []model.Hold{{
 			Owner: cluster.UUID(1), Guest: "vm1", Volume: id, LockLV: id.LV, Name: "vg_san/disk", Role: model.RoleWritable, Mode: model.ModeEX,
 			Phase: model.PhaseHeld, BootID: a.BootID(), Attempt: model.Attempt{LibvirtdPID: os.Getpid(), LibvirtdStart: 1},
@@ -599,7 +601,9 @@ func (o opens) OpenCommands(ctx context.Context) ([]journal.OpenCommand, error) 
 func TestSafetyCommandThatBeginsIsNoLeftover(t *testing.T) {
 	suite.Ordinary(t)
 	var asked atomic.Int64
-	c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a"}, Break: func(_ *cluster.Daemon, deps *engine.Deps) { deps.Journal = opens{deps.Journal, &asked} }})
+	c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a"}, Break: func(_ *cluster.Daemon, deps *engine.Deps) {
+		deps.Journal = opens{deps.Journal, &asked}
+	}})
 	a := c.Hosts["kvm-a"]
 	a.StartDaemon()
 	seen := ""
@@ -636,7 +640,8 @@ func TestSafetyMediumIsExchanged(t *testing.T) {
 	_, err := a.Run("lvchange", "-asy", "vg_san/two")
 	require.NoError(t, err)
 	require.NoError(t, a.Virt.Detach(ctx, "vm1", "vda", false))
-	require.NoError(t, a.Virt.Attach(ctx, "vm1", fakevirt.Device{Path: "/dev/vg_san/two", Target: "vda", Format: "raw", ReadOnly: true}, false))
+	require.NoError(t, a.Virt.Attach(ctx, "vm1",
+		fakevirt.Device{Path: "/dev/vg_san/two", Target: "vda", Format: "raw", ReadOnly: true}, false))
 	a.StartDaemon()
 	require.Eventually(t, func() bool {
 		c.Advance(2 * time.Minute)
@@ -664,7 +669,10 @@ func TestSafetyDiskIsExchanged(t *testing.T) {
 		}, cluster.Patience, 50*time.Millisecond, "%+v", a.Engine().Status(ctx))
 	}
 	held(2)
-	require.Eventually(t, func() bool { holds, err := a.Store().Holds(ctx); return err == nil && len(holds) == 2 }, cluster.Patience, 5*time.Millisecond)
+	require.Eventually(t, func() bool {
+		holds, err := a.Store().Holds(ctx)
+		return err == nil && len(holds) == 2
+	}, cluster.Patience, 5*time.Millisecond)
 	require.NoError(t, a.Engine().Settle(ctx, cluster.UUID(1)))
 	c.WithoutGate() // it would refuse a disk while the daemon is down
 	a.StopDaemon()
@@ -688,7 +696,10 @@ func TestSafetyStartBesideAForgottenQEMU(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(a.Virt.RunDir(), "vm1.xml")))
 	a.StopDaemon()
 	a.StartDaemon()
-	require.Eventually(t, func() bool { a.Engine().Kick(); return a.Engine().Status(ctx).Holds.Ending == 1 }, cluster.Patience, 20*time.Millisecond)
+	require.Eventually(t, func() bool {
+		a.Engine().Kick()
+		return a.Engine().Status(ctx).Holds.Ending == 1
+	}, cluster.Patience, 20*time.Millisecond)
 	v := a.Engine().Hook(ctx, hookCall(a, "prepare", cluster.Disk{Path: "vm1"}))
 	assert.False(t, v.Allow)
 	assert.Contains(t, v.Message, "vg_san/vm1 is open on this host (kvm-a), but not by a known guest")

@@ -137,7 +137,9 @@ const downPatience = 45 * time.Second
 func goingDownWithTwo(t *testing.T, test func(t *testing.T, c *cluster.Cluster, a *cluster.Host)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a"}, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}}, Timeout: 40 * time.Second, Patience: time.Minute})
+		c := cluster.NewWith(t, cluster.Options{
+			Hosts: []string{"kvm-a"}, VGs: []san.VGSpec{{Name: "vg_san"}, {Name: "vg_two"}}, Timeout: 40 * time.Second, Patience: time.Minute,
+		})
 		c.SAN.Grace = 10 * time.Second
 		a := c.Hosts["kvm-a"]
 		cluster.AddVolumes(t, c, vm1)
@@ -191,7 +193,9 @@ func TestHostGoesDownWithALeftoverThatHangs(t *testing.T) {
 	suite.Ordinary(t)
 	goingDownWithTwo(t, func(t *testing.T, _ *cluster.Cluster, a *cluster.Host) {
 		argv := []string{"lvchange", "-an", "vg_san/vm1"}
-		_, err := a.Store().Begin(ctx, journal.Intent{Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.BootID()}, journal.HoldChange{})
+		_, err := a.Store().Begin(ctx, journal.Intent{
+			Kind: "deactivate", Argv: argv, Targets: []model.Volume{{VG: "vg_san", LV: vm1}}, BootID: a.BootID(),
+		}, journal.HoldChange{})
 		require.NoError(t, err)
 		a.StopDaemon()
 		var ended atomic.Bool

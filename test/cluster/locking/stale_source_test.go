@@ -133,8 +133,11 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 	suite.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		c, a, b := twoWithoutGate(t)
-		id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n"})
-		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrAborted)}))
+		id := cluster.AddFault(t, c, san.Fault{
+			Kind: san.FaultExit, Tool: "lvchange", Match: "-an", Stderr: "  Logical volume vg_san/vm1 in use.\n",
+		})
+		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1",
+			fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrAborted)}))
 		require.Error(t, b.Virt.Start(ctx, "vm1"))
 		time.Sleep(2 * time.Minute)
 		assert.Equal(t, "running sh sh", stateOn(c, a)+" "+a.Mode("vm1")+" "+b.Mode("vm1"))

@@ -47,7 +47,8 @@ func TestWhere(t *testing.T) {
 	assert.Equal(t, "kvm-b, holder, kvm-b holds it in shared mode", where(a, "vg_san/base", "read", ""), "the first of those that share it")
 
 	a.StopDaemon()
-	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-a)", where(o, "vg_san/free", "", ""))
+	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-a)",
+		where(o, "vg_san/free", "", ""))
 	id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Host: "kvm-c", Tool: "sanlock", Match: "direct", ExitCode: 1})
 	assert.Contains(t, where(o, "vg_san/free", "", ""), "unknown: cannot determine who holds vg_san/free: ")
 	require.NoError(t, c.SAN.ClearFaults(id))
@@ -57,10 +58,12 @@ func TestWhere(t *testing.T) {
 	require.NoError(t, b.LVM.LoseLockspace("vg_san"))
 	b.PowerCut()
 	c.Advance(20 * time.Second)
-	assert.Contains(t, where(o, "vg_san/vm1", "", ""), "held: vg_san/vm1 is held exclusively by kvm-b, a host that is not renewing its leases (sanlock: fail)")
+	assert.Contains(t, where(o, "vg_san/vm1", "", ""),
+		"held: vg_san/vm1 is held exclusively by kvm-b, a host that is not renewing its leases (sanlock: fail)")
 	assert.Contains(t, where(o, "vg_san/vm1", "", "kvm-b"), "locking: kvm-b is not renewing its leases")
 	c.Advance(90 * time.Second)
-	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-b)", where(o, "vg_san/vm1", "", ""))
+	assert.Equal(t, "kvm-a, up, no host holds it; kvm-a is the first live host in vg_san (no response from kvm-b)",
+		where(o, "vg_san/vm1", "", ""))
 }
 
 func TestHostList(t *testing.T) {
@@ -75,7 +78,10 @@ func TestHostList(t *testing.T) {
 	require.Len(t, all, 3)
 	for i, want := range []api.Host{
 		{Name: "kvm-a", HostID: 1, VGs: []string{"vg_san"}, State: "live", Problem: "cannot reach kvm-a: no answer"},
-		{Name: "kvm-b", HostID: 2, VGs: []string{"vg_san"}, State: "live", Exclusive: 1, Shared: 1, Daemon: &api.HostDaemon{Version: version.Version}},
+		{
+			Name: "kvm-b", HostID: 2, VGs: []string{"vg_san"}, State: "live", Exclusive: 1, Shared: 1,
+			Daemon: &api.HostDaemon{Version: version.Version},
+		},
 		{Name: "kvm-c", HostID: 3, VGs: []string{"vg_san"}, State: "live", Self: true, Daemon: &api.HostDaemon{Version: version.Version}},
 	} {
 		got := all[i]
@@ -158,7 +164,8 @@ func TestHandmadeChanges(t *testing.T) {
 	_, err = h.Run("lvchange", "-aey", "vg_san/x", "vg_san/y", "vg_san/z")
 	require.NoError(t, err)
 	look()
-	events(t, h, "activated vg_san: activated on this host outside virtlvm: vg_san/x (lock ex), vg_san/y (lock ex), vg_san/z (lock ex)", "deactivated", "activated")
+	events(t, h, "activated vg_san: activated on this host outside virtlvm: vg_san/x (lock ex), vg_san/y (lock ex), vg_san/z (lock ex)",
+		"deactivated", "activated")
 
 	// Its mode: the periodic look finds it.
 	_, err = h.Run("lvchange", "-asy", "vg_san/y")
@@ -166,7 +173,8 @@ func TestHandmadeChanges(t *testing.T) {
 	look()
 	h.Cluster.Advance(2 * time.Minute)
 	h.Engine().Kick()
-	events(t, h, "mode vg_san/y: the lock of vg_san/y on this host was changed from ex to sh outside virtlvm", "activated", "deactivated", "activated")
+	events(t, h, "mode vg_san/y: the lock of vg_san/y on this host was changed from ex to sh outside virtlvm", "activated",
+		"deactivated", "activated")
 	for _, lv := range []string{"x", "y", "z"} {
 		assert.NotEqual(t, "un", h.Mode(lv), "not touched")
 	}

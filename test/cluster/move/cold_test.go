@@ -28,7 +28,8 @@ func TestColdMoveAndBack(t *testing.T) {
 		Volume: rig.ColdTPMDir, Guest: "vm1", Disk: "tpm", Tier: api.TierFull, To: "kvm-b", Bytes: 4, Reason: "this state is copied and verified",
 	})
 	w := r.MustAsk(r.A, api.KindGuestMove, coldMove)
-	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified", w.EndsAs(command.Done))
+	assert.Equal(t, "guest vm1 is defined on kvm-b, and no longer on kvm-a; its nvram and tpm state was copied and verified",
+		w.EndsAs(command.Done))
 	assert.NotContains(t, string(w.Command.Plan), "archive")
 	r.HasGuest(r.B)
 	assert.NoDirExists(t, r.A.Dir+rig.ColdTPMDir)
@@ -119,7 +120,9 @@ func TestColdMoveInterrupted(t *testing.T) {
 		"cannot be written":          {false, func(r *rig.Rig) { r.PutFile(r.B, "/var/lib/libvirt/swtpm", "") }, "seed", ""},
 		"undefined there":            {true, func(r *rig.Rig) { require.NoError(r.T, r.B.Virt.UndefineStopped(ctx, "vm1")) }, "seed", ""},
 		"runs before the undefine":   {true, func(r *rig.Rig) { r.BeforeUndefine = sync.OnceFunc(r.StartVM1) }, "seed", ""},
-		"ran before the undefine":    {true, func(r *rig.Rig) { r.BeforeUndefine = func() { r.PutFile(r.A, rig.ColdTPM, "newer") } }, "", "newer"},
+		"ran before the undefine": {true, func(r *rig.Rig) {
+			r.BeforeUndefine = func() { r.PutFile(r.A, rig.ColdTPM, "newer") }
+		}, "", "newer"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.NewWithGuestState(t)
@@ -199,7 +202,9 @@ func TestMigrationPrerequisites(t *testing.T) {
 		return "<disk type='file' device='" + device + "'>" + children + "<target dev='sdb'/></disk>"
 	}
 	r := rig.NewWithGuestState(t)
-	for path, content := range map[string][2]string{"/srv/copy": {"1", "1"}, "/srv/other": {"1", "2"}, "/secrets/same": {"1", "1"}, "/secrets/other": {"1", "2"}} {
+	for path, content := range map[string][2]string{
+		"/srv/copy": {"1", "1"}, "/srv/other": {"1", "2"}, "/secrets/same": {"1", "1"}, "/secrets/other": {"1", "2"},
+	} {
 		r.PutFile(r.A, path, content[0])
 		r.PutFile(r.B, path, content[1])
 	}
@@ -223,12 +228,19 @@ func TestMigrationPrerequisites(t *testing.T) {
 		{"", disk("disk", "<source file='/srv/local'/>"), "/srv/local: no such file"},
 		{"", disk("disk", "<source file='/srv/local' startupPolicy='optional'/>"), "/srv/local: no such file"},
 		{"", disk("disk", "<source file='/srv/other'/>"), "a different file"},
-		{"", disk("disk", "<source file='/dev/vg_san/vm1'/><backingStore type='file'><format type='raw'/><source file='/srv/other'/></backingStore>"), "/srv/other: a different file"},
+		{
+			"",
+			disk("disk", "<source file='/dev/vg_san/vm1'/><backingStore type='file'><format type='raw'/><source file='/srv/other'/></backingStore>"),
+			"/srv/other: a different file",
+		},
 		{"", disk("cdrom", "<source file='/srv/local'/>"), "/srv/local: no such file"},
 		{"", disk("cdrom", "<source file='/srv/copy'/>"), ""},
 		{"", disk("cdrom", "<source file='/srv/local' startupPolicy='optional'/>"), ""},
 		{"", disk("disk", "<source file='/dev/vg_san/gone' startupPolicy='optional'/>"), ""},
-		{"", disk("cdrom", "<source file='/srv/copy'/><encryption format='luks'><secret type='passphrase' uuid='none'/></encryption>"), "secret none: it is undefined"},
+		{
+			"", disk("cdrom", "<source file='/srv/copy'/><encryption format='luks'><secret type='passphrase' uuid='none'/></encryption>"),
+			"secret none: it is undefined",
+		},
 		{"", "<disk type='volume' device='cdrom'><source pool='p' volume='copy'/><target dev='sdb'/></disk>", "pool p: it is undefined"},
 		{"", "<disk type='volume' device='cdrom'><source pool='q' volume='v'/><target dev='sdb'/></disk>", "pool q: it does not refer to /kvm-a"},
 		{"<loader readonly='yes'>/srv/local</loader>", "", "the firmware needs path /srv/local"},

@@ -198,12 +198,15 @@ func TestMoveFilePlan(t *testing.T) {
 	r.RedefineVM1(cluster.Disk{Path: path, Format: "qcow2"})
 	refused(rig.FileToVG, "header is missing or damaged")
 	r.RedefineVM1(cluster.Disk{Path: path}, cluster.Disk{Path: second}, cluster.Disk{Path: "vm1"})
-	assert.Equal(t, "vg_two/vm1-vdb", plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda", "vdb"}})[2].To)
+	assert.Equal(t, "vg_two/vm1-vdb", plannedVolumes(r, r.A, api.KindGuestMove,
+		api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vda", "vdb"}})[2].To)
 	assert.Contains(t, r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs).End().Reason, "vdb ("+second+"); select them with --disk")
 
 	for text, disk := range map[string]cluster.Disk{
-		"is a disk of guest vm2":                      {Path: path},
-		"is a backing image of disk vda of guest vm2": {Path: second, Extra: "<backingStore type='file'><format type='raw'/><source file='" + path + "'/></backingStore>"},
+		"is a disk of guest vm2": {Path: path},
+		"is a backing image of disk vda of guest vm2": {
+			Path: second, Extra: "<backingStore type='file'><format type='raw'/><source file='" + path + "'/></backingStore>",
+		},
 	} {
 		_, err := r.B.Virt.Define(ctx, cluster.XML("vm2", cluster.UUID(2), disk))
 		require.NoError(t, err)

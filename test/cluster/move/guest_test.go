@@ -62,8 +62,10 @@ func TestGuestMoveOff(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs)
 	v := w.End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
-	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it; "+
-		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: delete it when you no longer need it"+rig.AlsoOnB("vg_two/vm1")+rig.AlsoOnB("vg_two/data"), v.Reason)
+	assert.Equal(t, "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: "+
+		"delete it when you no longer need it; "+
+		"vg_two/data is a verified copy of vg_san/data, and is disk vdb of guest vm1; vg_san/data is tagged virtlvm.superseded: "+
+		"delete it when you no longer need it"+rig.AlsoOnB("vg_two/vm1")+rig.AlsoOnB("vg_two/data"), v.Reason)
 	allMoved(r, true)
 	require.True(t, bytes.Equal(rig.Pattern(), r.Content("vg_two/vm1")))
 	require.True(t, bytes.Equal(r.Content("vg_san/data"), r.Content("vg_two/data")))
@@ -89,9 +91,16 @@ func TestGuestMoveOffFails(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	r.ThreeDisks()
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1, Stderr: "qemu-img: error while reading at byte 0: Input/output error\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", Nth: 2, ExitCode: 1,
+		Stderr: "qemu-img: error while reading at byte 0: Input/output error\n",
+	})
 	v := r.MustAsk(r.A, api.KindGuestMove, rig.GuestMoveArgs).End()
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: qemu-img: error while reading at byte 0: Input/output error (exit code 1)"}, v)
+	assert.Equal(t, command.Verdict{
+		Outcome: command.NotDone,
+		Reason: "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: qemu-img: error while reading at byte 0: " +
+			"Input/output error (exit code 1)",
+	}, v)
 	allMoved(r, false)
 	r.StartVM1()
 }
@@ -201,7 +210,8 @@ func TestGuestMoveRunningAborted(t *testing.T) {
 	v := w.End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.NotDone,
-		Reason:  "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1, vg_san/data",
+		Reason: "cannot move vg_san/vm1 to vg_two/vm1, vg_san/data to vg_two/data: the block copy ended before it was synchronized; " +
+			"guest vm1 continues to use vg_san/vm1, vg_san/data",
 	}, v)
 	allMoved(r, false)
 }
@@ -237,12 +247,18 @@ func TestPlans(t *testing.T) {
 	free := "shared volume group; the lock is free and is acquired when the guest starts"
 	assert.Equal(t, []api.PlannedVolume{
 		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "transfer", To: "kvm-b", Reason: free},
-		{Volume: "vg_san/data", Guest: "vm1", Disk: "vdb", Tier: "transfer", To: "kvm-b", Reason: "same volume group; only the lock is transferred from kvm-a to kvm-b"},
+		{
+			Volume: "vg_san/data", Guest: "vm1", Disk: "vdb", Tier: "transfer", To: "kvm-b",
+			Reason: "same volume group; only the lock is transferred from kvm-a to kvm-b",
+		},
 		{Volume: "vg_two/there", Guest: "vm1", Disk: "vdc", Tier: "transfer", To: "kvm-b", Reason: free},
 	}, plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}))
 	r.StartVM1()
 	assert.Equal(t, []api.PlannedVolume{
-		{Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rig.Size, Reason: "another volume group; guest vm1 is running: libvirt mirrors the disk and then pivots"},
+		{
+			Volume: "vg_san/vm1", Guest: "vm1", Disk: "vda", Tier: "full", To: "vg_two/vm1", Bytes: rig.Size,
+			Reason: "another volume group; guest vm1 is running: libvirt mirrors the disk and then pivots",
+		},
 	}, plannedVolumes(r, r.A, api.KindVolumeMove, rig.MoveArgs))
 	for _, v := range plannedVolumes(r, r.A, api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}) {
 		assert.Equal(t, "shared volume group; the lock is handed over during the live migration", v.Reason)
@@ -260,10 +276,16 @@ func TestGuestMoveRefuses(t *testing.T) {
 	}{
 		{api.GuestMoveArgs{Guest: "vm1"}, "no destination for guest vm1; specify --to-vg, --to-dir or --to-host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToDir: "/b"}, "--to-vg and --to-dir cannot be used together"},
-		{api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"}, "guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'"},
+		{
+			api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"},
+			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'",
+		},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdx"}}, "guest vm1 has no disk vdx"},
-		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdc"}}, "guest vm1 has no disk to move to vg_two: each disk is already there or is not a writable managed volume"},
+		{
+			api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdc"}},
+			"guest vm1 has no disk to move to vg_two: each disk is already there or is not a writable managed volume",
+		},
 		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-a"}, "guest vm1 is already on kvm-a"},
 		{api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b", Format: "raw"}, "--disk and --format cannot be used with --to-host"},
 	} {
@@ -281,7 +303,8 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 	_, err := r.A.Virt.Define(ctx, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "/dev/vg_three/vm1"}))
 	require.NoError(t, err)
 	_, err = r.Ask(r.A, api.KindGuestMove, rig.GuestMoveArgs)
-	require.EqualError(t, err, "vg_san/vm1 and vg_three/vm1 would both become vg_two/vm1; move one of them first, with 'virtlvm volume move --name'")
+	require.EqualError(t, err,
+		"vg_san/vm1 and vg_three/vm1 would both become vg_two/vm1; move one of them first, with 'virtlvm volume move --name'")
 }
 
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody

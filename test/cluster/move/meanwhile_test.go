@@ -45,7 +45,9 @@ func TestVolumeMoveOffMovedMeanwhile(t *testing.T) {
 	r := rig.New(t)
 	w := r.MustAsk(r.A, api.KindVolumeMove, moveToX)
 	movesAway(r, "vg_san/vm1")
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n",
+	})
 	v := w.End()
 	notMovedToX(r, v)
 	assert.Contains(t, v.Reason, "moved to another volume")
@@ -126,9 +128,13 @@ func TestTaggedMeanwhile(t *testing.T) {
 	}{
 		"copy of what is half written":     {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/new"}, half},
 		"snapshot of what is half written": {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: "vg_two/new"}, half},
-		"copy over a template":             {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/other", Destination: "vg_san/vm1", Overwrite: true}, model.TagShared},
-		"resize of a template":             {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 << 20, Shrink: true}, model.TagShared},
-		"resize of what is half written":   {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 << 20, Shrink: true}, half},
+		"copy over a template": {
+			api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/other", Destination: "vg_san/vm1", Overwrite: true}, model.TagShared,
+		},
+		"resize of a template": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 << 20, Shrink: true}, model.TagShared,
+		},
+		"resize of what is half written": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 4 << 20, Shrink: true}, half},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)

@@ -344,10 +344,16 @@ func TestGuestMigrateRefuses(t *testing.T) {
 		args api.MigrateArgs
 		want string
 	}{
-		{api.MigrateArgs{Guest: "vm1", To: "kvm-b"}, "guest vm1 is not running on kvm-a; see 'virtlvm guest list', or select its host with --host"},
+		{
+			api.MigrateArgs{Guest: "vm1", To: "kvm-b"},
+			"guest vm1 is not running on kvm-a; see 'virtlvm guest list', or select its host with --host",
+		},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-a"}, "guest vm1 is already on kvm-a"},
 		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a valid host name`},
-		{api.MigrateArgs{Guest: "vm1", To: "kvm-b", UndefineSource: true}, "--undefine-source without --persistent would leave no definition of vm1 anywhere"},
+		{
+			api.MigrateArgs{Guest: "vm1", To: "kvm-b", UndefineSource: true},
+			"--undefine-source without --persistent would leave no definition of vm1 anywhere",
+		},
 	} {
 		_, err := r.Ask(r.A, api.KindGuestMigrate, tt.args)
 		require.EqualError(t, err, tt.want)
@@ -371,7 +377,8 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	cluster.Define(t, r.A, "vm2", 2, cluster.Disk{Path: "r1"})
 	require.NoError(t, r.A.Virt.Start(ctx, "vm2"))
 	_, err = r.Ask(r.A, api.KindGuestMigrate, api.MigrateArgs{Guest: "vm2", To: "kvm-b"})
-	require.EqualError(t, err, "cannot migrate vm2 live: vg_san/r1 is of type raid1, which LVM cannot share between two hosts; shut down the guest to move it")
+	require.EqualError(t, err,
+		"cannot migrate vm2 live: vg_san/r1 is of type raid1, which LVM cannot share between two hosts; shut down the guest to move it")
 }
 
 // The unit has vanished without a trace, and the migration has succeeded all the same.

@@ -158,8 +158,14 @@ func TestVolumeMoveToPoolRefuses(t *testing.T) {
 		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "home"}, "storage pool home is not a logical pool"},
 		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToVG: "vg_two"}, "--to-vg and --to-pool cannot be used together"},
 		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", ToHost: "kvm-b"}, "--to-pool and --to-host cannot be used together; run two moves"},
-		{api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", Format: "qcow2"}, "this move does not copy vg_san/vm1 (tier lightweight); omit the name and format options"},
-		{api.MoveArgs{Volume: "vg_san/idle", ToPool: "fast"}, "no guest defined on kvm-a uses vg_san/idle as a disk, so there is no definition to change"},
+		{
+			api.MoveArgs{Volume: "vg_san/vm1", ToPool: "fast", Format: "qcow2"},
+			"this move does not copy vg_san/vm1 (tier lightweight); omit the name and format options",
+		},
+		{
+			api.MoveArgs{Volume: "vg_san/idle", ToPool: "fast"},
+			"no guest defined on kvm-a uses vg_san/idle as a disk, so there is no definition to change",
+		},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeMove, tt.args)
 		require.ErrorContains(t, err, tt.want)
@@ -191,7 +197,8 @@ func TestVolumeMoveIntoAFullGroup(t *testing.T) {
 			}
 			fill("most", 4<<20)
 			_, err := r.Ask(r.A, api.KindVolumeMove, rig.MoveArgs)
-			require.EqualError(t, err, "not enough free space in volume group vg_two: 8.00 MiB required, 4.00 MiB free; delete volumes or extend the volume group")
+			require.EqualError(t, err,
+				"not enough free space in volume group vg_two: 8.00 MiB required, 4.00 MiB free; delete volumes or extend the volume group")
 			_, err = r.B.Run("lvremove", "-y", "vg_two/most")
 			require.NoError(t, err)
 			fill("most", rig.Size)

@@ -143,7 +143,9 @@ func TestStorageMigrationHandsOverSharedDisks(t *testing.T) {
 		assert.Contains(t, v.Reason, "both hosts have access: vdb")
 		oneSetOfDisks(r, v, live)
 		assert.False(t, r.Exists("vg_two/data"))
-		assert.Eventually(t, func() bool { return r.B.Mode("data") == "ex" && r.B.LVM.LockMode("vg_two", "vm1") == "ex" }, time.Minute, 5*time.Millisecond)
+		assert.Eventually(t, func() bool {
+			return r.B.Mode("data") == "ex" && r.B.LVM.LockMode("vg_two", "vm1") == "ex"
+		}, time.Minute, 5*time.Millisecond)
 	})
 }
 
@@ -237,7 +239,9 @@ func TestStorageMigrationWithoutSharedStorage(t *testing.T) {
 		if !live {
 			require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 		}
-		assert.Eventually(t, func() bool { return r.B.LVM.LockMode("vg_two", "vm1") == "ex" && r.A.Mode("vm1") == "un" }, cluster.Patience, 5*time.Millisecond)
+		assert.Eventually(t, func() bool {
+			return r.B.LVM.LockMode("vg_two", "vm1") == "ex" && r.A.Mode("vm1") == "un"
+		}, cluster.Patience, 5*time.Millisecond)
 		require.NoError(t, errors.Join(r.Cluster.SAN.ClearFaults(), r.B.LVM.LockStart("vg_san")))
 		r.MigratedWithVolumes()
 	})
@@ -289,7 +293,9 @@ func TestStorageMigrationOfAFileWrittenAtTheSwitch(t *testing.T) {
 // The name of a template's copy must not depend on the guest.
 func TestStorageMigrationCopiesTemplateFileOnce(t *testing.T) {
 	suite.Ordinary(t)
-	for file, volume := range map[string]string{"base.img": "base", "Debian 13 (amd64).raw": "image-Debian_13_amd64_", "snapshot.raw": "image-snapshot"} {
+	for file, volume := range map[string]string{
+		"base.img": "base", "Debian 13 (amd64).raw": "image-Debian_13_amd64_", "snapshot.raw": "image-snapshot",
+	} {
 		r := rig.New(t)
 		base := vm1InLocalFile(r, file)
 		for i, want := range []string{"was copied to vg_two/" + volume, "vg_two/" + volume + " is identical"} {

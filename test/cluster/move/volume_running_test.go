@@ -111,7 +111,8 @@ func TestVolumeMoveCancelled(t *testing.T) {
 		v := w.End()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if w.Command.Cancelled != "" {
-			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: it was cancelled: operator uid 0; guest vm1 continues to use vg_san/vm1", v.Reason)
+			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: it was cancelled: operator uid 0; guest vm1 continues to use vg_san/vm1",
+				v.Reason)
 		}
 		checkNotMoved(r)
 	})
@@ -130,7 +131,8 @@ func TestVolumeMoveAborted(t *testing.T) {
 	}
 	v := w.End()
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1", v.Reason)
+	assert.Equal(t,
+		"cannot move vg_san/vm1 to vg_two/vm1: the block copy ended before it was synchronized; guest vm1 continues to use vg_san/vm1", v.Reason)
 	checkNotMoved(r)
 }
 
@@ -339,7 +341,8 @@ func TestVolumeMoveRefuses(t *testing.T) {
 	r.AddVolume("vg_san", "idle", rig.Size)
 	r.AddVolume("vg_two", "taken", rig.Size)
 	require.NoError(t, os.WriteFile(r.Data("vg_san/top"), san.Qcow2Image(rig.Size/2, "/dev/vg_san/base", "raw"), 0o600))
-	_, err := r.A.Virt.Define(ctx, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "top", Format: "qcow2"}, cluster.Disk{Path: "cd", Extra: "<readonly/>"}))
+	_, err := r.A.Virt.Define(ctx, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "top", Format: "qcow2"},
+		cluster.Disk{Path: "cd", Extra: "<readonly/>"}))
 	require.NoError(t, err)
 	r.StartVM1()
 	for _, tt := range []struct {
@@ -347,17 +350,47 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		args api.MoveArgs
 		want string
 	}{
-		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_san"}, "vg_san/vm1 is already in volume group vg_san; to transfer its lock, specify --to-host"},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_san"},
+			"vg_san/vm1 is already in volume group vg_san; to transfer its lock, specify --to-host",
+		},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
-		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"}, "vg_two/taken already exists; specify another name with 'virtlvm volume move --name'"},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"},
+			"vg_two/taken already exists; specify another name with 'virtlvm volume move --name'",
+		},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "-f"}, `invalid logical volume "-f/vm1": the volume group name begins with a dash`},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1"}, "no destination for vg_san/vm1; specify --to-vg, --to-host or --to-pool"},
-		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", ToHost: "kvm-b"}, "cannot move vg_san/vm1 to volume group vg_two and transfer its lock to kvm-b in one command; run two moves"},
-		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, "guest vm1 is running with vg_san/vm1 on kvm-a; move the guest instead: 'virtlvm guest move vm1 --to-host kvm-b'"},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", ToHost: "kvm-b"},
+			"cannot move vg_san/vm1 to volume group vg_two and transfer its lock to kvm-b in one command; run two moves",
+		},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"},
+			"guest vm1 is running with vg_san/vm1 on kvm-a; move the guest instead: 'virtlvm guest move vm1 --to-host kvm-b'",
+		},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
-		{r.B, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"}, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused"},
-		{r.A, api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"}, "vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virtlvm volume flatten' (for a file, 'virsh blockpull')"},
-		{r.A, api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"}, "vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"},
+		{
+			r.B,
+			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two"},
+			"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused",
+		},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/top", ToVG: "vg_two", Format: "raw"},
+			"vg_san/top has the backing image /dev/vg_san/base; keep its format, or flatten it first with 'virtlvm volume flatten' (for a file, " +
+				"'virsh blockpull')",
+		},
+		{
+			r.A,
+			api.MoveArgs{Volume: "vg_san/base", ToVG: "vg_two"},
+			"vg_san/base is a backing image of disk vdb of guest vm1, which is defined on kvm-a; flatten that disk ('virtlvm volume flatten', " +
+				"or 'virsh blockpull' for a file) or remove it from the guest first",
+		},
 		{r.A, api.MoveArgs{Volume: "vg_san/cd", ToVG: "vg_two"}, "disk vdc of guest vm1 (vg_san/cd) cannot be moved: it is readonly"},
 	} {
 		_, err := r.Ask(tt.h, api.KindVolumeMove, tt.args)

@@ -66,7 +66,8 @@ func TestVolumeMoveOff(t *testing.T) {
 	v := w.End()
 	assert.Equal(t, command.Verdict{
 		Outcome: command.Done,
-		Reason:  "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: delete it when you no longer need it" + rig.AlsoOnB("vg_two/vm1"),
+		Reason: "vg_two/vm1 is a verified copy of vg_san/vm1, and is disk vda of guest vm1; vg_san/vm1 is tagged virtlvm.superseded: " +
+			"delete it when you no longer need it" + rig.AlsoOnB("vg_two/vm1"),
 	}, v)
 	assert.Equal(t, 3, gated)
 	assert.Equal(t, command.Done, w.End().Outcome, "asked again")
@@ -90,11 +91,15 @@ func TestVolumeMoveOffCrashes(t *testing.T) {
 func TestVolumeMoveOffFails(t *testing.T) {
 	suite.Sweep(t)
 	rig.EachCrash(t, func(*rig.Rig) {}, func(t *testing.T, r *rig.Rig) {
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1,
+			Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n",
+		})
 		v := r.MustAsk(r.A, api.KindVolumeMove, rig.MoveArgs).End()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if r.Jobs["kvm-a"].Begun() == 1 {
-			require.Equal(t, "cannot move vg_san/vm1 to vg_two/vm1: qemu-img: error while writing at byte 4096: No space left on device (exit code 1)", v.Reason)
+			require.Equal(t,
+				"cannot move vg_san/vm1 to vg_two/vm1: qemu-img: error while writing at byte 4096: No space left on device (exit code 1)", v.Reason)
 		}
 		notMovedOff(r)
 	})
@@ -210,9 +215,12 @@ func TestVolumeMoveOffAndTheSourceGoes(t *testing.T) {
 		disk  string
 		words string
 	}{
-		"removed":                      {tagged, remove, false, "/dev/vg_san/vm1", "may be the only complete copy"},
-		"written over":                 {tagged, overwrite, false, "/dev/vg_san/vm1", "may be the only complete copy"},
-		"removed after the copy's tag": {"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1", "vg_two/vm1 is a verified copy of vg_san/vm1"},
+		"removed":      {tagged, remove, false, "/dev/vg_san/vm1", "may be the only complete copy"},
+		"written over": {tagged, overwrite, false, "/dev/vg_san/vm1", "may be the only complete copy"},
+		"removed after the copy's tag": {
+			"Retag vg_two/vm1[] [virtlvm.incomplete=kvm-a-7 virtlvm.pivot=kvm-a-7]", remove, true, "/dev/vg_two/vm1",
+			"vg_two/vm1 is a verified copy of vg_san/vm1",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
@@ -366,8 +374,10 @@ func TestVolumeMoveRefusesContent(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	for tag, want := range map[string]string{
-		model.TagShared:                 "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'",
-		model.TagIncomplete + "kvm-b-3": "vg_san/vm1 is incomplete: command kvm-b-3 is still writing it or has failed; see 'virtlvm command list'",
+		model.TagShared: "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; " +
+			"copy it with 'virtlvm volume copy'",
+		model.TagIncomplete +
+			"kvm-b-3": "vg_san/vm1 is incomplete: command kvm-b-3 is still writing it or has failed; see 'virtlvm command list'",
 	} {
 		out, err := r.A.Run("lvchange", "--addtag", tag, "vg_san/vm1")
 		require.NoError(t, err, out)

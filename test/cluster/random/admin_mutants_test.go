@@ -21,9 +21,18 @@ type adminFault struct {
 
 var adminFaults = []adminFault{
 	{"stale-delete-commit", "differs from its model|older data|cannot start|lost a disk", []mutant{
-		{"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():", "case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):"},
-		{"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {", "if err != nil || found {"},
-		{"commits into a newer base", "../command/snapshot/delete_check.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&", "case false &&"},
+		{
+			"trusts the local definition", "../cluster/lookup/lookup.go", "case len(local) > 0 && local[0].Running():",
+			"case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):",
+		},
+		{
+			"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {",
+			"if err != nil || found {",
+		},
+		{
+			"commits into a newer base", "../command/snapshot/delete_check.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&",
+			"case false &&",
+		},
 	}},
 	{"revert-delete-data-disk", "vanished unasked", []mutant{
 		{"removes a data volume", "../command/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
@@ -34,7 +43,10 @@ var adminFaults = []adminFault{
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
 		{"backs up where it is submitted", "../command/backup/create.go", ":= k.HostOf(ctx, a.Guest)", `:= "", error(nil)`},
-		{"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()", "g.CheckNotSavedElsewhere()"},
+		{
+			"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()",
+			"g.CheckNotSavedElsewhere()",
+		},
 		{"does not name the differences", "../command/backup/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
 	}},
 }
@@ -47,7 +59,8 @@ func TestAdminMutants(t *testing.T) {
 	}
 	for _, fault := range adminFaults {
 		t.Run(fault.name, func(t *testing.T) {
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-timeout=30m", "-failfast", overlayOf(t, fault.mutants...),
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-timeout=30m", "-failfast", overlayOf(t,
+				fault.mutants...),
 				"-run=^TestAdministrator$", ".", "-admin.sequences=1000").CombinedOutput()
 			found := regexp.MustCompile(`(?s)FAIL: TestAdministrator/(seed=\d+).*(replay: [^\n]*).*violation: ([^\n]*)`).FindSubmatch(out)
 			require.NotNil(t, found, "nothing notices: %s", out)

@@ -138,7 +138,8 @@ func TestSnapshotDeleteKeepsAPulledAndDetachedDisk(t *testing.T) {
 
 func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
 	suite.Ordinary(t)
-	s, err := admin.ParseSequence("598,virsh.destroy:32,virsh.snapshot-create-as:577,write:578,snapshot.create:616,host.recover:195,host.fail:654," +
+	s, err := admin.ParseSequence("598,virsh.destroy:32,virsh.snapshot-create-as:577,write:578,snapshot.create:616,host.recover:195," +
+		"host.fail:654," +
 		"virsh.edit:981,virsh.edit:355,guest.unregister:275,guest.move:716,snapshot.revert:39,host.fail:907,guest.register:566," +
 		"virsh.undefine:600,guest.move:725,guest.move:778,write:89,virsh.undefine:600,guest.detach:380,snapshot.delete:886," +
 		"snapshot.revert:883,host.restore:119,host.fail:463,guest.stop:7,snapshot.delete:533,host.fail:907,host.fail:907")
@@ -150,7 +151,8 @@ func TestLastSnapshotStaysWhileItsOnlyDefinitionIsUnavailable(t *testing.T) {
 
 func TestOutdatedDefinitionIsNotRegistered(t *testing.T) {
 	suite.Ordinary(t)
-	s, err := admin.ParseSequence("305,volume.resize:132,volume.move:410,snapshot.delete:972,volume.flatten:233,volume.create:687,volume.flatten:768," +
+	s, err := admin.ParseSequence("305,volume.resize:132,volume.move:410,snapshot.delete:972,volume.flatten:233,volume.create:687," +
+		"volume.flatten:768," +
 		"backup.list:806,virsh.edit:184,backup.restore:396,virsh.start:693,host.fail:499,virsh.edit:96,host.fail:499," +
 		"snapshot.create:563,snapshot.repair:22,guest.resolve:987,virsh.start:693,host.fail:499,guest.attach:332,host.fail:499," +
 		"snapshot.revert:999")

@@ -33,8 +33,9 @@ type mishap struct {
 func mishaps() *rapid.Generator[mishap] {
 	return rapid.Custom(func(t *rapid.T) mishap {
 		return mishap{
-			tick: rapid.IntRange(0, 6).Draw(t, "tick"), what: rapid.SampledFrom([]string{"kill", "kill", "kill", "cancel", "reboot"}).Draw(t, "what"),
-			at: rapid.IntRange(1, 12).Draw(t, "at"), late: rapid.Bool().Draw(t, "late"),
+			tick: rapid.IntRange(0, 6).Draw(t, "tick"),
+			what: rapid.SampledFrom([]string{"kill", "kill", "kill", "cancel", "reboot"}).Draw(t, "what"),
+			at:   rapid.IntRange(1, 12).Draw(t, "at"), late: rapid.Bool().Draw(t, "late"),
 		}
 	})
 }
@@ -117,7 +118,8 @@ func live(t *testing.T, k rig.LostKind, story []mishap) {
 		return
 	}
 	require.Eventually(t, func() bool {
-		return len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, ""))) == 0 && len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, cluster.UUID(1)))) == 0
+		return len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, ""))) == 0 &&
+			len(r.A.Engine().HoldsBy(model.CommandOwner(w.Command.Key, cluster.UUID(1)))) == 0
 	}, 20*time.Second, time.Millisecond, "%s; held: %v", v.Reason, r.A.Engine().HoldsOf(model.VolumeID{}))
 	for _, vg := range []string{"vg_san", "vg_two"} {
 		volumes, err := r.B.Engine().Volumes(ctx, vg)
@@ -126,7 +128,8 @@ func live(t *testing.T, k rig.LostKind, story []mishap) {
 			for _, tag := range r.Tags(volume.Name) {
 				if strings.HasPrefix(tag, model.TagIncomplete) {
 					require.Equal(t, command.NotDone, v.Outcome, "%s is tagged %s: %s", volume.Name, tag, v.Reason)
-					require.Regexp(t, volume.Name+" remains| was kept because| is incomplete|tagged "+tag, v.Reason, "%s is left with %s", volume.Name, tag)
+					require.Regexp(t, volume.Name+" remains| was kept because| is incomplete|tagged "+tag, v.Reason, "%s is left with %s",
+						volume.Name, tag)
 				}
 			}
 		}

@@ -86,7 +86,9 @@ func (w *diskWalk) step() {
 		{"delete live", 2, snapshots > 0, func() { w.SetPower(true); w.Delete(w.anySnapshot()); w.SetPower(false) }},
 		// The new space of a raw LUKS volume has undefined content.
 		{"resize", 1, len(w.Want) < 4*rig.Size && layers[0].Encryption.Format == "", w.Grow},
-		{"compact", 1, layers[0].Format == storage.Qcow2, func() { w.Completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume}) }},
+		{"compact", 1, layers[0].Format == storage.Qcow2, func() {
+			w.Completes(api.KindVolumeCompact, api.CompactArgs{Volume: layers[0].Volume})
+		}},
 		{"backup", 4, true, w.backUp},
 		{"prune", 1, backups > 1, w.prune},
 		{"restore", 1, backups > 0, func() { w.restore(w.backups[w.random.IntN(backups)]) }},

@@ -27,7 +27,9 @@ func TestHostileDay(t *testing.T) {
 	sequences := sequenceCount(t)
 	for seed := *adminSeed; seed < *adminSeed+sequences; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error { return admin.HostileDay(sim, site, seed, tally) })
+			story, err := onSimulatedHosts(t, seed, func(sim *rig.AdminSim, site admin.Site) error {
+				return admin.HostileDay(sim, site, seed, tally)
+			})
 			if err != nil {
 				t.Fatalf("%s\nreplay: make hostile SEED=%d SEQUENCES=1\nviolation: %v", story, seed, err)
 			}

@@ -43,7 +43,8 @@ func TestMemoryIsAsTheDatabase(t *testing.T) {
 		hold := func() model.Hold {
 			n := rapid.IntRange(0, 2).Draw(rt, "hold")
 			return model.Hold{
-				Owner: fmt.Sprint("owner", n), Guest: "vm", Volume: model.VolumeID{VG: "vg", LV: fmt.Sprint("lv", n)}, LockLV: "l", Name: fmt.Sprint("vg/", n),
+				Owner: fmt.Sprint("owner", n), Guest: "vm", Volume: model.VolumeID{VG: "vg", LV: fmt.Sprint("lv", n)}, LockLV: "l",
+				Name: fmt.Sprint("vg/", n),
 				Role: model.RoleWritable, Mode: model.ModeEX, BootID: "boot", Since: int64(n),
 				Phase: rapid.SampledFrom([]model.Phase{model.PhaseHeld, model.PhaseLent, model.PhaseIncoming, model.PhaseEnding}).Draw(rt, "phase"),
 				Grant: model.Grant{ID: "g", Peer: "p"}, Prepared: true, Attempt: model.Attempt{AnsweredMillis: int64(n), Seen: n > 0},
@@ -139,7 +140,12 @@ func TestDevicesAreAsInSys(t *testing.T) {
 	suite.Ordinary(t)
 	c := cluster.NewWith(t, cluster.Options{Hosts: []string{"kvm-a"}})
 	a := c.Hosts["kvm-a"]
-	for _, lv := range []san.LVSpec{{Name: "a-b"}, {Name: "pool", Type: "thin-pool"}, {Name: "thin", Type: "thin", Pool: "pool"}, {Name: "snap", Type: "snapshot", Origin: "a-b"}} {
+	for _, lv := range []san.LVSpec{
+		{Name: "a-b"},
+		{Name: "pool", Type: "thin-pool"},
+		{Name: "thin", Type: "thin", Pool: "pool"},
+		{Name: "snap", Type: "snapshot", Origin: "a-b"},
+	} {
 		_, err := c.SAN.AddLV("vg_san", lv)
 		require.NoError(t, err)
 	}
@@ -156,7 +162,8 @@ func TestDevicesAreAsInSys(t *testing.T) {
 	}
 	same()
 	for _, line := range []string{
-		"lvchange -aey vg_san/a-b", "lvchange -aey vg_san/thin", "dmsetup wipe_table vg_san-thin", "lvchange -an vg_san/a-b", "lvchange -aey vg_san/a-b",
+		"lvchange -aey vg_san/a-b", "lvchange -aey vg_san/thin", "dmsetup wipe_table vg_san-thin", "lvchange -an vg_san/a-b",
+		"lvchange -aey vg_san/a-b",
 		"lvchange -an vg_san/thin", "vgchange --lockstop vg_san",
 	} {
 		_, _ = a.Run(strings.Fields(line)...)

@@ -30,7 +30,8 @@ type mutant struct{ name, file, old, new string }
 var mutants = []mutant{
 	{
 		"promotes without looking for other shared holders", "activation/promote.go",
-		"func (lp *LockdProtocol) convertible(ctx context.Context, vols []model.Volume, now *inventory.Observation) []model.Volume {\n", "if true {\nreturn vols\n}\n",
+		"func (lp *LockdProtocol) convertible(ctx context.Context, vols []model.Volume, now *inventory.Observation) []model.Volume {\n",
+		"if true {\nreturn vols\n}\n",
 	},
 	{
 		"a prepare without the migration's grant passes", "migration/destination.go",
@@ -94,7 +95,8 @@ var mutants = []mutant{
 	},
 	{
 		"lends what is not yet promoted here", "migration/source.go",
-		"if h.Phase == model.PhaseIncoming || h.Phase != model.PhaseEnding && !now.OfHold(h).Is(h.Wanted()) {", "if false && !now.OfHold(h).Is(h.Wanted()) {",
+		"if h.Phase == model.PhaseIncoming || h.Phase != model.PhaseEnding && !now.OfHold(h).Is(h.Wanted()) {",
+		"if false && !now.OfHold(h).Is(h.Wanted()) {",
 	},
 	{
 		"a reader asks only hosts that are known to live", "activation/contention.go",

@@ -116,20 +116,28 @@ func shortKinds() map[string]rig.LongKind {
 			assert.Equal(r.T, "ex", r.State(r.A, "vg_two/data"))
 			assert.Equal(r.T, map[string]string{"vda": "/dev/vg_san/vm1", "vdb": "/dev/vg_two/data"}, r.Disks())
 		}, All: false},
-		"detach": {Kind: api.KindGuestDetach, Args: api.DetachArgs{Guest: "vm1", Disk: "vdb", Live: true, Config: true}, Before: deaf(func(r *rig.Rig) { r.ThreeDisks(); r.StartVM1() }), After: func(r *rig.Rig) {
+		"detach": {Kind: api.KindGuestDetach, Args: api.DetachArgs{
+			Guest: "vm1", Disk: "vdb", Live: true, Config: true,
+		}, Before: deaf(func(r *rig.Rig) { r.ThreeDisks(); r.StartVM1() }), After: func(r *rig.Rig) {
 			assert.Equal(r.T, "off", r.State(r.A, "vg_san/data"))
 			assert.NotContains(r.T, r.Disks(), "vdb")
 		}, All: false},
-		"linked clone": {Kind: api.KindGuestClone, Args: rig.LinkedArgs, Before: deaf(func(r *rig.Rig) { r.CloneSource(); r.Completes(api.KindVolumeTemplate, rig.TemplateArgs) }), After: func(r *rig.Rig) {
+		"linked clone": {Kind: api.KindGuestClone, Args: rig.LinkedArgs, Before: deaf(func(r *rig.Rig) {
+			r.CloneSource()
+			r.Completes(api.KindVolumeTemplate, rig.TemplateArgs)
+		}), After: func(r *rig.Rig) {
 			r.Cloned(true, "vg_san/new-vda")
 		}, All: false},
 		"template": {Kind: api.KindVolumeTemplate, Args: rig.TemplateArgs, Before: taggingHangs, After: func(r *rig.Rig) {
 			assert.Contains(r.T, r.Tags("vg_san/vm1"), model.TagShared)
 			assert.Equal(r.T, "off", r.State(r.A, "vg_san/vm1"))
 		}, All: false},
-		"resize": {Kind: api.KindVolumeResize, Args: api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size}, Before: deaf((*rig.Rig).StartVM1), After: func(r *rig.Rig) {
-			assert.EqualValues(r.T, 2*rig.Size, r.Size("vg_san/vm1"))
-		}, All: false},
+		"resize": {
+			Kind: api.KindVolumeResize, Args: api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size}, Before: deaf((*rig.Rig).StartVM1),
+			After: func(r *rig.Rig) {
+				assert.EqualValues(r.T, 2*rig.Size, r.Size("vg_san/vm1"))
+			}, All: false,
+		},
 	}
 }
 

@@ -108,13 +108,15 @@ func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
 	t.Helper()
 	s := &haSim{t: t, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts, off: map[*cluster.Host]bool{}, lost: map[*cluster.Host]bool{}}
 	s.outages = outages{
-		downSince: map[*cluster.Host]time.Time{}, connected: map[*cluster.Host]time.Time{}, cutOff: map[*cluster.Host]time.Time{}, children: map[string]command.Child{},
+		downSince: map[*cluster.Host]time.Time{}, connected: map[*cluster.Host]time.Time{}, cutOff: map[*cluster.Host]time.Time{},
+		children: map[string]command.Child{},
 	}
 	names := []string{"kvm-a", "kvm-b", "kvm-c"}[:2+s.rand.IntN(2)]
 	s.Cluster = cluster.NewWith(t, cluster.Options{Hosts: names, VGs: []san.VGSpec{{Name: "vg_san"}}, Memory: true})
 	_, err := s.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1", Size: 4 << 20})
 	require.NoError(t, err)
-	doc := bytes.Replace(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}), []byte("</devices>"), []byte("<tpm><backend type='emulator'/></tpm></devices>"), 1)
+	doc := bytes.Replace(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}), []byte("</devices>"),
+		[]byte("<tpm><backend type='emulator'/></tpm></devices>"), 1)
 	for i, name := range names {
 		h := s.Hosts[name]
 		h.SetUplink(true)
@@ -350,7 +352,8 @@ func (s *haSim) converge() {
 		s.writeState(h)
 		onDaemon(h, func(d *cluster.Daemon) {
 			d.Node.Registry.Flush(ctx)
-			require.NoError(s.t, d.Node.Registry.Change(ctx, cluster.UUID(1), func(g *registration.Guest) error { g.Run.Attempts = nil; return nil }))
+			require.NoError(s.t, d.Node.Registry.Change(ctx, cluster.UUID(1),
+				func(g *registration.Guest) error { g.Run.Attempts = nil; return nil }))
 		})
 		s.stored = s.written
 	}

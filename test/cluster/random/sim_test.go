@@ -85,7 +85,8 @@ func (c schedule) run(t cluster.TB, bubble func(func(cluster.TB)), dice dice) (b
 	may := func(what string) bool { return dice(2, what) == 1 }
 	o := swarm{
 		crash: may("crash"), hostDeath: may("host death"), net: may("net"), hand: may("hand"), tools: may("tools"),
-		hints: may("hints"), postCopy: may("post-copy"), claims: c.claims || may("claims"), isolate: may("isolate"), skew: may("skew"), plug: may("plug"),
+		hints: may("hints"), postCopy: may("post-copy"), claims: c.claims || may("claims"), isolate: may("isolate"), skew: may("skew"),
+		plug: may("plug"),
 	}
 	ungated := 0 // has a zero bit for each such host
 	if c.ungated {

@@ -37,11 +37,13 @@ func (s *sim) define() {
 	require.NoError(s.t, cluster.WriteQcow2(s.SAN, "base", "", ""))
 	s.all = []cluster.Guest{
 		{
-			Name: "vm1", UUID: cluster.UUID(1), XML: cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "d1"}, cluster.Disk{Path: "/dev/vg_two/d2"}),
+			Name: "vm1", UUID: cluster.UUID(1),
+			XML:   cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "d1"}, cluster.Disk{Path: "/dev/vg_two/d2"}),
 			Needs: map[string]string{"vg_san/d1": "ex", "vg_two/d2": "ex"}, Plugged: map[string]string{"vg_san/plug": "ex"}, Disks: 2,
 		},
 		{
-			Name: "vm2", UUID: cluster.UUID(2), XML: cluster.XML("vm2", cluster.UUID(2), cluster.Disk{Path: "top", Format: "qcow2"}, cluster.Disk{Path: "quorum", Extra: "<shareable/>"}),
+			Name: "vm2", UUID: cluster.UUID(2), XML: cluster.XML("vm2", cluster.UUID(2), cluster.Disk{Path: "top", Format: "qcow2"},
+				cluster.Disk{Path: "quorum", Extra: "<shareable/>"}),
 			Needs: map[string]string{"vg_san/top": "ex", "vg_san/base": "sh", "vg_san/quorum": "sh"},
 		},
 		{
@@ -56,7 +58,8 @@ func (s *sim) define() {
 			require.NoError(s.t, err)
 		}
 		s.all = append(s.all, cluster.Guest{
-			Name: "old", UUID: cluster.UUID(4), XML: cluster.XML("old", cluster.UUID(4), cluster.Disk{Path: "/dev/vg_old/d3"}, cluster.Disk{Path: "/dev/vg_old/c3", Extra: "<shareable/>"}),
+			Name: "old", UUID: cluster.UUID(4), XML: cluster.XML("old", cluster.UUID(4), cluster.Disk{Path: "/dev/vg_old/d3"},
+				cluster.Disk{Path: "/dev/vg_old/c3", Extra: "<shareable/>"}),
 			Needs: map[string]string{"vg_old/d3": "ex", "vg_old/c3": "sh"},
 		})
 	}
@@ -350,7 +353,8 @@ func (s *sim) startAll(h *cluster.Host) {
 }
 
 func (s *sim) destroy(h *cluster.Host, guest string) *op {
-	return s.begin("virsh destroy "+guest+" on "+h.Name, []*cluster.Host{h}, func(ctx context.Context) error { return h.Virt.Destroy(ctx, guest) })
+	return s.begin("virsh destroy "+guest+" on "+h.Name, []*cluster.Host{h},
+		func(ctx context.Context) error { return h.Virt.Destroy(ctx, guest) })
 }
 
 // moves reports whether the guest is being migrated.
@@ -503,9 +507,10 @@ func (s *sim) activate() {
 	}
 	on := s.draw(2, "on") == 0
 	s.hand[h.Name+" "+req.Volume] = true
-	s.begin(fmt.Sprintf("virtlvm activate %v %s %s on %s", on, req.Volume, req.Mode, h.Name), []*cluster.Host{h}, func(ctx context.Context) error {
-		return h.Operate(ctx, req, on)
-	})
+	s.begin(fmt.Sprintf("virtlvm activate %v %s %s on %s", on, req.Volume, req.Mode, h.Name), []*cluster.Host{h},
+		func(ctx context.Context) error {
+			return h.Operate(ctx, req, on)
+		})
 }
 
 // migrating is a migration that waits after a step.

@@ -45,65 +45,124 @@ func LostKinds(dir string) map[string]LostKind {
 	nightly := api.BackupPolicySetArgs{Name: "nightly", Dir: dir}
 	blind := &[2]command.Outcome{command.NotYet, command.NotYet}
 	return map[string]LostKind{
-		"migrate":                    {api.KindGuestMigrate, MigrateArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
-		"migrate, off":               {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, off, command.Done, command.NotDone, &[2]command.Outcome{command.NotYet, command.NotDone}},
-		"migrate, off, defined":      {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, none, command.NotYet, command.NotYet, nil},
-		"guest to host":              {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, (*Rig).StartVM1, command.Done, command.NotDone, &[2]command.Outcome{command.Done, command.NotYet}},
-		"guest to host, off":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, command.Done, command.NotDone, blind},
-		"guest to group":             {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, command.Done, command.NotDone, blind},
-		"file to group":              {api.KindGuestMove, FileToVG, func(r *Rig) { r.VM1InFile("vm1.img") }, command.Done, command.NotDone, blind},
-		"guest to dir":               {api.KindGuestMove, toDir, toDirectory(toDir, ""), command.NotYet, command.NotDone, blind},
-		"with volumes":               {api.KindGuestMove, WithVolumes, (*Rig).StartVM1, command.NotYet, command.NotDone, blind},
-		"with volumes, off":          {api.KindGuestMove, WithVolumes, off, command.NotYet, command.NotDone, blind},
-		"guest snapshot, delete":     {api.KindSnapshotDelete, SnapshotOfVM1("one"), Mergeable, command.Done, command.NotDone, &[2]command.Outcome{command.NotYet, command.NotDone}},
-		"copy":                       {api.KindVolumeCopy, CopyArgs, none, command.Done, command.NotDone, nil},
-		"copy over":                  {api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true}, full, command.NotYet, command.NotYet, nil},
-		"move":                       {api.KindVolumeMove, MoveArgs, none, command.Done, command.NotDone, nil},
-		"move, other name":           {api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, command.Done, command.NotDone, nil},
-		"relocate":                   {api.KindVolumeRelocate, relocateVM1, none, command.Done, command.NotDone, blind},
-		"move lock":                  {api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, command.Done, command.NotDone, nil},
-		"create":                     {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: Size}, none, command.Done, command.NotDone, nil},
-		"create image":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: Size, Format: "qcow2"}, none, command.Done, command.NotDone, nil},
-		"resize":                     {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2*Size - 1}, none, command.Done, command.NotDone, nil},
-		"resize by":                  {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: Size, Add: true}, none, command.Done, command.NotDone, blind},
-		"resize image":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * Size, Format: "qcow2"}, image, command.NotYet, command.NotDone, nil},
-		"resize image, no more room": {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: Size + 512, Format: "qcow2"}, image, command.NotYet, command.NotYet, nil},
-		"compact":                    {api.KindVolumeCompact, CompactArgs, SparseImage, command.Done, command.NotDone, blind},
-		"flatten":                    {api.KindVolumeFlatten, FlattenArgs, func(r *Rig) { LinkedClone(r, false) }, command.Done, command.NotDone, nil},
-		"clone":                      {api.KindGuestClone, CloneArgs, none, command.Done, command.NotDone, blind},
-		"guest create":               {api.KindGuestCreate, CreateArgs(), (*Rig).AddTemplate, command.Done, command.NotDone, blind},
-		"guest import":               {api.KindGuestImport, imported, appliance, command.Done, command.NotDone, blind},
-		"guest delete":               {api.KindGuestDelete, DeleteVM1, none, command.Done, command.NotDone, blind},
-		"guest delete, keep":         {api.KindGuestDelete, KeepVM1, none, command.Done, command.NotDone, blind},
-		"guest delete, only there":   {api.KindGuestDelete, KeepVM1, (*Rig).undefineElsewhere, command.NotYet, command.NotYet, nil},
-		"guest set":                  {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, command.NotDone, command.NotDone, nil},
-		"guest rename":               {api.KindGuestRename, RenameVM1, none, command.Done, command.NotDone, blind},
-		"backup create":              {api.KindBackupCreate, created, created.Running, command.Done, command.NotYet, blind},
-		"backup list":                {api.KindBackupList, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
-		"backup verify":              {api.KindBackupVerify, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
-		"backup copy":                {api.KindBackupCopy, &backups.upload, backups.Prepare, command.NotYet, command.NotYet, nil},
-		"cluster restore":            {api.KindClusterRestore, &backups.site, backups.Prepare, command.NotDone, command.NotDone, nil},
-		"backup prune":               {api.KindBackupPrune, &backups.Prune, backups.Prepare, command.NotYet, command.NotYet, nil},
-		"backup delete":              {api.KindBackupDelete, &backups.remove, backups.Prepare, command.NotYet, command.NotYet, nil},
-		"backup test":                {api.KindBackupTest, &backups.test, backups.Prepare, command.NotDone, command.NotDone, nil},
-		"backup restore":             {api.KindBackupRestore, &backups.Restore, backups.Prepare, command.Done, command.NotDone, blind},
-		"policy set":                 {api.KindBackupPolicySet, nightly, none, command.Done, command.NotDone, blind},
-		"policy delete":              {api.KindBackupPolicyDelete, DeleteNightly, func(r *Rig) { r.Completes(api.KindBackupPolicySet, nightly) }, command.Done, command.NotDone, blind},
-		"backup exclude":             {api.KindBackupExclude, excludeVDA, none, command.Done, command.NotDone, blind},
-		"template":                   {api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, command.Done, command.NotDone, nil},
-		"import":                     {api.KindVolumeImport, in, WithImageFile(in), command.Done, command.NotDone, nil},
-		"export":                     {api.KindVolumeExport, out, WithImageFile(out), command.NotYet, command.NotYet, nil},
-		"erase":                      {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, command.NotYet, command.NotYet, nil},
-		"delete":                     {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, command.Done, command.NotDone, nil},
-		"delete zeroed":              {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, command.Done, command.NotDone, nil},
-		"snapshot":                   {api.KindVolumeSnapshot, SnapshotArgs, none, command.Done, command.NotDone, nil},
-		"snapshot, running":          {api.KindVolumeSnapshot, SnapshotArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
-		"snapshot to file":           {api.KindVolumeSnapshot, api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")}, none, command.NotYet, command.NotYet, nil},
-		"guest snapshot":             {api.KindSnapshotCreate, SnapshotOfVM1("one"), none, command.Done, command.NotDone, nil},
-		"guest snapshot, revert":     {api.KindSnapshotRevert, SnapshotOfVM1("one"), WithSnapshot, command.Done, command.NotDone, nil},
-		"guest snapshot, repair":     {api.KindSnapshotRepair, RepairArgs, WithSnapshot, command.NotDone, command.NotDone, nil},
-		"attach":                     {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, command.NotYet, command.NotYet, nil},
-		"detach":                     {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, command.NotYet, command.NotYet, nil},
+		"migrate": {api.KindGuestMigrate, MigrateArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
+		"migrate, off": {
+			api.KindGuestMigrate,
+			api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true},
+			off, command.Done, command.NotDone,
+			&[2]command.Outcome{command.NotYet, command.NotDone},
+		},
+		"migrate, off, defined": {
+			api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, none, command.NotYet, command.NotYet, nil,
+		},
+		"guest to host": {
+			api.KindGuestMove,
+			api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"},
+			(*Rig).StartVM1, command.Done, command.NotDone,
+			&[2]command.Outcome{command.Done, command.NotYet},
+		},
+		"guest to host, off": {
+			api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, off, command.Done, command.NotDone, blind,
+		},
+		"guest to group": {
+			api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two"}, none, command.Done, command.NotDone, blind,
+		},
+		"file to group": {
+			api.KindGuestMove, FileToVG, func(r *Rig) { r.VM1InFile("vm1.img") }, command.Done, command.NotDone, blind,
+		},
+		"guest to dir":      {api.KindGuestMove, toDir, toDirectory(toDir, ""), command.NotYet, command.NotDone, blind},
+		"with volumes":      {api.KindGuestMove, WithVolumes, (*Rig).StartVM1, command.NotYet, command.NotDone, blind},
+		"with volumes, off": {api.KindGuestMove, WithVolumes, off, command.NotYet, command.NotDone, blind},
+		"guest snapshot, delete": {
+			api.KindSnapshotDelete, SnapshotOfVM1("one"), Mergeable, command.Done, command.NotDone,
+			&[2]command.Outcome{command.NotYet, command.NotDone},
+		},
+		"copy": {api.KindVolumeCopy, CopyArgs, none, command.Done, command.NotDone, nil},
+		"copy over": {
+			api.KindVolumeCopy,
+			api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/old", Overwrite: true},
+			full, command.NotYet,
+			command.NotYet, nil,
+		},
+		"move": {api.KindVolumeMove, MoveArgs, none, command.Done, command.NotDone, nil},
+		"move, other name": {
+			api.KindVolumeMove, api.MoveArgs{Volume: "/dev/vg_san/vm1", ToVG: "vg_two", Name: "x"}, none, command.Done, command.NotDone, nil,
+		},
+		"relocate": {api.KindVolumeRelocate, relocateVM1, none, command.Done, command.NotDone, blind},
+		"move lock": {
+			api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToHost: "kvm-b"}, none, command.Done, command.NotDone, nil,
+		},
+		"create": {
+			api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: Size}, none, command.Done, command.NotDone, nil,
+		},
+		"create image": {
+			api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: Size, Format: "qcow2"}, none, command.Done, command.NotDone, nil,
+		},
+		"resize": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2*Size - 1}, none, command.Done, command.NotDone, nil,
+		},
+		"resize by": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: Size, Add: true}, none, command.Done, command.NotDone, blind,
+		},
+		"resize image": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 2 * Size, Format: "qcow2"}, image, command.NotYet, command.NotDone, nil,
+		},
+		"resize image, no more room": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: Size + 512, Format: "qcow2"}, image, command.NotYet, command.NotYet, nil,
+		},
+		"compact": {api.KindVolumeCompact, CompactArgs, SparseImage, command.Done, command.NotDone, blind},
+		"flatten": {
+			api.KindVolumeFlatten, FlattenArgs, func(r *Rig) { LinkedClone(r, false) }, command.Done, command.NotDone, nil,
+		},
+		"clone":                    {api.KindGuestClone, CloneArgs, none, command.Done, command.NotDone, blind},
+		"guest create":             {api.KindGuestCreate, CreateArgs(), (*Rig).AddTemplate, command.Done, command.NotDone, blind},
+		"guest import":             {api.KindGuestImport, imported, appliance, command.Done, command.NotDone, blind},
+		"guest delete":             {api.KindGuestDelete, DeleteVM1, none, command.Done, command.NotDone, blind},
+		"guest delete, keep":       {api.KindGuestDelete, KeepVM1, none, command.Done, command.NotDone, blind},
+		"guest delete, only there": {api.KindGuestDelete, KeepVM1, (*Rig).undefineElsewhere, command.NotYet, command.NotYet, nil},
+		"guest set":                {api.KindGuestSet, api.GuestSetArgs{Guest: "vm1", CPUs: 2}, none, command.NotDone, command.NotDone, nil},
+		"guest rename":             {api.KindGuestRename, RenameVM1, none, command.Done, command.NotDone, blind},
+		"backup create":            {api.KindBackupCreate, created, created.Running, command.Done, command.NotYet, blind},
+		"backup list":              {api.KindBackupList, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup verify":            {api.KindBackupVerify, &backups.Read, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup copy":              {api.KindBackupCopy, &backups.upload, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"cluster restore":          {api.KindClusterRestore, &backups.site, backups.Prepare, command.NotDone, command.NotDone, nil},
+		"backup prune":             {api.KindBackupPrune, &backups.Prune, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup delete":            {api.KindBackupDelete, &backups.remove, backups.Prepare, command.NotYet, command.NotYet, nil},
+		"backup test":              {api.KindBackupTest, &backups.test, backups.Prepare, command.NotDone, command.NotDone, nil},
+		"backup restore":           {api.KindBackupRestore, &backups.Restore, backups.Prepare, command.Done, command.NotDone, blind},
+		"policy set":               {api.KindBackupPolicySet, nightly, none, command.Done, command.NotDone, blind},
+		"policy delete": {api.KindBackupPolicyDelete, DeleteNightly, func(r *Rig) {
+			r.Completes(api.KindBackupPolicySet, nightly)
+		}, command.Done, command.NotDone, blind},
+		"backup exclude": {api.KindBackupExclude, excludeVDA, none, command.Done, command.NotDone, blind},
+		"template": {
+			api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, command.Done, command.NotDone, nil,
+		},
+		"import": {api.KindVolumeImport, in, WithImageFile(in), command.Done, command.NotDone, nil},
+		"export": {api.KindVolumeExport, out, WithImageFile(out), command.NotYet, command.NotYet, nil},
+		"erase":  {api.KindVolumeErase, api.EraseArgs{Volume: "vg_two/old"}, full, command.NotYet, command.NotYet, nil},
+		"delete": {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old"}, full, command.Done, command.NotDone, nil},
+		"delete zeroed": {
+			api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_two/old", Zero: true}, full, command.Done, command.NotDone, nil,
+		},
+		"snapshot":          {api.KindVolumeSnapshot, SnapshotArgs, none, command.Done, command.NotDone, nil},
+		"snapshot, running": {api.KindVolumeSnapshot, SnapshotArgs, (*Rig).StartVM1, command.Done, command.NotDone, nil},
+		"snapshot to file": {
+			api.KindVolumeSnapshot,
+			api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap")},
+			none, command.NotYet,
+			command.NotYet, nil,
+		},
+		"guest snapshot":         {api.KindSnapshotCreate, SnapshotOfVM1("one"), none, command.Done, command.NotDone, nil},
+		"guest snapshot, revert": {api.KindSnapshotRevert, SnapshotOfVM1("one"), WithSnapshot, command.Done, command.NotDone, nil},
+		"guest snapshot, repair": {api.KindSnapshotRepair, RepairArgs, WithSnapshot, command.NotDone, command.NotDone, nil},
+		"attach": {
+			api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_two/data", Config: true}, data, command.NotYet, command.NotYet, nil,
+		},
+		"detach": {
+			api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, none, command.NotYet, command.NotYet, nil,
+		},
 	}
 }
 
@@ -118,7 +177,8 @@ func image(r *Rig) {
 func Unseen(t *testing.T, c *cluster.Cluster, host, vg string) {
 	t.Helper()
 	cluster.AddFault(t, c, san.Fault{
-		Kind: san.FaultExit, Host: host, Tool: "lvs", Match: vg, Stderr: fmt.Sprintf("  Volume group %q not found\n  Cannot process volume group %s\n", vg, vg),
+		Kind: san.FaultExit, Host: host, Tool: "lvs", Match: vg,
+		Stderr: fmt.Sprintf("  Volume group %q not found\n  Cannot process volume group %s\n", vg, vg),
 	})
 }
 
@@ -218,33 +278,51 @@ func LongKinds() map[string]LongKind {
 		"with volumes":          {api.KindGuestMove, WithVolumes, MidMigration, (*Rig).MigratedWithVolumes, false},
 		"with volumes, off":     {api.KindGuestMove, WithVolumes, Gated, (*Rig).MigratedWithVolumes, false},
 		"with volumes, sending": {api.KindGuestMove, WithVolumes, sending, (*Rig).MigratedWithVolumes, false},
-		"with files, off":       {api.KindGuestMove, withFiles, and(toDirectory(withFiles, "kvm-b")), func(r *Rig) { r.movedToFile(withFiles) }, false},
-		"copy":                  {api.KindVolumeCopy, CopyArgs, Gated, complete("vg_two/copy"), false},
-		"snapshot delete":       {api.KindSnapshotDelete, SnapshotOfVM1("one"), and(Mergeable), func(r *Rig) { assert.Equal(r.T, "/dev/vg_san/vm1", r.DefinedAt()) }, false},
-		"move, running":         {api.KindVolumeMove, MoveArgs, copying, moved, false},
-		"move, off":             {api.KindVolumeMove, MoveArgs, Gated, moved, false},
-		"migrate":               {api.KindGuestMigrate, MigrateArgs, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false},
-		"migrate, off":          {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
-		"guest to group":        {api.KindGuestMove, GuestMoveArgs, copying, moved, false},
-		"guest to group, off":   {api.KindGuestMove, GuestMoveArgs, Gated, moved, false},
-		"file to group":         {api.KindGuestMove, FileToVG, func(r *Rig) (func(), func() bool) { r.VM1InFile("vm1.img"); return copying(r) }, onVolume, false},
-		"file to group, off":    {api.KindGuestMove, FileToVG, and(func(r *Rig) { r.VM1InFile("vm1.img") }), onVolume, false},
-		"guest to dir":          {api.KindGuestMove, toDir, func(r *Rig) (func(), func() bool) { toDirectory(toDir, "")(r); return copying(r) }, inFile, false},
-		"guest to dir, off":     {api.KindGuestMove, toDir, and(toDirectory(toDir, "")), inFile, false},
-		"guest to host":         {api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false},
-		"compact":               {api.KindVolumeCompact, CompactArgs, and(SparseImage), Compacted, true},
-		"clone":                 {api.KindGuestClone, CloneArgs, Gated, complete("vg_san/new-vda"), false},
-		"backup create":         {api.KindBackupCreate, created, and(created.Running), created.Complete, false},
-		"backup verify":         {api.KindBackupVerify, &backups.Read, and(backups.Prepare), backups.count(2), false},
-		"backup prune":          {api.KindBackupPrune, &backups.Prune, and(backups.Prepare), backups.count(1), false},
-		"backup delete":         {api.KindBackupDelete, &backups.remove, and(backups.Prepare), backups.count(1), false},
-		"backup test":           {api.KindBackupTest, &backups.test, and(backups.Prepare), backups.count(2), false},
-		"backup restore":        {api.KindBackupRestore, &backups.Restore, and(backups.Prepare), func(r *Rig) { r.RestoredVolume("restored") }, false},
-		"import":                {api.KindVolumeImport, in, and(WithImageFile(in)), complete("vg_two/imported"), false},
-		"export":                {api.KindVolumeExport, out, and(WithImageFile(out)), exportedTo(out), false},
-		"erase":                 {api.KindVolumeErase, EraseArgs, and(NewWithOldVolume), func(r *Rig) { r.Zeros(Size); assert.Empty(r.T, r.Tags("vg_san/old")) }, false},
-		"delete, zeroed":        {api.KindVolumeDelete, DeleteArgs, and(NewWithOldVolume), func(r *Rig) { assert.False(r.T, r.Exists("vg_san/old")) }, true},
-		"snapshot":              {api.KindVolumeSnapshot, SnapshotArgs, Gated, complete("vg_two/snap"), false},
-		"snapshot, of running":  {api.KindVolumeSnapshot, SnapshotArgs, backingUp, complete("vg_two/snap"), false},
+		"with files, off": {
+			api.KindGuestMove, withFiles, and(toDirectory(withFiles, "kvm-b")), func(r *Rig) { r.movedToFile(withFiles) }, false,
+		},
+		"copy": {api.KindVolumeCopy, CopyArgs, Gated, complete("vg_two/copy"), false},
+		"snapshot delete": {api.KindSnapshotDelete, SnapshotOfVM1("one"), and(Mergeable), func(r *Rig) {
+			assert.Equal(r.T, "/dev/vg_san/vm1", r.DefinedAt())
+		}, false},
+		"move, running":       {api.KindVolumeMove, MoveArgs, copying, moved, false},
+		"move, off":           {api.KindVolumeMove, MoveArgs, Gated, moved, false},
+		"migrate":             {api.KindGuestMigrate, MigrateArgs, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false},
+		"migrate, off":        {api.KindGuestMigrate, api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true}, and(only), onB, false},
+		"guest to group":      {api.KindGuestMove, GuestMoveArgs, copying, moved, false},
+		"guest to group, off": {api.KindGuestMove, GuestMoveArgs, Gated, moved, false},
+		"file to group": {
+			api.KindGuestMove, FileToVG, func(r *Rig) (func(), func() bool) { r.VM1InFile("vm1.img"); return copying(r) }, onVolume, false,
+		},
+		"file to group, off": {api.KindGuestMove, FileToVG, and(func(r *Rig) { r.VM1InFile("vm1.img") }), onVolume, false},
+		"guest to dir": {api.KindGuestMove, toDir, func(r *Rig) (func(), func() bool) {
+			toDirectory(toDir, "")(r)
+			return copying(r)
+		}, inFile, false},
+		"guest to dir, off": {api.KindGuestMove, toDir, and(toDirectory(toDir, "")), inFile, false},
+		"guest to host": {
+			api.KindGuestMove, api.GuestMoveArgs{Guest: "vm1", ToHost: "kvm-b"}, MidMigration, func(r *Rig) { r.RunsOn(r.B) }, false,
+		},
+		"compact":       {api.KindVolumeCompact, CompactArgs, and(SparseImage), Compacted, true},
+		"clone":         {api.KindGuestClone, CloneArgs, Gated, complete("vg_san/new-vda"), false},
+		"backup create": {api.KindBackupCreate, created, and(created.Running), created.Complete, false},
+		"backup verify": {api.KindBackupVerify, &backups.Read, and(backups.Prepare), backups.count(2), false},
+		"backup prune":  {api.KindBackupPrune, &backups.Prune, and(backups.Prepare), backups.count(1), false},
+		"backup delete": {api.KindBackupDelete, &backups.remove, and(backups.Prepare), backups.count(1), false},
+		"backup test":   {api.KindBackupTest, &backups.test, and(backups.Prepare), backups.count(2), false},
+		"backup restore": {
+			api.KindBackupRestore, &backups.Restore, and(backups.Prepare), func(r *Rig) { r.RestoredVolume("restored") }, false,
+		},
+		"import": {api.KindVolumeImport, in, and(WithImageFile(in)), complete("vg_two/imported"), false},
+		"export": {api.KindVolumeExport, out, and(WithImageFile(out)), exportedTo(out), false},
+		"erase": {api.KindVolumeErase, EraseArgs, and(NewWithOldVolume), func(r *Rig) {
+			r.Zeros(Size)
+			assert.Empty(r.T, r.Tags("vg_san/old"))
+		}, false},
+		"delete, zeroed": {
+			api.KindVolumeDelete, DeleteArgs, and(NewWithOldVolume), func(r *Rig) { assert.False(r.T, r.Exists("vg_san/old")) }, true,
+		},
+		"snapshot":             {api.KindVolumeSnapshot, SnapshotArgs, Gated, complete("vg_two/snap"), false},
+		"snapshot, of running": {api.KindVolumeSnapshot, SnapshotArgs, backingUp, complete("vg_two/snap"), false},
 	}
 }

@@ -70,7 +70,8 @@ func (r *Rig) BitmapsIn(l storage.Layer) (names []string) {
 
 // EditBitmap runs 'qemu-img bitmap' on a layer.
 func (r *Rig) EditBitmap(l storage.Layer, name string, options ...string) {
-	QEMUTool(r.T, slices.Concat([]string{"qemu-img", "bitmap", "--object", "secret,id=key,data=" + DiskPassphrase}, options, []string{qemuimg.ChainName(l, nil), name})...)
+	QEMUTool(r.T, slices.Concat([]string{"qemu-img", "bitmap", "--object", "secret,id=key,data=" + DiskPassphrase}, options,
+		[]string{qemuimg.ChainName(l, nil), name})...)
 }
 
 // carryBitmaps does what libvirt does after a block commit.
@@ -104,7 +105,8 @@ func NewDiskModel(r *Rig, kind string) *DiskModel {
 	}
 	doc := string(cluster.XML("vm1", cluster.UUID(1), disk))
 	if kind == storage.LUKS {
-		doc = regexp.MustCompile(`(<source dev=[^>]*?)(/>|></source>)`).ReplaceAllString(doc, "$1><encryption format='luks'><secret type='passphrase' uuid='"+DiskSecret+"'/></encryption></source>")
+		doc = regexp.MustCompile(`(<source dev=[^>]*?)(/>|></source>)`).ReplaceAllString(doc,
+			"$1><encryption format='luks'><secret type='passphrase' uuid='"+DiskSecret+"'/></encryption></source>")
 		defer func() { m.Want = m.Read("vm1") }()
 	}
 	for _, h := range r.Cluster.Hosts {
@@ -181,7 +183,9 @@ func (m *DiskModel) Revert(name string) {
 // Grow enlarges the disk.
 func (m *DiskModel) Grow() {
 	m.Want = append(m.Want, make([]byte, Size/2)...)
-	m.Completes(api.KindVolumeResize, api.ResizeArgs{Volume: m.LayerFiles("vm1")[0].Volume, Size: int64(len(m.Want)), Zeroing: api.Zeroing{Zero: m.LayerFiles("vm1")[0].Format == storage.Raw}})
+	m.Completes(api.KindVolumeResize, api.ResizeArgs{
+		Volume: m.LayerFiles("vm1")[0].Volume, Size: int64(len(m.Want)), Zeroing: api.Zeroing{Zero: m.LayerFiles("vm1")[0].Format == storage.Raw},
+	})
 }
 
 // Deletion plans a deletion whose block jobs make progress.

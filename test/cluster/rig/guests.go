@@ -52,7 +52,8 @@ const (
     <Item><InstanceID>1</InstanceID><ResourceType>6</ResourceType><ResourceSubType>VirtualSCSI</ResourceSubType></Item>
     <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/d</HostResource></Item>
     <Item><ResourceType>17</ResourceType><Parent>1</Parent><HostResource>ovf:/disk/blank</HostResource></Item>
-    <Item><ResourceType>10</ResourceType><ResourceSubType>VmxNet3</ResourceSubType><Address>` + ImportedMAC + `</Address><Connection>VM Network</Connection></Item>
+    <Item><ResourceType>10</ResourceType><ResourceSubType>VmxNet3</ResourceSubType><Address>` + ImportedMAC +
+		`</Address><Connection>VM Network</Connection></Item>
     <Item><ResourceType>35</ResourceType><ElementName>Sound</ElementName></Item>
   </VirtualHardwareSection></VirtualSystem>
 </Envelope>`

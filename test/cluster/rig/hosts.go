@@ -24,7 +24,9 @@ func (r *Rig) BootA() {
 }
 
 // WebhookTarget adds a webhook whose URL and header are secret.
-var WebhookTarget = api.NotifySetRequest{Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}}}
+var WebhookTarget = api.NotifySetRequest{
+	Name: "chat", Webhook: &api.WebhookSettings{URL: "http://localhost/secret", Headers: map[string]string{"Token": "secret"}},
+}
 
 // ProblemTexts renders problems as the texts of their alarms.
 func ProblemTexts(problems []*alarm.Problem) (all []string) {

@@ -135,7 +135,9 @@ func (v virtOf) BlockResize(ctx context.Context, uuid, target string, size int64
 func (v virtOf) AttachDisk(ctx context.Context, uuid string, d rpc.Disk, where rpc.Where) error {
 	return v.slowly(func() error {
 		return v.call(uuid, func(name string) error {
-			return v.h.Virt.Attach(ctx, name, fakevirt.Device{Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret, Backing: rpc.BackingStore(d.Chain)}, where == rpc.InDefinition)
+			return v.h.Virt.Attach(ctx, name, fakevirt.Device{
+				Path: d.Device, Target: d.Target, Format: d.Format, ReadOnly: d.ReadOnly, Secret: d.Secret, Backing: rpc.BackingStore(d.Chain),
+			}, where == rpc.InDefinition)
 		})
 	})
 }
@@ -249,7 +251,10 @@ func (v virtOf) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 func (v virtOf) Platform(context.Context) (platform.Host, error) {
 	return platform.Host{
 		Type: "kvm", QEMU: 10_000_000, CPU: "<cpu><model>Skylake</model></cpu>", Models: []string{"Nehalem"}, MaxCPUs: 255, UEFI: true, TPM: true,
-		Machines: map[string]string{"q35": "pc-q35-10.0", "pc-q35-10.0": "pc-q35-10.0", "pc-q35-7.2": "pc-q35-7.2", "pc": "pc-i440fx-10.0", "pc-i440fx-10.0": "pc-i440fx-10.0"},
+		Machines: map[string]string{
+			"q35": "pc-q35-10.0", "pc-q35-10.0": "pc-q35-10.0", "pc-q35-7.2": "pc-q35-7.2", "pc": "pc-i440fx-10.0",
+			"pc-i440fx-10.0": "pc-i440fx-10.0",
+		},
 	}, nil
 }
 

@@ -97,7 +97,9 @@ func (m mortalEngine) RetainVolume(ctx context.Context, w activation.Work, v mod
 }
 
 func (m mortalEngine) Retag(ctx context.Context, w activation.Work, v model.Volume, add, del []string) error {
-	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), unattributed(add), unattributed(del)), func() error { return m.Engine.Retag(ctx, w, v, add, del) })
+	return guardedErr(m.k, fmt.Sprint("Retag ", v.Name(), unattributed(add), unattributed(del)), func() error {
+		return m.Engine.Retag(ctx, w, v, add, del)
+	})
 }
 
 func (m mortalEngine) RemoveIncomplete(ctx context.Context, w activation.Work, name string, wipe func(model.Volume) error) error {

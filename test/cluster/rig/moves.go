@@ -46,7 +46,8 @@ func (r *Rig) ThreeDisks() {
 	require.NoError(r.T, os.WriteFile(r.Data("vg_san/data"), bytes.Repeat([]byte("data"), Size/4), 0o600))
 	r.AddVolume("vg_two", "there", Size)
 	for _, h := range r.Cluster.Hosts {
-		_, err := h.Virt.Define(ctx, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "data"}, cluster.Disk{Path: "/dev/vg_two/there"}))
+		_, err := h.Virt.Define(ctx, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "data"},
+			cluster.Disk{Path: "/dev/vg_two/there"}))
 		require.NoError(r.T, err)
 	}
 }

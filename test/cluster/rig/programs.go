@@ -46,7 +46,8 @@ func (r *Rig) Program(h *cluster.Host) func(context.Context, []string, io.Writer
 		uri := argv[len(argv)-1]
 		to, _, _ := strings.Cut(strings.TrimPrefix(uri, "qemu+ssh://"), "/")
 		dst := r.Cluster.Hosts[to]
-		o := fakevirt.MigrateOptions{Persistent: slices.Contains(argv, "--persistent"), UndefineSource: slices.Contains(argv, "--undefinesource"), Offline: slices.Contains(argv, "--offline"), Step: r.Step}
+		o := fakevirt.MigrateOptions{Persistent: slices.Contains(argv, "--persistent"), UndefineSource: slices.Contains(argv,
+			"--undefinesource"), Offline: slices.Contains(argv, "--offline"), Step: r.Step}
 		err := fmt.Errorf("no host %q in %q", to, uri)
 		if dst != nil {
 			err = fakevirt.Migrate(ctx, h.Virt, dst.Virt, NameOf(h, argv[len(argv)-2]), o.WithStorage(argv))
@@ -73,7 +74,8 @@ func storageDaemon(ctx context.Context, h *cluster.Host, argv []string, stderr i
 // onFiles replaces the devices in the arguments of qemu-storage-daemon with the files behind them.
 func onFiles(h *cluster.Host, argv []string) (args []string) {
 	for _, arg := range argv {
-		args = append(args, strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`, `"`+h.Dir+"/dev/vg_").Replace(arg))
+		args = append(args, strings.NewReplacer("host_device", "file", `"direct":true`, `"direct":false`, `"/dev/vg_`,
+			`"`+h.Dir+"/dev/vg_").Replace(arg))
 	}
 	return args
 }

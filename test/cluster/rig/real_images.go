@@ -157,6 +157,7 @@ func (q *RealImages) backup(doc string) int {
 	require.NoError(q.Rig.T, backup.Unmarshal(doc))
 	target := backup.Push.Disks.Disks[0].Target
 	info := q.blockJob(target.Block.Dev, false)
-	assert.Equal(q.Rig.T, info.Encrypted, target.Encryption != nil && target.Encryption.Engine == "qemu", "libvirt needs the secret of the target")
+	assert.Equal(q.Rig.T, info.Encrypted, target.Encryption != nil && target.Encryption.Engine == "qemu",
+		"libvirt needs the secret of the target")
 	return 0
 }

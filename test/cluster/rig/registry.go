@@ -29,7 +29,8 @@ var (
 func (r *Rig) Edit(h *cluster.Host, mib int) {
 	r.T.Helper()
 	doc := bytes.Replace(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}), []byte(">48<"), fmt.Appendf(nil, ">%d<", mib), 1)
-	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"), []byte("<tpm model='tpm-tis'><backend type='emulator'/></tpm></devices>"), 1))
+	_, err := h.Virt.Define(ctx, bytes.Replace(doc, []byte("</devices>"),
+		[]byte("<tpm model='tpm-tis'><backend type='emulator'/></tpm></devices>"), 1))
 	require.NoError(r.T, err)
 }
 

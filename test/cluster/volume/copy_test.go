@@ -80,11 +80,15 @@ func TestVolumeCopyCrashes(t *testing.T) {
 func TestVolumeCopyFails(t *testing.T) {
 	suite.Sweep(t)
 	rig.EachCrash(t, func(*rig.Rig) {}, func(t *testing.T, r *rig.Rig) {
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1,
+			Stderr: "qemu-img: error while writing at byte 4096: No space left on device\n",
+		})
 		v := r.MustAsk(r.A, api.KindVolumeCopy, rig.CopyArgs).End()
 		require.Equal(t, command.NotDone, v.Outcome)
 		if r.Jobs["kvm-a"].Begun() == 1 {
-			require.Equal(t, "cannot copy vg_san/vm1 to vg_two/copy: qemu-img: error while writing at byte 4096: No space left on device (exit code 1)", v.Reason)
+			require.Equal(t,
+				"cannot copy vg_san/vm1 to vg_two/copy: qemu-img: error while writing at byte 4096: No space left on device (exit code 1)", v.Reason)
 		}
 		require.False(t, r.Exists("vg_two/copy"))
 		r.Released(r.A)
@@ -203,10 +207,13 @@ func TestVolumeCopyOverwrites(t *testing.T) {
 	})
 	t.Run("fails half-way", func(t *testing.T) {
 		r := withDestination(t, rig.Size)
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n",
+		})
 		v := r.MustAsk(r.A, api.KindVolumeCopy, args).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
-		assert.Contains(t, v.Reason, "Input/output error (exit code 1); vg_san/vm2 is partially overwritten and remains tagged virtlvm.incomplete=kvm-a-7")
+		assert.Contains(t, v.Reason,
+			"Input/output error (exit code 1); vg_san/vm2 is partially overwritten and remains tagged virtlvm.incomplete=kvm-a-7")
 		assert.Equal(t, []string{"virtlvm.incomplete=kvm-a-7"}, r.Tags("vg_san/vm2"))
 		err := r.A.Virt.Start(ctx, "vm2")
 		require.ErrorContains(t, err, "vg_san/vm2 is incomplete: command kvm-a-7")
@@ -268,7 +275,8 @@ func TestVolumeCopyFormats(t *testing.T) {
 	require.NoError(t, os.WriteFile(r.Data("vg_two/q"), san.Qcow2Image(rig.Size, "/dev/vg_san/base", "raw"), 0o600))
 	r.AddVolume("vg_san", "blank", rig.Size)
 	for source, want := range map[string]string{
-		"vg_two/q": "has the backing image /dev/vg_san/base", "vg_san/vm1": "is raw, not qcow2", "vg_san/blank": "the image header is missing or damaged",
+		"vg_two/q": "has the backing image /dev/vg_san/base", "vg_san/vm1": "is raw, not qcow2",
+		"vg_san/blank": "the image header is missing or damaged",
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeCopy, api.CopyArgs{Source: source, Destination: "vg_two/flat", Format: "qcow2", ToFormat: "raw"})
 		require.ErrorContains(t, err, want)
@@ -287,11 +295,20 @@ func TestVolumeCopyRefuses(t *testing.T) {
 	}{
 		{api.CopyArgs{Source: "vg_san/none", Destination: "vg_two/x"}, "volume none does not exist in volume group vg_san"},
 		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_none/x"}, "volume group vg_none was not found on this host"},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_plain/x"}, "volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml"},
+		{
+			api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_plain/x"},
+			"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml",
+		},
 		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm1", Overwrite: true}, "vg_san/vm1 cannot be copied onto itself"},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2"}, "vg_san/vm2 already exists; specify another destination, or --overwrite to replace its data"},
+		{
+			api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/vm2"},
+			"vg_san/vm2 already exists; specify another destination, or --overwrite to replace its data",
+		},
 		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
-		{api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Bandwidth: -1}, "invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit"},
+		{
+			api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_two/x", Bandwidth: -1},
+			"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit",
+		},
 		{api.CopyArgs{Source: "vm1", Destination: "vg_two/x"}, `invalid logical volume "vm1": it is not of the form "vg/lv"`},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeCopy, tt.args)
@@ -303,19 +320,24 @@ func TestVolumeCopyRefuses(t *testing.T) {
 	_, err = r.A.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
 	require.NoError(t, err)
 	_, err = r.Ask(r.A, api.KindVolumeCopy, rig.CopyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/vm1' first")
+	require.EqualError(t, err,
+		"vg_san/vm1 is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/vm1' first")
 	_, err = r.Ask(r.B, api.KindVolumeCopy, rig.CopyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
+	require.EqualError(t, err,
+		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/vm1"}, "operator")
 	require.NoError(t, err)
 
 	require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
 	_, err = r.Ask(r.A, api.KindVolumeCopy, rig.CopyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk; stop the guest, or copy the disk with 'virtlvm volume snapshot'")
+	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk; stop the guest, "+
+		"or copy the disk with 'virtlvm volume snapshot'")
 	_, err = r.Ask(r.A, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_san/vm1", Overwrite: true})
 	require.ErrorContains(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk")
 
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Volume group \"vg_two\" has insufficient free space (1 extents): 2 required.\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Volume group \"vg_two\" has insufficient free space (1 extents): 2 required.\n",
+	})
 	v := r.MustAsk(r.A, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_two/x"}).End()
 	assert.Equal(t, command.NotDone, v.Outcome)
 	assert.Contains(t, v.Reason, "insufficient free space (1 extents): 2 required.")
@@ -360,7 +382,9 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 			_, err := r.B.Virt.Define(ctx, cluster.XML("vm9", cluster.UUID(9), cluster.Disk{Path: "/dev/mapper/vg_two-copy"}))
 			assert.NoError(r.T, err)
 		}, "the incomplete volume vg_two/copy remains: vg_two/copy is a disk of guest vm9, which is defined on kvm-b"},
-		"open here": {func(r *rig.Rig) { assert.NoError(r.T, r.A.LVM.Open("vg_two", "copy", 4711)) }, "the incomplete volume vg_two/copy remains: vg_two/copy is open on kvm-a; run 'lsof /dev/vg_two/copy'"},
+		"open here": {func(r *rig.Rig) {
+			assert.NoError(r.T, r.A.LVM.Open("vg_two", "copy", 4711))
+		}, "the incomplete volume vg_two/copy remains: vg_two/copy is open on kvm-a; run 'lsof /dev/vg_two/copy'"},
 		"somebody has taken the tag off": {func(r *rig.Rig) {
 			_, err := r.A.Run("lvchange", "--deltag", "virtlvm.incomplete=kvm-a-7", "vg_two/copy")
 			assert.NoError(r.T, err)
@@ -368,7 +392,9 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
-			cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error\n"})
+			cluster.AddFault(t, r.Cluster, san.Fault{
+				Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error\n",
+			})
 			r.Jobs["kvm-a"].Gate = func(string, int) { tt.need(r) }
 			v := r.MustAsk(r.A, api.KindVolumeCopy, rig.CopyArgs).End()
 			assert.Equal(t, command.NotDone, v.Outcome)
@@ -378,7 +404,9 @@ func TestHalfMadeVolumeStays(t *testing.T) {
 	}
 	t.Run("a host that is alive does not answer", func(t *testing.T) {
 		r := rig.New(t)
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: error\n",
+		})
 		var silent atomic.Bool
 		silent.Store(true)
 		r.Cluster.Cut.Set(func(_, to, path string) bool { return silent.Load() && to == "kvm-b" && path == api.CallNamed.Path })
@@ -449,7 +477,9 @@ func TestSupersededWrittenOver(t *testing.T) {
 
 	back := api.CopyArgs{Source: "vg_two/vm1", Destination: "vg_san/vm1", Overwrite: true}
 	rig.Undefine(t, r.B) // which would start from it
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "qemu-img", Match: "convert", ExitCode: 1, Stderr: "qemu-img: Input/output error\n",
+	})
 	v = r.MustAsk(r.A, api.KindVolumeCopy, back).End()
 	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
 	require.Contains(t, r.Tags("vg_san/vm1"), model.TagSuperseded)

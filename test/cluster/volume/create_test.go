@@ -36,7 +36,8 @@ func TestVolumeCreate(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	v := r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Size: rig.Size}).End()
-	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a" + notZeroed}, v)
+	require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "created vg_two/new (8.00 MiB), locked exclusively on kvm-a" + notZeroed},
+		v)
 	leftHere(r, "vg_two/new")
 	assert.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/new"))
 	out, err := r.B.Run("lvs", "--noheadings", "-o", "lv_autoactivation", "vg_two/new")
@@ -44,7 +45,8 @@ func TestVolumeCreate(t *testing.T) {
 	assert.NotContains(t, out, "enabled")
 
 	v = r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/odd", Size: rig.Size + 1}).End()
-	assert.Equal(t, "created vg_two/odd (12.00 MiB, rounded up from 8.00 MiB to whole extents), locked exclusively on kvm-a"+notZeroed, v.Reason)
+	assert.Equal(t, "created vg_two/odd (12.00 MiB, rounded up from 8.00 MiB to whole extents), locked exclusively on kvm-a"+notZeroed,
+		v.Reason)
 
 	// A guest elsewhere that needs it gets it.
 	cluster.Define(t, r.B, "vm2", 2, cluster.Disk{Path: "/dev/vg_two/new"})
@@ -65,7 +67,8 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	leftHere(r, "vg_two/child")
 	base, err := r.A.Engine().Lookup(ctx, "vg_san/base")
 	require.NoError(t, err)
-	assert.ElementsMatch(t, []string{"virtlvm.command=kvm-a-7", "virtlvm.format=qcow2", "virtlvm.backing=" + base.ID.LV}, r.Tags("vg_two/child"))
+	assert.ElementsMatch(t, []string{"virtlvm.command=kvm-a-7", "virtlvm.format=qcow2", "virtlvm.backing=" + base.ID.LV},
+		r.Tags("vg_two/child"))
 	assert.Equal(t, "off", r.State(r.A, "vg_san/base"))
 
 	shown, err := r.B.Engine().ShowVolume(ctx, "vg_san/base")
@@ -86,7 +89,8 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	_, err = r.A.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/base", Mode: "sh"}, "operator")
 	require.NoError(t, err)
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/base"}, "operator")
-	require.EqualError(t, err, "vg_san/base is the backing image of vg_two/child, which is held exclusively by kvm-b; stop the guest that uses the overlay first")
+	require.EqualError(t, err,
+		"vg_san/base is the backing image of vg_two/child, which is held exclusively by kvm-b; stop the guest that uses the overlay first")
 	assert.Equal(t, "sh", r.State(r.A, "vg_san/base"))
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm2"))
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/base"}, "operator")
@@ -123,7 +127,9 @@ func TestVolumeCreateCrashes(t *testing.T) {
 func TestVolumeCreateFails(t *testing.T) {
 	suite.Sweep(t)
 	rig.EachCrash(t, func(r *rig.Rig) { r.Template(san.Qcow2Image(3<<20, "", "")) }, func(t *testing.T, r *rig.Rig) {
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "create", ExitCode: 1, Stderr: "qemu-img: /dev/vg_two/new: Input/output error\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "qemu-img", Match: "create", ExitCode: 1, Stderr: "qemu-img: /dev/vg_two/new: Input/output error\n",
+		})
 		v := r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/base"}).End()
 		require.Equal(t, command.NotDone, v.Outcome)
 		require.Contains(t, v.Reason, "cannot create vg_two/new: cannot create an image on /dev/vg_two/new: ")
@@ -213,9 +219,15 @@ func TestVolumeCreateRefuses(t *testing.T) {
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1 << 50}, "not enough free space in volume group vg_two"},
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1, Format: "vmdk"}, `unsupported format "vmdk"; specify raw or qcow2`},
 		{api.CreateArgs{Volume: "vg_two/new", Size: 1, BackingFormat: "raw"}, "--backing-format requires --backing"},
-		{api.CreateArgs{Volume: "vg_two/new", Format: "raw", Backing: "vg_san/base"}, "a raw volume cannot have a backing image; specify --format qcow2"},
+		{
+			api.CreateArgs{Volume: "vg_two/new", Format: "raw", Backing: "vg_san/base"},
+			"a raw volume cannot have a backing image; specify --format qcow2",
+		},
 		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/none"}, "volume none does not exist in volume group vg_san"},
-		{api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"}, "vg_san/vm1 is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template vg_san/vm1'"},
+		{
+			api.CreateArgs{Volume: "vg_two/new", Backing: "vg_san/vm1"},
+			"vg_san/vm1 is not a template, so a guest could modify it and corrupt its overlays; mark it with 'virtlvm volume template vg_san/vm1'",
+		},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeCreate, tt.args)
 		assert.ErrorContains(t, err, tt.want, "%+v", tt.args)
@@ -244,7 +256,11 @@ func TestVolumeCreateRefuses(t *testing.T) {
 	refused(child, "the backing chain of /dev/vg_san/base has no end")
 	require.NoError(t, os.WriteFile(r.Data("vg_san/base"), make([]byte, 4096), 0o600))
 	refused(child, "specify --backing-format raw")
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvcreate", Stderr: "  Insufficient free space: 64 extents needed, but only 3 available\n  Extend sanlock LV vg_two/lvmlock to size 512.00 MiB failed.\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "lvcreate",
+		Stderr: "  Insufficient free space: 64 extents needed, but only 3 available\n  Extend sanlock LV vg_two/lvmlock to size 512.00 " +
+			"MiB failed.\n",
+	})
 	refused(api.CreateArgs{Volume: "vg_two/new", Size: 1}, "vg_two/new: the lease area (vg_two/lvmlock) is full and LVM could not extend it")
 
 	// Somebody else makes one of that name in the last moment: it is left alone.

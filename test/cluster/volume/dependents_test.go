@@ -82,8 +82,11 @@ func TestDependents(t *testing.T) {
 func TestUnrecognisedDiskIsNotCopied(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	require.NoError(t, os.WriteFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"), guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
-	for kind, args := range map[string]any{api.KindVolumeMove: rig.MoveArgs, api.KindVolumeCopy: rig.CopyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"}} {
+	require.NoError(t, os.WriteFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"),
+		guestXML("vm1", 1, "", diskXML("vm1", "raw", "<future/>")), 0o600))
+	for kind, args := range map[string]any{
+		api.KindVolumeMove: rig.MoveArgs, api.KindVolumeCopy: rig.CopyArgs, api.KindVolumeErase: api.EraseArgs{Volume: "vg_san/vm1"},
+	} {
 		_, err := r.Ask(r.A, kind, args)
 		require.ErrorContains(t, err, "<future>, which virtlvm does not recognise", kind)
 	}
@@ -95,7 +98,8 @@ func TestMoveConvertsByRemoteDefinition(t *testing.T) {
 	r.Image("vg_san/vm1")
 	rig.Undefine(t, r.A)
 	cluster.Define(t, r.B, "vm1", 1, cluster.Disk{Path: "vm1", Format: "qcow2"})
-	assert.Contains(t, r.Completes(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "raw"}), rig.AlsoOnB("vg_two/vm1"))
+	assert.Contains(t, r.Completes(api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Format: "raw"}),
+		rig.AlsoOnB("vg_two/vm1"))
 	assert.True(t, bytes.Equal(make([]byte, rig.Size/2), r.Content("vg_two/vm1")))
 	doc, err := os.ReadFile(filepath.Join(r.B.Dir, "etc/libvirt/qemu/vm1.xml"))
 	require.NoError(t, err)

@@ -155,7 +155,9 @@ func TestVolumeDeleteFails(t *testing.T) {
 			require.Empty(t, r.Tags("vg_san/old"))
 			return
 		}
-		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); 3.00 MiB of 8.00 MiB were zeroed; the volume remains tagged virtlvm.incomplete=kvm-a-7, so no guest can start from it: repeat the command on any host to resume", v.Reason)
+		require.Equal(t, "cannot delete vg_san/old: blkdiscard: /dev/vg_san/old: BLKZEROOUT ioctl failed: Input/output error (exit code 1); "+
+			"3.00 MiB of 8.00 MiB were zeroed; the volume remains tagged virtlvm.incomplete=kvm-a-7, so no guest can start from it: "+
+			"repeat the command on any host to resume", v.Reason)
 		require.Equal(t, []string{"virtlvm.erased=kvm-a-7:3145728", "virtlvm.incomplete=kvm-a-7"}, sorted(r.Tags("vg_san/old")))
 		r.Zeros(3 * eraseStep)
 	})
@@ -221,7 +223,8 @@ func TestVolumeEraseResumes(t *testing.T) {
 	}
 }
 
-var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cancelled: operator uid 1000; (0 B|[12].00 MiB) of 8.00 MiB were zeroed`)
+var cancelledErase = regexp.MustCompile(`^cannot delete vg_san/old: it was cancelled: operator uid 1000; ` +
+	`(0 B|[12].00 MiB) of 8.00 MiB were zeroed`)
 
 func TestVolumeEraseCancelled(t *testing.T) {
 	suite.Sweep(t)
@@ -365,27 +368,32 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	// Held here, there, and open here by a stranger.
 	_, err = r.A.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
-	both("vg_san/old is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/old' first", "vg_san/old")
+	both("vg_san/old is held on this host by an operator (virtlvm volume activate); run 'virtlvm volume deactivate vg_san/old' first",
+		"vg_san/old")
 	_, err = r.Ask(r.B, api.KindVolumeErase, rig.EraseArgs)
-	require.EqualError(t, err, "vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-a if it is unused")
+	require.EqualError(t, err,
+		"vg_san/old is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-a if it is unused")
 	_, err = r.A.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
 	_, err = r.B.Engine().Activate(ctx, api.VolumeRequest{Volume: "vg_san/old", Mode: "sh"}, "operator")
 	require.NoError(t, err)
-	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-b if it is unused", "vg_san/old")
+	both("vg_san/old is held shared by kvm-b; stop the guest that uses it there, or run 'lvchange -an vg_san/old' on kvm-b if it is unused",
+		"vg_san/old")
 	_, err = r.B.Engine().Deactivate(ctx, api.VolumeRequest{Volume: "vg_san/old"}, "operator")
 	require.NoError(t, err)
 
 	// A template, the origin of a snapshot.
 	_, err = r.A.Run("lvchange", "--addtag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
-	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo vg_san/old'", "vg_san/old")
+	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, "+
+		"run 'virtlvm volume template --undo vg_san/old'", "vg_san/old")
 	_, err = r.A.Run("lvchange", "--deltag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
 	_, err = r.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: "snap", Type: "snapshot", Origin: "old", Size: 4 << 20})
 	require.NoError(t, err)
 	both("vg_san/old is the origin or thin pool of vg_san/snap; remove that volume first", "vg_san/old")
-	both("vg_san/snap has no lock of its own (type linear) and is protected by the lock of its pool or origin; use the LVM commands directly", "vg_san/snap")
+	both("vg_san/snap has no lock of its own (type linear) and is protected by the lock of its pool or origin; use the LVM commands directly",
+		"vg_san/snap")
 
 	_, err = r.A.Run("lvremove", "-y", "vg_san/snap")
 	require.NoError(t, err)
@@ -403,7 +411,8 @@ func TestVolumeEraseRefuses(t *testing.T) {
 		require.NoError(t, os.MkdirAll(h.SavedDir(), 0o755))
 		image := filepath.Join(h.SavedDir(), "vm1.save")
 		require.NoError(t, os.WriteFile(image, nil, 0o600))
-		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+" and has a managed-save image there (see 'virsh managedsave-remove vm1'); start the guest, or discard its saved state", "vg_san/vm1")
+		both("vg_san/vm1 is a disk of guest vm1, which is defined on "+h.Name+
+			" and has a managed-save image there (see 'virsh managedsave-remove vm1'); start the guest, or discard its saved state", "vg_san/vm1")
 		require.NoError(t, os.Remove(image))
 		if h == r.A {
 			require.NoError(t, os.Remove(filepath.Join(h.Dir, "etc/libvirt/qemu/vm1.xml")))
@@ -434,7 +443,8 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 		"a guest is defined with it": {func(r *rig.Rig) error {
 			_, err := r.B.Virt.Define(ctx, cluster.XML("vm9", cluster.UUID(9), cluster.Disk{Path: "/dev/vg_san/old"}))
 			return err
-		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; detach the disk or undefine the guest first; the volume was zeroed but still exists", 0},
+		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; " +
+			"detach the disk or undefine the guest first; the volume was zeroed but still exists", 0},
 		"it grows": {func(r *rig.Rig) error {
 			_, err := r.A.Run("lvextend", "-L", "+4M", "vg_san/old")
 			return err
@@ -443,7 +453,9 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 			_, err := r.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: "snap", Type: "snapshot", Origin: "old", Size: 4 << 20})
 			return err
 		}, "vg_san/old is the origin or thin pool of vg_san/snap", 0},
-		"it is open": {func(r *rig.Rig) error { return r.A.LVM.Open("vg_san", "old", 4711) }, "cannot delete vg_san/old: vg_san/old is open on kvm-a", 0},
+		"it is open": {func(r *rig.Rig) error {
+			return r.A.LVM.Open("vg_san", "old", 4711)
+		}, "cannot delete vg_san/old: vg_san/old is open on kvm-a", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)

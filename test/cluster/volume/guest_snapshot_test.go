@@ -144,7 +144,8 @@ func TestGuestSnapshotFailureChangesNothing(t *testing.T) {
 func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	first, second := r.MustAsk(r.A, api.KindSnapshotCreate, rig.SnapshotOfVM1("one")), r.MustAsk(r.B, api.KindSnapshotCreate, rig.SnapshotOfVM1("two"))
+	first, second := r.MustAsk(r.A, api.KindSnapshotCreate, rig.SnapshotOfVM1("one")), r.MustAsk(r.B, api.KindSnapshotCreate,
+		rig.SnapshotOfVM1("two"))
 	first.Begun = true
 	require.NoError(t, r.Kind(r.A, first.Kind).Start(ctx, first.Command))
 	assert.Contains(t, second.End().Reason, "another operation")
@@ -158,11 +159,14 @@ func TestGuestSnapshotContinuesBitmaps(t *testing.T) {
 	r := rig.New(t)
 	r.Images = &rig.RealImages{Rig: r}
 	file := r.Data("vg_san/vm1")
-	rig.QEMUTool(t, "qemu-img", "create", "-f", "qcow2", "--object", rig.KeyObject, "-o", "encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1", file, "8M")
+	rig.QEMUTool(t, "qemu-img", "create", "-f", "qcow2", "--object", rig.KeyObject, "-o",
+		"encrypt.format=luks,encrypt.key-secret=s,encrypt.iter-time=1", file, "8M")
 	opts, _ := r.Images.Open(file, "qcow2")
 	rig.QEMUTool(t, "qemu-img", "bitmap", "--add", "--object", rig.KeyObject, "--image-opts", opts, "on")
 	rig.QEMUTool(t, "qemu-img", "bitmap", "--add", "--disable", "--object", rig.KeyObject, "--image-opts", opts, "off")
-	r.RedefineVM1(cluster.Disk{Path: "vm1", Format: "qcow2", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + rig.DiskSecret + "'/></encryption>"})
+	r.RedefineVM1(cluster.Disk{
+		Path: "vm1", Format: "qcow2", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + rig.DiskSecret + "'/></encryption>",
+	})
 	rig.WithSnapshot(r)
 	opts, info := r.Images.Open("/dev/"+r.Declared(r.A)[0][0], "qcow2")
 	assert.Equal(t, []struct{ Name string }{{"on"}}, info.Specific.Data.Bitmaps)

@@ -26,7 +26,9 @@ func importAsRoot(r *rig.Rig, a api.ImportArgs) string {
 	if err != nil {
 		return err.Error()
 	}
-	c := command.Command{Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: stored, State: model.StateBackend}
+	c := command.Command{
+		Key: "kvm-a-" + filepath.Base(a.Volume), Kind: api.KindVolumeImport, Args: doc, Plan: stored, State: model.StateBackend,
+	}
 	return (&rig.Work{Rig: r, Host: r.A, Kind: c.Kind, Command: c}).End().Reason
 }
 
@@ -49,10 +51,12 @@ func TestVolumeImportImages(t *testing.T) {
 	require.NoError(t, os.Truncate(dir+"cut.qcow2", rig.Size))
 
 	for name, format := range map[string]string{
-		"a.qcow2": "qcow2", "a.vhdx": "raw", "top.vmdk": "raw", "data.qcow2": "qcow2", "top.qcow2": "qcow2", "clone.qcow2": "qcow2", "snap.qcow2": "qcow2",
+		"a.qcow2": "qcow2", "a.vhdx": "raw", "top.vmdk": "raw", "data.qcow2": "qcow2", "top.qcow2": "qcow2", "clone.qcow2": "qcow2",
+		"snap.qcow2": "qcow2",
 	} {
 		volume := "vg_two/" + strings.ReplaceAll(name, ".", "")
-		require.Contains(t, importAsRoot(r, api.ImportArgs{Source: dir + name, Volume: volume, AllowExternal: true}), "verified; the volume's format is "+format)
+		require.Contains(t, importAsRoot(r, api.ImportArgs{Source: dir + name, Volume: volume, AllowExternal: true}),
+			"verified; the volume's format is "+format)
 		rig.QEMUTool(t, "qemu-img", "compare", "-F", format, dir+"a.raw", r.Data(volume))
 		assert.NotContains(t, string(rig.QEMUTool(t, "qemu-img", "info", r.Data(volume))), " file: ", "the volume is self-contained")
 	}
@@ -135,7 +139,9 @@ func TestVolumeExportFormat(t *testing.T) {
 	v := r.MustAsk(r.A, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: file + ".qcow2"}).End()
 	require.Equal(t, "exported vg_san/vm1 to "+file+".qcow2, verified", v.Reason)
 	rig.QEMUTool(t, "qemu-img", "compare", "-F", "qcow2", r.Data("vg_san/vm1"), file+".qcow2")
-	for path, want := range map[string]string{file + ".qcow2": "already exists", file + ".vmdk": "vmdk is not supported", "vg_two/x": "absolute path"} {
+	for path, want := range map[string]string{
+		file + ".qcow2": "already exists", file + ".vmdk": "vmdk is not supported", "vg_two/x": "absolute path",
+	} {
 		_, err := r.Ask(r.A, api.KindVolumeExport, api.ExportArgs{Volume: "vg_san/vm1", File: path})
 		assert.ErrorContains(t, err, want)
 	}

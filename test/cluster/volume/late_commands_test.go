@@ -54,7 +54,8 @@ func TestVolumeCopyComesTooLate(t *testing.T) {
 				t.Cleanup(func() { r.Jobs["kvm-b"].Lose("kvm-b-8", job.Lost) })
 			})
 			assert.Equal(t, command.NotDone, v.Outcome)
-			assert.Contains(t, v.Reason, "cannot copy vg_san/vm1 to vg_san/copy: this host went down, and another command has since modified vg_san/copy")
+			assert.Contains(t, v.Reason,
+				"cannot copy vg_san/vm1 to vg_san/copy: this host went down, and another command has since modified vg_san/copy")
 			require.Contains(t, r.Tags("vg_san/copy"), "virtlvm.incomplete=kvm-b-8")
 			r.Jobs["kvm-b"].Lose("kvm-b-8", job.Lost)
 			r.Jobs["kvm-b"].Wait()
@@ -166,10 +167,18 @@ func TestVolumeResizeComesTooLate(t *testing.T) {
 		want      command.Outcome
 		text      string
 	}{
-		"larger":           {half, 3 * rig.Size, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock"},
-		"as large":         {half, rig.Size, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock"},
-		"small already":    {half, rig.Size / 2, command.Done, "resized vg_san/vm1 to 4.00 MiB"},
-		"had to grow less": {api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size, Shrink: true}, 3 * rig.Size, command.NotDone, "cannot resize vg_san/vm1: it was resized by another command"},
+		"larger": {
+			half, 3 * rig.Size, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock",
+		},
+		"as large": {
+			half, rig.Size, command.NotDone, "cannot resize vg_san/vm1: it may have been modified because the command lost its exclusive lock",
+		},
+		"small already": {half, rig.Size / 2, command.Done, "resized vg_san/vm1 to 4.00 MiB"},
+		"had to grow less": {
+			api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size, Shrink: true},
+			3 * rig.Size, command.NotDone,
+			"cannot resize vg_san/vm1: it was resized by another command",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig.New(t)
@@ -197,11 +206,14 @@ func TestVolumeDeleteOfAnErased(t *testing.T) {
 	_, err := r.A.Run("lvchange", "--addtag", "virtlvm.incomplete=kvm-a-6", "--addtag", "virtlvm.erased=kvm-a-6:8388608", "vg_san/old")
 	require.NoError(t, err)
 	w := r.MustAsk(r.A, api.KindVolumeDelete, rig.DeleteArgs)
-	require.Equal(t, command.Done, r.MustAsk(r.B, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}).End().Outcome)
+	require.Equal(t, command.Done, r.MustAsk(r.B, api.KindVolumeCopy,
+		api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/old", Overwrite: true}).End().Outcome)
 	v := w.End()
-	assert.Equal(t, "cannot delete vg_san/old: vg_san/old was replaced or modified after the command was submitted; repeat the command", v.Reason)
+	assert.Equal(t, "cannot delete vg_san/old: vg_san/old was replaced or modified after the command was submitted; repeat the command",
+		v.Reason)
 	assert.True(t, r.Exists("vg_san/old"))
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old after zeroing it"}, r.MustAsk(r.A, api.KindVolumeDelete, rig.DeleteArgs).End())
+	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "deleted vg_san/old after zeroing it"},
+		r.MustAsk(r.A, api.KindVolumeDelete, rig.DeleteArgs).End())
 }
 
 // A volume that is all zeros already only loses its tags when it is erased.
@@ -209,8 +221,11 @@ func TestVolumeEraseOfAnErased(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	rig.NewWithOldVolume(r)
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "blkdiscard", Nth: 9, ExitCode: 1, Stderr: "blkdiscard: BLKDISCARD ioctl failed: Operation not supported\n"})
-	require.Equal(t, command.NotDone, r.MustAsk(r.A, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/old", Throttle: 1, Discard: true}).End().Outcome)
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "blkdiscard", Nth: 9, ExitCode: 1, Stderr: "blkdiscard: BLKDISCARD ioctl failed: Operation not supported\n",
+	})
+	require.Equal(t, command.NotDone, r.MustAsk(r.A, api.KindVolumeErase,
+		api.EraseArgs{Volume: "vg_san/old", Throttle: 1, Discard: true}).End().Outcome)
 	require.Contains(t, r.Tags("vg_san/old"), "virtlvm.erased=kvm-a-7:8388608")
 	v := r.MustAsk(r.A, api.KindVolumeErase, rig.EraseArgs).End()
 	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "erased vg_san/old (8.00 MiB), resuming at 8.00 MiB"}, v)
@@ -267,11 +282,25 @@ func TestCancelledInside(t *testing.T) {
 		args any
 		want string
 	}{
-		"create":               {api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rig.Size}, "cannot create vg_san/new: it was cancelled: too late"},
-		"resize":               {api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size}, "cannot resize vg_san/vm1: it was cancelled: too late"},
-		"delete":               {api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}, "cannot delete vg_san/old: it was cancelled: too late"},
-		"attach":               {api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/old"}, "cannot attach vg_san/old to guest vm1: it was cancelled: too late"},
-		"detach":               {api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true}, "cannot detach disk vda of guest vm1: it was cancelled: too late"},
+		"create": {
+			api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/new", Size: rig.Size}, "cannot create vg_san/new: it was cancelled: too late",
+		},
+		"resize": {
+			api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 2 * rig.Size}, "cannot resize vg_san/vm1: it was cancelled: too late",
+		},
+		"delete": {
+			api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/old"}, "cannot delete vg_san/old: it was cancelled: too late",
+		},
+		"attach": {
+			api.KindGuestAttach,
+			api.AttachArgs{Guest: "vm1", Volume: "vg_san/old"},
+			"cannot attach vg_san/old to guest vm1: it was cancelled: too late",
+		},
+		"detach": {
+			api.KindGuestDetach,
+			api.DetachArgs{Guest: "vm1", Disk: "vda", Config: true},
+			"cannot detach disk vda of guest vm1: it was cancelled: too late",
+		},
 		"move to another pool": {api.KindVolumeMove, rig.PoolArgs, "cannot rename disk vda of guest vm1: it was cancelled: too late"},
 	} {
 		t.Run(name, func(t *testing.T) {

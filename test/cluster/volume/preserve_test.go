@@ -28,8 +28,10 @@ const (
 
 // tunedVM1 returns a definition of vm1 whose disk has many settings.
 func tunedVM1() []byte {
-	doc := guestXML("vm1", 1, "", `<disk type='block' device='disk' snapshot='no'><driver name='qemu' type='raw' cache='directsync' discard='unmap'/>
-<source dev='/dev/vg_san/vm1'/><target dev='vda' bus='virtio'/><iotune><total_iops_sec>700</total_iops_sec></iotune><serial>db-1</serial><boot order='2'/></disk>`)
+	doc := guestXML("vm1", 1, "",
+		`<disk type='block' device='disk' snapshot='no'><driver name='qemu' type='raw' cache='directsync' discard='unmap'/>
+<source dev='/dev/vg_san/vm1'/><target dev='vda' bus='virtio'/><iotune><total_iops_sec>700</total_iops_sec></iotune>`+
+			`<serial>db-1</serial><boot order='2'/></disk>`)
 	return bytes.Replace(doc, []byte("<os>"), []byte("<genid>"+genID+"</genid><os>"), 1)
 }
 
@@ -138,7 +140,10 @@ func TestReplacedVolumeStaysReadable(t *testing.T) {
 	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 	r.StartVM1()
 	r.Completes(api.KindGuestDetach, api.DetachArgs{Guest: "vm1", Disk: "vg_san/vm1", Live: true, Config: true})
-	require.Eventually(t, func() bool { r.A.Engine().Kick(); return len(r.A.Engine().HoldsBy(cluster.UUID(1))) == 1 }, cluster.Patience, time.Millisecond)
+	require.Eventually(t, func() bool {
+		r.A.Engine().Kick()
+		return len(r.A.Engine().HoldsBy(cluster.UUID(1))) == 1
+	}, cluster.Patience, time.Millisecond)
 	r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
 }
 

@@ -49,7 +49,9 @@ func TestVolumeResizeRunning(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: 3 * rig.Size})
 	assert.Equal(t, "vm1", w.Command.Targets[1].Name)
 	v := w.End()
-	assert.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
+	assert.Equal(t, command.Verdict{
+		Outcome: command.Done, Reason: "resized vg_san/vm1 to 24.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed,
+	}, v)
 	assert.EqualValues(t, 3*rig.Size, r.Size("vg_san/vm1"))
 	_, err := r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/vm1", Size: rig.Size, Shrink: true})
 	require.EqualError(t, err, "cannot shrink vg_san/vm1 while guest vm1 is running; shut down the guest first")
@@ -64,7 +66,8 @@ func TestVolumeResizeRunning(t *testing.T) {
 func TestVolumeResizeQcow2(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
-	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 6 * mib, Format: "qcow2"}).End().Outcome)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate,
+		api.CreateArgs{Volume: "vg_two/q", Size: 6 * mib, Format: "qcow2"}).End().Outcome)
 	resize := func(args api.ResizeArgs) command.Verdict {
 		t.Helper()
 		args.Volume = "vg_two/q"
@@ -76,7 +79,8 @@ func TestVolumeResizeQcow2(t *testing.T) {
 	assert.EqualValues(t, 16*mib, visibleSize(r))
 	assert.Equal(t, "ex", r.State(r.A, "vg_two/q"), "still")
 	_, err := r.Ask(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 8 * mib})
-	require.EqualError(t, err, "shrinking vg_two/q from 16.00 MiB to 8.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space")
+	require.EqualError(t, err,
+		"shrinking vg_two/q from 16.00 MiB to 8.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space")
 	v = resize(api.ResizeArgs{Size: 8 * mib, Shrink: true})
 	// What the guest keeps may lie anywhere on the volume, also at its end.
 	assert.Equal(t, "resized the disk on vg_two/q to 8.00 MiB (the volume has 20.00 MiB)", v.Reason)
@@ -109,7 +113,9 @@ func TestVolumeResizeCrashes(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		rig.EachCrash(t, (*rig.Rig).StartVM1, func(t *testing.T, r *rig.Rig) {
 			v := r.MustAsk(r.A, api.KindVolumeResize, grow).End()
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed}, v)
+			require.Equal(t, command.Verdict{
+				Outcome: command.Done, Reason: "resized vg_san/vm1 to 16.00 MiB; guest vm1 sees the new size on disk vda" + notZeroed,
+			}, v)
 			require.EqualValues(t, 2*rig.Size, r.Size("vg_san/vm1"))
 			require.Equal(t, "ex", r.State(r.A, "vg_san/vm1"))
 			r.Released(r.A)
@@ -146,7 +152,8 @@ func TestVolumeResizeQcow2Crashes(t *testing.T) {
 	suite.Sweep(t)
 	for _, cancelled := range []bool{false, true} {
 		rig.EachCrash(t, func(r *rig.Rig) {
-			require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/q", Size: 8 * mib, Format: "qcow2"}).End().Outcome)
+			require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate,
+				api.CreateArgs{Volume: "vg_two/q", Size: 8 * mib, Format: "qcow2"}).End().Outcome)
 			r.Asked = 0
 		}, func(t *testing.T, r *rig.Rig) {
 			w := r.MustAsk(r.A, api.KindVolumeResize, api.ResizeArgs{Volume: "vg_two/q", Size: 4 * mib, Shrink: true})
@@ -169,7 +176,9 @@ func TestVolumeResizeFails(t *testing.T) {
 	t.Run("LVM refuses", func(t *testing.T) {
 		r := rig.New(t)
 		r.StartVM1()
-		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvextend", Stderr: "  Insufficient free space: 2 extents needed, but only 1 available\n"})
+		cluster.AddFault(t, r.Cluster, san.Fault{
+			Kind: san.FaultExit, Tool: "lvextend", Stderr: "  Insufficient free space: 2 extents needed, but only 1 available\n",
+		})
 		v := r.MustAsk(r.A, api.KindVolumeResize, grow).End()
 		assert.Equal(t, command.NotDone, v.Outcome)
 		assert.Equal(t, "cannot resize vg_san/vm1: Insufficient free space: 2 extents needed, but only 1 available", v.Reason)
@@ -218,7 +227,8 @@ func TestVolumeResizeRefuses(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	r.Template(san.Qcow2Image(3<<20, "", ""))
-	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"}).End().Outcome)
+	require.Equal(t, command.Done, r.MustAsk(r.A, api.KindVolumeCreate,
+		api.CreateArgs{Volume: "vg_two/child", Backing: "vg_san/base"}).End().Outcome)
 	r.AddVolume("vg_san", "old", rig.Size)
 	_, err := r.A.Run("lvchange", "--addtag", model.TagSuperseded, "vg_san/old")
 	require.NoError(t, err)
@@ -230,9 +240,15 @@ func TestVolumeResizeRefuses(t *testing.T) {
 		{api.ResizeArgs{Volume: "vg_plain/plain", Size: 1}, "volume group vg_plain is not managed by virtlvm (lock type none)"},
 		{api.ResizeArgs{Volume: "vg_san/vm1"}, "invalid size of 0 bytes; the size must be positive and at most 4 EiB"},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: -1, Add: true}, "invalid size of -1 bytes; the size must be positive"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 62, Add: true}, "invalid size of 4611686018427387904 bytes; the size must be positive and at most 4 EiB"},
+		{
+			api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 62, Add: true},
+			"invalid size of 4611686018427387904 bytes; the size must be positive and at most 4 EiB",
+		},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: rig.Size - 1}, "the size of vg_san/vm1 is already 8.00 MiB"},
-		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1}, "shrinking vg_san/vm1 from 8.00 MiB to 4.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space"},
+		{
+			api.ResizeArgs{Volume: "vg_san/vm1", Size: 1},
+			"shrinking vg_san/vm1 from 8.00 MiB to 4.00 MiB discards the data at its end; specify --shrink if the guest no longer uses that space",
+		},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "not enough free space in volume group vg_san"},
 		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rig.Size}, "vg_san/base is a backing image of vg_two/child"},
 		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rig.Size}, "vg_san/old is tagged virtlvm.superseded"},

@@ -319,7 +319,8 @@ func TestRefusedMergeKeepsTheSnapshot(t *testing.T) {
 	m.SetPower(true)
 	var granted [][]string
 	m.Adapt = func(_ *cluster.Host, d *deps.Deps) { d.Virt = refusedCommits{d.Virt, &granted} }
-	assert.Contains(t, m.MustAsk(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one")).End().Reason, "Permission denied; the snapshot is intact")
+	assert.Contains(t, m.MustAsk(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one")).End().Reason,
+		"Permission denied; the snapshot is intact")
 	layers := m.LayerFiles("vm1")
 	assert.Equal(t, [][]string{{deps.Device(layers[3].Volume), deps.Device(layers[1].Volume)}, nil}, granted)
 	m.SetPower(false)

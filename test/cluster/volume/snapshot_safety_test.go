@@ -142,7 +142,8 @@ func addOwnOverlay(m *rig.DiskModel) {
 func pushOwnOverlay(m *rig.DiskModel) {
 	t := m.T
 	m.AddVolume("vg_san", "own", 2*rig.Size)
-	rig.QEMUTool(t, "qemu-img", "create", "-u", "-f", storage.Qcow2, "-F", m.LayerFiles("vm1")[0].Format, "-b", "/dev/"+m.Declared(m.A)[0][0], m.Data("vg_san/own"), "8M")
+	rig.QEMUTool(t, "qemu-img", "create", "-u", "-f", storage.Qcow2, "-F", m.LayerFiles("vm1")[0].Format, "-b", "/dev/"+m.Declared(m.A)[0][0],
+		m.Data("vg_san/own"), "8M")
 	m.Images.KeepSize(m.Data("vg_san/own"), 2*rig.Size)
 	m.SetPower(true)
 	_, err := m.A.Run("lvchange", "-aey", "vg_san/own")
@@ -268,7 +269,8 @@ func TestLayerThatADefinitionNamesIsKept(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindSnapshotRevert, rig.SnapshotOfVM1("one"))
 	w.Begun = true
 	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
-	r.DefineOn(r.B, cluster.XML("other", cluster.UUID(2), cluster.Disk{Path: strings.TrimPrefix(layer, "vg_san/"), Format: storage.Qcow2, Extra: "<readonly/>"}))
+	r.DefineOn(r.B, cluster.XML("other", cluster.UUID(2),
+		cluster.Disk{Path: strings.TrimPrefix(layer, "vg_san/"), Format: storage.Qcow2, Extra: "<readonly/>"}))
 	assert.Contains(t, w.End().Reason, "the unused layer "+layer+" remains")
 	require.True(t, r.Exists(layer))
 

@@ -67,7 +67,10 @@ func TestVolumeSnapshotOfARunningGuest(t *testing.T) {
 			}
 			w := r.MustAsk(r.A, api.KindVolumeSnapshot, to.args)
 			v := w.End()
-			require.Equal(t, command.Verdict{Outcome: command.Done, Reason: to.args.To + " is a snapshot of vg_san/vm1, taken while guest vm1 was running; the guest agent is unavailable, so the snapshot is crash-consistent"}, v)
+			require.Equal(t, command.Verdict{
+				Outcome: command.Done, Reason: to.args.To +
+					" is a snapshot of vg_san/vm1, taken while guest vm1 was running; the guest agent is unavailable, so the snapshot is crash-consistent",
+			}, v)
 			var have []byte
 			if file {
 				var err error
@@ -160,9 +163,13 @@ func TestVolumeSnapshotToAFileFails(t *testing.T) {
 	r := rig.New(t)
 	dir := t.TempDir()
 	args := api.SnapshotArgs{Volume: "vg_san/vm1", To: filepath.Join(dir, "snap.img")}
-	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1, Stderr: "Content mismatch at offset 4096!\n"})
+	cluster.AddFault(t, r.Cluster, san.Fault{
+		Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1, Stderr: "Content mismatch at offset 4096!\n",
+	})
 	v := r.MustAsk(r.A, api.KindVolumeSnapshot, args).End()
-	assert.Equal(t, command.Verdict{Outcome: command.NotDone, Reason: "cannot create snapshot " + args.To + " of vg_san/vm1: Content mismatch at offset 4096! (exit code 1)"}, v)
+	assert.Equal(t, command.Verdict{
+		Outcome: command.NotDone, Reason: "cannot create snapshot " + args.To + " of vg_san/vm1: Content mismatch at offset 4096! (exit code 1)",
+	}, v)
 	all, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Empty(t, all)
@@ -185,7 +192,8 @@ func TestVolumeSnapshotToAFileFails(t *testing.T) {
 // withAgent defines vm1 on host a with a guest agent that answers.
 func withAgent(r *rig.Rig) {
 	r.T.Helper()
-	doc := bytes.Replace(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}), []byte("</devices>"), []byte("<channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0' state='connected'/></channel></devices>"), 1)
+	doc := bytes.Replace(cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}), []byte("</devices>"),
+		[]byte("<channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0' state='connected'/></channel></devices>"), 1)
 	_, err := r.A.Virt.Define(ctx, doc)
 	require.NoError(r.T, err)
 }
@@ -232,29 +240,46 @@ func TestVolumeSnapshotRefuses(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "there"), nil, 0o600))
 	for want, args := range map[string]api.SnapshotArgs{
-		"volume none does not exist in volume group vg_san":                                             {Volume: "vg_san/none", To: "vg_two/x"},
-		"vg_two/there already exists; specify another volume":                                           {Volume: "vg_san/vm1", To: "vg_two/there"},
-		filepath.Join(dir, "there") + " already exists":                                                 {Volume: "vg_san/vm1", To: filepath.Join(dir, "there")},
-		"directory " + filepath.Join(dir, "none") + " does not exist":                                   {Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x")},
-		`invalid destination "/dev/vg_two/x": specify the absolute path of a file`:                      {Volume: "vg_san/vm1", To: "/dev/vg_two/x"},
-		`invalid logical volume "snap": it is not of the form "vg/lv"`:                                  {Volume: "vg_san/vm1", To: "snap"},
-		`unsupported format "vmdk"; specify raw or qcow2`:                                               {Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk"},
+		"volume none does not exist in volume group vg_san": {Volume: "vg_san/none", To: "vg_two/x"},
+		"vg_two/there already exists; specify another volume": {
+			Volume: "vg_san/vm1", To: "vg_two/there",
+		},
+		filepath.Join(dir, "there") + " already exists": {
+			Volume: "vg_san/vm1", To: filepath.Join(dir, "there"),
+		},
+		"directory " + filepath.Join(dir, "none") + " does not exist": {
+			Volume: "vg_san/vm1", To: filepath.Join(dir, "none/x"),
+		},
+		`invalid destination "/dev/vg_two/x": specify the absolute path of a file`: {
+			Volume: "vg_san/vm1", To: "/dev/vg_two/x",
+		},
+		`invalid logical volume "snap": it is not of the form "vg/lv"`: {Volume: "vg_san/vm1", To: "snap"},
+		`unsupported format "vmdk"; specify raw or qcow2`: {
+			Volume: "vg_san/vm1", To: "vg_two/x", ToFormat: "vmdk",
+		},
 		"volume group vg_plain is not managed by virtlvm (lock type none); see [scope] in virtlvm.toml": {Volume: "vg_san/vm1", To: "vg_plain/x"},
-		"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit":                       {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1},
+		"invalid bandwidth -1 MiB/s; specify a positive limit, or 0 for no limit": {
+			Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: -1,
+		},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeSnapshot, args)
 		require.ErrorContains(t, err, want)
 	}
 	startGuest(r)
 	for want, args := range map[string]api.SnapshotArgs{
-		"vg_san/vm1 is raw, not qcow2, according to guest vm1 on kvm-a":                                            {Volume: "vg_san/vm1", To: "vg_two/x", Format: "qcow2"},
-		"libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest vm1": {Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: 5},
+		"vg_san/vm1 is raw, not qcow2, according to guest vm1 on kvm-a": {
+			Volume: "vg_san/vm1", To: "vg_two/x", Format: "qcow2",
+		},
+		"libvirt cannot limit the bandwidth of a running guest's backup; omit --bandwidth, or shut down guest vm1": {
+			Volume: "vg_san/vm1", To: "vg_two/x", Bandwidth: 5,
+		},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeSnapshot, args)
 		require.EqualError(t, err, want)
 	}
 	_, err := r.Ask(r.B, api.KindVolumeSnapshot, rig.SnapshotArgs)
-	require.EqualError(t, err, "vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
+	require.EqualError(t, err,
+		"vg_san/vm1 is held exclusively by kvm-a; stop the guest that uses it there, or run 'lvchange -an vg_san/vm1' on kvm-a if it is unused")
 	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
 }
 

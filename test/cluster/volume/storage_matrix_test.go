@@ -38,7 +38,8 @@ type property struct {
 }
 
 func diskXML(lv, format, inner string) string {
-	return fmt.Sprintf("<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/><source dev='/dev/vg_san/%s'>%s</source><target dev='vda' bus='virtio'/></disk>", format, lv, inner)
+	return fmt.Sprintf("<disk type='block' device='disk'><driver name='qemu' type='%s' cache='none'/>"+
+		"<source dev='/dev/vg_san/%s'>%s</source><target dev='vda' bus='virtio'/></disk>", format, lv, inner)
 }
 
 func properties() []property {
@@ -51,18 +52,36 @@ func properties() []property {
 	return []property{
 		{name: "Raw", driver: "raw", devices: diskXML("vm1", "raw", "")},
 		{name: "qcow2 with creation options", driver: "qcow2", create: "cluster_size=128k,extended_l2=on", devices: qcow2},
-		{name: "LUKS on raw", driver: "luks", create: "key-secret=s,iter-time=1", devices: diskXML("vm1", "raw", secret), refusal: "is encrypted"},
+		{
+			name: "LUKS on raw", driver: "luks", create: "key-secret=s,iter-time=1", devices: diskXML("vm1", "raw", secret), refusal: "is encrypted",
+		},
 		{name: "LUKS in qcow2", driver: "qcow2", create: luks, devices: diskXML("vm1", "qcow2", secret), refusal: "is encrypted"},
 		{name: "Backing chain", driver: "qcow2", after: rebase, devices: qcow2, refusal: "has the backing image"},
-		{name: "LUKS above a template", driver: "qcow2", create: luks, after: rebase + ",encrypt.key-secret=s", devices: diskXML("vm1", "qcow2", secret), refusal: "is encrypted"},
+		{name: "LUKS above a template", driver: "qcow2", create: luks, after: rebase + ",encrypt.key-secret=s", devices: diskXML("vm1", "qcow2",
+			secret), refusal: "is encrypted"},
 		{name: "Dirty bitmaps", driver: "qcow2", after: "bitmap --add IMAGE b1", devices: qcow2, refusal: "dirty bitmaps"},
 		{name: "Internal snapshots", driver: "qcow2", after: "snapshot -c s1 IMAGE", devices: qcow2, refusal: "internal snapshots"},
-		{name: "External data file", driver: "qcow2", create: "data_file=IMAGE.data", after: "amend -o data_file=/dev/vg_san/base IMAGE", devices: qcow2, refusal: "external data file"},
-		{name: "Is a backing image", driver: "raw", overlay: "backing_fmt=raw,backing_file=/dev/vg_san/vm1", devices: top, refusal: "backing|has no disk"},
-		{name: "Is a data file", driver: "raw", overlay: "data_file=/dev/vg_san/vm1", devices: diskXML("top", "qcow2", "<dataStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/></dataStore>"), refusal: "data file|not as the top image|has no disk"},
+		{
+			name: "External data file", driver: "qcow2", create: "data_file=IMAGE.data", after: "amend -o data_file=/dev/vg_san/base IMAGE",
+			devices: qcow2, refusal: "external data file",
+		},
+		{
+			name: "Is a backing image", driver: "raw", overlay: "backing_fmt=raw,backing_file=/dev/vg_san/vm1", devices: top,
+			refusal: "backing|has no disk",
+		},
+		{
+			name: "Is a data file", driver: "raw", overlay: "data_file=/dev/vg_san/vm1",
+			devices: diskXML("top", "qcow2", "<dataStore type='block'><format type='raw'/><source dev='/dev/vg_san/vm1'/></dataStore>"),
+			refusal: "data file|not as the top image|has no disk",
+		},
 		{name: "Is NVRAM", driver: "raw", os: "<nvram type='block'><source dev='/dev/vg_san/vm1'/></nvram>", refusal: "nvram"},
-		{name: "Is TPM state or another device", driver: "raw", devices: "<tpm model='tpm-tis'><backend type='emulator' version='2.0'><source type='file' path='/dev/vg_san/vm1'/></backend></tpm>", refusal: "tpm"},
-		{name: "Unsupported image", driver: "raw", devices: diskXML("vm1", "raw", "<slices><slice type='storage' offset='512' size='4096'/></slices>"), refusal: "does not support"},
+		{
+			name: "Is TPM state or another device", driver: "raw",
+			devices: "<tpm model='tpm-tis'><backend type='emulator' version='2.0'><source type='file' path='/dev/vg_san/vm1'/></backend></tpm>",
+			refusal: "tpm",
+		},
+		{name: "Unsupported image", driver: "raw", devices: diskXML("vm1", "raw",
+			"<slices><slice type='storage' offset='512' size='4096'/></slices>"), refusal: "does not support"},
 	}
 }
 
@@ -111,7 +130,8 @@ type cell struct {
 }
 
 func guestXML(name string, n int, os, devices string) []byte {
-	return fmt.Appendf(nil, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><os><type>hvm</type>%s</os><devices>%s</devices></domain>", name, cluster.UUID(n), os, devices)
+	return fmt.Appendf(nil, "<domain type='qemu'><name>%s</name><uuid>%s</uuid><os><type>hvm</type>%s</os><devices>%s</devices></domain>",
+		name, cluster.UUID(n), os, devices)
 }
 
 func newCell(t *testing.T, p property, image, overlay []byte) cell {
@@ -198,7 +218,8 @@ func (c cell) attachedTo(guest string) {
 	require.NoError(c.T, err)
 	source := d.Disks[len(d.Disks)-1].Source
 	assert.Equal(c.T, strings.Replace(c.driver, "luks", "raw", 1), source.Format)
-	assert.Equal(c.T, strings.Contains(c.devices, rig.DiskSecret), source.Encryption != nil && source.Encryption.Secrets[0].UUID == rig.DiskSecret)
+	assert.Equal(c.T, strings.Contains(c.devices, rig.DiskSecret),
+		source.Encryption != nil && source.Encryption.Secrets[0].UUID == rig.DiskSecret)
 	c.unchanged()
 }
 
@@ -232,7 +253,9 @@ func (c cell) operations() map[string]operation {
 		"Shrink":    {api.KindVolumeResize, api.ResizeArgs{Volume: vm1, Size: 2 << 20, Shrink: true}, nil, func() { c.resized(2 << 20) }},
 		"Copy":      {api.KindVolumeCopy, rig.CopyArgs, nil, func() { c.holds("/dev/vg_two/copy", c.driver, nil) }},
 		"Convert": {api.KindVolumeCopy, api.CopyArgs{Source: vm1, Destination: "vg_two/copy", ToFormat: c.otherFormat()}, nil, func() {
-			c.holds("/dev/vg_two/copy", c.otherFormat(), func(i *rig.ImageInfo) { i.ClusterSize = map[string]int{"qcow2": 64 << 10}[c.otherFormat()] })
+			c.holds("/dev/vg_two/copy", c.otherFormat(), func(i *rig.ImageInfo) {
+				i.ClusterSize = map[string]int{"qcow2": 64 << 10}[c.otherFormat()]
+			})
 		}},
 		"Move":      {api.KindVolumeMove, rig.MoveArgs, nil, c.movedEverywhere},
 		"Move live": {api.KindVolumeMove, rig.MoveArgs, c.StartVM1, c.movedEverywhere},

@@ -141,13 +141,17 @@ func TestCompactResumesOnAnotherHost(t *testing.T) {
 	r := rig.New(t)
 	rig.SparseImage(r)
 	scratch := "virtlvm-compact-" + r.LookUp("vg_san/vm1").ID.LV
-	_, err := r.Cluster.SAN.AddLV("vg_san", san.LVSpec{Name: scratch, Size: rig.Size, Tags: []string{"virtlvm.compacts=vm1", model.TagCommand + "kvm-c-1", model.TagIncomplete + "kvm-c-1"}})
+	_, err := r.Cluster.SAN.AddLV("vg_san", san.LVSpec{
+		Name: scratch, Size: rig.Size, Tags: []string{"virtlvm.compacts=vm1", model.TagCommand + "kvm-c-1", model.TagIncomplete + "kvm-c-1"},
+	})
 	require.NoError(t, err)
 	scratch = "vg_san/" + scratch
 	rig.QEMUTool(t, "qemu-img", "convert", "-O", "qcow2", r.Data("vg_san/vm1"), r.Data(scratch))
 	require.NoError(t, os.Truncate(r.Data(scratch), rig.Size))
 	rig.QEMUTool(t, "qemu-io", "-f", "raw", "-c", "write -P 1 0 1M", r.Data("vg_san/vm1"))
-	require.Zero(t, r.A.LVM.Exec(ctx, []string{"lvchange", "--addtag", model.TagIncomplete + "kvm-c-1", "--addtag", model.TagCompacting, "vg_san/vm1"}, io.Discard, io.Discard))
+	require.Zero(t, r.A.LVM.Exec(ctx, []string{
+		"lvchange", "--addtag", model.TagIncomplete + "kvm-c-1", "--addtag", model.TagCompacting, "vg_san/vm1",
+	}, io.Discard, io.Discard))
 
 	r.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: scratch}, "only complete copy")
 	r.Rejects(api.KindVolumeCopy, rig.CopyArgs, "virtlvm volume compact vg_san/vm1")

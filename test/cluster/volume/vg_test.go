@@ -147,7 +147,8 @@ func TestLastMetadataSpaceIsKeptForGrowthAndDeletion(t *testing.T) {
 	assert.Contains(t, fmt.Sprint(r.A.Engine().SpaceAlarms()), "volume group vg_san is low on space it is 73% full")
 	r.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/early", Size: rig.Size})
 	fill(380, 480)
-	assert.Contains(t, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rig.Size}).End().Reason, "reserved for growth and deletion")
+	assert.Contains(t, r.MustAsk(r.A, api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/late", Size: rig.Size}).End().Reason,
+		"reserved for growth and deletion")
 	assert.False(t, r.Exists("vg_san/late"))
 	r.Completes(api.KindVolumeResize, api.ResizeArgs{Volume: "vg_san/early", Size: 2 * rig.Size})
 	r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/early"})

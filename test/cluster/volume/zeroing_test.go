@@ -18,7 +18,8 @@ import (
 	"virtlvm/test/san"
 )
 
-const notZeroed = "; warning: the new space was not zeroed because the storage does not offload zeroing, so a guest can read data of deleted volumes there" +
+const notZeroed = "; warning: the new space was not zeroed because the storage does not offload zeroing, " +
+	"so a guest can read data of deleted volumes there" +
 	" (--zero writes the zeros, --no-zero suppresses this warning)"
 
 func hasOldData(r *rig.Rig, name string) bool {
@@ -98,7 +99,9 @@ func TestCancelledZeroingIsUndone(t *testing.T) {
 	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: "blkdiscard"})
 	large := growZeroed
 	large.Size = 512 << 20
-	for kind, args := range map[string]any{api.KindVolumeResize: large, api.KindVolumeCreate: api.CreateArgs{Volume: "vg_two/new", Size: large.Size, Zeroing: large.Zeroing}} {
+	for kind, args := range map[string]any{
+		api.KindVolumeResize: large, api.KindVolumeCreate: api.CreateArgs{Volume: "vg_two/new", Size: large.Size, Zeroing: large.Zeroing},
+	} {
 		w := r.MustAsk(r.A, kind, args)
 		w.Once()
 		_, s := w.Once()
@@ -116,7 +119,10 @@ func TestFailedCopyIsZeroed(t *testing.T) {
 	for kind, tt := range map[string]struct {
 		args any
 		copy string
-	}{api.KindVolumeCopy: {rig.CopyArgs, "vg_two/copy"}, api.KindVolumeMove: {rig.MoveArgs, "vg_two/vm1"}, api.KindVolumeSnapshot: {rig.SnapshotArgs, "vg_two/snap"}} {
+	}{
+		api.KindVolumeCopy: {rig.CopyArgs, "vg_two/copy"}, api.KindVolumeMove: {rig.MoveArgs, "vg_two/vm1"},
+		api.KindVolumeSnapshot: {rig.SnapshotArgs, "vg_two/snap"},
+	} {
 		r := rig.New(t)
 		r.ZeroFirst = "vg_two"
 		cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "qemu-img", Match: "compare", ExitCode: 1})
