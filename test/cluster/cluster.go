@@ -115,7 +115,7 @@ type Host struct {
 	Cluster  *Cluster
 	node     Setting[*node.Node]
 	Dir      string
-	Qemus    *fakevirt.InProcess
+	QEMUs    *fakevirt.InProcess
 	boot     int
 	libvirtd uint64 // start time of its libvirtd
 	Log      *lockedBuffer
@@ -225,9 +225,9 @@ func (c *Cluster) newHost(name string) *Host {
 	h.LVM, err = c.SAN.Host(name)
 	require.NoError(c.T, err)
 	h.Dir = h.LVM.Dir()
-	h.Qemus = fakevirt.NewInProcess(filepath.Join(h.Dir, "proc"))
+	h.QEMUs = fakevirt.NewInProcess(filepath.Join(h.Dir, "proc"))
 	o := fakevirt.Options{
-		Name: name, Dir: h.Dir, Hook: h.Hook, Launcher: h.Qemus, Documents: c.Options.Documents, IgnoredReboot: c.Options.IgnoredReboot,
+		Name: name, Dir: h.Dir, Hook: h.Hook, Launcher: h.QEMUs, Documents: c.Options.Documents, IgnoredReboot: c.Options.IgnoredReboot,
 	}
 	o.LockDriver = h.lockDriver
 	if c.Options.Lock != nil {
@@ -294,7 +294,7 @@ func (h *Host) uptime() time.Duration { return h.Cluster.Now().Sub(time.Unix(0, 
 // PowerCut kills the daemon and the guests, and drops the local locks. The leases remain until they expire.
 func (h *Host) PowerCut() {
 	h.StopDaemon()
-	h.Qemus.EndAll()
+	h.QEMUs.EndAll()
 	require.NoError(h.Cluster.T, h.Virt.LoseUnflushed(""))
 	require.NoError(h.Cluster.T, h.LVM.Crash())
 	require.NoError(h.Cluster.T, os.RemoveAll(h.Virt.RunDir()))

@@ -69,8 +69,8 @@ func (c *Cluster) Alive() (all []QEMU) {
 				g.Needs = maps.Clone(g.Needs)
 				maps.Copy(g.Needs, g.Plugged)
 			}
-			if watched && h.Qemus.Alive(change.PID, change.UUID) {
-				all = append(all, QEMU{h, g, change, h.Qemus.HasOpen(change.PID)})
+			if watched && h.QEMUs.Alive(change.PID, change.UUID) {
+				all = append(all, QEMU{h, g, change, h.QEMUs.HasOpen(change.PID)})
 			}
 		}
 	}

@@ -82,7 +82,7 @@ func TestRecordFollowsTheImage(t *testing.T) {
 	r.StartOn(r.B)
 	saveVM1(r, r.B)
 	assert.Equal(t, "kvm-b", savedOn(r, c))
-	r.B.Qemus.FailNext.Store(true)
+	r.B.QEMUs.FailNext.Store(true)
 	require.Error(t, r.B.Virt.Start(ctx, "vm1"))
 	assert.Equal(t, "kvm-b", savedOn(r, c), "libvirt keeps the image if it cannot resume")
 

@@ -198,7 +198,7 @@ func TestHARetriesFailedStartsWithoutALimit(t *testing.T) {
 	r.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
 		if call.Op == "prepare" {
 			tries[host]++
-			r.Cluster.Hosts[host].Qemus.FailNext.Store(true)
+			r.Cluster.Hosts[host].QEMUs.FailNext.Store(true)
 		}
 	})
 	require.NoError(t, r.A.Virt.Crash(ctx, "vm1"))

@@ -122,7 +122,7 @@ func TestNoGuestIsPoweredOffForAHostThatCannotStartIt(t *testing.T) {
 		f.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
 			assert.False(t, host == "kvm-a" && call.Op == "stopped", "the guest is powered off")
 			if call.Op == "prepare" {
-				f.Cluster.Hosts[host].Qemus.FailNext.Store(true)
+				f.Cluster.Hosts[host].QEMUs.FailNext.Store(true)
 			}
 		})
 		f.A.SetUplink(false)
@@ -140,7 +140,7 @@ func TestNoGuestIsPoweredOffForHostsThatHaveRefusedIt(t *testing.T) {
 	suite.Sweep(t)
 	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
 		for _, h := range f.Hosts[1:] {
-			h.Qemus.FailNext.Store(true)
+			h.QEMUs.FailNext.Store(true)
 			require.NotEmpty(t, f.SubmitOnLast(api.KindGuestMigrate, api.MigrateArgs{Guest: "db", To: h.Name}).Error)
 		}
 		refusal := f.SubmitOnLast(api.KindHostEvacuate, api.EvacuateHostArgs{Host: "kvm-a"}).Error

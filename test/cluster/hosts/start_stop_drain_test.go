@@ -158,7 +158,7 @@ func TestHostingDrainRetriesOnce(t *testing.T) {
 		var tries atomic.Int32
 		r.Cluster.Spy.Set(func(host string, call fakevirt.HookCall) {
 			if host == "kvm-c" && call.Op == "prepare" && tries.Add(1) <= failures {
-				r.Third.Qemus.FailNext.Store(true)
+				r.Third.QEMUs.FailNext.Store(true)
 			}
 		})
 		assert.Regexp(t, want, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-a"}))

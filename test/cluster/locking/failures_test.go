@@ -258,7 +258,7 @@ func TestUnknownStatusFileKeepsEverything(t *testing.T) {
 	good, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, []byte("<future><shape/></future>"), 0o600))
-	h.Qemus.EndAll() // even though no QEMU is to be seen
+	h.QEMUs.EndAll() // even though no QEMU is to be seen
 	h.Cluster.Advance(10 * time.Minute)
 	h.Engine().Kick()
 	require.Eventually(t, func() bool { return len(h.Engine().Status(ctx).Problems) > 0 }, cluster.Patience, 5*time.Millisecond)

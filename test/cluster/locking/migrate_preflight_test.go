@@ -131,7 +131,7 @@ func TestCanMigrate(t *testing.T) {
 			}
 			if tt.old {
 				var err error
-				a.Virt, err = fakevirt.New(fakevirt.Options{Name: a.Name, Dir: a.Dir, Hook: a.Hook, Launcher: a.Qemus, OldQEMU: true})
+				a.Virt, err = fakevirt.New(fakevirt.Options{Name: a.Name, Dir: a.Dir, Hook: a.Hook, Launcher: a.QEMUs, OldQEMU: true})
 				require.NoError(t, err)
 			}
 			xml := "<domain type='qemu'><name>vm1</name><uuid>" + cluster.UUID(1) +

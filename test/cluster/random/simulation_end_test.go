@@ -23,7 +23,7 @@ func (s *sim) settleAll() {
 	}
 	_ = s.SAN.ClearFaults(s.faults...)
 	for _, name := range s.hosts {
-		s.Hosts[name].Qemus.FailNext.Store(false)
+		s.Hosts[name].QEMUs.FailNext.Store(false)
 		if s.lockd[name] {
 			s.startLockd(s.Hosts[name])
 		}

@@ -615,7 +615,7 @@ func (s *sim) stepFault(m *migrating) error {
 		return errors.New("libvirt refuses")
 	case 249:
 		s.say("QEMU of %s killed on %s", m.guest.Name, m.dst.Name)
-		_ = m.dst.Qemus.End(s.pid(m.dst.Name, m.guest.Name), m.guest.UUID, true)
+		_ = m.dst.QEMUs.End(s.pid(m.dst.Name, m.guest.Name), m.guest.UUID, true)
 	}
 	return nil
 }
@@ -688,7 +688,7 @@ func (s *sim) breakSomething() {
 		}},
 		choice{when(!dead, 6), func() {
 			s.say("the next QEMU on %s does not start", h.Name)
-			h.Qemus.FailNext.Store(true)
+			h.QEMUs.FailNext.Store(true)
 		}},
 		choice{when(s.o.hostDeath && !dead, 8), func() { s.powerCut(h) }},
 		choice{when(s.o.hostDeath && d != nil, 4), func() { s.goDown(h) }},
