@@ -34,7 +34,7 @@ var (
 
 // callSample selects the calls that TestFailedCalls fails without -calls.match, by command type.
 var callSample = map[string]string{
-	api.KindBackupCreate:    `^record.*backup/manifest\.go`,
+	api.KindBackupCreate:    `^record.*create/manifest\.go`,
 	api.KindGuestRename:     `^(libvirt|lvchange)`, // the registry's loop may make the call to libvirt first
 	api.KindClusterSelftest: `^lvremove at record/writer`,
 }
