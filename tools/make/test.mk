@@ -15,17 +15,17 @@ GOTEST = $(GO) test -vet=off -timeout 70m -parallel 6 $(TESTFLAGS)
 SWEEPS ?= sample
 test-cluster:
 	@$(SAY) "building and running the tests on simulated hosts, which take several minutes" \
-		$(GOTEST) ./test/cluster $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
+		$(GOTEST) ./test/cluster/... $(addprefix -sweeps.,$(SWEEPS)) -rapid.seed=1
 test-units:
 	@$(SAY) "building and running the unit tests" \
-		$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster|test/demo|packaging)')
+		$(GOTEST) $$($(GO) list ./... | grep -vxE 'virtlvm/(test/cluster(/.*)?|test/demo|packaging)')
 test-provider:
 	@cd $(PROVIDER) && $(SAY) "building and running the tests of the provider" env CGO_ENABLED=0 $(GOTEST) .
 test-programs:
 	$(GOTEST) ./test/demo ./packaging
 # The simulated hosts run the whole daemon, so only the unit tests of the most concurrent packages are repeated.
 test-race:
-	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster -sweeps.skip -rapid.seed=1
+	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./test/cluster/... -sweeps.skip -rapid.seed=1
 	GORACE="$(GORACE) atexit_sleep_ms=0" $(GOTEST) -race ./internal/base/... ./internal/command ./internal/daemon ./internal/peer/...
 
 # ONLY=REGEX selects tests. SINCE=COMMIT also accepts the results of that commit and of later ones.
@@ -40,7 +40,7 @@ verify verify-failed verify-list: setup
 # make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
 HA_SCHEDULES ?= $(SCHEDULES)
-SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster $(SIMFLAGS)
+SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster/random $(SIMFLAGS)
 .PHONY: sim
 sim: setup
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
@@ -54,14 +54,14 @@ SHARDS ?= $(shell nproc)
 admin: export ADMIN_TEST = TestAdministrator
 hostile: export ADMIN_TEST = TestHostileDay
 admin hostile: test-tools
-	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster
+	$(GO) test -vet=off -c -o $(BUILD)/admin/cluster.test ./test/cluster/random
 	@tools/admin.sh '$(abspath $(BUILD))/admin' '$(or $(SEED),1)' '$(SEQUENCES)' '$(SHARDS)' '$(REPLAY)' $(SIMFLAGS)
 
 # KIND=REGEX selects command types. Each runs on up to VARIANTS different guests.
 VARIANTS ?= 3
 .PHONY: powercuts
 powercuts: test-tools
-	$(GOTEST) -count=1 ./test/cluster -run '^TestPowerCuts$$/$(KIND)' -cuts.variants $(VARIANTS)
+	$(GOTEST) -count=1 ./test/cluster/random -run '^TestPowerCuts$$/$(KIND)' -cuts.variants $(VARIANTS)
 
 # FUZZ=REGEX selects tests. make test runs only their seeds.
 FUZZTIME ?= 2m
@@ -72,7 +72,7 @@ fuzz: setup
 # Takes about 20 minutes, because each mutant is a separate build.
 .PHONY: mutants
 mutants: setup
-	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster -mutants 200
+	$(GO) test -count=1 -timeout 2h -run '^Test(Admin)?Mutants$$' -v ./test/cluster/random -mutants 200
 
 # BENCHFLAGS=-short runs fewer rounds, and -only=PART runs one part.
 # Without xmllint, the baseline bash hook parses XML with sed.

@@ -42,12 +42,12 @@ var adminFaults = []adminFault{
 		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
 	}},
 	{"backup-stale-definition", "silently omitted a disk", []mutant{
-		{"backs up where it is submitted", "../command/backup/create.go", ":= k.HostOf(ctx, a.Guest)", `:= "", error(nil)`},
+		{"backs up where it is submitted", "../command/backup/create/create.go", ":= k.HostOf(ctx, a.Guest)", `:= "", error(nil)`},
 		{
-			"accepts an outdated definition", "../command/backup/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()",
+			"accepts an outdated definition", "../command/backup/create/create.go", "g.CheckCurrent(), g.CheckNotSavedElsewhere()",
 			"g.CheckNotSavedElsewhere()",
 		},
-		{"does not name the differences", "../command/backup/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
+		{"does not name the differences", "../command/backup/create/create.go", "api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())", ""},
 	}},
 }
 
