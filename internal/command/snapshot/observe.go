@@ -9,90 +9,127 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // observe updates the tree with what virsh has changed since the last command.
-func (k base) observe(ctx context.Context, s *subject) error {
-	if s.Pending != nil {
+func (k base) observe(ctx context.Context, guest *subject) error {
+	if guest.Pending != nil {
 		return nil
 	}
-	err := k.observeChains(ctx, s)
-	if err == nil && (s.dom == nil || s.outdated != "") {
-		err = k.followPivots(ctx, s)
-	}
-	if err != nil {
+
+	if err := k.observeChains(ctx, guest); err != nil {
 		return err
 	}
-	return k.followCommits(ctx, s)
+	if !guest.hasCurrentDefinition() {
+		if err := k.followPivots(ctx, guest); err != nil {
+			return err
+		}
+	}
+	return k.followCommits(ctx, guest)
 }
 
-// observeChains records the chains that the guest actually has, unless its definition is outdated. Disks that are in no
-// snapshot stay out of the tree.
-func (k base) observeChains(ctx context.Context, s *subject) error {
-	if s.dom == nil {
+// observeChains records the chains that the guest actually has. Disks that are in no snapshot stay out of the tree. If the
+// definition is outdated, it sets guest.outdated and leaves the tree as it is.
+func (k base) observeChains(ctx context.Context, guest *subject) error {
+	if guest.dom == nil {
 		return nil
 	}
+
 	chains := map[string][]chain.Layer{}
-	for _, d := range writable(s.dom) {
-		v, managed, err := k.VolumeOf(ctx, s.dom, d)
-		switch {
-		case deps.IsNotFound(err), !s.running && managed && v.Retired():
-			s.outdated = d.Source.String()
+	for _, disk := range writable(guest.dom) {
+		volume, managed, err := k.VolumeOf(ctx, guest.dom, disk)
+		if deps.IsNotFound(err) {
+			guest.outdated = disk.Source.String()
 			return nil
-		case err != nil:
-			return err
-		case !managed:
-			continue
-		}
-		layers, err := k.layersOf(ctx, d)
-		if _, known := s.Layers[deps.Device(v.Name())]; err != nil && known { // a revert replaces a damaged layer
-			layers, err = s.Chain(deps.Device(v.Name())), nil
 		}
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(layers, s.owns) {
-			chains[d.Target] = layers
+		if !managed {
+			continue
+		}
+		if !guest.running && volume.Retired() {
+			guest.outdated = disk.Source.String()
+			return nil
+		}
+
+		layers, err := k.layersOf(ctx, disk)
+		if err != nil {
+			top := deps.Device(volume.Name())
+			if _, known := guest.Layers[top]; !known {
+				return err
+			}
+			// The recorded chain stands in for an unreadable one, so that a revert can replace a damaged layer.
+			layers = guest.Chain(top)
+		}
+		if slices.ContainsFunc(layers, guest.owns) {
+			chains[disk.Target] = layers
 		}
 	}
-	clear(s.Active)
+
+	clear(guest.Active)
 	for _, target := range slices.Sorted(maps.Keys(chains)) {
-		s.Observe(target, chains[target])
+		guest.Observe(target, chains[target])
 	}
 	return nil
 }
 
-func (s *subject) owns(l chain.Layer) bool {
-	known, ok := s.Layers[l.Path]
-	return ok && !known.Foreign && known.ID == l.ID
+// owns reports whether a layer is one of the guest's own in the tree, and still on the same volume.
+func (s *subject) owns(layer chain.Layer) bool {
+	known, ok := s.Layers[layer.Path]
+	return ok && !known.Foreign && known.ID == layer.ID
 }
 
 // layersOf reads the chain of a disk, top first.
-func (k base) layersOf(ctx context.Context, d domain.Disk) (layers []chain.Layer, err error) {
-	images, err := k.Engine.Chain(ctx, d)
+func (k base) layersOf(ctx context.Context, disk domain.Disk) ([]chain.Layer, error) {
+	images, err := k.Engine.Chain(ctx, disk)
 	if err != nil {
-		return nil, deps.BadRequest("disk %s: %v; check the image and its declared format", d.Target, err)
+		return nil, deps.BadRequest("disk %s: %v; check the image and its declared format", disk.Target, err)
 	}
+
+	var layers []chain.Layer
 	for _, image := range images {
-		l := chain.Layer{Image: image.Image}
-		if image.Volume != "" {
-			v, err := k.Engine.Lookup(ctx, image.Volume)
-			if err == nil {
-				l.Path, l.Volume, l.ID = deps.Device(v.Name()), v.Name(), v.ID
-			} else if api.KindOf(err) != api.KindOutOfScope {
-				return nil, err
-			}
+		layer, err := k.layerOf(ctx, image)
+		if err != nil {
+			return nil, err
 		}
-		layers = append(layers, l)
+		layers = append(layers, layer)
 	}
 	return layers, nil
 }
 
-// volumeOf returns the volume of a layer. found is false if it was removed or replaced.
-func (k base) volumeOf(ctx context.Context, l chain.Layer) (v model.Volume, found bool, err error) {
-	if v, err = k.Engine.Lookup(ctx, l.Volume); deps.IsNotFound(err) {
-		return v, false, nil
+// layerOf describes an image as a layer, which names a volume only if that is managed.
+func (k base) layerOf(ctx context.Context, image storage.Layer) (chain.Layer, error) {
+	layer := chain.Layer{Image: image.Image}
+	if image.Volume == "" {
+		return layer, nil
 	}
-	return v, err == nil && v.ID == l.ID, err
+
+	volume, err := k.Engine.Lookup(ctx, image.Volume)
+	if api.KindOf(err) == api.KindOutOfScope {
+		return layer, nil
+	}
+	if err != nil {
+		return chain.Layer{}, err
+	}
+
+	layer.Path = deps.Device(volume.Name())
+	layer.Volume = volume.Name()
+	layer.ID = volume.ID
+	return layer, nil
+}
+
+// volumeOf returns the volume that has the name of a layer. found is false if the layer's own volume was removed or
+// replaced, and after an error.
+func (k base) volumeOf(ctx context.Context, layer chain.Layer) (volume model.Volume, found bool, err error) {
+	volume, err = k.Engine.Lookup(ctx, layer.Volume)
+	if deps.IsNotFound(err) {
+		return volume, false, nil
+	}
+	if err != nil {
+		return volume, false, err
+	}
+	return volume, volume.ID == layer.ID, nil
 }

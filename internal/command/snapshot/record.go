@@ -13,71 +13,99 @@ import (
 )
 
 // load reads a guest and its record without a lock.
-func (k base) load(ctx context.Context, guest string) (*subject, error) {
-	if err := k.Registry.Refresh(ctx, guest); err != nil {
+func (k base) load(ctx context.Context, name string) (*subject, error) {
+	if err := k.Registry.Refresh(ctx, name); err != nil {
 		return nil, err
 	}
-	dom, running, err := k.Local().Find(guest)
+	dom, running, err := k.Local().Find(name)
 	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return nil, err
 	}
-	s := &subject{dom: dom, running: running}
-	var r record.Record
 	if dom == nil {
-		if r, err = k.Records().Find(ctx, guest); errors.Is(err, record.ErrNone) {
-			err = api.Errorf(api.KindNotFound, "guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", guest, k.Host)
-		}
-	} else {
-		if s.vg, err = deps.FirstVG(ctx, k.Deps, dom, writable(dom)); err != nil {
-			return nil, err
-		}
-		if r, err = k.Records().Read(ctx, dom.UUID, s.vg); errors.Is(err, record.ErrNone) {
-			err = nil
-		}
+		return k.loadUndefined(ctx, name)
+	}
+
+	firstVG, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
+	if err != nil {
+		return nil, err
+	}
+	stored, err := k.Records().Read(ctx, dom.UUID, firstVG)
+	if err != nil && !errors.Is(err, record.ErrNone) {
+		return nil, err
+	}
+
+	guest := &subject{dom: dom, running: running, vg: cmp.Or(stored.Volume.VG, firstVG), stored: stored.Volume.VG != ""}
+	return guest, guest.adopt(stored)
+}
+
+// loadUndefined reads a guest that this host neither runs nor defines from its record alone.
+func (k base) loadUndefined(ctx context.Context, name string) (*subject, error) {
+	stored, err := k.Records().Find(ctx, name)
+	if errors.Is(err, record.ErrNone) {
+		return nil, api.Errorf(api.KindNotFound,
+			"guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", name, k.Host)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s.vg, s.stored = cmp.Or(r.Volume.VG, s.vg), r.Volume.VG != ""
-	return s, s.adopt(r)
+
+	guest := &subject{vg: stored.Volume.VG, stored: stored.Volume.VG != ""}
+	return guest, guest.adopt(stored)
 }
 
-// identify is load for a caller that locks the record next. It saves the read if the definition suffices.
-func (k base) identify(ctx context.Context, guest string) (*subject, error) {
-	if dom, running, err := k.Local().Find(guest); err == nil && (running || !k.Registered(dom.UUID)) {
-		vg, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
-		if err != nil {
-			return nil, err
-		}
-		if vg != "" {
-			return &subject{Tree: chain.New(dom.Name, dom.UUID), dom: dom, running: running, vg: vg}, nil
-		}
+// identify reads as much of a guest as lock needs. If the definition suffices, it saves the read of the record, and the tree
+// is empty until lock has read it.
+func (k base) identify(ctx context.Context, name string) (*subject, error) {
+	dom, running, err := k.Local().Find(name)
+	if err != nil {
+		return k.load(ctx, name)
 	}
-	return k.load(ctx, guest)
+	if !running && k.Registered(dom.UUID) { // the definition may have to be refreshed from the record
+		return k.load(ctx, name)
+	}
+
+	vg, err := deps.FirstVG(ctx, k.Deps, dom, writable(dom))
+	if err != nil {
+		return nil, err
+	}
+	if vg == "" {
+		return k.load(ctx, name)
+	}
+	return &subject{Tree: chain.New(dom.Name, dom.UUID), dom: dom, running: running, vg: vg}, nil
 }
 
-// adopt takes the tree from a record. The guest may have been renamed.
-func (s *subject) adopt(r record.Record) (err error) {
-	if s.Tree, err = record.Snapshots.Read(r); err == nil && s.dom != nil {
-		s.Guest, s.UUID = s.dom.Name, s.dom.UUID
+// adopt takes the tree from a record. After an error, the tree is empty.
+func (s *subject) adopt(stored record.Record) error {
+	tree, err := record.Snapshots.Read(stored)
+	s.Tree = tree
+	if err != nil {
+		return err
 	}
-	return err
+
+	if s.dom != nil { // the guest may have been renamed
+		s.Guest = s.dom.Name
+		s.UUID = s.dom.UUID
+	}
+	return nil
 }
 
 // lock acquires the record, which excludes the commands of all hosts, and reads it again.
-func (k base) lock(ctx context.Context, key string, s *subject) (err error) {
-	s.work = activation.Work{Key: key, Guest: s.UUID}
-	if s.record, err = k.Records().Open(ctx, s.work, s.UUID, s.Guest, s.vg); err != nil {
+func (k base) lock(ctx context.Context, key string, guest *subject) error {
+	guest.work = activation.Work{Key: key, Guest: guest.UUID}
+	writer, err := k.Records().Open(ctx, guest.work, guest.UUID, guest.Guest, guest.vg)
+	if err != nil {
 		return err
 	}
+	guest.record = writer
+
 	// Holds without a guest prevent its start. A command that holds more than the record keeps its owner.
-	if !s.running && len(k.Engine.HoldsBy(s.work.Owner())) <= 1 {
-		s.work.Guest = ""
+	if !guest.running && len(k.Engine.HoldsBy(guest.work.Owner())) <= 1 {
+		guest.work.Guest = ""
 	}
-	return s.adopt(s.record.Record)
+	return guest.adopt(writer.Record)
 }
 
 // save stores the tree, or removes it if nothing depends on it.
-func (base) save(ctx context.Context, s *subject) error {
-	return record.Snapshots.Save(ctx, s.record, s.Tree)
+func (base) save(ctx context.Context, guest *subject) error {
+	return record.Snapshots.Save(ctx, guest.record, guest.Tree)
 }
