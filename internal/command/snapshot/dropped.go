@@ -14,49 +14,64 @@ import (
 )
 
 // dropped returns the volumes that the guest loses by a revert to a definition, although they are in no snapshot.
-func (k base) dropped(ctx context.Context, s *subject, next *domain.Domain) map[string]chain.Layer {
+func (k base) dropped(ctx context.Context, guest *subject, next *domain.Domain) map[string]chain.Layer {
 	layers := map[string]chain.Layer{}
-	for target, v := range deps.DroppedVolumes(ctx, k.Deps, s.dom, next) {
-		if _, known := s.Layers[deps.Device(v.Name())]; !known {
-			layers[target] = chain.Layer{Volume: v.Name(), ID: v.ID}
+	for target, volume := range deps.DroppedVolumes(ctx, k.Deps, guest.dom, next) {
+		if _, known := guest.Layers[deps.Device(volume.Name())]; !known {
+			layers[target] = chain.Layer{Volume: volume.Name(), ID: volume.ID}
 		}
 	}
 	return layers
 }
 
-// attributeDropped tags the volumes that the pending revert drops, so that guest.delete accounts for them.
-func (k base) attributeDropped(ctx context.Context, s *subject) (note string, _ error) {
-	for _, target := range slices.Sorted(maps.Keys(s.Pending.Dropped)) {
-		v, found, err := k.volumeOf(ctx, s.Pending.Dropped[target])
-		var replaced bool
-		if found {
-			replaced, err = k.replacedByRevert(ctx, s, target, v)
-		}
-		if found && err == nil {
-			what, tags := "is kept as an unattached volume", []string{model.TagGuest + s.UUID}
-			if replaced && k.holdPrivate(ctx, s, v) {
-				what, tags = "is kept, tagged "+model.TagSuperseded, []string{model.TagSuperseded, model.TagLeftover + s.UUID}
-			}
-			note += fmt.Sprintf("; %s, which was %s, %s", v.Name(), target, what)
-			err = k.Engine.Retag(ctx, s.work, v, tags, nil)
-		}
+// attributeDropped tags the volumes that the pending revert drops, so that guest.delete accounts for them. It returns a note
+// for the result.
+func (k base) attributeDropped(ctx context.Context, guest *subject) (string, error) {
+	var notes string
+	for _, target := range slices.Sorted(maps.Keys(guest.Pending.Dropped)) {
+		note, err := k.tagDropped(ctx, guest, target)
 		if deps.Retryable(ctx, err) {
 			return "", err
-		} else if err != nil { // the revert is past its commit point
+		}
+		if err != nil { // the revert is past its commit point
 			api.Warn(ctx, api.WarnOther, "", "cannot tag the former disk %s, so 'virtlvm guest delete' will not list it: %v", target, err)
 		}
+		notes += note
 	}
-	return note, nil
+	return notes, nil
+}
+
+// tagDropped tags the volume that the revert drops from a target. The note accompanies a failure of the tagging itself, too,
+// because the volume is kept regardless.
+func (k base) tagDropped(ctx context.Context, guest *subject, target string) (note string, err error) {
+	volume, found, err := k.volumeOf(ctx, guest.Pending.Dropped[target])
+	if err != nil || !found {
+		return "", err
+	}
+	replaced, err := k.replacedByRevert(ctx, guest, target, volume)
+	if err != nil {
+		return "", err
+	}
+
+	fate := "is kept as an unattached volume"
+	tags := guest.unattachedTags()
+	if replaced && k.holdPrivate(ctx, guest, volume) {
+		fate = "is kept, tagged " + model.TagSuperseded
+		tags = guest.leftoverTags()
+	}
+	note = fmt.Sprintf("; %s, which was %s, %s", volume.Name(), target, fate)
+	return note, k.Engine.Retag(ctx, guest.work, volume, tags, nil)
 }
 
 // replacedByRevert reports whether a dropped volume is a restored copy of a disk that the revert takes back to its snapshot.
-func (k base) replacedByRevert(ctx context.Context, s *subject, target string, v model.Volume) (bool, error) {
-	if !slices.ContainsFunc(v.Tags, model.IsDiskTag) { // a release before 0.4.0 may have restored it
-		return v.RestoredAs(target), nil
+func (k base) replacedByRevert(ctx context.Context, guest *subject, target string, volume model.Volume) (bool, error) {
+	if !slices.ContainsFunc(volume.Tags, model.IsDiskTag) { // a release before 0.4.0 may have restored it
+		return volume.RestoredAs(target), nil
 	}
-	dropped := model.Disks{}.Of(v)
-	for _, l := range s.Pending.Overlays {
-		reverted, err := k.diskOf(ctx, l)
+
+	dropped := model.Disks{}.Of(volume)
+	for _, overlay := range guest.Pending.Overlays {
+		reverted, err := k.diskOf(ctx, overlay)
 		if err != nil {
 			return false, err
 		}
@@ -67,16 +82,18 @@ func (k base) replacedByRevert(ctx context.Context, s *subject, target string, v
 	return false, nil
 }
 
-// holdPrivate acquires a volume, unless anything but the guest may depend on it.
-func (k base) holdPrivate(ctx context.Context, s *subject, v model.Volume) bool {
-	content := k.Engine.Describe(ctx, v, "")
-	foreign := slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return u.UUID != s.UUID })
-	if foreign || len(content.Overlays) > 0 || v.Frozen() || v.HasTag(model.TagShared) {
+// holdPrivate acquires a volume, unless anything but the guest may depend on it. It reports whether the command holds it.
+func (k base) holdPrivate(ctx context.Context, guest *subject, volume model.Volume) bool {
+	content := k.Engine.Describe(ctx, volume, "")
+	usedByOthers := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool { return use.UUID != guest.UUID })
+	mayBeBacking := len(content.Overlays) > 0 || volume.Frozen() || volume.HasTag(model.TagShared)
+	if usedByOthers || mayBeBacking {
 		return false
 	}
-	if k.Holds(s.work, v) {
+
+	if k.Holds(guest.work, volume) {
 		return true
 	}
-	_, err := k.Engine.Acquire(ctx, s.work, v.Name(), model.RoleWritable)
+	_, err := k.Engine.Acquire(ctx, guest.work, volume.Name(), model.RoleWritable)
 	return err == nil
 }

@@ -11,36 +11,56 @@ import (
 
 // pivotTarget returns the layer into which 'virsh blockcommit --pivot' has committed a former top layer, or "". gone is
 // set if the top layer no longer exists.
-func (k base) pivotTarget(ctx context.Context, s *subject, top string) (target string, gone bool, err error) {
-	v, found, err := k.volumeOf(ctx, s.Layers[top])
-	if err != nil || found && !v.HasTag(model.TagSuperseded) {
+func (k base) pivotTarget(ctx context.Context, guest *subject, top string) (target string, gone bool, err error) {
+	volume, found, err := k.volumeOf(ctx, guest.Layers[top])
+	if err != nil {
 		return "", false, err
 	}
-	for _, l := range s.Chain(s.Layers[top].Parent) {
-		if l.Foreign {
+	if found && !volume.HasTag(model.TagSuperseded) {
+		return "", false, nil
+	}
+	spent := found && volume.Format() == "" // the pivot removes that tag
+
+	for _, layer := range guest.Chain(guest.Layers[top].Parent) {
+		if layer.Foreign {
 			break
 		}
-		below, _, err := k.volumeOf(ctx, l)
-		inUse := slices.ContainsFunc(slices.Collect(maps.Values(s.Active)), func(other string) bool { return other != top && s.Reads(other, l.Path) })
-		spent := found && v.Format() == "" // the pivot removes that tag
-		if err != nil || below.HasTag(model.TagModified) && (!below.Frozen() || inUse || spent) {
-			return l.Path, !found, err
+		below, _, err := k.volumeOf(ctx, layer)
+		if err != nil {
+			return "", false, err
+		}
+
+		// A commit without a pivot also modifies its base, so that tag alone is not enough.
+		tookOver := !below.Frozen() || guest.readByOtherDisk(layer.Path, top) || spent
+		if below.HasTag(model.TagModified) && tookOver {
+			return layer.Path, !found, nil
 		}
 	}
 	return "", !found, nil
 }
 
+// readByOtherDisk reports whether the chain of an active layer other than top includes a layer.
+func (s *subject) readByOtherDisk(path, top string) bool {
+	for _, active := range s.Active {
+		if active != top && s.Reads(active, path) {
+			return true
+		}
+	}
+	return false
+}
+
 // followPivots corrects the active layers from the tags, for a guest whose current definition is not available.
-func (k base) followPivots(ctx context.Context, s *subject) error {
-	for disk, top := range s.Active {
-		for top != "" {
-			var err error
-			if top, _, err = k.pivotTarget(ctx, s, top); err != nil {
+func (k base) followPivots(ctx context.Context, guest *subject) error {
+	for disk, top := range guest.Active {
+		for top != "" { // a disk may have been pivoted several times
+			next, _, err := k.pivotTarget(ctx, guest, top)
+			if err != nil {
 				return err
 			}
-			if top != "" {
-				s.Observe(disk, s.Chain(top))
+			if next != "" {
+				guest.Observe(disk, guest.Chain(next))
 			}
+			top = next
 		}
 	}
 	return nil
@@ -48,18 +68,17 @@ func (k base) followPivots(ctx context.Context, s *subject) error {
 
 // discardDeadLeaves turns into garbage the former top layers that were removed, or that virsh has committed. Otherwise
 // they would be taken for detached disks, and committed again.
-func (k base) discardDeadLeaves(ctx context.Context, s *subject) error {
-	for _, path := range slices.Sorted(maps.Keys(s.Layers)) {
-		l := s.Layers[path]
-		if !s.Detached(path) {
+func (k base) discardDeadLeaves(ctx context.Context, guest *subject) error {
+	for _, path := range slices.Sorted(maps.Keys(guest.Layers)) {
+		if !guest.Detached(path) {
 			continue
 		}
-		target, gone, err := k.pivotTarget(ctx, s, path)
+		target, gone, err := k.pivotTarget(ctx, guest, path)
 		if err != nil {
 			return err
 		}
 		if gone || target != "" {
-			s.Apply("", chain.Step{Top: l})
+			guest.Apply("", chain.Step{Top: guest.Layers[path]})
 		}
 	}
 	return nil
@@ -67,64 +86,85 @@ func (k base) discardDeadLeaves(ctx context.Context, s *subject) error {
 
 // followCommits updates the tree for the layers that manual pivots have made writable again. They contain data that is
 // in no snapshot, whether or not their disk is still attached.
-func (k base) followCommits(ctx context.Context, s *subject) error {
+func (k base) followCommits(ctx context.Context, guest *subject) error {
 	var thawed []string
-	for path, l := range s.Layers {
-		if l.Foreign || len(s.Children(path)) == 0 && !s.Frozen(path) {
+	for path, layer := range guest.Layers {
+		recordedAsFrozen := len(guest.Children(path)) > 0 || guest.Frozen(path)
+		if layer.Foreign || !recordedAsFrozen {
 			continue
 		}
-		v, _, err := k.volumeOf(ctx, l)
+		volume, _, err := k.volumeOf(ctx, layer)
 		if err != nil {
 			return err
 		}
-		if v.HasTag(model.TagModified) && !v.Frozen() {
-			s.Thaw(path)
+		if volume.HasTag(model.TagModified) && !volume.Frozen() {
+			guest.Thaw(path)
 			thawed = append(thawed, path)
 		}
 	}
-	for before := -1; before != len(s.Layers); { // after several pivots, the next leaf is dead too
-		before = len(s.Layers)
-		if err := k.discardDeadLeaves(ctx, s); err != nil {
+
+	for { // after several pivots, the next leaf is dead too
+		before := len(guest.Layers)
+		if err := k.discardDeadLeaves(ctx, guest); err != nil {
 			return err
 		}
+		if len(guest.Layers) == before {
+			break
+		}
 	}
+
 	for _, path := range thawed {
-		s.Isolate(path)
+		guest.Isolate(path)
 	}
 	return nil
 }
 
 // reclaim takes back the frozen layers that stayed when the last snapshot was deleted, because they had several overlays
 // then. With a single overlay left, a deletion can merge them.
-func (k deletion) reclaim(ctx context.Context, s *subject) {
-	for _, path := range slices.Sorted(maps.Keys(s.Layers)) {
-		for l := s.Layers[path]; !l.Foreign && l.Generated(); l = s.Layers[l.Parent] {
-			below := s.Layers[l.Parent]
-			if !below.Foreign || below.Volume == "" {
-				break
-			}
-			content, err := k.describePrivate(ctx, s, below)
-			if owner, owned := content.OwningGuest(); err != nil || !content.Frozen() || owned && owner != s.UUID {
+func (k deletion) reclaim(ctx context.Context, guest *subject) {
+	for _, path := range slices.Sorted(maps.Keys(guest.Layers)) {
+		for layer := guest.Layers[path]; !layer.Foreign && layer.Generated(); layer = guest.Layers[layer.Parent] {
+			below := guest.Layers[layer.Parent]
+			if !k.reclaimable(ctx, guest, below) {
 				break
 			}
 			below.Foreign = false
-			s.Layers[below.Path] = below
+			guest.Layers[below.Path] = below
 		}
 	}
 }
 
+// reclaimable reports whether a foreign layer is known to be a frozen volume that nothing but the guest depends on.
+func (k deletion) reclaimable(ctx context.Context, guest *subject, layer chain.Layer) bool {
+	if !layer.Foreign || layer.Volume == "" {
+		return false
+	}
+	content, err := k.describePrivate(ctx, guest, layer)
+	if err != nil {
+		return false
+	}
+
+	owner, owned := content.OwningGuest()
+	ownedByOther := owned && owner != guest.UUID
+	return content.Frozen() && !ownedByOther
+}
+
 // followPulls separates the detached disks that 'virsh blockpull' has made independent. No definition shows that any
 // more, and a commit would expose the old data wherever the guest has since discarded blocks.
-func (k deletion) followPulls(ctx context.Context, s *subject) {
-	for path, l := range s.Layers {
-		if !s.Detached(path) || !l.Generated() || l.Parent == "" {
+func (k deletion) followPulls(ctx context.Context, guest *subject) {
+	for path, layer := range guest.Layers {
+		if !guest.Detached(path) || !layer.Generated() || layer.Parent == "" {
 			continue
 		}
-		content, err := k.describePrivate(ctx, s, l) // checkStep reports an error
-		sound := err == nil && content.HeaderErr == nil && content.LinkErr == nil
-		if h := content.Image.Header; sound && h.Size > 0 && h.Backing == "" {
-			l.Parent = ""
-			s.Layers[path] = l
+		content, err := k.describePrivate(ctx, guest, layer)
+		if err != nil || content.HeaderErr != nil || content.LinkErr != nil {
+			continue // checkStep reports an error
+		}
+
+		header := content.Image.Header
+		if header.Size > 0 && header.Backing == "" {
+			layer.Parent = ""
+			guest.Layers[path] = layer
 		}
 	}
 }

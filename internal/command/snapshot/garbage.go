@@ -11,103 +11,143 @@ import (
 	"virtlvm/internal/disk/chain"
 )
 
-// collect disposes of the garbage and saves the tree. A volume that cannot be removed stays listed for the next command.
-func (k base) collect(ctx context.Context, s *subject) (released string, remaining []string, err error) {
+// collect disposes of the garbage and saves the tree. released is a note about the volumes that were kept on purpose. A volume
+// that cannot be removed stays listed for the next command, and has a message in remaining.
+func (k base) collect(ctx context.Context, guest *subject) (released string, remaining []string, err error) {
 	var kept []chain.Layer
-	for _, l := range s.Garbage {
-		note, err := k.dispose(ctx, s, l)
-		if released += note; deps.Retryable(ctx, err) {
+	for _, layer := range guest.Garbage {
+		note, err := k.dispose(ctx, guest, layer)
+		if deps.Retryable(ctx, err) {
 			return "", nil, err
-		} else if err != nil {
-			kept = append(kept, l)
+		}
+		released += note
+		if err != nil {
+			kept = append(kept, layer)
 			remaining = append(remaining, fmt.Sprintf("the unused layer %s remains: %v; "+
-				"once that is resolved, remove it with 'virtlvm snapshot repair %s'", l.Volume, err, s.Guest))
+				"once that is resolved, remove it with 'virtlvm snapshot repair %s'", layer.Volume, err, guest.Guest))
 		}
 	}
-	s.Garbage = kept
-	return released, remaining, k.save(ctx, s)
+
+	guest.Garbage = kept
+	return released, remaining, k.save(ctx, guest)
 }
 
-// tidyUp is collect for the end of a command.
-func (k base) tidyUp(ctx context.Context, s *subject) (note string, err error) {
-	released, remaining, err := k.collect(ctx, s)
+// tidyUp collects the garbage at the end of a command, and warns about what remains.
+func (k base) tidyUp(ctx context.Context, guest *subject) (note string, err error) {
+	released, remaining, err := k.collect(ctx, guest)
 	api.WarnAll(ctx, api.WarnLeftover, remaining)
 	return released, err
 }
 
 // dispose removes an overlay that a snapshot command has created, and returns any other volume to the administrator.
-func (k base) dispose(ctx context.Context, s *subject, l chain.Layer) (note string, err error) {
-	v, found, err := k.volumeOf(ctx, l)
-	if !found {
+func (k base) dispose(ctx context.Context, guest *subject, layer chain.Layer) (note string, err error) {
+	volume, found, err := k.volumeOf(ctx, layer)
+	if err != nil || !found {
 		return "", err
 	}
-	if err := k.checkUnreferenced(ctx, s, l, v); err != nil {
+	if err := k.checkUnreferenced(ctx, guest, layer, volume); err != nil {
 		return "", err
 	}
-	_, byCommand := v.HasTagOf(model.TagCommand)
+
+	isLowestLayer := layer.Parent == "" || guest.Layers[layer.Parent].Foreign
+	_, createdByCommand := volume.HasTagOf(model.TagCommand)
+	isSnapshotOverlay := createdByCommand && layer.Generated()
+
 	switch {
-	case !v.Retired():
-		return fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", l.Volume),
-			k.Engine.Retag(ctx, s.work, v, []string{model.TagGuest + s.UUID}, s.layerTags())
-	case l.Parent == "" || s.Layers[l.Parent].Foreign:
-		return k.releaseDisk(ctx, s, l, v)
-	case !byCommand || !l.Generated():
+	case !volume.Retired():
+		note = fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", layer.Volume)
+		return note, k.Engine.Retag(ctx, guest.work, volume, guest.unattachedTags(), guest.layerTags())
+	case isLowestLayer:
+		return k.releaseDisk(ctx, guest, layer, volume)
+	case !isSnapshotOverlay:
 		// Its backing image changes or disappears, so it is no longer a valid image.
-		return fmt.Sprintf("; %s was not created by virtlvm, so it is kept although it is no longer needed", l.Volume),
-			k.Engine.Retag(ctx, s.work, v, []string{model.TagSuperseded, model.TagLeftover + s.UUID}, append(deps.ContentTags(v), s.layerTags()...))
+		obsolete := append(deps.ContentTags(volume), guest.layerTags()...)
+		note = fmt.Sprintf("; %s was not created by virtlvm, so it is kept although it is no longer needed", layer.Volume)
+		return note, k.Engine.Retag(ctx, guest.work, volume, guest.leftoverTags(), obsolete)
 	}
-	if _, owned := v.OwningGuest(); !owned { // see reclaim
-		if err := k.Engine.Retag(ctx, s.work, v, []string{model.TagLayer + s.UUID}, nil); err != nil {
+
+	// A layer that reclaim has taken back lost its owner's tag with the last snapshot, and dropLayer requires it.
+	if _, owned := volume.OwningGuest(); !owned {
+		if err := k.Engine.Retag(ctx, guest.work, volume, []string{model.TagLayer + guest.UUID}, nil); err != nil {
 			return "", err
 		}
 	}
-	return "", k.dropLayer(ctx, s.work, v)
+	return "", k.dropLayer(ctx, guest.work, volume)
 }
 
+// layerTags returns the tags that a volume loses when it stops being a layer of the guest's snapshots.
 func (s *subject) layerTags() []string {
 	return append(model.FrozenTags(), model.TagLayer+s.UUID, model.TagModified)
 }
 
+// unattachedTags returns the tags of a usable volume that belongs to the guest, but is not one of its disks.
+func (s *subject) unattachedTags() []string {
+	return []string{model.TagGuest + s.UUID}
+}
+
+// leftoverTags returns the tags of an outdated volume of the guest.
+func (s *subject) leftoverTags() []string {
+	return []string{model.TagSuperseded, model.TagLeftover + s.UUID}
+}
+
 // releaseDisk makes the lowest layer of a disk an ordinary volume. It is outdated if one of its overlays outlives it, as
 // after 'virsh blockpull'.
-func (k base) releaseDisk(ctx context.Context, s *subject, l chain.Layer, v model.Volume) (note string, err error) {
+func (k base) releaseDisk(ctx context.Context, guest *subject, layer chain.Layer, volume model.Volume) (note string, err error) {
 	all, err := k.Engine.ManagedVolumes(ctx)
 	if err != nil {
 		return "", err
 	}
-	note, add := fmt.Sprintf("; %s is kept as an unattached volume", l.Volume), []string{model.TagGuest + s.UUID}
+	newer := guest.newerVolume(all, layer, volume)
+
+	var tags []string
+	switch {
+	case newer != "":
+		note = fmt.Sprintf("; %s is kept, but its newer data is in %s", layer.Volume, newer)
+		tags = guest.leftoverTags()
+	case volume.HasTag(model.TagModified) && volume.Frozen(): // it was the guest's disk again, until virsh added an overlay
+		note = fmt.Sprintf("; %s is kept, but is outdated", layer.Volume)
+		tags = guest.leftoverTags()
+	default:
+		note = fmt.Sprintf("; %s is kept as an unattached volume", layer.Volume)
+		tags = guest.unattachedTags()
+	}
+	return note, k.Engine.Retag(ctx, guest.work, volume, tags, guest.layerTags())
+}
+
+// newerVolume returns the name of the first of all volumes that continues the disk of a lowest layer, or "".
+func (s *subject) newerVolume(all []model.Volume, lowest chain.Layer, volume model.Volume) string {
 	disks := model.DisksOf(all)
-	isNewer := func(o model.Volume) bool {
-		if o.ID == v.ID || s.isGarbage(o.Name()) {
+	isNewer := func(other model.Volume) bool {
+		if other.ID == volume.ID || s.isGarbage(other.Name()) {
 			return false
 		}
-		if !slices.ContainsFunc(o.Tags, model.IsDiskTag) { // an overlay of a release before 0.4.0
-			return l.Generates(o.Name())
+		if !slices.ContainsFunc(other.Tags, model.IsDiskTag) { // an overlay of a release before 0.4.0
+			return lowest.Generates(other.Name())
 		}
-		return disks.Of(o).ID == disks.Of(v).ID && !o.HasTag(model.TagSuperseded)
+		return disks.Of(other).ID == disks.Of(volume).ID && !other.HasTag(model.TagSuperseded)
 	}
+
 	if i := slices.IndexFunc(all, isNewer); i >= 0 {
-		note, add = fmt.Sprintf("; %s is kept, but its newer data is in %s", l.Volume, all[i].Name()), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
-	} else if v.HasTag(model.TagModified) && v.Frozen() { // it was the guest's disk again, until virsh added an overlay
-		note, add = fmt.Sprintf("; %s is kept, but is outdated", l.Volume), []string{model.TagSuperseded, model.TagLeftover + s.UUID}
+		return all[i].Name()
 	}
-	return note, k.Engine.Retag(ctx, s.work, v, add, s.layerTags())
+	return ""
 }
 
 func (s *subject) isGarbage(volume string) bool {
-	return slices.ContainsFunc(s.Garbage, func(g chain.Layer) bool { return g.Volume == volume })
+	return slices.ContainsFunc(s.Garbage, func(layer chain.Layer) bool { return layer.Volume == volume })
 }
 
 // checkUnreferenced verifies that no definition on a live host names a layer. The guest's own definitions may have missed
 // a change that virsh made, so it updates them first if necessary.
-func (k base) checkUnreferenced(ctx context.Context, s *subject, l chain.Layer, v model.Volume) error {
-	content := k.Engine.Describe(ctx, v, l.Format)
+func (k base) checkUnreferenced(ctx context.Context, guest *subject, layer chain.Layer, volume model.Volume) error {
+	content := k.Engine.Describe(ctx, volume, layer.Format)
 	if content.Unreferenced() != nil && content.Incomplete == nil {
-		if err := k.redefineAll(ctx, s); err != nil {
+		if err := k.redefineAll(ctx, guest); err != nil {
 			return err
 		}
-		content = k.Engine.Describe(ctx, v, l.Format)
+		content = k.Engine.Describe(ctx, volume, layer.Format)
 	}
+
 	if err := content.Unreferenced(); err != nil {
 		return deps.InUse("%v", err) // an unreachable host must not delay the command
 	}
