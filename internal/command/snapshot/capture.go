@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -20,74 +19,96 @@ import (
 
 // captureDisks makes every writable disk that is not excluded an active layer of the tree, and returns these layers by
 // target, and a definition. It refuses a guest that writes storage which a snapshot would miss.
-func (k base) captureDisks(ctx context.Context, s *subject) (disks map[string]string, definition []byte, err error) {
-	excluded := k.excluded(s)
-	for _, d := range slices.DeleteFunc(writable(s.dom), func(d domain.Disk) bool { return slices.Contains(excluded, d.Target) }) {
-		if err := k.captureDisk(ctx, s, d); err != nil {
+func (k base) captureDisks(ctx context.Context, guest *subject) (disks map[string]string, definition []byte, err error) {
+	excluded := k.excluded(guest)
+	for _, disk := range writable(guest.dom) {
+		if slices.Contains(excluded, disk.Target) {
+			continue
+		}
+		if err := k.captureDisk(ctx, guest, disk); err != nil {
 			return nil, nil, err
 		}
 	}
-	disks = maps.Clone(s.Active)
-	maps.DeleteFunc(disks, func(target, _ string) bool { return slices.Contains(excluded, target) })
-	definition, targets, err := k.captureDefinition(ctx, s)
+	disks = maps.Clone(guest.Active)
+	for _, target := range excluded {
+		delete(disks, target)
+	}
+
+	definition, required, err := k.captureDefinition(ctx, guest)
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, target := range targets {
+
+	for _, target := range required {
 		if disks[target] == "" && !slices.Contains(excluded, target) {
-			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or mark it snapshot='no'", target, s.Guest)
+			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; "+
+				"move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or mark it snapshot='no'", target, guest.Guest)
 		}
 	}
 	if len(disks) == 0 {
 		return nil, nil, deps.BadRequest("guest %s has no writable disk on a managed volume that is not marked snapshot='no'; "+
-			"attach one, or remove that attribute with 'virsh edit %[1]s'", s.Guest)
+			"attach one, or remove that attribute with 'virsh edit %[1]s'", guest.Guest)
 	}
-	return disks, definition, k.checkDevices(s.dom)
+	if err := k.checkDevices(guest.dom); err != nil {
+		return nil, nil, err
+	}
+	return disks, definition, nil
 }
 
-func (k base) captureDisk(ctx context.Context, s *subject, d domain.Disk) error {
-	v, managed, err := k.VolumeOf(ctx, s.dom, d)
-	if !managed {
+// captureDisk checks a disk and records its chain in the tree. It skips a disk that is not on a managed volume.
+func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk) error {
+	volume, managed, err := k.VolumeOf(ctx, guest.dom, disk)
+	if err != nil || !managed {
 		return err
 	}
-	content := storage.Volume{Volume: v}
-	images, err := k.Engine.Chain(ctx, d)
-	content.Image, content.Backing, content.HeaderErr = images[0], images[1:], err
-	if err := cmp.Or(deps.CheckCurrent(v), content.Check(storage.Copy)); err != nil {
+
+	// Chain returns at least the top image, even with an error, which Check then reports.
+	images, headerErr := k.Engine.Chain(ctx, disk)
+	content := storage.Volume{Volume: volume, Image: images[0], Backing: images[1:], HeaderErr: headerErr}
+	if err := deps.CheckCurrent(volume); err != nil {
 		return err
 	}
-	if problem := obstacle(s.UUID, d, content); problem != "" {
-		return deps.Unsupported("disk %s (%s) of guest %s %s", d.Target, v.Name(), s.Guest, problem)
+	if err := content.Check(storage.Copy); err != nil {
+		return err
+	}
+	if problem := obstacle(guest.UUID, disk, content); problem != "" {
+		return deps.Unsupported("disk %s (%s) of guest %s %s", disk.Target, volume.Name(), guest.Guest, problem)
 	}
 	if len(images) >= chain.MaxDepth {
-		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; delete a snapshot with 'virtlvm snapshot delete'", d.Target, s.Guest, chain.MaxDepth)
+		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; "+
+			"delete a snapshot with 'virtlvm snapshot delete'", disk.Target, guest.Guest, chain.MaxDepth)
 	}
-	layers, err := k.layersOf(ctx, d)
-	if err == nil {
-		s.Observe(d.Target, layers)
+
+	layers, err := k.layersOf(ctx, disk)
+	if err != nil {
+		return err
 	}
-	return err
+	guest.Observe(disk.Target, layers)
+	return nil
 }
 
-// obstacle says why a disk cannot become a backing image, or returns "".
-func obstacle(uuid string, d domain.Disk, v storage.Volume) string {
-	owner, owned := v.HasTagOf(model.TagLayer)
+// obstacle says why a disk of the guest with a UUID cannot become a backing image, or returns "".
+func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
+	owner, owned := content.HasTagOf(model.TagLayer)
+	isPlainVolume := content.SegType == "linear" || content.SegType == "striped"
+	undeclarable := func(layer storage.Layer) bool { return !declarable(layer.Image) }
+
 	switch {
-	case d.Device == "lun":
+	case disk.Device == "lun":
 		return "is a SCSI passthrough device; declare it with device='disk'"
-	case len(d.Unknown) > 0:
-		return "has " + strings.Join(d.Unknown, ", ") + ", which virtlvm does not recognise; remove that from the definition"
-	case v.Template():
+	case len(disk.Unknown) > 0:
+		return "has " + strings.Join(disk.Unknown, ", ") + ", which virtlvm does not recognise; remove that from the definition"
+	case content.Template():
 		return "is a template; use 'virtlvm guest clone --linked' instead"
 	case owned && owner != uuid:
 		return "belongs to the snapshots of guest " + owner + "; delete those first"
-	case v.SegType != "linear" && v.SegType != "striped" || v.Origin != "":
+	case !isPlainVolume || content.Origin != "":
 		return "is of a type that LVM cannot lock in shared mode; move it with 'virtlvm volume move'"
-	case v.Image.Header.Snapshots > 0:
+	case content.Image.Header.Snapshots > 0:
 		return "has internal snapshots; delete them with 'virsh snapshot-delete' first"
-	case v.Image.Encrypted() && v.Image.Encryption.Format == "":
+	case content.Image.Encrypted() && content.Image.Encryption.Format == "":
 		return "is encrypted, but has no <encryption> element; add it with 'virsh edit'"
-	case slices.ContainsFunc(v.Backing, func(l storage.Layer) bool { return !declarable(l.Image) }):
+	case slices.ContainsFunc(content.Backing, undeclarable):
 		return "has a backing image on the network, in a slice or with a data file; flatten it with 'virsh blockpull' first"
 	}
 	return ""
@@ -95,11 +116,15 @@ func obstacle(uuid string, d domain.Disk, v storage.Volume) string {
 
 // checkDevices refuses persistent state that is neither a disk nor in a file that lookup.Host.State reads.
 func (k base) checkDevices(dom *domain.Domain) error {
+	stateDevices := []string{gueststate.NVRAM, gueststate.TPM, "varstore", "nvdimm"}
 	files := gueststate.Locations(dom, k.Resolver)
-	for _, d := range dom.Disks {
-		captured := slices.ContainsFunc(files, func(l gueststate.Location) bool { return l.Name == d.Device && !l.Implicit })
-		if !captured && d.Role == model.RoleWritable && slices.Contains([]string{gueststate.NVRAM, gueststate.TPM, "varstore", "nvdimm"}, d.Device) {
-			return deps.Unsupported("a snapshot of guest %s cannot include its %s in %s; only disks, and NVRAM and TPM state in files, are supported", dom.Name, d.Device, d.Source)
+
+	for _, disk := range dom.Disks {
+		writesState := disk.Role == model.RoleWritable && slices.Contains(stateDevices, disk.Device)
+		captured := slices.ContainsFunc(files, func(file gueststate.Location) bool { return file.Name == disk.Device && !file.Implicit })
+		if writesState && !captured {
+			return deps.Unsupported("a snapshot of guest %s cannot include its %s in %s; "+
+				"only disks, and NVRAM and TPM state in files, are supported", dom.Name, disk.Device, disk.Source)
 		}
 	}
 	return nil
@@ -107,26 +132,53 @@ func (k base) checkDevices(dom *domain.Domain) error {
 
 // captureDefinition returns the definition for a snapshot, and the targets of the disks that the snapshot must include. A disk
 // that only the definition has is not among them, so a revert leaves it as it is.
-func (k base) captureDefinition(ctx context.Context, s *subject) (definition []byte, targets []string, _ error) {
-	defined, err := k.Local().Defined(s.Guest)
-	if defined != nil && err == nil {
-		definition, err = k.Local().Document(defined.Name)
-	}
-	used := definition
-	if err == nil && (s.running || defined == nil) {
-		if used, err = k.Virt.Migratable(ctx, s.UUID, rpc.InGuest); defined == nil {
-			definition = used
-		} else if err == nil {
-			definition, err = derive.Captured(definition, used)
-		}
-	}
+func (k base) captureDefinition(ctx context.Context, guest *subject) (definition []byte, required []string, err error) {
+	definition, inUse, err := k.readDefinitions(ctx, guest)
 	if err != nil {
 		return nil, nil, err
 	}
-	targets, err = derive.WritableDisks(definition)
-	written, failed := derive.WritableDisks(used)
-	return definition, slices.DeleteFunc(targets, func(target string) bool { return !slices.Contains(written, target) }), cmp.Or(err, failed)
+
+	defined, err := derive.WritableDisks(definition)
+	if err != nil {
+		return nil, nil, err
+	}
+	written, err := derive.WritableDisks(inUse)
+	if err != nil {
+		return nil, nil, err
+	}
+	required = slices.DeleteFunc(defined, func(target string) bool { return !slices.Contains(written, target) })
+	return definition, required, nil
+}
+
+// readDefinitions returns the XML for a snapshot, and the XML that is in effect. They differ only for a guest that is both
+// running and defined.
+func (k base) readDefinitions(ctx context.Context, guest *subject) (captured, inUse []byte, err error) {
+	defined, err := k.Local().Defined(guest.Guest)
+	if err != nil {
+		return nil, nil, err
+	}
+	if defined == nil { // a transient guest
+		live, err := k.Virt.Migratable(ctx, guest.UUID, rpc.InGuest)
+		return live, live, err
+	}
+
+	persistent, err := k.Local().Document(defined.Name)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !guest.running {
+		return persistent, persistent, nil
+	}
+
+	live, err := k.Virt.Migratable(ctx, guest.UUID, rpc.InGuest)
+	if err != nil {
+		return nil, nil, err
+	}
+	captured, err = derive.Captured(persistent, live)
+	return captured, live, err
 }
 
 // declarable reports whether derive.WithChains can describe an image.
-func declarable(i api.Image) bool { return i.Path != "" && !i.Sliced && i.DataFile == "" }
+func declarable(image api.Image) bool {
+	return image.Path != "" && !image.Sliced && image.DataFile == ""
+}

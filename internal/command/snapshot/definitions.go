@@ -11,81 +11,103 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// layerChange points the definitions at the active layers of a tree. A host that has missed a revert also gets the
-// rest of the definition, and the state of the current snapshot.
-func (k base) layerChange(ctx context.Context, s *subject, t *chain.Tree) (definition.Change, error) {
-	c := definition.Change{Guest: t.Guest, UUID: t.UUID, Disks: t.Images()}
-	snap := t.Find(t.Current)
-	if len(t.Discarded) == 0 || snap == nil {
-		return c, nil
+// layerChange returns the change that points the definitions at the active layers of a tree. A host that has missed a revert
+// also gets the rest of the definition, and the state of the current snapshot.
+func (k base) layerChange(ctx context.Context, guest *subject, tree *chain.Tree) (definition.Change, error) {
+	change := definition.Change{Guest: tree.Guest, UUID: tree.UUID, Disks: tree.Images()}
+	snap := tree.Find(tree.Current)
+	if len(tree.Discarded) == 0 || snap == nil {
+		return change, nil
 	}
-	doc, err := k.Local().Document(t.Guest)
-	if err != nil || s.dom == nil || s.dom.HasImage(t.Discarded...) {
-		doc, err = k.definitionAt(ctx, s, snap, t.Active)
+
+	// Pass on the definition of this host, unless it has none or has missed a revert itself.
+	doc, err := k.Local().Document(tree.Guest)
+	if err != nil || guest.dom == nil || guest.dom.HasImage(tree.Discarded...) {
+		doc, err = k.definitionAt(ctx, guest, snap, tree.Active)
+		if err != nil {
+			return definition.Change{}, err
+		}
 	}
-	c.Definition, c.State, c.OnlyWith = string(doc), snap.State, t.Discarded
-	return c, err
+
+	change.Definition = string(doc)
+	change.State = snap.State
+	change.OnlyWith = tree.Discarded
+	return change, nil
 }
 
-// pendingChange is the effect of the pending create or revert on the definitions.
-func (k base) pendingChange(ctx context.Context, s *subject) (definition.Change, error) {
-	next := s.Applied()
-	if s.Pending.Op != chain.Revert {
-		return k.layerChange(ctx, s, next)
+// pendingChange returns the effect of the pending create or revert on the definitions.
+func (k base) pendingChange(ctx context.Context, guest *subject) (definition.Change, error) {
+	next := guest.Applied()
+	if guest.Pending.Op != chain.Revert {
+		return k.layerChange(ctx, guest, next)
 	}
-	snap := cmp.Or(s.Pending.New, s.Find(s.Pending.Snapshot))
-	return definition.Change{Guest: s.Guest, UUID: s.UUID, Disks: next.Images(), Definition: snap.Definition, State: snap.State}, nil
+
+	snap := cmp.Or(guest.Pending.New, guest.Find(guest.Pending.Snapshot))
+	return definition.Change{
+		Guest:      guest.Guest,
+		UUID:       guest.UUID,
+		Disks:      next.Images(),
+		Definition: snap.Definition,
+		State:      snap.State,
+	}, nil
 }
 
-// redefine points the definitions on all hosts at the active layers.
-func (k base) redefine(ctx context.Context, s *subject, t *chain.Tree) (err error) {
-	c, err := k.layerChange(ctx, s, t)
+// redefine points the definitions on all hosts at the active layers of a tree.
+func (k base) redefine(ctx context.Context, guest *subject, tree *chain.Tree) error {
+	change, err := k.layerChange(ctx, guest, tree)
 	if err != nil {
 		return err
 	}
-	return k.Updater().Apply(ctx, c)
+	return k.Updater().Apply(ctx, change)
 }
 
-// redefineAll is redefine for all usable disks that the guest has on this host. That includes disks without snapshots,
-// whose layers virsh or a deletion may have changed.
-func (k base) redefineAll(ctx context.Context, s *subject) (err error) {
-	change, err := k.layerChange(ctx, s, s.Tree)
+// redefineAll points the definitions on all hosts at the active layers, and at the chains of all usable disks that the guest
+// has on this host. That includes disks without snapshots, whose layers virsh or a deletion may have changed.
+func (k base) redefineAll(ctx context.Context, guest *subject) error {
+	change, err := k.layerChange(ctx, guest, guest.Tree)
 	if err != nil {
 		return err
 	}
-	dom, _, err := k.Local().Find(s.Guest)
+	dom, _, err := k.Local().Find(guest.Guest)
 	if err != nil && !deps.IsNotFound(err) {
 		return err
 	}
-	if dom == nil || dom.UUID != s.UUID {
-		dom = &domain.Domain{}
-	}
-	for _, d := range writable(dom) {
-		images, err := k.declarableChain(ctx, dom, d)
-		if err != nil {
-			return err
-		}
-		if len(images) > 0 {
-			change.Disks[d.Target] = images
+
+	if dom != nil && dom.UUID == guest.UUID {
+		for _, disk := range writable(dom) {
+			images, err := k.declarableChain(ctx, dom, disk)
+			if err != nil {
+				return err
+			}
+			if len(images) > 0 {
+				change.Disks[disk.Target] = images
+			}
 		}
 	}
 	return k.Updater().Apply(ctx, change)
 }
 
-// declarableChain returns the chain of a usable disk on a volume, unless a definition cannot describe it.
-func (k base) declarableChain(ctx context.Context, dom *domain.Domain, d domain.Disk) (images []api.Image, err error) {
-	if usable, err := k.usable(ctx, dom, d); !usable || err != nil {
+// declarableChain returns the chain of a disk. It returns nothing if the disk is unusable or not on a managed volume, or if
+// a definition cannot describe its chain.
+func (k base) declarableChain(ctx context.Context, dom *domain.Domain, disk domain.Disk) ([]api.Image, error) {
+	usable, err := k.usable(ctx, dom, disk)
+	if err != nil || !usable {
 		return nil, err
 	}
-	layers, err := k.layersOf(ctx, d)
-	if err != nil || layers[0].Volume == "" {
+	layers, err := k.layersOf(ctx, disk)
+	if err != nil {
 		return nil, err
 	}
-	for _, l := range layers {
-		if !declarable(l.Image) {
+	if layers[0].Volume == "" {
+		return nil, nil
+	}
+
+	var images []api.Image
+	for _, layer := range layers {
+		if !declarable(layer.Image) {
 			return nil, nil
 		}
-		images = append(images, l.Image)
+		images = append(images, layer.Image)
 	}
 	return images, nil
 }

@@ -13,12 +13,17 @@ import (
 )
 
 // excluded returns the targets of the writable disks that the guest or its definition marks snapshot='no'.
-func (k base) excluded(s *subject) (targets []string) {
-	defined, _ := k.Local().Definition(s.Guest, s.UUID) //nolint:errcheck // an unreadable definition is reported when it is captured
-	for _, dom := range slices.DeleteFunc([]*domain.Domain{s.dom, defined}, func(d *domain.Domain) bool { return d == nil }) {
-		for _, d := range writable(dom) {
-			if d.NoSnapshot {
-				targets = append(targets, d.Target)
+func (k base) excluded(guest *subject) []string {
+	defined, _ := k.Local().Definition(guest.Guest, guest.UUID) //nolint:errcheck // an unreadable definition is reported when it is captured
+
+	var targets []string
+	for _, dom := range []*domain.Domain{guest.dom, defined} {
+		if dom == nil {
+			continue
+		}
+		for _, disk := range writable(dom) {
+			if disk.NoSnapshot {
+				targets = append(targets, disk.Target)
 			}
 		}
 	}
@@ -27,10 +32,10 @@ func (k base) excluded(s *subject) (targets []string) {
 }
 
 // revertedDisks returns the layers of a snapshot by target, except those of disks that are now marked snapshot='no'.
-func (k base) revertedDisks(s *subject, snap *chain.Snapshot) map[string]string {
+func (k base) revertedDisks(guest *subject, snap *chain.Snapshot) map[string]string {
 	disks := maps.Clone(snap.Disks)
-	for _, target := range k.excluded(s) {
-		if s.Active[target] != "" { // otherwise another disk has taken the target
+	for _, target := range k.excluded(guest) {
+		if guest.Active[target] != "" { // otherwise another disk has taken the target
 			delete(disks, target)
 		}
 	}
@@ -39,77 +44,123 @@ func (k base) revertedDisks(s *subject, snap *chain.Snapshot) map[string]string 
 
 // untouched returns the targets of the present disks that a revert to a snapshot leaves attached as they are: those that
 // are marked snapshot='no', or were left out of the snapshot. restored are the disks that the revert replaces.
-func (k base) untouched(s *subject, old *domain.Domain, restored map[string]string) (targets []string) {
-	targets = k.excluded(s)
-	for _, d := range writable(old) {
-		targets = append(targets, d.Target)
+func (k base) untouched(guest *subject, old *domain.Domain, restored map[string]string) []string {
+	targets := k.excluded(guest)
+	for _, disk := range writable(old) {
+		targets = append(targets, disk.Target)
 	}
 	return slices.DeleteFunc(targets, func(target string) bool { return restored[target] != "" })
 }
 
 // definitionAt returns the definition of a snapshot with a new generation ID. Its disks other than the restored ones
 // may have been moved or deleted since, so each is taken from the present definition, or dropped, where necessary.
-func (k base) definitionAt(ctx context.Context, s *subject, snap *chain.Snapshot, restored map[string]string) ([]byte, error) {
-	doc := []byte(snap.Definition)
-	old, err := domain.Parse(doc)
+func (k base) definitionAt(ctx context.Context, guest *subject, snap *chain.Snapshot, restored map[string]string) ([]byte, error) {
+	original := []byte(snap.Definition)
+	old, err := domain.Parse(original)
 	if err != nil {
 		return nil, err
 	}
-	present, err := k.presentDrives(ctx, s)
+	replaced, added, err := k.driveChanges(ctx, guest, old, restored)
 	if err != nil {
 		return nil, err
 	}
-	untouched, replaced := k.untouched(s, old, restored), map[string]string{}
-	for _, d := range old.Disks {
-		if !d.Drive() || restored[d.Target] != "" {
-			continue
-		}
-		usable, err := k.usable(ctx, old, d)
-		if err != nil {
-			return nil, err
-		}
-		if !usable || slices.Contains(untouched, d.Target) && (present[d.Target] != "" || s.dom != nil && s.outdated == "") {
-			replaced[d.Target] = present[d.Target]
-		}
+
+	doc, err := derive.WithDrives(original, replaced, true)
+	if err != nil {
+		return nil, err
 	}
-	maps.DeleteFunc(present, func(target, _ string) bool { return replaced[target] != "" || !slices.Contains(untouched, target) })
-	if doc, err = derive.WithDrives(doc, replaced, true); err == nil {
-		doc, err = derive.WithDrives(doc, present, false) // their addresses may be taken in the old definition
+	doc, err = derive.WithDrives(doc, added, false) // their addresses may be taken in the old definition
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		doc, err = derive.WithBootOrder(doc, []byte(snap.Definition))
-	}
+	doc, err = derive.WithBootOrder(doc, []byte(snap.Definition))
 	if err != nil {
 		return nil, err
 	}
 	return derive.WithNewGenID(doc)
 }
 
+// driveChanges returns the <disk> elements, by target, that the old definition of a snapshot takes from the present one.
+// replaced take the place of its own, and an empty element drops the disk. added are the other untouched disks.
+func (k base) driveChanges(
+	ctx context.Context, guest *subject, old *domain.Domain, restored map[string]string,
+) (replaced, added map[string]string, err error) {
+	present, err := k.presentDrives(ctx, guest)
+	if err != nil {
+		return nil, nil, err
+	}
+	untouched := k.untouched(guest, old, restored)
+
+	replaced = map[string]string{}
+	for _, disk := range old.Disks {
+		if !disk.Drive() || restored[disk.Target] != "" {
+			continue
+		}
+		usable, err := k.usable(ctx, old, disk)
+		if err != nil {
+			return nil, nil, err
+		}
+
+		// The absence of a disk means that it was detached only if the definition on this host is current.
+		presentIsKnown := present[disk.Target] != "" || guest.hasCurrentDefinition()
+		followsPresent := slices.Contains(untouched, disk.Target) && presentIsKnown
+		if !usable || followsPresent {
+			replaced[disk.Target] = present[disk.Target]
+		}
+	}
+
+	added = map[string]string{}
+	for target, element := range present {
+		if replaced[target] == "" && slices.Contains(untouched, target) {
+			added[target] = element
+		}
+	}
+	return replaced, added, nil
+}
+
 // presentDrives returns the usable <disk> elements of the definition of a stopped guest, by target.
-func (k base) presentDrives(ctx context.Context, s *subject) (map[string]string, error) {
-	if s.dom == nil || s.running {
+func (k base) presentDrives(ctx context.Context, guest *subject) (map[string]string, error) {
+	if guest.dom == nil || guest.running {
 		return map[string]string{}, nil
 	}
-	doc, err := k.Local().Document(s.dom.Name)
+	doc, err := k.Local().Document(guest.dom.Name)
 	if err != nil {
 		return nil, err
 	}
-	elements, err := derive.PortableDrives(doc)
-	for _, d := range s.dom.Disks {
-		if usable, err := k.usable(ctx, s.dom, d); err != nil {
+
+	var unusable []string
+	for _, disk := range guest.dom.Disks {
+		usable, err := k.usable(ctx, guest.dom, disk)
+		if err != nil {
 			return nil, err
-		} else if !usable {
-			delete(elements, d.Target)
+		}
+		if !usable {
+			unusable = append(unusable, disk.Target)
 		}
 	}
-	return elements, err
+
+	elements, err := derive.PortableDrives(doc)
+	if err != nil {
+		return nil, err
+	}
+	for _, target := range unusable {
+		delete(elements, target)
+	}
+	return elements, nil
 }
 
 // usable reports whether the storage lets a guest start with a disk.
-func (k base) usable(ctx context.Context, dom *domain.Domain, d domain.Disk) (bool, error) {
-	v, _, err := k.VolumeOf(ctx, dom, d)
+func (k base) usable(ctx context.Context, dom *domain.Domain, disk domain.Disk) (bool, error) {
+	volume, _, err := k.VolumeOf(ctx, dom, disk)
 	if deps.IsNotFound(err) {
 		return false, nil
 	}
-	return !v.Retired() || d.Role == model.RoleReadOnly && !v.HasTag(model.TagSuperseded), err
+	if err != nil {
+		return false, err
+	}
+
+	if disk.Role == model.RoleReadOnly { // a frozen volume can still be read
+		return !volume.HasTag(model.TagSuperseded), nil
+	}
+	return !volume.Retired(), nil
 }

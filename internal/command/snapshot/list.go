@@ -17,50 +17,82 @@ func Lister(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestSna
 	return base{d}.list
 }
 
-func (k base) list(ctx context.Context, guest string) ([]api.GuestSnapshot, error) {
-	if guest == "" {
+// list describes the snapshots of a guest, including one that is being created.
+func (k base) list(ctx context.Context, name string) ([]api.GuestSnapshot, error) {
+	if name == "" {
 		return nil, deps.BadRequest("no guest was specified")
 	}
 	ctx = view.New(ctx)
-	all := []api.GuestSnapshot{}
-	s, err := k.load(ctx, guest)
-	if deps.IsNotFound(err) {
-		if g, missing := k.Lookup().Resolve(ctx, guest); missing == nil { // it exists on other hosts
-			if s, err = k.load(ctx, g.UUID); deps.IsNotFound(err) {
-				return all, nil
-			}
-		} else if api.KindOf(missing) == api.KindUnknown {
-			return nil, missing
-		}
-	}
+	guest, err := k.loadFromAnyHost(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	p := s.Pending
-	if p != nil && p.Op == chain.Create && p.New != nil {
-		s.Snapshots = append(s.Snapshots, *p.New)
+
+	pending := guest.Pending
+	if pending != nil && pending.Op == chain.Create && pending.New != nil {
+		guest.Snapshots = append(guest.Snapshots, *pending.New)
 	}
-	for _, snap := range s.Snapshots {
-		v := describe(s.Tree, snap)
-		if p == nil {
-			if v.Problem, err = k.damage(ctx, s.Tree, &snap); err != nil {
-				v.Problem = err.Error()
-			}
-		} else if p.Snapshot == snap.Name {
-			v.Problem = fmt.Sprintf("%s has not finished (command %s on %s)", p.Op, p.Command, p.Host)
-		}
-		all = append(all, v)
+
+	all := []api.GuestSnapshot{}
+	for _, snap := range guest.Snapshots {
+		listed := describe(guest.Tree, snap)
+		listed.Problem = k.problemOf(ctx, guest.Tree, &snap)
+		all = append(all, listed)
 	}
 	return all, nil
 }
 
-func describe(t *chain.Tree, s chain.Snapshot) api.GuestSnapshot {
-	v := api.GuestSnapshot{
-		Name: s.Name, Description: s.Description, Parent: s.Parent, Created: s.Created,
-		Current: s.Name == t.Current, Running: s.Running, Quiesced: s.Quiesced, Problem: s.Damage,
+// loadFromAnyHost reads a guest without a lock, even if only other hosts know its name. Without a record, its tree is empty.
+func (k base) loadFromAnyHost(ctx context.Context, name string) (*subject, error) {
+	guest, localErr := k.load(ctx, name)
+	if !deps.IsNotFound(localErr) {
+		return guest, localErr
 	}
-	for _, target := range slices.Sorted(maps.Keys(s.Disks)) {
-		v.Disks = append(v.Disks, api.SnapshotDisk{Target: target, Volume: t.Layers[s.Disks[target]].Volume})
+
+	elsewhere, err := k.Lookup().Resolve(ctx, name)
+	if api.KindOf(err) == api.KindUnknown {
+		return nil, err
 	}
-	return v
+	if err != nil {
+		return nil, localErr
+	}
+
+	guest, err = k.load(ctx, elsewhere.UUID)
+	if deps.IsNotFound(err) {
+		return &subject{Tree: chain.New(name, elsewhere.UUID)}, nil
+	}
+	return guest, err
+}
+
+// problemOf says why a snapshot cannot be used, or returns "". While an operation is pending, it does not check the layers.
+func (k base) problemOf(ctx context.Context, tree *chain.Tree, snap *chain.Snapshot) string {
+	if pending := tree.Pending; pending != nil {
+		if pending.Snapshot == snap.Name {
+			return fmt.Sprintf("%s has not finished (command %s on %s)", pending.Op, pending.Command, pending.Host)
+		}
+		return snap.Damage
+	}
+
+	damage, err := k.damage(ctx, tree, snap)
+	if err != nil {
+		return err.Error()
+	}
+	return damage
+}
+
+// describe returns a snapshot as the API lists it, without its problem.
+func describe(tree *chain.Tree, snap chain.Snapshot) api.GuestSnapshot {
+	listed := api.GuestSnapshot{
+		Name:        snap.Name,
+		Description: snap.Description,
+		Parent:      snap.Parent,
+		Created:     snap.Created,
+		Current:     snap.Name == tree.Current,
+		Running:     snap.Running,
+		Quiesced:    snap.Quiesced,
+	}
+	for _, target := range slices.Sorted(maps.Keys(snap.Disks)) {
+		listed.Disks = append(listed.Disks, api.SnapshotDisk{Target: target, Volume: tree.Layers[snap.Disks[target]].Volume})
+	}
+	return listed
 }
