@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -14,112 +13,160 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// prepare records an operation, creates an overlay above each of the given layers, and tags the retired layers. From
-// the first tag on, no host can start the guest from its previous disks.
-func (k base) prepare(ctx context.Context, s *subject, p *chain.Pending, below map[string]string) (err error) {
-	p.Command, p.Host, p.Overlays = s.work.Key, k.Host, map[string]chain.Layer{}
+// prepare records an operation, creates an overlay above each of the layers in below, which are given by disk target, and
+// tags the retired layers. From the first tag on, no host can start the guest from its previous disks.
+func (k base) prepare(ctx context.Context, guest *subject, pending *chain.Pending, below map[string]string) error {
+	pending.Command = guest.work.Key
+	pending.Host = k.Host
+	pending.Overlays = map[string]chain.Layer{}
 	for target, path := range below {
-		p.Overlays[target] = s.Layers[path].Overlay(p.Command)
+		pending.Overlays[target] = guest.Layers[path].Overlay(pending.Command)
 	}
-	s.Pending = p
-	old, err := k.holdRetired(ctx, s)
+	guest.Pending = pending
+
+	retired, err := k.holdRetired(ctx, guest)
 	if err != nil {
 		return err
 	}
-	if err := k.save(ctx, s); err != nil {
+	if err := k.save(ctx, guest); err != nil {
 		return err
 	}
+
 	for _, target := range slices.Sorted(maps.Keys(below)) {
-		l := p.Overlays[target]
-		if l.ID, err = k.createOverlay(ctx, s, target, l); err != nil {
+		overlay := pending.Overlays[target]
+		overlay.ID, err = k.createOverlay(ctx, guest, target, overlay)
+		if err != nil {
 			return err
 		}
-		p.Overlays[target] = l
+		pending.Overlays[target] = overlay
 	}
-	p.Ready = true
-	if err := k.save(ctx, s); err != nil {
+	pending.Ready = true
+	if err := k.save(ctx, guest); err != nil {
 		return err
 	}
-	return k.abortOn(ctx, s, k.retire(ctx, s, old))
-}
 
-// switchStopped switches the definition on this host.
-func (k base) switchStopped(ctx context.Context, s *subject) error {
-	change, err := k.pendingChange(ctx, s)
-	if err == nil {
-		err = k.Updater().Here(ctx, change)
+	if err := k.retire(ctx, guest, retired); err != nil {
+		return k.abort(ctx, guest, err)
 	}
-	return k.abortOn(ctx, s, err)
+	return nil
 }
 
-// abortOn has settle undo the operation if a step has certainly failed. It returns that error.
-func (k base) abortOn(ctx context.Context, s *subject, err error) error {
-	if err == nil || deps.OutcomeUnknown(ctx, err) {
-		return err
-	}
-	s.Pending.Ready = false
-	return cmp.Or(k.save(ctx, s), err)
-}
-
-func (k base) createOverlay(ctx context.Context, s *subject, target string, l chain.Layer) (id model.VolumeID, err error) {
-	parent := s.Layers[l.Parent]
-	spec, err := k.overlaySpec(ctx, s, target, parent)
+// switchStopped switches the definition on this host to the overlays.
+func (k base) switchStopped(ctx context.Context, guest *subject) error {
+	change, err := k.pendingChange(ctx, guest)
 	if err != nil {
-		return id, err
+		return k.abort(ctx, guest, err)
+	}
+	if err := k.Updater().Here(ctx, change); err != nil {
+		return k.abort(ctx, guest, err)
+	}
+	return nil
+}
+
+// abort has settle undo the pending operation, provided that a step has certainly failed. It returns the failure of that
+// step, or the error of saving the record.
+func (k base) abort(ctx context.Context, guest *subject, failure error) error {
+	if deps.OutcomeUnknown(ctx, failure) {
+		return failure
+	}
+
+	guest.Pending.Ready = false
+	if err := k.save(ctx, guest); err != nil {
+		return err
+	}
+	return failure
+}
+
+// createOverlay creates the volume and the empty image of a planned overlay.
+func (k base) createOverlay(ctx context.Context, guest *subject, target string, overlay chain.Layer) (model.VolumeID, error) {
+	parent := guest.Layers[overlay.Parent]
+	spec, err := k.overlaySpec(ctx, guest, target, parent)
+	if err != nil {
+		return model.VolumeID{}, err
 	}
 	disk, err := k.diskOf(ctx, parent)
 	if err != nil {
-		return id, err
+		return model.VolumeID{}, err
 	}
-	size, err := k.Sizer().ThinSize(ctx, deps.VGOf(l.Volume), spec.Size, deps.EmptySize(spec))
+	size, err := k.Sizer().ThinSize(ctx, deps.VGOf(overlay.Volume), spec.Size, deps.EmptySize(spec))
 	if err != nil {
-		return id, err
+		return model.VolumeID{}, err
 	}
-	tags := slices.Concat(storage.Layer{Image: l.Image}.Tags(), model.ThinTags(spec.Size), []string{model.TagLayer + s.UUID, model.TagBacking + parent.ID.LV})
-	v, err := k.Engine.CreateComplete(ctx, s.work, l.Volume, size, model.WithDisk(tags, disk)...)
-	if err == nil {
-		err = k.Images.Create(ctx, l.Path, spec)
+
+	tags := slices.Concat(
+		storage.Layer{Image: overlay.Image}.Tags(),
+		model.ThinTags(spec.Size),
+		[]string{model.TagLayer + guest.UUID, model.TagBacking + parent.ID.LV},
+	)
+	volume, err := k.Engine.CreateComplete(ctx, guest.work, overlay.Volume, size, model.WithDisk(tags, disk)...)
+	if err != nil {
+		return model.VolumeID{}, err
 	}
-	if err == nil && spec.Encrypted {
-		err = storage.CopyKeysAs(ctx, k.Resolver.Root+parent.Path, spec.BackingFormat, k.Resolver.Root+l.Path, storage.Qcow2)
+
+	if err := k.Images.Create(ctx, overlay.Path, spec); err != nil {
+		return model.VolumeID{}, err
 	}
-	return v.ID, err
+	if spec.Encrypted {
+		root := k.Resolver.Root
+		if err := storage.CopyKeysAs(ctx, root+parent.Path, spec.BackingFormat, root+overlay.Path, storage.Qcow2); err != nil {
+			return model.VolumeID{}, err
+		}
+	}
+	return volume.ID, nil
 }
 
 // diskOf returns the identity of the disk that a layer is part of.
-func (k base) diskOf(ctx context.Context, l chain.Layer) (model.Disk, error) {
-	v, err := k.Engine.Lookup(ctx, l.Volume)
+func (k base) diskOf(ctx context.Context, layer chain.Layer) (model.Disk, error) {
+	volume, err := k.Engine.Lookup(ctx, layer.Volume)
 	if err != nil {
 		return model.Disk{}, err
 	}
-	return deps.DiskOf(ctx, k.Deps, v)
+	return deps.DiskOf(ctx, k.Deps, volume)
 }
 
 // overlaySpec describes an overlay with the size, encryption and creation options of its backing image.
-func (k base) overlaySpec(ctx context.Context, s *subject, target string, parent chain.Layer) (spec qemuimg.ImageSpec, err error) {
-	var content storage.Volume
-	if s.Pending.Op == chain.Revert {
-		content.Volume, err = k.Engine.Acquire(ctx, s.work, parent.Volume, model.RoleBacking)
-	} else {
-		content.Volume, err = k.Engine.Lookup(ctx, parent.Volume)
+func (k base) overlaySpec(ctx context.Context, guest *subject, target string, parent chain.Layer) (qemuimg.ImageSpec, error) {
+	content, err := k.readParent(ctx, guest, parent)
+	if err != nil {
+		return qemuimg.ImageSpec{}, err
+	}
+
+	header := content.Image.Header
+	spec := qemuimg.ImageSpec{
+		Backing:       parent.Path,
+		BackingFormat: driverOf(parent),
+		Encrypted:     parent.Encryption.Format != "",
+		Size:          content.VirtualSize(),
+		Options:       header.Options,
+		// libvirt continues the bitmaps of a running guest. A revert must not: they would miss the discarded changes.
+		ContinueBitmaps: !guest.running && guest.Pending.Op == chain.Create && header.Bitmaps > 0,
+	}
+	if guest.running && parent.Format == deps.FormatRaw { // the volume may have been extended without the guest
+		spec.Size, err = k.Virt.Capacity(ctx, guest.UUID, target)
+		if err != nil {
+			return qemuimg.ImageSpec{}, err
+		}
+	}
+	return spec.Over(spec.Backing, spec.BackingFormat), nil
+}
+
+// readParent reads the volume and the header of the layer below a new overlay.
+func (k base) readParent(ctx context.Context, guest *subject, parent chain.Layer) (storage.Volume, error) {
+	var volume model.Volume
+	var err error
+	if guest.Pending.Op == chain.Revert {
+		volume, err = k.Engine.Acquire(ctx, guest.work, parent.Volume, model.RoleBacking)
+	} else { // a create holds it already, as a retired layer
+		volume, err = k.Engine.Lookup(ctx, parent.Volume)
 	}
 	if err != nil {
-		return spec, err
+		return storage.Volume{}, err
 	}
-	spec = qemuimg.ImageSpec{Backing: parent.Path, BackingFormat: parent.Format, Encrypted: parent.Encryption.Format != ""}
-	if spec.Encrypted && parent.Format == deps.FormatRaw {
-		spec.BackingFormat = storage.LUKS
-	}
-	images, err := k.Engine.Chain(ctx, domain.Disk{Source: domain.Source{Path: parent.Path, Format: spec.BackingFormat}, ChainEnd: true})
+
+	alone := domain.Disk{Source: domain.Source{Path: parent.Path, Format: driverOf(parent)}, ChainEnd: true}
+	images, err := k.Engine.Chain(ctx, alone)
 	if err != nil {
-		return spec, err
+		return storage.Volume{}, err
 	}
-	content.Image = images[0]
-	spec.Size, spec.Options = content.VirtualSize(), content.Image.Header.Options
-	// libvirt continues the bitmaps of a running guest. A revert must not: they would miss the discarded changes.
-	spec.ContinueBitmaps = !s.running && s.Pending.Op == chain.Create && content.Image.Header.Bitmaps > 0
-	if s.running && parent.Format == deps.FormatRaw { // the volume may have been extended without the guest
-		spec.Size, err = k.Virt.Capacity(ctx, s.UUID, target)
-	}
-	return spec.Over(spec.Backing, spec.BackingFormat), err
+	return storage.Volume{Volume: volume, Image: images[0]}, nil
 }

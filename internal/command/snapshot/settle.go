@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -12,77 +11,118 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// settle completes or undoes the pending create or revert, which any host may have begun.
-//
-// A running guest shows which is right. Otherwise a tag on a retired layer decides: it is set when the overlays are
-// complete and before anything writes them, and the guest cannot have started from its previous disks since.
-func (k base) settle(ctx context.Context, s *subject) (string, error) {
-	if err := k.awaitGuest(ctx, s); err != nil {
+// settle completes or undoes the pending create or revert, which any host may have begun. It returns a note for the result.
+func (k base) settle(ctx context.Context, guest *subject) (string, error) {
+	if err := k.awaitGuest(ctx, guest); err != nil {
 		return "", err
 	}
-	old, err := k.holdRetired(ctx, s)
+	retired, err := k.holdRetired(ctx, guest)
 	if err != nil {
 		return "", err
 	}
-	finish := k.undo
-	if s.switched() || !s.running && s.Pending.Ready && (len(old) == 0 || slices.ContainsFunc(old, model.Volume.Retired)) {
-		finish = k.complete
+
+	if guest.pastCommitPoint(retired) {
+		return k.complete(ctx, guest, retired)
 	}
-	return finish(ctx, s, old)
+	return "", k.undo(ctx, guest, retired)
+}
+
+// pastCommitPoint reports whether the pending create or revert must be completed. retired are the volumes of its retired
+// layers.
+//
+// A running guest shows which is right. Otherwise a tag on a retired layer decides: it is set when the overlays are
+// complete and before anything writes them, and the guest cannot have started from its previous disks since.
+func (s *subject) pastCommitPoint(retired []model.Volume) bool {
+	switch {
+	case s.switched():
+		return true
+	case s.running: // it still writes its previous disks
+		return false
+	case !s.Pending.Ready: // the overlays are incomplete, or the operation is being undone
+		return false
+	case len(retired) == 0: // there is nothing to tag
+		return true
+	}
+	return slices.ContainsFunc(retired, model.Volume.Retired)
 }
 
 // switched reports whether the guest has an overlay of the pending operation.
 func (s *subject) switched() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.Pending.Overlays)), func(l chain.Layer) bool { return s.dom.HasImage(l.Path) })
+	for _, overlay := range s.Pending.Overlays {
+		if s.dom.HasImage(overlay.Path) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitGuest thaws a running guest, and observes it once libvirt has processed an abandoned request to switch.
-func (k base) awaitGuest(ctx context.Context, s *subject) (err error) {
-	if !s.running || !s.Pending.Ready {
+func (k base) awaitGuest(ctx context.Context, guest *subject) error {
+	if !guest.running || !guest.Pending.Ready {
 		return nil
 	}
-	if s.Pending.Thaw {
-		if err := k.Virt.Thaw(ctx, s.UUID); deps.Retryable(ctx, err) {
+
+	if guest.Pending.Thaw {
+		err := k.Virt.Thaw(ctx, guest.UUID)
+		if deps.Retryable(ctx, err) {
 			return err
-		} else if err != nil {
-			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run 'virsh domfsthaw %s'", err, s.Guest)
+		}
+		if err != nil {
+			api.Warn(ctx, api.WarnOther, "", "%v; if they are frozen, run 'virsh domfsthaw %s'", err, guest.Guest)
 		}
 	}
-	if s.switched() {
+	if guest.switched() {
 		return nil
 	}
-	for target := range s.Pending.Overlays {
-		if _, err := k.Virt.Capacity(ctx, s.UUID, target); deps.Retryable(ctx, err) {
+
+	// Only the arrival of an answer matters: it follows the earlier requests about the guest.
+	for target := range guest.Pending.Overlays {
+		if _, err := k.Virt.Capacity(ctx, guest.UUID, target); deps.Retryable(ctx, err) {
 			return err
 		}
 	}
-	if _, err := k.Local().Running(s.Guest); err != nil {
+	if _, err := k.Local().Running(guest.Guest); err != nil {
 		return deps.Undetermined("%v", err)
 	}
-	s.dom, s.running, err = k.Local().Find(s.Guest)
+	return k.rereadDomain(guest)
+}
+
+// rereadDomain updates guest.dom and guest.running. After an error, the guest counts as neither running nor defined.
+func (k base) rereadDomain(guest *subject) error {
+	var err error
+	guest.dom, guest.running, err = k.Local().Find(guest.Guest)
 	return err
 }
 
 // holdRetired acquires the retired layers that exist, which proves that no other host uses them.
-func (k base) holdRetired(ctx context.Context, s *subject) (held []model.Volume, err error) {
-	for _, path := range s.Pending.Retired {
-		v, found, err := k.volumeOf(ctx, s.Layers[path])
-		if found && s.running && len(k.Engine.HoldsOf(v.ID)) == 0 { // virsh has only just added it
-			err = k.Engine.Settle(ctx, s.UUID)
-		}
-		if found && err == nil && !k.Holds(s.work, v) {
-			v, err = k.Engine.Acquire(ctx, s.work, v.Name(), model.RoleWritable)
-		}
+func (k base) holdRetired(ctx context.Context, guest *subject) ([]model.Volume, error) {
+	var held []model.Volume
+	for _, path := range guest.Pending.Retired {
+		volume, found, err := k.volumeOf(ctx, guest.Layers[path])
 		if err != nil {
 			return nil, err
 		}
-		if found {
-			held = append(held, v)
+		if !found {
+			continue
 		}
+
+		if guest.running && len(k.Engine.HoldsOf(volume.ID)) == 0 { // virsh has only just added it
+			if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
+				return nil, err
+			}
+		}
+		if !k.Holds(guest.work, volume) {
+			volume, err = k.Engine.Acquire(ctx, guest.work, volume.Name(), model.RoleWritable)
+			if err != nil {
+				return nil, err
+			}
+		}
+		held = append(held, volume)
 	}
 	return held, nil
 }
 
+// retiredTags returns the tags that keep a guest from starting with the retired layers of the pending operation.
 func (s *subject) retiredTags() []string {
 	if s.Pending.Op == chain.Revert {
 		return []string{model.TagSuperseded}
@@ -91,75 +131,99 @@ func (s *subject) retiredTags() []string {
 }
 
 // retire tags the retired layers. It also records their format, which no definition may state after a revert.
-func (k base) retire(ctx context.Context, s *subject, old []model.Volume) error {
-	for _, v := range old {
-		tags := append(s.retiredTags(), model.TagLayer+s.UUID)
-		if described := len(deps.ContentTags(v)) > len(v.TagsWith(storage.TagLink)); !described {
-			tags = append(tags, storage.Layer{Image: s.Layers[deps.Device(v.Name())].Image}.Tags()...)
+func (k base) retire(ctx context.Context, guest *subject, retired []model.Volume) error {
+	for _, volume := range retired {
+		tags := append(guest.retiredTags(), model.TagLayer+guest.UUID)
+
+		// A link is the only content tag that does not describe the image itself.
+		described := len(deps.ContentTags(volume)) > len(volume.TagsWith(storage.TagLink))
+		if !described {
+			layer := guest.Layers[deps.Device(volume.Name())]
+			tags = append(tags, storage.Layer{Image: layer.Image}.Tags()...)
 		}
-		if err := k.Engine.Retag(ctx, s.work, v, tags, nil); err != nil {
+
+		if err := k.Engine.Retag(ctx, guest.work, volume, tags, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (k base) complete(ctx context.Context, s *subject, old []model.Volume) (string, error) {
-	if err := k.retire(ctx, s, old); err != nil {
+// complete performs what follows the commit point of a create or revert, and returns a note for the result. It can be repeated.
+func (k base) complete(ctx context.Context, guest *subject, retired []model.Volume) (string, error) {
+	if err := k.retire(ctx, guest, retired); err != nil {
 		return "", err
 	}
-	if s.running { // the guest must hold its overlays before the command releases them
-		if err := k.Engine.Settle(ctx, s.UUID); err != nil {
+	if guest.running { // the guest must hold its overlays before the command releases them
+		if err := k.Engine.Settle(ctx, guest.UUID); err != nil {
 			return "", deps.Undetermined("%v", err)
 		}
 	}
-	change, err := k.pendingChange(ctx, s)
+
+	change, err := k.pendingChange(ctx, guest)
 	if err != nil {
 		return "", err
 	}
 	if err := k.Updater().Apply(ctx, change); err != nil {
 		return "", err
 	}
-	dropped, err := k.attributeDropped(ctx, s)
+	droppedNote, err := k.attributeDropped(ctx, guest)
 	if err != nil {
 		return "", err
 	}
-	next := *s
-	next.Tree = s.Applied()
+
+	// The caller's tree decides the verdict, so it changes only once the new one is stored.
+	next := *guest
+	next.Tree = guest.Applied()
 	if err := k.save(ctx, &next); err != nil {
 		return "", err
 	}
-	if s.Tree = next.Tree; len(s.Garbage) == 0 {
-		return dropped, nil
+	guest.Tree = next.Tree
+
+	if len(guest.Garbage) == 0 {
+		return droppedNote, nil
 	}
-	note, err := k.tidyUp(ctx, s)
-	return dropped + note, err
+	garbageNote, err := k.tidyUp(ctx, guest)
+	return droppedNote + garbageNote, err
 }
 
-func (k base) undo(ctx context.Context, s *subject, old []model.Volume) (string, error) {
-	p := s.Pending
-	p.Ready = false
-	if err := k.save(ctx, s); err != nil {
-		return "", err
+// undo removes the overlays, the tags and the intent of a create or revert. It can be repeated.
+func (k base) undo(ctx context.Context, guest *subject, retired []model.Volume) error {
+	// Store the decision first, so that no host completes an operation whose overlays are gone.
+	pending := guest.Pending
+	pending.Ready = false
+	if err := k.save(ctx, guest); err != nil {
+		return err
 	}
-	for _, l := range p.Overlays {
-		v, err := k.Engine.Lookup(ctx, l.Volume)
-		if err == nil && v.HasTag(model.TagCommand+p.Command) {
-			err = k.Engine.RemoveOwned(ctx, s.work, v)
-		}
-		if err != nil && !deps.IsNotFound(err) {
-			return "", err
-		}
-	}
-	for _, v := range old {
-		tags := s.retiredTags()
-		if s.Disown(deps.Device(v.Name())) {
-			tags = append(tags, model.TagLayer+s.UUID)
-		}
-		if err := k.Engine.Retag(ctx, s.work, v, nil, tags); err != nil {
-			return "", err
+
+	for _, overlay := range pending.Overlays {
+		if err := k.removeOverlay(ctx, guest, overlay); err != nil && !deps.IsNotFound(err) {
+			return err
 		}
 	}
-	s.Pending = nil
-	return "", k.save(ctx, s)
+
+	for _, volume := range retired {
+		tags := guest.retiredTags()
+		if guest.Disown(deps.Device(volume.Name())) {
+			tags = append(tags, model.TagLayer+guest.UUID)
+		}
+		if err := k.Engine.Retag(ctx, guest.work, volume, nil, tags); err != nil {
+			return err
+		}
+	}
+
+	guest.Pending = nil
+	return k.save(ctx, guest)
+}
+
+// removeOverlay removes the volume with the name of an overlay, provided that the pending operation has created it.
+func (k base) removeOverlay(ctx context.Context, guest *subject, overlay chain.Layer) error {
+	volume, err := k.Engine.Lookup(ctx, overlay.Volume)
+	if err != nil {
+		return err
+	}
+	if !volume.HasTag(model.TagCommand + guest.Pending.Command) {
+		return nil
+	}
+	return k.Engine.RemoveOwned(ctx, guest.work, volume)
 }
