@@ -17,180 +17,275 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// creation is snapshot.create.
+// creation is snapshot.create. It freezes the active layers of a guest, and gives it an empty overlay above each.
+//
+// Steps:
+//  1. Lock the record, check the guest, and acquire its active layers exclusively.
+//  2. Store the intent, chain.Pending, with the new snapshot and the names of the overlays.
+//  3. Create the overlays, and store Pending.Ready.
+//  4. Tag the active layers as frozen.
+//  5. Switch the guest to the overlays. For a stopped guest, that changes the definition on this host. A running one is
+//     switched by libvirt, while its agent, if any, keeps the file systems frozen.
+//  6. Settle: update the definitions on all hosts, and store the tree with the snapshot and without the intent.
+//
+// Commit point: while the guest runs, libvirt's switch in step 5. Otherwise the first tag in step 4, from which no host can
+// start the guest from its previous disks. If the tags or the change of the definition fail for certain, abort withdraws
+// Pending.Ready, and the operation is undone unless the definition has an overlay.
+//
+// After a crash: before the commit point, the guest's disks are unchanged, and settle removes the overlays and the tags.
+// After it, settle repeats steps 4 and 6. It also thaws a guest that still runs. Finish calls settle when the daemon
+// returns. If the host stays down, Recover does before the guest's next start, and so does the next snapshot command on
+// any host.
 type creation struct {
 	switcher
 	// settled passes verdicts from Start to Finish by command key. Without one, Finish locks and reads the record again.
 	settled *sync.Map
 }
 
-func (k creation) Place(ctx context.Context, a api.SnapshotCreateArgs) (string, error) {
-	return k.place(ctx, a.Guest)
+func (k creation) Place(ctx context.Context, args api.SnapshotCreateArgs) (string, error) {
+	return k.place(ctx, args.Guest)
 }
 
-func (k creation) Plan(ctx context.Context, a api.SnapshotCreateArgs) (command.Plan, error) {
-	now := k.Now().UTC().Format("20060102T150405Z")
-	if err := chain.CheckText(cmp.Or(a.Name, now), a.Description); err != nil {
+func (k creation) Plan(ctx context.Context, args api.SnapshotCreateArgs) (command.Plan, error) {
+	timestamp := k.Now().UTC().Format("20060102T150405Z")
+	if err := chain.CheckText(cmp.Or(args.Name, timestamp), args.Description); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
-	// Reading the record without its lock takes two LVM reports, and Start repeats all checks under the lock.
-	s, err := k.identify(ctx, a.Guest)
-	if err != nil || !s.running || a.Name == "" {
-		s, err = k.find(ctx, a.Guest)
-	}
+
+	guest, err := k.findForPlan(ctx, args)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if a.Name == "" {
-		a.Name = now
-		for n := 2; s.Find(a.Name) != nil; n++ {
-			a.Name = fmt.Sprint(now, "-", n)
-		}
+	if args.Name == "" {
+		args.Name = guest.unusedName(timestamp)
 	}
-	if s.Pending == nil { // otherwise Start checks the settled state
-		if _, err := k.intend(ctx, s, a); err != nil {
+	if guest.Pending == nil { // otherwise Start checks the settled state
+		if _, err := k.intend(ctx, guest, args); err != nil {
 			return command.Plan{}, err
 		}
 	}
-	p := switchPlan{SnapshotCreateArgs: a, Op: chain.Create}
-	api.WarnAll(ctx, api.WarnNotChecked, s.current.Caveats())
-	if excluded := k.excluded(s); len(excluded) > 0 {
-		p.Note = "; not included because of snapshot='no': " + strings.Join(excluded, ", ")
+
+	plan := switchPlan{SnapshotCreateArgs: args, Op: chain.Create}
+	api.WarnAll(ctx, api.WarnNotChecked, guest.current.Caveats())
+	if excluded := k.excluded(guest); len(excluded) > 0 {
+		plan.Note = "; not included because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
-	return k.accept(s, p)
+	return k.accept(guest, plan)
+}
+
+// findForPlan skips the record of a running guest unless a name must be chosen. Reading the record without its lock takes
+// two LVM reports, and Start repeats all checks under the lock.
+func (k creation) findForPlan(ctx context.Context, args api.SnapshotCreateArgs) (*subject, error) {
+	guest, err := k.identify(ctx, args.Guest)
+	if err == nil && guest.running && args.Name != "" {
+		return guest, nil
+	}
+	return k.find(ctx, args.Guest)
+}
+
+// unusedName returns the first of PREFIX, PREFIX-2, PREFIX-3 and so on that no snapshot has.
+func (s *subject) unusedName(prefix string) string {
+	name := prefix
+	for n := 2; s.Find(name) != nil; n++ {
+		name = fmt.Sprint(prefix, "-", n)
+	}
+	return name
 }
 
 // intend checks the guest, adds its disks to the tree and describes the operation.
-func (k creation) intend(ctx context.Context, s *subject, a api.SnapshotCreateArgs) (p *chain.Pending, err error) {
-	switch {
-	case s.Find(a.Name) != nil:
-		return nil, deps.InUse("guest %s already has a snapshot %q; choose another name", s.Guest, a.Name)
-	case s.dom == nil:
-		return nil, deps.BadRequest("guest %s is not defined on %s; define it with 'virtlvm snapshot repair %[1]s'", s.Guest, k.Host)
-	case s.outdated != "":
-		return nil, deps.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", s.Guest, k.Host, s.outdated)
-	}
-	if err := s.current.CheckCurrent(); err != nil {
+func (k creation) intend(ctx context.Context, guest *subject, args api.SnapshotCreateArgs) (*chain.Pending, error) {
+	if err := k.check(guest, args.Name); err != nil {
 		return nil, err
 	}
-	p = &chain.Pending{Op: chain.Create, Snapshot: a.Name}
-	if s.running {
-		g, err := k.Local().Running(s.Guest)
-		if err != nil {
-			return nil, err
-		}
-		p.Thaw = g.State == deps.StateRunning && domain.HasAgent(g.XML) && !deps.NoFreeze(ctx, k.Deps, s.UUID)
-	}
-	disks, definition, err := k.captureDisks(ctx, s)
+	freeze, err := k.shouldFreeze(ctx, guest)
 	if err != nil {
 		return nil, err
 	}
-	p.Retired = slices.Sorted(maps.Values(disks))
-	p.New = &chain.Snapshot{
-		Name: a.Name, Description: a.Description, Parent: s.Current, Created: k.Now().UTC(), Running: s.running,
-		Disks: disks, Definition: string(definition),
+	disks, definition, err := k.captureDisks(ctx, guest)
+	if err != nil {
+		return nil, err
 	}
-	return p, nil
+
+	return &chain.Pending{
+		Op:       chain.Create,
+		Snapshot: args.Name,
+		Thaw:     freeze,
+		Retired:  slices.Sorted(maps.Values(disks)),
+		New: &chain.Snapshot{
+			Name:        args.Name,
+			Description: args.Description,
+			Parent:      guest.Current,
+			Created:     k.Now().UTC(),
+			Running:     guest.running,
+			Disks:       disks,
+			Definition:  string(definition),
+		},
+	}, nil
 }
 
-func (k creation) Start(ctx context.Context, c command.Command, plan switchPlan) error {
-	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
-		if err := k.recordModifications(ctx, s); err != nil {
-			return err
-		}
-		p, err := k.intend(ctx, s, plan.SnapshotCreateArgs)
-		if err != nil {
-			return err
-		}
-		p.New.Command = c.Key
-		if p.New.State, err = k.Local().State(s.dom); err != nil {
-			return err
-		}
-		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
-			return err
-		}
-		if !s.running {
-			return k.switchStopped(ctx, s)
-		}
-		if err := k.switchLive(ctx, s); err != nil {
-			return err
-		}
-		return k.settleLive(ctx, s, plan)
-	})
+// check refuses a name that is taken, and a guest whose current definition is not on this host.
+func (k creation) check(guest *subject, name string) error {
+	switch {
+	case guest.Find(name) != nil:
+		return deps.InUse("guest %s already has a snapshot %q; choose another name", guest.Guest, name)
+	case guest.dom == nil:
+		return deps.BadRequest("guest %s is not defined on %s; define it with 'virtlvm snapshot repair %[1]s'", guest.Guest, k.Host)
+	case guest.outdated != "":
+		return deps.InUse("the definition of guest %s on %s refers to %s, which is missing or outdated; "+
+			"run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", guest.Guest, k.Host, guest.outdated)
+	}
+	return guest.current.CheckCurrent()
 }
 
-// settleLive completes a switch while the record is open and the LVM reports are recent.
-func (k creation) settleLive(ctx context.Context, s *subject, plan switchPlan) (err error) {
-	if s.dom, s.running, err = k.Local().Find(s.Guest); err != nil || !s.running || !s.switched() {
+// shouldFreeze reports whether the guest's agent is to freeze its file systems during the switch.
+func (k creation) shouldFreeze(ctx context.Context, guest *subject) (bool, error) {
+	if !guest.running {
+		return false, nil
+	}
+	process, err := k.Local().Running(guest.Guest)
+	if err != nil {
+		return false, err
+	}
+
+	agentCanAnswer := process.State == deps.StateRunning && domain.HasAgent(process.XML)
+	return agentCanAnswer && !deps.NoFreeze(ctx, k.Deps, guest.UUID), nil
+}
+
+func (k creation) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
+	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
+	if err != nil || done {
 		return err
 	}
-	note, err := k.settle(ctx, s)
-	if err == nil {
-		v := plan.success(s.Tree)
-		v.Reason += note
-		k.settled.Store(s.work.Key, v)
+	if err := k.recordModifications(ctx, guest); err != nil {
+		return err
 	}
-	return err
+
+	pending, err := k.intend(ctx, guest, plan.SnapshotCreateArgs)
+	if err != nil {
+		return err
+	}
+	pending.New.Command = cmd.Key
+	pending.New.State, err = k.Local().State(guest.dom)
+	if err != nil {
+		return err
+	}
+	if err := k.prepare(ctx, guest, pending, pending.New.Disks); err != nil {
+		return err
+	}
+
+	if !guest.running {
+		return k.switchStopped(ctx, guest)
+	}
+	if err := k.switchLive(ctx, guest); err != nil {
+		return err
+	}
+	return k.settleLive(ctx, guest, plan)
 }
 
-func (k creation) Finish(ctx context.Context, c command.Command, p switchPlan, status command.Status) (command.Verdict, error) {
-	if v, ok := k.settled.LoadAndDelete(c.Key); ok {
-		return k.Conclude(ctx, c.Key, v.(command.Verdict))
+// settleLive completes a switch while the record is open and the LVM reports are recent. Unless the guest still runs and
+// has its overlays, it leaves the decision to Finish.
+func (k creation) settleLive(ctx context.Context, guest *subject, plan switchPlan) error {
+	if err := k.rereadDomain(guest); err != nil {
+		return err
 	}
-	return k.switcher.Finish(ctx, c, p, status)
+	if !guest.running || !guest.switched() {
+		return nil
+	}
+
+	note, err := k.settle(ctx, guest)
+	if err != nil {
+		return err
+	}
+	verdict := plan.success(guest.Tree)
+	verdict.Reason += note
+	k.settled.Store(guest.work.Key, verdict)
+	return nil
+}
+
+func (k creation) Finish(ctx context.Context, cmd command.Command, plan switchPlan, status command.Status) (command.Verdict, error) {
+	if verdict, ok := k.settled.LoadAndDelete(cmd.Key); ok {
+		return k.Conclude(ctx, cmd.Key, verdict.(command.Verdict))
+	}
+	return k.switcher.Finish(ctx, cmd, plan, status)
 }
 
 // recordModifications replaces the tag of a layer that virsh has written with a mark on the existing snapshots,
 // because the tag would also invalidate the new one.
-func (k creation) recordModifications(ctx context.Context, s *subject) error {
-	for _, l := range s.Layers {
-		if l.Foreign {
+func (k creation) recordModifications(ctx context.Context, guest *subject) error {
+	for _, layer := range guest.Layers {
+		if layer.Foreign {
 			continue
 		}
-		v, found, err := k.volumeOf(ctx, l)
-		if found && v.HasTag(model.TagModified) && len(s.Snapshots) > 0 {
-			s.Written(l.Path)
-			if err = k.save(ctx, s); err == nil {
-				_, err = k.Engine.Acquire(ctx, s.work, l.Volume, model.RoleWritable)
-			}
-			if err == nil {
-				err = k.Engine.Retag(ctx, s.work, v, nil, []string{model.TagModified})
-			}
-		}
+		volume, found, err := k.volumeOf(ctx, layer)
 		if err != nil {
+			return err
+		}
+		modified := found && volume.HasTag(model.TagModified)
+		if !modified || len(guest.Snapshots) == 0 {
+			continue
+		}
+
+		// The mark is stored before the tag is removed.
+		guest.Written(layer.Path)
+		if err := k.save(ctx, guest); err != nil {
+			return err
+		}
+		if _, err := k.Engine.Acquire(ctx, guest.work, layer.Volume, model.RoleWritable); err != nil {
+			return err
+		}
+		if err := k.Engine.Retag(ctx, guest.work, volume, nil, []string{model.TagModified}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// switchLive runs no LVM command while the file systems are frozen.
-func (k creation) switchLive(ctx context.Context, s *subject) (err error) {
-	if err := k.ActivatePaused(ctx, s.UUID); err != nil {
+// switchLive switches a running guest to the overlays. It runs no LVM command while the file systems are frozen.
+func (k creation) switchLive(ctx context.Context, guest *subject) error {
+	if err := k.ActivatePaused(ctx, guest.UUID); err != nil {
 		return err
 	}
-	p := s.Pending
-	var targets []string
-	for _, drive := range s.dom.Drives {
-		targets = append(targets, drive.Target)
-	}
-	overlays := map[string]api.Image{}
-	for target, l := range p.Overlays {
-		overlays[target] = l.Image
-	}
-	if p.Thaw {
-		if err = k.Virt.Freeze(ctx, s.UUID); err != nil {
-			k.Log.Warn("taking a crash-consistent snapshot", "guest", s.Guest, "err", err)
+
+	pending := guest.Pending
+	if pending.Thaw {
+		err := k.Virt.Freeze(ctx, guest.UUID)
+		if err != nil {
+			k.Log.Warn("taking a crash-consistent snapshot", "guest", guest.Guest, "err", err)
 		}
-		p.New.Quiesced = err == nil
+		pending.New.Quiesced = err == nil
 	}
-	p.New.Created = k.Now().UTC()
-	if p.New.State, err = k.Local().State(s.dom); err == nil {
-		err = k.Virt.SwitchToOverlays(ctx, s.UUID, targets, overlays)
+
+	switchErr := k.captureAndSwitch(ctx, guest)
+
+	// Thaw whatever has failed, even in a cancelled command. If that fails too, the flag stays, and settle tries again.
+	if pending.Thaw {
+		thawErr := k.Virt.Thaw(context.WithoutCancel(ctx), guest.UUID)
+		pending.Thaw = thawErr != nil
 	}
-	p.Thaw = p.Thaw && k.Virt.Thaw(context.WithoutCancel(ctx), s.UUID) != nil // settle tries again
+	if switchErr != nil {
+		return switchErr
+	}
+	return k.save(ctx, guest)
+}
+
+// captureAndSwitch is the instant of a running guest's snapshot: it takes the time and the state files, and has libvirt
+// switch the disks.
+func (k creation) captureAndSwitch(ctx context.Context, guest *subject) error {
+	pending := guest.Pending
+	pending.New.Created = k.Now().UTC()
+	state, err := k.Local().State(guest.dom)
 	if err != nil {
 		return err
 	}
-	return k.save(ctx, s)
+	pending.New.State = state
+
+	var targets []string
+	for _, drive := range guest.dom.Drives {
+		targets = append(targets, drive.Target)
+	}
+	overlays := map[string]api.Image{}
+	for target, overlay := range pending.Overlays {
+		overlays[target] = overlay.Image
+	}
+	return k.Virt.SwitchToOverlays(ctx, guest.UUID, targets, overlays)
 }

@@ -10,77 +10,123 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// repair is snapshot.repair.
+// repair is snapshot.repair. It brings the definitions of a guest in line with its layers.
+//
+// Steps:
+//  1. Lock the record, and settle an interrupted create or revert. Refuse a guest with an unfinished deletion.
+//  2. Point the definitions on all hosts at the current layers. If this host has no definition, first give it that of the
+//     current snapshot.
+//  3. Dispose of the garbage, even if step 2 has failed, and store the tree.
+//
+// Commit point: none. The command stores no intent, and each step does only what is missing.
+//
+// After a crash: some definitions may still be outdated, and some garbage may remain. Finish repeats all steps when the daemon
+// returns, and so does another repair on any host.
 type repair struct{ switcher }
 
-func (k repair) Place(ctx context.Context, a api.SnapshotRepairArgs) (string, error) {
-	return k.place(ctx, a.Guest)
+func (k repair) Place(ctx context.Context, args api.SnapshotRepairArgs) (string, error) {
+	return k.place(ctx, args.Guest)
 }
 
-func (k repair) Plan(ctx context.Context, a api.SnapshotRepairArgs) (command.Plan, error) {
-	s, err := k.find(ctx, a.Guest)
+func (k repair) Plan(ctx context.Context, args api.SnapshotRepairArgs) (command.Plan, error) {
+	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if s.vg == "" {
-		return command.Plan{}, deps.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; run the command on a host where it can start", s.Guest)
+	if guest.vg == "" {
+		return command.Plan{}, deps.BadRequest("guest %s has no snapshots, and no disk on an existing managed volume; "+
+			"run the command on a host where it can start", guest.Guest)
 	}
-	return k.accept(s, switchPlan{})
+	return k.accept(guest, switchPlan{})
 }
 
 // Start implements deps.Command. Finish does the work, which can be repeated at any time.
 func (repair) Start(context.Context, command.Command, switchPlan) error { return nil }
 
-func (k repair) Finish(ctx context.Context, c command.Command, p switchPlan, _ command.Status) (command.Verdict, error) {
-	v := deps.Done("the definitions of guest %s refer to its current layers", p.Guest)
-	err := k.attempt(ctx, c, p, func(ctx context.Context, s *subject) error {
-		failed := k.publish(ctx, s)
-		note, err := k.tidyUp(ctx, s)
-		v.Reason += note
-		return cmp.Or(failed, err)
-	})
+func (k repair) Finish(ctx context.Context, cmd command.Command, plan switchPlan, _ command.Status) (command.Verdict, error) {
+	note, err := k.run(ctx, cmd.Key, plan)
 	if deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
 	}
 	if err != nil {
-		v = deps.NotDone("cannot repair guest %s: %v", p.Guest, err)
+		return k.Conclude(ctx, cmd.Key, deps.NotDone("cannot repair guest %s: %v", plan.Guest, err))
 	}
-	return k.Conclude(ctx, c.Key, v)
+
+	verdict := deps.Done("the definitions of guest %s refer to its current layers", plan.Guest)
+	verdict.Reason += note
+	return k.Conclude(ctx, cmd.Key, verdict)
+}
+
+// run performs the steps of a repair, and returns a note for the result.
+func (k repair) run(ctx context.Context, key string, plan switchPlan) (string, error) {
+	guest, done, err := k.openPlanned(ctx, key, plan)
+	if err != nil || done {
+		return "", err
+	}
+
+	publishErr := k.publish(ctx, guest)
+	note, tidyErr := k.tidyUp(ctx, guest)
+	if publishErr != nil {
+		return "", publishErr
+	}
+	return note, tidyErr
 }
 
 // publish updates the definitions from the guest on this host if that is current, and otherwise from the record.
-func (k repair) publish(ctx context.Context, s *subject) error {
-	if s.dom != nil && s.outdated == "" {
-		return k.redefineAll(ctx, s)
+func (k repair) publish(ctx context.Context, guest *subject) error {
+	if guest.hasCurrentDefinition() {
+		return k.redefineAll(ctx, guest)
 	}
-	if s.dom == nil && len(s.Snapshots) == 0 { // only unused layers are left
+	if guest.dom == nil && len(guest.Snapshots) == 0 { // only unused layers are left
 		return nil
 	}
-	current := len(s.Active) > 0
-	for _, top := range s.Active {
-		v, found, err := k.volumeOf(ctx, s.Layers[top])
-		if err != nil {
-			return err
-		}
-		current = current && found && !v.Retired()
-	}
-	if !current {
-		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
-	}
-	if s.dom == nil {
-		if err := k.define(ctx, s); err != nil {
-			return err
-		}
-	}
-	return k.redefine(ctx, s, s.Tree)
-}
 
-// define gives this host the definition and state of the current snapshot, with the active layers.
-func (k repair) define(ctx context.Context, s *subject) error {
-	snap := cmp.Or(s.Find(s.Current), &s.Snapshots[len(s.Snapshots)-1])
-	doc, err := k.definitionAt(ctx, s, snap, s.Active)
+	current, err := k.recordIsCurrent(ctx, guest)
 	if err != nil {
 		return err
 	}
-	return k.Updater().Here(ctx, definition.Change{Guest: s.Guest, UUID: s.UUID, Disks: s.Images(), Definition: string(doc), State: snap.State})
+	if !current {
+		return deps.InUse("its current layers are not recorded, and no reachable host has a valid definition; " +
+			"start the host on which it last ran, revert to a snapshot, or correct its disks with 'virsh edit'")
+	}
+
+	if guest.dom == nil {
+		if err := k.define(ctx, guest); err != nil {
+			return err
+		}
+	}
+	return k.redefine(ctx, guest, guest.Tree)
+}
+
+// recordIsCurrent reports whether the tree has active layers, and the guest could start with all of them.
+func (k repair) recordIsCurrent(ctx context.Context, guest *subject) (bool, error) {
+	current := len(guest.Active) > 0
+	for _, top := range guest.Active {
+		volume, found, err := k.volumeOf(ctx, guest.Layers[top])
+		if err != nil {
+			return false, err
+		}
+		if !found || volume.Retired() {
+			current = false
+		}
+	}
+	return current, nil
+}
+
+// define gives this host the definition and state of the current snapshot, or else of the latest, with the active layers.
+func (k repair) define(ctx context.Context, guest *subject) error {
+	latest := &guest.Snapshots[len(guest.Snapshots)-1]
+	snap := cmp.Or(guest.Find(guest.Current), latest)
+	doc, err := k.definitionAt(ctx, guest, snap, guest.Active)
+	if err != nil {
+		return err
+	}
+
+	return k.Updater().Here(ctx, definition.Change{
+		Guest:      guest.Guest,
+		UUID:       guest.UUID,
+		Disks:      guest.Images(),
+		Definition: string(doc),
+		State:      snap.State,
+	})
 }

@@ -17,101 +17,144 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// reversion is snapshot.revert.
+// reversion is snapshot.revert. It gives a stopped guest empty overlays above the layers of a snapshot, and discards the
+// active layers that contain only changes since a snapshot.
+//
+// Steps:
+//  1. Lock the record, check the snapshot, and acquire the layers to discard exclusively.
+//  2. Store the intent, chain.Pending, with the definition and state to install and the names of the overlays.
+//  3. Create the overlays, and store Pending.Ready.
+//  4. Tag the layers to discard as superseded.
+//  5. Replace the definition and the state files on this host.
+//  6. Settle: replace them on all hosts, tag the volumes that the guest loses although they are in no snapshot, and store
+//     the tree without the intent, and with the discarded layers as garbage.
+//  7. Dispose of the garbage.
+//
+// Commit point: the first tag in step 4, from which no host can start the guest from its previous disks. If there is no
+// layer to discard, it is Pending.Ready. If step 4 or 5 fails for certain, abort withdraws Pending.Ready, and the operation
+// is undone unless the definition has an overlay.
+//
+// After a crash: before the commit point, the guest has all its changes, and settle removes the overlays. After it, settle
+// repeats steps 4, 6 and 7. Finish calls settle when the daemon returns. If the host stays down, Recover does before the
+// guest's next start, and so does the next snapshot command on any host. Garbage stays in the record until a later snapshot
+// command has disposed of it.
 type reversion struct{ switcher }
 
-func (k reversion) Place(ctx context.Context, a api.GuestSnapshotArgs) (string, error) {
-	return k.place(ctx, a.Guest)
+func (k reversion) Place(ctx context.Context, args api.GuestSnapshotArgs) (string, error) {
+	return k.place(ctx, args.Guest)
 }
 
-func (k reversion) Plan(ctx context.Context, a api.GuestSnapshotArgs) (command.Plan, error) {
-	s, err := k.find(ctx, a.Guest)
+func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command.Plan, error) {
+	guest, err := k.find(ctx, args.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	if a.Name == "" && (s.Current == "" || s.Pending != nil) {
-		return command.Plan{}, api.Errorf(api.KindNotFound, "guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", s.Guest)
+	currentIsKnown := guest.Current != "" && guest.Pending == nil
+	if args.Name == "" && !currentIsKnown {
+		return command.Plan{}, api.Errorf(api.KindNotFound,
+			"guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", guest.Guest)
 	}
-	p := switchPlan{Op: chain.Revert}
-	if p.Name = cmp.Or(a.Name, s.Current); s.Pending == nil { // otherwise Start checks the settled state
-		if _, err := k.check(ctx, s, p.Name); err != nil {
+
+	plan := switchPlan{Op: chain.Revert}
+	plan.Name = cmp.Or(args.Name, guest.Current)
+	if guest.Pending == nil { // otherwise Start checks the settled state
+		if _, err := k.check(ctx, guest, plan.Name); err != nil {
 			return command.Plan{}, err
 		}
 	}
-	if excluded := k.excluded(s); len(excluded) > 0 {
-		p.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
+	if excluded := k.excluded(guest); len(excluded) > 0 {
+		plan.Note = "; not reverted because of snapshot='no': " + strings.Join(excluded, ", ")
 	}
-	out, err := k.accept(s, p)
-	out.Notes = []string{fmt.Sprintf("guest %s returns to snapshot %q, and loses the changes that are in no snapshot%s", s.Guest, p.Name, p.Note)}
-	return out, err
+
+	accepted, err := k.accept(guest, plan)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	accepted.Notes = []string{
+		fmt.Sprintf("guest %s returns to snapshot %q, and loses the changes that are in no snapshot%s", guest.Guest, plan.Name, plan.Note),
+	}
+	return accepted, nil
 }
 
 // check returns a snapshot if the guest can be reverted to it.
-func (k reversion) check(ctx context.Context, s *subject, name string) (*chain.Snapshot, error) {
-	snap, err := s.snapshot(name)
+func (k reversion) check(ctx context.Context, guest *subject, name string) (*chain.Snapshot, error) {
+	snap, err := guest.snapshot(name)
 	if err != nil {
 		return nil, err
 	}
-	if s.running {
-		return nil, deps.InUse("guest %s is running on %s; shut it down before you revert it", s.Guest, k.Host)
+	if guest.running {
+		return nil, deps.InUse("guest %s is running on %s; shut it down before you revert it", guest.Guest, k.Host)
 	}
-	if err := s.checkDestroyable(); err != nil {
+	if err := guest.checkDestroyable(); err != nil {
 		return nil, err
 	}
-	if len(k.revertedDisks(s, snap)) == 0 && snap.Damage == "" {
-		return nil, deps.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; remove that attribute with 'virsh edit' to revert them", name, s.Guest)
+	if len(k.revertedDisks(guest, snap)) == 0 && snap.Damage == "" {
+		return nil, deps.BadRequest("all disks of snapshot %q of guest %s are now marked snapshot='no'; "+
+			"remove that attribute with 'virsh edit' to revert them", name, guest.Guest)
 	}
-	damage, err := k.damage(ctx, s.Tree, snap)
+
+	damage, err := k.damage(ctx, guest.Tree, snap)
+	if err != nil {
+		return nil, err
+	}
 	if damage != "" {
-		err = deps.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup", name, s.Guest, damage)
+		return nil, deps.BadRequest("snapshot %q of guest %s is damaged: %s; revert to another snapshot, or restore a backup",
+			name, guest.Guest, damage)
 	}
-	return snap, err
+	return snap, nil
 }
 
 // damage says why the layers of a snapshot cannot be trusted, or returns "".
-func (k base) damage(ctx context.Context, t *chain.Tree, snap *chain.Snapshot) (string, error) {
+func (k base) damage(ctx context.Context, tree *chain.Tree, snap *chain.Snapshot) (string, error) {
 	for _, top := range snap.Disks {
-		for _, l := range t.Chain(top) {
-			if l.Volume == "" {
+		for _, layer := range tree.Chain(top) {
+			if layer.Volume == "" {
 				continue
 			}
-			switch v, found, err := k.volumeOf(ctx, l); {
-			case err != nil:
+			volume, found, err := k.volumeOf(ctx, layer)
+			if err != nil {
 				return "", err
-			case !found:
-				return l.Volume + " was removed, renamed or replaced", nil
-			case t.Frozen(l.Path) && !v.Frozen(), v.HasTag(model.TagModified), v.HasTag(model.TagSuperseded):
-				return l.Volume + " was modified outside virtlvm, for example by 'virsh blockcommit'", nil
+			}
+			if !found {
+				return layer.Volume + " was removed, renamed or replaced", nil
+			}
+
+			thawed := tree.Frozen(layer.Path) && !volume.Frozen()
+			if thawed || volume.HasTag(model.TagModified) || volume.HasTag(model.TagSuperseded) {
+				return layer.Volume + " was modified outside virtlvm, for example by 'virsh blockcommit'", nil
 			}
 		}
 	}
 	return snap.Damage, nil
 }
 
-func (k reversion) Start(ctx context.Context, c command.Command, plan switchPlan) error {
-	return k.attempt(ctx, c, plan, func(ctx context.Context, s *subject) error {
-		snap, err := k.check(ctx, s, plan.Name)
-		if err != nil {
-			return err
-		}
-		p, err := k.intend(ctx, s, snap)
-		if err != nil {
-			return err
-		}
-		for _, target := range slices.Sorted(maps.Keys(p.Dropped)) {
-			deps.RecordFormat(ctx, k.Deps, s.work, p.Dropped[target].Volume)
-		}
-		if err := k.prepare(ctx, s, p, p.New.Disks); err != nil {
-			return err
-		}
-		return k.switchStopped(ctx, s)
-	})
+func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
+	guest, done, err := k.openPlanned(ctx, cmd.Key, plan)
+	if err != nil || done {
+		return err
+	}
+	snap, err := k.check(ctx, guest, plan.Name)
+	if err != nil {
+		return err
+	}
+	pending, err := k.intend(ctx, guest, snap)
+	if err != nil {
+		return err
+	}
+
+	for _, target := range slices.Sorted(maps.Keys(pending.Dropped)) {
+		deps.RecordFormat(ctx, k.Deps, guest.work, pending.Dropped[target].Volume)
+	}
+	if err := k.prepare(ctx, guest, pending, pending.New.Disks); err != nil {
+		return err
+	}
+	return k.switchStopped(ctx, guest)
 }
 
 // intend describes the operation, including the definition, so that every host gets the same generation ID.
-func (k reversion) intend(ctx context.Context, s *subject, snap *chain.Snapshot) (*chain.Pending, error) {
-	disks := k.revertedDisks(s, snap)
-	doc, err := k.definitionAt(ctx, s, snap, disks)
+func (k reversion) intend(ctx context.Context, guest *subject, snap *chain.Snapshot) (*chain.Pending, error) {
+	reverted := k.revertedDisks(guest, snap)
+	doc, err := k.definitionAt(ctx, guest, snap, reverted)
 	if err != nil {
 		return nil, err
 	}
@@ -119,37 +162,56 @@ func (k reversion) intend(ctx context.Context, s *subject, snap *chain.Snapshot)
 	if err != nil {
 		return nil, err
 	}
-	p := &chain.Pending{Op: chain.Revert, Snapshot: snap.Name, New: &chain.Snapshot{Name: snap.Name, Disks: disks, Definition: string(doc), State: snap.State}}
-	p.Dropped = k.dropped(ctx, s, next)
-	for _, path := range s.Changes() {
-		if slices.ContainsFunc(next.Disks, func(d domain.Disk) bool {
-			return disks[d.Target] == "" && s.Active[d.Target] == path && d.Role == model.RoleWritable
-		}) {
-			continue // the disk stays as it is
+
+	pending := &chain.Pending{
+		Op:       chain.Revert,
+		Snapshot: snap.Name,
+		New:      &chain.Snapshot{Name: snap.Name, Disks: reverted, Definition: string(doc), State: snap.State},
+		Dropped:  k.dropped(ctx, guest, next),
+	}
+	for _, path := range guest.Changes() {
+		if guest.staysAttached(path, next, reverted) {
+			continue
 		}
-		if err := k.checkDiscardable(ctx, s, s.Layers[path]); err != nil {
+		if err := k.checkDiscardable(ctx, guest, guest.Layers[path]); err != nil {
 			return nil, err
 		}
-		p.Retired = append(p.Retired, path)
+		pending.Retired = append(pending.Retired, path)
 	}
-	return p, nil
+	return pending, nil
+}
+
+// staysAttached reports whether an active layer is still a writable disk in the definition next, because the revert leaves
+// that disk as it is.
+func (s *subject) staysAttached(path string, next *domain.Domain, reverted map[string]string) bool {
+	return slices.ContainsFunc(next.Disks, func(disk domain.Disk) bool {
+		return reverted[disk.Target] == "" && s.Active[disk.Target] == path && disk.Role == model.RoleWritable
+	})
 }
 
 // checkDiscardable refuses to discard a layer that anything but the guest depends on.
-func (k reversion) checkDiscardable(ctx context.Context, s *subject, l chain.Layer) error {
-	v, found, err := k.volumeOf(ctx, l)
-	if !found {
+func (k reversion) checkDiscardable(ctx context.Context, guest *subject, layer chain.Layer) error {
+	volume, found, err := k.volumeOf(ctx, layer)
+	if err != nil || !found {
 		return err
 	}
-	if err := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{Key: s.work.Key}, v, model.RoleWritable)); err != nil {
+
+	refusal := k.Engine.Free(ctx, activation.Work{Key: guest.work.Key}, volume, model.RoleWritable)
+	if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
 		return err
 	}
-	content := k.Engine.Describe(ctx, v, "")
-	if i := slices.IndexFunc(content.Uses, func(u api.VolumeUse) bool { return u.UUID != s.UUID && u.Guest != s.Guest && u.Path != "" }); i >= 0 {
-		return deps.InUse("a revert would discard %s, which guest %s on %s also uses; remove it from that guest first", l.Volume, content.Uses[i].Guest, content.Uses[i].Host)
+
+	content := k.Engine.Describe(ctx, volume, "")
+	for _, use := range content.Uses {
+		byOtherGuest := use.UUID != guest.UUID && use.Guest != guest.Guest
+		if byOtherGuest && use.Path != "" {
+			return deps.InUse("a revert would discard %s, which guest %s on %s also uses; remove it from that guest first",
+				layer.Volume, use.Guest, use.Host)
+		}
 	}
-	if len(content.Overlays) > 0 || v.Frozen() {
-		return deps.InUse("a revert would discard %s, which is the backing image of an overlay outside the snapshots; run the command on a host whose definition has that overlay", l.Volume)
+	if len(content.Overlays) > 0 || volume.Frozen() {
+		return deps.InUse("a revert would discard %s, which is the backing image of an overlay outside the snapshots; "+
+			"run the command on a host whose definition has that overlay", layer.Volume)
 	}
 	return nil
 }
