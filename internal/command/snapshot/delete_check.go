@@ -14,140 +14,232 @@ import (
 )
 
 // checkGuest refuses a deletion that the state of the guest does not allow.
-func (k deletion) checkGuest(s *subject, name string) error {
-	if _, err := s.snapshot(name); err != nil {
+func (k deletion) checkGuest(guest *subject, name string) error {
+	if _, err := guest.snapshot(name); err != nil {
 		return err
 	}
-	if p := s.Pending; p != nil {
-		if p.Snapshot == name {
+	if pending := guest.Pending; pending != nil {
+		if pending.Snapshot == name {
 			return nil
 		}
-		return s.checkNoDeletion()
+		return guest.checkNoDeletion()
 	}
-	if err := s.checkDestroyable(); err != nil {
+	if err := guest.checkDestroyable(); err != nil {
 		return err
 	}
-	if down := s.current.Hosts.Down; s.dom == nil && len(down) > 0 && !s.current.Registered && len(s.Snapshots) == 1 {
-		// The record goes with the last snapshot, and nothing would be left from which to update that definition.
-		return deps.InUse("guest %s may be defined only on %s, which is down; start that host, or first define the guest here with 'virtlvm snapshot repair %[1]s'", s.Guest, down[0])
+
+	// The record goes with the last snapshot, and nothing would be left from which to update the definition on that host.
+	down, mayBeThere := guest.downHost()
+	if mayBeThere && guest.dom == nil && len(guest.Snapshots) == 1 {
+		return deps.InUse("guest %s may be defined only on %s, which is down; "+
+			"start that host, or first define the guest here with 'virtlvm snapshot repair %[1]s'", guest.Guest, down)
 	}
-	foreign, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), s.Guest)
+
+	libvirtSnapshots, err := domain.CountSnapshots(filepath.Join(k.Dirs.Metadata, "snapshot"), guest.Guest)
 	if err != nil {
 		return err
 	}
-	if foreign > 0 {
-		return deps.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; remove them first with 'virsh snapshot-delete'", s.Guest)
+	if libvirtSnapshots > 0 {
+		return deps.InUse("guest %s also has libvirt snapshots, which a merge would invalidate; "+
+			"remove them first with 'virsh snapshot-delete'", guest.Guest)
 	}
-	if !s.running {
+
+	if !guest.running {
 		return nil
 	}
-	_, err = k.Local().Running(s.Guest)
+	_, err = k.Local().Running(guest.Guest)
 	return err
 }
 
+// downHost returns a host that is down and may have the current definition of the guest. A registered guest has none,
+// because its definition is in its record.
+func (s *subject) downHost() (host string, found bool) {
+	down := s.current.Hosts.Down
+	if len(down) == 0 || s.current.Registered {
+		return "", false
+	}
+	return down[0], true
+}
+
 // checkSteps refuses a deletion before its first step if a later one would be refused.
-func (k deletion) checkSteps(ctx context.Context, s *subject, name string) error {
-	k.followPulls(ctx, s)
-	k.reclaim(ctx, s)
-	merged := s.Clone()
-	for _, step := range s.Deletion(name) {
-		if err := k.checkStep(ctx, s, step, false); err != nil {
+func (k deletion) checkSteps(ctx context.Context, guest *subject, name string) error {
+	k.followPulls(ctx, guest)
+	k.reclaim(ctx, guest)
+
+	merged := guest.Clone()
+	for _, step := range guest.Deletion(name) {
+		if err := k.checkStep(ctx, guest, step, false); err != nil {
 			return err
 		}
 		merged.Apply(name, step)
 	}
-	if s.dom == nil {
+
+	if guest.dom == nil {
 		return nil
 	}
-	if err := k.Updater().CheckChains(ctx, s.dom, merged.Images()); err != nil {
-		return deps.Unsupported("cannot merge snapshot %q of guest %s: %v", name, s.Guest, err)
+	if err := k.Updater().CheckChains(ctx, guest.dom, merged.Images()); err != nil {
+		return deps.Unsupported("cannot merge snapshot %q of guest %s: %v", name, guest.Guest, err)
 	}
 	return nil
 }
 
 // checkStep verifies that a step affects nothing outside the guest's snapshots, and overwrites nothing newer. switching
 // means that the deletion itself may have tagged the top layer as superseded.
-func (k deletion) checkStep(ctx context.Context, s *subject, step chain.Step, switching bool) error {
-	top, err := k.describePrivate(ctx, s, step.Top)
-	if !step.Commits() {
-		if api.KindOf(err) == api.KindNotFound {
-			return nil
-		}
-		return err
+func (k deletion) checkStep(ctx context.Context, guest *subject, step chain.Step, switching bool) error {
+	if step.Commits() {
+		return k.checkCommit(ctx, guest, step, switching)
 	}
-	if s.running && !switching && s.Writable(step.Top.Path) && s.dom.HasImage(step.Top.Path) {
-		if err := deps.CheckPausedImage(k.Deps, "merge the top layer of running guest "+s.Guest, "shut it down first"); err != nil {
-			return err
-		}
-	}
-	below, baseErr := k.describePrivate(ctx, s, step.Base)
-	if top.HeaderErr != nil && top.HasTag(model.TagReplaced+s.UUID) && s.Detached(step.Top.Path) {
-		return deps.InUse("cannot merge the outdated layer %s: %v; the guest does not use it, so remove it with 'virtlvm volume delete %[1]s' first", top.Name(), top.HeaderErr)
-	}
-	if err := cmp.Or(err, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
-		return err
-	}
-	switch h := top.Image.Header; {
-	case !below.Frozen(), below.HasTag(model.TagModified) && top.HasTag(model.TagSuperseded) && !switching:
-		return deps.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; if it was not, restore its tags with "+
-			"'lvchange --addtag %s --addtag %s --deltag %s %[1]s', and otherwise remove the overlay with 'lvremove %[2]s'",
-			below.Name(), top.Name(), model.TagFrozen, model.TagShared, model.TagModified)
-	case h.Snapshots > 0:
-		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
-	case h.Unrecognised != "", h.External:
-		return deps.Unsupported("cannot merge %s, which has %s; check it with 'qemu-img info'", top.Name(), cmp.Or(h.Unrecognised, "an external data file"))
-	case h.Size < below.Image.Header.Size:
-		return deps.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first", top.Name(), below.Image.Header.Size)
-	}
-	// QEMU has the key for the images that it has open.
-	if !s.running || !s.dom.HasImage(step.Base.Path) || len(s.Children(step.Top.Path)) > 1 || step.Base.Format == deps.FormatRaw && below.VirtualSize() != top.VirtualSize() {
-		_, err = k.passphraseOf(ctx, step.Top)
+
+	_, err := k.describePrivate(ctx, guest, step.Top)
+	if api.KindOf(err) == api.KindNotFound { // the layer to discard is gone already
+		return nil
 	}
 	return err
 }
 
-// describePrivate describes a layer on which only the guest and its snapshots depend.
-func (k deletion) describePrivate(ctx context.Context, s *subject, l chain.Layer) (storage.Volume, error) {
-	v, err := k.requireVolume(ctx, l)
+// checkCommit checks a step that copies its top layer into its base.
+func (k deletion) checkCommit(ctx context.Context, guest *subject, step chain.Step, switching bool) error {
+	// The two refusals before cmp.Or take precedence over the errors of the descriptions.
+	top, topErr := k.describePrivate(ctx, guest, step.Top)
+	needsPivot := guest.hasOpen(step.Top.Path) && guest.Writable(step.Top.Path)
+	if needsPivot && !switching {
+		if err := deps.CheckPausedImage(k.Deps, "merge the top layer of running guest "+guest.Guest, "shut it down first"); err != nil {
+			return err
+		}
+	}
+	below, baseErr := k.describePrivate(ctx, guest, step.Base)
+	isOutdated := top.HasTag(model.TagReplaced+guest.UUID) && guest.Detached(step.Top.Path)
+	if top.HeaderErr != nil && isOutdated {
+		return deps.InUse("cannot merge the outdated layer %s: %v; "+
+			"the guest does not use it, so remove it with 'virtlvm volume delete %[1]s' first", top.Name(), top.HeaderErr)
+	}
+	if err := cmp.Or(topErr, baseErr, top.FormatErr, top.HeaderErr, below.FormatErr); err != nil {
+		return err
+	}
+
+	if err := checkImages(top, below, switching); err != nil {
+		return err
+	}
+
+	// QEMU has the key for the images that it has open. Any other access needs the passphrase.
+	commitsOffline := !guest.hasOpen(step.Base.Path)
+	hasSeveralOverlays := len(guest.Children(step.Top.Path)) > 1
+	resizesRawBase := step.Base.Format == deps.FormatRaw && below.VirtualSize() != top.VirtualSize()
+	if commitsOffline || hasSeveralOverlays || resizesRawBase {
+		_, err := k.passphraseOf(ctx, step.Top)
+		return err
+	}
+	return nil
+}
+
+// checkImages refuses to commit top into below if that would lose or expose data.
+func checkImages(top, below storage.Volume, switching bool) error {
+	header := top.Image.Header
+	switch {
+	case baseMayBeNewer(top, below, switching):
+		return deps.InUse("%s may have been written after its overlay %s, so a merge could overwrite newer data; "+
+			"if it was not, restore its tags with 'lvchange --addtag %s --addtag %s --deltag %s %[1]s', "+
+			"and otherwise remove the overlay with 'lvremove %[2]s'",
+			below.Name(), top.Name(), model.TagFrozen, model.TagShared, model.TagModified)
+	case header.Snapshots > 0:
+		return deps.Unsupported("%s has internal snapshots, which a merge would lose; delete them first", top.Name())
+	case header.Unrecognised != "" || header.External:
+		feature := cmp.Or(header.Unrecognised, "an external data file")
+		return deps.Unsupported("cannot merge %s, which has %s; check it with 'qemu-img info'", top.Name(), feature)
+	case header.Size < below.Image.Header.Size:
+		return deps.Unsupported("%s was shrunk after the snapshot, so a merge would expose old data; grow it to %d bytes first",
+			top.Name(), below.Image.Header.Size)
+	}
+	return nil
+}
+
+// baseMayBeNewer reports whether the tags show that a guest may have written the base of a commit after its overlay.
+func baseMayBeNewer(top, below storage.Volume, switching bool) bool {
+	if !below.Frozen() {
+		return true
+	}
+	supersededByOthers := top.HasTag(model.TagSuperseded) && !switching
+	return below.HasTag(model.TagModified) && supersededByOthers
+}
+
+// describePrivate describes a layer, and fails unless only the guest and its snapshots depend on it. If the volume exists,
+// it returns the description with the error too.
+func (k deletion) describePrivate(ctx context.Context, guest *subject, layer chain.Layer) (storage.Volume, error) {
+	volume, err := k.requireVolume(ctx, layer)
 	if err != nil {
 		return storage.Volume{}, err
 	}
-	content := k.Engine.Describe(ctx, v, l.Format)
-	if v.Template() {
-		return content, deps.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", l.Volume)
+	content := k.Engine.Describe(ctx, volume, layer.Format)
+
+	if volume.Template() {
+		return content, deps.InUse("%s is a template; if it is unused, run 'virtlvm volume template --undo %[1]s'", layer.Volume)
 	}
-	if u, below := content.Use(api.PartBacking); s.Writable(l.Path) && v.Frozen() && below {
-		return content, deps.InUse("%s %s, through an overlay that is not among the recorded layers; run 'virtlvm snapshot repair %s' first", l.Volume, storage.Describe(u), s.Guest)
-	}
-	if down := s.current.Hosts.Down; s.Writable(l.Path) && v.Frozen() && len(down) > 0 && !s.current.Registered {
-		return content, deps.InUse("virsh has added an overlay above %s, which the guest may use on %s; start that host or, if no overlay is left, run 'lvchange --deltag %s --deltag %s %[1]s'",
-			l.Volume, down[0], model.TagFrozen, model.TagShared)
-	}
-	for _, u := range content.Uses {
-		if own := u.UUID == s.UUID || u.UUID == "" && u.Guest == s.Guest; !own || u.Path != "" && u.Role != string(model.RoleWritable) {
-			return content, deps.InUse("%s %s; remove that dependency first", l.Volume, storage.Describe(u))
+	if guest.Writable(layer.Path) && volume.Frozen() { // something has put an overlay above it that the tree lacks
+		if err := guest.checkUnrecordedOverlay(layer, content); err != nil {
+			return content, err
 		}
 	}
-	for _, overlay := range content.Overlays {
-		if _, known := s.Layers[deps.Device(overlay)]; !known && !s.isGarbage(overlay) {
-			return content, deps.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first", l.Volume, overlay)
-		}
+	if err := guest.checkDependents(layer, content); err != nil {
+		return content, err
 	}
 	return content, content.Incomplete
 }
 
-func (k deletion) requireVolume(ctx context.Context, l chain.Layer) (model.Volume, error) {
-	v, found, err := k.volumeOf(ctx, l)
-	if err == nil && !found {
-		err = api.NewError(api.KindNotFound, "layer "+l.Volume+" was removed, renamed or replaced; restore it, or delete the snapshots that depend on it first")
+// checkUnrecordedOverlay refuses a top layer of the tree that is tagged as frozen, if its overlay may still be in use.
+func (s *subject) checkUnrecordedOverlay(layer chain.Layer, content storage.Volume) error {
+	if use, isBacking := content.Use(api.PartBacking); isBacking {
+		return deps.InUse("%s %s, through an overlay that is not among the recorded layers; run 'virtlvm snapshot repair %s' first",
+			layer.Volume, storage.Describe(use), s.Guest)
 	}
-	return v, err
+	if down, mayBeThere := s.downHost(); mayBeThere {
+		return deps.InUse("virsh has added an overlay above %s, which the guest may use on %s; "+
+			"start that host or, if no overlay is left, run 'lvchange --deltag %s --deltag %s %[1]s'",
+			layer.Volume, down, model.TagFrozen, model.TagShared)
+	}
+	return nil
+}
+
+// checkDependents refuses a layer that anything but the guest's writable disks uses, or that has an overlay outside the record.
+func (s *subject) checkDependents(layer chain.Layer, content storage.Volume) error {
+	for _, use := range content.Uses {
+		inOtherRole := use.Path != "" && use.Role != string(model.RoleWritable)
+		if !s.isUser(use) || inOtherRole {
+			return deps.InUse("%s %s; remove that dependency first", layer.Volume, storage.Describe(use))
+		}
+	}
+
+	for _, overlay := range content.Overlays {
+		if _, known := s.Layers[deps.Device(overlay)]; !known && !s.isGarbage(overlay) {
+			return deps.InUse("%s is also the backing image of %s, which belongs to no snapshot; delete or flatten that volume first",
+				layer.Volume, overlay)
+		}
+	}
+	return nil
+}
+
+// isUser reports whether the use of a volume is by this guest. The name counts only for a use without a UUID.
+func (s *subject) isUser(use api.VolumeUse) bool {
+	sameName := use.UUID == "" && use.Guest == s.Guest
+	return use.UUID == s.UUID || sameName
+}
+
+// requireVolume returns the volume of a layer, and fails with api.KindNotFound if it was removed or replaced.
+func (k deletion) requireVolume(ctx context.Context, layer chain.Layer) (model.Volume, error) {
+	volume, found, err := k.volumeOf(ctx, layer)
+	if err != nil {
+		return model.Volume{}, err
+	}
+	if !found {
+		return model.Volume{}, api.NewError(api.KindNotFound,
+			"layer "+layer.Volume+" was removed, renamed or replaced; restore it, or delete the snapshots that depend on it first")
+	}
+	return volume, nil
 }
 
 // passphraseOf returns nil for a layer that is not encrypted.
-func (k deletion) passphraseOf(ctx context.Context, l chain.Layer) ([]byte, error) {
-	if l.Encryption.Format == "" {
+func (k deletion) passphraseOf(ctx context.Context, layer chain.Layer) ([]byte, error) {
+	if layer.Encryption.Format == "" {
 		return nil, nil
 	}
-	return k.Virt.Passphrase(ctx, l.Encryption)
+	return k.Virt.Passphrase(ctx, layer.Encryption)
 }
