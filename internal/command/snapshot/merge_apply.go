@@ -16,42 +16,47 @@ func (m *merger) switchOver(ctx context.Context) error {
 	if err := m.store(ctx); err != nil {
 		return err
 	}
-	if m.s.Writable(m.Top.Path) {
+
+	// No guest may start from a former top image. The definitions follow in promote.
+	if m.guest.Writable(m.Top.Path) {
 		if err := m.retag(ctx, m.Top, []string{model.TagSuperseded}, nil); err != nil {
 			return err
 		}
 		return m.apply(ctx)
 	}
-	for _, child := range m.s.Children(m.Top.Path) {
+
+	for _, child := range m.guest.Children(m.Top.Path) {
 		if err := m.relink(ctx, child, m.Top, m.Base); err != nil {
 			return err
 		}
 	}
-	next := m.s.Clone()
+	next := m.guest.Clone()
 	next.Apply(m.plan.Name, m.Step)
-	if err := m.redefine(ctx, m.s, next); err != nil {
+	if err := m.redefine(ctx, m.guest, next); err != nil {
 		return err
 	}
 	return m.apply(ctx)
 }
 
-// relink replaces the backing image of a layer. QEMU has updated the header of a layer that it has open.
-func (m *merger) relink(ctx context.Context, l, from, to chain.Layer) error {
-	if !m.s.running || !m.s.dom.HasImage(l.Path) {
-		key, err := m.passphraseOf(ctx, l)
-		if err == nil {
-			err = m.Images.Rebase(ctx, l.Image, to.Path, driverOf(to), key)
-		}
+// relink replaces the backing image of an overlay, in its header and in its tags.
+func (m *merger) relink(ctx context.Context, overlay, from, to chain.Layer) error {
+	if !m.guest.hasOpen(overlay.Path) { // otherwise QEMU has updated the header
+		passphrase, err := m.passphraseOf(ctx, overlay)
 		if err != nil {
 			return err
 		}
+		if err := m.Images.Rebase(ctx, overlay.Image, to.Path, driverOf(to), passphrase); err != nil {
+			return err
+		}
 	}
-	return m.retag(ctx, l, []string{model.TagBacking + to.ID.LV}, []string{model.TagBacking + from.ID.LV})
+	return m.retag(ctx, overlay, []string{model.TagBacking + to.ID.LV}, []string{model.TagBacking + from.ID.LV})
 }
 
+// apply stores the tree without the top layer. That is the commit point of a step.
 func (m *merger) apply(ctx context.Context) error {
-	m.s.Apply(m.plan.Name, m.Step)
-	m.Applied, m.Binding = true, true
+	m.guest.Apply(m.plan.Name, m.Step)
+	m.Applied = true
+	m.Binding = true
 	return m.invalidate(ctx)
 }
 
@@ -62,6 +67,7 @@ func (m *merger) tidy(ctx context.Context) error {
 			return err
 		}
 	}
+
 	m.mergeState = mergeState{Notes: m.Notes}
 	if err := m.store(ctx); err != nil {
 		return err
@@ -69,43 +75,55 @@ func (m *merger) tidy(ctx context.Context) error {
 	return m.collectEarly(ctx)
 }
 
-// collectEarly leaves it to the last collection to report what remains.
+// collectEarly disposes of the garbage between two steps. It leaves it to the last collection to report what remains.
 func (m *merger) collectEarly(ctx context.Context) error {
-	if len(m.s.Garbage) == 0 {
+	if len(m.guest.Garbage) == 0 {
 		return nil
 	}
-	released, _, err := m.collect(ctx, m.s)
-	if m.note(released); err != nil || released == "" {
+
+	released, _, err := m.collect(ctx, m.guest)
+	m.note(released)
+	if err != nil {
 		return err
 	}
-	return m.store(ctx)
+	if released == "" {
+		return nil
+	}
+	return m.store(ctx) // the note must survive until the result
 }
 
 // promote gives the base the role of the top layer.
 func (m *merger) promote(ctx context.Context) error {
-	if err := m.switcher().Resume(ctx); err != nil {
+	if err := m.diskSwitch().Resume(ctx); err != nil {
 		return err
 	}
-	v, err := m.requireVolume(ctx, m.Base)
+	volume, err := m.requireVolume(ctx, m.Base)
 	if err != nil {
 		return err
 	}
-	add, del := slices.Clone(m.Inherited), []string(nil)
-	if old, tagged := v.HasTagOf(model.TagSize); tagged && old != fmt.Sprint(m.Size) {
-		add, del = append(add, model.TagSize+fmt.Sprint(m.Size)), []string{model.TagSize + old}
+
+	add := slices.Clone(m.Inherited)
+	var remove []string
+	newSize := fmt.Sprint(m.Size)
+	if oldSize, tagged := volume.HasTagOf(model.TagSize); tagged && oldSize != newSize {
+		add = append(add, model.TagSize+newSize)
+		remove = append(remove, model.TagSize+oldSize)
 	}
-	if m.s.Writable(m.Base.Path) {
-		del = append(del, model.FrozenTags()...)
+	if m.guest.Writable(m.Base.Path) {
+		remove = append(remove, model.FrozenTags()...)
 		m.note(fmt.Sprintf("; %s replaces %s", m.Base.Volume, m.Top.Volume))
-		if err := m.redefine(ctx, m.s, m.s.Tree); err != nil {
+		if err := m.redefine(ctx, m.guest, m.guest.Tree); err != nil {
 			return err
 		}
 	}
-	if err := m.Engine.Retag(ctx, m.s.work, v, add, del); err != nil || !m.s.running {
+	if err := m.Engine.Retag(ctx, m.guest.work, volume, add, remove); err != nil {
 		return err
 	}
-	if err := m.Engine.Settle(ctx, m.s.UUID); err != nil {
-		return deps.Undetermined("%v", err)
+
+	if m.guest.running { // its holds must follow its new chain
+		if err := m.Engine.Settle(ctx, m.guest.UUID); err != nil {
+			return deps.Undetermined("%v", err)
+		}
 	}
 	return nil
 }

@@ -1,9 +1,7 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
@@ -13,120 +11,244 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-func committing(d domain.Disk) bool { return strings.HasSuffix(d.Job.Type, "commit") }
+// A live merge commits a top layer into a base that the running guest reads. QEMU copies the data, in a block job.
+//
+// Steps:
+//  1. Acquire the top layer, its overlays and the base exclusively. Check the step again, and make room in the base.
+//  2. Remove the bitmaps that the commit cannot preserve, and let QEMU write the base.
+//  3. Store the state with the snapshot marked as damaged, start the block job, and store mergeState.BlockJob.
+//  4. If the top layer has overlays, the job ends by itself, and QEMU drops that layer from the chain. Store
+//     mergeState.Binding, relink the overlays, and update the definitions on all hosts.
+//     If the guest writes the top layer, the job keeps both layers synchronized. Store Binding and PivotHost, tag the top
+//     layer as superseded, pause the guest, and pivot it to the base.
+//  5. Apply the step. Only then resume the guest.
+//  6. Promote the base: after a pivot, update the definitions and remove its frozen tags.
+//
+// Commit point: the write of the record in step 5. The pause ensures that the top layer has all writes until then.
+//
+// After a crash: the block job outlives the daemon, and the gate keeps a paused guest from being resumed. When the daemon
+// returns, liveStateOf tells from the guest's chain where to continue. A crash of the host ends the guest and the job. Before
+// the commit point, a repeated or resumed deletion then commits offline, and Recover returns the guest to the top layer,
+// unless a definition shows that the pivot has happened. After the commit point, both continue with step 6.
 
-// liveDisk returns the disk through which the running guest reads the base, and the depth of the base, or else -1.
-func (m *merger) liveDisk() (domain.Disk, int) {
-	if m.s.running {
-		for _, d := range writable(m.s.dom) {
-			if depth := m.depthOf(d, m.Base); depth >= 0 {
-				return d, depth
-			}
+// liveState is where a live merge stands. It follows from the stored mergeState and from the disk of the running guest.
+type liveState int
+
+const (
+	// liveNotStarted means that the chain is as the tree describes it, and that no block job is recorded.
+	liveNotStarted liveState = iota
+	// liveCopying means that the block job is running, and cannot be pivoted now.
+	liveCopying
+	// liveReadyToPivot means that the job keeps the base synchronized with the top layer, which the guest writes.
+	liveReadyToPivot
+	// livePivoted means that the guest has the base as its top image.
+	livePivoted
+	// liveCommitted means that the job has ended, and has removed the top layer from the middle of the chain.
+	liveCommitted
+	// liveFailed means that the recorded job has ended without changing the chain.
+	liveFailed
+	// liveDisturbed means that something else has changed the chain or runs a job on it.
+	liveDisturbed
+)
+
+// liveDisk is the disk through which the running guest reads the base. A depth is a position in its chain, where 0 is the
+// image that the guest writes.
+type liveDisk struct {
+	domain.Disk
+	baseDepth int
+	topDepth  int // or notInChain
+}
+
+// notInChain is the depth of a layer that a disk does not have.
+const notInChain = -1
+
+// liveStateOf derives the state of the merge.
+func (m *merger) liveStateOf(disk liveDisk) liveState {
+	if m.mayHaveStarted() {
+		switch {
+		case disk.baseDepth == 0:
+			return livePivoted
+		case m.cmd.Cancelled == "" && m.mirrorsToBase(disk):
+			return liveReadyToPivot
+		case committing(disk.Disk):
+			return liveCopying
+		case disk.topDepth == notInChain:
+			return liveCommitted
 		}
 	}
-	return domain.Disk{}, -1
-}
 
-// depthOf returns the position of a layer in the chain of a disk, where 0 is the top, or else -1.
-func (k deletion) depthOf(d domain.Disk, l chain.Layer) int {
-	return slices.IndexFunc(append([]domain.Source{d.Source}, d.Backing...), func(s domain.Source) bool {
-		at, _ := k.IsAt(s, l.Volume, l.ID) //nolint:errcheck // an active layer can always be resolved
-		return at
-	})
-}
-
-// reobserve is liveDisk after libvirt has processed all earlier requests, even those that timed out.
-func (m *merger) reobserve(ctx context.Context) (domain.Disk, int, error) {
-	d, _ := m.liveDisk()
-	if _, err := m.Virt.BlockJob(ctx, m.s.UUID, d.Target); deps.Retryable(ctx, err) {
-		return d, 0, err
-	}
-	m.s.dom, m.s.running, _ = m.Local().Find(m.s.Guest) //nolint:errcheck // without the guest, the disk is not found
-	d, depth := m.liveDisk()
-	if depth < 0 { // the next call of Finish finds the reason
-		return d, 0, errMerging
-	}
-	return d, depth, nil
-}
-
-func (m *merger) commitLive(ctx context.Context) error {
-	d, depth, err := m.reobserve(ctx)
-	top := m.depthOf(d, m.Top)
-	switch started := m.Size > 0; {
-	case err != nil:
-		return err
-	case started && depth == 0:
-		return m.apply(ctx)
-	case started && committing(d) && d.MirrorReady && m.c.Cancelled == "" && top == 0 && m.depthOf(domain.Disk{Source: *d.Mirror}, m.Base) == 0:
-		return m.pivot(ctx, d.Target)
-	case started && committing(d):
-		return cmp.Or(m.cancelled(), errMerging)
-	case started && top < 0:
-		return m.switchOver(ctx)
-	case top < 0 || top != depth-1 || d.Job.Type != "" || (top == 0) != m.s.Writable(m.Top.Path):
-		return deps.InUse("disk %s has another block job, or its backing chain was changed with virsh", d.Target)
+	switch {
+	case disk.Job.Type != "" || !m.matchesTree(disk):
+		return liveDisturbed
 	case m.BlockJob:
-		return cmp.Or(m.cancelled(), deps.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log", d.Target, deps.VGOf(m.Base.Volume)))
+		return liveFailed
 	}
-	return m.startLive(ctx, d, top)
+	return liveNotStarted
 }
 
-func (m *merger) startLive(ctx context.Context, d domain.Disk, depth int) error {
-	if err := m.ActivatePaused(ctx, m.s.UUID); err != nil {
+// mirrorsToBase reports whether a block commit has synchronized the base with the top layer, which the guest writes.
+func (m *merger) mirrorsToBase(disk liveDisk) bool {
+	synchronized := committing(disk.Disk) && disk.MirrorReady
+	if !synchronized || disk.topDepth != 0 {
+		return false
+	}
+	return m.depthOf(domain.Disk{Source: *disk.Mirror}, m.Base) == 0
+}
+
+// matchesTree reports whether a disk has the top layer directly above the base, and writes it exactly if the tree says so.
+func (m *merger) matchesTree(disk liveDisk) bool {
+	if disk.topDepth == notInChain || disk.topDepth != disk.baseDepth-1 {
+		return false
+	}
+	guestWritesTop := disk.topDepth == 0
+	return guestWritesTop == m.guest.Writable(m.Top.Path)
+}
+
+// committing reports whether a disk has a block commit, of its top image or of a lower one.
+func committing(disk domain.Disk) bool { return strings.HasSuffix(disk.Job.Type, "commit") }
+
+// liveDisk returns the disk through which the running guest reads the base, as it was last observed.
+func (m *merger) liveDisk() (_ liveDisk, found bool) {
+	if !m.guest.running {
+		return liveDisk{}, false
+	}
+	for _, disk := range writable(m.guest.dom) {
+		if depth := m.depthOf(disk, m.Base); depth != notInChain {
+			return liveDisk{Disk: disk, baseDepth: depth, topDepth: m.depthOf(disk, m.Top)}, true
+		}
+	}
+	return liveDisk{}, false
+}
+
+// depthOf returns the position of a layer in the chain of a disk, where 0 is the top, or else notInChain.
+func (k deletion) depthOf(disk domain.Disk, layer chain.Layer) int {
+	for depth, source := range append([]domain.Source{disk.Source}, disk.Backing...) {
+		isLayer, _ := k.IsAt(source, layer.Volume, layer.ID) //nolint:errcheck // an active layer can always be resolved
+		if isLayer {
+			return depth
+		}
+	}
+	return notInChain
+}
+
+// reobserve returns the live disk after libvirt has processed all earlier requests, even those that timed out.
+func (m *merger) reobserve(ctx context.Context) (liveDisk, error) {
+	previous, _ := m.liveDisk()
+	if _, err := m.Virt.BlockJob(ctx, m.guest.UUID, previous.Target); deps.Retryable(ctx, err) {
+		return liveDisk{}, err
+	}
+
+	_ = m.rereadDomain(m.guest) //nolint:errcheck // without the guest, the disk is not found
+	disk, found := m.liveDisk()
+	if !found { // the next call of Finish finds the reason
+		return liveDisk{}, errMerging
+	}
+	return disk, nil
+}
+
+// commitLive takes the next action of a live merge.
+func (m *merger) commitLive(ctx context.Context) error {
+	disk, err := m.reobserve(ctx)
+	if err != nil {
+		return err
+	}
+
+	switch m.liveStateOf(disk) {
+	case liveNotStarted:
+		return m.startLive(ctx, disk)
+	case liveCopying:
+		if err := m.checkNotCancelled(); err != nil {
+			return err
+		}
+		return errMerging
+	case liveReadyToPivot:
+		return m.pivot(ctx, disk.Target)
+	case livePivoted:
+		return m.apply(ctx)
+	case liveCommitted:
+		return m.switchOver(ctx)
+	case liveFailed:
+		if err := m.checkNotCancelled(); err != nil {
+			return err
+		}
+		return deps.InUse("the block commit of disk %s failed or was aborted; check the free space in %s and libvirt's log",
+			disk.Target, deps.VGOf(m.Base.Volume))
+	default: // liveDisturbed
+		return deps.InUse("disk %s has another block job, or its backing chain was changed with virsh", disk.Target)
+	}
+}
+
+// startLive prepares the base and starts the block job.
+func (m *merger) startLive(ctx context.Context, disk liveDisk) error {
+	if err := m.ActivatePaused(ctx, m.guest.UUID); err != nil {
 		return err
 	}
 	if err := m.prepareBase(ctx); err != nil {
 		return err
 	}
-	if err := m.pruneLive(ctx, d.Target); err != nil {
+	if err := m.pruneLive(ctx, disk.Target); err != nil {
 		return err
 	}
+
+	// QEMU also updates the header of the image above the top layer. Backing begins at depth 1.
 	written := []string{m.Base.Path}
-	if depth > 1 { // QEMU updates the header of the image above the top layer
-		written = append(written, d.Backing[depth-2].Path)
+	if aboveDepth := disk.topDepth - 1; aboveDepth >= 1 {
+		written = append(written, disk.Backing[aboveDepth-1].Path)
 	}
-	if err := m.Virt.Confine(ctx, m.s.UUID, d.Target, written...); err != nil {
+	if err := m.Virt.Confine(ctx, m.guest.UUID, disk.Target, written...); err != nil {
 		return err
 	}
-	damage := m.s.Find(m.plan.Name).Damage
+
+	previousDamage := m.guest.Find(m.plan.Name).Damage
 	if err := m.invalidate(ctx); err != nil {
 		return err
 	}
-	if err := m.Virt.BlockCommit(ctx, m.s.UUID, d.Target, depth); err != nil {
-		if !deps.Retryable(ctx, err) && m.untouched(ctx, depth) {
-			m.s.Find(m.plan.Name).Damage = damage
+	if err := m.Virt.BlockCommit(ctx, m.guest.UUID, disk.Target, disk.topDepth); err != nil {
+		if !deps.Retryable(ctx, err) && m.neverStarted(ctx, disk.topDepth) {
+			m.guest.Find(m.plan.Name).Damage = previousDamage
 		}
 		return err
 	}
+
 	m.BlockJob = true
 	return m.store(ctx)
 }
 
-// untouched reports whether a refused commit has certainly not started: the guest still runs, with its chain and no job.
-func (m *merger) untouched(ctx context.Context, depth int) bool {
-	d, _, err := m.reobserve(ctx)
-	return err == nil && !committing(d) && m.depthOf(d, m.Top) == depth
+// neverStarted reports whether a refused commit has certainly not started: the guest still runs, with its chain and no job.
+func (m *merger) neverStarted(ctx context.Context, topDepth int) bool {
+	disk, err := m.reobserve(ctx)
+	return err == nil && !committing(disk.Disk) && disk.topDepth == topDepth
 }
 
-// pivot switches the guest to the base.
+// pivot switches the guest to the base, and applies the step while the guest is paused.
 func (m *merger) pivot(ctx context.Context, target string) error {
-	m.Binding, m.BlockJob, m.PivotHost = true, true, m.Host
+	m.Binding = true
+	m.BlockJob = true
+	m.PivotHost = m.Host
 	if err := m.store(ctx); err != nil {
 		return err
 	}
 	if err := m.retag(ctx, m.Top, []string{model.TagSuperseded}, nil); err != nil {
 		return err
 	}
-	return m.switcher().Run(ctx, []string{target}, func(ctx context.Context) error {
-		if _, depth, err := m.reobserve(ctx); err != nil || depth != 0 {
-			return cmp.Or(err, errMerging)
-		}
-		return m.apply(ctx)
-	})
+	return m.diskSwitch().Run(ctx, []string{target}, m.applyIfPivoted)
 }
 
-func (m *merger) switcher() deps.Switch {
-	return deps.Switch{Virt: m.Virt, Gate: m.Engine, Guests: m.Guests, Log: m.Log, UUID: m.s.UUID, Paused: &m.Paused, Save: m.store}
+// applyIfPivoted applies the step if the guest has the base as its top image, and otherwise returns errMerging.
+func (m *merger) applyIfPivoted(ctx context.Context) error {
+	disk, err := m.reobserve(ctx)
+	if err != nil {
+		return err
+	}
+	if disk.baseDepth != 0 {
+		return errMerging
+	}
+	return m.apply(ctx)
+}
+
+// diskSwitch returns the switch that pauses, pivots and resumes the guest. It records the pause in the merge state.
+func (m *merger) diskSwitch() deps.Switch {
+	return deps.Switch{Virt: m.Virt, Gate: m.Engine, Guests: m.Guests, Log: m.Log, UUID: m.guest.UUID, Paused: &m.Paused, Save: m.store}
 }
 
 // stopJobs ensures that nothing writes the base any more, and undoes the preparations for a pivot.
@@ -135,26 +257,55 @@ func (m *merger) stopJobs(ctx context.Context) error {
 		_, err := deps.JobResult(ctx, m.Jobs, m.Job)
 		return err
 	}
-	if _, depth := m.liveDisk(); depth < 0 || m.Size == 0 {
+	if _, live := m.liveDisk(); !live || !m.mayHaveStarted() {
 		return nil
 	}
-	d, _, err := m.reobserve(ctx)
-	if err == nil && committing(d) {
-		if err = m.Virt.AbortBlockJob(ctx, m.s.UUID, d.Target); err == nil {
-			d, _, err = m.reobserve(ctx)
-		}
+
+	disk, err := m.abortBlockCommit(ctx)
+	if err != nil {
+		return err
 	}
-	top := m.depthOf(d, m.Top)
-	if err != nil || committing(d) || top < 0 && (!m.Binding || m.Paused) { // the commit may have completed regardless
-		return cmp.Or(err, errMerging)
+	// The commit may have completed regardless. The next call of Finish then continues with the step, unless that stays
+	// pending anyway and the command has not paused the guest.
+	completed := disk.topDepth == notInChain
+	canWaitForRepetition := m.Binding && !m.Paused
+	if completed && !canWaitForRepetition {
+		return errMerging
 	}
-	tolerate.Warn(ctx, "revoke the write access of the failed merge", m.Virt.Confine(ctx, m.s.UUID, d.Target))
-	if top != 0 {
+
+	tolerate.Warn(ctx, "revoke the write access of the failed merge", m.Virt.Confine(ctx, m.guest.UUID, disk.Target))
+	if disk.topDepth != 0 {
 		return nil
 	}
-	if err := m.switcher().Resume(ctx); err != nil {
+
+	// The guest stays on the top layer.
+	if err := m.diskSwitch().Resume(ctx); err != nil {
 		return err
 	}
 	m.Binding = false
 	return m.retag(ctx, m.Top, nil, []string{model.TagSuperseded})
+}
+
+// abortBlockCommit aborts the block commit of the live disk, if it has one, and returns the disk as it is afterwards. It
+// returns errMerging if the job has not ended yet.
+func (m *merger) abortBlockCommit(ctx context.Context) (liveDisk, error) {
+	disk, err := m.reobserve(ctx)
+	if err != nil {
+		return liveDisk{}, err
+	}
+	if !committing(disk.Disk) {
+		return disk, nil
+	}
+
+	if err := m.Virt.AbortBlockJob(ctx, m.guest.UUID, disk.Target); err != nil {
+		return liveDisk{}, err
+	}
+	disk, err = m.reobserve(ctx)
+	if err != nil {
+		return liveDisk{}, err
+	}
+	if committing(disk.Disk) {
+		return liveDisk{}, errMerging
+	}
+	return disk, nil
 }

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +15,25 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
+// An offline merge commits layers that no running guest has open. qemu-img copies the data, in a job.
+//
+// Steps:
+//  1. Acquire the top layer, its overlays and the base exclusively. Check the step again, and make room in the base. A raw
+//     base that must grow is tagged as incomplete until a job of its own has zeroed the new space.
+//  2. Store the ID of the job, with the snapshot marked as damaged. Start the job, which removes the bitmaps that cannot be
+//     preserved, commits the data, and merges the other bitmaps.
+//  3. When the job has succeeded, store mergeState.Binding. If the top layer has overlays, relink them to the base, and update
+//     the definitions on all hosts. If it is the top image of a disk, tag it as superseded.
+//  4. Apply the step.
+//  5. Promote the base: if it is now the top image of a disk, update the definitions and remove its frozen tags.
+//
+// Commit point: the write of the record in step 4.
+//
+// After a crash: the job outlives the daemon, and Finish continues when that returns. The result of the job counts only if
+// the command has kept its holds; otherwise the commit is repeated. After a crash of the host, a repeated or resumed deletion
+// does the same. Recover copies nothing. Before the commit point, it undoes an unfinished zeroing and step 3, so that the guest
+// starts with the top layer. After it, it performs step 5.
+
 // Phases of a deletion that run as jobs.
 const (
 	phaseMerge = "merging"
@@ -25,15 +43,19 @@ const (
 // currentJob returns the ID of the running job of a phase, or else the first unused ID.
 func (k deletion) currentJob(ctx context.Context, key, phase string) (id string, running bool, err error) {
 	for n := 1; ; n++ {
-		id = command.JobID(key, fmt.Sprint(phase[:1], n))
-		if r, err := k.Jobs.Status(ctx, id); err != nil || r.State == job.Running || r.Why == job.Missing {
-			return id, r.State == job.Running, err
+		id := command.JobID(key, fmt.Sprint(phase[:1], n))
+		report, err := k.Jobs.Status(ctx, id)
+		running := report.State == job.Running
+		unused := report.Why == job.Missing
+		if err != nil || running || unused {
+			return id, running, err
 		}
 	}
 }
 
+// startJob records a job and starts it. It returns errMerging if that succeeds.
 func (m *merger) startJob(ctx context.Context, phase string, steps []job.Step) error {
-	id, _, err := m.currentJob(ctx, m.c.Key, phase)
+	id, _, err := m.currentJob(ctx, m.cmd.Key, phase)
 	if err != nil {
 		return err
 	}
@@ -41,8 +63,16 @@ func (m *merger) startJob(ctx context.Context, phase string, steps []job.Step) e
 	if err := m.invalidate(ctx); err != nil {
 		return err
 	}
-	job := job.Job{ID: id, Description: fmt.Sprintf("virtlvm: merge %s into %s", m.Top.Volume, m.Base.Volume), Steps: step.WithKey(steps, m.Top.Encryption)}
-	return cmp.Or(m.Jobs.Start(ctx, job), errMerging)
+
+	err = m.Jobs.Start(ctx, job.Job{
+		ID:          id,
+		Description: fmt.Sprintf("virtlvm: merge %s into %s", m.Top.Volume, m.Base.Volume),
+		Steps:       step.WithKey(steps, m.Top.Encryption),
+	})
+	if err != nil {
+		return err
+	}
+	return errMerging
 }
 
 // jobDone reports whether the recorded job has succeeded. Without an error, a job that has not is yet to be started.
@@ -50,50 +80,75 @@ func (m *merger) jobDone(ctx context.Context) (bool, error) {
 	if m.Job == "" {
 		return false, nil
 	}
-	r, err := deps.JobResult(ctx, m.Jobs, m.Job)
-	if err != nil || r.OK() || r.State == job.Gone && r.Why != job.Lost {
-		return r.OK(), err
+	report, err := deps.JobResult(ctx, m.Jobs, m.Job)
+	if err != nil {
+		return false, err
 	}
-	return false, deps.InUse("cannot write %s: %s", m.Base.Volume, deps.FailureReason(m.Jobs, command.Command{Key: m.Job, Cancelled: m.c.Cancelled}, r, nil))
+
+	canRepeat := report.State == job.Gone && report.Why != job.Lost
+	switch {
+	case report.OK():
+		return true, nil
+	case canRepeat:
+		return false, nil
+	}
+	reason := deps.FailureReason(m.Jobs, command.Command{Key: m.Job, Cancelled: m.cmd.Cancelled}, report, nil)
+	return false, deps.InUse("cannot write %s: %s", m.Base.Volume, reason)
 }
 
-// commitOffline commits layers that no running guest has open.
+// commitOffline takes the next action of an offline merge.
 func (m *merger) commitOffline(ctx context.Context) error {
-	done, err := m.jobDone(ctx)
-	if m.PivotHost != "" && m.Job == "" {
-		done, err = m.pivoted(ctx)
-	}
+	done, err := m.attemptSucceeded(ctx)
 	if err != nil {
 		return err
 	}
-	if done && m.ZeroFrom == 0 {
+	if done && !m.zeroing() { // otherwise the job has only zeroed the base
 		return m.switchOver(ctx)
 	}
+
 	if err := m.prepareBase(ctx); err != nil {
 		return err
 	}
-	layers := m.s.Chain(m.Top.Path)
-	if err := m.AcquireLayers(ctx, m.s.work, storageLayers(layers[2:])); err != nil {
+	layers := m.guest.Chain(m.Top.Path)
+	belowBase := layers[2:]
+	if err := m.AcquireLayers(ctx, m.guest.work, storageLayers(belowBase)); err != nil {
 		return err
 	}
+
 	before, after, err := m.bitmapSteps(ctx)
 	if err != nil {
 		return err
 	}
-	commit := []string{"qemu-img", "commit", "-p", "-d", "-t", "none", imageName(layers...)}
-	return m.startJob(ctx, phaseMerge, slices.Concat(job.Steps("", before...), []job.Step{{Argv: commit, Phase: phaseMerge + " " + m.Top.Volume, Bytes: m.plan.Size}}, job.Steps("", after...)))
+	commit := job.Step{
+		Argv:  []string{"qemu-img", "commit", "-p", "-d", "-t", "none", imageName(layers...)},
+		Phase: phaseMerge + " " + m.Top.Volume,
+		Bytes: m.plan.Size,
+	}
+	return m.startJob(ctx, phaseMerge, slices.Concat(job.Steps("", before...), []job.Step{commit}, job.Steps("", after...)))
 }
 
-// pivoted reports whether libvirt has recorded a pivot in the definition of a guest that has since stopped. The guest
-// may have been resumed manually, so the commit must not be repeated.
-func (m *merger) pivoted(ctx context.Context) (bool, error) {
-	content, err := m.describePrivate(ctx, m.s, m.Base)
-	return slices.ContainsFunc(content.Uses, func(u api.VolumeUse) bool { return u.Host == m.PivotHost && u.Part == api.PartDisk }), err
+// attemptSucceeded reports whether the last attempt has succeeded: the recorded job, or else the pivot of a live merge.
+func (m *merger) attemptSucceeded(ctx context.Context) (bool, error) {
+	if m.Job == "" && m.pivotBegun() {
+		return m.pivotIsRecorded(ctx)
+	}
+	return m.jobDone(ctx)
 }
 
-func storageLayers(layers []chain.Layer) (all []storage.Layer) {
-	for _, l := range layers {
-		all = append(all, storage.Layer{Image: l.Image, Volume: l.Volume})
+// pivotIsRecorded reports whether libvirt has recorded a pivot in the definition of a guest that has since stopped. The guest
+// may have been resumed manually, so the commit must not be repeated. A true result is valid even with an error.
+func (m *merger) pivotIsRecorded(ctx context.Context) (bool, error) {
+	content, err := m.describePrivate(ctx, m.guest, m.Base)
+	recorded := slices.ContainsFunc(content.Uses, func(use api.VolumeUse) bool {
+		return use.Host == m.PivotHost && use.Part == api.PartDisk
+	})
+	return recorded, err
+}
+
+func storageLayers(layers []chain.Layer) []storage.Layer {
+	var all []storage.Layer
+	for _, layer := range layers {
+		all = append(all, storage.Layer{Image: layer.Image, Volume: layer.Volume})
 	}
 	return all
 }
@@ -105,9 +160,9 @@ func imageName(layers ...chain.Layer) string {
 }
 
 // driverOf returns the format of a layer as QEMU names it.
-func driverOf(l chain.Layer) string {
-	if l.Format == deps.FormatRaw && l.Encryption.Format != "" {
+func driverOf(layer chain.Layer) string {
+	if layer.Format == deps.FormatRaw && layer.Encryption.Format != "" {
 		return storage.LUKS
 	}
-	return l.Format
+	return layer.Format
 }

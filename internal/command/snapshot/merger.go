@@ -1,9 +1,7 @@
 package snapshot
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,33 +12,47 @@ import (
 	"virtlvm/internal/disk/chain"
 )
 
-// merger performs the steps of a deletion while the record is locked.
+// merger performs the steps of a deletion while the record is locked. Each step discards a layer, or commits a top layer
+// into the base below it. merge_live.go and merge_offline.go describe the two protocols of a commit.
 //
 // A commit changes only the parts of the base that the top layer hides. The top layer therefore stays valid, and any
 // host can repeat the commit, until the record says that the step is applied. The guest does not write the base
 // before then.
+//
+// Steps:
+//  1. deletion.Start stores the intent, chain.Pending.
+//  2. Take the next step from the tree, and check it. If it commits, copy the data and redirect the readers of the top layer.
+//  3. Apply the step: store the tree with the top layer as garbage, and mergeState.Applied.
+//  4. After a commit, give the base the tags and the role of the top layer.
+//  5. Clear the stored state, dispose of the garbage, and continue with 2 while the tree yields a step.
+//  6. Untag the layers that no snapshot needs, and store the tree without the snapshot and the intent.
+//
+// Commit point: each step has its own, the write of the record in 3. The snapshot is lost earlier: it is marked as damaged
+// before the first write to its layers.
+//
+// After a crash: the guest has all its data, in the top layer before the commit point and in the base after it. When the
+// daemon returns, Finish continues from the record. If the host stays down, a repeated deletion on any host takes over the
+// intent, or Recover settles the current step before the guest's next start.
 type merger struct {
 	deletion
 	mergeState
-	s    *subject
-	c    command.Command
-	plan deletePlan
+	guest *subject
+	cmd   command.Command
+	plan  deletePlan
 }
 
 // errMerging means that the deletion continues with the next call of Finish.
 var errMerging = deps.Undetermined("the merge is in progress")
 
-const partlyDeleted = "it is partly deleted (finish with 'virtlvm snapshot delete')"
-
+// run advances the deletion as far as it can without waiting. It returns errMerging while a job is running.
 func (m *merger) run(ctx context.Context) (command.Verdict, error) {
-	if doc := m.s.Pending.Merge; len(doc) > 0 {
-		if err := deps.DecodeArgs(doc, &m.mergeState); err != nil {
-			return m.plan.failure(err, "; if a newer release began the deletion, upgrade virtlvm on this host"), nil
-		}
+	if err := m.restore(); err != nil {
+		return m.plan.failure(err, "; if a newer release began the deletion, upgrade virtlvm on this host"), nil
 	}
 	if err := m.checkHolds(ctx); err != nil {
 		return command.Verdict{}, err
 	}
+
 	err := m.advance(ctx)
 	if deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
@@ -48,133 +60,168 @@ func (m *merger) run(ctx context.Context) (command.Verdict, error) {
 	if err != nil {
 		return m.abandon(ctx, err)
 	}
-	m.s.Forget(m.plan.Name)
-	m.s.Pending = nil
+
+	m.guest.Forget(m.plan.Name)
+	m.guest.Pending = nil
 	if err := m.disown(ctx); err != nil {
 		return command.Verdict{}, err
 	}
-	note, err := m.tidyUp(ctx, m.s)
+	note, err := m.tidyUp(ctx, m.guest)
 	return m.plan.success(strings.Join(m.Notes, "") + note), err
 }
 
 // checkHolds discards the current attempt if others may have had access to the layers. If the guest has started or
 // stopped, it releases the holds, because only those of a stopped guest prevent its start.
 func (m *merger) checkHolds(ctx context.Context) error {
-	if m.s.running && len(m.Engine.HoldsBy(model.CommandOwner(m.c.Key, ""))) > 0 || !m.s.running && m.s.work.Guest != "" {
-		_, err := deps.ReleaseHolds(ctx, m.Engine, m.c.Key)
-		return cmp.Or(err, errMerging)
+	if m.guestStartedOrStopped() {
+		if _, err := deps.ReleaseHolds(ctx, m.Engine, m.cmd.Key); err != nil {
+			return err
+		}
+		return errMerging
 	}
-	if !m.Commits() || m.Applied {
+	if m.stage() != stepCommitting {
 		return nil
 	}
+
 	top, _, err := m.volumeOf(ctx, m.Top)
 	if err != nil {
 		return err
 	}
-	if held, err := m.HeldExclusively(ctx, m.s.work, top); held || err != nil {
+	held, err := m.HeldExclusively(ctx, m.guest.work, top)
+	if err != nil || held {
 		return err
 	}
-	m.Job, m.BlockJob, m.Binding = "", false, m.Binding || !m.s.Writable(m.Top.Path) // QEMU may have updated a header
+
+	m.Job = ""
+	m.BlockJob = false
+	if !m.guest.Writable(m.Top.Path) { // QEMU may have updated the header of an overlay
+		m.Binding = true
+	}
 	return m.store(ctx)
 }
 
-func (m *merger) advance(ctx context.Context) (err error) {
-	for err == nil {
-		switch steps := m.s.Deletion(m.plan.Name); {
-		case m.Applied:
-			err = m.tidy(ctx)
-		case m.Commits():
-			err = m.commit(ctx)
-		case len(steps) == 0:
-			return m.collectEarly(ctx) // while the tree still has the active layers
-		default:
-			err = m.begin(ctx, steps[0])
-		}
+// guestStartedOrStopped reports whether the command has holds from a time when the guest was in the other state. The owner
+// of its holds names the guest only if that was running.
+func (m *merger) guestStartedOrStopped() bool {
+	if m.guest.running {
+		return len(m.Engine.HoldsBy(model.CommandOwner(m.cmd.Key, ""))) > 0
 	}
-	return err
+	return m.guest.work.Guest != ""
 }
 
-func (m *merger) begin(ctx context.Context, step chain.Step) error {
-	if err := m.cancelled(); err != nil {
-		return err
-	}
-	if step.Commits() {
-		top, err := m.requireVolume(ctx, step.Top)
-		m.Step, m.Inherited = step, slices.DeleteFunc([]string{model.TagSuperseded, model.TagModified, model.TagReplaced + m.s.UUID, model.TagDetached + m.s.UUID}, func(tag string) bool { return !top.HasTag(tag) })
-		if m.s.Writable(step.Top.Path) && top.Frozen() && !top.HasTag(model.TagSuperseded) { // its overlay has been flattened
-			m.Inherited = append(m.Inherited, model.TagSuperseded)
+// advance performs steps until none is left, one fails, or a job is running.
+func (m *merger) advance(ctx context.Context) error {
+	for {
+		var err error
+		switch m.stage() {
+		case betweenSteps:
+			steps := m.guest.Deletion(m.plan.Name)
+			if len(steps) == 0 {
+				return m.collectEarly(ctx) // while the tree still has the active layers
+			}
+			err = m.begin(ctx, steps[0])
+		case stepCommitting:
+			err = m.commit(ctx)
+		case stepApplied:
+			err = m.tidy(ctx)
 		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// begin makes a step the current one. A step that only discards a layer is applied at once.
+func (m *merger) begin(ctx context.Context, step chain.Step) error {
+	if err := m.checkNotCancelled(); err != nil {
 		return err
 	}
-	if err := m.recheck(ctx, step); err != nil {
+
+	if !step.Commits() {
+		if err := m.recheck(ctx, step); err != nil {
+			return err
+		}
+		m.Step = step
+		return m.apply(ctx)
+	}
+
+	top, err := m.requireVolume(ctx, step.Top)
+	if err != nil {
 		return err
 	}
 	m.Step = step
-	return m.apply(ctx)
+	m.Inherited = m.inheritedTags(top)
+	return nil
 }
 
-// recheck is checkStep, except that an unreachable host fails the command instead of delaying it.
+// inheritedTags returns the tags that mark the content of the top layer as outdated, and that the base gets with that content.
+func (m *merger) inheritedTags(top model.Volume) []string {
+	uuid := m.guest.UUID
+	var tags []string
+	for _, tag := range []string{model.TagSuperseded, model.TagModified, model.TagReplaced + uuid, model.TagDetached + uuid} {
+		if top.HasTag(tag) {
+			tags = append(tags, tag)
+		}
+	}
+
+	overlayWasFlattened := m.guest.Writable(m.Top.Path) && top.Frozen()
+	if overlayWasFlattened && !top.HasTag(model.TagSuperseded) {
+		tags = append(tags, model.TagSuperseded)
+	}
+	return tags
+}
+
+// recheck checks a step again under the locks. An unreachable host now fails the command instead of delaying it.
 func (m *merger) recheck(ctx context.Context, step chain.Step) error {
-	if err := m.checkStep(ctx, m.s, step, m.PivotHost != "" || m.Binding); err != nil {
+	switching := m.pivotBegun() || m.Binding
+	if err := m.checkStep(ctx, m.guest, step, switching); err != nil {
 		return deps.InUse("%v", err)
 	}
 	return nil
 }
 
-func (m *merger) cancelled() error {
-	if m.c.Cancelled != "" {
-		return deps.InUse("it was cancelled: %s", m.c.Cancelled)
+func (m *merger) checkNotCancelled() error {
+	if m.cmd.Cancelled != "" {
+		return deps.InUse("it was cancelled: %s", m.cmd.Cancelled)
 	}
 	return nil
-}
-
-func (m *merger) store(ctx context.Context) (err error) {
-	if m.s.Pending.Merge, err = json.Marshal(m.mergeState); err == nil {
-		err = m.save(ctx, m.s)
-	}
-	if err != nil { // continue from what is stored
-		return deps.Undetermined("%v", err)
-	}
-	return nil
-}
-
-// invalidate stores the state and marks the snapshot as damaged. It precedes any write to its layers.
-func (m *merger) invalidate(ctx context.Context) error {
-	m.s.Find(m.plan.Name).Damage = partlyDeleted
-	return m.store(ctx)
 }
 
 // hold acquires layers exclusively.
 func (m *merger) hold(ctx context.Context, layers ...chain.Layer) error {
-	for _, l := range layers {
-		if _, err := deps.AcquirePlanned(ctx, m.Engine, m.s.work, l.Volume, l.ID, model.RoleMirror); err != nil {
+	for _, layer := range layers {
+		if _, err := deps.AcquirePlanned(ctx, m.Engine, m.guest.work, layer.Volume, layer.ID, model.RoleMirror); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (m *merger) retag(ctx context.Context, l chain.Layer, add, del []string) error {
-	v, found, err := m.volumeOf(ctx, l)
-	if !found {
+// retag changes the tags of a layer, unless its volume is gone.
+func (m *merger) retag(ctx context.Context, layer chain.Layer, add, remove []string) error {
+	volume, found, err := m.volumeOf(ctx, layer)
+	if err != nil || !found {
 		return err
 	}
-	return m.Engine.Retag(ctx, m.s.work, v, add, del)
+	return m.Engine.Retag(ctx, m.guest.work, volume, add, remove)
 }
 
-// commit advances a step until it is applied or a job is running.
+// commit advances a step that copies data: through libvirt if the running guest reads the base, and otherwise with qemu-img.
 func (m *merger) commit(ctx context.Context) error {
-	if m.Job == "" && !m.BlockJob {
-		if err := m.hold(ctx, append(m.s.Children(m.Top.Path), m.Top, m.Base)...); err != nil {
+	if !m.hasAttempt() {
+		layers := append(m.guest.Children(m.Top.Path), m.Top, m.Base)
+		if err := m.hold(ctx, layers...); err != nil {
 			return err
 		}
 	}
-	if _, depth := m.liveDisk(); depth >= 0 {
+
+	if _, live := m.liveDisk(); live {
 		return m.commitLive(ctx)
 	}
 	return m.commitOffline(ctx)
 }
 
+// note adds a text to the result, once.
 func (m *merger) note(text string) {
 	if !slices.Contains(m.Notes, text) {
 		m.Notes = append(m.Notes, text)
@@ -183,14 +230,20 @@ func (m *merger) note(text string) {
 
 // disown turns the layers that no snapshot needs into ordinary volumes.
 func (m *merger) disown(ctx context.Context) error {
-	for path, l := range m.s.Layers {
-		if l.Foreign || !m.s.Disown(path) && len(m.s.Snapshots) > 0 {
+	for path, layer := range m.guest.Layers {
+		if layer.Foreign {
 			continue
 		}
-		if overlays := m.s.Children(path); len(overlays) > 1 {
-			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; make them independent with 'virtlvm volume flatten'", l.Volume, overlays[0].Volume, overlays[1].Volume))
+		leftTree := m.guest.Disown(path)
+		if !leftTree && len(m.guest.Snapshots) > 0 {
+			continue
 		}
-		if err := m.retag(ctx, l, nil, []string{model.TagLayer + m.s.UUID, model.TagModified}); err != nil {
+
+		if overlays := m.guest.Children(path); len(overlays) > 1 {
+			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; make them independent with 'virtlvm volume flatten'",
+				layer.Volume, overlays[0].Volume, overlays[1].Volume))
+		}
+		if err := m.retag(ctx, layer, nil, []string{model.TagLayer + m.guest.UUID, model.TagModified}); err != nil {
 			return err
 		}
 	}
@@ -199,18 +252,21 @@ func (m *merger) disown(ctx context.Context) error {
 
 // abandon ends a failed deletion. If the tree still describes the layers, other commands are admitted again.
 func (m *merger) abandon(ctx context.Context, why error) (command.Verdict, error) {
-	if m.Commits() && !m.Applied {
+	if m.stage() == stepCommitting {
 		if err := m.stopJobs(ctx); err != nil {
 			return command.Verdict{}, err
 		}
 	}
-	if m.Binding || m.ZeroFrom > 0 {
+
+	mustStayPending := m.Binding || m.zeroing()
+	if mustStayPending {
 		return m.plan.failure(why, "; no data was lost, but the guest may not start until you repeat the command"), m.store(ctx)
 	}
+
 	note := "; the snapshot is intact"
-	if m.s.Find(m.plan.Name).Damage != "" {
+	if m.guest.Find(m.plan.Name).Damage != "" {
 		note = "; the guest's data is intact, but it can no longer be reverted to this snapshot: repeat the command"
 	}
-	m.s.Pending = nil
-	return m.plan.failure(why, note), m.save(ctx, m.s)
+	m.guest.Pending = nil
+	return m.plan.failure(why, note), m.save(ctx, m.guest)
 }

@@ -15,28 +15,50 @@ import (
 )
 
 // Recover is the deps.IntentRecovery of the snapshot commands. It copies no data, because a guest is waiting to start.
-func Recover(ctx context.Context, d deps.Deps, w activation.Work, _ *record.Intent) error {
-	k, name := base{d}, w.Guest
-	if dom, _ := k.Local().Definition("", w.Guest); dom != nil { //nolint:errcheck // otherwise the record suffices
+//
+// Steps:
+//  1. Lock the record. Stop if no operation is pending, or if the guest runs.
+//  2. Settle a create or revert. That is all for those.
+//  3. For a deletion, settle its current step: complete a commit whose base the guest may have written, and undo any other.
+//  4. Store the deletion without a current step.
+//  5. If no step is left and no garbage must be zeroed, finish the deletion. Otherwise remove its intent, and warn that the
+//     snapshot still exists.
+//
+// Commit point: none of its own. The commit point of the interrupted operation decides between completing and undoing it.
+//
+// After a crash: the intent stays in the record until the guest's disks are settled, and each step does only what is missing.
+// The next start of the guest, on any host, repeats the recovery.
+func Recover(ctx context.Context, d deps.Deps, work activation.Work, _ *record.Intent) error {
+	k := base{d}
+	name := work.Guest
+	if dom, _ := k.Local().Definition("", work.Guest); dom != nil { //nolint:errcheck // otherwise the record suffices
 		name = dom.Name
 	}
-	s, err := k.load(ctx, name)
-	if err == nil {
-		err = k.lock(ctx, w.Key, s)
-	}
-	switch {
-	case err != nil, s.Pending == nil, s.running:
-		return err
-	case s.Pending.Op != chain.Delete:
-		_, err := k.settle(ctx, s)
+
+	guest, err := k.load(ctx, name)
+	if err != nil {
 		return err
 	}
-	m := &merger{deletion: deletion{k}, s: s, c: command.Command{Key: w.Key}}
-	m.plan.Guest, m.plan.Name = s.Guest, s.Pending.Snapshot
-	if doc := s.Pending.Merge; len(doc) > 0 {
-		if err := deps.DecodeArgs(doc, &m.mergeState); err != nil {
-			return err
-		}
+	if err := k.lock(ctx, work.Key, guest); err != nil {
+		return err
+	}
+	if guest.Pending == nil || guest.running {
+		return nil
+	}
+
+	if guest.Pending.Op != chain.Delete {
+		_, err := k.settle(ctx, guest)
+		return err
+	}
+
+	m := &merger{
+		deletion: deletion{k},
+		guest:    guest,
+		cmd:      command.Command{Key: work.Key},
+		plan:     deletePlan{GuestSnapshotArgs: api.GuestSnapshotArgs{Guest: guest.Guest, Name: guest.Pending.Snapshot}},
+	}
+	if err := m.restore(); err != nil {
+		return err
 	}
 	return m.recoverDeletion(ctx)
 }
@@ -52,94 +74,137 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 	if err := m.store(ctx); err != nil {
 		return err
 	}
-	erases := slices.ContainsFunc(m.s.Garbage, func(l chain.Layer) bool { return m.ZeroFirst(deps.VGOf(l.Volume)) })
-	if len(m.s.Deletion(m.plan.Name)) == 0 && !erases {
+
+	mustErase := slices.ContainsFunc(m.guest.Garbage, func(layer chain.Layer) bool { return m.ZeroFirst(deps.VGOf(layer.Volume)) })
+	hasSteps := len(m.guest.Deletion(m.plan.Name)) > 0
+	if !hasSteps && !mustErase {
 		_, err := m.run(ctx)
 		return err
 	}
-	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat 'virtlvm snapshot delete'", m.plan.Name, m.s.Guest)
-	m.s.Pending = nil
-	return m.save(ctx, m.s)
+
+	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat 'virtlvm snapshot delete'", m.plan.Name, m.guest.Guest)
+	m.guest.Pending = nil
+	return m.save(ctx, m.guest)
 }
 
 // settleStep completes a commit whose base the guest may have written, and undoes any other.
 func (m *merger) settleStep(ctx context.Context) error {
-	if m.Applied {
+	if m.stage() == stepApplied {
 		return m.promote(ctx)
 	}
+
 	if err := m.hold(ctx, m.Top); err != nil {
 		return err
 	}
 	if err := m.undoZeroing(ctx); err != nil {
 		return err
 	}
-	if !m.s.Writable(m.Top.Path) {
-		return m.undoRelink(ctx)
+
+	if m.guest.Writable(m.Top.Path) {
+		return m.settleTopImage(ctx)
 	}
+	return m.undoRelink(ctx)
+}
+
+// settleTopImage settles the commit of a disk's top image, which the deletion may have tagged as superseded. It completes
+// the step if a definition shows a pivot, and otherwise removes that tag.
+func (m *merger) settleTopImage(ctx context.Context) error {
 	top, err := m.requireVolume(ctx, m.Top)
-	if err != nil || !m.Binding || !top.HasTag(model.TagSuperseded) || slices.Contains(m.Inherited, model.TagSuperseded) {
+	if err != nil {
 		return err
 	}
-	pivoted, unasked := m.pivoted(ctx)
-	if !pivoted && (!m.s.dom.HasImage(m.Base.Path) || m.s.dom.HasImage(m.Top.Path) || !m.Registered(m.s.UUID)) {
-		if deps.Retryable(ctx, unasked) && !m.Engine.Off(ctx, m.PivotHost) {
-			return unasked
+	taggedByDeletion := m.Binding && top.HasTag(model.TagSuperseded) && !slices.Contains(m.Inherited, model.TagSuperseded)
+	if !taggedByDeletion {
+		return nil
+	}
+
+	pivotIsRecorded, lookupErr := m.pivotIsRecorded(ctx)
+	if pivotIsRecorded || m.registeredWithBase() {
+		if err := m.apply(ctx); err != nil {
+			return err
 		}
-		// Without evidence, the guest has remained paused.
-		tolerate.Warn(ctx, "verify that the guest was not resumed during the interrupted merge", unasked)
-		return m.retag(ctx, m.Top, nil, []string{model.TagSuperseded})
+		return m.promote(ctx)
 	}
-	if err := m.apply(ctx); err != nil {
-		return err
+
+	// Wait for the answer of the host that has pivoted, unless it is off.
+	if deps.Retryable(ctx, lookupErr) && !m.Engine.Off(ctx, m.PivotHost) {
+		return lookupErr
 	}
-	return m.promote(ctx)
+	// Without evidence, the guest has remained paused.
+	tolerate.Warn(ctx, "verify that the guest was not resumed during the interrupted merge", lookupErr)
+	return m.retag(ctx, m.Top, nil, []string{model.TagSuperseded})
+}
+
+// registeredWithBase reports whether the guest is registered, and its definition has the base in place of the top layer.
+func (m *merger) registeredWithBase() bool {
+	dom := m.guest.dom
+	return dom.HasImage(m.Base.Path) && !dom.HasImage(m.Top.Path) && m.Registered(m.guest.UUID)
 }
 
 // undoZeroing removes the space that fitRaw has added. Nothing but zeros has been written there.
 func (m *merger) undoZeroing(ctx context.Context) error {
-	if m.ZeroFrom == 0 {
+	if !m.zeroing() {
 		return nil
 	}
 	if err := m.hold(ctx, m.Base); err != nil {
 		return err
 	}
 	below, err := m.contentOf(ctx, m.Base)
-	if err == nil && m.ZeroFrom < m.Size {
-		err = m.Engine.Resize(ctx, m.s.work, below.Volume, m.ZeroFrom+below.Image.Header.Keys.Length)
-	}
 	if err != nil {
 		return err
+	}
+
+	if m.ZeroFrom < m.Size {
+		originalSize := m.ZeroFrom + below.Image.Header.Keys.Length
+		if err := m.Engine.Resize(ctx, m.guest.work, below.Volume, originalSize); err != nil {
+			return err
+		}
 	}
 	return m.retag(ctx, m.Base, nil, deps.EraseTags(below.Volume))
 }
 
 // undoRelink puts the top layer back below its overlays. A header can be ahead of the data in the base.
 func (m *merger) undoRelink(ctx context.Context) error {
-	for _, child := range m.s.Children(m.Top.Path) {
+	for _, child := range m.guest.Children(m.Top.Path) {
 		if err := m.hold(ctx, child); err != nil {
 			return err
 		}
 		content, err := m.contentOf(ctx, child)
-		if err == nil && (content.Image.Header.Backing == m.Base.Path || content.HasTag(model.TagBacking+m.Base.ID.LV)) {
-			err = m.relink(ctx, child, m.Base, m.Top)
-		}
 		if err != nil {
 			return err
 		}
+
+		relinked := content.Image.Header.Backing == m.Base.Path || content.HasTag(model.TagBacking+m.Base.ID.LV)
+		if !relinked {
+			continue
+		}
+		if err := m.relink(ctx, child, m.Base, m.Top); err != nil {
+			return err
+		}
 	}
-	return m.redefine(ctx, m.s, m.s.Tree)
+	return m.redefine(ctx, m.guest, m.guest.Tree)
 }
 
 // catchUp corrects this host's definition of an unregistered guest after another host has settled its command.
-func (k base) catchUp(ctx context.Context, s *subject) {
-	if s.running || k.Registered(s.UUID) || k.observe(ctx, s) != nil || s.outdated == "" {
+func (k base) catchUp(ctx context.Context, guest *subject) {
+	if guest.running || k.Registered(guest.UUID) {
 		return
 	}
-	change, err := k.layerChange(ctx, s, s.Tree)
-	if err == nil {
-		err = k.Updater().Here(ctx, change)
+	if err := k.observe(ctx, guest); err != nil || guest.outdated == "" {
+		return
 	}
+
+	if err := k.redefineHere(ctx, guest); err != nil {
+		api.Warn(ctx, api.WarnNotUpdated, k.Host, "the definition on %s is outdated (%v); run 'virtlvm snapshot repair %s'",
+			k.Host, err, guest.Guest)
+	}
+}
+
+// redefineHere points the definition on this host at the active layers.
+func (k base) redefineHere(ctx context.Context, guest *subject) error {
+	change, err := k.layerChange(ctx, guest, guest.Tree)
 	if err != nil {
-		api.Warn(ctx, api.WarnNotUpdated, k.Host, "the definition on %s is outdated (%v); run 'virtlvm snapshot repair %s'", k.Host, err, s.Guest)
+		return err
 	}
+	return k.Updater().Here(ctx, change)
 }
