@@ -1,7 +1,6 @@
 package offsite
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -27,7 +26,7 @@ func NewID() string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(rand.Text(
 // Identity is what a cluster expects at the path of a remote.
 type Identity struct {
 	Cluster string `json:"cluster,omitempty"`
-	// IDs are those of the remotes that it has accepted there.
+	// IDs identify the remotes that the cluster has accepted at that path.
 	IDs []string `json:"ids,omitempty"`
 	// Used means that a policy has uploaded backups there. It counts without IDs, as after release 0.3.0.
 	Used bool `json:"used,omitempty"`
@@ -36,22 +35,31 @@ type Identity struct {
 // markers returns the IDs of the remote, each with the reason for which its marker is unreadable, or nil.
 func (r Remote) markers(ctx context.Context) (map[string]error, error) {
 	files, err := r.Files(ctx, markerDir)
+	if err != nil {
+		return nil, err
+	}
+
 	all := map[string]error{}
-	for _, f := range files {
-		if match := markerName.FindStringSubmatch(path.Base(f.Path)); match != nil {
-			all[match[1]] = r.readMarker(ctx, f, match[1])
+	for _, file := range files {
+		if match := markerName.FindStringSubmatch(path.Base(file.Path)); match != nil {
+			id := match[1]
+			all[id] = r.readMarker(ctx, file, id)
 		}
 	}
-	return all, err
+	return all, nil
 }
 
-func (r Remote) readMarker(ctx context.Context, f rclone.File, id string) error {
+// readMarker fails unless a file begins with the marker of an ID.
+func (r Remote) readMarker(ctx context.Context, file rclone.File, id string) error {
 	want := markerText(id)
-	data, err := r.Read(ctx, f, 0, min(f.Size, int64(len(want))))
-	if err == nil && string(data) != want {
+	data, err := r.Read(ctx, file, 0, min(file.Size, int64(len(want))))
+	if err != nil {
+		return err
+	}
+	if string(data) != want {
 		return rclone.ErrCorrupt
 	}
-	return err
+	return nil
 }
 
 func (r Remote) writeMarker(ctx context.Context, id string) error {
@@ -72,6 +80,7 @@ func (r Remote) Identify(ctx context.Context) (string, error) {
 			return id, nil
 		}
 	}
+
 	id := NewID()
 	return id, r.writeMarker(ctx, id)
 }
@@ -82,39 +91,46 @@ func (r Remote) Check(ctx context.Context, want Identity) error {
 	return err
 }
 
-// confirm is Check, and replaces a marker that has vanished.
+// confirm checks the remote as Check does, and replaces a marker that has vanished.
 func (r Remote) confirm(ctx context.Context, want Identity) error {
 	vanished, err := r.recognize(ctx, want)
-	if err != nil || !vanished {
+	if err != nil {
 		return err
+	}
+	if !vanished {
+		return nil
 	}
 	return r.writeMarker(ctx, want.IDs[len(want.IDs)-1])
 }
 
-// recognize takes a readable manifest as proof in place of a marker that is unreadable or has vanished.
+// recognize fails unless the remote is the expected one. It takes a readable manifest as proof in place of a marker that is
+// unreadable or has vanished.
 func (r Remote) recognize(ctx context.Context, want Identity) (vanished bool, _ error) {
 	markers, err := r.markers(ctx)
 	if err != nil {
 		return false, err
 	}
-	first := len(want.IDs) == 0
-	listed := false
-	for id, unreadable := range markers {
-		if !first && !slices.Contains(want.IDs, id) {
+
+	acceptsAny := len(want.IDs) == 0
+	markerIsUnreadable := false
+	for id, readErr := range markers {
+		if !acceptsAny && !slices.Contains(want.IDs, id) {
 			continue
 		}
-		if unreadable == nil {
+		if readErr == nil {
 			return false, nil
 		}
-		listed = true
+		markerIsUnreadable = true
 	}
+
+	usedWithoutID := acceptsAny && want.Used
 	switch {
-	case listed, first && want.Used:
+	case markerIsUnreadable || usedWithoutID:
 		return false, r.findManifest(ctx, func(Chain) bool { return true })
-	case first:
+	case acceptsAny: // the first use
 		return false, nil
 	case len(markers) == 0:
-		return true, r.findManifest(ctx, func(c Chain) bool { return c.Owner == want.Cluster })
+		return true, r.findManifest(ctx, func(chain Chain) bool { return chain.Owner == want.Cluster })
 	}
 	return false, r.stranger()
 }
@@ -122,17 +138,29 @@ func (r Remote) recognize(ctx context.Context, want Identity) (vanished bool, _ 
 // findManifest fails unless a selected chain has an intact manifest.
 func (r Remote) findManifest(ctx context.Context, selected func(Chain) bool) error {
 	guests, err := r.Guests(ctx)
-	for _, g := range guests {
-		g.Chains = slices.DeleteFunc(g.Chains, func(c Chain) bool { return !selected(c) })
-		name, unread := r.Name(ctx, g)
+	if err != nil {
+		return err
+	}
+
+	var firstErr error
+	for _, guest := range guests {
+		guest.Chains = slices.DeleteFunc(guest.Chains, func(chain Chain) bool { return !selected(chain) })
+		name, err := r.Name(ctx, guest)
 		if name != "" {
 			return nil
 		}
-		err = cmp.Or(err, unread)
+		if firstErr == nil {
+			firstErr = err
+		}
 	}
-	return cmp.Or(err, r.stranger())
+
+	if firstErr != nil {
+		return firstErr
+	}
+	return r.stranger()
 }
 
+// stranger returns the error for a remote that is not the expected one.
 func (r Remote) stranger() error {
 	return refuse("%s is not the remote that this cluster has used, or has another password; check its mount and the rclone "+
 		"configuration, or run 'virtlvm backup remote accept %[1]s' if it was replaced", r.Path)

@@ -35,6 +35,15 @@ type Guest struct {
 	Chains []Chain
 }
 
+// parseGuestDir returns the guest, without chains, of a directory that is named LABEL.UUID.
+func parseGuestDir(dir string) (_ Guest, ok bool) {
+	match := guestDirName.FindStringSubmatch(path.Base(dir))
+	if match == nil {
+		return Guest{}, false
+	}
+	return Guest{Dir: dir, Label: match[1], UUID: match[2]}, true
+}
+
 // Chain is a directory with a full backup and its increments.
 type Chain struct {
 	Dir string
@@ -44,10 +53,12 @@ type Chain struct {
 	files map[string][]rclone.File
 }
 
-// Chain returns the one that has a backup.
-func (g Guest) Chain(e backupdir.Entry) Chain {
-	if i := slices.IndexFunc(g.Chains, func(c Chain) bool { return c.Dir == e.Dir }); i >= 0 {
-		return g.Chains[i]
+// Chain returns the chain that has a backup, or the zero Chain.
+func (g Guest) Chain(entry backupdir.Entry) Chain {
+	for _, chain := range g.Chains {
+		if chain.Dir == entry.Dir {
+			return chain
+		}
 	}
 	return Chain{}
 }
@@ -63,68 +74,80 @@ func (r Remote) guest(ctx context.Context, uuid string) (Guest, error) {
 	}
 	var own []string
 	for _, dir := range dirs {
-		if match := guestDirName.FindStringSubmatch(path.Base(dir.Path)); match != nil && match[2] == uuid {
+		if guest, ok := parseGuestDir(dir.Path); ok && guest.UUID == uuid {
 			own = append(own, dir.Path)
 		}
 	}
+
 	found, err := r.list(ctx, own...)
+	if err != nil {
+		return Guest{}, err
+	}
 	if len(found) == 0 {
-		return Guest{UUID: uuid}, err
+		return Guest{UUID: uuid}, nil
 	}
 	return found[0], nil
 }
 
-// list returns the guests that have chains in or below some directories.
-func (r Remote) list(ctx context.Context, dirs ...string) (all []Guest, _ error) {
-	chains := map[string][]rclone.File{}
+// list returns the guests that have chains in or below some directories. Directories with the same UUID form one guest.
+func (r Remote) list(ctx context.Context, dirs ...string) ([]Guest, error) {
+	filesByDir := map[string][]rclone.File{}
 	for _, dir := range dirs {
 		files, err := r.Files(ctx, dir)
 		if err != nil {
 			return nil, err
 		}
-		for _, f := range files {
-			chains[path.Dir(f.Path)] = append(chains[path.Dir(f.Path)], f)
+		for _, file := range files {
+			parent := path.Dir(file.Path)
+			filesByDir[parent] = append(filesByDir[parent], file)
 		}
 	}
-	for _, dir := range slices.Sorted(maps.Keys(chains)) {
-		parent := path.Dir(dir)
-		match := guestDirName.FindStringSubmatch(path.Base(parent))
-		if match == nil || path.Dir(parent) != Root {
+
+	var all []Guest
+	for _, chainDir := range slices.Sorted(maps.Keys(filesByDir)) {
+		guest, ok := parseGuestDir(path.Dir(chainDir))
+		if !ok || path.Dir(guest.Dir) != Root {
 			continue
 		}
-		i := slices.IndexFunc(all, func(g Guest) bool { return g.UUID == match[2] })
+		i := slices.IndexFunc(all, func(known Guest) bool { return known.UUID == guest.UUID })
 		if i < 0 {
 			i = len(all)
-			all = append(all, Guest{Dir: parent, Label: match[1], UUID: match[2]})
+			all = append(all, guest)
 		}
-		all[i].Chains = append(all[i].Chains, chainOf(dir, chains[dir]))
+		all[i].Chains = append(all[i].Chains, chainOf(chainDir, filesByDir[chainDir]))
 	}
 	return all, nil
 }
 
+// chainOf describes a chain from the listing of its directory.
 func chainOf(dir string, files []rclone.File) Chain {
-	c := Chain{Dir: dir, files: map[string][]rclone.File{}}
-	for _, f := range files {
-		name, _ := f.Name()
-		c.files[name] = append(c.files[name], f)
+	chain := Chain{Dir: dir, files: map[string][]rclone.File{}}
+	for _, file := range files {
+		name, _ := file.Name()
+		chain.files[name] = append(chain.files[name], file)
 	}
-	for _, name := range c.names() {
-		slices.SortFunc(c.files[name], func(a, b rclone.File) int {
-			_, first := a.Name()
-			_, second := b.Name()
-			return cmp.Compare(first, second)
-		})
+
+	for _, name := range chain.names() {
+		slices.SortFunc(chain.files[name], compareVersions)
 		if id := backupdir.IDOf(name); id != "" && name == backupdir.ManifestName(id) {
-			c.IDs = append(c.IDs, id)
+			chain.IDs = append(chain.IDs, id)
 		}
 	}
-	c.ownership = ownershipOf(c)
-	return c
+	chain.ownership = ownershipOf(chain)
+	return chain
+}
+
+// compareVersions orders the versions of a file, oldest first.
+func compareVersions(a, b rclone.File) int {
+	_, first := a.Name()
+	_, second := b.Name()
+	return cmp.Compare(first, second)
 }
 
 // ManifestPath returns the path in the remote of the manifest of one of the IDs.
 func (c Chain) ManifestPath(id string) string { return c.files[backupdir.ManifestName(id)][0].Path }
 
+// names returns the sorted names of the files, including those that exist only as old versions.
 func (c Chain) names() []string { return slices.Sorted(maps.Keys(c.files)) }
 
 // has reports whether a file exists, apart from old versions.
@@ -141,12 +164,19 @@ type part struct {
 	offset, size int64
 }
 
-func partsOf(name string, size int64) (all []part) {
+// partsOf returns the remote files that store a local one. A file up to partSize keeps its name.
+func partsOf(name string, size int64) []part {
 	if size <= partSize {
-		return []part{{name, 0, size}}
+		return []part{{name: name, size: size}}
 	}
+
+	var all []part
 	for offset := int64(0); offset < size; offset += partSize {
-		all = append(all, part{fmt.Sprintf("%s.part%06d", name, offset/partSize), offset, min(partSize, size-offset)})
+		all = append(all, part{
+			name:   fmt.Sprintf("%s.part%06d", name, offset/partSize),
+			offset: offset,
+			size:   min(partSize, size-offset),
+		})
 	}
 	return all
 }
@@ -158,9 +188,11 @@ func wholeName(name string) string {
 }
 
 // find returns the oldest complete version of a part.
-func (c Chain) find(p part) (_ rclone.File, found bool) {
-	if i := slices.IndexFunc(c.files[p.name], func(f rclone.File) bool { return f.Size == p.size }); i >= 0 {
-		return c.files[p.name][i], true
+func (c Chain) find(wanted part) (_ rclone.File, found bool) {
+	for _, version := range c.files[wanted.name] {
+		if version.Size == wanted.size {
+			return version, true
+		}
 	}
 	return rclone.File{}, false
 }

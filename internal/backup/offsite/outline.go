@@ -2,7 +2,6 @@ package offsite
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,21 +30,30 @@ func (r *Reader) Outline(ctx context.Context, dir, id, target string) error {
 	if err != nil {
 		return err
 	}
-	manifests := map[string]backupdir.Manifest{id: top}
+
 	var group errgroup.Group
 	group.SetLimit(parallel)
-	var broken error
-	for _, d := range top.Disks {
-		if broken != nil || target != "" && d.Target != target {
+	manifests := map[string]backupdir.Manifest{id: top}
+	addImage := func(manifest backupdir.Manifest, disk backupdir.Disk) {
+		manifests[manifest.ID] = manifest
+		withKeys := manifest.ID == id
+		group.Go(func() error { return r.outlineImage(ctx, dir, manifest.ID, disk, withKeys) })
+	}
+
+	// A broken chain ends the walk, but what was found until then is still stored.
+	var walkErr error
+	for _, disk := range top.Disks {
+		if target != "" && disk.Target != target {
 			continue
 		}
-		broken = backupdir.Walk(top, d, load, func(m backupdir.Manifest, d backupdir.Disk) {
-			manifests[m.ID] = m
-			group.Go(func() error { return r.outlineImage(ctx, dir, m.ID, d, m.ID == id) })
-		})
+		walkErr = backupdir.Walk(top, disk, load, addImage)
+		if walkErr != nil {
+			break
+		}
 	}
-	for _, m := range manifests {
-		group.Go(func() error { return storeManifest(dir, m) })
+
+	for _, manifest := range manifests {
+		group.Go(func() error { return storeManifest(dir, manifest) })
 	}
 	if target == "" {
 		group.Go(func() error { return r.storeAttachments(ctx, dir, top) })
@@ -53,19 +61,19 @@ func (r *Reader) Outline(ctx context.Context, dir, id, target string) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	return broken
+	return walkErr
 }
 
-func storeManifest(dir string, m backupdir.Manifest) error {
-	data, err := m.Encode()
+func storeManifest(dir string, manifest backupdir.Manifest) error {
+	data, err := manifest.Encode()
 	if err != nil {
 		return err
 	}
-	return store(filepath.Join(dir, backupdir.ManifestName(m.ID)), bytes.NewReader(data), int64(len(data)))
+	return store(filepath.Join(dir, backupdir.ManifestName(manifest.ID)), bytes.NewReader(data), int64(len(data)))
 }
 
-func (r *Reader) storeAttachments(ctx context.Context, dir string, m backupdir.Manifest) error {
-	for name, want := range m.Attachments() {
+func (r *Reader) storeAttachments(ctx context.Context, dir string, manifest backupdir.Manifest) error {
+	for name, want := range manifest.Attachments() {
 		data, err := r.Attachment(ctx, name, want)
 		if err != nil {
 			return err
@@ -77,16 +85,18 @@ func (r *Reader) storeAttachments(ctx context.Context, dir string, m backupdir.M
 	return nil
 }
 
-func (r *Reader) outlineImage(ctx context.Context, dir, id string, d backupdir.Disk, withKeys bool) error {
-	name := backupdir.ImageName(id, d.Target)
-	head, err := r.head(ctx, name, d.Size, withKeys)
+// outlineImage stores an image and its sums as files of the right size, which have no content but the head of the image.
+func (r *Reader) outlineImage(ctx context.Context, dir, id string, disk backupdir.Disk, withKeys bool) error {
+	name := backupdir.ImageName(id, disk.Target)
+	head, err := r.head(ctx, name, disk.Size, withKeys)
 	if err != nil {
 		return err
 	}
-	if err := store(filepath.Join(dir, name), bytes.NewReader(head), d.Size); err != nil {
+
+	if err := store(filepath.Join(dir, name), bytes.NewReader(head), disk.Size); err != nil {
 		return err
 	}
-	return store(filepath.Join(dir, backupdir.SumsName(id, d)), bytes.NewReader(nil), backupdir.SumsSize(d))
+	return store(filepath.Join(dir, backupdir.SumsName(id, disk)), bytes.NewReader(nil), backupdir.SumsSize(disk))
 }
 
 // head returns the start of an image, if required up to the end of its LUKS header.
@@ -95,47 +105,51 @@ func (r *Reader) head(ctx context.Context, name string, size int64, withKeys boo
 	if err != nil {
 		return nil, err
 	}
-	first := parts[0]
-	head, err := r.read(ctx, extent{first, 0, min(first.Size, headSize)})
+	head, err := r.read(ctx, startOf(parts[0], headSize))
 	if err != nil {
 		return nil, err
 	}
-	h, err := storage.ParseHeader(head, storage.Qcow2)
+	header, err := storage.ParseHeader(head, storage.Qcow2)
 	if err != nil {
 		return nil, r.damaged(name, err.Error())
 	}
-	if withKeys && h.Keys.Length > 0 && max(h.Keys.Offset, h.Keys.Length) <= backupdir.MaxKeys {
-		return r.read(ctx, extent{first, 0, min(first.Size, h.Keys.Offset+h.Keys.Length)})
+
+	keys := header.Keys
+	hasPlausibleKeys := keys.Length > 0 && max(keys.Offset, keys.Length) <= backupdir.MaxKeys
+	if withKeys && hasPlausibleKeys {
+		return r.read(ctx, startOf(parts[0], keys.Offset+keys.Length))
 	}
 	return head, nil
 }
 
 // store writes a local file, and extends it to a size.
 func store(path string, content io.Reader, size int64) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Truncate(size), f.Sync(), f.Close())
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Truncate(size), file.Sync(), file.Close())
 }
 
 // Origin is the chain from which an outline was made.
 type Origin struct {
 	Remote rclone.Remote `json:"remote"`
-	Chain  string        `json:"chain"` // Chain.Dir
+	Chain  string        `json:"chain"` // the directory of the chain in the remote
 }
 
-// Read calls use with a source in an outline that has the content of its images.
-func (o Origin) Read(ctx context.Context, s backupdir.Source, use func(backupdir.Source) error) error {
-	err := o.with(ctx, func(r *Reader) error {
-		if err := r.complete(ctx, &s); err != nil {
+// Read calls use with a source in an outline that has the content of its images. It marks any damage that this reveals, and
+// then returns an OriginError.
+func (o Origin) Read(ctx context.Context, source backupdir.Source, use func(backupdir.Source) error) error {
+	err := o.with(ctx, func(reader *Reader) error {
+		if err := reader.complete(ctx, &source); err != nil {
 			return err
 		}
-		return use(s)
+		return use(source)
 	})
-	report, found := errors.AsType[OriginError](o.Mark(ctx, err))
-	if !found {
+
+	report, isDamage := errors.AsType[OriginError](o.Mark(ctx, err))
+	if !isDamage {
 		return err
 	}
 	report.error = fmt.Errorf("%w; select another backup, or use 'virtlvm backup restore --allow-damaged'", report.error)
@@ -144,17 +158,19 @@ func (o Origin) Read(ctx context.Context, s backupdir.Source, use func(backupdir
 
 // Mark records in the chain the damage that an error describes, and returns an OriginError. It returns any other error as it is.
 func (o Origin) Mark(ctx context.Context, err error) error {
-	damage, found := errors.AsType[backupdir.DamageError](err)
-	if !found {
+	damage, isDamage := errors.AsType[backupdir.DamageError](err)
+	if !isDamage {
 		return err
 	}
+
 	o.Remote.Versions = false // the mark lets the next restore of the cluster fall back
-	report := OriginError{Damage: err.Error()}
-	if unmarked := o.with(ctx, func(r *Reader) error { return r.mark(ctx, damage.Name) }); unmarked != nil {
+	markErr := o.with(ctx, func(reader *Reader) error { return reader.mark(ctx, damage.Name) })
+
+	report := OriginError{error: err, Damage: err.Error()}
+	if markErr != nil {
+		report.error = fmt.Errorf("%w, and was not marked (%w)", err, markErr)
 		report.Unmarked = true
-		err = fmt.Errorf("%w, and was not marked (%w)", err, unmarked)
 	}
-	report.error = err
 	return report
 }
 
@@ -162,21 +178,25 @@ func (o Origin) Mark(ctx context.Context, err error) error {
 type OriginError struct {
 	error
 	Damage string `json:"damage"`
-	// Unmarked is that of Findings.
+	// Unmarked means that the remote does not record the damage, so an upload would not notice it.
 	Unmarked bool `json:"unmarked,omitempty"`
 }
 
 func (e OriginError) Unwrap() error { return e.error }
 
-// UUID returns that of the chain's guest.
+// UUID returns the UUID of the chain's guest, with which the name of the guest's directory ends.
 func (o Origin) UUID() string { return strings.TrimPrefix(path.Ext(path.Dir(o.Chain)), ".") }
 
+// with opens the remote, lists the chain, and calls use with a Reader of it.
 func (o Origin) with(ctx context.Context, use func(*Reader) error) error {
-	return With(ctx, o.Remote, func(r Remote) error {
-		found, err := r.list(ctx, o.Chain)
-		if len(found) == 0 {
-			return cmp.Or(err, refuse("%s no longer has %s; repeat the command", o.Remote.Path, o.Chain))
+	return With(ctx, o.Remote, func(remote Remote) error {
+		guests, err := remote.list(ctx, o.Chain)
+		if err != nil {
+			return err
 		}
-		return use(r.Reader(found[0].Chains[0]))
+		if len(guests) == 0 {
+			return refuse("%s no longer has %s; repeat the command", o.Remote.Path, o.Chain)
+		}
+		return use(remote.Reader(guests[0].Chains[0]))
 	})
 }

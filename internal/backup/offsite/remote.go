@@ -14,7 +14,7 @@ import (
 // Root is the directory of this format in a remote.
 const Root = "virtlvm-1"
 
-// Store is an rclone.Session.
+// Store lists, reads and writes the files of a remote. rclone.Session implements it.
 type Store interface {
 	Dirs(ctx context.Context, dir string) ([]rclone.File, error)
 	Files(ctx context.Context, dir string) ([]rclone.File, error)
@@ -31,13 +31,13 @@ type Remote struct {
 }
 
 // With calls use while a remote is open.
-func With(ctx context.Context, r rclone.Remote, use func(Remote) error) error {
-	session, err := r.Open(ctx)
+func With(ctx context.Context, remote rclone.Remote, use func(Remote) error) error {
+	session, err := remote.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
-	return use(Remote{session, r.Path})
+	return use(Remote{Store: session, Path: remote.Path})
 }
 
 // put writes a file with one line. Not every remote can store an empty one.
