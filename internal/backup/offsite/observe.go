@@ -1,7 +1,6 @@
 package offsite
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -12,93 +11,141 @@ import (
 
 // observe lists both sides, and marks the damage that this shows. It returns the last backup in the cluster's own chains
 // that is no later than the directory's, or zero.
-func (u *Upload) observe(ctx context.Context) (last backupdir.Entry, err error) {
+func (u *Upload) observe(ctx context.Context) (backupdir.Entry, error) {
 	qemuimg.Announce(u.Progress, "listing the remote", 0)
-	if u.local, err = u.Repo.IDs(ctx); len(u.local) == 0 {
-		return last, cmp.Or(err, refuse("%s contains no backup", u.Repo.Path))
+	if err := u.listLocal(ctx); err != nil {
+		return backupdir.Entry{}, err
 	}
 	copied, err := u.Repo.Copied(ctx, u.copy())
 	if err != nil {
-		return last, err
+		return backupdir.Entry{}, err
 	}
-	if u.guest, err = u.To.guest(ctx, u.UUID); err != nil {
-		return last, err
+	if err := u.listRemote(ctx); err != nil {
+		return backupdir.Entry{}, err
 	}
-	if err := u.adopt(ctx); err != nil {
-		return last, err
-	}
-	u.own = u.To.Catalog(ctx, u.guest.ownedBy(u.Cluster))
 	u.forgetInterrupted(copied)
-	for _, e := range u.own {
-		if err := u.report(ctx, u.guest.Chain(e), e.Problem); err != nil {
-			return last, err
+
+	var last backupdir.Entry
+	for _, entry := range u.own {
+		if err := u.report(ctx, u.guest.Chain(entry), entry.Problem); err != nil {
+			return backupdir.Entry{}, err
 		}
-		if e.ID <= u.local[len(u.local)-1] {
-			last = e
+		if entry.ID <= u.latestLocal() {
+			last = entry
 		}
 	}
+
 	if last.Problem != nil && !last.Unknown() { // a restore or another cluster may have marked it
-		u.result.Damage = cmp.Or(u.result.Damage, last.Problem.Error())
+		u.noteDamage(last.Problem.Error())
 	}
-	if copied > last.ID && !u.guest.Listed().Has(copied) {
+	copiedIsLost := copied > last.ID && !u.guest.Listed().Has(copied)
+	if copiedIsLost {
 		return last, u.reportLost(ctx, copied)
 	}
 	return last, nil
 }
 
+// listLocal sets u.local. It fails if it finds no backup.
+func (u *Upload) listLocal(ctx context.Context) error {
+	ids, err := u.Repo.IDs(ctx)
+	u.local = ids
+	if len(ids) > 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return refuse("%s contains no backup", u.Repo.Path)
+}
+
+// latestLocal returns the ID of the latest backup in the directory.
+func (u *Upload) latestLocal() string { return u.local[len(u.local)-1] }
+
+// listRemote sets u.guest and u.own, after it has adopted the chains without an owner that are this cluster's.
+func (u *Upload) listRemote(ctx context.Context) error {
+	guest, err := u.To.guest(ctx, u.UUID)
+	if err != nil {
+		return err
+	}
+	u.guest = guest
+
+	if err := u.adopt(ctx); err != nil {
+		return err
+	}
+	u.own = u.To.Catalog(ctx, u.guest.ownedBy(u.Cluster))
+	return nil
+}
+
 // forgetInterrupted drops a last backup whose upload broke off in its manifest. Some remotes keep the start of such a file.
+// copied is the latest backup that the directory records as uploaded.
 func (u *Upload) forgetInterrupted(copied string) {
 	if len(u.own) == 0 {
 		return
 	}
-	e := u.own[len(u.own)-1]
-	if e.Readable() || e.Unknown() || e.ID <= copied || !slices.Contains(u.local, e.ID) {
+	last := u.own[len(u.own)-1]
+	manifestIsBroken := !last.Readable() && !last.Unknown()
+	awaitsUpload := last.ID > copied && slices.Contains(u.local, last.ID)
+	if !manifestIsBroken || !awaitsUpload {
 		return
 	}
+
 	u.own = u.own[:len(u.own)-1]
-	for i, c := range u.guest.Chains {
-		if c.Dir == e.Dir {
-			u.guest.Chains[i].IDs = c.IDs[:len(c.IDs)-1]
+	for i, chain := range u.guest.Chains {
+		if chain.Dir == last.Dir {
+			u.guest.Chains[i].IDs = chain.IDs[:len(chain.IDs)-1]
 		}
 	}
 }
 
-// report marks damage that was not known.
-func (u *Upload) report(ctx context.Context, c Chain, problem error) error {
-	name, isNew := c.news(problem)
+// noteDamage puts damage in the result, unless that has some already.
+func (u *Upload) noteDamage(damage string) {
+	if u.result.Damage == "" {
+		u.result.Damage = damage
+	}
+}
+
+// report marks damage that was not known, and puts it in the result.
+func (u *Upload) report(ctx context.Context, chain Chain, problem error) error {
+	name, isNew := chain.newDamage(problem)
 	if !isNew {
 		return nil
 	}
-	u.result.Damage = cmp.Or(u.result.Damage, problem.Error())
-	return u.To.Reader(c).mark(ctx, name)
+	u.noteDamage(problem.Error())
+	return u.To.Reader(chain).mark(ctx, name)
 }
 
-// reportLost is report for a backup whose manifest has vanished.
+// reportLost reports an uploaded backup whose manifest has vanished, and marks the first chain that has files of it.
 func (u *Upload) reportLost(ctx context.Context, id string) error {
-	for _, c := range u.guest.ownedBy(u.Cluster).Chains {
-		if c.mentions(id) { // a later one may be its unfinished replacement
-			return u.report(ctx, c, u.To.Reader(c).damaged(backupdir.ManifestName(id), missing))
+	for _, chain := range u.guest.ownedBy(u.Cluster).Chains {
+		if chain.mentions(id) { // a later one may be its unfinished replacement
+			return u.report(ctx, chain, u.To.Reader(chain).damaged(backupdir.ManifestName(id), missing))
 		}
 	}
-	if len(u.IDs) <= 1 { // otherwise disks take turns, and another may have it
-		u.result.Damage = cmp.Or(u.result.Damage, Lost(u.To.Path, id))
+
+	if !u.disksTakeTurns() {
+		u.noteDamage(Lost(u.To.Path, id))
 	}
 	return nil
 }
 
+// disksTakeTurns reports whether the cluster has accepted several remotes at the path. Another of them may then have a backup
+// that this one lacks.
+func (u *Upload) disksTakeTurns() bool { return len(u.IDs) > 1 }
+
 // reportVanished notices the earlier backups that have left no trace, or only the files of an interrupted upload.
 func (u *Upload) reportVanished(ctx context.Context) {
-	if len(u.IDs) > 1 { // disks take turns, and another may have them
+	if u.disksTakeTurns() {
 		return
 	}
 	retained, err := u.Repo.Retained(ctx, u.copy(), u.Cluster)
 	if err != nil {
 		u.note("the loss of an earlier chain would go unnoticed: %v", err)
 	}
+
 	listed := u.guest.Listed()
 	for _, id := range slices.Backward(retained) {
 		if !listed.Has(id) {
-			u.result.Damage = cmp.Or(u.result.Damage, Lost(u.To.Path, id))
+			u.noteDamage(Lost(u.To.Path, id))
 		}
 	}
 }
@@ -106,8 +153,8 @@ func (u *Upload) reportVanished(ctx context.Context) {
 // recordRetained lets the next upload notice the loss of these backups.
 func (u *Upload) recordRetained(ctx context.Context, latest backupdir.Entry, retained backupdir.Catalog) error {
 	var ids []string
-	for _, e := range retained {
-		ids = append(ids, e.ID)
+	for _, entry := range retained {
+		ids = append(ids, entry.ID)
 	}
 	return u.Repo.SetRetained(ctx, u.copy(), u.Cluster, latest.ID, api.SortedSet(ids))
 }

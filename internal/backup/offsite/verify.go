@@ -1,7 +1,6 @@
 package offsite
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -27,116 +26,160 @@ type Findings struct {
 
 // Verify reads a backup of a guest, or all if id is empty, with all that they depend on. It marks damaged files, so that the
 // next upload begins a chain. The error is about a file that could not be read, and does not void the findings.
-func (r Remote) Verify(ctx context.Context, g Guest, id string, progress io.Writer) (Findings, error) {
+func (r Remote) Verify(ctx context.Context, guest Guest, id string, progress io.Writer) (Findings, error) {
 	if id == "" {
-		return r.verify(ctx, g, r.Catalog(ctx, g), progress)
+		return r.verify(ctx, guest, r.Catalog(ctx, guest), progress)
 	}
-	e := r.Backup(ctx, g, id)
-	e.Suspect = false // the retries of a policy would download it each time
-	return r.verify(ctx, g, backupdir.Catalog{e}, progress)
+
+	// A mark counts as damage here. Otherwise the retries of a policy would download the backup each time.
+	entry := r.Backup(ctx, guest, id)
+	entry.Suspect = false
+	return r.verify(ctx, guest, backupdir.Catalog{entry}, progress)
 }
 
-func (r Remote) verify(ctx context.Context, g Guest, backups backupdir.Catalog, progress io.Writer) (found Findings, unread error) {
-	latest, _ := g.Listed().Find("")
-	for _, c := range g.Chains {
-		selected := backups.Where(func(e backupdir.Entry) bool { return e.Dir == c.Dir })
+// verify verifies some backups of a guest, chain by chain. It returns the findings with an error too.
+func (r Remote) verify(ctx context.Context, guest Guest, backups backupdir.Catalog, progress io.Writer) (Findings, error) {
+	latest, _ := guest.Listed().Find("")
+
+	var findings Findings
+	var firstReadErr error
+	for _, chain := range guest.Chains {
+		selected := backups.Where(func(entry backupdir.Entry) bool { return entry.Dir == chain.Dir })
 		if len(selected) == 0 {
 			continue
 		}
-		qemuimg.Announce(progress, "verifying "+c.Dir, 0)
-		v := verifier{Reader: r.Reader(c), results: map[string]error{}}
-		v.load = v.loader(ctx)
-		intact := 0
-		for _, e := range selected {
-			switch err := v.backup(ctx, e); {
-			case err == nil:
-				intact++
-			case ctx.Err() != nil:
-				return found, ctx.Err()
-			case api.KindOf(err) == api.KindUnknown:
-				unread = cmp.Or(unread, err)
-			default:
-				v.record(ctx, &found, e, err)
-				if e.ID == latest.ID && e.Dir == latest.Dir {
-					found.Urgent = err.Error()
-				}
-			}
+		qemuimg.Announce(progress, "verifying "+chain.Dir, 0)
+
+		reader := r.Reader(chain)
+		v := &verifier{Reader: reader, load: reader.loader(ctx), latest: latest, findings: &findings, results: map[string]error{}}
+		if err := v.backups(ctx, selected); err != nil {
+			return findings, err
 		}
-		found.Verified += intact
-		if intact < len(c.IDs) {
-			continue
-		}
-		if err := v.unmark(ctx, slices.Collect(maps.Keys(v.results))); err != nil {
-			found.Notes = append(found.Notes, "an intact chain remains marked as damaged: "+err.Error())
+		if firstReadErr == nil {
+			firstReadErr = v.firstReadErr
 		}
 	}
-	return found, unread
+	return findings, firstReadErr
 }
 
 // verifier reads each file of a chain once.
 type verifier struct {
 	*Reader
-	load    backupdir.Loader
-	results map[string]error // by file
+	load     backupdir.Loader
+	latest   backupdir.Entry // the guest's latest backup, in any chain
+	findings *Findings       // shared by the guest's chains
+
+	results      map[string]error // by file
+	firstReadErr error            // a failure that says nothing about the backup, as in an outage
 }
 
-func (v verifier) record(ctx context.Context, found *Findings, e backupdir.Entry, damage error) {
-	if slices.Contains(found.Damage, damage.Error()) {
+// backups verifies some backups of the chain, and removes its marks if that shows all to be intact. It fails only if the
+// context has ended.
+func (v *verifier) backups(ctx context.Context, selected backupdir.Catalog) error {
+	intact := 0
+	for _, entry := range selected {
+		err := v.backup(ctx, entry)
+		if err == nil {
+			intact++
+			continue
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		v.failed(ctx, entry, err)
+	}
+	v.findings.Verified += intact
+
+	if intact < len(v.Chain.IDs) {
+		return nil
+	}
+	if err := v.unmark(ctx, slices.Collect(maps.Keys(v.results))); err != nil {
+		v.findings.Notes = append(v.findings.Notes, "an intact chain remains marked as damaged: "+err.Error())
+	}
+	return nil
+}
+
+// failed accounts for a backup that is damaged or could not be read.
+func (v *verifier) failed(ctx context.Context, entry backupdir.Entry, err error) {
+	if api.KindOf(err) == api.KindUnknown {
+		if v.firstReadErr == nil {
+			v.firstReadErr = err
+		}
 		return
 	}
-	found.Damage = append(found.Damage, damage.Error())
-	name, isNew := v.Chain.news(damage)
+
+	v.recordDamage(ctx, entry, err)
+	if entry.ID == v.latest.ID && entry.Dir == v.latest.Dir {
+		v.findings.Urgent = err.Error()
+	}
+}
+
+// recordDamage adds damage to the findings once, and marks it in the remote if it is new.
+func (v *verifier) recordDamage(ctx context.Context, entry backupdir.Entry, damage error) {
+	findings := v.findings
+	if slices.Contains(findings.Damage, damage.Error()) {
+		return
+	}
+	findings.Damage = append(findings.Damage, damage.Error())
+
+	name, isNew := v.Chain.newDamage(damage)
 	if !isNew {
 		return
 	}
-	found.Urgent = damage.Error()
-	if !e.Readable() { // the password may be wrong, and an upload reads the manifests anyway
+	findings.Urgent = damage.Error()
+
+	if !entry.Readable() { // the password may be wrong, and an upload reads the manifests anyway
 		return
 	}
 	if err := v.mark(ctx, name); err != nil {
-		found.Unmarked = true
-		found.Notes = append(found.Notes, "the damage is not marked, so use 'virtlvm backup copy --new-chain': "+err.Error())
+		findings.Unmarked = true
+		findings.Notes = append(findings.Notes, "the damage is not marked, so use 'virtlvm backup copy --new-chain': "+err.Error())
 	}
 }
 
-func (v verifier) backup(ctx context.Context, e backupdir.Entry) error {
-	if e.Problem != nil && !e.Suspect {
-		return e.Problem
+// backup verifies the files that a backup needs, up to the first that fails. A backup that is only suspect is read again.
+func (v *verifier) backup(ctx context.Context, entry backupdir.Entry) error {
+	if entry.Problem != nil && !entry.Suspect {
+		return entry.Problem
 	}
-	needed, err := needs(e.Manifest, v.load)
+	needed, err := needs(entry.Manifest, v.load)
 	if err != nil {
 		return err
 	}
-	v.results[backupdir.ManifestName(e.ID)] = nil
-	for _, f := range needed {
-		if _, done := v.results[f.name]; !done {
-			v.results[f.name] = v.content(ctx, f)
+	v.results[backupdir.ManifestName(entry.ID)] = nil // it was decoded, so it is intact
+
+	for _, file := range needed {
+		if _, done := v.results[file.name]; !done {
+			v.results[file.name] = v.content(ctx, file)
 		}
-		if err := v.results[f.name]; err != nil {
+		if err := v.results[file.name]; err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v verifier) content(ctx context.Context, f need) error {
-	content, err := v.file(ctx, f.name, f.Size)
+// content compares an image with its block sums, and any other file with its checksum.
+func (v *verifier) content(ctx context.Context, file need) error {
+	content, err := v.file(ctx, file.name, file.Size)
 	if err != nil {
 		return err
 	}
-	damage := v.damaged(f.name, backupdir.WrongChecksum)
-	if f.sums != nil {
-		sums, err := v.file(ctx, f.sums.name, f.sums.Size)
+	damage := v.damaged(file.name, backupdir.WrongChecksum)
+
+	if file.sums != nil {
+		sums, err := v.file(ctx, file.sums.name, file.sums.Size)
 		if err != nil {
 			return err
 		}
-		return backupdir.VerifyContent(content, sums, f.Size, damage)
+		return backupdir.VerifyContent(content, sums, file.Size, damage)
 	}
+
 	hash := sha256.New()
-	if _, err := io.Copy(hash, io.NewSectionReader(content, 0, f.Size)); err != nil {
+	if _, err := io.Copy(hash, io.NewSectionReader(content, 0, file.Size)); err != nil {
 		return err
 	}
-	if fmt.Sprintf("%x", hash.Sum(nil)) != f.SHA256 {
+	if fmt.Sprintf("%x", hash.Sum(nil)) != file.SHA256 {
 		return damage
 	}
 	return nil
