@@ -44,34 +44,51 @@ type changesQuery struct {
 	Name string `json:"name"`
 }
 
+// copyReading is this host's copy of a guest, with the note that belongs to it.
+type copyReading struct {
+	local localCopy
+	noted note
+	// saveErr is set if the note is not on the disk. It applies in memory, so the reading is valid all the same.
+	saveErr error
+}
+
+// readCopy reads this host's copy of a guest, and notes an edit or an installation that it finds. With an error, the
+// reading still has the note.
+func (r *Registry) readCopy(uuid, name string) (reading copyReading, readErr error) {
+	// The definition is read under the mutex of the notes, so that it belongs to the bases.
+	saveErr := r.notes.update(uuid, func(n *note) {
+		reading.local, readErr = r.files.read(uuid, name)
+		if readErr == nil && n.VG != "" {
+			n.recognizeInstallation(reading.local)
+			n.observeCopy(reading.local)
+		}
+		reading.noted = *n
+	})
+	reading.saveErr = saveErr
+	return reading, readErr
+}
+
+// changes returns the changes without any state.
+func (c copyReading) changes() hostChanges {
+	noted := c.noted
+	return hostChanges{ID: noted.ID, Definition: c.local.definition, Base: noted.Definition, Offered: noted.Offered, End: noted.End}
+}
+
 // localChanges reads this host's copy of a guest together with the bases that apply to it. withState includes all
 // state, changed or not. A failure to save the note is an error only without withState.
 func (r *Registry) localChanges(uuid, name string, withState bool) (hostChanges, localCopy, error) {
-	// The definition is read under the mutex of the notes, so that it belongs to the bases.
-	var (
-		local   localCopy
-		noted   note
-		readErr error
-	)
-	saveErr := r.notes.update(uuid, func(n *note) {
-		local, readErr = r.files.read(uuid, name)
-		if readErr == nil && n.VG != "" {
-			n.recognizeInstallation(local)
-			n.observeCopy(local)
-		}
-		noted = *n
-	})
-
-	changes := hostChanges{ID: noted.ID, Definition: local.definition, Base: noted.Definition, Offered: noted.Offered, End: noted.End}
+	reading, readErr := r.readCopy(uuid, name)
+	local := reading.local
+	changes := reading.changes()
 	if !withState {
-		return changes, local, errors.Join(readErr, saveErr)
+		return changes, local, errors.Join(readErr, reading.saveErr)
 	}
 
 	changes.State = map[string]stateChange{}
 	for _, location := range local.state {
 		item, err := r.files.capture(location)
 		readErr = errors.Join(readErr, err)
-		changes.State[location.Name] = stateChange{Item: item, Base: noted.baseOf(location, item, local), path: location.Path}
+		changes.State[location.Name] = stateChange{Item: item, Base: reading.noted.baseOf(location, item, local), path: location.Path}
 	}
 	return changes, local, readErr
 }

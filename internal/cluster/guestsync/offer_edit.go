@@ -15,12 +15,21 @@ import (
 // offerEdit asks the holder of the record to fetch an edit that this host could not store. If that fails too, it tags
 // the record, which needs no lock, so that no host starts the guest without the edit. It removes the tag once no edit
 // is pending. storeErr is the result of the attempt to store this host's changes.
+//
+// While it is unknown whether an edit is pending, the tag stays as it is. Removing it could drop an edit. Adding it would
+// stop the guest on all hosts without any sign of an edit, because this host cannot answer for its copy either.
 func (r *Registry) offerEdit(ctx context.Context, uuid string, storeErr error) error {
-	entry, pending := r.pendingEdit(uuid)
+	entry, pending, err := r.pendingEdit(uuid)
+	if err != nil {
+		return err
+	}
 	if pending && record.Locked(storeErr) {
 		r.notify(ctx, entry.Volume.VG, syncRequest{UUID: uuid, Pull: true})
 		r.reread(ctx, uuid)
-		entry, pending = r.pendingEdit(uuid)
+		entry, pending, err = r.pendingEdit(uuid)
+		if err != nil {
+			return err
+		}
 	}
 
 	tags := []string{model.TagEdited + r.engine.Host}
@@ -44,14 +53,22 @@ func (r *Registry) offerEdit(ctx context.Context, uuid string, storeErr error) e
 	return errors.Join(fmt.Errorf("the edit of its definition on this host is not stored yet: %w", cause), tagErr)
 }
 
-// pendingEdit returns the known record of a guest, and reports whether this host is known to have an edit that it lacks.
-func (r *Registry) pendingEdit(uuid string) (registration.Entry, bool) {
-	entry := r.memory(uuid).entry
-	changes, _, err := r.localChanges(uuid, entry.Name, false)
-	if err != nil || entry.Guest == nil {
-		return entry, false
+// pendingEdit returns the known record of a guest, and reports whether this host has an edit that it lacks. It works on a
+// full disk.
+func (r *Registry) pendingEdit(uuid string) (entry registration.Entry, pending bool, err error) {
+	entry = r.memory(uuid).entry
+	if !isListed(entry) { // unregistered meanwhile
+		return entry, false, nil
 	}
-	return entry, changes.hasEdit(entry.Guest)
+	if entry.Guest == nil {
+		return entry, false, fmt.Errorf("%s has not read the record %s; see 'virtlvm status'", r.engine.Host, entry.Volume.Name())
+	}
+
+	reading, err := r.readCopy(uuid, entry.Name)
+	if err != nil {
+		return entry, false, err
+	}
+	return entry, reading.changes().hasEdit(entry.Guest), nil
 }
 
 // editors returns the hosts that have tagged a record because they could not store an edit.
