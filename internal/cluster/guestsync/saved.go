@@ -173,10 +173,14 @@ func (r *Registry) readRegistration(ctx context.Context, uuid, vg string) *regis
 }
 
 // checkImagesOn refuses a start if one of the hosts has a valid image of the guest, or of another that uses one of its disks.
+// It also does if this host cannot tell.
 func (r *Registry) checkImagesOn(ctx context.Context, hosts []string, dom *domain.Domain, disks []model.Volume) error {
 	query := savedQuery{UUID: dom.UUID, Volumes: model.Names(disks)}
 	refusals := env.Map(hosts, func(host string) error {
 		answer, err := r.askSaved(ctx, host, dom.Name, query)
+		if err != nil && host == r.engine.Host {
+			return err
+		}
 		tolerate.Log(ctx, "ask a host about managed-save images", err) // a failed host must not keep its guests from starting
 		return answer.refusal(host)
 	})
@@ -281,41 +285,59 @@ func (r *Registry) askSaved(ctx context.Context, host, name string, query savedQ
 }
 
 // answerSaved looks for a valid image on this host of the guest that starts, or of another that uses one of its volumes.
+// It fails only if it finds none, because other hosts go on after an error.
 func (r *Registry) answerSaved(ctx context.Context, _ string, query savedQuery) (savedAnswer, error) {
 	entries, err := os.ReadDir(r.files.saved)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return savedAnswer{}, undetermined("cannot list the managed-save images: %v", err)
+		return savedAnswer{}, undetermined("cannot list the managed-save images on %s: %v", r.engine.Host, err)
 	}
 
+	var firstErr error
 	for _, entry := range entries {
 		name, isImage := strings.CutSuffix(entry.Name(), imageSuffix)
 		if !isImage {
 			continue
 		}
-		local, err := r.files.readFile(name)
-		if err != nil { // libvirt cannot resume a guest without a definition
-			continue
-		}
-
-		dom := local.domain
-		answer := savedAnswer{Guest: name}
-		if dom.UUID != query.UUID {
-			answer.Volume = r.firstUsed(dom, query.Volumes)
-			if answer.Volume == "" {
-				continue
-			}
-		}
-
-		r.reread(ctx, dom.UUID)
-		exists, outdated, err := r.imageOf(dom, r.memory(dom.UUID).entry.Guest)
-		if err != nil {
-			return savedAnswer{}, err
-		}
-		if exists && !outdated {
+		answer, err := r.answerForImage(ctx, name, query)
+		if answer.Guest != "" {
 			return answer, nil
 		}
+		if firstErr == nil {
+			firstErr = err
+		}
 	}
-	return savedAnswer{}, nil
+	return savedAnswer{}, firstErr
+}
+
+// answerForImage answers a query as far as it concerns the image of the guest with a name.
+func (r *Registry) answerForImage(ctx context.Context, name string, query savedQuery) (savedAnswer, error) {
+	local, err := r.files.readFile(name)
+	if errors.Is(err, fs.ErrNotExist) { // libvirt cannot resume a guest without a definition
+		return savedAnswer{}, nil
+	}
+	if err != nil {
+		return savedAnswer{}, undetermined("guest %s has a managed-save image on %s, and its disks are unknown: %v; "+
+			"repair its definition, or remove %s", name, r.engine.Host, err, r.files.imagePath(name))
+	}
+
+	dom := local.domain
+	answer := savedAnswer{Guest: name}
+	if dom.UUID != query.UUID {
+		answer.Volume = r.firstUsed(dom, query.Volumes)
+		if answer.Volume == "" {
+			return savedAnswer{}, nil
+		}
+	}
+
+	r.reread(ctx, dom.UUID)
+	exists, outdated, err := r.imageOf(dom, r.memory(dom.UUID).entry.Guest)
+	if err != nil {
+		return savedAnswer{}, err
+	}
+	if !exists || outdated {
+		return savedAnswer{}, nil
+	}
+	return answer, nil
 }
 
 // firstUsed returns one of the volumes that a guest uses, or "".
