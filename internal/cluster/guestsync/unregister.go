@@ -22,7 +22,7 @@ import (
 //  6. Delete the registration from the record, make a running guest release it, and remove it if it is empty.
 //
 // If the record is damaged, there is no step 2, the note says that every host keeps its copy, and the record is
-// discarded unless snapshots depend on it.
+// discarded unless snapshots depend on it or the guest still holds it.
 //
 // Commit point: the removal of the tag in step 4.
 //
@@ -134,18 +134,25 @@ func (r *Registry) discardDamaged(ctx context.Context, w activation.Work, uuid s
 	if err := r.settle(ctx, uuid); err != nil {
 		return err
 	}
-	err := r.discardUnlessLayered(ctx, w, uuid, volume)
+	err := r.discardUnlessUsed(ctx, w, uuid, volume)
 	r.notify(ctx, volume.VG, syncRequest{UUID: uuid, Scan: true})
 	return err
 }
 
-// discardUnlessLayered removes a record, unless its guest has snapshot layers.
-func (r *Registry) discardUnlessLayered(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
+// discardUnlessUsed removes a record, unless its guest has snapshot layers or still holds it. Discard erases the record
+// before it finds out that it cannot remove it.
+func (r *Registry) discardUnlessUsed(ctx context.Context, w activation.Work, uuid string, volume model.Volume) error {
 	all, err := r.engine.Catalog.ManagedVolumes(ctx)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(all, func(v model.Volume) bool { return v.HasTag(model.TagLayer + uuid) }) {
+		return nil
+	}
+
+	if _, held := r.recordHold(uuid); held { // a job of the guest postpones the release
+		api.Warn(ctx, api.WarnState, r.engine.Host, "its damaged record remains, because the guest holds it until its job has ended; "+
+			"then run 'lvremove %s'", volume.Name())
 		return nil
 	}
 	return r.records.Discard(ctx, w, volume)
