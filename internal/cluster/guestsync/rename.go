@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -110,13 +113,45 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 		}
 	}
 
-	if !nvramMoves || gueststate.OtherUser(formerPath, query.UUID, defined, r.Resolver) != "" {
+	if !nvramMoves {
 		return nil
 	}
-	if err := r.moveKeptCopies(query.UUID, formerPath, newPath); err != nil {
+	return r.removeFormerNVRAM(query.UUID, formerPath, newPath)
+}
+
+// removeFormerNVRAM removes the NVRAM that a renamed guest has left, unless it is in use or the only copy. Either is
+// possible if the guest was renamed with 'virsh domrename', which changes no path and moves no file.
+func (r *Registry) removeFormerNVRAM(uuid, formerPath, newPath string) error {
+	defined, err := r.Defined()
+	if err != nil {
 		return err
 	}
+	if r.isPathUsed(formerPath, defined) {
+		return nil
+	}
+	if err := r.moveKeptCopies(uuid, formerPath, newPath); err != nil {
+		return err
+	}
+
+	_, err = os.Stat(r.Resolver.Root + newPath)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("cannot move its NVRAM: %w", err)
+	}
 	return gueststate.Replace(r.Resolver.Root+formerPath, gueststate.Item{}, labelOutdated)
+}
+
+// isPathUsed reports whether any guest may keep state or data at a path. Unlike gueststate.OtherUser, it includes the
+// default path that libvirt may choose for NVRAM.
+func (r *Registry) isPathUsed(path string, defined []*domain.Domain) bool {
+	for _, dom := range defined {
+		if slices.ContainsFunc(gueststate.Locations(dom, r.Resolver), func(l gueststate.Location) bool { return l.Path == path }) {
+			return true
+		}
+	}
+	return gueststate.OtherUser(path, "", defined, r.Resolver) != ""
 }
 
 // nvramPaths returns the paths of a guest's NVRAM before and after a rename, whichever of them its definition has. They
