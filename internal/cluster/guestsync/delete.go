@@ -203,6 +203,7 @@ func (r *Registry) purgeState(uuid string, local localCopy, shared bool) error {
 func (r *Registry) purgeFiles(uuid string) error {
 	paths := []string{
 		filepath.Join(r.Dir, "kept", "earlier", uuid),
+		r.nvramMoveFile(uuid).Path,
 		filepath.Join(r.State, "bitmaps", uuid),
 		filepath.Join(r.State, "receipts", uuid+".json"),
 	}

@@ -4,20 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"maps"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/libvirt/domain/derive"
-	"virtlvm/internal/libvirt/gueststate"
 )
 
 // The installation of a stored definition on this host.
 //
 // Steps:
 //  1. Keep a copy of the definition that is about to be replaced.
-//  2. If the stored definition has another name, note that name as Renaming, and have libvirt rename the guest. Then
-//     begin again, and finally remove the state at the paths that the guest no longer uses.
+//  2. If the stored definition has another name, note that name as Renaming and the paths of the state as Vacated, and
+//     have libvirt rename the guest. Then begin again, and finally remove the state at those of the paths that no guest uses.
 //  3. Note the digest of the stored definition as Installing, and that of this host's file as its base.
 //  4. Have libvirt define the guest.
 //  5. Note that the new file, which libvirt may have reformatted, corresponds to the stored definition. If libvirt has
@@ -27,12 +26,26 @@ import (
 //
 // After a crash: before the commit point, this host's copy is still outdated, and its reconciliation begins again. After
 // it, the next reading of the copy (note.recognizeInstallation) finds Installing and a changed file, and makes up for
-// step 5, so that the file is not taken for an edit. Renaming does the same for step 2. State at former paths is removed
-// only by an installation that has not been interrupted since the rename.
+// step 5, so that the file is not taken for an edit. Renaming does the same for step 2. Vacated stays in the note until an
+// installation has removed that state. A new guest that has taken such a path meanwhile keeps the file.
 
 // installDefinition replaces this host's definition by the stored one, if that loses nothing. It must be called
 // without the guest's turn.
 func (r *Registry) installDefinition(ctx context.Context, entry registration.Entry) error {
+	if err := r.replaceDefinition(ctx, entry); err != nil {
+		return err
+	}
+
+	// What an interrupted rename has left must not keep the guest from starting, so a failure is not returned.
+	if err := r.removeFormerState(entry); err != nil {
+		r.engine.Log.Warn("cannot remove the state that a renamed guest has left; will retry", "guest", entry.Name, "err", err)
+		r.retryAfter(entry.UUID, failurePause)
+	}
+	return nil
+}
+
+// replaceDefinition is installDefinition without the completion of an earlier rename.
+func (r *Registry) replaceDefinition(ctx context.Context, entry registration.Entry) error {
 	changes, local, err := r.localChanges(entry.UUID, entry.Name, false)
 	if err != nil {
 		return err
@@ -142,7 +155,16 @@ func (r *Registry) define(ctx context.Context, doc []byte) error {
 
 // installRenamed installs a stored definition that has another name. libvirt cannot rename a guest by defining it.
 func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry, former localCopy) error {
-	if err := r.changeNote(entry.UUID, func(n *note) { n.Renaming = entry.Name }); err != nil {
+	err := r.changeNote(entry.UUID, func(n *note) {
+		n.Renaming = entry.Name
+		vacated := map[string]string{}
+		for _, location := range former.state {
+			vacated[location.Path] = former.domain.Name
+		}
+		maps.Copy(vacated, n.Vacated) // a file is named after the earliest name
+		n.Vacated = vacated
+	})
+	if err != nil {
 		return err
 	}
 	if err := r.Libvirt.Rename(ctx, entry.UUID, entry.Name); err != nil {
@@ -157,32 +179,50 @@ func (r *Registry) installRenamed(ctx context.Context, entry registration.Entry,
 		return errLater
 	}
 
-	if err := r.installDefinition(ctx, entry); err != nil {
+	if err := r.replaceDefinition(ctx, entry); err != nil {
 		return err
 	}
-	return r.removeFormerState(entry, former)
+	return r.removeFormerState(entry)
 }
 
 // removeFormerState removes the state at the paths that a renamed guest no longer uses. A new guest with the former name
-// must not inherit it.
-func (r *Registry) removeFormerState(entry registration.Entry, former localCopy) error {
-	current, err := r.files.read(entry.UUID, entry.Name)
+// must not inherit it. It does nothing until this host has the stored definition.
+func (r *Registry) removeFormerState(entry registration.Entry) error {
+	noted := r.notes.get(entry.UUID)
+	if len(noted.Vacated) == 0 {
+		return nil
+	}
+	reading, err := r.readCopy(entry.UUID, entry.Name)
+	if err != nil {
+		return err
+	}
+	isCurrent := reading.changes().relationTo(entry.Guest) == registration.Current
+	if !isCurrent || reading.noted.Renaming != "" { // the guest may yet leave a path, or return to one
+		return nil
+	}
+	defined, err := r.Defined()
 	if err != nil {
 		return err
 	}
 
 	unused := map[string]string{} // the last agreed digest, by path
-	for _, location := range former.state {
-		stillUsed := slices.ContainsFunc(current.state, func(l gueststate.Location) bool { return l.Path == location.Path })
-		if !stillUsed {
-			unused[location.Path] = r.notes.get(entry.UUID).Files[location.Path]
+	for path := range noted.Vacated {
+		if !r.isPathUsed(path, defined) {
+			unused[path] = noted.Files[path]
 		}
 	}
-
-	err = r.removeState(entry.UUID, unused)
+	errs := []error{r.removeState(entry.UUID, unused)}
 	for path := range unused {
-		newPath := derive.RenamedNVRAM(path, former.domain.Name, entry.Name)
-		err = errors.Join(err, r.moveKeptCopies(entry.UUID, path, newPath))
+		newPath := derive.RenamedNVRAM(path, noted.Vacated[path], entry.Name)
+		errs = append(errs, r.moveKeptCopies(entry.UUID, path, newPath))
 	}
-	return err
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+
+	return r.notes.update(entry.UUID, func(n *note) {
+		if maps.Equal(n.Vacated, noted.Vacated) { // no other rename has begun
+			n.Vacated = nil
+		}
+	})
 }

@@ -37,6 +37,9 @@ type note struct {
 	Installing string `json:"installing,omitempty"`
 	// Renaming is the name that libvirt may have given to an outdated definition.
 	Renaming string `json:"renaming,omitempty"`
+	// Vacated has the paths at which a rename may have left state, each with the name that the guest had then. The map is
+	// never modified.
+	Vacated map[string]string `json:"vacated,omitempty"`
 	// Created is set if the guest was not defined here before its registration.
 	Created bool `json:"created,omitempty"`
 

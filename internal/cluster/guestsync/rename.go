@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/jsondoc"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
@@ -23,9 +25,10 @@ import (
 //
 // Steps:
 //  1. Rename this host's copy, so that its NVRAM is complete at the path in the definition at every moment:
-//     a. If the NVRAM is named after the guest, copy it to the new path, and define the guest with that path.
+//     a. If the NVRAM is named after the guest, write both paths to a file (nvramMove). Copy the NVRAM to the new path,
+//     and define the guest with that path.
 //     b. Have libvirt rename the guest.
-//     c. Move the NVRAM that was set aside to the new path too, and remove the NVRAM at the former one.
+//     c. Move the NVRAM that was set aside to the new path too, and remove the NVRAM at the former one and the file.
 //  2. Leave a notice for each host that is down (notices.go).
 //  3. Have the other live hosts do step 1.
 //  4. Leave a notice for each host that has failed at that.
@@ -34,8 +37,8 @@ import (
 //
 // After a crash: before the commit point, the guest has its former name everywhere, and here possibly the new path. After
 // it, some hosts may have the former name, and the former NVRAM may remain. In both cases, the command's repetition does
-// what is missing. A host with a notice renames its copy by itself. If this host stays down, the others keep the former
-// name until somebody repeats the command.
+// what is missing. A host with a notice renames its copy by itself, and finds a former path in the file of step 1a. If this
+// host stays down, the others keep the former name until somebody repeats the command.
 
 // renameQuery is the request of callRename.
 type renameQuery struct {
@@ -87,6 +90,9 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 	if local.domain == nil {
 		return nil
 	}
+	if err := r.completeNVRAMMove(query.UUID); err != nil {
+		return err
+	}
 	defined, err := r.Defined()
 	if err != nil {
 		return err
@@ -108,6 +114,12 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 		if err := r.checkRenamable(local.domain, query.To, newPath, defined); err != nil {
 			return err
 		}
+		if nvramMoves {
+			move := nvramMove{Version: nvramMoveVersion, From: formerPath, To: newPath}
+			if err := r.nvramMoveFile(query.UUID).Write(move); err != nil {
+				return err
+			}
+		}
 		if err := r.renameDefinition(ctx, local, query.To, nvramMoves); err != nil {
 			return err
 		}
@@ -116,7 +128,44 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 	if !nvramMoves {
 		return nil
 	}
-	return r.removeFormerNVRAM(query.UUID, formerPath, newPath)
+	if err := r.removeFormerNVRAM(query.UUID, formerPath, newPath); err != nil {
+		return err
+	}
+	return r.nvramMoveFile(query.UUID).Remove()
+}
+
+const nvramMoveVersion = 1
+
+// nvramMove has the paths of a rename that has not ended on this host. Once libvirt has renamed the guest, neither its
+// definition nor a notice tells the former one.
+type nvramMove struct {
+	Version int    `json:"version"`
+	From    string `json:"from"`
+	To      string `json:"to"`
+}
+
+func (r *Registry) nvramMoveFile(uuid string) jsondoc.File[nvramMove] {
+	return jsondoc.File[nvramMove]{Path: filepath.Join(r.Dir, "renames", uuid+".json"), Version: nvramMoveVersion}
+}
+
+// completeNVRAMMove removes the NVRAM that an interrupted rename has left. It spares a shared file system, where a new guest
+// on another host may have that path by now.
+func (r *Registry) completeNVRAMMove(uuid string) error {
+	file := r.nvramMoveFile(uuid)
+	move, found, err := file.Read()
+	if err != nil {
+		return err
+	}
+	if !found {
+		return nil
+	}
+
+	if gueststate.Local(r.Resolver.Root + move.From) {
+		if err := r.removeFormerNVRAM(uuid, move.From, move.To); err != nil {
+			return err
+		}
+	}
+	return file.Remove()
 }
 
 // removeFormerNVRAM removes the NVRAM that a renamed guest has left, unless it is in use or the only copy. Either is
