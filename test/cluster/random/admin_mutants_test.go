@@ -26,17 +26,17 @@ var adminFaults = []adminFault{
 			"case len(local) > 0 && (local[0].Running() || !l.isRegistered(local[0].UUID)):",
 		},
 		{
-			"ignores the tags of a pivot", "../command/snapshot/follow.go", "if err != nil || found && !v.HasTag(model.TagSuperseded) {",
-			"if err != nil || found {",
+			"ignores the tags of a pivot", "../command/snapshot/follow.go", "if found && !volume.HasTag(model.TagSuperseded) {",
+			"if found {",
 		},
 		{
-			"commits into a newer base", "../command/snapshot/delete_check.go", "case !below.Frozen(), below.HasTag(model.TagModified) &&",
-			"case false &&",
+			"commits into a newer base", "../command/snapshot/delete_check.go", "case baseMayBeNewer(top, below, switching):",
+			"case false:",
 		},
 	}},
 	{"revert-delete-data-disk", "vanished unasked", []mutant{
-		{"removes a data volume", "../command/snapshot/garbage.go", `case l.Parent == "" || s.Layers[l.Parent].Foreign:`, "case false:"},
-		{"removes any layer", "../command/snapshot/garbage.go", "case !byCommand || !l.Generated():", "case !byCommand && false:"},
+		{"removes a data volume", "../command/snapshot/garbage.go", "case isLowestLayer:", "case isLowestLayer && false:"},
+		{"removes any layer", "../command/snapshot/garbage.go", "case !isSnapshotOverlay:", "case !isSnapshotOverlay && false:"},
 	}},
 	{"snapshot-no", "differs from its model|snapshot attribute|replaced a disk with snapshot='no'", []mutant{
 		{"ignores snapshot='no'", "../libvirt/domain/disk.go", `x.get("@snapshot") == "no"`, "false"},
