@@ -56,10 +56,13 @@ func (k Editor[A, P]) WarnUnprotected(ctx context.Context, d policy.Document, p 
 	}
 }
 
+// Place implements deps.DirectCommand. Any host can edit the policies.
 func (Editor[A, P]) Place(context.Context, A) (string, error) { return "", nil }
 
+// Result implements deps.DirectCommand.
 func (Editor[A, P]) Result(_ context.Context, _ command.Command, p P) any { return p.Result() }
 
+// Finish implements deps.DirectCommand. It applies the plan to the stored policies.
 func (k Editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ command.Status) (command.Verdict, error) {
 	vgs, err := k.OpenVGs(ctx)
 	if err == nil {

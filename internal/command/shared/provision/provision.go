@@ -69,6 +69,7 @@ func (d Disk) method() string {
 	return "empty"
 }
 
+// Product implements produce.Producer. The outputs are the new volumes.
 func (k Base) Product(c command.Command, p Plan) produce.Product {
 	out := produce.Product{
 		Action:  "create guest " + p.Name,
@@ -95,6 +96,7 @@ func (k Base) Product(c command.Command, p Plan) produce.Product {
 	return out
 }
 
+// Prepare implements produce.Producer. It writes a seed at once, and returns the steps that copy the other disks.
 func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []dest.Dest) (steps []job.Step, err error) {
 	for i, d := range p.Disks {
 		var more []job.Step
@@ -123,6 +125,7 @@ func (k Base) Prepare(ctx context.Context, w activation.Work, p Plan, outputs []
 // Ingest returns the planner for the content of new volumes.
 func (k Base) Ingest() ingest.Planner { return ingest.Planner(k) }
 
+// Result implements produce.Producer.
 func (Base) Result(_ context.Context, c command.Command, p Plan) any {
 	r := api.NewGuestResult{
 		Guest: p.Name, UUID: p.UUID, Host: c.Executor, Registered: p.Register,

@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
+// Published implements produce.Publisher.
 func (k Base) Published(ctx context.Context, p Plan) (bool, error) {
 	if lost := k.lostUUID(ctx, p) != nil; lost {
 		return false, nil
@@ -33,6 +34,7 @@ func (k Base) defined(p Plan) (bool, error) {
 	return slices.ContainsFunc(all, func(g *domain.Domain) bool { return g.UUID == p.UUID }), err
 }
 
+// Publish implements produce.Publisher.
 func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
 	err = k.WithNames(ctx, w, func() error {
 		// Every host answered at planning. One that has failed since must not block the command.
@@ -67,8 +69,10 @@ func (k Base) Publish(ctx context.Context, w activation.Work, p Plan) (note stri
 	return "", err
 }
 
+// Install implements produce.Publisher. Nothing follows the commit point.
 func (Base) Install(context.Context, activation.Work, Plan) (string, error) { return "", nil }
 
+// Withdraw implements produce.Publisher.
 func (k Base) Withdraw(ctx context.Context, w activation.Work, p Plan) (note string, err error) {
 	defined, err := k.defined(p)
 	if err != nil || k.lostUUID(ctx, p) != nil {
