@@ -56,29 +56,40 @@ func (r Repo) read(ctx context.Context, name string, limit int64) ([]byte, error
 	return r.FS.Read(ctx, f, 0, limit)
 }
 
-// files returns the sorted names of the files of all backups, including incomplete ones.
-func (r Repo) files(ctx context.Context) (names []string, err error) {
+// files returns the sorted names of the files of all backups, including incomplete ones. With an error it returns none,
+// because any backup can be missing from a listing that broke off.
+func (r Repo) files(ctx context.Context) ([]string, error) {
 	entries, err := r.FS.List(ctx, r.Path)
 	if notFound(err) {
 		return nil, nil
 	}
+	if err != nil {
+		return nil, err
+	}
+
+	var names []string
 	for _, e := range entries {
 		if idOf(e.Name()) != "" {
 			names = append(names, e.Name())
 		}
 	}
-	return names, err
+	return names, nil
 }
 
-// IDs lists the backups, oldest first.
-func (r Repo) IDs(ctx context.Context) (ids []string, err error) {
+// IDs lists the backups, oldest first. With an error it returns none.
+func (r Repo) IDs(ctx context.Context) ([]string, error) {
 	names, err := r.files(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var ids []string
 	for _, name := range names {
 		if id, ok := strings.CutSuffix(name, manifestSuffix); ok {
 			ids = append(ids, id)
 		}
 	}
-	return ids, err
+	return ids, nil
 }
 
 // Load reads a manifest. The error has api.KindNotFound if the backup does not exist.
@@ -137,12 +148,16 @@ func (r Repo) resolveMerges(ctx context.Context, m Manifest) error {
 // Scheduled returns the backup of a policy's run, if that is the policy's latest one.
 func (r Repo) Scheduled(ctx context.Context, policy string, due time.Time) (_ Manifest, found bool, _ error) {
 	ids, err := r.IDs(ctx)
+	if err != nil {
+		return Manifest{}, false, err
+	}
+
 	for _, id := range slices.Backward(ids) {
 		if m, err := r.Load(ctx, id); m.Policy == policy || api.KindOf(err) == api.KindUnknown {
 			return m, m.Due.Equal(due), err
 		}
 	}
-	return Manifest{}, false, err
+	return Manifest{}, false, nil
 }
 
 // ReadAttachments returns the verified files of a backup other than images, by name.

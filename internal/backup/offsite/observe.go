@@ -45,17 +45,18 @@ func (u *Upload) observe(ctx context.Context) (backupdir.Entry, error) {
 	return last, nil
 }
 
-// listLocal sets u.local. It fails if it finds no backup.
+// listLocal sets u.local. It fails unless it can list the whole directory, and finds a backup there.
 func (u *Upload) listLocal(ctx context.Context) error {
 	ids, err := u.Repo.IDs(ctx)
-	u.local = ids
-	if len(ids) > 0 {
-		return nil
-	}
 	if err != nil {
 		return err
 	}
-	return refuse("%s contains no backup", u.Repo.Path)
+	if len(ids) == 0 {
+		return refuse("%s contains no backup", u.Repo.Path)
+	}
+
+	u.local = ids
+	return nil
 }
 
 // latestLocal returns the ID of the latest backup in the directory.
