@@ -41,8 +41,8 @@ func (k base) attributeDropped(ctx context.Context, guest *subject) (string, err
 	return notes, nil
 }
 
-// tagDropped tags the volume that the revert drops from a target. The note accompanies a failure of the tagging itself, too,
-// because the volume is kept regardless.
+// tagDropped tags the volume that the revert drops from a target. If the tagging itself fails, the note says only that the
+// volume is kept.
 func (k base) tagDropped(ctx context.Context, guest *subject, target string) (note string, err error) {
 	volume, found, err := k.volumeOf(ctx, guest.Pending.Dropped[target])
 	if err != nil || !found {
@@ -53,14 +53,17 @@ func (k base) tagDropped(ctx context.Context, guest *subject, target string) (no
 		return "", err
 	}
 
-	fate := "is kept as an unattached volume"
+	fate := " as an unattached volume"
 	tags := guest.unattachedTags()
 	if replaced && k.holdPrivate(ctx, guest, volume) {
-		fate = "is kept, tagged " + model.TagSuperseded
+		fate = ", tagged " + model.TagSuperseded
 		tags = guest.leftoverTags()
 	}
-	note = fmt.Sprintf("; %s, which was %s, %s", volume.Name(), target, fate)
-	return note, k.Engine.Retag(ctx, guest.work, volume, tags, nil)
+	note = fmt.Sprintf("; %s, which was %s, is kept", volume.Name(), target)
+	if err := k.Engine.Retag(ctx, guest.work, volume, tags, nil); err != nil {
+		return note, err
+	}
+	return note + fate, nil
 }
 
 // replacedByRevert reports whether a dropped volume is a restored copy of a disk that the revert takes back to its snapshot.

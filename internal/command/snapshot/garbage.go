@@ -56,14 +56,14 @@ func (k base) dispose(ctx context.Context, guest *subject, layer chain.Layer) (n
 	switch {
 	case !volume.Retired():
 		note = fmt.Sprintf("; %s is kept, because it may have been written since its snapshot", layer.Volume)
-		return note, k.Engine.Retag(ctx, guest.work, volume, guest.unattachedTags(), guest.layerTags())
+		return k.keep(ctx, guest, volume, guest.unattachedTags(), guest.layerTags(), note)
 	case isLowestLayer:
 		return k.releaseDisk(ctx, guest, layer, volume)
 	case !isSnapshotOverlay:
 		// Its backing image changes or disappears, so it is no longer a valid image.
 		obsolete := append(deps.ContentTags(volume), guest.layerTags()...)
 		note = fmt.Sprintf("; %s was not created by virtlvm, so it is kept although it is no longer needed", layer.Volume)
-		return note, k.Engine.Retag(ctx, guest.work, volume, guest.leftoverTags(), obsolete)
+		return k.keep(ctx, guest, volume, guest.leftoverTags(), obsolete, note)
 	}
 
 	// A layer that reclaim has taken back lost its owner's tag with the last snapshot, and dropLayer requires it.
@@ -73,6 +73,15 @@ func (k base) dispose(ctx context.Context, guest *subject, layer chain.Layer) (n
 		}
 	}
 	return "", k.dropLayer(ctx, guest.work, volume)
+}
+
+// keep changes the tags of a layer that is not removed. It returns the note only if that succeeds, because the volume is
+// otherwise still garbage.
+func (k base) keep(ctx context.Context, guest *subject, volume model.Volume, add, remove []string, note string) (string, error) {
+	if err := k.Engine.Retag(ctx, guest.work, volume, add, remove); err != nil {
+		return "", err
+	}
+	return note, nil
 }
 
 // layerTags returns the tags that a volume loses when it stops being a layer of the guest's snapshots.
@@ -111,7 +120,7 @@ func (k base) releaseDisk(ctx context.Context, guest *subject, layer chain.Layer
 		note = fmt.Sprintf("; %s is kept as an unattached volume", layer.Volume)
 		tags = guest.unattachedTags()
 	}
-	return note, k.Engine.Retag(ctx, guest.work, volume, tags, guest.layerTags())
+	return k.keep(ctx, guest, volume, tags, guest.layerTags(), note)
 }
 
 // newerVolume returns the name of the first of all volumes that continues the disk of a lowest layer, or "".
