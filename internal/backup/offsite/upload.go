@@ -58,6 +58,8 @@ type Settings struct {
 // After a crash: before the commit point, the remote has some files of the backup, and perhaps the start of its manifest. The
 // next upload, on any host, keeps the complete parts and sends the rest. If a prune has changed the backup meanwhile, it
 // begins another chain instead. After the commit point, the next upload finds the backup in the listing and goes on from it.
+// A remote on a file system of this host is durable only after step 6. Until then, a crash of the host can lose or damage a
+// backup that the directory records as copied.
 type Upload struct {
 	Settings
 	Repo backupdir.Repo

@@ -28,7 +28,7 @@ import (
 //  6. Untag the layers that no snapshot needs, and store the tree without the snapshot and the intent.
 //
 // Commit point: each step has its own, the write of the record in 3. The snapshot is lost earlier: it is marked as damaged
-// before the first write to its layers.
+// before the first write of data to its layers.
 //
 // After a crash: the guest has all its data, in the top layer before the commit point and in the base after it. When the
 // daemon returns, Finish continues from the record. If the host stays down, a repeated deletion on any host takes over the
