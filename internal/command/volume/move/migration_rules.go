@@ -45,3 +45,9 @@ func (r diskRules) FileUses(ctx context.Context, file hostfile.File, written boo
 func (r diskRules) SupersedeFile(ctx context.Context, file hostfile.File, key string) (string, error) {
 	return file.Path + suffixSuperseded + key, r.sourceFile(key, moveDisk{File: file}).supersede(ctx)
 }
+
+// IsSuperseded reports whether a source file has the name that SupersedeFile gives it.
+func (r diskRules) IsSuperseded(ctx context.Context, file hostfile.File, key string) (bool, error) {
+	state, err := r.sourceFile(key, moveDisk{File: file}).state(ctx)
+	return state.superseded, err
+}

@@ -15,9 +15,13 @@ import (
 )
 
 // commit marks the sources as superseded, and then the copies as complete. It fails the command instead, and keeps both
-// sets of disks, if a source has come back into use. It can be repeated.
+// sets of disks, if a source has come back into use, and waits while that is unknown. It can be repeated.
 func (k Mover) commit(ctx context.Context, cmd command.Command, plan Plan, verdict command.Verdict) (command.Verdict, error) {
-	if err := k.checkFiles(ctx, plan); err != nil {
+	err := k.checkFiles(ctx, cmd, plan)
+	if deps.Retryable(ctx, err) {
+		return deps.NotYet("%v", err), nil
+	}
+	if err != nil {
 		return deps.NotDone("cannot migrate %s to %s: %v; the guest is now defined only on %[2]s, where its copies may be outdated: "+
 			"to keep the disks on %[4]s, define it there again%s", plan.Guest, plan.To, err, plan.From, plan.leftovers()), nil
 	}
@@ -80,21 +84,51 @@ func (k Mover) commitImage(ctx context.Context, cmd command.Command, plan Plan, 
 }
 
 // checkFiles fails if a stopped guest's source file came into use after the last check. Nothing prevents a start from
-// it until the guest is undefined. A file that cannot be examined now passes.
-func (k Mover) checkFiles(ctx context.Context, plan Plan) error {
+// it until the guest is undefined. The error is retryable if a file cannot be examined.
+func (k Mover) checkFiles(ctx context.Context, cmd command.Command, plan Plan) error {
 	for _, img := range plan.disks() {
 		if img.Copy.Mirrored || img.managed() {
 			continue
 		}
-		current, err := k.Files.StatResolved(ctx, img.File.Path)
-		if err != nil || current.Inode != img.File.Inode {
-			continue // already superseded, or unavailable
+
+		err := k.recheckFile(ctx, cmd, img)
+		if deps.Retryable(ctx, err) {
+			return deps.Undetermined("cannot determine whether %s was written after it was copied to %s: %v; "+
+				"make it available again, or check both and run 'virtlvm command resolve'", img.name(), plan.To, err)
 		}
-		if err := k.checkSourceFile(ctx, img); err != nil && !deps.Retryable(ctx, err) {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// recheckFile is checkSourceFile for a source that an earlier attempt may have superseded. The error is retryable if the
+// file is unreadable or missing, as it is while its file system is not mounted.
+func (k Mover) recheckFile(ctx context.Context, cmd command.Command, img image) error {
+	current, statErr := k.Files.StatResolved(ctx, img.File.Path)
+	if statErr != nil && !deps.IsNotFound(statErr) {
+		return deps.Undetermined("%v", statErr)
+	}
+	if statErr == nil && current.Inode == img.File.Inode {
+		return k.checkSourceFile(ctx, img)
+	}
+
+	// The name no longer leads to the file that was copied.
+	if img.File.Device != 0 {
+		return nil // a reboot replaces the node of a device, which has no modification time to compare
+	}
+	superseded, err := k.Rules.IsSuperseded(ctx, img.File, cmd.Key)
+	if err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	if superseded {
+		return nil
+	}
+	if statErr != nil {
+		return deps.Undetermined("%v", statErr)
+	}
+	return k.checkSourceFile(ctx, img) // reports the replacement
 }
 
 // undefine removes the definition with the old disks, which an interrupted virsh leaves behind.

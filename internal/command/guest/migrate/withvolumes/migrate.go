@@ -73,6 +73,8 @@ type Rules interface {
 	FileUses(ctx context.Context, file hostfile.File, written bool) ([]api.VolumeUse, error)
 	// SupersedeFile renames a source and returns its new path.
 	SupersedeFile(ctx context.Context, file hostfile.File, key string) (string, error)
+	// IsSuperseded reports whether a source has the name that SupersedeFile gives it.
+	IsSuperseded(ctx context.Context, file hostfile.File, key string) (bool, error)
 }
 
 // Plan is the stored plan.
