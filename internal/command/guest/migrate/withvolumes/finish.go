@@ -12,6 +12,7 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/libvirt/domain"
 )
 
 // Finish implements deps.Command.
@@ -110,14 +111,27 @@ func (k Mover) neverLeft(plan Plan, report job.Report) bool {
 	if report.OK() {
 		return false
 	}
-	return !mayHaveMigrated(report) || k.stayed(plan)
+	if !mayHaveMigrated(report) {
+		return true
+	}
+
+	// Once virsh has defined a stopped guest on the destination, no hook refuses its start from an incomplete file.
+	isFile := func(img image) bool { return img.Copy.Volume == "" }
+	if plan.Offline && slices.ContainsFunc(plan.disks(), isFile) {
+		return false
+	}
+	return k.stayed(plan)
 }
 
-// stayed reports whether the guest is on this host in the state that it had before.
+// stayed reports whether the guest is on this host in the state, and with the disks, that it had before. A guest that
+// has left can be back with the copies by the time that this host finishes the command.
 func (k Mover) stayed(plan Plan) bool {
+	dom, _, err := k.Local().Find(plan.Guest)
+	if err != nil || !k.usesSources(plan, dom) {
+		return false
+	}
 	if plan.Offline {
-		_, _, err := k.Local().Find(plan.Guest)
-		return err == nil
+		return true
 	}
 
 	guest, err := k.Local().Running(plan.Guest)
@@ -129,6 +143,17 @@ func (k Mover) stayed(plan Plan) bool {
 		return false
 	}
 	return plan.Paused || guest.State == deps.StateRunning
+}
+
+// usesSources reports whether each disk that is copied is still the top image of one of a guest's disks.
+func (k Mover) usesSources(plan Plan, dom *domain.Domain) bool {
+	for _, img := range plan.disks() {
+		isSource := func(disk domain.Disk) bool { return k.pathOf(disk.Source) == img.Layer.Path }
+		if !slices.ContainsFunc(dom.Disks, isSource) {
+			return false
+		}
+	}
+	return true
 }
 
 // judge completes the migration itself. A stopped guest leaves this host only if its copies are still current.
