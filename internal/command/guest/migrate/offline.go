@@ -78,7 +78,9 @@ func (k Migration) finishOffline(
 			if shouldRetryState(ctx, cmd, err) {
 				return command.Verdict{}, err
 			}
-			notes += k.withdraw(ctx, cmd, plan)
+			if !plan.KeepDefinition {
+				notes += k.withdraw(ctx, cmd, plan)
+			}
 			return deps.NotDone("cannot migrate %s to %s: %v%s", plan.Guest, plan.To, err, notes), nil
 		}
 	}

@@ -39,6 +39,9 @@ type MigrationPlan struct {
 	Transport []string `json:"transport,omitempty"`
 	// Options are further options of 'virsh migrate'. They are not stored; a caller sets them just before Start.
 	Options []string `json:"-"`
+	// KeepDefinition keeps Finish from withdrawing the destination's definition after a failure, which the caller then
+	// does. It is not stored; a caller sets it just before Finish.
+	KeepDefinition bool `json:"-"`
 }
 
 // Plan implements deps.Command.

@@ -184,28 +184,43 @@ func (k Migration) sendStateAhead(ctx context.Context, cmd command.Command, plan
 	return err
 }
 
+// WithdrawStateSentAhead withdraws the definition that a failed live migration may have sent ahead with the guest's state,
+// and returns what the result must mention. It is for a caller that sets KeepDefinition, or does not call Finish.
+func (k Migration) WithdrawStateSentAhead(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+	if plan.Offline || len(plan.State) == 0 {
+		return ""
+	}
+	note := k.replacedStateNote(ctx, cmd, plan) // needs the definition
+	return note + k.withdraw(ctx, cmd, plan)
+}
+
 // concludeLiveState issues the plan's warnings after a successful live migration, and withdraws the definition of
 // sendStateAhead after a failed one. It returns what the result must mention.
 func (k Migration) concludeLiveState(ctx context.Context, cmd command.Command, plan MigrationPlan, outcome command.Outcome) string {
-	if outcome == command.Done {
-		_, warnings := api.SplitWarnings(plan.Warnings, nil) // the stored plan has them in one string
-		for _, warning := range warnings {
-			api.Warn(ctx, api.WarnState, plan.To, "%s", warning.Message)
-		}
+	if outcome == command.NotDone && !plan.KeepDefinition {
+		return k.WithdrawStateSentAhead(ctx, cmd, plan)
 	}
-	if len(plan.State) == 0 || outcome == command.NotYet {
+	if outcome != command.Done {
 		return ""
 	}
 
-	// A request without a bundle stores nothing, and only asks which state was replaced.
-	var note string
-	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
-	if err == nil {
-		note = answer.note(plan.To)
+	_, warnings := api.SplitWarnings(plan.Warnings, nil) // the stored plan has them in one string
+	for _, warning := range warnings {
+		api.Warn(ctx, api.WarnState, plan.To, "%s", warning.Message)
 	}
+	if len(plan.State) == 0 {
+		return ""
+	}
+	return k.replacedStateNote(ctx, cmd, plan)
+}
 
-	if outcome == command.NotDone {
-		note += k.withdraw(ctx, cmd, plan)
+// replacedStateNote tells the administrator where the destination keeps state that the migration has replaced. It is
+// empty if there is none, or the destination does not say.
+func (k Migration) replacedStateNote(ctx context.Context, cmd command.Command, plan MigrationPlan) string {
+	// A request without a bundle stores nothing.
+	answer, err := callState.Do(ctx, k.Peers, plan.To, stateRequest{UUID: plan.UUID, Command: cmd.Key})
+	if err != nil {
+		return ""
 	}
-	return note
+	return answer.note(plan.To)
 }

@@ -169,6 +169,10 @@ func (k Mover) judge(ctx context.Context, cmd command.Command, plan Plan, status
 			return deps.NotDone("cannot migrate %s to %s: %v", plan.Guest, plan.To, err), nil
 		}
 	}
+
+	// The destination's definition is the evidence that the guest may have written the copies, so only discardCopies may
+	// remove it. A cold migration without copies of disks withdraws its definition itself.
+	plan.KeepDefinition = !plan.Offline || len(plan.disks()) > 0
 	return k.migration().Finish(ctx, cmd, plan.MigrationPlan, status)
 }
 

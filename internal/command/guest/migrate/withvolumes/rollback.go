@@ -84,7 +84,8 @@ func (k Mover) rollBack(
 	return failure, fmt.Errorf("cannot roll back the migration of %s: unknown state %d", plan.Guest, state)
 }
 
-// discardCopies has the destination remove the copies, and then makes the leaving sources the guest's disks again.
+// discardCopies has the destination remove the definition that the migration has left there and the copies, and then
+// makes the leaving sources the guest's disks again.
 func (k Mover) discardCopies(
 	ctx context.Context, cmd command.Command, plan Plan, failure command.Verdict, leaving []model.Volume,
 ) (command.Verdict, error) {
@@ -93,6 +94,9 @@ func (k Mover) discardCopies(
 			return failure, err
 		}
 	}
+
+	// A definition that was sent ahead still has the old disks, so callDiscard would not recognize it.
+	failure.Reason += k.migration().WithdrawStateSentAhead(ctx, cmd, plan.MigrationPlan)
 
 	note, err := callDiscard.Do(ctx, k.peers(), plan.To, plan.request(cmd))
 	if err != nil {
