@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -14,14 +15,15 @@ import (
 	"virtlvm/internal/libvirt/prereq"
 )
 
-// stateOf lists the state files that a guest has or would create. A file that the definition only implies counts if it exists.
+// stateOf lists the state files that a guest has or would create. A file that the definition only implies counts unless it is
+// known to be absent.
 func (k Migration) stateOf(guest *domain.Domain) []gueststate.Location {
 	return slices.DeleteFunc(gueststate.Locations(guest, k.Resolver), func(location gueststate.Location) bool {
 		if !location.Implicit {
 			return false
 		}
 		_, err := os.Lstat(k.Resolver.Root + location.Path)
-		return err != nil
+		return errors.Is(err, fs.ErrNotExist)
 	})
 }
 

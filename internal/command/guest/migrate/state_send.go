@@ -24,7 +24,10 @@ func (k Migration) checkStateIsPlanned(plan MigrationPlan) error {
 		return nil
 	}
 	guest, _, err := k.Local().Find(plan.Guest)
-	if err == nil && k.hasState(guest) {
+	if err != nil {
+		return err
+	}
+	if k.hasState(guest) {
 		return deps.InUse("guest %s has TPM or NVRAM state that the plan does not cover; repeat the command", plan.Guest)
 	}
 	return nil
