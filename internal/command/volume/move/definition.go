@@ -37,7 +37,10 @@ func (k mover) definedAt(disk moveDisk, user diskUser, destID model.VolumeID) (d
 func (k mover) checkDefinitions(ctx context.Context, disk moveDisk) error {
 	for _, user := range disk.Users {
 		defined, current, err := k.definedAt(disk, user, model.VolumeID{})
-		if err != nil || defined != onSource {
+		if err != nil {
+			return err
+		}
+		if defined != onSource {
 			continue // the guest is transient, or the disk is not in its definition
 		}
 		before, err := k.Local().Document(user.Guest)
