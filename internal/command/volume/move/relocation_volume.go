@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -11,7 +12,8 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 )
 
-// replaceVolume switches to the copy of a volume that is no guest's own disk, such as a template or a medium.
+// replaceVolume switches to the copy of a volume that is no guest's own disk, such as a template or a medium. It fails
+// if that leaves a guest on a reachable host unable to start.
 func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *relocation) (note string, err error) {
 	subject := *reloc.lastImage()
 	src, err := k.Engine.Lookup(ctx, subject.Volume)
@@ -57,7 +59,14 @@ func (k mover) replaceVolume(ctx context.Context, work activation.Work, reloc *r
 			api.Warn(ctx, api.WarnNotUpdated, k.Host, "guest %s still refers to %s: %v", use.Guest, subject.Volume, err)
 		}
 	}
-	return defined.notes, ctx.Err()
+
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	if defined.failed {
+		return "", fmt.Errorf("%s was copied to %s, but not every definition could be updated%s", subject.Volume, subject.Dest, defined.notes)
+	}
+	return defined.notes, nil
 }
 
 // followVolume updates a guest's snapshots or, if it is running, the medium in its drive. QEMU cannot exchange any other
