@@ -48,14 +48,13 @@ func (k mover) finishOffline(ctx context.Context, cmd command.Command, plan move
 		return k.followDecided(ctx, cmd, plan, disks)
 	}
 
-	var reason string // why the move must be aborted
 	if !report.OK() || cmd.Cancelled != "" {
-		reason = deps.FailureReason(k.Jobs, cmd, report, status.Began)
-	} else {
-		reason, err = k.prepareCommit(ctx, cmd.Key, plan, disks)
-		if err != nil {
-			return command.Verdict{}, err
-		}
+		return k.abortOffline(ctx, cmd, plan, disks, deps.FailureReason(k.Jobs, cmd, report, status.Began))
+	}
+
+	reason, err := k.prepareCommit(ctx, cmd.Key, plan, disks)
+	if err != nil {
+		return command.Verdict{}, err
 	}
 	if reason != "" {
 		return k.abortOffline(ctx, cmd, plan, disks, reason)

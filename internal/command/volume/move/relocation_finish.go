@@ -105,8 +105,12 @@ func (k mover) discardIncomplete(ctx context.Context, work activation.Work, imag
 func (k mover) linkCopies(ctx context.Context, cmd command.Command, plan movePlan, status command.Status) (failure string, err error) {
 	if plan.hasJob() {
 		report, err := deps.JobResult(ctx, k.Jobs, cmd.Key)
-		if err != nil || !report.OK() {
-			return deps.FailureReason(k.Jobs, cmd, report, status.Began), err
+		if err != nil {
+			return "", err
+		}
+		if !report.OK() {
+			// The failure must not be empty, because it is passed on as the reason of a cancellation (abortedBy).
+			return cmp.Or(deps.FailureReason(k.Jobs, cmd, report, status.Began), "the copy has failed"), nil
 		}
 	}
 
