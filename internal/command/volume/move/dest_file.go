@@ -64,8 +64,8 @@ func (k mover) createMirrorFile(ctx context.Context, key string, disk moveDisk, 
 	return k.Files.Commit(ctx, disk.Target, key)
 }
 
-// secureFiles does for files what the command's locks do for volumes during an offline move. It gives a destination
-// file its final name, and withdraws a source file unless that has come into use.
+// secureFiles does for files, together with withdrawFiles, what the command's locks do for volumes during an offline
+// move. It gives a destination file its final name, and fails if a source file has come into use.
 func (k mover) secureFiles(ctx context.Context, key string, disk moveDisk) error {
 	if disk.toFile() {
 		if err := k.Files.Commit(ctx, disk.Target, key); err != nil {
@@ -83,5 +83,5 @@ func (k mover) secureFiles(ctx context.Context, key string, disk moveDisk) error
 			return deps.InUse("%s came into use during the copy: it %s; repeat the command", disk.Volume, storage.Describe(use))
 		}
 	}
-	return k.sourceFile(key, disk).withdraw(ctx)
+	return nil
 }

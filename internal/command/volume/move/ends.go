@@ -65,6 +65,7 @@ type sourceState struct {
 	exists       bool // false if another volume or file has taken its name
 	superseded   bool // no guest can start from it
 	committed    bool // superseded by the commit of this offline move
+	withdrawn    bool // a file that this offline move has renamed, but not superseded yet
 }
 
 // usable reports whether the source exists and is not marked as outdated.

@@ -89,7 +89,8 @@ func (d moveDisk) keptNote() string {
 	return fmt.Sprintf("; %s was kept because it may be the only complete copy of %s: check both before you delete either", d.Dest, d.Volume)
 }
 
-// prepareCommit secures the disks and stores the intent, or returns why the move must be aborted.
+// prepareCommit secures the disks, stores the intent and withdraws the source files, or returns why the move must be
+// aborted. The intent precedes the renames, so that Recover can undo them.
 func (k mover) prepareCommit(ctx context.Context, key string, plan movePlan, disks []offlineDisk) (reason string, err error) {
 	reason, err = k.secureDisks(ctx, key, plan, disks)
 	if err != nil || reason != "" {
@@ -100,7 +101,24 @@ func (k mover) prepareCommit(ctx context.Context, key string, plan movePlan, dis
 	if err != nil && !deps.Retryable(ctx, err) {
 		return err.Error(), nil
 	}
-	return "", err
+	if err != nil {
+		return "", err
+	}
+
+	return k.withdrawFiles(ctx, key, disks)
+}
+
+// withdrawFiles hides the source files from starting guests, or returns a reason if one is open or has been modified.
+func (k mover) withdrawFiles(ctx context.Context, key string, disks []offlineDisk) (reason string, err error) {
+	for _, disk := range disks {
+		if !disk.fromFile() {
+			continue
+		}
+		if err := k.sourceFile(key, disk.moveDisk).withdraw(ctx); err != nil {
+			return err.Error(), ctx.Err()
+		}
+	}
+	return "", nil
 }
 
 // secureDisks returns a reason if a source or its copy may have been modified since the job. Otherwise it trims the
@@ -166,6 +184,12 @@ func (k mover) followDecided(ctx context.Context, cmd command.Command, plan move
 	reason, err := k.secureDisks(ctx, cmd.Key, plan, remaining)
 	if err != nil {
 		return command.Verdict{}, err
+	}
+	if reason == "" {
+		reason, err = k.withdrawFiles(ctx, cmd.Key, remaining)
+		if err != nil {
+			return command.Verdict{}, err
+		}
 	}
 	if reason != "" {
 		return deps.NotYet("only some of the disks have moved, and %s; "+

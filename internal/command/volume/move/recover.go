@@ -21,7 +21,8 @@ import (
 // Steps:
 //  1. deps.Intents.TakeOver locks the record, which proves that the executor has stopped working on it. It also overrules
 //     the executor's definition of a registered guest.
-//  2. Observe both ends of each disk. Leave a disk alone if its switch has not begun, or its destination is complete.
+//  2. Observe both ends of each disk. Leave a disk alone if its destination is complete, or its switch has not begun. In
+//     the latter case, a source file that an offline move has withdrawn gets its name back.
 //  3. Decide whether the disk has switched. The disks of an offline move are decided together (offlineHasSwitched), and
 //     those of a live move one by one (liveSwitchState).
 //  4. If it has, supersede the source, update the definitions and commit the destination (rollForward). If it has not, tag
@@ -57,6 +58,8 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *rec
 
 		switch recoveryOf(disk, state) {
 		case recoveryNone:
+		case recoveryRestoreFile:
+			_, err = k.sourceFile(work.Key, disk.moveDisk).rename(ctx, "")
 		case recoveryUndo:
 			err = k.undoSwitch(ctx, work, disk)
 		case recoveryComplete:
@@ -80,6 +83,7 @@ type recoveryAction int
 
 const (
 	recoveryNone recoveryAction = iota
+	recoveryRestoreFile
 	recoveryUndo
 	recoveryComplete
 )
@@ -87,6 +91,8 @@ const (
 func recoveryOf(disk offlineDisk, state switchState) recoveryAction {
 	switchIsOpen := disk.dst.incomplete && disk.dst.pivot
 	switch {
+	case !switchIsOpen && disk.src.withdrawn && !state.switched:
+		return recoveryRestoreFile
 	case !switchIsOpen:
 		return recoveryNone
 	case disk.dst.undone(): // an earlier recovery was interrupted

@@ -14,7 +14,8 @@ import (
 // Steps:
 //  1. Create a destination file under a temporary name. For a live move, give it its final name before the mirror starts.
 //  2. Offline, after the job (secureFiles): give a destination file its final name. Ask all live hosts whether a source
-//     file has come into use. Check that it is neither open nor modified, rename it to NAME.moving-KEY, and check again.
+//     file has come into use. Once the intent is stored (withdrawFiles), check that it is neither open nor modified,
+//     rename it to NAME.moving-KEY, and check again.
 //  3. Live, from a file to a file: record on this host that the guest may write to the destination (markPivot).
 //  4. Rename a source file to NAME.superseded-KEY. An offline move does so where it would tag a source volume. A live
 //     move does so only after the pivot, once the intent is saved.
@@ -23,10 +24,10 @@ import (
 // by step 4 or by a tag.
 //
 // After a crash: the name of a source file shows how far the move has come, and Finish continues from there. An offline
-// move that is aborted renames the file back, and so does Recover when it undoes a switch. If the host fails after step
-// 2 but before a destination volume has its pivot tag, Recover finds no switch, and the file keeps the name
-// NAME.moving-KEY until the executor returns. Only the executor has the receipts, so Recover judges a destination file
-// by the source and the guest's definition. recover_executor.go describes how the executor learns of that decision.
+// move that is aborted renames the file back. So does Recover when it undoes a switch or finds that none has begun,
+// provided that its host sees the file; otherwise the file keeps its new name until the executor returns. Only the
+// executor has the receipts, so Recover judges a destination file by the source and the guest's definition.
+// recover_executor.go describes how the executor learns of that decision.
 
 // The suffixes of a source file. The key of the command follows them.
 const (
@@ -54,7 +55,8 @@ func (f sourceFile) suffix(ctx context.Context) (suffix string, found bool, err 
 func (f sourceFile) state(ctx context.Context) (sourceState, error) {
 	suffix, found, err := f.suffix(ctx)
 	superseded := found && suffix == suffixSuperseded+f.key
-	return sourceState{exists: found, superseded: superseded, committed: superseded}, err
+	withdrawn := found && suffix == suffixMoving+f.key
+	return sourceState{exists: found, superseded: superseded, committed: superseded, withdrawn: withdrawn}, err
 }
 
 // rename replaces the suffix of the file. A missing file is not an error.
