@@ -289,3 +289,15 @@ func TestOldestVersionIsRestored(t *testing.T) {
 	}
 	s.restores(ids[1])
 }
+
+func TestUnflushedBackupIsNotCopied(t *testing.T) {
+	s := newSite(t)
+	s.Add(t, 1)
+	s.far.refuses = func(verb, _ string) bool { return verb == "flush" }
+
+	_, err := s.tryUpload()
+	require.ErrorContains(t, err, "the flush has failed")
+	copied, err := s.Copied(t.Context(), backupdir.Copy{Remote: s.settings.Remote.Path})
+	require.NoError(t, err)
+	assert.Empty(t, copied, "a prune could merge a backup that a crash removes from the remote")
+}

@@ -84,7 +84,7 @@ func newServer(t *testing.T, crypt bool) *server {
 type farSide struct {
 	*server
 	name, dir string
-	// refuses tells whether to fail a "read", "write" or "delete".
+	// refuses tells whether to fail a "read", "write", "delete" or "flush".
 	refuses func(verb, name string) bool
 	// changed is called after each write, and with no content after each deletion.
 	changed func(name string, content []byte)
@@ -173,7 +173,12 @@ func (f *farSide) Delete(ctx context.Context, name string) error {
 	return err
 }
 
-func (*farSide) Flush() error { return nil }
+func (f *farSide) Flush() error {
+	if f.refuses("flush", "") {
+		return errors.New("the flush has failed")
+	}
+	return nil
+}
 
 // rot changes the byte at an offset, which wraps around the end of the file.
 func rot(t *testing.T, file string, offset int) {

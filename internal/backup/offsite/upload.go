@@ -49,17 +49,15 @@ type Settings struct {
 //  2. List both sides. Adopt the chains without an owner, and mark the damage that the listing shows.
 //  3. Take the oldest backup that is waiting. It extends the last chain or begins a new one, for which an increment is flattened.
 //  4. Send the parts that the remote lacks: the sums and the image of each disk, the attachments, and last the manifest.
-//  5. Record in the directory that the backup is copied, which allows a prune to merge it. Continue with step 2, whose listing
-//     must show the backup, until none is waiting.
-//  6. Flush the remote, record its latest backup as copied, and expire chains as expire.go describes.
+//  5. Flush the remote, and record in the directory that the backup is copied, which allows a prune to merge it. Continue with
+//     step 2, whose listing must show the backup, until none is waiting.
+//  6. Repeat step 5 for the remote's latest backup, which an earlier upload may have sent. Expire chains as expire.go describes.
 //
 // Commit point: for each backup, the write of its manifest. Only a backup with a manifest is listed.
 //
 // After a crash: before the commit point, the remote has some files of the backup, and perhaps the start of its manifest. The
 // next upload, on any host, keeps the complete parts and sends the rest. If a prune has changed the backup meanwhile, it
 // begins another chain instead. After the commit point, the next upload finds the backup in the listing and goes on from it.
-// A remote on a file system of this host is durable only after step 6. Until then, a crash of the host can lose or damage a
-// backup that the directory records as copied.
 type Upload struct {
 	Settings
 	Repo backupdir.Repo
@@ -121,10 +119,7 @@ func (u *Upload) complete(ctx context.Context) error {
 	}
 	u.reportVanished(ctx)
 
-	if err := u.To.Flush(); err != nil {
-		return err
-	}
-	if err := u.Repo.SetCopied(ctx, u.copy(), last.ID); err != nil {
+	if err := u.recordCopied(ctx, last.ID); err != nil {
 		return err
 	}
 	u.result.Latest = last.ID
@@ -277,6 +272,14 @@ func (u *Upload) backup(ctx context.Context, id string, last backupdir.Entry) er
 
 	if beginsChain {
 		u.note("backup %s begins a chain because %s", id, reason)
+	}
+	return u.recordCopied(ctx, id)
+}
+
+// recordCopied lets a prune merge a backup. A remote on a file system of this host has it only in the page cache until the flush.
+func (u *Upload) recordCopied(ctx context.Context, id string) error {
+	if err := u.To.Flush(); err != nil {
+		return err
 	}
 	return u.Repo.SetCopied(ctx, u.copy(), id)
 }
