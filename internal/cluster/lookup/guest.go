@@ -168,7 +168,8 @@ func (g Guest) CheckNotSaved() error {
 	if g.SavedOn == "" || g.Running() {
 		return nil
 	}
-	return inUse("guest %s has a managed-save image on %s that depends on its current disks; start the guest, or discard the image with %s", g.asked, g.SavedOn, g.discardAdvice())
+	return inUse("guest %s has a managed-save image on %s that depends on its current disks and devices; "+
+		"start the guest, or discard the image with %s", g.asked, g.SavedOn, g.discardAdvice())
 }
 
 // CheckNotSavedElsewhere is for a command that only reads the disks. Locking them on another host would prevent the

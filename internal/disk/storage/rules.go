@@ -56,7 +56,7 @@ func rules() []rule {
 		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo'), once 'virtlvm cluster start' has run"},
 		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring, "wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten'"},
 		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister'); if that is so already, run 'virtlvm snapshot repair' with the UUID"},
-		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, "turn that off with 'virtlvm guest set --unprotect' first"},
+		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, "turn that off with 'virtlvm guest set GUEST --unprotect' first"},
 		{Delete, inUse, unlessReplaced(snapshotLayer), snapshotsFirst},
 		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, snapshotsFirst},
 		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, "delete or flatten that volume first"},

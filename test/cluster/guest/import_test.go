@@ -110,7 +110,7 @@ func TestGuestImportOVA(t *testing.T) {
 	a.Name = "second"
 	r.Rejects(api.KindGuestImport, a, "guest shop on kvm-a already has the MAC address "+rig.ImportedMAC)
 	a.Networks = []string{"VM Network=none"}
-	assert.Contains(t, r.Completes(api.KindGuestImport, a), `interface 1, to "VM Network"`)
+	assert.Contains(t, r.Completes(api.KindGuestImport, a), `interface 1 on "VM Network"`)
 }
 
 // fakePrograms lets a test answer for the programs that the daemon of a host runs itself.

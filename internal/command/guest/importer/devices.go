@@ -107,7 +107,7 @@ func (h *hardware) setProcessorAndClock() {
 func (h *hardware) addInterfaces(networks map[string]string) error {
 	for i, nic := range h.source.NICs {
 		if networks[nic.Network] == provision.NoNetwork {
-			h.Import.Dropped = append(h.Import.Dropped, fmt.Sprintf("interface %d, to %q", i+1, nic.Network))
+			h.Import.Dropped = append(h.Import.Dropped, fmt.Sprintf("interface %d on %q", i+1, nic.Network))
 			continue
 		}
 		model := nic.Model
