@@ -93,6 +93,9 @@ func (k volumeResize) Investigate(ctx context.Context, cmd command.Command) (com
 	}
 
 	plan.Format = cmp.Or(plan.Format, volume.Format())
+	if len(cmd.Plan) == 0 {
+		return k.judgeByArgs(ctx, cmd, plan, volume)
+	}
 	extent, _, err := k.Engine.ExtentSize(ctx, volume.VG)
 	if err != nil {
 		return command.Verdict{}, err
@@ -102,14 +105,39 @@ func (k volumeResize) Investigate(ctx context.Context, cmd command.Command) (com
 		return command.Verdict{}, err
 	}
 	plan.Room = cmp.Or(plan.Room, room)
-	return k.judgeBySize(ctx, cmd, plan, volume), nil
+	return k.judgeBySize(ctx, cmd, plan, volume, plan.Format == deps.FormatQcow2), nil
 }
 
-// judgeBySize judges a command whose executor is unavailable by the size and the tags of the planned volume.
-func (k volumeResize) judgeBySize(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) command.Verdict {
+// judgeByArgs judges a command whose executor never replied, so that the plan has only the arguments. The space that an
+// image needs is then unknown, except that it is no less than its disk unless the volume is thin.
+func (k volumeResize) judgeByArgs(ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume) (command.Verdict, error) {
+	extent, _, err := k.Engine.ExtentSize(ctx, volume.VG)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if !volume.Thin() {
+		plan.Room = deps.RoundUp(plan.Size, extent)
+	}
+	return k.judgeBySize(ctx, cmd, plan, volume, !k.isPlainRaw(ctx, volume, plan.Format)), nil
+}
+
+// isPlainRaw reports whether the disk is known to be the whole volume. Only the unavailable executor may have a definition
+// that declares the format, so an undeclared volume counts as raw only if it has no qcow2 header.
+func (k volumeResize) isPlainRaw(ctx context.Context, volume model.Volume, format string) bool {
+	content := k.Engine.Describe(ctx, volume, format)
+	if content.FormatErr != nil || content.Image.Format != deps.FormatRaw || content.Image.Encrypted() {
+		return false
+	}
+	return content.Declared || lacksQcow2Header(ctx, k.Deps, volume)
+}
+
+// judgeBySize judges a command whose executor is unavailable by the size and the tags of the planned volume. isImage is set
+// if the volume's size does not show that of the disk.
+func (k volumeResize) judgeBySize(
+	ctx context.Context, cmd command.Command, plan resizePlan, volume model.Volume, isImage bool,
+) command.Verdict {
 	name := volume.Name()
 	size := api.FormatSize(volume.Size)
-	isImage := plan.Format == deps.FormatQcow2
 	zeroing := volume.HasTag(model.TagIncomplete + cmd.Key)
 	if !isImage && volume.Size == plan.Room && !zeroing {
 		return deps.Done("resized %s to %s", name, size)

@@ -125,7 +125,7 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 	}
 
 	// A guest can forge a qcow2 header, so only the absence of one is evidence.
-	if content.Declared || k.lacksQcow2Header(ctx, volume) {
+	if content.Declared || lacksQcow2Header(ctx, k.Deps, volume) {
 		plan.Format = content.Image.Format
 	} else {
 		plan.Note = "; its format is not declared, so overlays will treat it as qcow2 unless you repeat the command with --format"
@@ -133,8 +133,8 @@ func (k volumeTemplate) checkNewTemplate(ctx context.Context, plan *templatePlan
 	return nil
 }
 
-func (k volumeTemplate) lacksQcow2Header(ctx context.Context, volume model.Volume) bool {
-	return errors.Is(k.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
+func lacksQcow2Header(ctx context.Context, d deps.Deps, volume model.Volume) bool {
+	return errors.Is(d.Engine.Describe(ctx, volume, deps.FormatQcow2).HeaderErr, storage.ErrFormat)
 }
 
 func (k volumeTemplate) Finish(ctx context.Context, cmd command.Command, plan templatePlan, _ command.Status) (command.Verdict, error) {
