@@ -31,7 +31,8 @@ import (
 // before the commit point, the chain is intact and the command fails. Should the header or a definition have lost the
 // chain too early, the next start on any host puts it back from the link tag (RecoverPull). For a pull that an earlier
 // release has started without that tag, Finish does so from the plan. After the commit point the data is complete, and
-// the executor or a repetition of the command removes the remaining references.
+// the executor or a repetition of the command removes the remaining references. An executor that has lost its lock leaves
+// them if the header names a backing image again, or if a guest's link tag shows that its pull may not be flushed.
 type volumeFlatten struct{ deps.Deps }
 
 // flattenPlan is the stored plan.

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
@@ -40,13 +42,16 @@ func (k volumeFlatten) Finish(ctx context.Context, cmd command.Command, plan fla
 			return command.Verdict{}, failure
 		}
 	}
+	if failure == nil && k.lostLock(cmd, plan, volume) {
+		return k.completeIfStillFlat(ctx, cmd, plan, volume)
+	}
 	if failure == nil {
 		return k.complete(ctx, cmd, plan, volume)
 	}
 
 	switch k.stateAfterFailure(ctx, plan, volume) {
 	case copyDurable:
-		return k.complete(ctx, cmd, plan, volume)
+		return k.completeIfStillFlat(ctx, cmd, plan, volume)
 	case pullUnrecorded:
 		return k.finishUnrecordedPull(ctx, cmd, plan, volume, failure)
 	default: // chainInUse, pullUnflushed
@@ -76,6 +81,8 @@ func (k volumeFlatten) stateAfterFailure(ctx context.Context, plan flattenPlan, 
 	switch {
 	case !plan.Linked || !k.selfContained(ctx, volume):
 		return chainInUse
+	case !plan.live() && mayAwaitFlush(volume): // a guest has run since, and its block pull may have changed the header
+		return pullUnflushed
 	case !plan.live(): // a job changes the header only when all is written
 		return copyDurable
 	case plan.flushed(volume):
@@ -122,6 +129,37 @@ func (k volumeFlatten) copyFailure(ctx context.Context, cmd command.Command, pla
 	}
 	return fmt.Errorf("the block pull was interrupted or has failed; check libvirt's log and the free space in %s, then repeat the command",
 		deps.VGOf(plan.Volume)), nil
+}
+
+// lostLock reports whether others have been able to change the volume since the command began.
+func (k volumeFlatten) lostLock(cmd command.Command, plan flattenPlan, volume model.Volume) bool {
+	if plan.live() {
+		return cmd.Rebooted
+	}
+	return !k.Holds(activation.Work{Key: cmd.Key}, volume)
+}
+
+// completeIfStillFlat is complete for a volume that others may have used. It may be an overlay again, or have a block pull
+// on another host that is not flushed. No lock is taken, because it would refuse an automatic restart. Instead the tags
+// are read after the header: a pull has its link tag from before it changes the header until it is flushed.
+func (k volumeFlatten) completeIfStillFlat(
+	ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume,
+) (command.Verdict, error) {
+	backing, err := k.StoredBacking(ctx, volume)
+	if err != nil && !errors.Is(err, storage.ErrFormat) { // a raw volume has no header
+		return command.Verdict{}, err
+	}
+	view.Refresh(ctx)
+	volume, err = k.Engine.Lookup(ctx, plan.Volume)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+
+	if volume.ID != plan.ID || backing != "" || mayAwaitFlush(volume) {
+		return k.Conclude(ctx, cmd.Key, plan.failed("it has been used since the command lost its lock, and may need its backing chain; "+
+			"keep that chain, and repeat the command"))
+	}
+	return k.complete(ctx, cmd, plan, volume)
 }
 
 // complete ends a command that has passed its commit point.

@@ -21,6 +21,16 @@ func hasLink(volume model.Volume) bool {
 	return found || err != nil
 }
 
+// mayAwaitFlush reports whether a flat header proves nothing, because a block pull may have changed it ahead of the data.
+// The link tag that a job has entrusted to the header does not count: a guest replaces it before it can pull.
+func mayAwaitFlush(volume model.Volume) bool {
+	link, found, err := storage.LinkOf(volume)
+	if err != nil {
+		return true
+	}
+	return found && !link.Entrusted
+}
+
 // RecoverPull gives the definitions of a stopped guest the backing images that a block pull has dropped too early from a disk
 // on a volume. The start repairs the header, and reports what cannot be repaired.
 func RecoverPull(ctx context.Context, d deps.Deps, volume model.Volume, disk domain.Disk) error {
