@@ -45,8 +45,7 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 	}
 
 	if volume.Template() {
-		return storage.Volume{}, deps.Unsupported(
-			"%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", volume.Name(), model.TagShared)
+		return storage.Volume{}, k.templateRefusal(content)
 	}
 	if !plan.live() {
 		return content, content.Incomplete // a guest may be saved on a host whose uses are unknown
@@ -56,6 +55,16 @@ func (k volumeFlatten) flattenable(ctx context.Context, plan flattenPlan, volume
 			"guest %s runs without the backing image that the header of %s names; shut down the guest first", plan.User.Guest, volume.Name())
 	}
 	return content, nil
+}
+
+// templateRefusal returns the refusal of a template. It advises making it writable only if there is something to flatten.
+func (k volumeFlatten) templateRefusal(content storage.Volume) error {
+	hasReferences := len(backingTags(content.Volume)) > 0 || len(k.declaredBacking(content)) > 0
+	if !needsCopy(content) && !hasReferences {
+		return deps.Unsupported("%s is a template that has no backing image, so there is nothing to flatten", content.Name())
+	}
+	return deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first",
+		content.Name(), model.TagShared)
 }
 
 // outdatedChain reports whether a definition declares a chain that has been copied already. Those images may have been

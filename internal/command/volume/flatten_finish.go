@@ -164,6 +164,7 @@ func (k volumeFlatten) completeIfStillFlat(
 
 // complete ends a command that has passed its commit point.
 func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (command.Verdict, error) {
+	advice := k.templateAdvice(ctx, plan)
 	err := k.unlink(ctx, activation.Work{Key: cmd.Key}, plan, volume)
 	if deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
@@ -173,7 +174,21 @@ func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan f
 			"correct the cause, then repeat the command", err)
 		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("%s", plan.summary()))
+	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(), advice))
+}
+
+// templateAdvice says how to delete the former backing images that are templates, which volume.delete refuses.
+func (k volumeFlatten) templateAdvice(ctx context.Context, plan flattenPlan) string {
+	var advice strings.Builder
+	for _, name := range plan.formerBacking() {
+		if filepath.IsAbs(name) { // a file has no tags
+			continue
+		}
+		if image, err := k.Engine.Lookup(ctx, name); err == nil && image.Template() { // volume.delete gives the same advice
+			fmt.Fprintf(&advice, "; to delete the template %s, first run 'virtlvm volume template --undo %[1]s'", name)
+		}
+	}
+	return advice.String()
 }
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
@@ -58,4 +59,21 @@ func TestReturningFlattenAfterItsJob(t *testing.T) {
 		assert.Equal(t, command.NotDone, verdict.Outcome, verdict.Reason)
 		assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(model.TagBacking))
 	})
+}
+
+// Each command that volume flatten advises for a template works, and is needed.
+func TestFlattenAdviceForTemplates(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.LinkedClone(rig.New(t), false)
+	m.Completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/top"})
+	m.Rejects(api.KindVolumeFlatten, rig.FlattenArgs, "run 'virtlvm volume template --undo vg_san/top' first")
+	m.Completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/top", Undo: true})
+
+	assert.Contains(t, m.Completes(api.KindVolumeFlatten, rig.FlattenArgs), "first run 'virtlvm volume template --undo vg_san/vm1'")
+	m.Rejects(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/vm1"}, "has no backing image, so there is nothing to flatten")
+	m.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"}, "a template")
+	m.Completes(api.KindVolumeTemplate, rig.UndoArgs)
+	m.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
+	m.RedefineVM1(cluster.Disk{Path: "top", Format: "qcow2"})
+	verifyFlat(m)
 }
