@@ -146,3 +146,27 @@ func (k excluder) Finish(ctx context.Context, c command.Command, p excludePlan, 
 	}
 	return k.Editor.Finish(ctx, c, p, s)
 }
+
+// Investigate implements deps.Command. The document names only targets, so it can be up to date while the tags are not.
+func (k excluder) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
+	verdict, err := k.Editor.Investigate(ctx, c)
+	if err != nil || verdict.Outcome != command.Done {
+		return verdict, err
+	}
+	var p excludePlan
+	if err := deps.DecodePlan(c, &p); err != nil {
+		return command.Verdict{}, err
+	}
+
+	for i, target := range slices.Concat(p.Tag, p.Untag) {
+		volume, err := k.Engine.Lookup(ctx, target.Name)
+		if err != nil && !deps.IsNotFound(err) {
+			return command.Verdict{}, err
+		}
+		wantsTag := i < len(p.Tag)
+		if volume.ID == target.Volume && volume.HasTag(model.TagExcluded+p.UUID) != wantsTag {
+			return deps.NotDone("%s became unavailable before it had tagged %s; repeat the command", c.Executor, target.Name), nil
+		}
+	}
+	return verdict, nil
+}

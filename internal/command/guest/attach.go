@@ -183,6 +183,9 @@ func (k guestAttach) planSecret(ctx context.Context, p *attachPlan, v storage.Vo
 }
 
 func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan, _ command.Status) (command.Verdict, error) {
+	if c.Rebooted {
+		return k.finishRebooted(ctx, c, p)
+	}
 	err := k.attach(ctx, c, p)
 	if deps.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err
@@ -190,6 +193,35 @@ func (k guestAttach) Finish(ctx context.Context, c command.Command, p attachPlan
 	if err != nil {
 		return k.undo(ctx, c, p, err)
 	}
+	return k.complete(ctx, c, p)
+}
+
+// finishRebooted ends a command whose host has restarted. It may have been reported as failed, and repeated on another
+// host, so the disk is neither added nor taken back. The guest has stopped, so only the definition counts.
+func (k guestAttach) finishRebooted(ctx context.Context, c command.Command, p attachPlan) (command.Verdict, error) {
+	_, config, err := observeDisk(k.Deps, p.Guest, p.UUID, p.Target, p.Volume, p.ID)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if !p.Config || !config {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %s was restarted during the command; repeat it",
+			p.Volume, p.Guest, k.Host))
+	}
+
+	err = k.ConfirmReference(ctx, p.work(c.Key), p.Volume, p.ID)
+	if deps.IsNotFound(err) || api.KindOf(err) == api.KindInUse {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot attach %s to guest %s: %v; disk %s remains in the definition on %s",
+			p.Volume, p.Guest, err, p.Target, k.Host))
+	}
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	p.Live = false
+	return k.complete(ctx, c, p)
+}
+
+// complete ends a command that has attached the disk on this host.
+func (k guestAttach) complete(ctx context.Context, c command.Command, p attachPlan) (command.Verdict, error) {
 	if p.Config {
 		if err := k.SpreadDrive(ctx, p.Guest, p.UUID, p.Target, p.Volume); err != nil {
 			return command.Verdict{}, err

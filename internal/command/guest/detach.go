@@ -215,6 +215,9 @@ func (k guestDetach) planDisk(ctx context.Context, p *detachPlan, doc *domain.Do
 }
 
 func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan, _ command.Status) (command.Verdict, error) {
+	if c.Rebooted {
+		return k.finishRebooted(ctx, c, p)
+	}
 	if p.Live {
 		return k.detach(ctx, c, p)
 	}
@@ -228,6 +231,27 @@ func (k guestDetach) Finish(ctx context.Context, c command.Command, p detachPlan
 		return v, err
 	}
 	return k.Conclude(ctx, c.Key, v)
+}
+
+// finishRebooted ends a command whose host has restarted. It may have been reported as failed, so a disk that is still in
+// the definition stays there. The guest has stopped, so only the definition counts. The volume may have a new use by
+// now, and is not tagged.
+func (k guestDetach) finishRebooted(ctx context.Context, c command.Command, p detachPlan) (command.Verdict, error) {
+	_, config, err := k.observe(p)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if !p.Config || config {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot detach disk %s of guest %s: %s was restarted during the command; repeat it",
+			p.Target, p.Guest, k.Host))
+	}
+
+	defined := p.inDefinition()
+	if err := k.SpreadDrive(ctx, p.Guest, p.UUID, defined.Target, defined.Volume); err != nil {
+		return command.Verdict{}, err
+	}
+	p.Live = false
+	return k.Conclude(ctx, c.Key, k.detached(ctx, p, ""))
 }
 
 // detach leaves the disk in the definition until the running guest has released it.
@@ -295,11 +319,16 @@ func (k guestDetach) detach(ctx context.Context, c command.Command, p detachPlan
 	if !p.Config && config {
 		warnLiveOnly(ctx, k.Deps, p.Guest, p.UUID, fmt.Sprintf("detach %s %s", message.Quote(p.Guest), p.Target))
 	}
+	return k.detached(ctx, p, note), nil
+}
+
+// detached returns the verdict on a success, which ends with a note.
+func (k guestDetach) detached(ctx context.Context, p detachPlan, note string) command.Verdict {
 	if p.Eject {
-		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note), nil
+		return deps.Done("ejected the medium from CD drive %s of guest %s%s%s", p.Target, p.Guest, places(p.Live, p.Config), note)
 	}
 	k.warnUnprotected(ctx, p)
-	return deps.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note), nil
+	return deps.Done("guest %s no longer uses disk %s (%s)%s%s", p.Guest, p.Target, p.Volume, places(p.Live, p.Config), note)
 }
 
 // attribute tags a disk or a copied medium that has left the definition, so that guest.delete accounts for it.

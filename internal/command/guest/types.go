@@ -14,8 +14,8 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Direct(guestAttach{d}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Direct(guestDetach{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Stepwise(guestAttach{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Stepwise(guestDetach{d}), Recovery: deps.OnlyMetadata},
 	}
 }
 

@@ -39,7 +39,7 @@ func (k disable) Finish(ctx context.Context, cmd command.Command, plan membershi
 }
 
 func (k disable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool {
-		return guest != nil && guest.HA == nil
+	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool {
+		return entry.Guest != nil && entry.Guest.HA == nil
 	})
 }

@@ -36,8 +36,8 @@ var validGroup = regexp.MustCompile(`^(\w[\w.-]{0,63})?$`)
 //
 // Commit point: the write of the record.
 //
-// After a crash: the record has either the old policy or the new one. The executor repeats Finish when it returns. While it
-// is unavailable, the origin judges the command by the policy in the record.
+// After a crash: the record has either the old policy or the new one. A restarted daemon repeats Finish. A restarted host
+// only judges the command by the policy in the record, as the origin does while the executor is unavailable.
 type enable struct{ membership.Base }
 
 func (k enable) Place(ctx context.Context, args api.HAArgs) (string, error) {
@@ -240,7 +240,7 @@ func (k enable) successVerdict(ctx context.Context, plan membership.Plan) comman
 }
 
 func (k enable) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, plan membership.Plan) bool {
-		return guest != nil && reflect.DeepEqual(guest.HA, plan.Policy)
+	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, plan membership.Plan) bool {
+		return entry.Guest != nil && reflect.DeepEqual(entry.Guest.HA, plan.Policy)
 	})
 }

@@ -59,14 +59,6 @@ func (k settings) warnOfOldHosts(ctx context.Context, hosts []string) {
 }
 
 func (k settings) Finish(ctx context.Context, cmd command.Command, args api.HASetArgs, _ command.Status) (command.Verdict, error) {
-	if cmd.Rebooted { // it may have been changed on another host since
-		verdict, err := k.Investigate(ctx, cmd)
-		if err != nil {
-			return command.Verdict{}, err
-		}
-		return k.Conclude(ctx, cmd.Key, verdict)
-	}
-
 	err := k.store(ctx, cmd.Key, args)
 	if deps.Retryable(ctx, err) && cmd.Cancelled == "" {
 		return command.Verdict{}, err
@@ -98,6 +90,9 @@ func inEffect(args api.HASetArgs) command.Verdict {
 func (k settings) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
 	var args api.HASetArgs
 	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	if _, err := k.OpenVGs(ctx); err != nil { // without them, the record would seem not to exist
 		return command.Verdict{}, err
 	}
 	board, err := departure.Read(ctx, k.Records())

@@ -114,10 +114,6 @@ func checkOwner(owner, label string) error {
 }
 
 func (k volumeAssign) Finish(ctx context.Context, cmd command.Command, plan assignPlan, _ command.Status) (command.Verdict, error) {
-	if cmd.Rebooted { // the disk may have been assigned again on another host
-		return k.Investigate(ctx, cmd)
-	}
-
 	err := k.apply(ctx, cmd, plan)
 	if deps.OutcomeUnknown(ctx, err) {
 		return command.Verdict{}, err

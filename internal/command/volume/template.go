@@ -157,9 +157,6 @@ func (k volumeTemplate) apply(ctx context.Context, cmd command.Command, plan tem
 	if plan.reached(volume) {
 		return nil
 	}
-	if cmd.Cancelled != "" {
-		return deps.InUse("it was cancelled: %s", cmd.Cancelled)
-	}
 
 	work := activation.Work{Key: cmd.Key}
 	volume, err = deps.AcquirePlanned(ctx, k.Engine, work, plan.Volume, plan.ID, plan.role())

@@ -21,7 +21,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindClusterSelftest, Access: deps.Root("run the self-test, because it restores a backup"),
-			Kind:     deps.Direct(selftest{d}),
+			Kind:     deps.Stepwise(selftest{d}),
 			Recovery: deps.NoRecovery("it changes only a guest and volumes of its own"),
 		},
 	}
@@ -94,14 +94,17 @@ func (k selftest) planHosts(ctx context.Context, p *plan) error {
 func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
 	t := &trial{Deps: k.Deps, plan: p, c: c, host: k.Host}
 	t.result, _ = load(k.Deps) //nolint:errcheck // an unreadable result is replaced
-	switch {
-	case t.result.Key != c.Key:
+	isNew := t.result.Key != c.Key
+	if isNew {
 		t.result = stored{api.SelftestResult{
 			Version: resultVersion, Host: k.Host, Command: c.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
 		}, c.Key}
 		if err := t.result.save(k.Deps); err != nil {
 			return deps.NotDone("cannot start the self-test: %v", err), nil
 		}
+	}
+	switch {
+	case isNew && !c.Rebooted: // after a reboot, it may have been reported as failed
 		t.runSteps(ctx)
 	case t.result.Finished.IsZero() && t.failure() == nil:
 		t.step(ctx, "finish the test", func(context.Context) (string, error) {

@@ -25,9 +25,9 @@ import (
 //
 // Commit point: step 3.
 //
-// After a crash: before the commit point the guest is not registered, although its record may exist. The executor repeats
-// all steps when it returns. After the commit point it omits steps 2 and 3, and any host that scans the VG finds the
-// registration. While the executor is unavailable, the origin judges the command by the record.
+// After a crash: before the commit point the guest is not registered, although its record may exist. After it, any host
+// that scans the VG finds the registration. A restarted daemon repeats Finish, and omits steps 2 and 3 if they are done.
+// A restarted host only judges the command by the record, as the origin does while the executor is unavailable.
 type register struct{ membership.Base }
 
 // Place implements deps.Command. The current copy of the guest is the one to register.
@@ -201,5 +201,5 @@ func (k register) apply(ctx context.Context, cmd command.Command, plan membershi
 }
 
 func (k register) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool { return guest != nil })
+	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool { return entry.Guest != nil })
 }

@@ -26,8 +26,9 @@ import (
 // Commit point: step 2 for a registered guest, because every host follows the record before it starts the guest. For any
 // other guest there is none: the hosts are reset one at a time.
 //
-// After a crash: some hosts may still have the state. The executor repeats all steps when it returns. While it is
-// unavailable, the origin reports a failure, and the administrator repeats the command.
+// After a crash: some hosts may still have the state. A restarted daemon repeats all steps. While the executor is
+// unavailable, the origin reports a failure, and the administrator repeats the command. A restarted host reports the same
+// and deletes nothing, because the guest may have new state by then.
 type reset struct{ membership.Base }
 
 func (k reset) Place(ctx context.Context, args api.ResetStateArgs) (string, error) {

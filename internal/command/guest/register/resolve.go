@@ -27,8 +27,8 @@ import (
 //
 // Commit point: the change of the tags in step 1, and the write of the record in step 2. Step 3 changes one host at a time.
 //
-// After a crash: the executor repeats Finish when it returns. No other host continues the work. While the executor is
-// unavailable, the origin reports success only for conflicting edits, and only if the record has no conflict left.
+// After a crash: a restarted daemon repeats Finish. A restarted host does not, and no other host continues the work. The
+// command then counts as done only for conflicting edits, and only if the record has no conflict left and awaits no edit.
 type resolve struct{ membership.Base }
 
 func (k resolve) Place(ctx context.Context, args api.ResolveEditArgs) (string, error) {
@@ -106,6 +106,10 @@ func (k resolve) Investigate(ctx context.Context, cmd command.Command) (command.
 }
 
 // conflictsResolved is the membership.Goal of guest.resolve. The record does not show whether a switch was decided.
-func conflictsResolved(guest *registration.Guest, plan membership.Plan) bool {
-	return guest != nil && len(guest.Conflicts) == 0 && !plan.Switches
+func conflictsResolved(entry registration.Entry, plan membership.Plan) bool {
+	if entry.Guest == nil || plan.Switches {
+		return false
+	}
+	_, awaitsEdit := entry.Volume.HasTagOf(model.TagEdited)
+	return len(entry.Guest.Conflicts) == 0 && !awaitsEdit
 }

@@ -24,8 +24,9 @@ import (
 // Commit point: step 2.
 //
 // After a crash: before the commit point the guest is still registered. After it, the guest is not, but its record and
-// copies of its definition on other hosts may remain. In both cases the executor runs the remaining steps when it returns.
-// While the executor is unavailable, the origin judges the command by the record.
+// copies of its definition on other hosts may remain. In both cases a restarted daemon runs the remaining steps. A restarted
+// host does not, because its copy may no longer be the current one. It judges the command by the record, as the origin does
+// while the executor is unavailable.
 //
 // If the record's VG is not found, none of this applies. Every host is then told to forget the registration, and keeps its copy.
 type unregister struct{ membership.Base }
@@ -109,5 +110,11 @@ func (k unregister) apply(ctx context.Context, cmd command.Command, plan members
 }
 
 func (k unregister) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
-	return k.InvestigateRecord(ctx, cmd, func(guest *registration.Guest, _ membership.Plan) bool { return guest == nil })
+	var plan membership.Plan
+	err := deps.DecodePlan(cmd, &plan) // InvestigateRecord deals with a missing or unreadable plan
+	if err == nil && plan.Stranded {   // there is no record to judge it by
+		return deps.NotDone("%s became unavailable, so some hosts may still consider guest %s registered; repeat the command on those",
+			cmd.Executor, plan.Guest), nil
+	}
+	return k.InvestigateRecord(ctx, cmd, func(entry registration.Entry, _ membership.Plan) bool { return entry.Guest == nil })
 }

@@ -27,7 +27,7 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Direct(renamer{d}), Recovery: deps.OnlyMetadata},
+		{Name: api.KindGuestRename, Access: deps.Members, Kind: deps.Stepwise(renamer{d}), Recovery: deps.OnlyMetadata},
 	}
 }
 
@@ -205,6 +205,9 @@ func (k renamer) rename(ctx context.Context, c command.Command, p plan) (missed 
 func (k renamer) prepare(ctx context.Context, c command.Command, p plan) error {
 	if c.Cancelled != "" {
 		return errors.New(c.Cancellation())
+	}
+	if c.Rebooted { // it may have been reported as failed
+		return deps.InUse("%s was restarted during the command; repeat it", k.Host)
 	}
 	w := activation.Work{Key: c.Key}
 	if wr, err := k.Records().Open(ctx, w, p.UUID, "", ""); err == nil {

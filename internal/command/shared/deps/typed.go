@@ -20,8 +20,8 @@ type Command[A, P any] interface {
 	Cancel(ctx context.Context, c command.Command) error
 }
 
-// DirectCommand is a Command without a job. Finish does the work, and is repeated until it returns a verdict; it learns
-// of a cancellation from c.Cancelled.
+// DirectCommand is a Command without a job. Finish does the work, and is repeated until it returns a verdict.
+// Wrap it with Direct or Stepwise, which say what happens after a cancellation or a restart of the host.
 type DirectCommand[A, P any] interface {
 	Place(ctx context.Context, args A) (host string, err error)
 	Plan(ctx context.Context, args A) (command.Plan, error)
@@ -29,18 +29,6 @@ type DirectCommand[A, P any] interface {
 	Investigate(ctx context.Context, c command.Command) (command.Verdict, error)
 	// Result returns the typed result of a command that has succeeded.
 	Result(ctx context.Context, c command.Command, p P) any
-}
-
-// Direct adapts a DirectCommand to the command framework.
-func Direct[A, P any](c DirectCommand[A, P]) command.Kind { return Typed(direct[A, P]{c}) }
-
-type direct[A, P any] struct{ DirectCommand[A, P] }
-
-func (direct[A, P]) Start(context.Context, command.Command, P) error { return nil }
-func (direct[A, P]) Cancel(context.Context, command.Command) error   { return nil }
-
-func (direct[A, P]) Status(context.Context, command.Command, P) (command.Status, error) {
-	return command.Status{Where: command.Ended}, nil
 }
 
 // Typed adapts a Command to the command framework. Every call that reads the VGs has a view: the

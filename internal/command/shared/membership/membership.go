@@ -82,9 +82,13 @@ func (k Base) FindReadable(ctx context.Context, guest string) (registration.Entr
 		return registration.Entry{}, entry.Err
 	}
 	if entry.Guest == nil {
-		return registration.Entry{}, deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
+		return registration.Entry{}, notReadYet(guest)
 	}
 	return entry, nil
+}
+
+func notReadYet(guest string) error {
+	return deps.Undetermined("the record of guest %s has not been read yet; see 'virtlvm status'", guest)
 }
 
 // RecordHolder returns the host that has locked the record of a guest, which is the only one that can change it, or "".
@@ -138,9 +142,9 @@ func (k Base) ConcludeWork(
 	return k.Conclude(ctx, cmd.Key, done)
 }
 
-// Goal reports whether a guest's registration shows the effect of the command with a plan. guest is nil if the guest is
-// not registered, or its record has not been read.
-type Goal func(guest *registration.Guest, plan Plan) bool
+// Goal reports whether a guest's registration shows the effect of the command with a plan. The entry is zero if the guest is
+// not registered. Otherwise its record has been read, and its Guest is not nil.
+type Goal func(entry registration.Entry, plan Plan) bool
 
 // InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
 func (k Base) InvestigateRecord(ctx context.Context, cmd command.Command, reached Goal) (command.Verdict, error) {
@@ -153,15 +157,20 @@ func (k Base) InvestigateRecord(ctx context.Context, cmd command.Command, reache
 	}
 
 	// A missing registration proves nothing unless the record's VG can be read.
-	if _, err := k.Engine.Lookup(ctx, plan.Record); err != nil && !deps.IsNotFound(err) {
+	volume, err := k.Engine.Lookup(ctx, plan.Record)
+	if err != nil && !deps.IsNotFound(err) {
 		return command.Verdict{}, err
 	}
-	entry, _ := k.FindRegistered(ctx, plan.UUID) //nolint:errcheck // the entry of a guest that is not registered is zero
+	entry, findErr := k.FindRegistered(ctx, plan.UUID)
 	if entry.Err != nil {
 		return command.Verdict{}, entry.Err
 	}
+	isRegistered := findErr == nil || volume.HasTag(model.TagRegistered)
+	if isRegistered && entry.Guest == nil {
+		return command.Verdict{}, notReadYet(plan.Guest)
+	}
 
-	if reached(entry.Guest, plan) {
+	if reached(entry, plan) {
 		return deps.Done("the record of guest %s was updated before %s became unavailable", plan.Guest, cmd.Executor), nil
 	}
 	return deps.NotDone("%s became unavailable before it had updated the record of guest %s; repeat the command",

@@ -102,6 +102,9 @@ func (k Editor[A, P]) Investigate(ctx context.Context, c command.Command) (comma
 	if err := deps.DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err
 	}
+	if _, err := k.OpenVGs(ctx); err != nil { // without them, the document would seem to be empty
+		return command.Verdict{}, err
+	}
 	d, err := k.Policies().Read(ctx)
 	if err != nil {
 		return command.Verdict{}, err
