@@ -62,10 +62,14 @@ func (k mover) usesHere(ctx context.Context, isFile func(hostfile.File) bool) ([
 
 	domains := slices.Clone(defined)
 	for _, guest := range guests.ByUUID {
-		dom, err := domain.ParseStatus(guest.XML)
-		if err == nil && guest.Alive != running.Gone {
-			domains = append(domains, dom)
+		if guest.Alive == running.Gone {
+			continue
 		}
+		dom, err := domain.ParseStatus(guest.XML)
+		if err != nil {
+			return nil, deps.Undetermined("cannot read the disks of guest %s on %s: %v", guest.Name, k.Host, err)
+		}
+		domains = append(domains, dom)
 	}
 
 	var uses []api.VolumeUse
