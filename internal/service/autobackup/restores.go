@@ -145,5 +145,9 @@ func (r *Restores) copy(ctx context.Context, g *restore, v model.Volume) error {
 		}
 		g.verified = id
 	}
+	// The guest may have stopped during the verification.
+	if user, err := r.Deps.UserOf(v); user == nil {
+		return err
+	}
 	return run(api.KindVolumeFlatten, api.FlattenArgs{Volume: v.Name()})
 }

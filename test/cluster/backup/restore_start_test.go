@@ -1,8 +1,13 @@
 package backup
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -57,6 +62,40 @@ func TestStartedRestoreSurvivesItsHost(t *testing.T) {
 		}
 		s.RecoverHost(s.A)
 		assert.NotContains(t, s.DefinitionOf(s.A, "vm1")+s.DefinitionOf(s.B, "vm1"), source.ID)
+	})
+}
+
+// An offline copy would keep the guest from starting again until it has ended.
+func TestStartedRestoreLeavesAStoppedGuestAlone(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		var held atomic.Bool
+		verificationMayGoOn := make(chan struct{})
+		goOn := sync.OnceFunc(func() { close(verificationMayGoOn) })
+		defer goOn()
+		for _, jobs := range s.Jobs {
+			run := jobs.Run
+			jobs.Run = func(ctx context.Context, argv []string, stdout, stderr io.Writer) int {
+				if slices.Contains(argv, "verify-backups") {
+					held.Store(true)
+					<-verificationMayGoOn
+				}
+				return run(ctx, argv, stdout, stderr)
+			}
+		}
+		s.AddGuest(1)
+		require.Empty(t, s.BackUp().Error)
+		s.ShowToGuests(s.Dir)
+		volume := s.Restore(api.BackupRestoreArgs{Start: true}).Disks[0].To
+		time.Sleep(10 * time.Second)
+		require.True(t, held.Load(), "the verification has not begun")
+
+		s.Must(api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true})
+		time.Sleep(10 * time.Second)
+		goOn()
+		time.Sleep(time.Minute)
+
+		assert.Contains(t, s.Tags(volume), model.TagRestoring)
 	})
 }
 
