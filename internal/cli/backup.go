@@ -135,8 +135,8 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			"and TPM state. If GUEST still exists, it must be shut off. Its previous volumes are kept, but no guest can " +
 			"start from them.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
-			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm status` " +
-			"no longer mentions the restore. " +
+			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm volume list` " +
+			"no longer shows its volumes as restoring. " +
 			"Only root can restore a backup.",
 		example: "virtlvm backup restore vm1 --dir /srv/backup --name vm1-test",
 		flags: backgroundFlags(
