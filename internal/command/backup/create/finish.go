@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
@@ -54,7 +55,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	m, err := k.manifest(ctx, p)
 	switch {
 	case err == nil:
-		k.remember(p)
+		k.remember(ctx, p)
 		if err := k.reportMissed(ctx, c, p, m); err != nil {
 			return command.Verdict{}, err
 		}
@@ -72,13 +73,11 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 }
 
 // remember lets listings find a backup that belongs to no policy.
-func (k backupCreate) remember(p createPlan) {
+func (k backupCreate) remember(ctx context.Context, p createPlan) {
 	if p.Scheduled != nil || strings.HasPrefix(p.Guest, api.SelftestGuestPrefix) {
 		return
 	}
-	if err := k.RecentBackupDirs().Add(filepath.Dir(p.Path)); err != nil {
-		k.Log.Warn("cannot record the backup directory", "dir", p.Dir, "err", err)
-	}
+	tolerate.Warn(ctx, "record the backup directory", k.RecentBackupDirs().Add(filepath.Dir(p.Path)))
 }
 
 // releaseGuest aborts the libvirt job that a killed step has left behind, and deletes the checkpoint metadata.
