@@ -113,7 +113,8 @@ func checkMayBeThin(volume model.Volume, content storage.Volume) error {
 		return deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first",
 			name, model.TagShared)
 	case content.Image.Format != deps.FormatQcow2:
-		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; convert it with 'virtlvm volume move --thin'", name)
+		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; "+
+			"convert it by moving it to another volume group with 'virtlvm volume move --thin'", name)
 	case volume.Format() == deps.FormatRaw:
 		return deps.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)
 	case isNotDisk:

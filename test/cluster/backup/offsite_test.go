@@ -147,7 +147,7 @@ func TestClusterRestoreFromDirectory(t *testing.T) {
 		s.Must(api.KindGuestDelete, api.GuestDeleteArgs{Guest: "vm2"})
 
 		for want, a := range map[string]api.ClusterRestoreArgs{
-			"no backup from that time": {From: s.Dir, AsOf: s.Now().Add(-oneDay)},
+			"none from before --as-of": {From: s.Dir, AsOf: s.Now().Add(-oneDay)},
 			"no backup of a guest db":  {From: s.Dir, Guests: []string{"db"}},
 			"vg_none was not found":    {From: s.Dir, RestoreMaps: api.RestoreMaps{VGs: map[string]string{"vg_san": "vg_none"}}},
 			"has no remote far":        {From: "far:"},

@@ -71,7 +71,7 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 	}
 	if !slices.ContainsFunc(all, func(g saved) bool { return len(g.inTime) > 0 }) {
 		return command.Plan{}, api.Errorf(api.KindNotFound,
-			"%s has no backup from that time; check the path, any --as-of, and the passwords of a crypt remote", a.From)
+			"%s has no backup, or none from before --as-of; check the path, the time, and the passwords of a crypt remote", a.From)
 	}
 	h := historyOf(all, p.recoveries(), k.Now())
 	guests, err := p.selectGuests(ctx, all, h)
