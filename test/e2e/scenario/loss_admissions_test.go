@@ -47,7 +47,9 @@ func (e *env) wandererHas(vg string, pattern byte) {
 }
 
 // moveWandererUnattended begins a slow move, and stops the source's daemon during the copy.
+// On a slow machine, systemd would restart that daemon before the power cut, whose reboot undoes the setting.
 func (e *env) moveWandererUnattended() {
+	e.must(e.a, "systemctl service-watchdogs no")
 	e.must(e.a, moveWanderer+" --bandwidth 1 --detach")
 	e.must(e.a, `timeout 300 sh -c 'until virsh domjobinfo wanderer 2>&1 | grep -q "File processed"; do sleep 0.2; done' &&
 kill -STOP $(systemctl show -P MainPID virtlvmd)`)
