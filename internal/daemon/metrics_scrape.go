@@ -51,7 +51,7 @@ func (d *Daemon) writeMetrics(ctx context.Context, w io.Writer) error {
 	s.backups(d.Backups().LastStatus())
 	s.tasks(d.Background.Status())
 	s.restarts(d.Supervisor)
-	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without protection.", flag(d.Engine.Settings().BreakGlass()))
+	s.gauge("virtlvm_break_glass", "1 while the hook allows every start without lock checks.", flag(d.Engine.Settings().BreakGlass()))
 	passes := newCounter(s, "virtlvm_reconcile_passes_total", "Reconciliation passes by outcome.", "outcome")
 	for outcome, n := range now.Passes {
 		passes.WithLabelValues(outcome).Add(float64(n))

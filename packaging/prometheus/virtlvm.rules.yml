@@ -26,7 +26,7 @@ groups:
         expr: virtlvm_break_glass == 1
         labels: {severity: critical}
         annotations:
-          summary: Guests on {{ $labels.instance }} start without protection
+          summary: Guests on {{ $labels.instance }} start without lock checks
           description: Remove the break-glass file when the emergency is over.
       - alert: VirtlvmLVMStuck
         # The series is created by its first failure, which increase() does not count.

@@ -42,7 +42,7 @@ var (
 	})
 	BreakGlass = declare(Type{
 		Key: "break-glass/{host}", Cause: "break-glass", Severity: critical, Kind: "break-glass",
-		Title: "guests start without protection", Remedy: "remove the break-glass file when the emergency is over",
+		Title: "guests start without lock checks", Remedy: "remove the break-glass file when the emergency is over",
 	})
 	Database = declare(Type{Key: "database/{host}", Cause: "database", Severity: critical, Title: "the journal cannot be used"})
 	Locks    = declare(Type{

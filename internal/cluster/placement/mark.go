@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -50,6 +51,9 @@ func (f MarkFile) file() jsondoc.File[Mark] {
 // Read returns the mark, which is zero if the host was never drained. After an error, treat the host as drained.
 func (f MarkFile) Read() (Mark, error) {
 	m, _, err := f.file().Read()
+	if errors.Is(err, jsondoc.ErrNewer) {
+		return Mark{}, fmt.Errorf("the host counts as drained: %w", err)
+	}
 	if err != nil {
 		return Mark{}, fmt.Errorf("the host counts as drained: %w; remove the file to return the host to service", err)
 	}

@@ -219,7 +219,7 @@ func TestAShutdownEndsItsMigrationsAtTheDeadline(t *testing.T) {
 		}
 		f.A.GoingDown.Store(true)
 		c := f.Submit("kvm-a", api.KindHostDrain, api.DrainArgs{Host: "kvm-a", Shutdown: true, Parallel: 1})
-		assert.Contains(t, c.Error, "its migration had not started")
+		assert.Contains(t, c.Error, "its migration had not begun")
 		assert.Less(t, c.Finished.Sub(c.Created), 10*time.Minute)
 	})
 }

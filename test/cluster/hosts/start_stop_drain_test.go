@@ -176,7 +176,7 @@ func TestHostingDrainInterrupted(t *testing.T) {
 			_, err := r.On[r.A].Cancel(ctx, id, api.CancelRequest{}, "test")
 			require.NoError(r.T, err)
 			open()
-		}, `^cancelled.*vm2 \(its migration had not started`},
+		}, `^cancelled.*vm2 \(its migration had not begun`},
 		"daemon restart": {func(r *rig.HostingRig, _ int64, open func()) {
 			r.On[r.A].End()
 			r.A.StopDaemon()

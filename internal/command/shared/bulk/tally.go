@@ -38,7 +38,7 @@ func (k Batch) tally(p Plan, report schedule.Report) Tally {
 		case schedule.Skipped:
 			t.Failed[move.Guest] = move.Reason
 		case schedule.Cancelled:
-			t.Failed[move.Guest] = "its " + k.Noun + " had not started"
+			t.Failed[move.Guest] = "its " + k.Noun + " had not begun"
 		case schedule.Failed, schedule.Unknown, schedule.Refused:
 			t.Failed[move.Guest] = attempt.Reason
 		}
