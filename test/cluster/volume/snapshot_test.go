@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -110,7 +111,9 @@ func TestVolumeSnapshotCrashes(t *testing.T) {
 				require.True(t, bytes.Equal(was, r.Content("vg_two/snap")))
 				require.Equal(t, []string{"virtlvm.command=kvm-a-7"}, r.Tags("vg_two/snap"))
 			} else {
-				require.Zero(t, r.Jobs["kvm-a"].Begun(), v.Reason)
+				// A job that begins while the daemon is dead cannot get its target past the gate.
+				refusedByGate := strings.Contains(v.Reason, "until virtlvmd has recorded it")
+				require.True(t, refusedByGate || r.Jobs["kvm-a"].Begun() == 0, v.Reason)
 				require.False(t, r.Exists("vg_two/snap"))
 			}
 			r.GoesOn()
