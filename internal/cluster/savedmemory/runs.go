@@ -18,6 +18,8 @@ type run struct {
 	Stamp    string `json:"stamp,omitempty"`    // empty until libvirt has confirmed the latest one
 	// Since is a time at which the guest was running, in Unix milliseconds. Any earlier image is outdated.
 	Since int64 `json:"since,omitempty"`
+
+	renewals int // counts the requests for a new stamp; it is not stored
 }
 
 // runOf returns the run.ID in a stamp.

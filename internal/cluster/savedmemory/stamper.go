@@ -51,7 +51,10 @@ func (g *Guard) Run(ctx context.Context, stamp StampFunc) {
 // Renew requests a new stamp for a guest. It follows each resume, because the pause may have been that of a memory
 // snapshot, whose image must not pass for the image of a later save.
 func (g *Guard) Renew(uuid string) {
-	g.updateRun(uuid, func(r *run) { r.Stamp = "" })
+	g.updateRun(uuid, func(r *run) {
+		r.Stamp = ""
+		r.renewals++
+	})
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.due[uuid] = true
@@ -96,14 +99,17 @@ func (g *Guard) stampRun(ctx context.Context, uuid, id string, stamp StampFunc) 
 	}
 }
 
+// stampOnce sets a new stamp. If Renew is called meanwhile, a memory snapshot may contain that stamp or be later than its
+// time, so the run stays without a confirmed one, and the pass that Renew has requested sets another.
 func (g *Guard) stampOnce(ctx context.Context, uuid, id string, stamp StampFunc) error {
+	renewals := g.runs.get(uuid).renewals
 	next := id + "." + randomID()
 	began := time.Now().UnixMilli()
 	if err := stamp(ctx, uuid, next); err != nil {
 		return err
 	}
 	g.updateRun(uuid, func(r *run) {
-		if r.ID == id {
+		if r.ID == id && r.renewals == renewals {
 			r.Stamp = next
 			r.Since = max(r.Since, began)
 		}

@@ -211,3 +211,27 @@ func TestSavedMemorySurvivesACompaction(t *testing.T) {
 	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
 	assert.False(t, memoryWarned(r.A))
 }
+
+// A memory snapshot ends with a resume, which can come while the call for an earlier stamp is under way.
+func TestResumeDuringAStampRenewsIt(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.StartOn(r.A)
+	memory := r.A.Node().Memory
+	running, stop := context.WithTimeout(ctx, cluster.Patience)
+	defer stop()
+
+	var stamps []string
+	memory.Run(running, func(_ context.Context, uuid, stamp string) error {
+		stamps = append(stamps, stamp)
+		if len(stamps) == 1 {
+			memory.Renew(uuid)
+		} else {
+			stop()
+		}
+		return nil
+	})
+
+	require.Len(t, stamps, 2)
+	assert.NotEqual(t, stamps[0], stamps[1])
+}
