@@ -39,6 +39,7 @@ func notifications(e *env) {
 
 	// The directory is usable only on kvm-b, and the guest is defined only on kvm-a.
 	e.define(disk("vm1", e.one), e.a)
+	e.must(e.a, "virtlvm guest stop vm1") // an earlier scenario may have cut the power under a guest with this UUID
 	e.must(e.a, "touch /srv/broken")
 	e.Log(e.must(e.b, "mkdir -p /srv/broken && virtlvm backup policy set broken --dir /srv/broken --guests vm1 --schedule minutely"))
 	e.announced("raised", "backup/broken")
