@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
