@@ -200,6 +200,14 @@ func diskSteps() []matrixStep {
 			then: func(g *shapeGuest, c api.Command) { g.data[result[api.DiskResult](g, c).Target] = blocks{} },
 		},
 		{
+			kind: api.KindVolumeAssign, quiet: true,
+			args: func(g *shapeGuest) any { return api.AssignArgs{Volume: extra(g), Guest: g.name} },
+		},
+		{
+			kind: api.KindVolumeAssign, quiet: true,
+			args: func(g *shapeGuest) any { return api.AssignArgs{Volume: extra(g), Independent: true} },
+		},
+		{
 			// A guest without an operating system does not release a PCI device, so this changes the definition.
 			kind: api.KindGuestDetach, concerns: `-devices/disk`,
 			args: func(g *shapeGuest) any { return api.DetachArgs{Guest: g.name, Disk: extra(g), Config: true} },
