@@ -86,7 +86,7 @@ func TestSystemdUnitThatExists(t *testing.T) {
 	assert.True(t, b.unit().Running)
 	u := job.Unit{Name: job.UnitName("1"), Argv: []string{"/bin/sh", b.file("job.sh")}, StopSignal: syscall.SIGTERM}
 	require.NoError(t, b.o.Units.Start(ctx, u), "it is there already")
-	require.ErrorContains(t, b.o.Units.Forget(ctx, u.Name), "runs")
+	require.ErrorContains(t, b.o.Units.Forget(ctx, u.Name), "is still running")
 	require.NoError(t, os.WriteFile(gate, nil, 0o600))
 	assert.True(t, b.end().OK())
 }
