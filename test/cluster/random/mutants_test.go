@@ -140,6 +140,7 @@ var claimMutants = []mutant{
 // seldom are tests that notice mutants for which 200 schedules are too few.
 var seldom = map[string]string{
 	"members need not be the same":                          "TestClaimsNeedTheSameMembers$",
+	"lends without a migration under way":                   "TestLendRefusesWithoutAMigration$",
 	"promotes while the migration is under way":             "TestMigrationOver$",
 	"does not wait for commands of the last daemon":         "TestSafetyLeftoverWithoutPid$",
 	"a migrate hook whose daemon died leaves its hold":      "TestUnansweredMigrateHookLosesItsHold$",
