@@ -74,14 +74,14 @@ func (h *Host) requireUnusedDriver(g gateState) error {
 	if err != nil {
 		return err
 	}
-	held := 0
+	held := map[string]bool{} // by file and range: the kernel can list a lock twice while others change
 	for line := range strings.Lines(locks) {
 		// For example: 1: POSIX ADVISORY WRITE 812 00:05:433 0 0
 		if f := strings.Fields(line); len(f) > 4 && f[1] == "POSIX" && f[4] == g.service["MainPID"] {
-			held++
+			held[strings.Join(f[5:], " ")] = true
 		}
 	}
-	if held > 1 { // one is that of its PID file
+	if len(held) > 1 { // one is that of its PID file
 		return api.Errorf(api.KindInUse, "virtlockd holds locks, and kills their guests when it stops; %s", remedy)
 	}
 	return nil

@@ -128,3 +128,12 @@ func TestGateFailureLeavesLibvirtAsItWas(t *testing.T) {
 		assert.Equal(t, before, f.LockDriver(), want)
 	}
 }
+
+func TestLockListedTwiceCountsOnce(t *testing.T) {
+	f := creating(t)
+	f.Units["virtlockd"] = "active"
+	f.Write("/proc/locks", "1: POSIX ADVISORY WRITE 7 00:19:2 0 0\n2: POSIX ADVISORY WRITE 7 00:19:2 0 0\n")
+
+	_, err := f.PlanGate(t.Context(), true)
+	require.NoError(t, err, "that is the lock of its PID file")
+}
