@@ -48,7 +48,7 @@ type changesQuery struct {
 type copyReading struct {
 	local localCopy
 	noted note
-	// saveErr is set if the note is not on the disk. It applies in memory, so the reading is valid all the same.
+	// saveErr is set if the note could not be saved. The reading is still valid, because the note is updated in memory.
 	saveErr error
 }
 

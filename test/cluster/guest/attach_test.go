@@ -212,8 +212,7 @@ func TestGuestDetachClings(t *testing.T) {
 	require.Eventually(t, func() bool { return r.State(r.A, "vg_two/data") == "off" }, time.Minute, 5*time.Millisecond)
 }
 
-// What the guest has cannot be told just after it has let go of the disk: that is no failure, and
-// its definition follows.
+// A detach succeeds and updates the definition even if the guest's disks cannot be read just after the unplug.
 func TestGuestDetachUnseen(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

@@ -165,7 +165,7 @@ func TestGuestDetachAndItEnds(t *testing.T) {
 	assert.Len(t, r.Definition().Disks, 1)
 }
 
-// Where the volume cannot be tagged the disk goes all the same.
+// The disk is detached even if its volume cannot be tagged.
 func TestGuestDetachImageWithoutTags(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

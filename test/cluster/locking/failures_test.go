@@ -131,7 +131,7 @@ func TestStuckCommandStopsItsGroupAlone(t *testing.T) {
 
 		require.NoError(t, c.SAN.ClearFaults(id))
 		require.Eventually(t, func() bool { return h.Virt.Start(ctx, "vm1") == nil }, cluster.Patience, 20*time.Millisecond,
-			"when the command ends it goes on by itself")
+			"the daemon continues automatically once the command ends")
 		ended(t, h)
 	})
 }

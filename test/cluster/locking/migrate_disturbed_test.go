@@ -123,7 +123,7 @@ func TestMigrationBackBeforeTheSourcesFirstScan(t *testing.T) {
 	})
 }
 
-// What a daemon was not there to be told is told later, after the guest has come back.
+// Hook calls that were spooled while the daemon was down are delivered after the guest has migrated back.
 func TestSpooledHookCallsArriveAfterTheGuestIsBack(t *testing.T) {
 	suite.Ordinary(t)
 	inBubble(t, pair(), func(t *testing.T, c *cluster.Cluster) {

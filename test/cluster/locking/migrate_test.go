@@ -215,7 +215,7 @@ func TestMigrationToAFailedDestinationIsEnded(t *testing.T) {
 	}, cluster.Patience, 20*time.Millisecond)
 }
 
-// libvirt does not do what it is told.
+// The request to abort the migration fails.
 func TestMigrationToAFailedDestinationIsReportedIfItDoesNotEnd(t *testing.T) {
 	suite.Ordinary(t)
 	c, a, b := two(t)
