@@ -1,5 +1,9 @@
 # Formatting, linters and other static checks.
 
+# The linter caches its findings with absolute paths, and reads their nolint comments from there. A cache that is shared
+# with another checkout would report that one's files, even after its removal.
+export GOLANGCI_LINT_CACHE := $(abspath $(BUILD))/lint-cache
+
 .PHONY: check
 check: check-format check-lines check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
 	@echo "check: ok"
