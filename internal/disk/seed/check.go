@@ -22,7 +22,7 @@ var otherFormats = []string{
 // Check refuses content that cloud-init would ignore. The error quotes none of it, because it can contain passwords.
 func (c Content) Check() error {
 	for i, key := range c.SSHKeys {
-		if _, _, _, _, err := ssh.ParseAuthorizedKey([]byte(key)); err != nil || strings.ContainsAny(key, "\r\n") {
+		if !isAuthorizedKey(key) {
 			return fmt.Errorf("SSH key %d is not a public key in the format of OpenSSH; specify a file such as ~/.ssh/id_ed25519.pub", i+1)
 		}
 	}
@@ -38,6 +38,27 @@ func (c Content) Check() error {
 		}
 	}
 	return nil
+}
+
+// keyOptions are the options that sshd(8) accepts before a key in authorized_keys, in lower case and without the prefix "no-".
+var keyOptions = []string{
+	"agent-forwarding", "cert-authority", "command", "environment", "expiry-time", "from", "permitlisten", "permitopen", "port-forwarding",
+	"principals", "pty", "restrict", "touch-required", "tunnel", "user-rc", "verify-required", "x11-forwarding",
+}
+
+// isAuthorizedKey reports whether sshd would use a line. It ignores one with an unknown option, such as the host in a line of known_hosts.
+func isAuthorizedKey(line string) bool {
+	_, _, options, _, err := ssh.ParseAuthorizedKey([]byte(line))
+	if err != nil || strings.ContainsAny(line, "\r\n") {
+		return false
+	}
+	for _, option := range options {
+		name, _, _ := strings.Cut(strings.ToLower(option), "=")
+		if !slices.Contains(keyOptions, strings.TrimPrefix(name, "no-")) {
+			return false
+		}
+	}
+	return true
 }
 
 func checkUserData(text string) error {

@@ -57,6 +57,7 @@ func TestWriteAndReidentify(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for _, c := range []Content{
 		{SSHKeys: []string{key}},
+		{SSHKeys: []string{`from="a,b",no-X11-forwarding ` + key}},
 		{UserData: "#cloud-config\n"},
 		{UserData: "#!/bin/sh\n: [", NetworkConfig: "version: 2"},
 		{UserData: "## template: jinja\n#cloud-config\na: {{ b }}", NetworkConfig: "network: {version: 1}"},
@@ -65,6 +66,7 @@ func TestCheck(t *testing.T) {
 	}
 	for message, c := range map[string]Content{
 		"not a public key":                {SSHKeys: []string{"secret"}},
+		"SSH key 1":                       {SSHKeys: []string{"kvm-a,192.0.2.1 " + key}},
 		"SSH key 2":                       {SSHKeys: []string{key, "secret\n" + key}},
 		"#cloud-config":                   {UserData: "password: secret"},
 		"near line 2":                     {UserData: "#cloud-config\nsecret"},
