@@ -98,12 +98,16 @@ func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupd
 		}
 		latest := ""
 		for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
-			if _, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup); err == nil {
-				ids, failure := r.IDs(ctx)
-				tolerate.Warn(ctx, "list the backups", failure)
-				if len(ids) > 0 && ids[len(ids)-1] > latest {
-					a.Dir, latest = dir, ids[len(ids)-1]
-				}
+			_, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
+			if err != nil {
+				tolerate.Warn(ctx, "search "+dir, err)
+				continue
+			}
+			ids, err := r.IDs(ctx)
+			tolerate.Warn(ctx, "search "+dir, err)
+			if len(ids) > 0 && ids[len(ids)-1] > latest {
+				a.Dir = dir
+				latest = ids[len(ids)-1]
 			}
 		}
 		if a.Dir == "" {

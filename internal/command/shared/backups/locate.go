@@ -5,6 +5,7 @@ package backups
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -49,11 +50,23 @@ func Only(d deps.Deps, found []backupdir.Owned, dir, guest, id string) (backupdi
 	case len(found) == 0:
 		return backupdir.Owned{}, NoBackup(d, dir, guest, id)
 	case len(found) > 1 && id == "":
-		return backupdir.Owned{}, deps.BadRequest("%s contains the backups of several guests that were named %s; "+
-			"specify the UUID of one (%s or %s)",
-			dir, guest, found[0].UUID, found[1].UUID)
+		return backupdir.Owned{}, ambiguous(found, dir, guest)
 	}
 	return found[0], nil
+}
+
+// ambiguous returns the error for a name that selects several subdirectories.
+func ambiguous(found []backupdir.Owned, dir, guest string) error {
+	var choices []string
+	for _, o := range found {
+		if o.Unreadable != nil {
+			return deps.BadRequest("cannot choose among the guests that were named %s: %v; specify a UUID from 'virtlvm backup list --json'",
+				guest, o.Unreadable)
+		}
+		choices = append(choices, o.UUID)
+	}
+	return deps.BadRequest("%s contains the backups of several guests that were named %s; specify the UUID of one (%s)",
+		dir, guest, strings.Join(choices, " or "))
 }
 
 // Locate returns the subdirectories of a guest, and the one that has a backup, or its latest if id is empty.

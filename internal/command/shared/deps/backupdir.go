@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 )
 
@@ -73,12 +74,19 @@ func (br BackupRoots) ownDir(ctx context.Context, root backupRoot, guest, uuid s
 	named := func(name string) bool {
 		return name == backupdir.GuestDir(guest) || name == backupdir.NamesakeDir(guest, uuid)
 	}
+	isOwn := func(o backupdir.Owned) bool {
+		name := filepath.Base(o.Path)
+		if o.Unreadable != nil {
+			return name == backupdir.NamesakeDir(guest, uuid)
+		}
+		return o.UUID == uuid && (o.Original || named(name))
+	}
 	for _, selected := range []func(string) bool{named, func(name string) bool { return !named(name) }} {
 		all, err := br.subdirectories(ctx, root, selected)
 		if err != nil {
 			return own, false, err
 		}
-		if i := slices.IndexFunc(all, func(o backupdir.Owned) bool { return o.UUID == uuid && (o.Original || named(filepath.Base(o.Path))) }); i >= 0 {
+		if i := slices.IndexFunc(all, isOwn); i >= 0 {
 			return all[i], true, nil
 		}
 	}
@@ -93,12 +101,22 @@ func (br BackupRoots) BackupDir(ctx context.Context, dir, guest, uuid string) (b
 		return backupdir.Repo{}, err
 	}
 	own, found, err := br.ownDir(ctx, root, guest, uuid)
-	if err == nil && !found {
-		if own, err = (backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, backupdir.GuestDir(guest))}).Owner(ctx); own.UUID != "" {
-			own.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
-		}
+	if err != nil || found {
+		return own.Repo, Refusal(err)
 	}
-	return own.Repo, Refusal(err)
+
+	repo := backupdir.Repo{FS: br.Files, Path: filepath.Join(root.path, backupdir.GuestDir(guest))}
+	present, err := repo.Owner(ctx)
+	if err != nil {
+		return repo, Refusal(err)
+	}
+	if present.Inaccessible() {
+		return repo, Refusal(present.Unreadable)
+	}
+	if present.UUID != "" && present.UUID != uuid {
+		repo.Path = filepath.Join(root.path, backupdir.NamesakeDir(guest, uuid))
+	}
+	return repo, nil
 }
 
 // Backups are the subdirectories that a guest's name or UUID selects.
@@ -142,9 +160,13 @@ func (br BackupRoots) BackupDirs(ctx context.Context, dir, guest string) (b Back
 		}
 	}
 	all, err := br.subdirectories(ctx, root, func(name string) bool { return len(b.Own) == 0 || name != filepath.Base(b.Own[0].Path) })
-	b.Earlier = slices.DeleteFunc(all, func(o backupdir.Owned) bool {
-		return guest != "" && !o.Answers(guest)
-	})
+	for _, o := range all {
+		if guest == "" || o.Answers(guest) {
+			b.Earlier = append(b.Earlier, o)
+		} else if len(b.Own) == 0 { // the guest may have had that name
+			tolerate.Warn(ctx, "determine whether "+o.Path+" has backups of guest "+guest, o.Unreadable)
+		}
+	}
 	return b, err
 }
 
