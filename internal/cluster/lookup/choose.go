@@ -80,13 +80,18 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	if len(g.Hosts.Silent) > 0 {
 		g.holder, g.holderUnread = l.lastHolder(ctx, g.Copy)
 	}
+	stateDiffers := slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) })
+	choiceMatters := stateDiffers || disagree(candidates)
+	if g.RunUnreadable != "" && choiceMatters {
+		g.dispute = fmt.Sprintf("its copies differ, and %s cannot tell when it last ran there (%s)", g.Host, g.RunUnreadable)
+	}
 	if !g.LastRun.IsZero() {
 		return
 	}
 	g.Origin = OriginDefinition
 	if disagree(candidates) {
 		g.dispute = "the disks in its definitions differ, and no host has recorded a run of it"
-	} else if slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) }) {
+	} else if stateDiffers {
 		// Different state files prove a run from before an upgrade, which only the lease remembers.
 		holder, err := l.lastHolder(ctx, g.Copy)
 		if err != nil {

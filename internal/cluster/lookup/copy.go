@@ -49,6 +49,8 @@ type Copy struct {
 	// StateFiles contains the digests of the NVRAM and TPM state, by gueststate.Location.Name.
 	StateFiles map[string]string `json:"state_files,omitempty"`
 	LastRun    time.Time         `json:"last_run,omitzero"`
+	// RunUnreadable says why LastRun is only an upper bound.
+	RunUnreadable string `json:"run_unreadable,omitempty"`
 }
 
 // Running reports whether the host has, or may have, a QEMU process of the guest.
@@ -103,7 +105,10 @@ func (h Host) Copies(q Query) ([]Copy, error) {
 }
 
 func (h Host) describe(d *domain.Domain, withState bool) Copy {
-	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags, LastRun: h.Runs.Last(d.UUID)}
+	c := Copy{Host: h.Name, Name: d.Name, UUID: d.UUID, Defined: true, Saved: d.Saved, Tags: d.Tags}
+	run := h.Runs.Read(d.UUID)
+	c.LastRun = run.Time
+	c.RunUnreadable = run.Unreadable
 	doc, unread := h.Document(d.Name)
 	info, err := os.Stat(h.Path(d.Name))
 	if d.Err != nil || unread != nil || err != nil {

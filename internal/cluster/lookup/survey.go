@@ -31,7 +31,8 @@ func (l Lookup) Survey(ctx context.Context) (problems []*alarm.Problem, err erro
 		l.choose(ctx, &g)
 		used, keep := fmt.Sprintf("commands use the one on %s, %s", g.Host, g.Origin), g.Host
 		if g.dispute != "" {
-			used, keep = "no host has recorded a run of it", "HOST"
+			used = "it is unknown where it last ran"
+			keep = "HOST"
 		}
 		detail := strings.Join(append(g.Differences(), used), "; ")
 		problems = append(problems, alarm.Differing.Raise(alarm.About{Guest: c.Name, Detail: detail, Remedy: resolveAdvice(c.Name, keep)}))

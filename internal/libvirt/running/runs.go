@@ -28,6 +28,8 @@ type Run struct {
 	Boot string `json:"boot,omitempty"`
 	// Failure describes an end that nobody asked for.
 	Failure string `json:"failure,omitempty"`
+	// Unreadable is the error from reading the file. With it, Time is only the latest time at which the guest can have run.
+	Unreadable string `json:"-"`
 }
 
 func (r Runs) path(uuid string) string { return filepath.Join(r.Dir, filepath.Base(uuid)+".json") }
@@ -64,21 +66,24 @@ func (r Runs) Update(uuid string, change func(*Run)) error {
 	return nil
 }
 
-// Read returns the run of a guest, which is zero if none is readable. The file of a newer release keeps its content, and its
-// modification time serves as the Time: otherwise, the older definition of another host would count as the current one.
+// Read returns the run of a guest, which is zero if it has had none. If the file is unreadable, its modification time serves as
+// the Time: otherwise, the older definition of another host would count as the current one.
 func (r Runs) Read(uuid string) Run {
 	if r.Dir == "" {
 		return Run{}
 	}
-	run, _, err := r.file(uuid).Read()
-	if !errors.Is(err, jsondoc.ErrNewer) {
+	run, _, readErr := r.file(uuid).Read()
+	if readErr == nil {
 		return run
 	}
 	info, err := os.Stat(r.path(uuid))
 	if err != nil {
-		return Run{}
+		return Run{Time: time.Now().UTC(), Unreadable: readErr.Error()}
 	}
-	return Run{Time: info.ModTime().UTC()}
+	if errors.Is(readErr, jsondoc.ErrNewer) { // Update keeps the content, and sets the modification time
+		return Run{Time: info.ModTime().UTC()}
+	}
+	return Run{Time: info.ModTime().UTC(), Unreadable: readErr.Error()}
 }
 
 // Last returns the time of the latest Mark, or the zero time.

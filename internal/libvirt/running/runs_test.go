@@ -41,3 +41,26 @@ func TestRunOfNewerReleaseIsKept(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, content, string(kept))
 }
+
+func TestDamagedRunHasAnUpperBound(t *testing.T) {
+	runs := RunsIn(t.TempDir())
+	written := time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)
+	require.NoError(t, runs.Mark("damaged"))
+	require.NoError(t, os.Truncate(runs.path("damaged"), 5))
+	require.NoError(t, os.Chtimes(runs.path("damaged"), written, written))
+	require.NoError(t, runs.Settle("damaged"))
+	assert.Equal(t, written, runs.Last("damaged"))
+	assert.Contains(t, runs.Read("damaged").Unreadable, "it is damaged")
+
+	require.NoError(t, runs.Mark("damaged"))
+	assert.Empty(t, runs.Read("damaged").Unreadable)
+}
+
+func TestRunInUnreadableDirectoryMayBeRecent(t *testing.T) {
+	runs := RunsIn(t.TempDir())
+	require.NoError(t, os.WriteFile(runs.Dir, nil, 0o600))
+	before := time.Now()
+	run := runs.Read("any")
+	assert.WithinRange(t, run.Time, before, time.Now())
+	assert.NotEmpty(t, run.Unreadable)
+}

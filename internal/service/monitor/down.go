@@ -106,7 +106,9 @@ func (g Guests) downUnregistered(ctx context.Context) (all []*alarm.Problem, _ e
 
 // supersedes reports whether another host runs a guest, or has run it after a run on this one.
 func supersedes(c lookup.Copy, run running.Run) bool {
-	return c.Running() && c.State != api.Unknown || c.LastRun.After(run.Time)
+	runsNow := c.Running() && c.State != api.Unknown
+	ranLater := c.RunUnreadable == "" && c.LastRun.After(run.Time)
+	return runsNow || ranLater
 }
 
 // OpenRuns notes the running guests whose start the daemon has not seen, as after an upgrade. Call it before any hook.

@@ -66,6 +66,41 @@ func TestGuestWithoutRecordedRuns(t *testing.T) {
 	assert.Equal(t, []string{"kvm-a", "kvm-a"}, currentHosts(r), "the newest definition")
 }
 
+func TestDamagedRunIsNotTakenForNone(t *testing.T) {
+	suite.Ordinary(t)
+	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
+	for name, differ := range map[string]func(*rig.Rig){
+		"disks": secondDiskOnA,
+		"NVRAM": func(r *rig.Rig) {
+			r.PutFile(r.A, nvram, "newer")
+			r.PutFile(r.B, nvram, "older")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := rig.New(t)
+			certain := func(h *cluster.Host) error {
+				g, err := lookupOn(r, h).Resolve(ctx, "vm1")
+				require.NoError(t, err)
+				return g.CheckCertain()
+			}
+			r.RunOnce(r.B)
+			r.RunOnce(r.A)
+			require.NoError(t, os.Truncate(r.A.Dir+"/state/runs/"+cluster.UUID(1)+".json", 5))
+			require.NoError(t, certain(r.B), "the copies are equal")
+
+			differ(r)
+			assert.Equal(t, []string{"kvm-a", "kvm-a"}, currentHosts(r))
+			for _, h := range r.Cluster.Hosts {
+				require.ErrorContains(t, certain(h), "kvm-a cannot tell when it last ran there")
+			}
+
+			r.Submitted(r.A, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
+			assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r))
+			require.NoError(t, certain(r.A))
+		})
+	}
+}
+
 func TestBackupHasTheDisksOfTheLastRun(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
