@@ -161,7 +161,7 @@ cleanup() {
         # Last, because a long output is read from its end.
         if [ -s "$scratch/output" ]; then
             echo "e2e: what failed:"
-            grep -hE -A 14 '^ +Error Trace:|^ +[a-z_]+_test\.go:[0-9]+: left on ' "$scratch/output" | cut -c1-400 | tail -n 60 || true
+            grep -hE -A 14 '^[[:space:]]+Error Trace:|^ +[a-z_]+_test\.go:[0-9]+: left on ' "$scratch/output" | cut -c1-400 | tail -n 60 || true
             grep -hE '^ *--- FAIL' "$scratch/output" || true
         fi
         echo "e2e: failed; evidence is in $E2E_LOGS" >&2
