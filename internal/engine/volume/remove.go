@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -168,7 +169,7 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return err
 	}
-	unlock, err := ed.Queues.Lock(ctx, v.VG)
+	unlock, err := ed.lockAfterRegistry(ctx, w, v)
 	if err != nil {
 		return err
 	}
@@ -185,6 +186,27 @@ func (ed *Editor) remove(ctx context.Context, w activation.Work, v model.Volume,
 	}
 	_, err = ed.lvremove(ctx, v, lvm.RemoveCmd(v.Name()))
 	return err
+}
+
+// lockAfterRegistry locks the VG of a volume, if possible at a moment when the daemon does not hold that volume itself. It
+// may update a record at any time, also beside the command that removes it.
+func (ed *Editor) lockAfterRegistry(ctx context.Context, w activation.Work, v model.Volume) (unlock func(), err error) {
+	const (
+		pause = 250 * time.Millisecond
+		limit = 30 * time.Second
+	)
+	updating := func(h model.Hold) bool { return model.IsRegistry(h.Owner) && h.Owner != w.Owner() }
+	for waited := time.Duration(0); ; waited += pause {
+		unlock, err = ed.Queues.Lock(ctx, v.VG)
+		if err != nil {
+			return nil, err
+		}
+		if waited >= limit || !slices.ContainsFunc(ed.Holds.HoldsOf(v.ID), updating) {
+			return unlock, nil
+		}
+		unlock()
+		<-ed.After(pause)
+	}
 }
 
 // lvremove runs cmd, and reads the VG again unless LVM names the volume as removed. remains is set if it certainly

@@ -10,6 +10,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -36,6 +37,31 @@ func TestStartWaitsForAnotherHostsRecordUpdate(t *testing.T) {
 	assert.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	ended.Wait()
 	assert.Equal(t, "ex", r.State(r.B, rig.VM1Record))
+}
+
+// The daemon stores the end of a run in the background, so its update can overlap with a command that follows the stop.
+func TestRemovalOfARecordWaitsForItsUpdate(t *testing.T) {
+	suite.Ordinary(t)
+	for kind, args := range map[string]any{api.KindGuestUnregister: rig.VM1Args, api.KindGuestDelete: rig.DeleteVM1} {
+		t.Run(kind, func(t *testing.T) {
+			r, _ := rig.NewRegistered(t)
+			commands := r.A.Daemon().Engine.Commands
+			update := activation.Work{Key: model.RegistryKey(cluster.UUID(1)), Guest: cluster.UUID(1)}
+			work := r.MustAsk(r.A, kind, args)
+			_, err := commands.Acquire(ctx, update, rig.VM1Record, model.RoleMirror)
+			require.NoError(t, err)
+
+			var ended sync.WaitGroup
+			ended.Go(func() {
+				time.Sleep(2 * time.Second)
+				assert.NoError(t, commands.ReleaseHolds(ctx, update.Key))
+			})
+			verdict := work.End()
+			ended.Wait()
+			assert.Equal(t, command.Done, verdict.Outcome, verdict.Reason)
+			assert.False(t, r.Exists(rig.VM1Record))
+		})
+	}
 }
 
 func TestStartRetriesIfTheHolderHasJustReleased(t *testing.T) {
