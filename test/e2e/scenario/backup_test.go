@@ -4,6 +4,7 @@ package scenario
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,8 +34,9 @@ func backupChain(e *env) {
 		e.must(e.b, "f=$(ls "+nfsExport+"/saved/*.qcow2 | tail -1) && qemu-io -r $f"+reads+" && test $(stat -c %s $f) -lt 2200000")
 	}
 	alternate := func(command string) {
-		// Debian 12's version skips all block devices.
-		e.must(e.a, `dpkg-query -W virtnbdbackup | grep -F 1.9.15- || { `+command+"; }")
+		if e.nbdBackupReadsVolumes() {
+			e.must(e.a, command)
+		}
 	}
 	write(1)
 	backup("full")
@@ -50,6 +52,11 @@ func backupChain(e *env) {
 	alternate(deletion + " 2>&1 | grep 'is part of a snapshot' && " + deletion + " --metadata")
 	e.destroy(e.a, guest)
 	backup("incremental")
+}
+
+// nbdBackupReadsVolumes is false for Debian 12's virtnbdbackup, which skips all block devices.
+func (e *env) nbdBackupReadsVolumes() bool {
+	return !strings.Contains(e.must(e.a, "dpkg-query -W virtnbdbackup"), "1.9.15-")
 }
 
 // nbdBackup returns virtnbdbackup with its socket in a directory where AppArmor lets the guest's QEMU create one.

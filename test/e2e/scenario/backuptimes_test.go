@@ -21,7 +21,7 @@ func TestBackupTimes(t *testing.T) {
 func (e *env) timed(command string) float64 {
 	e.must(e.a, "sync")
 	begin := time.Now()
-	e.must(e.a, command+" >/dev/null 2>&1 && sync")
+	e.must(e.a, command+" >/dev/null && sync")
 	return time.Since(begin).Seconds()
 }
 
@@ -40,21 +40,28 @@ rm `+dir+`/raw; virsh start big; lvcreate -qy -n bare -L 2304M vg_san`)
 		require.NoError(e, err)
 		return size
 	}
+	hasPeer := e.nbdBackupReadsVolumes()
 	for round := range rounds {
 		e.must(e.a, "cd "+dir+" && rm -rf ours peer && mkdir -m 755 ours peer")
 		measure("full", "virtlvm backup create big --to-dir ours")
-		measure("peer full", "virtnbdbackup -d big -l full -o peer")
+		if hasPeer {
+			measure("peer full", "virtnbdbackup -d big -l full -o peer")
+		}
 		measure("restore", "virtlvm backup restore big --dir ours --name copy")
 		e.must(e.a, "virtlvm guest delete copy --yes")
 		measure("convert", "qemu-img convert -t none -T none -O qcow2 ours/big/*.qcow2 /dev/vg_san/bare")
 		require.NoError(e, e.a.WriteDisk(e.ctx, "big", 0, byte(round+1), 64<<20, 128<<20))
 		measure("increment", "virtlvm backup create big --to-dir ours")
-		measure("peer increment", "virtnbdbackup -d big -l inc -o peer")
+		if hasPeer {
+			measure("peer increment", "virtnbdbackup -d big -l inc -o peer")
+		}
 	}
 	middle := func(name string) float64 { return slices.Sorted(slices.Values(times[name]))[rounds/2] }
 	e.Log(times)
-	e.ratio("backup_full", middle("full")/middle("peer full"), 0.45)
-	e.ratio("backup_increment", middle("increment")/middle("peer increment"), 0.5)
+	if hasPeer {
+		e.ratio("backup_full", middle("full")/middle("peer full"), 0.45)
+		e.ratio("backup_increment", middle("increment")/middle("peer increment"), 0.5)
+	}
 	e.ratio("backup_restore", middle("restore")/middle("convert"), 1.3)
 
 	before := upload()
