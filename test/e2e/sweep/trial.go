@@ -49,13 +49,19 @@ func (t *trial) shell(ctx context.Context, h *cluster.Host, script string) error
 	return err
 }
 
-// retry is cluster.Eventually with longer pauses, because many trials wait at once.
+// retry is cluster.Eventually with longer pauses, because many trials wait at once. It also reports the first error,
+// of which the later ones may be a consequence.
 func retry(ctx context.Context, try func() error) error {
 	deadline := time.Now().Add(patience)
+	var first error
 	for pause := 500 * time.Millisecond; ; pause = min(2*pause, 4*time.Second) {
 		err := try()
-		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
+		if err == nil || ctx.Err() != nil {
 			return err
+		}
+		first = cmp.Or(first, err)
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%w\nthe first attempt: %w", err, first)
 		}
 		time.Sleep(pause)
 	}
