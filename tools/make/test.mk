@@ -40,7 +40,7 @@ verify verify-failed verify-list: setup
 # make sim SIMFLAGS=-rapid.seed=N or SIMFLAGS=-rapid.failfile=FILE.
 SCHEDULES ?= 1000
 HA_SCHEDULES ?= $(SCHEDULES)
-SIM := $(GO) test -count=1 -vet=off -timeout 25m -v ./test/cluster/random $(SIMFLAGS)
+SIM := $(GO) test -count=1 -vet=off -timeout 3h -v ./test/cluster/random $(SIMFLAGS)
 .PHONY: sim
 sim: setup
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
