@@ -83,6 +83,7 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	stateDiffers := slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) })
 	choiceMatters := stateDiffers || disagree(candidates)
 	if g.RunUnreadable != "" && choiceMatters {
+		g.runUnknown = true
 		g.dispute = fmt.Sprintf("its copies differ, and %s cannot tell when it last ran there (%s)", g.Host, g.RunUnreadable)
 	}
 	if !g.LastRun.IsZero() {

@@ -37,6 +37,7 @@ type Guest struct {
 	asked, here string // the name in the request, and this host
 	namesakes   []Copy // other guests with that name
 	dispute     string // why the choice of the copy may be wrong
+	runUnknown  bool   // the dispute is due to an unreadable run
 	unrefreshed error  // why this host's copy may not be the record's
 
 	unlocated       error // why it may be running on a silent host
@@ -124,9 +125,20 @@ func (g Guest) CheckCurrent() error {
 	if err := g.CheckHere(); err != nil {
 		return err
 	}
+	if g.runUnknown { // a run has made one of the copies outdated, and it may be this one
+		return g.CheckCertain()
+	}
 	if differing := differences(local, g.Copy); len(differing) > 0 && g.dispute == "" {
 		return inUse("the definition of guest %s on %s is not the one on %s, %s: %s; omit --host, or %s",
 			g.asked, g.here, g.Host, g.Origin, strings.Join(differing, "; "), resolveAdvice(g.asked, "HOST"))
+	}
+	return nil
+}
+
+// CheckNotStale is for a command that replaces another host's copy with this host's, including its state files.
+func (g Guest) CheckNotStale() error {
+	if why := g.Stale(g.here); why != "" {
+		return inUse("the copy of guest %s on %s is outdated: %s; omit --host, or %s", g.asked, g.here, why, resolveAdvice(g.asked, "HOST"))
 	}
 	return nil
 }

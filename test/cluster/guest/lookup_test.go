@@ -93,6 +93,13 @@ func TestDamagedRunIsNotTakenForNone(t *testing.T) {
 			for _, h := range r.Cluster.Hosts {
 				require.ErrorContains(t, certain(h), "kvm-a cannot tell when it last ran there")
 			}
+			for kind, args := range map[string]any{
+				api.KindGuestMigrate:  api.MigrateArgs{Guest: "vm1", To: "kvm-b", Offline: true},
+				api.KindGuestMove:     rig.GuestMoveArgs,
+				api.KindGuestRegister: rig.VM1Args,
+			} {
+				r.Rejects(kind, args, "kvm-a cannot tell when it last ran there")
+			}
 
 			r.Submitted(r.A, api.KindGuestResolve, api.ResolveEditArgs{Guest: "vm1", Keep: "kvm-b"})
 			assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r))

@@ -43,6 +43,16 @@ func TestColdMoveAndBack(t *testing.T) {
 	assert.Equal(t, "other", cluster.HostFile(r.A, rig.ColdTPMDir+".replaced-kvm-b-8.1/tpm2/tpm2-00.permall"))
 }
 
+func TestColdMoveRefusesOutdatedState(t *testing.T) {
+	suite.Ordinary(t)
+	const nvram = "/var/lib/libvirt/qemu/nvram/vm1_VARS.fd"
+	r := rig.New(t)
+	r.RunOnce(r.B)
+	r.PutFile(r.A, nvram, "older")
+	r.PutFile(r.B, nvram, "newer")
+	r.Rejects(api.KindGuestMove, coldMove, "its newest NVRAM and TPM state is on kvm-b")
+}
+
 func TestColdMoveLocations(t *testing.T) {
 	suite.Ordinary(t)
 	for path, device := range map[string]string{

@@ -93,6 +93,9 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 	if why := guest.Stale(k.Host); why != "" {
 		return deps.InUse("cannot register %s from %s: %s; register it with --host %s", name, k.Host, why, guest.Host)
 	}
+	if err := guest.CheckCurrent(); err != nil {
+		return err
+	}
 	if !guest.Running() && k.Lookup().Outdated(ctx, guest.Copy) {
 		return deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
 			"start the host on which it last ran, or correct it with 'virsh edit'", name, guest.Host)

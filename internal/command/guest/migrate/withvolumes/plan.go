@@ -75,7 +75,10 @@ func (k Mover) checkGuest(ctx context.Context, args api.GuestMoveArgs) error {
 	if err := guest.CheckCurrent(); err != nil {
 		return err
 	}
-	return guest.CheckNotSaved()
+	if err := guest.CheckNotSaved(); err != nil {
+		return err
+	}
+	return guest.CheckNotStale()
 }
 
 // planCopies decides which images are copied, and where to.
