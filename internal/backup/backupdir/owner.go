@@ -71,6 +71,15 @@ var namesakePattern = regexp.MustCompile(`^(.+)\.([0-9a-f]{8}(?:-[0-9a-f]{4}){3}
 // NamesakeDir returns the subdirectory of a guest whose GuestDir has the backups of an earlier guest with that name.
 func NamesakeDir(guest, uuid string) string { return GuestDir(guest + "." + uuid) }
 
+// UnreadableNamesake returns the guest that the name of a NamesakeDir shows, if none of its manifests is readable.
+func (o Owned) UnreadableNamesake() (name, uuid string, found bool) {
+	match := namesakePattern.FindStringSubmatch(filepath.Base(o.Path))
+	if match == nil || o.Unreadable == nil {
+		return "", "", false
+	}
+	return match[1], match[2], true
+}
+
 // Answers reports whether a request for a name or UUID can mean the backups of a guest, wherever they are stored. name is
 // that in its latest readable manifest, and directory the one under which they were first stored.
 func Answers(request, directory, name, uuid string) bool {
@@ -81,8 +90,8 @@ func Answers(request, directory, name, uuid string) bool {
 // answers to the guest that its name shows.
 func (o Owned) Answers(request string) bool {
 	directory := filepath.Base(o.Path)
-	if match := namesakePattern.FindStringSubmatch(directory); match != nil && o.Unreadable != nil {
-		return Answers(request, directory, match[1], match[2])
+	if name, uuid, found := o.UnreadableNamesake(); found {
+		return Answers(request, directory, name, uuid)
 	}
 	if !o.Original {
 		return Answers(request, directory, "", "")

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -42,6 +43,25 @@ func TestRestoreTakesNoEarlierGuestForAnUnreadableOne(t *testing.T) {
 		restore.Backup = earlier.ID
 		s.Must(api.KindBackupRestore, restore)
 	})
+}
+
+func TestClusterRestoreFailsForAnUnreadableNamesake(t *testing.T) {
+	suite.Ordinary(t)
+	for _, guests := range [][]string{nil, {"vm1"}} {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			s.AddGuest(1)
+			takeBackup(s)
+			loseGuests(s, "vm1")
+			time.Sleep(time.Minute)
+			cluster.Define(t, s.A, "vm1", 2, rawDisk(s, "next"))
+			damageManifest(t, takeBackup(s))
+			loseGuests(s, "vm1")
+
+			got, restore := accounts(s, api.ClusterRestoreArgs{From: s.Dir, Guests: guests})
+			assert.Equal(t, api.AccountMissing, got[cluster.UUID(2)], guests)
+			assert.Contains(t, restore.Error, "manifest", guests)
+		})
+	}
 }
 
 func TestUnreadableDirectoryMayBeThatOfARenamedGuest(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/cluster/policy"
 )
 
@@ -27,7 +28,13 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 		named := slices.Contains(a.Guests, g.name) || slices.Contains(a.Guests, g.UUID)
 		// A guest that was renamed after its last backup, or is from another cluster, was not replaced by its namesake.
 		replaced := func(other saved) bool {
-			return g.UUID != "" && other.UUID == g.UUID || other.name == g.name && (p.exists(g) || !h.existed(g.UUID) || h.deleted(g))
+			if g.UUID != "" && other.UUID == g.UUID {
+				return true
+			}
+			if other.name != g.name || g.hasUnreadableBackupAfter(other.Created) {
+				return false
+			}
+			return p.exists(g) || !h.existed(g.UUID) || h.deleted(g)
 		}
 		switch {
 		case strings.HasPrefix(g.name, api.SelftestGuestPrefix), strings.HasPrefix(g.name, api.TestGuestPrefix):
@@ -70,6 +77,12 @@ func warnGuests(ctx context.Context, code, predicate string, names []string) {
 
 func (g saved) matches(patterns []string) bool {
 	return policy.Matches(patterns, g.name) || slices.Contains(patterns, g.UUID)
+}
+
+// hasUnreadableBackupAfter goes by the IDs of the backups. history.compare ignores those, so a guest that it takes for the
+// earlier one can be the later.
+func (g saved) hasUnreadableBackupAfter(t time.Time) bool {
+	return slices.ContainsFunc(g.inTime, func(e backupdir.Entry) bool { return !e.Readable() && backupdir.TimeOf(e.ID).After(t) })
 }
 
 func (g saved) priority() int {

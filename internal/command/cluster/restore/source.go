@@ -174,7 +174,11 @@ func (k reader) readSubdirectory(ctx context.Context, r backupdir.Owned) (saved,
 		return saved{}, err
 	}
 	own := all.Where(func(e backupdir.Entry) bool { return !e.Readable() || e.UUID == r.UUID })
-	g := k.choose(newSaved(filepath.Base(r.Path), r.UUID), own, func(e backupdir.Entry) ([]byte, error) {
+	blank := newSaved(filepath.Base(r.Path), r.UUID)
+	if name, uuid, found := r.UnreadableNamesake(); found {
+		blank = newSaved(name, uuid)
+	}
+	g := k.choose(blank, own, func(e backupdir.Entry) ([]byte, error) {
 		definition, _, err := r.Repo.Guest(ctx, e.Manifest)
 		return definition, err
 	})
