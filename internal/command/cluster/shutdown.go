@@ -130,7 +130,8 @@ func (k shutdown) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ 
 		if stopped && k.Registry.SetStopped(ctx, m.UUID) == nil {
 			continue
 		}
-		left.Failed[m.Guest] = cmp.Or(t.Failed[m.Guest], "it was started during the shutdown")
+		label := p.Label(m.Guest, m.UUID)
+		left.Failed[label] = cmp.Or(t.Failed[label], "it was started during the shutdown")
 	}
 	for host, err := range silent {
 		left.Failed["those of "+host] = api.OneLine(err.Error())

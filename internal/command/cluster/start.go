@@ -122,14 +122,15 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		if m.Reason == deleted {
 			gone = append(gone, m.Guest)
 		}
-		if t.Failed[m.Guest] != "" && k.needsNoStart(ctx, m) {
-			delete(t.Failed, m.Guest)
+		label := p.Label(m.Guest, m.UUID)
+		if t.Failed[label] != "" && k.needsNoStart(ctx, m) {
+			delete(t.Failed, label)
 		}
 	}
 	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", gone)
 	err = updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
-			if t.Failed[m.Guest] == "" {
+			if t.Failed[p.Label(m.Guest, m.UUID)] == "" {
 				delete(guests, m.UUID)
 			}
 		}

@@ -128,12 +128,12 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 	for _, m := range p.Moves {
 		if m.Reason == notRunning || m.Reason == keptApart {
 			excused[m.Reason] = append(excused[m.Reason], m.Guest)
-			delete(t.Failed, m.Guest)
+			delete(t.Failed, p.Label(m.Guest, m.UUID))
 		}
 	}
 	if err := k.UpdateMark(func(mark *placement.Mark) {
 		recordRestore(mark, p, time.Time{})
-		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.Failed[g.Name] == "" })
+		mark.Guests = slices.DeleteFunc(mark.Guests, func(g placement.Moved) bool { return t.Failed[p.Label(g.Name, g.UUID)] == "" })
 		if len(mark.Guests) == 0 {
 			mark.Return = ""
 		}

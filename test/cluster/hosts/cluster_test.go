@@ -153,6 +153,25 @@ func TestClusterShutdownAndStart(t *testing.T) {
 	})
 }
 
+func TestClusterStartTellsNamesakesApart(t *testing.T) {
+	suite.Sweep(t)
+	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
+		f.Add("twin", 8)
+		f.AddVolume("vg_san", "other", 4<<20)
+		_, err := f.Hosts[1].Virt.Define(ctx, cluster.OnBridge(cluster.XML("twin", cluster.UUID(9), cluster.Disk{Path: "other"})))
+		require.NoError(t, err)
+		require.NoError(t, f.Hosts[1].Virt.Start(ctx, "twin"))
+		f.Must(api.KindClusterShutdown, api.ShutdownArgs{Timeout: 20, Force: true})
+
+		require.NoError(t, f.A.Virt.Start(ctx, "twin"))
+		assert.Contains(t, f.SubmitOnLast(api.KindClusterStart, api.ClusterStartArgs{}).Error, "not started: twin "+cluster.UUID(9))
+
+		require.NoError(t, f.A.Virt.Shutdown(ctx, "twin"))
+		assert.Contains(t, f.Must(api.KindClusterStart, api.ClusterStartArgs{}), "started twin")
+		assert.Equal(t, "ex", f.State(f.Hosts[1], "vg_san/other"))
+	})
+}
+
 // A restart that no host can carry out would otherwise happen after the shutdown.
 func TestClusterShutdownCancelsRestarts(t *testing.T) {
 	suite.Sweep(t)

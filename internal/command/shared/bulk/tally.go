@@ -16,7 +16,16 @@ import (
 // Tally is the result of a batch, by guest.
 type Tally struct {
 	Moved  []Move
-	Failed map[string]string // reasons by guest name
+	Failed map[string]string // reasons by Plan.Label
+}
+
+// Label identifies a guest among those of the plan: by its name, and also by its UUID if another has that name.
+func (p Plan) Label(name, uuid string) string {
+	isNamesake := func(m Move) bool { return m.Guest == name && m.UUID != uuid }
+	if slices.ContainsFunc(p.Moves, isNamesake) {
+		return name + " " + uuid
+	}
+	return name
 }
 
 // Tally observes the sub-commands of a batch. With an error, it has the guests that it could observe.
@@ -29,6 +38,7 @@ func (k Batch) tally(p Plan, report schedule.Report) Tally {
 	t := Tally{Failed: map[string]string{}}
 	for i, attempt := range report {
 		move := p.Moves[i]
+		label := p.Label(move.Guest, move.UUID)
 		switch attempt.State {
 		case schedule.Waiting, schedule.Ready, schedule.Running:
 		case schedule.Done:
@@ -36,11 +46,11 @@ func (k Batch) tally(p Plan, report schedule.Report) Tally {
 			_ = json.Unmarshal(attempt.Child.Answer, &move.result) //nolint:errcheck // only its times are used
 			t.Moved = append(t.Moved, move)
 		case schedule.Skipped:
-			t.Failed[move.Guest] = move.Reason
+			t.Failed[label] = move.Reason
 		case schedule.Cancelled:
-			t.Failed[move.Guest] = "its " + k.Noun + " had not begun"
+			t.Failed[label] = "its " + k.Noun + " had not begun"
 		case schedule.Failed, schedule.Unknown, schedule.Refused:
-			t.Failed[move.Guest] = attempt.Reason
+			t.Failed[label] = attempt.Reason
 		}
 	}
 	return t
