@@ -49,11 +49,12 @@ func catalog(ctx context.Context, packages string) ([]group, error) {
 
 func longSteps() []group {
 	steps := []group{
-		step("calls", "go test -vet=off -count=1 -timeout=3h ./test/cluster/random -run '^TestFailedCalls$' -calls.match ."),
+		byCommandType("calls", "TestFailedCalls", "-calls.match=."),
+		byCommandType("powercuts", "TestPowerCuts", "-cuts.variants=3"),
 		step("systemd", "test/systemd/run.sh"),
 		step("packages", "make build && test/packages/run.sh build go"),
 	}
-	for _, target := range strings.Fields("sim powercuts mutants fuzz") {
+	for _, target := range strings.Fields("sim mutants fuzz") {
 		steps = append(steps, step(target, "make "+target))
 	}
 	const sequences, perStep = 1000, 100

@@ -141,6 +141,13 @@ func TestFindsAndRunsGoTests(t *testing.T) {
 	assert.Contains(t, string(log), "the reason\n")
 }
 
+func TestCommandTypesHaveTheirOwnResults(t *testing.T) {
+	g := byCommandType("calls", "TestFailedCalls", "-calls.match=.")
+	assert.Contains(t, g.tests, "guest.start")
+	assert.Contains(t, g.argv([]string{"guest.start", "guest.stop"}), "-run=^TestFailedCalls$/^(guest.start|guest.stop)$")
+	assert.Equal(t, event{Test: "guest.start", Action: fail}, g.parse(`{"Action":"fail","Test":"TestFailedCalls/guest.start"}`))
+}
+
 func TestSelectsScenarios(t *testing.T) {
 	all := scenarioGroups([]string{"TestSmoke/a", "TestHADrain/b", "TestNew/c", "TestHASite/d"}, "")
 	groups, err := selectTests(all, regexp.MustCompile("^bookworm/"))

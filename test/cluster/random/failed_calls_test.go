@@ -48,11 +48,13 @@ func TestFailedCalls(t *testing.T) {
 		if match == "" {
 			match = callSample[kind]
 		}
-		isSubcommand := kind == api.KindVolumeRelocate || kind == api.KindVolumePVMove // of vg.evacuate and vg.reduce
-		if match == "" || isSubcommand {
+		if match == "" {
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {
+			if kind == api.KindVolumeRelocate || kind == api.KindVolumePVMove {
+				t.Skip("it is a sub-command of vg.evacuate or vg.reduce")
+			}
 			t.Parallel()
 			s := &callSweep{t: t, kind: kind, match: regexp.MustCompile(match), outcomes: map[string]int{}}
 			s.runWithoutFault()

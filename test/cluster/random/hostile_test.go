@@ -49,10 +49,13 @@ func TestHostileDay(t *testing.T) {
 func TestPowerCuts(t *testing.T) {
 	suite.Sweep(t)
 	for n, kind := range cluster.SortedKeys(all.All(deps.Deps{})) {
-		if suite.Sampled(t) && n%4 != 0 || kind == api.KindHostRemove { // it needs a host that is down; see TestHostRemoveCrashes
+		if suite.Sampled(t) && n%4 != 0 {
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {
+			if kind == api.KindHostRemove {
+				t.Skip("it needs a host that is down; see TestHostRemoveCrashes")
+			}
 			t.Parallel()
 			var counts []int // variants with equally many points are most likely the same
 			for seed := uint64(1); seed <= 30 && len(counts) < max(1, *cutVariants) && (len(counts) == 0 || seed < 4*uint64(*cutVariants)); seed++ {
