@@ -82,7 +82,7 @@ func (g saved) matches(patterns []string) bool {
 // hasUnreadableBackupAfter goes by the IDs of the backups. history.compare ignores those, so a guest that it takes for the
 // earlier one can be the later.
 func (g saved) hasUnreadableBackupAfter(t time.Time) bool {
-	return slices.ContainsFunc(g.inTime, func(e backupdir.Entry) bool { return !e.Readable() && backupdir.TimeOf(e.ID).After(t) })
+	return slices.ContainsFunc(g.inTime, func(e backupdir.Entry) bool { return !e.Readable() && e.Time().After(t) })
 }
 
 func (g saved) priority() int {
