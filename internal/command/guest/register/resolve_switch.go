@@ -47,11 +47,7 @@ func (k resolve) planStored(ctx context.Context, guest lookup.Guest, plan member
 		return command.Plan{}, deps.BadRequest("the definition of %s on %q is unavailable; start that host, or specify --keep %s",
 			plan.Guest, keep, api.KeepStored)
 	}
-	check := guest.CheckCurrent
-	if guest.Disputed() { // the administrator is making that choice
-		check = guest.CheckHere
-	}
-	if err := check(); err != nil {
+	if err := guest.CheckCurrent(); err != nil {
 		return command.Plan{}, err
 	}
 	return plan.CommandPlan(), nil
