@@ -49,7 +49,8 @@ type Copy struct {
 	// StateFiles contains the digests of the NVRAM and TPM state, by gueststate.Location.Name.
 	StateFiles map[string]string `json:"state_files,omitempty"`
 	LastRun    time.Time         `json:"last_run,omitzero"`
-	// RunUnreadable says why LastRun is only an upper bound.
+	// RunUnreadable says why LastRun is only an upper bound. A host with 0.3.0 takes the bound for the run, which is right unless
+	// the file was modified later. Given no time or an error instead, it would start the guest from another host's older copy.
 	RunUnreadable string `json:"run_unreadable,omitempty"`
 }
 
