@@ -127,6 +127,9 @@ type Command struct {
 	Aborted bool
 	// Rebooted is set if this host was restarted after it had accepted the command.
 	Rebooted bool
+	// Disowned is set for Investigate if the executor is up, but has no plan of the command: the request never arrived, or the
+	// journal was lost. That host will never start the command, although a job of it may still be running.
+	Disowned bool
 	// Progress is the last one known.
 	Progress model.Progress
 }

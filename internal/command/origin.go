@@ -80,8 +80,10 @@ func lost(s model.CommandState) bool {
 // still do what is missing of it: one without a backend, whose plan it knows, that it has not
 // given up.
 func goesOnThere(r api.PeerReport) bool {
-	return !r.Backend && len(r.Plan)+len(r.Targets) > 0 && r.State != string(model.StateReconcileSkip)
+	return !r.Backend && hasPlan(r) && r.State != string(model.StateReconcileSkip)
 }
+
+func hasPlan(r api.PeerReport) bool { return len(r.Plan)+len(r.Targets) > 0 }
 
 // investigate finds out without the executor where that is dead or does not know. report is
 // what it has just said, asked why it could not be asked.
@@ -102,7 +104,9 @@ func (m *Manager) investigate(ctx context.Context, e journal.Entry, report api.P
 		return Verdict{}, err
 	}
 	defer leave()
-	return kind.Investigate(ctx, m.command(e))
+	cmd := m.command(e)
+	cmd.Disowned = asked == nil && !hasPlan(report)
+	return kind.Investigate(ctx, cmd)
 }
 
 // ask asks the executor, or with CallCommand makes it run the command. waits: the answer decides whether
@@ -197,7 +201,7 @@ func (m *Manager) heard(ctx context.Context, e journal.Entry, r api.PeerReport) 
 			e.Deadline = m.Now().Add(time.Duration(r.Deadline)*time.Second + 2*m.Interval)
 		}
 		e.PeerState, e.PeerID = state, r.ID
-		if !e.Planned && len(r.Targets)+len(r.Plan) > 0 {
+		if !e.Planned && hasPlan(r) {
 			e.Planned, e.Plan, e.Targets = true, r.Plan, targetsOf(r.Targets)
 		}
 		if !r.Final {

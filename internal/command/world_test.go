@@ -22,6 +22,7 @@ type world struct {
 	applied  map[string]bool   // what was asked for is so
 	held     map[string]string // hosts that hold a volume for a command, by key
 	finishes map[string]bool   // keys that Finish is at
+	disowned bool              // as the last Investigate was told
 	// Knobs.
 	inside   bool           // the kind has no backend
 	once     bool           // and a plan that says what was there before
@@ -245,6 +246,7 @@ func (k fakeKind) Investigate(_ context.Context, c Command) (Verdict, error) {
 	k.d.lives()
 	k.w.mu.Lock()
 	defer k.w.mu.Unlock()
+	k.w.disowned = c.Disowned
 	b := k.w.backends[c.Key]
 	switch {
 	case k.w.blind:

@@ -244,6 +244,8 @@ func (k deletion) Investigate(ctx context.Context, cmd command.Command) (command
 		return k.withoutRecord(ctx, cmd, plan)
 	case !plan.existsIn(guest.Tree):
 		return plan.success(""), nil
+	case cmd.Disowned && !guest.hasPending(cmd.Key): // without the intent, it has no job
+		return plan.failure(errors.New(cmd.Executor+" has no record of the command"), "; repeat it"), nil
 	case !k.Engine.Off(ctx, cmd.Executor):
 		return deps.NotYet("%s may still be deleting the snapshot; see 'virtlvm snapshot list %s'", cmd.Executor, plan.Guest), nil
 	}

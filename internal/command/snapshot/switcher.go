@@ -185,7 +185,7 @@ func (k switcher) Investigate(ctx context.Context, cmd command.Command) (command
 		return plan.success(guest.Tree), nil
 	case plan.VG == "" && guest.vg == "":
 		return deps.NeverAcknowledged(cmd, "the snapshots of guest "+plan.Guest), nil
-	case !k.Engine.Off(ctx, cmd.Executor):
+	case !cmd.Disowned && !k.Engine.Off(ctx, cmd.Executor):
 		return deps.NotYet("%s may still be running the command; see 'virtlvm snapshot list %s'", cmd.Executor, plan.Guest), nil
 	case guest.hasPending(cmd.Key):
 		return deps.NotDone("%s failed during the command; the next start of the guest completes or undoes it, "+
