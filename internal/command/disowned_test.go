@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 )
 
@@ -31,5 +33,24 @@ func TestOnlyALiveExecutorWithoutAPlanDisownsACommand(t *testing.T) {
 				s.w.set(func(w *world) { assert.Equal(t, tc.disowned, w.disowned) })
 			}, "a", "b")
 		})
+	}
+}
+
+func TestOnlyAnOlderJournalProvesThatACommandNeverArrived(t *testing.T) {
+	for journalAge, want := range map[time.Duration]model.CommandState{
+		time.Hour:        model.StateFailed,
+		30 * time.Second: model.StateInterrupted,
+	} {
+		simulate(t, func(s *sim) {
+			s.w.once = true
+			time.Sleep(journalAge)
+			b := s.hosts["b"]
+			request := copyOf("v1", "b")
+			report, err := b.m().PeerAsk(ctx, "a", api.PeerCommand{Sequence: 1, Kind: request.Kind, Args: request.Args, Age: 1})
+			require.NoError(t, err)
+
+			b.until(report.ID, time.Minute, want)
+			s.w.set(func(w *world) { assert.Empty(t, w.starts) })
+		}, "a", "b")
 	}
 }

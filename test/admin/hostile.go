@@ -25,6 +25,9 @@ type HostileDriver interface {
 	Wait(time.Duration)
 	// Unfinished describes the commands that a live host is still working on, or has given up.
 	Unfinished() []string
+	// ResolveUnacknowledged answers each command that asks for 'command resolve' because it was sent in the first minute of its
+	// executor's journal. That host cannot tell a request that it never stored from one in a journal that it has lost.
+	ResolveUnacknowledged() (found bool)
 }
 
 // Request is a command of a hostile round.
@@ -249,7 +252,13 @@ func (d day) start(g *guest, host string) {
 func (d day) checkReturn(requests []Request) {
 	host, ran := d.failed, slices.DeleteFunc(slices.Clone(d.guests), func(g *guest) bool { return !g.running })
 	d.recoverHost()
-	if d.await(func() bool { return len(d.driver.Unfinished()) == 0 }); len(d.driver.Unfinished()) > 0 {
+	allEnded := func() bool { return len(d.driver.Unfinished()) == 0 }
+	d.await(allEnded)
+	if d.driver.ResolveUnacknowledged() {
+		d.Logf("  a command that was never acknowledged is resolved as failed")
+		d.await(allEnded)
+	}
+	if !allEnded() {
 		violated("commands do not end: %v", d.driver.Unfinished())
 	}
 	d.repeatResolutions(requests)

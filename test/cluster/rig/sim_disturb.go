@@ -184,6 +184,34 @@ func (s *AdminSim) Unfinished() (open []string) {
 	return open
 }
 
+// ResolveUnacknowledged implements admin.HostileDriver.
+func (s *AdminSim) ResolveUnacknowledged() (found bool) {
+	for h := range s.StopLoops {
+		tasks, err := h.Store().Tasks(ctx)
+		require.NoError(s.T, err)
+		for _, task := range tasks {
+			c, err := h.Node().Commands().View(ctx, task.ID, false)
+			require.NoError(s.T, err)
+			asks := c.Finished.IsZero() && strings.Contains(c.Why, "did not acknowledge the command")
+			if !asks || !s.sentToNewJournal(c) {
+				continue
+			}
+			answer := api.ResolveRequest{As: string(command.FailedWord), Why: "it never started"}
+			_, err = h.Node().Commands().Resolve(ctx, c.ID, answer, "operator uid 0")
+			require.NoError(s.T, err)
+			found = true
+		}
+	}
+	return found
+}
+
+func (s *AdminSim) sentToNewJournal(c api.Command) bool {
+	const margin = time.Minute + time.Second // of command.Manager.PeerAsk, for which the origin rounds up
+	age, err := s.Cluster.Hosts[c.Executor].Store().Age(ctx)
+	require.NoError(s.T, err)
+	return age <= time.Since(c.Created)+margin
+}
+
 // pointLUNs makes a point of each change to a VG.
 type pointLUNs struct {
 	deps.LUNs
