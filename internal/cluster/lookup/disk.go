@@ -31,8 +31,11 @@ func (d Disk) Top() string {
 
 // volume returns the top image if that is a logical volume.
 func (d Disk) volume() (string, bool) {
-	return d.Top(), d.Top() != "" && !strings.HasPrefix(d.Top(), "/")
+	return d.Top(), namesVolume(d.Top())
 }
+
+// namesVolume reports whether an element of Disk.Layers is a logical volume.
+func namesVolume(image string) bool { return image != "" && !strings.HasPrefix(image, "/") }
 
 // agrees ignores the layers that only one of the disks declares, because libvirt reads those from the image headers.
 func (d Disk) agrees(other Disk) bool {

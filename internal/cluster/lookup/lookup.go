@@ -187,6 +187,21 @@ func (l Lookup) Outdated(ctx context.Context, c Copy) bool {
 	})
 }
 
+// LacksBacking reports whether a copy declares a backing volume that is gone, as after the deletion of a snapshot.
+func (l Lookup) LacksBacking(ctx context.Context, c Copy) bool {
+	for _, disk := range c.Disks {
+		for depth, image := range disk.Layers {
+			if depth == 0 || !namesVolume(image) {
+				continue
+			}
+			if _, err := l.Cluster.Lookup(ctx, image); inventory.IsGone(err) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // lastHolder returns the host that last locked a disk of a copy, or "".
 func (l Lookup) lastHolder(ctx context.Context, c Copy) (string, error) {
 	for _, d := range c.Disks {

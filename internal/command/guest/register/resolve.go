@@ -1,6 +1,7 @@
 package register
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -64,16 +65,19 @@ func (k resolve) Plan(ctx context.Context, args api.ResolveEditArgs) (command.Pl
 	namesStoredHost := args.Keep != "" && args.Keep == entry.Guest.Definition.Host
 	switch {
 	case args.Keep == api.KeepStored:
-		return plan.CommandPlan(), nil
 	case slices.Contains(conflictHosts, args.Keep):
 		plan.Keep = args.Keep
-		return plan.CommandPlan(), nil
-	case namesStoredHost:
-		return plan.CommandPlan(), nil
+	case !namesStoredHost:
+		choices := append(conflictHosts, api.KeepStored)
+		return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s",
+			entry.Name, args.Keep, strings.Join(choices, " or --keep "))
 	}
-	choices := append(conflictHosts, api.KeepStored)
-	return command.Plan{}, deps.BadRequest("there is no conflicting edit of %s from %q; specify --keep %s",
-		entry.Name, args.Keep, strings.Join(choices, " or --keep "))
+
+	plan.Note, err = k.checkChoice(ctx, entry, cmp.Or(plan.Keep, api.KeepStored))
+	if err != nil {
+		return command.Plan{}, err
+	}
+	return plan.CommandPlan(), nil
 }
 
 func (k resolve) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
@@ -90,7 +94,7 @@ func (k resolve) Finish(ctx context.Context, cmd command.Command, plan membershi
 
 	done := deps.Done("guest %s keeps its stored definition%s", plan.Guest, plan.Note)
 	if plan.Keep != "" {
-		done = deps.Done("guest %s has the definition that was edited on %s", plan.Guest, plan.Keep)
+		done = deps.Done("guest %s has the definition that was edited on %s%s", plan.Guest, plan.Keep, plan.Note)
 	}
 	return k.ConcludeWork(ctx, cmd, "resolve the edits of "+plan.Guest, done, err)
 }
