@@ -72,12 +72,14 @@ func hostReboots(g *linuxGuest) *linuxGuest {
 	e, boot, last := g.e, g.bootID(), g.committed()
 	e.must(e.a, "systemctl enable --now virtlvm-shutdown")
 	defer e.must(e.a, "systemctl disable --now virtlvm-shutdown")
-	bridged, gap := &linuxGuest{address: bridgedAddress}, make(chan string, 1)
-	go func() {
+	bridged := &linuxGuest{address: bridgedAddress}
+	var gap string
+	closed := make(chan error, 1)
+	go func() { // it outlives a scenario that fails, so it must not assert
 		ticks := "touch /run/connected; while [ ! -e /run/enough ]; do echo; sleep 0.1; done"
 		out, err := e.b.Must(e.ctx, "set -o pipefail; "+bridged.ssh(ticks)+" | "+longestGap)
-		assert.NoError(e, err, "the connection was lost")
-		gap <- out
+		gap = out
+		closed <- err
 	}()
 	g.must("until [ -e /run/connected ]; do sleep 1; done")
 	e.goesDown(e.a)
@@ -86,7 +88,8 @@ func hostReboots(g *linuxGuest) *linuxGuest {
 	e.must(e.a, wireGuests)
 	g = g.awaitOn(e.a)
 	g.must("touch /run/enough")
-	e.Logf("outage by a reboot of the host: %s s", strings.TrimSpace(<-gap))
+	require.NoError(e, <-closed, "the connection was lost")
+	e.Logf("outage by a reboot of the host: %s s", strings.TrimSpace(gap))
 	assert.Equal(e, boot, g.bootID())
 	g.assertRows(last)
 	return g
