@@ -65,10 +65,9 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 		return
 	}
 	candidates := slices.Clone(g.Copies)
+	var unchecked map[string]error
 	if disagree(candidates) {
-		if valid := slices.DeleteFunc(slices.Clone(candidates), func(c Copy) bool { return l.Outdated(ctx, c) }); len(valid) > 0 {
-			candidates = valid
-		}
+		candidates, unchecked = l.withoutOutdated(ctx, candidates)
 	}
 	slices.SortStableFunc(candidates, func(a, b Copy) int {
 		if order := b.LastRun.Compare(a.LastRun); order != 0 {
@@ -80,10 +79,15 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	if len(g.Hosts.Silent) > 0 {
 		g.holder, g.holderUnread = l.lastHolder(ctx, g.Copy)
 	}
+	if err := unchecked[g.Host]; err != nil {
+		g.unverified = true
+		g.dispute = fmt.Sprintf("its copies differ, and the one on %s may be outdated (%v)", g.Host, err)
+		return
+	}
 	stateDiffers := slices.ContainsFunc(candidates, func(c Copy) bool { return !maps.Equal(c.StateFiles, g.StateFiles) })
 	choiceMatters := stateDiffers || disagree(candidates)
 	if g.RunUnreadable != "" && choiceMatters {
-		g.runUnknown = true
+		g.unverified = true
 		g.dispute = fmt.Sprintf("its copies differ, and %s cannot tell when it last ran there (%s)", g.Host, g.RunUnreadable)
 	}
 	if !g.LastRun.IsZero() {

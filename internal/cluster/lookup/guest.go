@@ -37,7 +37,7 @@ type Guest struct {
 	asked, here string // the name in the request, and this host
 	namesakes   []Copy // other guests with that name
 	dispute     string // why the choice of the copy may be wrong
-	runUnknown  bool   // the dispute is due to an unreadable run
+	unverified  bool   // the dispute is due to an unreadable run or volume
 	unrefreshed error  // why this host's copy may not be the record's
 
 	unlocated       error // why it may be running on a silent host
@@ -125,7 +125,7 @@ func (g Guest) CheckCurrent() error {
 	if err := g.CheckHere(); err != nil {
 		return err
 	}
-	if g.runUnknown { // a run has made one of the copies outdated, and it may be this one
+	if g.unverified { // this host's copy may be outdated
 		return g.CheckCertain()
 	}
 	if differing := differences(local, g.Copy); len(differing) > 0 && g.dispute == "" {

@@ -14,7 +14,6 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record/registration"
-	"virtlvm/internal/engine/inventory"
 )
 
 // Cluster reports the hosts and volumes on the shared storage.
@@ -173,34 +172,6 @@ func vgsOf(copies []Copy) (vgs []string) {
 }
 
 func byHost(a, b Copy) int { return cmp.Compare(a.Host, b.Host) }
-
-// Outdated reports whether the storage proves that a copy has missed a change: it writes a volume that is gone,
-// superseded or below an overlay.
-func (l Lookup) Outdated(ctx context.Context, c Copy) bool {
-	return slices.ContainsFunc(c.Disks, func(d Disk) bool {
-		name, ok := d.volume()
-		if !ok || !d.Writable {
-			return false
-		}
-		v, err := l.Cluster.Lookup(ctx, name)
-		return inventory.IsGone(err) || v.Retired()
-	})
-}
-
-// LacksBacking reports whether a copy declares a backing volume that is gone, as after the deletion of a snapshot.
-func (l Lookup) LacksBacking(ctx context.Context, c Copy) bool {
-	for _, disk := range c.Disks {
-		for depth, image := range disk.Layers {
-			if depth == 0 || !namesVolume(image) {
-				continue
-			}
-			if _, err := l.Cluster.Lookup(ctx, image); inventory.IsGone(err) {
-				return true
-			}
-		}
-	}
-	return false
-}
 
 // lastHolder returns the host that last locked a disk of a copy, or "".
 func (l Lookup) lastHolder(ctx context.Context, c Copy) (string, error) {

@@ -96,3 +96,24 @@ func TestResolveWarnsIfEveryDefinitionIsOutdated(t *testing.T) {
 		assert.Contains(t, definitionOfVM1(s), "<title>second</title>")
 	})
 }
+
+func TestResolveRefusesAnEditThatItCannotCheck(t *testing.T) {
+	suite.Ordinary(t)
+	for name, tt := range map[string]struct{ old, edited, want string }{
+		"unreadable volume":     {"/dev/vg_san/", "/dev/vg_two/", "cannot check volume vg_two/"},
+		"unparsable definition": {"</devices>", "", "element <devices> closed by </domain>"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+				s.AddGuest(1)
+				s.Must(api.KindGuestRegister, rig.VM1Args)
+				current := definitionOfVM1(s)
+				editInConflict(s, current, strings.Replace(current, tt.old, tt.edited, 1))
+				failListingsOfVGTwo(t, s.Cluster)
+
+				require.Contains(t, s.Submit("kvm-a", api.KindGuestResolve, keepOfVM1("kvm-b")).Error, tt.want)
+				s.Must(api.KindGuestResolve, keepOfVM1(api.KeepStored))
+			})
+		})
+	}
+}

@@ -96,7 +96,15 @@ func (k register) checkCurrentCopy(ctx context.Context, name string, guest looku
 	if err := guest.CheckCurrent(); err != nil {
 		return err
 	}
-	if !guest.Running() && k.Lookup().Outdated(ctx, guest.Copy) {
+	if guest.Running() {
+		return nil
+	}
+
+	outdated, err := k.Lookup().Outdated(ctx, guest.Copy)
+	if err != nil {
+		return err
+	}
+	if outdated {
 		return deps.InUse("cannot register %s: its definition on %s has a disk that is missing or outdated; "+
 			"start the host on which it last ran, or correct it with 'virsh edit'", name, guest.Host)
 	}

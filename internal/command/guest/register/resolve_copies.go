@@ -40,9 +40,11 @@ func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (comm
 		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", args.Guest, k.Host)
 	case guest.SavedOn != "" && guest.SavedOn != k.Host:
 		return command.Plan{}, guest.CheckNotSaved()
-	case !plan.Switches && k.missedChange(ctx, kept):
-		return command.Plan{}, deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
-			"keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", args.Guest, k.Host)
+	}
+	if !plan.Switches {
+		if err := k.checkCopy(ctx, kept); err != nil {
+			return command.Plan{}, err
+		}
 	}
 
 	guest.Copy = kept // so that the other copies are compared with this one

@@ -24,34 +24,58 @@ func (k resolve) checkChoice(ctx context.Context, entry registration.Entry, choi
 		definitions[conflict.Host] = conflict
 	}
 
+	defect, err := k.defectOf(ctx, definitions[choice])
+	if err != nil || defect == "" {
+		return "", err
+	}
+	delete(definitions, choice)
+
 	var current []string
 	for _, name := range slices.Sorted(maps.Keys(definitions)) {
-		if !k.outdated(ctx, definitions[name]) {
+		otherDefect, err := k.defectOf(ctx, definitions[name])
+		if err != nil {
+			return "", err
+		}
+		if otherDefect == "" {
 			current = append(current, name)
 		}
 	}
 
-	if slices.Contains(current, choice) {
-		return "", nil
-	}
 	if len(current) == 0 {
-		return fmt.Sprintf("; a disk is missing or outdated, so run 'virtlvm snapshot repair %s' or correct it with 'virsh edit'",
-			entry.Name), nil
+		return fmt.Sprintf("; it %s, so run 'virtlvm snapshot repair %s' or correct it with 'virsh edit'", defect, entry.Name), nil
 	}
-	return "", deps.InUse("the chosen definition of guest %s has a disk that is missing or outdated; specify --keep %s, "+
-		"and then repeat the edit", entry.Name, strings.Join(current, " or --keep "))
+	return "", deps.InUse("the chosen definition of guest %s %s; specify --keep %s, and then repeat the edit",
+		entry.Name, defect, strings.Join(current, " or --keep "))
 }
 
-// outdated reports whether a definition has missed a change of its disks. One that cannot be parsed is not known to be current.
-func (k resolve) outdated(ctx context.Context, definition registration.Definition) bool {
+// checkCopy refuses to keep this host's copy of a guest that is not registered, if it is outdated.
+func (k resolve) checkCopy(ctx context.Context, kept lookup.Copy) error {
+	missed, err := k.missedChange(ctx, kept)
+	if err != nil || !missed {
+		return err
+	}
+	return deps.InUse("the definition of guest %s on %s has a disk that is missing or outdated; "+
+		"keep that of another host, run 'virtlvm snapshot repair %[1]s', or correct it with 'virsh edit'", kept.Name, k.Host)
+}
+
+// defectOf says why the guest cannot start with a definition, or returns "".
+func (k resolve) defectOf(ctx context.Context, definition registration.Definition) (string, error) {
 	dom, err := domain.Parse([]byte(definition.XML))
 	if err != nil {
-		return true
+		return fmt.Sprintf("is unreadable (%v)", err), nil
 	}
-	return k.missedChange(ctx, lookup.Copy{Disks: k.Local().Disks(dom)})
+	missed, err := k.missedChange(ctx, lookup.Copy{Disks: k.Local().Disks(dom)})
+	if err != nil || !missed {
+		return "", err
+	}
+	return "has a disk that is missing or outdated", nil
 }
 
 // missedChange reports whether the storage proves that the guest cannot start with the disks of a copy.
-func (k resolve) missedChange(ctx context.Context, candidate lookup.Copy) bool {
-	return k.Lookup().Outdated(ctx, candidate) || k.Lookup().LacksBacking(ctx, candidate)
+func (k resolve) missedChange(ctx context.Context, candidate lookup.Copy) (bool, error) {
+	outdated, err := k.Lookup().Outdated(ctx, candidate)
+	if err != nil || outdated {
+		return outdated, err
+	}
+	return k.Lookup().LacksBacking(ctx, candidate)
 }

@@ -1,0 +1,80 @@
+package guest
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+	"virtlvm/test/san"
+)
+
+const lockFailure = "  VG vg_two lock failed: error -221\n"
+
+// failListingsOfVGTwo makes the volumes of vg_two unreadable on all hosts.
+func failListingsOfVGTwo(t *testing.T, c *cluster.Cluster) {
+	cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_two", Stderr: lockFailure})
+}
+
+// supersededDiskOnA runs vm1 on kvm-a with a second disk in vg_two, which is then superseded.
+func supersededDiskOnA(r *rig.Rig) {
+	r.AddVolume("vg_two", "data", rig.Size)
+	r.DefineOn(r.A, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "/dev/vg_two/data"}))
+	r.RunOnce(r.A)
+	r.Tag("vg_two/data", "virtlvm.superseded")
+}
+
+func TestCopyWithAnUnreadableVolumeIsNotTakenForCurrent(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	supersededDiskOnA(r)
+	failListingsOfVGTwo(t, r.Cluster)
+
+	guest, err := lookupOn(r, r.A).Resolve(ctx, "vm1")
+	require.NoError(t, err)
+	require.ErrorContains(t, guest.CheckCertain(), "cannot check volume vg_two/data")
+	require.ErrorContains(t, guest.CheckCurrent(), "cannot check volume vg_two/data")
+
+	require.NoError(t, r.Cluster.SAN.ClearFaults())
+	assert.Equal(t, []string{"kvm-b", "kvm-b"}, currentHosts(r))
+}
+
+func TestUnreadableVolumeOfAnEarlierCopyDoesNotMatter(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	supersededDiskOnA(r)
+	r.RunOnce(r.B)
+	failListingsOfVGTwo(t, r.Cluster)
+
+	guest, err := lookupOn(r, r.B).Resolve(ctx, "vm1")
+	require.NoError(t, err)
+	assert.Equal(t, "kvm-b", guest.Host)
+	assert.NoError(t, guest.CheckCertain())
+}
+
+func TestResolveRefusesACopyWithAnUnreadableVolume(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	supersededDiskOnA(r)
+	// The command lists all VGs at once.
+	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvs", Stderr: lockFailure})
+
+	_, err := r.SubmitAsCLI(r.A, api.KindGuestResolve, keepOfVM1("kvm-a"))
+	require.ErrorContains(t, err, "error -221")
+	assert.Equal(t, [][]string{{"vg_san/vm1"}}, r.Declared(r.B))
+}
+
+func TestResolveRefusesACopyWhoseBackingVolumeIsGone(t *testing.T) {
+	suite.Ordinary(t)
+	const backing = "<backingStore type='block'><format type='raw'/><source dev='/dev/vg_san/gone'/></backingStore>"
+	r := rig.New(t)
+	r.DefineOn(r.B, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1", Extra: backing}))
+
+	_, err := r.SubmitAsCLI(r.A, api.KindGuestResolve, keepOfVM1("kvm-b"))
+	require.ErrorContains(t, err, "missing or outdated")
+	assert.Equal(t, [][]string{{"vg_san/vm1"}}, r.Declared(r.A))
+}
