@@ -64,7 +64,8 @@ func manyGuests(e *env) {
 	}
 	running := func(h *cluster.Host) string { return e.must(h, "virsh -q list --state-running | grep -c many || true") }
 	require.NoError(e, e.a.WriteFile(e.ctx, "/root/idle.img", cluster.IdleBootSector()))
-	defer e.must(e.a, "rm /root/idle.img; virtlvm host restore kvm-a; "+each(4, "virtlvm guest stop manyN --force; virtlvm guest delete manyN --yes"))
+	defer e.must(e.a, "rm /root/idle.img; virtlvm host restore kvm-a") // after the deletion, so that no guest migrates back
+	defer e.must(e.a, each(4, "virtlvm guest stop manyN --force; virtlvm guest delete manyN --yes"))
 	e.value("create", e.took(e.a, each(2, "virtlvm guest create manyN --image /root/idle.img --size 8M --memory 32M")))
 	e.value("start", e.took(e.a, each(40, "virtlvm guest start manyN --on kvm-a"))) // more than libvirt has workers
 	require.Equal(e, strconv.Itoa(n), running(e.a))
