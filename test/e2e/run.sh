@@ -38,7 +38,7 @@ export E2E_NAMES=
 minutes=$((35 * $# + 15))
 for suite; do
     case $suite in
-    smoke | provider | alarms | platform | many | migrate | commands | volumes | guests | messages | package | reboot | handoff | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
+    smoke | provider | alarms | platform | migrate | commands | volumes | guests | messages | package | reboot | handoff | conformance | stock | scale | paths | dlm | rhel | selinux) tests+=${tests:+|}${suite^} ;;
     adopt | loss | outages | thin) tests+="${tests:+|}${suite^}.*" minutes=$((minutes + 20)) ;; # several test functions
     releases) tests+=${tests:+|}Releases ;;
     hardware) tests+=${tests:+|}Hardware minutes=$((minutes + 30)) ;;
@@ -54,6 +54,7 @@ for suite; do
         export PROFILE=${PROFILE:-container}
         ;;
     livedin) tests+=${tests:+|}LivedIn minutes=$((minutes + 60)) ;;
+    many) tests+=${tests:+|}Many minutes=$((minutes + 60)) ;;
     storage) tests+=${tests:+|}Storage minutes=$((minutes + 70)) ;; # it replaces a VG beside two busy guests
     soak) tests+=${tests:+|}Soak minutes=$((minutes + ${STEPS:-150} * ${SEQUENCES:-1})) ;;
     locks) tests+=${tests:+|}${suite^} minutes=$((minutes + 30)) ;; # it waits for dead hosts, and boots them
