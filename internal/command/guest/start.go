@@ -238,7 +238,8 @@ func (k start) Start(ctx context.Context, c command.Command, p startPlan) error 
 			api.Warn(ctx, api.WarnOther, "", "%v", err)
 		}
 	}
-	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, job.Steps("starting", p.virsh("start")))
+	step := job.Step{Argv: p.virsh("start"), Phase: "starting", RepeatOn: deps.SilentFork}
+	return deps.StartJob(ctx, k.Jobs, c.Key, "start "+p.Guest, []job.Step{step})
 }
 
 func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (command.Status, error) {

@@ -19,6 +19,7 @@ func TestLossGate(t *testing.T) {
 		scenario{"lost_reply", lostReply, true},
 		scenario{"lost_reply_suspended", lostReplySuspended, true},
 		scenario{"gate_without_daemon", gateWithoutDaemon, true},
+		scenario{"killed_fork", killedFork, true},
 	)
 }
 
@@ -90,4 +91,28 @@ func gateWithoutDaemon(e *env) {
 	e.counts(e.b, v)
 	thaw()
 	e.over(e.b, guest, v)
+}
+
+// killedFork: 'guest start' succeeds although libvirt's fork for QEMU is killed in the lock driver, as it is after a deadlock.
+// A stopped gate holds the fork there.
+func killedFork(e *env) {
+	const start = `gate=$(systemctl show -P MainPID virtlockd); [ $gate != 0 ]
+trap 'kill -CONT $gate' EXIT
+kill -STOP $gate
+virtlvm guest start forked --on kvm-a &
+until [ -s /run/libvirt/qemu/forked.pid ]; do kill -0 $!; sleep 0.1; done
+kill -KILL $(cat /run/libvirt/qemu/forked.pid)
+kill -CONT $gate
+wait $!`
+	require.NoError(e, e.a.WriteFile(e.ctx, "/root/idle.img", cluster.IdleBootSector()))
+	defer e.removeGuests("forked")
+	e.must(e.a, "virtlvm guest create forked --image /root/idle.img --size 8M --memory 32M --network none; rm /root/idle.img")
+	e.must(e.a, "systemctl start virtlockd")
+
+	e.step(e.a, start)
+	require.Equal(e, "running (booted)", e.must(e.a, "virsh -q domstate --reason forked"))
+
+	e.must(e.a, "virsh managedsave forked")
+	e.step(e.a, start)
+	require.Equal(e, "running (restored)", e.must(e.a, "virsh -q domstate --reason forked"))
 }

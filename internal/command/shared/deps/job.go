@@ -104,8 +104,8 @@ func lastMessage(stdout, stderr string) string {
 	return ""
 }
 
-// silentFork ends libvirt's error if its fork for QEMU has died without a message, as when running.Deadlocks kills it.
-const silentFork = "Process exited prior to exec"
+// SilentFork ends libvirt's error if its fork for QEMU has died without a message, as when running.Deadlocks kills it.
+const SilentFork = "Process exited prior to exec"
 
 // FailureReason describes a failed job by its last message and exit code.
 func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) string {
@@ -125,7 +125,7 @@ func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) stri
 		if cause := message.HookCause(words); cause != words {
 			return cause
 		}
-		if strings.HasSuffix(words, silentFork) {
+		if strings.HasSuffix(words, SilentFork) {
 			return words + "; the usual cause is a deadlock in libvirt's lock driver when guests start together, so repeat the command"
 		}
 		return fmt.Sprintf("%s (%s)", words, r)

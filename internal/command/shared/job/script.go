@@ -18,7 +18,9 @@ const (
 //
 // A stop signal reaches the whole control group. Once the job has started, the shell must survive it to
 // write the exit record. dash and other shells run a trap only after the foreground command exits.
-func script(dir string, steps [][]string) string {
+//
+// lines has the command line of each step, with the path of its program.
+func script(dir string, steps []Step, lines [][]string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `#!/bin/sh
 # Written by virtlvmd. It refuses to run twice.
@@ -46,9 +48,28 @@ begin() {
 	fi
 	echo "$1" 1<>"$dir/step" || end %[2]d
 }
+
+# Run a program up to three times, for as long as it fails with a message that ends in $1.
+retry() {
+	message=$1
+	shift
+	for _ in 1 2 3; do
+		before=$(wc -c <"$dir/err")
+		"$@" && return
+		code=$?
+		case $(tail -c "+$((before + 1))" "$dir/err") in
+		*"$message") [ -z "$stopped" ] || break ;;
+		*) break ;;
+		esac
+	done
+	return "$code"
+}
 `, quote(dir), exitCannotBegin, exitRanAlready)
-	for i, argv := range steps {
-		words := make([]string, 0, len(argv))
+	for i, argv := range lines {
+		var words []string
+		if message := steps[i].RepeatOn; message != "" {
+			words = append(words, "retry", quote(message))
+		}
 		for _, word := range argv {
 			words = append(words, quote(word))
 		}

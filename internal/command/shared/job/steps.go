@@ -16,6 +16,8 @@ type Step struct {
 	Phase string `json:"phase,omitempty"`
 	// Bytes is the size of its data, if it prints percentages as qemu-img does.
 	Bytes int64 `json:"bytes,omitempty"`
+	// RepeatOn is the end of an error message after which the program has had no effect, and is run again.
+	RepeatOn string `json:"-"`
 }
 
 // Steps turns command lines into steps of one phase, whose size is not known.
@@ -29,7 +31,10 @@ func Steps(phase string, lines ...[]string) []Step {
 
 // CopySteps returns the steps that copy a disk of the given size, and verify the copy.
 func CopySteps(c qemuimg.Copy, bytes int64) []Step {
-	return []Step{{c.Convert(), "copying", bytes}, {c.Compare(), "verifying", bytes}}
+	return []Step{
+		{Argv: c.Convert(), Phase: "copying", Bytes: bytes},
+		{Argv: c.Compare(), Phase: "verifying", Bytes: bytes},
+	}
 }
 
 func commandLines(steps []Step) (lines [][]string) {
