@@ -244,6 +244,16 @@ type qemuVirt struct {
 	q qemuHost
 }
 
+// callRunning is call for what needs a running guest. A simultaneous command may have stopped it.
+func (v qemuVirt) callRunning(uuid string, do func(guest string) error) error {
+	return v.call(uuid, func(guest string) error {
+		if active, err := v.h.Virt.Active(guest); !active {
+			return cmp.Or(err, errors.New("domain is not running"))
+		}
+		return do(guest)
+	})
+}
+
 func (v qemuVirt) Capacity(_ context.Context, uuid, target string) (int64, error) {
 	if _, err := os.Stat(v.h.Virt.RunDir() + "/" + NameOf(v.h, uuid) + ".xml"); err != nil {
 		return 0, api.NewError(api.KindBadRequest, "the guest is not running")
@@ -252,7 +262,7 @@ func (v qemuVirt) Capacity(_ context.Context, uuid, target string) (int64, error
 }
 
 func (v qemuVirt) BlockResize(ctx context.Context, uuid, target string, size int64) error {
-	return v.call(uuid, func(guest string) error {
+	return v.callRunning(uuid, func(guest string) error {
 		layers := v.q.layers(guest, target)
 		if layers[0].Format != storage.Qcow2 {
 			v.q.s.rawSizes.Store(layers[0].Volume, size)
@@ -271,7 +281,7 @@ func (v qemuVirt) BlockJob(ctx context.Context, uuid, target string) (rpc.BlockJ
 }
 
 func (v qemuVirt) BlockCopy(ctx context.Context, uuid, target, device, format string, _ int64, backing ...string) error {
-	return v.call(uuid, func(guest string) error {
+	return v.callRunning(uuid, func(guest string) error {
 		if v.q.disk(guest, target).Layers[0].Format != format { // otherwise the fake copies the bytes
 			v.q.copyTo(guest, target, device, format)
 		}
@@ -284,7 +294,7 @@ func (v qemuVirt) Pivot(ctx context.Context, uuid, target string) error {
 }
 
 func (v qemuVirt) BlockCommit(ctx context.Context, uuid, target string, depth int) error {
-	return v.call(uuid, func(guest string) error {
+	return v.callRunning(uuid, func(guest string) error {
 		v.q.commit(guest, v.q.layers(guest, target), depth)
 		return v.h.Virt.BlockCommit(ctx, guest, target, depth)
 	})
