@@ -51,7 +51,7 @@ func (j *Jobs) directory(id string) (directory, error) {
 	return directory(filepath.Join(j.o.Dir, id)), nil
 }
 
-// Start starts a job unless it has already started. It is safe to retry after a crash: steps never run
+// Start starts a job unless it has already started. It is safe to retry after a crash: a job never runs
 // twice. After an error the job may still run; call Status.
 func (j *Jobs) Start(ctx context.Context, job Job) error {
 	d, err := j.directory(job.ID)
