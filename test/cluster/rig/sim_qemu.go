@@ -244,11 +244,19 @@ type qemuVirt struct {
 	q qemuHost
 }
 
-// callRunning is call for what needs a running guest. A simultaneous command may have stopped it.
+// checkRunning fails like libvirt for a stopped guest. A simultaneous command may have stopped it.
+func checkRunning(h *cluster.Host, guest string) error {
+	if active, err := h.Virt.Active(guest); !active {
+		return cmp.Or(err, errors.New("domain is not running"))
+	}
+	return nil
+}
+
+// callRunning is call for what needs a running guest.
 func (v qemuVirt) callRunning(uuid string, do func(guest string) error) error {
 	return v.call(uuid, func(guest string) error {
-		if active, err := v.h.Virt.Active(guest); !active {
-			return cmp.Or(err, errors.New("domain is not running"))
+		if err := checkRunning(v.h, guest); err != nil {
+			return err
 		}
 		return do(guest)
 	})
@@ -330,8 +338,8 @@ func (l qemuSteps) BeginBackup(_ context.Context, uuid, doc string) error {
 	if err := backup.Unmarshal(doc); err != nil {
 		return err
 	}
-	if active, err := l.h.Virt.Active(NameOf(l.h, uuid)); !active { // a simultaneous command has stopped it
-		return cmp.Or(err, errors.New("domain is not running"))
+	if err := checkRunning(l.h, NameOf(l.h, uuid)); err != nil {
+		return err
 	}
 	if backup.Pull != nil {
 		return l.export(uuid, backup.Pull)
