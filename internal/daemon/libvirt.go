@@ -38,7 +38,8 @@ func (d *Daemon) breakDeadlocks() func(context.Context) {
 		guests, err := deadlocks.Break(time.Now())
 		tolerate.Log(ctx, "end the deadlocked start of a guest", err) // the next pass tries again
 		for _, guest := range guests {
-			d.Engine.Health.Event(api.EventGuest, guest, "ended the start of "+guest+", which had deadlocked in libvirt's lock driver; repeat it")
+			d.Engine.Health.Event(api.EventGuest, guest,
+				"ended the start of "+guest+", which had deadlocked in libvirt's lock driver; if the command has failed, repeat it")
 		}
 	}
 }
