@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
+	"virtlvm/internal/engine/inventory"
 )
 
 // pick makes the first matching copy the current one, and reports whether there is one.
@@ -79,8 +80,9 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 	if len(g.Hosts.Silent) > 0 {
 		g.holder, g.holderUnread = l.lastHolder(ctx, g.Copy)
 	}
-	if err := unchecked[g.Host]; err != nil {
+	if err := unchecked[g.Host]; err != nil && !l.leftToItsHost(g, err) {
 		g.unverified = true
+		g.repair = "make the volume readable on " + l.Name
 		g.dispute = fmt.Sprintf("its copies differ, and the one on %s may be outdated (%v)", g.Host, err)
 		return
 	}
@@ -105,6 +107,14 @@ func (l Lookup) choose(ctx context.Context, g *Guest) {
 		}
 		g.pick(OriginLastRun, candidates, func(c Copy) bool { return c.Host == holder && len(c.StateFiles) > 0 })
 	}
+}
+
+// leftToItsHost reports whether only the host of the chosen copy needs to check a volume that this host could not. The VG
+// may be local to that host, and a command runs there unless this host's copy has the same disks.
+func (l Lookup) leftToItsHost(g *Guest, lookupErr error) bool {
+	local, defined := g.On(l.Name)
+	mayRunHere := defined && len(differences(local, g.Copy)) == 0
+	return inventory.IsMissingVG(lookupErr) && !mayRunHere
 }
 
 func disagree(copies []Copy) bool {

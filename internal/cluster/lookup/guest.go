@@ -38,6 +38,7 @@ type Guest struct {
 	namesakes   []Copy // other guests with that name
 	dispute     string // why the choice of the copy may be wrong
 	unverified  bool   // the dispute is due to an unreadable run or volume
+	repair      string // what ends the dispute without a choice by the administrator, if anything
 	unrefreshed error  // why this host's copy may not be the record's
 
 	unlocated       error // why it may be running on a silent host
@@ -148,7 +149,7 @@ func (g Guest) CheckNotStale() error {
 func (g Guest) CheckCertain() error {
 	if g.dispute != "" && !g.Running() {
 		return inUse("cannot determine the current definition of guest %s: %s; %s",
-			g.asked, strings.Join(append([]string{g.dispute}, g.Differences()...), "; "), resolveAdvice(g.asked, "HOST"))
+			g.asked, strings.Join(append([]string{g.dispute}, g.Differences()...), "; "), g.disputeAdvice(g.asked))
 	}
 	if err := g.doubtful().Err(); err != nil && !g.Running() {
 		return undetermined("cannot determine where guest %s last ran: %v; see 'virtlvm host list'", g.asked, err)
@@ -225,6 +226,14 @@ func (g Guest) Caveats() (all []string) {
 		all = append(all, fmt.Sprintf("%s is down, so any disk, definition or state that only it has was missed", host))
 	}
 	return all
+}
+
+// disputeAdvice says how to end the dispute about the guest with a name.
+func (g Guest) disputeAdvice(name string) string {
+	if g.repair != "" {
+		return g.repair + ", or " + resolveAdvice(name, "HOST")
+	}
+	return resolveAdvice(name, "HOST")
 }
 
 func resolveAdvice(guest, host string) string {

@@ -34,13 +34,13 @@ func (l Lookup) LacksBacking(ctx context.Context, c Copy) (bool, error) {
 	return l.anyGoneOr(ctx, backing, func(model.Volume) bool { return false })
 }
 
-// anyGoneOr reports whether one of the volumes is gone or unusable. A failed lookup is an error, unless another volume
-// settles the question.
+// anyGoneOr reports whether one of the volumes is gone or unusable. A failed lookup or a VG that this host does not see
+// is an error, unless another volume settles the question.
 func (l Lookup) anyGoneOr(ctx context.Context, names []string, unusable func(model.Volume) bool) (bool, error) {
 	var unchecked error
 	for _, name := range names {
 		volume, err := l.Cluster.Lookup(ctx, name)
-		if tolerate.Failed(err) {
+		if tolerate.Failed(err) || inventory.IsMissingVG(err) {
 			unchecked = fmt.Errorf("cannot check volume %s: %w", name, err)
 			continue
 		}

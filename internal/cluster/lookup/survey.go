@@ -29,13 +29,14 @@ func (l Lookup) Survey(ctx context.Context) (problems []*alarm.Problem, err erro
 			continue
 		}
 		l.choose(ctx, &g)
-		used, keep := fmt.Sprintf("commands use the one on %s, %s", g.Host, g.Origin), g.Host
-		if g.dispute != "" {
-			used = "it is unknown where it last ran"
-			keep = "HOST"
+		used := fmt.Sprintf("commands use the one on %s, %s", g.Host, g.Origin)
+		remedy := resolveAdvice(c.Name, g.Host)
+		if g.Disputed() {
+			used = g.dispute
+			remedy = g.disputeAdvice(c.Name)
 		}
 		detail := strings.Join(append(g.Differences(), used), "; ")
-		problems = append(problems, alarm.Differing.Raise(alarm.About{Guest: c.Name, Detail: detail, Remedy: resolveAdvice(c.Name, keep)}))
+		problems = append(problems, alarm.Differing.Raise(alarm.About{Guest: c.Name, Detail: detail, Remedy: remedy}))
 	}
 	return problems, nil
 }

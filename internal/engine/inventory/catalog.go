@@ -279,10 +279,15 @@ func MissingVG(vg string) error {
 	return &MissingVGError{api.Errorf(api.KindNotFound, "volume group %s was not found on this host", vg)}
 }
 
+// IsMissingVG reports whether err is a MissingVGError.
+func IsMissingVG(err error) bool {
+	var unseen *MissingVGError
+	return errors.As(err, &unseen)
+}
+
 // IsGone reports whether err proves that a volume does not exist.
 func IsGone(err error) bool {
-	var unseen *MissingVGError
-	return api.KindOf(err) == api.KindNotFound && !errors.As(err, &unseen)
+	return api.KindOf(err) == api.KindNotFound && !IsMissingVG(err)
 }
 
 // BackingOf returns the UUID of a volume's backing image according to its tags.

@@ -20,11 +20,16 @@ func failListingsOfVGTwo(t *testing.T, c *cluster.Cluster) {
 	cluster.AddFault(t, c, san.Fault{Kind: san.FaultExit, Tool: "lvs", Match: "vg_two", Stderr: lockFailure})
 }
 
-// supersededDiskOnA runs vm1 on kvm-a with a second disk in vg_two, which is then superseded.
-func supersededDiskOnA(r *rig.Rig) {
+// diskInVGTwoOnA runs vm1 on kvm-a with a second disk in vg_two.
+func diskInVGTwoOnA(r *rig.Rig) {
 	r.AddVolume("vg_two", "data", rig.Size)
 	r.DefineOn(r.A, cluster.XML("vm1", cluster.UUID(1), cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "/dev/vg_two/data"}))
 	r.RunOnce(r.A)
+}
+
+// supersededDiskOnA is diskInVGTwoOnA with a disk that is then superseded.
+func supersededDiskOnA(r *rig.Rig) {
+	diskInVGTwoOnA(r)
 	r.Tag("vg_two/data", "virtlvm.superseded")
 }
 
@@ -77,4 +82,34 @@ func TestResolveRefusesACopyWhoseBackingVolumeIsGone(t *testing.T) {
 	_, err := r.SubmitAsCLI(r.A, api.KindGuestResolve, keepOfVM1("kvm-b"))
 	require.ErrorContains(t, err, "missing or outdated")
 	assert.Equal(t, [][]string{{"vg_san/vm1"}}, r.Declared(r.A))
+}
+
+func TestCopyInAnUnseenVolumeGroupIsNotTakenForCurrent(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	supersededDiskOnA(r)
+	rig.Unseen(t, r.Cluster, "kvm-a", "vg_two")
+
+	guest, err := lookupOn(r, r.A).Resolve(ctx, "vm1")
+	require.NoError(t, err)
+	require.ErrorContains(t, guest.CheckCurrent(), "volume group vg_two was not found")
+	require.ErrorContains(t, guest.CheckCertain(), "make the volume readable on kvm-a")
+
+	problems, err := lookupOn(r, r.A).Survey(ctx)
+	require.NoError(t, err)
+	require.Len(t, problems, 1)
+	assert.Contains(t, problems[0].Detail, "volume group vg_two was not found")
+	assert.Contains(t, problems[0].Remedy, "make the volume readable on kvm-a")
+}
+
+func TestCopyMayUseAVolumeGroupThatOnlyItsHostSees(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	diskInVGTwoOnA(r)
+	rig.Unseen(t, r.Cluster, "kvm-b", "vg_two")
+
+	guest, err := lookupOn(r, r.B).Resolve(ctx, "vm1")
+	require.NoError(t, err)
+	assert.Equal(t, "kvm-a", guest.Host)
+	assert.NoError(t, guest.CheckCertain())
 }
