@@ -106,9 +106,11 @@ const oldVersion = "0.0.1"
 // returned function upgrades A again, once; defer it so that a failure also ends on the new build.
 func (e *env) installOld() (upgrade func()) {
 	e.Helper()
-	e.must(e.a, "systemctl stop virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service && rm -f /var/lib/virtlvm/virtlvm.db*")
+	const units = "virtlvmd.service virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket"
+	// Install first, as the manual says: the removal of the gate restarts libvirt, whose hook starts the new daemon again.
 	e.install(suite.debs.Old)
-	e.must(e.a, "systemctl start virtlvmd.socket virtlvmd-ro.socket virtlvmd-peer.socket virtlvmd.service")
+	e.must(e.a, "systemctl stop "+units+" && rm -f /var/lib/virtlvm/virtlvm.db*")
+	e.must(e.a, "systemctl start "+units)
 	require.Equal(e, oldVersion, e.daemonVersion(e.a))
 	var once sync.Once
 	return func() {
