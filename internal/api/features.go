@@ -31,6 +31,7 @@ const (
 	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
 	FeatureComparisons   = "backup-comparisons"
 	FeatureDisks         = "disk-identities" // also changes of a cloud-init seed, and guest import --tag
+	FeatureStorageFaults = "storage-faults"  // copies of VG metadata, and hosts that miss a LUN
 )
 
 // Features returns those of this release, oldest first.
@@ -39,6 +40,7 @@ func Features() []string {
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
+		FeatureStorageFaults,
 	}
 }
 
