@@ -105,7 +105,7 @@ func (e *Exec) run(ctx context.Context, cmd Cmd) (Result, error) {
 	if err := ctx.Err(); err != nil {
 		return res, fmt.Errorf("cannot run %s: %w", cmd.Name, err)
 	}
-	path, err := e.lookup(cmd.Name)
+	path, err := e.lookup(cmd.Name, cmd.InstalledIn)
 	if err != nil {
 		return res, &NotFoundError{Name: cmd.Name, Err: err}
 	}
@@ -202,18 +202,22 @@ func discard(out *output) { _ = out.remove() } //nolint:errcheck // Sweep remove
 
 // lookup finds a program by its plain name: a path is refused, so that what runs is
 // always one of the host's own tools.
-func (e *Exec) lookup(name string) (string, error) {
+func (e *Exec) lookup(name, installedIn string) (string, error) {
 	if name == "" || filepath.Base(name) != name || name == "." || name == ".." {
 		return "", fmt.Errorf("%q is not a program name", name)
 	}
-	for _, dir := range e.dirs {
+	dirs := e.dirs
+	if installedIn != "" {
+		dirs = []string{installedIn}
+	}
+	for _, dir := range dirs {
 		path := filepath.Join(dir, name)
 		info, err := os.Stat(path)
 		if err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o111 != 0 {
 			return path, nil
 		}
 	}
-	return "", fmt.Errorf("not installed in %s", strings.Join(e.dirs, ", "))
+	return "", fmt.Errorf("not installed in %s", strings.Join(dirs, ", "))
 }
 
 // closeInherited marks all descriptors close-on-exec, including inherited ones, so that a stuck command

@@ -24,10 +24,10 @@ func (c Cmd) ImpliedArgs() []string {
 		// The activation-skip flag guards against activation of a whole VG, and thin snapshots
 		// have it by default. virtlvm activates only volumes that were requested by name.
 		if slices.ContainsFunc(c.Args, func(arg string) bool { return arg == "-ay" || arg == "-aey" || arg == "-asy" }) {
-			return []string{"--ignoreactivationskip", "--config", lvmOutput}
+			return []string{"--ignoreactivationskip", "--config", lvmOutput + c.LVMSettings}
 		}
 	default:
 		return nil
 	}
-	return []string{"--config", lvmOutput}
+	return []string{"--config", lvmOutput + c.LVMSettings}
 }

@@ -13,6 +13,10 @@ import (
 type Cmd struct {
 	Name string   // program name, looked up in the Runner's directories
 	Args []string // without the name
+	// InstalledIn replaces the Runner's directories for a vendor's program. It never comes from a request.
+	InstalledIn string
+	// LVMSettings, in the syntax of lvm.conf, join those of ImpliedArgs, because LVM accepts only one --config.
+	LVMSettings string
 	// Timeout bounds the run; after it the program gets SIGTERM. 0: DefaultTimeout.
 	Timeout time.Duration
 	// OnStart is called once the process exists, with its pid and its start time in
