@@ -3942,7 +3942,7 @@ components:
           type: integer
           format: int64
         disks:
-          description: '"vda", "vg/lv" or the path of a file; by default the writable disks outside the destination'
+          description: '"vda", "vg/lv" or a path; by default the writable disks outside the destination'
           type: array
           items: {type: string}
         format:

@@ -60,7 +60,7 @@ type GuestMoveArgs struct {
 	ToDir   string   `json:"to_dir,omitempty"`  // destination directory, an absolute path
 	ToHost  string   `json:"to_host,omitempty"` // destination host
 	Name    string   `json:"name,omitempty"`    // of the new volume or file, for a single disk; by default derived from the source
-	Disks   []string `json:"disks,omitempty"`   // "vda", "vg/lv" or the path of a file; by default the writable disks outside the destination
+	Disks   []string `json:"disks,omitempty"`   // "vda", "vg/lv" or a path; by default the writable disks outside the destination
 	Format  string   `json:"format,omitempty"`  // new format, one of "raw", "qcow2"; unchanged by default
 	Thin    bool     `json:"thin,omitempty"`    // create thin volumes; by default only for thin sources
 	Backing bool     `json:"backing,omitempty"` // with to_vg, also copy the templates and other backing images

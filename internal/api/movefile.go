@@ -14,4 +14,7 @@ type RedefineFileRequest struct {
 	Key     string `json:"key"`                // of the command
 	Inode   uint64 `json:"inode,omitempty"`    // of a source file
 	ToInode uint64 `json:"to_inode,omitempty"` // of a destination file
+	// Device is set if the source is a block device, and Target is then the disk's target in the guest.
+	Device *DeviceIdentity `json:"device,omitempty"`
+	Target string          `json:"target,omitempty"`
 }

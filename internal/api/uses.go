@@ -11,6 +11,8 @@ type RedefineRequest struct {
 type RedefineAnswer struct {
 	Updated []string `json:"updated,omitempty"`
 	Failed  []string `json:"failed,omitempty"`
+	// Doubts describes the disks that were left on a block device which may be the source.
+	Doubts []string `json:"doubts,omitempty"`
 }
 
 // Part is what a volume is to a guest's device.

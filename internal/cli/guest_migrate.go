@@ -57,8 +57,10 @@ func (p *program) guestMoveCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Move a guest to a volume group, a directory or another host",
 		text: "With --to-vg or --to-dir, copies the guest's disks to new volumes or files that are named after their sources. " +
-			"The guest switches to them only after all disks have been copied. --to-vg moves a disk in a file only if you select " +
-			"it with --disk. It takes the snapshots along and, without --disk, the guest's record. See also `virtlvm volume move`.\n\n" +
+			"The guest switches to them only after all disks have been copied. --to-vg takes the snapshots along and, without --disk, " +
+			"the guest's record. See also `virtlvm volume move`.\n\n" +
+			"--to-vg moves a disk in a file, or on a block device such as a LUN, only if you select it with --disk. A file is then " +
+			"renamed. A block device stays unchanged, and nothing marks it as outdated.\n\n" +
 			"With --to-host alone, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
 			"NVRAM, TPM state and retained locks are transferred. The definition moves to the destination. Add --to-vg or " +
 			"--to-dir to copy the disks that the destination cannot access.\n\n" +
@@ -69,7 +71,10 @@ func (p *program) guestMoveCommand() *cli.Command {
 			valueFlag("to-vg", "Move the disks to the volume group `VG`", ""),
 			valueFlag("to-dir", "Move the disks to files in the directory `DIR`", ""),
 			valueFlag("to-host", "Destination `HOST`", ""),
-			&cli.StringSliceFlag{Name: "disk", Usage: "Move only `DISK`, a target such as vda, a volume or a file; can be repeated", DefaultText: "the writable disks outside the destination"},
+			&cli.StringSliceFlag{
+				Name: "disk", Usage: "Move only `DISK`, a target such as vda, a volume, a file or a block device; can be repeated",
+				DefaultText: "the writable disks outside the destination",
+			},
 			thinFlag(),
 			boolFlag("with-backing", "With --to-vg, also copy templates and other backing images, and link the disks to the copies"),
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
@@ -91,8 +96,11 @@ func (p *program) guestMoveCommand() *cli.Command {
 			}
 			for _, disk := range c.StringSlice("disk") {
 				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {
-					var err error
-					if disk, err = resolveDisk(c, disk); err != nil {
+					resolved, err := resolveDisk(c, disk)
+					switch {
+					case err == nil:
+						disk = resolved
+					case !filepath.IsAbs(disk): // otherwise it may be a block device, which the guest's host looks for
 						return err
 					}
 				}

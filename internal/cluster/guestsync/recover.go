@@ -29,7 +29,14 @@ func (r *Registry) recoverLater(uuid string, disks []model.Volume) {
 		_, incomplete := v.HasTagOf(model.TagIncomplete)
 		return incomplete || v.Retired() || v.HasSwitchOf(uuid)
 	})
-	if !blocked || r.Restarting(uuid) { // Restart does its own recovery
+	if blocked {
+		r.scheduleRecovery(uuid)
+	}
+}
+
+// scheduleRecovery lets the registry's loop finish the interrupted commands of a guest.
+func (r *Registry) scheduleRecovery(uuid string) {
+	if r.Restarting(uuid) { // Restart does its own recovery
 		return
 	}
 

@@ -126,6 +126,9 @@ func (r *Registry) Preparing(ctx context.Context, dom *domain.Domain, images []i
 	if err := r.CheckNotDeleted(dom.UUID); err != nil {
 		return err
 	}
+	if err := r.checkNotLeavingDevice(ctx, dom.UUID, images); err != nil {
+		return err
+	}
 	if slices.ContainsFunc(images, func(image inventory.Image) bool { return image.Managed }) {
 		if err := r.CheckMember(ctx); err != nil {
 			return err

@@ -75,9 +75,17 @@ func (k mover) secureFiles(ctx context.Context, key string, disk moveDisk) error
 	if !disk.fromFile() {
 		return nil
 	}
+	if disk.fromDevice() { // withdraw repeats this, but a move that fails here has changed no tag
+		return k.checkDeviceUnused(ctx, disk, disk.deviceQuery())
+	}
 
 	uses, incomplete := k.fileUses(ctx, disk.File, false)
 	tolerate.Log(ctx, "check all hosts for users of a file", incomplete) // withdraw detects a guest on an unreachable host
+	return checkStillUnused(disk, uses)
+}
+
+// checkStillUnused fails if a guest has begun to use the source of an offline move.
+func checkStillUnused(disk moveDisk, uses []api.VolumeUse) error {
 	for _, use := range uses {
 		if use.Running || use.Saved || use.Part != api.PartDisk {
 			return deps.InUse("%s came into use during the copy: it %s; repeat the command", disk.Volume, storage.Describe(use))

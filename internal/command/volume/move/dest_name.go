@@ -23,7 +23,7 @@ var (
 const longestVolumeName = 124
 
 // nameFor returns the volume or file for a disk. It is named after the source, or GUEST-TARGET if that name is invalid,
-// anonymous or that of another disk of the move.
+// anonymous, that of a device or that of another disk of the move.
 func (to destination) nameFor(plan movePlan, disk moveDisk) string {
 	parent := to.vg + strings.TrimSuffix(to.dir, "/") + "/"
 	sourceName := filepath.Base(disk.Volume)
@@ -42,7 +42,7 @@ func (to destination) nameFor(plan movePlan, disk moveDisk) string {
 		if disk.fromFile() && !disk.changesFormat() {
 			preferred = parent + sourceName // the file keeps its extension
 		}
-	} else if !isValidVolumeName(preferred) || anonymousName.MatchString(sourceName) {
+	} else if disk.fromDevice() || !isValidVolumeName(preferred) || anonymousName.MatchString(sourceName) {
 		return fallback
 	}
 

@@ -17,9 +17,12 @@ import (
 )
 
 // The two ends of a move are its source and its destination. Each is a volume ("vg/lv") or a file (an absolute path).
-// A volume records the progress of the move in its tags; for files, see source_file.go and dest_file.go.
+// A volume records the progress of the move in its tags; for files, see source_file.go and dest_file.go. A source
+// that is a block device outside the managed VGs counts as a file; source_device.go has the differences.
 
 func (d moveDisk) fromFile() bool { return filepath.IsAbs(d.Volume) }
+
+func (d moveDisk) fromDevice() bool { return d.Device != nil }
 
 func (d moveDisk) toFile() bool { return filepath.IsAbs(d.Dest) }
 
@@ -59,13 +62,31 @@ func (k mover) locate(source domain.Source) string {
 	return filepath.Clean(located.Path)
 }
 
+// unmanagedSource is a source that has neither a lock nor tags: a sourceFile or a sourceDevice. Each method can be repeated.
+type unmanagedSource interface {
+	state(context.Context) (sourceState, error)
+	// withdraw keeps the guest from starting before an offline move commits. It fails if the source may have changed.
+	withdraw(context.Context) error
+	supersede(context.Context) error
+	// reinstate undoes withdraw and supersede.
+	reinstate(context.Context) error
+}
+
+// unmanagedSource returns the source of a disk that moves from a file or block device.
+func (k mover) unmanagedSource(work activation.Work, disk moveDisk) unmanagedSource {
+	if disk.fromDevice() {
+		return sourceDevice{mover: k, work: work, disk: disk}
+	}
+	return k.sourceFile(work.Key, disk)
+}
+
 // sourceState is the current state of a source.
 type sourceState struct {
 	model.Volume      // zero for a file
 	exists       bool // false if another volume or file has taken its name
 	superseded   bool // no guest can start from it
 	committed    bool // superseded by the commit of this offline move
-	withdrawn    bool // a file that this offline move has renamed, but not superseded yet
+	withdrawn    bool // an unmanagedSource that this offline move has withdrawn, but not superseded yet
 }
 
 // usable reports whether the source exists and is not marked as outdated.
@@ -74,7 +95,7 @@ func (s sourceState) usable() bool { return s.exists && !s.superseded }
 // observeSource reads the state of a disk's source, from the point of view of the command with the given key.
 func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (sourceState, error) {
 	if disk.fromFile() {
-		return k.sourceFile(key, disk).state(ctx)
+		return k.unmanagedSource(activation.Work{Key: key}, disk).state(ctx)
 	}
 
 	volume, err := k.Engine.Lookup(ctx, disk.Volume)
@@ -100,7 +121,7 @@ func (k mover) observeSource(ctx context.Context, key string, disk moveDisk) (so
 // supersede prevents guests from starting from the source. A volume gets moreTags in the same step.
 func (k mover) supersede(ctx context.Context, work activation.Work, disk moveDisk, moreTags ...string) error {
 	if disk.fromFile() {
-		return k.sourceFile(work.Key, disk).supersede(ctx)
+		return k.unmanagedSource(work, disk).supersede(ctx)
 	}
 	return k.retagSource(ctx, work, disk, append(disk.outdatedTags(), moreTags...), nil)
 }
@@ -137,6 +158,9 @@ func (d moveDisk) sourceTags() []string {
 
 // leftoverNote describes the source after a move. tagged is the wording for a volume, such as "is tagged".
 func (d moveDisk) leftoverNote(key, tagged string) string {
+	if d.fromDevice() {
+		return d.deviceLeftover() + d.Note
+	}
 	text := fmt.Sprintf("%s %s %s", d.Volume, tagged, model.TagSuperseded)
 	if d.fromFile() {
 		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
@@ -191,12 +215,16 @@ func (k mover) output(work activation.Work, disk moveDisk) dest.Dest {
 	if disk.toFile() {
 		return dest.File{Deps: k.Deps, Key: work.Key, Target: disk.Target}
 	}
+	drop := []string{model.TagPivot + work.Key}
+	if disk.fromDevice() {
+		drop = append(drop, disk.deviceTags()...)
+	}
 	return dest.Volume{
 		Deps:       k.Deps,
 		Work:       work,
 		Name:       disk.Dest,
 		Properties: disk.Properties,
-		Drop:       []string{model.TagPivot + work.Key},
+		Drop:       drop,
 		Guest:      disk.guestUUID(),
 	}
 }

@@ -20,7 +20,7 @@ import (
 // The list is valid even with an error, which says why it may be incomplete. A host with an older release cannot answer;
 // the result of the move warns about its definitions.
 func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (uses []api.VolumeUse, incomplete error) {
-	uses, incomplete = k.usesHere(ctx, func(other hostfile.File) bool { return other.Path == file.Path })
+	uses, incomplete = k.fileUsesHere(ctx, func(other hostfile.File) bool { return other.Path == file.Path })
 
 	identity := api.FileIdentity{Path: file.Path, Inode: file.Inode}
 	if !written {
@@ -45,15 +45,27 @@ func (k mover) fileUses(ctx context.Context, file hostfile.File, written bool) (
 
 // answerFileUses lists the guests of this host that depend on a peer's file, whose directory may have another path here.
 func (k mover) answerFileUses(ctx context.Context, _ string, identity api.FileIdentity) ([]api.VolumeUse, error) {
-	return k.usesHere(ctx, func(file hostfile.File) bool {
+	return k.fileUsesHere(ctx, func(file hostfile.File) bool {
 		sameName := filepath.Base(file.Path) == filepath.Base(identity.Path)
 		timeMatches := identity.Modified == 0 || file.Modified == identity.Modified
 		return file.Inode == identity.Inode && sameName && timeMatches
 	})
 }
 
-// usesHere lists the definitions, and then the running guests, of this host that depend on the file that isFile recognizes.
-func (k mover) usesHere(ctx context.Context, isFile func(hostfile.File) bool) ([]api.VolumeUse, error) {
+// fileUsesHere is usesHere for the file that isFile recognizes.
+func (k mover) fileUsesHere(ctx context.Context, isFile func(hostfile.File) bool) ([]api.VolumeUse, error) {
+	isSource := func(path string) bool {
+		if strings.HasPrefix(path, "/dev/") {
+			return false
+		}
+		file, err := k.Files.Stat(ctx, path)
+		return err == nil && isFile(file)
+	}
+	return k.usesHere(ctx, func(_ *domain.Domain, disk domain.Disk) api.Part { return k.partOf(ctx, disk, isSource) })
+}
+
+// usesHere lists the definitions, and then the running guests, of this host that have a disk in which a source plays a part.
+func (k mover) usesHere(ctx context.Context, partIn func(*domain.Domain, domain.Disk) api.Part) ([]api.VolumeUse, error) {
 	defined, definitionsErr := k.Definitions()
 	guests, observeErr := k.Guests.Observe()
 	if err := cmp.Or(definitionsErr, observeErr); err != nil {
@@ -76,7 +88,7 @@ func (k mover) usesHere(ctx context.Context, isFile func(hostfile.File) bool) ([
 	for i, dom := range domains {
 		isRunning := i >= len(defined)
 		for _, disk := range dom.Disks {
-			part := k.partOf(ctx, disk, isFile)
+			part := partIn(dom, disk)
 			if part == "" {
 				continue
 			}
@@ -89,15 +101,11 @@ func (k mover) usesHere(ctx context.Context, isFile func(hostfile.File) bool) ([
 	return uses, ctx.Err()
 }
 
-// partOf returns the part that a file plays in a disk, or "" if the disk does not depend on it.
-func (k mover) partOf(ctx context.Context, disk domain.Disk, isFile func(hostfile.File) bool) api.Part {
+// partOf returns the part that a source plays in a disk, or "" if the disk does not depend on it. isSource recognizes its paths.
+func (k mover) partOf(ctx context.Context, disk domain.Disk, isSource func(path string) bool) api.Part {
 	matches := func(source domain.Source) bool {
 		path := k.locate(source)
-		if path == "" || strings.HasPrefix(path, "/dev/") {
-			return false
-		}
-		file, err := k.Files.Stat(ctx, path)
-		return err == nil && isFile(file)
+		return path != "" && isSource(path)
 	}
 	dataFileMatches := func(source domain.Source) bool { return source.Data != nil && matches(*source.Data) }
 

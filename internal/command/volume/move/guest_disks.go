@@ -15,20 +15,20 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// guestDisk is a disk on a managed volume or in a file.
+// guestDisk is a disk on a managed volume, in a file or on another block device.
 type guestDisk struct {
 	domain.Disk
-	name   string       // "vg/lv", or the path of the file
+	name   string       // "vg/lv", or the path of the file or device
+	uuid   string       // of its guest
 	volume model.Volume // zero for a file
 	named  bool         // selected with --disk
 }
 
+// inFile is also true for a block device outside the managed VGs.
 func (d guestDisk) inFile() bool { return filepath.IsAbs(d.name) }
 
-// inImageFile reports whether the disk is a drive in a file that is not a device.
-func (d guestDisk) inImageFile() bool {
-	return d.inFile() && d.Drive() && !strings.HasPrefix(d.name, "/dev/")
-}
+// onDevice reports whether the path of the disk is that of such a block device. A link elsewhere can also lead to one.
+func (d guestDisk) onDevice() bool { return strings.HasPrefix(d.name, "/dev/") }
 
 // movableGuest returns a guest as this host has it, and whether it is running. It refuses a guest whose current copy is
 // not here, or that has a managed-save image.
@@ -83,8 +83,11 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 	var stays []api.PlannedVolume
 	for _, disk := range disks {
 		why := k.whyStays(ctx, disk, to, len(args.Disks) > 0)
-		if why == unselectedFile {
-			plan.Left = append(plan.Left, fmt.Sprintf("%s (%s)", disk.Target, disk.name))
+		switch left := fmt.Sprintf("%s (%s)", disk.Target, disk.name); why {
+		case unselectedFile:
+			plan.Left = append(plan.Left, left)
+		case unselectedDevice:
+			plan.LeftDevices = append(plan.LeftDevices, left)
 		}
 		if why != "" {
 			stays = append(stays, api.PlannedVolume{Volume: disk.name, Guest: dom.Name, Disk: disk.Target, Tier: api.TierStays, Reason: why})
@@ -141,8 +144,8 @@ func (k guestMove) destinationOf(ctx context.Context, args api.GuestMoveArgs) (d
 	return to, nil
 }
 
-// disksOf lists the disks that a move may concern: those on managed volumes and in image files. asked are the arguments
-// of --disk, each of which must name one of them by its target, volume or path.
+// disksOf lists the disks that a move may concern: those on managed volumes, in image files and on block devices. asked are
+// the arguments of --disk, each of which must name one of them by its target, volume or path.
 func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) ([]guestDisk, error) {
 	var disks []guestDisk
 	unmatched := slices.Clone(asked)
@@ -151,20 +154,20 @@ func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) 
 		if err != nil {
 			return nil, err
 		}
-		disk := guestDisk{Disk: device, name: k.locate(device.Source)}
+		disk := guestDisk{Disk: device, name: k.locate(device.Source), uuid: dom.UUID}
 		if managed {
 			disk.name = volume.Name()
 			disk.volume = volume
 		}
 
-		namesDisk := func(arg string) bool { return arg == disk.Target || filepath.Clean(arg) == disk.name }
+		namesDisk := func(arg string) bool { return disk.isNamed(arg, dom) }
 		disk.named = slices.ContainsFunc(asked, namesDisk)
 		unmatched = slices.DeleteFunc(unmatched, namesDisk)
 
-		if managed || disk.inImageFile() {
+		if managed || (disk.inFile() && disk.Drive()) {
 			disks = append(disks, disk)
 		} else if disk.named {
-			return nil, deps.BadRequest("disk %s of guest %s is not on a managed volume or in an image file", disk.Target, dom.Name)
+			return nil, deps.BadRequest("disk %s of guest %s is not on a volume or block device, or in an image file", disk.Target, dom.Name)
 		}
 	}
 
@@ -174,8 +177,20 @@ func (k mover) disksOf(ctx context.Context, dom *domain.Domain, asked []string) 
 	return disks, nil
 }
 
-// unselectedFile is the reason why a disk in a file does not move to a VG by default.
-const unselectedFile = "a file; select it with --disk to move it"
+// isNamed reports whether an argument of --disk selects this disk of a guest. The CLI shortens both /dev/sdb and /dev/vg/lv by
+// /dev/, so a target takes precedence over a device with that name.
+func (d guestDisk) isNamed(arg string, dom *domain.Domain) bool {
+	if slices.ContainsFunc(dom.Drives, func(drive domain.Drive) bool { return drive.Target == arg }) {
+		return arg == d.Target
+	}
+	return arg == d.Target || filepath.Clean(arg) == d.name || "/dev/"+arg == d.name
+}
+
+// The reasons why a disk outside the managed VGs does not move by default.
+const (
+	unselectedFile   = "a file; select it with --disk to move it"
+	unselectedDevice = "a block device; select it with --disk to move it to a volume group"
+)
 
 // whyStays returns the reason why a disk does not move, or "" if it moves. selective means that the request has --disk.
 func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination, selective bool) string {
@@ -188,9 +203,11 @@ func (k guestMove) whyStays(ctx context.Context, disk guestDisk, to destination,
 		return "not a disk"
 	case !disk.named && disk.Role != model.RoleWritable:
 		return fmt.Sprintf("it is %s", disk.Role)
+	case !disk.named && disk.onDevice():
+		return unselectedDevice
 	case !disk.named && disk.inFile() && to.vg != "":
 		return unselectedFile
-	case disk.inFile() && to.dir != "":
+	case disk.inFile() && !disk.onDevice() && to.dir != "":
 		path, err := k.Files.Resolve(ctx, disk.name)
 		if err == nil && filepath.Dir(path) == to.dir {
 			return "already in that directory"
@@ -213,7 +230,7 @@ func (k mover) planDisk(ctx context.Context, plan *movePlan, disk moveDisk, from
 		if from.Transient {
 			return deps.Unsupported("disk %s (%s) is transient and cannot be moved; select the other disks with --disk", from.Target, from.name)
 		}
-		return deps.Refusal(k.planFileSource(ctx, plan, &disk, from.Disk, to))
+		return deps.Refusal(k.planFileSource(ctx, plan, &disk, from, to))
 	}
 
 	if err := checkMovable(from.volume); err != nil {
@@ -222,10 +239,15 @@ func (k mover) planDisk(ctx context.Context, plan *movePlan, disk moveDisk, from
 	return k.planVolumeSource(ctx, plan, &disk, from.volume, to)
 }
 
-// leftNote names the file disks that --to-vg has not moved.
+// leftNote names the disks that have stayed only because they were not selected.
 func (p movePlan) leftNote() string {
-	if len(p.Left) == 0 {
-		return ""
+	var note string
+	if len(p.Left) > 0 {
+		note = fmt.Sprintf("; disks in files were not moved: %s; select them with --disk", strings.Join(p.Left, ", "))
 	}
-	return fmt.Sprintf("; disks in files were not moved: %s; select them with --disk", strings.Join(p.Left, ", "))
+	if len(p.LeftDevices) > 0 {
+		note += fmt.Sprintf("; disks on block devices were not moved: %s; select them with --disk and --to-vg",
+			strings.Join(p.LeftDevices, ", "))
+	}
+	return note
 }

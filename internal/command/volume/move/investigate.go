@@ -70,7 +70,7 @@ func (k mover) investigateLive(
 	ctx context.Context, cmd command.Command, plan movePlan, disk moveDisk, dst destState,
 ) (command.Verdict, error) {
 	if !dst.incomplete {
-		return deps.Done("disk %s of guest %s is on %s", disk.target(), plan.Guest, disk.Dest), nil
+		return deps.Done("disk %s of guest %s is on %s%s", disk.target(), plan.Guest, disk.Dest, disk.unmarkedNote()), nil
 	}
 	if !dst.pivot {
 		if err := k.LeftByExecutor(ctx, cmd, dst.Volume); err != nil {
@@ -95,7 +95,8 @@ func (k mover) investigateLive(
 func (k mover) investigateOffline(
 	ctx context.Context, cmd command.Command, plan movePlan, disk moveDisk, dst destState,
 ) (command.Verdict, error) {
-	if disk.fromFile() && dst.incomplete && dst.pivot {
+	isRenamed := disk.fromFile() && !disk.fromDevice()
+	if isRenamed && dst.incomplete && dst.pivot {
 		return undetermined(cmd, disk), nil // the file may exist only on the executor
 	}
 	src, err := k.observeSource(ctx, cmd.Key, disk)
@@ -125,7 +126,8 @@ func (k mover) investigateDecided(ctx context.Context, cmd command.Command, plan
 	}
 
 	if !disk.dst.incomplete {
-		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s", disk.Dest, disk.Volume, cmd.Executor), nil
+		return deps.Done("%s is a verified copy of %s; check the definitions of its guests on %s%s",
+			disk.Dest, disk.Volume, cmd.Executor, disk.unmarkedNote()), nil
 	}
 	if intended {
 		return awaitingStart(cmd, plan), nil
@@ -167,6 +169,14 @@ func (k mover) investigateImages(ctx context.Context, cmd command.Command, plan 
 		return deps.Done("%s has moved", last), nil
 	}
 	return deps.NotDone("%s became unavailable before %s had moved; repeat the command", cmd.Executor, last), err
+}
+
+// unmarkedNote ends the verdict for a disk that has moved from a block device, and is empty for any other.
+func (d moveDisk) unmarkedNote() string {
+	if !d.fromDevice() {
+		return ""
+	}
+	return "; " + d.deviceLeftover()
 }
 
 // nothingCreated is the verdict for a disk whose executor has not created the destination.

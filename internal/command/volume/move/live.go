@@ -98,7 +98,7 @@ func (k mover) startMirror(ctx context.Context, key string, plan movePlan, disk 
 	if err := k.createMirrorImage(ctx, key, disk, src); err != nil {
 		return err
 	}
-	if growth := disk.growth(src, destVolume.Size); growth > 0 {
+	if growth := disk.growth(src, destVolume.Size); growth > 0 && !disk.fromDevice() { // a device is never changed
 		if err := k.growDisk(ctx, plan, disk, src.VirtualSize()+growth); err != nil {
 			return err
 		}

@@ -315,6 +315,11 @@ func (k mover) rollBack(ctx context.Context, work activation.Work, disk liveDisk
 			return "", err
 		}
 	}
+	if disk.fromDevice() {
+		if err := k.unmanagedSource(work, disk.moveDisk).reinstate(ctx); err != nil {
+			return "", err
+		}
+	}
 	if err := k.undoDefinition(ctx, disk.moveDisk, disk.dst); err != nil {
 		return "", err
 	}

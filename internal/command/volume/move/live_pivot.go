@@ -44,6 +44,11 @@ func (k mover) pivot(ctx context.Context, work activation.Work, plan movePlan, d
 		if err := k.retagSource(ctx, work, disk.moveDisk, disk.outdatedTags(), nil); err != nil {
 			return err
 		}
+		if disk.fromDevice() {
+			if err := (sourceDevice{mover: k, work: work, disk: disk.moveDisk}).supersedeLive(ctx); err != nil {
+				return err
+			}
+		}
 		targets = append(targets, disk.target())
 	}
 
@@ -100,7 +105,8 @@ func (k mover) recordSwitch(ctx context.Context, work activation.Work, plan move
 
 	// Source files are renamed only now, because QEMU may reopen one by its name during the pivot.
 	for _, disk := range disks {
-		if disk.location == onDest && disk.fromFile() && disk.dst.incomplete {
+		isRenamed := disk.fromFile() && !disk.fromDevice()
+		if isRenamed && disk.location == onDest && disk.dst.incomplete {
 			// completeLive repeats this, when the guest no longer waits.
 			tolerate.Log(ctx, "mark a moved file as superseded", k.supersede(ctx, work, disk.moveDisk))
 		}

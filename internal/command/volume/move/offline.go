@@ -149,6 +149,10 @@ func (k mover) prepareCopy(
 		volumes = append(volumes, target.Volume)
 	}
 
+	options := plan.Copy()
+	if disk.fromDevice() {
+		options.From.Direct = true // this host's cache lacks what other hosts have written
+	}
 	steps := job.Steps("", step.SameStep(volumes...))
-	return append(steps, target.Fill(plan.Copy(), length, disk.File)...), target, nil
+	return append(steps, target.Fill(options, length, disk.File)...), target, nil
 }

@@ -33,7 +33,7 @@ func (k mover) finishOffline(ctx context.Context, cmd command.Command, plan move
 			return command.Verdict{}, err
 		}
 		// A failed job commits nothing, so the move can then be aborted without access to a source file.
-		sourceIsNeeded := !disk.fromFile() || report.OK()
+		sourceIsNeeded := !disk.fromFile() || disk.fromDevice() || report.OK()
 		src, err := k.observeSource(ctx, cmd.Key, disk)
 		if err != nil && sourceIsNeeded {
 			return command.Verdict{}, err
@@ -114,7 +114,7 @@ func (k mover) withdrawFiles(ctx context.Context, key string, disks []offlineDis
 		if !disk.fromFile() {
 			continue
 		}
-		if err := k.sourceFile(key, disk.moveDisk).withdraw(ctx); err != nil {
+		if err := k.unmanagedSource(activation.Work{Key: key}, disk.moveDisk).withdraw(ctx); err != nil {
 			return err.Error(), ctx.Err()
 		}
 	}
@@ -253,7 +253,11 @@ func (k mover) abortOffline(
 	work := plan.work(cmd.Key)
 	var notes string
 	for _, disk := range disks {
-		if disk.fromFile() {
+		if disk.fromDevice() {
+			if err := k.unmanagedSource(work, disk.moveDisk).reinstate(ctx); err != nil {
+				return command.Verdict{}, err
+			}
+		} else if disk.fromFile() {
 			notes += k.sourceFile(cmd.Key, disk.moveDisk).restore(ctx)
 		}
 		if k.mayBeOnlyCopy(work, disk) {

@@ -114,6 +114,8 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 
 	const remedy = ": run 'virtlvm volume compact' when the guest is shut off"
 	switch {
+	case disk.Format == deps.FormatRaw && disk.fromDevice():
+		return "; QEMU copies every block of a raw device" + remedy
 	case disk.Format == deps.FormatRaw && !disk.fromFile():
 		return "; QEMU copies every block of a raw volume" + remedy
 	case disk.room > content.VirtualSize()/2:
@@ -255,6 +257,11 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; "+
 			"extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
 	}
+	if disk.fromDevice() && plan.running() {
+		if err := disk.checkDeviceFits(src, extent); err != nil {
+			return err
+		}
+	}
 	if disk.room > free {
 		return k.Sizer().NoRoom(ctx, vg, disk.room, free)
 	}
@@ -348,6 +355,9 @@ func (p movePlan) reason(disk moveDisk) string {
 		how += fmt.Sprintf(", from %s to %s", disk.Format, disk.ToFormat)
 	}
 
+	if disk.fromDevice() {
+		how += "; the device stays unchanged, and nothing will mark it as outdated"
+	}
 	if disk.involvesFile() {
 		return how + disk.Note
 	}

@@ -16,40 +16,56 @@ import (
 // longestFileName leaves room in a source's name for suffixSuperseded and a key.
 const longestFileName = 160
 
-// planFileSource checks that a disk in a file can be copied and adds it to the plan. device is the disk as the guest has it.
-func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDisk, device domain.Disk, to destination) error {
+// planFileSource checks that a disk in a file or on a block device can be copied, and adds it to the plan.
+func (k mover) planFileSource(ctx context.Context, plan *movePlan, disk *moveDisk, from guestDisk, to destination) error {
 	file, err := k.Files.Stat(ctx, disk.Volume)
 	if err != nil {
 		return err
 	}
 	disk.File = file
 
-	format := deps.FormatOf(device.Source)
-	knownFormat := format == deps.FormatRaw || format == deps.FormatQcow2
+	format := deps.FormatOf(from.Source)
 	switch {
-	case file.Device != 0 || !knownFormat:
-		return deps.Unsupported("%s is not a raw or qcow2 file; shut down the guest and copy it with 'virtlvm volume import'", disk.Volume)
+	case format != deps.FormatRaw && format != deps.FormatQcow2:
+		return deps.Unsupported("%s is not a raw or qcow2 image; shut down the guest and copy it with 'virtlvm volume import'", disk.Volume)
 	case file.Size == 0:
 		return deps.BadRequest("%s is empty; check the image", disk.Volume)
-	case len(filepath.Base(file.Path)) > longestFileName:
-		return deps.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)
 	}
-	if _, err := k.Files.Plan(ctx, file.Path+suffixSuperseded, 0, false); err != nil {
-		return deps.BadRequest("%s could not be renamed after the copy: %v", disk.Volume, err)
+	if file.Device != 0 {
+		err = k.planDevice(ctx, disk, from.Disk, to)
+	} else {
+		err = k.checkRenamable(ctx, *disk, from)
+	}
+	if err != nil {
+		return err
 	}
 
 	disk.Size = deps.RoundUp(file.Size, deps.Sector)
-	content, err := k.describeMovableFile(ctx, *plan, disk, device)
+	content, err := k.describeMovableFile(ctx, *plan, disk, from.uuid, from.Disk)
 	if err != nil {
 		return err
 	}
 	if !plan.running() && len(content.Backing) > 0 {
-		disk.Declare, err = k.AdmitDisk(ctx, device)
+		disk.Declare, err = k.AdmitDisk(ctx, from.Disk)
 		if err != nil {
 			return err
 		}
 	}
 	return k.planCopy(ctx, plan, disk, content, to)
+}
+
+// checkRenamable refuses a source file that could not be superseded.
+func (k mover) checkRenamable(ctx context.Context, disk moveDisk, from guestDisk) error {
+	if from.onDevice() {
+		return deps.Unsupported("%s is not a block device; shut down the guest and copy it with 'virtlvm volume import'", disk.Volume)
+	}
+	if len(filepath.Base(disk.File.Path)) > longestFileName {
+		return deps.Unsupported("the name of %s is longer than %d bytes; rename it first", disk.Volume, longestFileName)
+	}
+	if _, err := k.Files.Plan(ctx, disk.File.Path+suffixSuperseded, 0, false); err != nil {
+		return deps.BadRequest("%s could not be renamed after the copy: %v", disk.Volume, err)
+	}
+	return nil
 }
 
 // recheckFile repeats the checks of a source file when the move starts, and describes the file as it is now.
@@ -65,7 +81,7 @@ func (k mover) recheckFile(ctx context.Context, plan movePlan, disk *moveDisk) (
 		}
 		sameImage := k.locate(device.Source) == disk.Volume && deps.FormatOf(device.Source) == disk.Format
 		if sameImage && isRunning == plan.running() {
-			return k.describeMovableFile(ctx, plan, disk, device)
+			return k.describeMovableFile(ctx, plan, disk, dom.UUID, device)
 		}
 	}
 	return storage.Volume{}, deps.InUse("guest %s was started, stopped or changed after the command was submitted; repeat the command",
@@ -74,10 +90,17 @@ func (k mover) recheckFile(ctx context.Context, plan movePlan, disk *moveDisk) (
 
 // describeMovableFile describes a source file and completes the disk's formats, or refuses a move that would lose
 // something. For an offline move, it also decides whether the copy is rebased, and requires the file to be idle.
-func (k mover) describeMovableFile(ctx context.Context, plan movePlan, disk *moveDisk, device domain.Disk) (storage.Volume, error) {
+// device is the disk as the guest with the given UUID has it.
+func (k mover) describeMovableFile(
+	ctx context.Context, plan movePlan, disk *moveDisk, uuid string, device domain.Disk,
+) (storage.Volume, error) {
 	content := storage.Volume{Volume: model.Volume{Size: disk.Size}, Declared: true}
 	content.HeaderErr = k.ReadFileImage(ctx, &content, disk.File, device)
-	content.Uses, content.Incomplete = k.fileUses(ctx, disk.File, plan.running())
+	if !disk.fromDevice() {
+		content.Uses, content.Incomplete = k.fileUses(ctx, disk.File, plan.running())
+	} else if err := k.describeDeviceUses(ctx, plan, disk, uuid, &content); err != nil {
+		return content, err
+	}
 
 	operation := storage.MoveLive
 	if !plan.running() {

@@ -59,7 +59,7 @@ func Recover(ctx context.Context, d deps.Deps, work activation.Work, intent *rec
 		switch recoveryOf(disk, state) {
 		case recoveryNone:
 		case recoveryRestoreFile:
-			_, err = k.sourceFile(work.Key, disk.moveDisk).rename(ctx, "")
+			err = k.unmanagedSource(work, disk.moveDisk).reinstate(ctx)
 		case recoveryUndo:
 			err = k.undoSwitch(ctx, work, disk)
 		case recoveryComplete:
@@ -186,6 +186,9 @@ func (k mover) rollForward(ctx context.Context, work activation.Work, plan moveP
 	if err := k.markComplete(ctx, work, plan, disk.moveDisk, disk.dst, &defined); err != nil {
 		return err
 	}
+	if disk.fromDevice() {
+		api.Warn(ctx, api.WarnLeftover, "", "%s", disk.deviceLeftover())
+	}
 	if defined.failed {
 		api.Warn(ctx, api.WarnNotUpdated, "", "not every definition could be updated%s", defined.notes)
 	}
@@ -202,7 +205,7 @@ func (k mover) undoSwitch(ctx context.Context, work activation.Work, disk offlin
 	}
 
 	if disk.fromFile() {
-		if _, err := k.sourceFile(work.Key, disk.moveDisk).rename(ctx, ""); err != nil {
+		if err := k.unmanagedSource(work, disk.moveDisk).reinstate(ctx); err != nil {
 			return err
 		}
 	}
@@ -216,7 +219,7 @@ func (k mover) undoSwitch(ctx context.Context, work activation.Work, disk offlin
 	return k.Engine.Retag(ctx, work, disk.dst.Volume, nil, []string{pivotTag})
 }
 
-// undone reports whether Recover has decided against a destination.
+// undone reports whether Recover, or the abort of an offline move, has decided against a destination.
 func (s destState) undone() bool { return s.incomplete && s.HasTag(model.TagSuperseded) }
 
 // undoDefinition reverses libvirt's change to this host's definition after Recover has undone the pivot.
@@ -239,11 +242,11 @@ func (k mover) undoDefinition(ctx context.Context, disk moveDisk, dst destState)
 	return k.Virt.RedefineDisk(ctx, user.UUID, user.Target, diskSource(current), original)
 }
 
-// sourceCurrent reports whether the source is a volume that lacks the superseded tag, which precedes its pivot.
+// sourceCurrent reports whether the source is a volume or device that is not superseded, which would precede its pivot.
 func (k mover) sourceCurrent(ctx context.Context, key string, disk moveDisk) bool {
 	src, err := k.observeSource(ctx, key, disk)
 	tolerate.Log(ctx, "observe the source of a move", err) // an error proves nothing
-	return !disk.fromFile() && src.usable()
+	return (!disk.fromFile() || disk.fromDevice()) && src.usable()
 }
 
 // hasIntent reports whether the guest's record contains the intent of a command.

@@ -38,6 +38,7 @@ func (k mover) redefineAll(ctx context.Context, key string, disk moveDisk, resul
 		return err
 	}
 	result.fail(local.Failed)
+	warnOfDoubts(ctx, k.Host, local)
 	if err := k.publishDefinitions(ctx, local.Updated, disk.Users); err != nil {
 		return err
 	}
@@ -77,6 +78,14 @@ func (k mover) redefineOnPeers(ctx context.Context, req api.RedefineFileRequest,
 			result.notes += fmt.Sprintf("; %s is now also in the definition of %s on %s", disk.Dest, strings.Join(answer.Updated, ", "), host)
 		}
 		result.fail(answer.Failed)
+		warnOfDoubts(ctx, host, answer)
+	}
+}
+
+// warnOfDoubts reports the disks that a host has left on a block device.
+func warnOfDoubts(ctx context.Context, host string, answer api.RedefineAnswer) {
+	for _, doubt := range answer.Doubts {
+		api.Warn(ctx, api.WarnNotUpdated, host, "%s", doubt)
 	}
 }
 
@@ -131,6 +140,10 @@ func (k mover) publishDefinitions(ctx context.Context, names []string, users []d
 
 // sourceReused reports whether the source, or its name, is in use again, as it may be after a long interruption.
 func (k mover) sourceReused(ctx context.Context, key string, disk moveDisk) (bool, error) {
+	if disk.fromDevice() { // nothing shows its reuse, so it is outdated for as long as its copy exists
+		dst, err := k.observeDest(ctx, key, disk)
+		return !dst.created, err
+	}
 	if disk.fromFile() {
 		src, err := k.observeSource(ctx, key, disk)
 		return src.usable(), err
@@ -192,6 +205,10 @@ func (k mover) redefineRequest(ctx context.Context, key string, disk moveDisk) a
 	}
 	if disk.fromFile() {
 		req.Guest = disk.Users[0].UUID
+	}
+	if disk.fromDevice() {
+		req.Device = &disk.Device.Identity
+		req.Target = disk.target()
 	}
 	if disk.toFile() {
 		file, err := k.Files.StatResolved(ctx, disk.Dest)

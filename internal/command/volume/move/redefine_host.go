@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/san/lun"
 )
 
 // answerRedefine serves the request of a move on another host. It skips registered guests, which follow the executor's
@@ -53,6 +56,11 @@ func (k mover) redefineHere(
 			if was == onSource {
 				answer.Updated = append(answer.Updated, dom.Name)
 			}
+			if was == onOther && k.mayBeOnDevice(ctx, req, dom, disk) {
+				doubt := fmt.Sprintf("disk %s of guest %s on %s still refers to %s; if that is the same device as %s, "+
+					"change it to %s with 'virsh edit'", disk.Target, dom.Name, k.Host, k.locate(disk.Source), req.From.Name, pathOf(req.To))
+				answer.Doubts = append(answer.Doubts, doubt)
+			}
 		}
 	}
 	return answer, nil
@@ -63,7 +71,7 @@ func (k mover) redefineHere(
 func (k mover) followMove(
 	ctx context.Context, req api.RedefineFileRequest, dom *domain.Domain, disk domain.Disk, verify func() error,
 ) (was diskAt, err error) {
-	moved, err := k.hasMoved(ctx, req, dom.UUID, disk.Source)
+	moved, err := k.hasMoved(ctx, req, dom.UUID, disk)
 	if err != nil {
 		return onOther, err
 	}
@@ -86,7 +94,8 @@ func (k mover) followMove(
 }
 
 // hasMoved reports whether a disk in the definition of the guest with the given UUID is the source of a move.
-func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid string, source domain.Source) (bool, error) {
+func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid string, disk domain.Disk) (bool, error) {
+	source := disk.Source
 	if !filepath.IsAbs(req.From.Name) {
 		return k.IsAt(source, req.From.Name, model.VolumeID{VG: req.From.VGUUID, LV: req.From.LVUUID})
 	}
@@ -95,6 +104,10 @@ func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid s
 	path := k.locate(source)
 	if uuid != req.Guest {
 		return false, nil
+	}
+	if req.Device != nil {
+		// Hosts can give the name of one device to another, so the target must agree too.
+		return disk.Target == req.Target && (path == req.From.Name || k.isDevice(ctx, path, *req.Device)), nil
 	}
 	if path == req.From.Name {
 		return true, nil
@@ -105,6 +118,26 @@ func (k mover) hasMoved(ctx context.Context, req api.RedefineFileRequest, uuid s
 	file := hostfile.File{Path: resolved, Inode: req.Inode}
 	_, renamed, _ := k.Files.Suffix(ctx, file, suffixSuperseded+req.Key) //nolint:errcheck // an inaccessible disk is left as it is
 	return renamed, nil
+}
+
+// isDevice reports whether a path is known to lead to a block device with an identity.
+func (k mover) isDevice(ctx context.Context, path string, identity api.DeviceIdentity) bool {
+	stack, err := lun.Host{}.Stack(k.Host)
+	tolerate.Log(ctx, "identify a block device", err) // mayBeOnDevice reports the disk
+	device, found := k.deviceAt(ctx, stack, path)
+	return found && device.Same(identity)
+}
+
+// mayBeOnDevice reports whether a disk that has not followed a move from a block device may still be on that device.
+func (k mover) mayBeOnDevice(ctx context.Context, req api.RedefineFileRequest, dom *domain.Domain, disk domain.Disk) bool {
+	if req.Device == nil || dom.UUID != req.Guest {
+		return false
+	}
+	path := k.locate(disk.Source)
+	if disk.Target == req.Target {
+		return strings.HasPrefix(path, "/dev/")
+	}
+	return k.isDevice(ctx, path, *req.Device)
 }
 
 // verifyMove checks a peer's request against the storage. A source volume must be superseded or gone, and a destination

@@ -107,7 +107,13 @@ func (f sourceFile) supersede(ctx context.Context) error {
 	return err
 }
 
-// restore gives the file its name back. It returns a note rather than wait for a file server.
+// reinstate gives the file its name back.
+func (f sourceFile) reinstate(ctx context.Context) error {
+	_, err := f.rename(ctx, "")
+	return err
+}
+
+// restore is reinstate for an aborted move. It returns a note rather than wait for a file server.
 func (f sourceFile) restore(ctx context.Context) (note string) {
 	found, err := f.rename(ctx, "")
 	if err != nil || !found {

@@ -23,6 +23,8 @@ type movePlan struct {
 	Bandwidth int64      `json:"bandwidth,omitempty"` // MiB/s
 	// Left lists the writable file disks that were not selected.
 	Left []string `json:"left,omitempty"`
+	// LeftDevices lists the writable disks on block devices that stay.
+	LeftDevices []string `json:"left_devices,omitempty"`
 	// Thin requests thin volumes for all disks.
 	Thin bool `json:"thin,omitempty"`
 	// Owner is the guest whose record gets the intent. It is zero for a volume without a guest.
@@ -31,9 +33,9 @@ type movePlan struct {
 	Relocation *relocation `json:"relocation,omitempty"`
 }
 
-// moveDisk is one volume or file that moves.
+// moveDisk is one volume, file or block device that moves.
 type moveDisk struct {
-	Volume   string         `json:"volume"` // the source: "vg/lv", or the path of a file
+	Volume   string         `json:"volume"` // the source: "vg/lv", or the path of a file or block device
 	SourceID model.VolumeID `json:"source_id"`
 	Dest     string         `json:"dest,omitempty"` // "vg/lv", or the path of a file
 	Size     int64          `json:"size"`           // bytes of the source
@@ -49,6 +51,8 @@ type moveDisk struct {
 	// File is the source and Target the destination, if they are files.
 	File   hostfile.File   `json:"file,omitzero"`
 	Target hostfile.Target `json:"target,omitzero"`
+	// Device is set if File is a block device.
+	Device *deviceFacts `json:"device,omitempty"`
 	// Rewrite copies the guest's data rather than the bytes of the source, although the format stays the same.
 	Rewrite bool `json:"rewrite,omitempty"`
 	// Rebase stores the absolute path of the backing image in the copy. Start determines it again.

@@ -7,6 +7,7 @@
 //   - offline.go: disks that no guest is using
 //   - relocation.go: backing images, snapshot layers and records
 //   - source_file.go: disks that move from or to a file
+//   - source_device.go: disks that move from a block device
 //   - guest_stages.go: a guest.move that consists of several commands
 //   - recover.go: the recovery by another host
 package move
@@ -41,6 +42,7 @@ var (
 	callRedefine     = api.PeerCall[api.RedefineRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine", Feature: api.FeatureThin}
 	callRedefineFile = api.PeerCall[api.RedefineFileRequest, api.RedefineAnswer]{Path: "/v1/peer/redefine-file", Feature: api.FeatureThin}
 	callFileUses     = api.PeerCall[api.FileIdentity, []api.VolumeUse]{Path: "/v1/peer/file-uses", Feature: api.FeatureThin}
+	callDeviceUses   = api.PeerCall[api.DeviceQuery, api.DeviceAnswer]{Path: "/v1/peer/device-uses", Feature: api.FeatureStorageFaults}
 )
 
 // PeerRoutes returns the requests that a move on another host sends to this one.
@@ -51,5 +53,6 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		}),
 		callRedefineFile.Handle(mover{d}.answerRedefine),
 		callFileUses.Handle(mover{d}.answerFileUses),
+		callDeviceUses.Handle(mover{d}.answerDeviceUses),
 	}
 }
