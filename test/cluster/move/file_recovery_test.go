@@ -1,15 +1,18 @@
 package move
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/command"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
+	"virtlvm/test/san"
 )
 
 // endAfterPowerCut turns the death of kvm-a's daemon into that of its host. kvm-b must be able to start the guest
@@ -65,4 +68,23 @@ func TestOfflineMoveFromAFileSurvivesPowerCuts(t *testing.T) {
 		w = m.copied()
 	}
 	rig.EachCrash(t, copyFile, func(*testing.T, *rig.Rig) { m.endAfterPowerCut(w) })
+}
+
+// The reason for an abort passes after the copy has been zeroed, but before it is removed.
+func TestAbortedMoveNeverCommitsAZeroedCopy(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.ZeroFirst = "vg_two"
+	m := newFileMove(r, "file to volume")
+	w := m.copied()
+	f, err := os.Open(m.from)
+	require.NoError(t, err)
+	require.NoError(t, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 101, Len: 1}))
+	cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Tool: "lvremove", Volume: "vg_two/vm1", Times: 1})
+	require.Equal(t, command.NotYet, w.Tries(1).Outcome)
+	require.NoError(t, f.Close())
+
+	v := w.End()
+	require.Equal(t, command.NotDone, v.Outcome, v.Reason)
+	m.verify(v)
 }

@@ -137,6 +137,10 @@ func (k mover) secureDisks(ctx context.Context, key string, plan movePlan, disks
 			}
 		}
 
+		if disk.dst.undone() {
+			return "an earlier attempt to finish the command has given up " + disk.Dest + "; repeat the command", nil
+		}
+
 		if err := k.TrimCopy(ctx, work, disk.dst.Volume, disk.Tags); err != nil {
 			return "", err
 		}
@@ -265,6 +269,9 @@ func (k mover) abortOffline(
 			continue
 		}
 
+		if err := k.giveUp(ctx, work, disk); err != nil {
+			return command.Verdict{}, err
+		}
 		note, err := k.output(work, disk.moveDisk).Discard(ctx)
 		if err != nil {
 			return command.Verdict{}, err
@@ -272,6 +279,16 @@ func (k mover) abortOffline(
 		notes += note
 	}
 	return deps.NotDone("cannot move %s: %s%s", fromTo(plan.Disks), reason, notes), nil
+}
+
+// giveUp marks a copy as undone if it will be zeroed before its removal. The reason for an abort can pass, and a later
+// attempt would then commit the zeros.
+func (k mover) giveUp(ctx context.Context, work activation.Work, disk offlineDisk) error {
+	isOwnVolume := !disk.toFile() && disk.dst.created && disk.dst.incomplete
+	if !isOwnVolume || disk.dst.undone() || !k.ZeroFirst(disk.dst.VG) {
+		return nil
+	}
+	return k.Engine.Retag(ctx, work, disk.dst.Volume, []string{model.TagSuperseded}, nil)
 }
 
 // mayBeOnlyCopy reports whether a destination is verified, and its source is not known to be intact. The source is
