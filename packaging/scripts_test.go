@@ -346,7 +346,7 @@ func TestOrderOfUnits(t *testing.T) {
 	}
 	needed := []string{
 		"sanlock.service", "dlm.service", "lvmlockd.service", "lvmlocks.service",
-		"network.target", "remote-fs-pre.target", "blk-availability.service",
+		"network.target", "remote-fs-pre.target", "blk-availability.service", "scini.service", "rbdmap.service",
 	}
 	assert.ElementsMatch(t, needed, of("After", "../systemd/virtlvmd.service"))
 	assert.Equal(t, []string{"libvirt-guests.service"}, of("Before", "../systemd/virtlvmd.service"))

@@ -28,13 +28,15 @@ func (p *program) setupCommand(open hostOpener) *cli.Command {
 		text: "Configures sanlock, LVM, the watchdog and their services, creates or joins shared volume groups, and exchanges " +
 			"peer keys with the hosts that root can reach over SSH. If firewalld or ufw is active, it opens the migration " +
 			"ports for those hosts only. It enables the gate, which restarts libvirt but no guest, unless libvirt has another " +
-			"lock driver. Run it as root, on one host at a time. Setup prints its plan, " +
+			"lock driver. If LVM does not know the driver of a volume group's devices, it adds it to `devices/types`. " +
+			"Run it as root, on one host at a time. Setup prints its plan, " +
 			"asks for confirmation, backs up each file that it edits, and ends with `virtlvm check`. It is safe to run again. " +
 			"It never overwrites a device that has a signature and never restarts a lock daemon that holds locks.",
 		example: "virtlvm setup --vg vg_san --device /dev/mapper/mpatha",
 		flags: []cli.Flag{
 			valueFlag("vg", "Create or join the shared volume group `VG`", ""),
 			&cli.StringSliceFlag{Name: "device", Usage: "Create the volume group on the empty `DEVICE` (repeatable)"},
+			&cli.StringSliceFlag{Name: "device-type", Usage: "Let LVM use the devices of `DRIVER`, as named in /proc/devices (repeatable)"},
 			valueFlag("name", "Set the `NAME` at which other hosts reach this one", "the configured name, or the host name"),
 			valueFlag("host-id", "Set the sanlock host ID to `N`, from 1 to 2000", "the configured ID, or the lowest unused one"),
 			boolFlag("keep-firewall", "Do not open the migration ports"),
@@ -83,7 +85,7 @@ func checkSetupUsage(c *cli.Context) error {
 		return usageError("--vg requires the name of a volume group")
 	case c.IsSet("gate") && c.String("gate") != "on" && c.String("gate") != "off":
 		return usageError("--gate must be on or off")
-	case c.IsSet("gate") && slices.ContainsFunc([]string{"vg", "device", "name", "host-id", "keep-firewall"}, c.IsSet):
+	case c.IsSet("gate") && slices.ContainsFunc([]string{"vg", "device", "device-type", "name", "host-id", "keep-firewall"}, c.IsSet):
 		return usageError("--gate changes only the gate; run setup with the other options separately")
 	case c.Bool("json") && !c.Bool("plan") && !c.Bool("yes"):
 		return usageError("setup cannot ask for confirmation with --json; add --plan or --yes")
@@ -172,7 +174,7 @@ func planSetup(c *cli.Context, host *setup.Host) (setup.Plan, error) {
 	}
 	return host.Plan(c.Context, setup.Options{
 		VG: c.String("vg"), Devices: c.StringSlice("device"), Name: c.String("name"), HostID: hostIDOption(c),
-		KeepFirewall: c.Bool("keep-firewall"),
+		DeviceTypes: c.StringSlice("device-type"), KeepFirewall: c.Bool("keep-firewall"),
 	})
 }
 

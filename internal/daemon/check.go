@@ -28,6 +28,7 @@ import (
 	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/peer/relay"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/service/check"
 	"virtlvm/internal/service/monitor"
 )
@@ -95,7 +96,9 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		ProbeGate: func(ctx context.Context) (bool, error) {
 			return gate.Probe(ctx, filepath.Join(cfg.Paths.Root, gate.SocketPath))
 		},
-		Spool: d.CountSpool, Ports: d.Ports().Test,
+		Ignored: lun.Host{Runner: d.Looks, Root: cfg.Paths.Root}.Ignored,
+		InScope: func(vg string) bool { return d.Config().Scope.Includes(vg) },
+		Spool:   d.CountSpool, Ports: d.Ports().Test,
 		Untuned: func(ctx context.Context) []string { return guestset.Untuned(view.New(ctx), d.Deps()) },
 		Transport: func(at time.Time) error {
 			m := d.Config().Migration

@@ -42,18 +42,23 @@ func (p *planner) readGroups(ctx context.Context) error {
 		return api.Errorf(api.KindNotFound, "volume group %s was not found; check that its storage is attached and passes the filter in lvm.conf, or create it with --device", p.opts.VG)
 	}
 	p.create = true
-	return p.luns().RequireBlank(ctx, p.opts.Devices, true)
+	return p.plannedLUNs().RequireBlank(ctx, p.opts.Devices, true)
 }
 
 func exported(vg lvm.Layout) bool { return strings.Contains(vg.Attr, "x") }
 
 // listGroups returns the visible volume groups, and the requested one even if the devices file hides it.
 func (p *planner) listGroups(ctx context.Context) ([]lvm.Layout, error) {
-	groups, err := p.lvm().Layouts(ctx, false)
+	runner, err := p.plannedLUNs().LVMRunner(ctx)
+	if err != nil {
+		return nil, err
+	}
+	reader := lvm.New(runner, p.path("/sys"))
+	groups, err := reader.Layouts(ctx, false)
 	if err != nil || p.opts.VG == "" || p.settings["use_devicesfile"] == "0" {
 		return groups, err
 	}
-	all, err := p.lvm().Layouts(ctx, true)
+	all, err := reader.Layouts(ctx, true)
 	for _, vg := range all {
 		if vg.Name != p.opts.VG {
 			continue

@@ -18,13 +18,26 @@ const (
 	keyHostID      = "local/host_id"
 	keyLvmlockd    = "global/use_lvmlockd"
 	keyKillCommand = "global/lvmlockctl_kill_command"
+	keyTypes       = "devices/types"
 )
 
-// lvmSetting is a required value in LVM's syntax, and the file in which it normally belongs.
+// lvmSetting is a required value in LVM's syntax, and the file in which it normally belongs. The value of keyTypes is
+// an entry that joins the site's list.
 type lvmSetting struct{ file, key, value string }
 
 func (s lvmSetting) inEffect(settings map[string]string) bool {
+	if s.key == keyTypes {
+		return strings.Contains(settings["types"], strings.ReplaceAll(s.value, ", ", ",")) // as lvmconfig prints a list
+	}
 	return settings[path.Base(s.key)] == strings.Trim(s.value, `"`)
+}
+
+// edit returns the new text of a file, and a description of the change.
+func (s lvmSetting) edit(file *lvmSyntax) (text, description string) {
+	if s.key == keyTypes {
+		return file.withItems(s.key, s.value), "add " + s.value + " to " + s.key
+	}
+	return file.with(s.key, s.value), s.key + " = " + s.value
 }
 
 func (p *planner) readLVMSettings(ctx context.Context) (err error) {
@@ -34,7 +47,7 @@ func (p *planner) readLVMSettings(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if p.settings, err = p.lvm().Config(ctx, keyHostID, keyLvmlockd, keyKillCommand, "devices/use_devicesfile"); err != nil {
+	if p.settings, err = p.lvm().Config(ctx, keyHostID, keyLvmlockd, keyKillCommand, keyTypes, "devices/use_devicesfile"); err != nil {
 		return fmt.Errorf("cannot read the LVM configuration: %w", err)
 	}
 	return nil
@@ -59,6 +72,9 @@ func (p *planner) planLVMConfig(context.Context) error {
 		wanted = append(wanted, kill)
 	} else if !kill.inEffect(p.settings) {
 		p.warn("Keeping the existing lvmlockctl_kill_command %q. The recommended value is %s.", current, kill.value)
+	}
+	for _, driver := range p.drivers {
+		wanted = append(wanted, lvmSetting{lvmConf, keyTypes, driver.TypeEntry()})
 	}
 	wanted = slices.DeleteFunc(wanted, func(s lvmSetting) bool { return s.inEffect(p.settings) })
 	if len(wanted) == 0 {
@@ -96,10 +112,11 @@ func (p *planner) planLVMFile(name string, settings []lvmSetting) (rest []lvmSet
 			rest = append(rest, s)
 			continue
 		}
-		if file, err = parseLVM(file.with(s.key, s.value)); err != nil {
+		text, description := s.edit(file)
+		if file, err = parseLVM(text); err != nil {
 			return nil, fmt.Errorf("cannot set %s in %s: %w", s.key, name, err)
 		}
-		details = append(details, s.key+" = "+s.value)
+		details = append(details, description)
 	}
 	p.addEdit(name, before, file.text, details...)
 	return rest, nil

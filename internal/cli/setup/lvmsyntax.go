@@ -97,6 +97,19 @@ func (s *lvmSyntax) value() bool {
 	return true
 }
 
+// withItems returns the text with items at the start of the list "section/key". Everything else is preserved.
+func (s *lvmSyntax) withItems(key, items string) string {
+	spans := s.values[key]
+	if len(spans) == 0 {
+		return s.with(key, "[ "+items+" ]")
+	}
+	text := s.text
+	for _, v := range slices.Backward(spans) {
+		text = text[:v.start] + "[ " + items + "," + strings.TrimPrefix(text[v.start:], "[")
+	}
+	return text
+}
+
 // with returns the text with "section/key" set to value. Everything else is preserved.
 func (s *lvmSyntax) with(key, value string) string {
 	text, eol := s.text, lineEnding(s.text)

@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/config"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -40,6 +41,8 @@ type Options struct {
 	Devices []string // devices on which to create VG if it does not exist
 	Name    string
 	HostID  int
+	// DeviceTypes are drivers whose devices LVM must accept, besides those of Devices and of the shared volume groups.
+	DeviceTypes []string
 	// KeepFirewall leaves the migration ports to the administrator.
 	KeepFirewall bool
 }
@@ -67,6 +70,7 @@ type planner struct {
 	units    map[string]unit
 	settings map[string]string // effective LVM settings
 	sanlock  lease.Daemon
+	drivers  []lun.Driver // to add to devices/types
 	shared   []lvm.Layout // visible sanlock volume groups
 	unlisted []string     // physical volumes of opts.VG that the devices file lacks
 	create   bool         // opts.VG does not exist
@@ -77,7 +81,8 @@ type planner struct {
 func (h *Host) Plan(ctx context.Context, opts Options) (Plan, error) {
 	p := &planner{Host: h, opts: opts, plan: Plan{Steps: []Step{}, Warnings: []string{}}}
 	for _, phase := range []func(context.Context) error{
-		p.checkOptions, p.checkPrograms, p.readServices, p.readLVMSettings, p.readGroups, p.chooseName, p.chooseHostID,
+		p.checkOptions, p.checkPrograms, p.readServices, p.readLVMSettings, p.chooseDeviceTypes, p.readGroups,
+		p.chooseName, p.chooseHostID, p.warnAboutDevices,
 		// sanlock comes before LVM: once LVM is configured, virtlvmd may start a lockspace, and
 		// sanlock can then no longer be restarted.
 		p.planSanlockConfig, p.planWatchdog, p.planLockServices, p.planShutdown, p.planLVMConfig, p.planGroups, p.planDaemons,

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/env"
@@ -62,12 +63,24 @@ func (s san) ask(ctx context.Context, host string, q request) (a answer) {
 	if host == s.Host {
 		a.PVs, err = s.serve(ctx, q)
 	} else {
-		a, err = callStorage.Do(ctx, s.Peers, host, q)
+		a, err = callStorage.Do(ctx, s.Peers, host, s.adapt(ctx, host, q))
 	}
 	if err != nil {
 		a.Problem = api.OneLine(err.Error())
 	}
 	return a
+}
+
+// adapt omits a WWID by which the release of a host cannot find the LUN. That host then finds it by its label.
+func (s san) adapt(ctx context.Context, host string, q request) request {
+	if !q.LUN.HasVendorWWID() || !api.Outdated(s.Require(ctx, api.FeatureStorageFaults, host)) {
+		return q
+	}
+	if q.Op == opProbe {
+		return request{}
+	}
+	q.LUN.WWID = ""
+	return q
 }
 
 func (s san) serve(ctx context.Context, q request) (_ []lun.PV, err error) {
@@ -134,10 +147,25 @@ func (s san) admit(ctx context.Context, uuid string, want lun.Device) error {
 		}
 	}
 	pv, err := s.FindPV(ctx, uuid)
+	if errors.Is(err, deps.ErrNoPV) {
+		return s.whyUnseen(ctx, uuid)
+	}
 	if err != nil {
 		return err
 	}
 	return sameSize(pv.Device, want)
+}
+
+// whyUnseen returns the error for a physical volume that LVM does not list.
+func (s san) whyUnseen(ctx context.Context, uuid string) error {
+	ignored, err := s.LUNs.Ignored(ctx)
+	tolerate.Log(ctx, "examine the devices that LVM ignores", err)
+	for _, pv := range ignored.PVs {
+		if pv.UUID == uuid {
+			return lun.UnknownDriverError(pv.Driver, pv.Name)
+		}
+	}
+	return deps.ErrNoPV
 }
 
 func (s san) resize(ctx context.Context, vg string) ([]lun.PV, error) {

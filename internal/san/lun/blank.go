@@ -8,14 +8,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 )
 
-// RequireBlank fails unless every device is known to be unused and free of signatures. forLeases means that it is to be
-// the first of a VG.
+// RequireBlank fails unless every device is known to be unused, free of signatures, and suitable for a shared VG. forLeases
+// means that it is to be the first of a VG.
 func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool) error {
 	all, err := h.list(ctx)
 	if err != nil {
@@ -31,21 +32,50 @@ func (h Host) RequireBlank(ctx context.Context, devices []string, forLeases bool
 			return api.Errorf(api.KindBadRequest, "device %s is specified more than once", all[i].Name)
 		}
 		seen[i] = true
-		err = h.checkPaths(all, all[i])
-		if err == nil {
-			err = all[i].checkUnused(all)
-		}
-		if err == nil {
-			err = h.checkSignatures(ctx, device)
-			if err == nil {
-				err = checkHeader(h.Resolve(device))
-			}
-		}
-		if err == nil {
-			err = all[i].checkSize(forLeases)
-		}
-		if err != nil {
+		if err := h.checkBlank(ctx, all, all[i], device, forLeases); err != nil {
 			return api.WrapError(api.KindInUse, fmt.Sprintf("cannot use %s for a volume group: %v", device, err), err)
+		}
+	}
+	return nil
+}
+
+// checkBlank examines d, which the user has named device. The faults that have a remedy come last, so that nobody
+// reconfigures a device in vain.
+func (h Host) checkBlank(ctx context.Context, all []blockDevice, d blockDevice, device string, forLeases bool) error {
+	backend := BackendOf(h.sysfsRoot(), filepath.Base(d.Kernel))
+	if backend.Replication() != "" {
+		return backend.Unsuitable()
+	}
+	if err := h.checkPaths(all, d); err != nil {
+		return err
+	}
+	if err := d.checkUnused(all); err != nil {
+		return err
+	}
+	if err := h.checkSignatures(ctx, device); err != nil {
+		return err
+	}
+	if err := checkHeader(h.Resolve(device)); err != nil {
+		return err
+	}
+	if err := d.checkSize(forLeases); err != nil {
+		return err
+	}
+	if err := h.checkMappedOnce(all, d); err != nil {
+		return err
+	}
+	if err := backend.Unsuitable(); err != nil {
+		return err
+	}
+	return h.checkDriver(ctx, d.Kernel)
+}
+
+// checkMappedOnce rejects an RBD image with two devices, which LVM would report as duplicates.
+func (h Host) checkMappedOnce(all []blockDevice, d blockDevice) error {
+	id := h.rbdWWID(d)
+	for _, other := range all {
+		if id != "" && other.Kernel != d.Kernel && h.rbdWWID(other) == id {
+			return fmt.Errorf("the same image is also mapped as %s; run 'rbd device unmap %[1]s'", other.Name)
 		}
 	}
 	return nil

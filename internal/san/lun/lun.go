@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -25,16 +26,25 @@ const timeout = 10 * time.Minute
 type Host struct {
 	Runner run.Runner
 	Root   string // prefix of paths; empty on a real host
+	// Assumed are drivers that count as known to LVM, because a plan adds them to its configuration.
+	Assumed []Driver
+
+	patience time.Duration // replaces timeout
 }
 
 // Device is a LUN as this host sees it.
 type Device struct {
 	Path  string        `json:"path"`
-	WWID  string        `json:"wwid"` // as multipath writes it; the serial number of a virtio disk
+	WWID  string        `json:"wwid"` // as multipath writes it; the serial number of a virtio disk; or see HasVendorWWID
 	Size  int64         `json:"size"`
 	Paths []api.LUNPath `json:"paths"`
 	// Multipath is set for a map of multipathd.
 	Multipath bool `json:"multipath,omitempty"`
+}
+
+// HasVendorWWID reports whether it is a PowerFlex volume or an RBD image, which releases up to 0.4.0 cannot find by WWID.
+func (d Device) HasVendorWWID() bool {
+	return isPowerFlex(d.WWID) || strings.HasPrefix(d.WWID, rbdPrefix)
 }
 
 // blockDevice is a row of lsblk. Depending on its version, it lists only one parent of a device.
@@ -58,9 +68,14 @@ func (h Host) Run(ctx context.Context, argv ...string) error {
 }
 
 func (h Host) output(ctx context.Context, argv ...string) (string, error) {
-	res, err := h.Runner.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:], Timeout: timeout})
+	return h.outputOf(ctx, run.Cmd{Name: argv[0], Args: argv[1:], Timeout: cmp.Or(h.patience, timeout)})
+}
+
+func (h Host) outputOf(ctx context.Context, cmd run.Cmd) (string, error) {
+	res, err := h.Runner.Run(ctx, cmd)
 	if exit, ok := errors.AsType[*run.ExitError](err); ok {
-		err = fmt.Errorf("%s exited with status %d: %s", argv[0], exit.ExitCode, strings.TrimSuffix(api.OneLine(cmp.Or(exit.Stderr, string(res.Stdout))), "."))
+		message := strings.TrimSuffix(api.OneLine(cmp.Or(exit.Stderr, string(res.Stdout))), ".")
+		err = fmt.Errorf("%s exited with status %d: %s", cmd.Name, exit.ExitCode, message)
 	} else if _, ok := errors.AsType[*run.TimeoutError](err); ok {
 		err = api.WrapError(api.KindUnknown, err.Error(), err)
 	}
@@ -85,6 +100,13 @@ func (h Host) list(ctx context.Context) ([]blockDevice, error) {
 	}
 	return listing.BlockDevices, nil
 }
+
+// Backend examines the device with a path.
+func (h Host) Backend(device string) Backend {
+	return BackendOf(h.sysfsRoot(), filepath.Base(h.Resolve(device)))
+}
+
+func (h Host) sysfsRoot() fs.FS { return os.DirFS(filepath.Join("/", h.Root, "sys")) }
 
 func (h Host) index(all []blockDevice, device string) int {
 	path := h.Resolve(device)
@@ -118,7 +140,10 @@ func (h Host) wwid(all []blockDevice, d blockDevice) string {
 	if serial != "" && slices.ContainsFunc(all, func(o blockDevice) bool { return o.Kernel != d.Kernel && h.attribute(o.Kernel, "serial") == serial }) {
 		serial = ""
 	}
-	return cmp.Or(scsi, h.attribute(d.Kernel, "wwid"), serial)
+	if id := cmp.Or(scsi, h.attribute(d.Kernel, "wwid"), serial); id != "" || d.Type != "disk" {
+		return id
+	}
+	return cmp.Or(h.rbdWWID(d), h.powerFlexWWID(d))
 }
 
 // describe returns the zero Device unless a path or a WWID is that of a listed one. A multipath map hides its paths.
@@ -133,7 +158,7 @@ func (h Host) describe(all []blockDevice, device string) Device {
 		return Device{}
 	}
 	found := Device{Path: all[i].Name, WWID: h.wwid(all, all[i]), Size: all[i].Size, Multipath: all[i].Type == "mpath"}
-	if found.Paths = NVMePaths(os.DirFS(h.Root+"/sys"), all[i].Kernel, found.Size); len(found.Paths) > 0 {
+	if found.Paths = NVMePaths(h.sysfsRoot(), all[i].Kernel, found.Size); len(found.Paths) > 0 {
 		return found
 	}
 	for _, d := range all {

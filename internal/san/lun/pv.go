@@ -97,8 +97,11 @@ func (h Host) devicesFile(ctx context.Context) (content string, used bool, _ err
 	return string(data), settings["use_devicesfile"] == "1" && missing == nil, err
 }
 
-// Admit adds a device to LVM's devices file.
+// Admit adds a device to LVM's devices file. It fails if LVM would ignore the device anyway.
 func (h Host) Admit(ctx context.Context, d Device) error {
+	if err := h.checkDriver(ctx, d.Path); err != nil {
+		return err
+	}
 	if _, used, err := h.devicesFile(ctx); !used {
 		return err
 	}

@@ -270,7 +270,7 @@ func judge(t *testing.T, f *Facts, id string) Result {
 func TestGoodHostPasses(t *testing.T) {
 	for _, r := range Run(good()) {
 		want := api.CheckPass
-		if r.Group == groupDLM || r.ID == "lvm.queueing" { // it has neither dlm nor multipath
+		if r.Group == groupDLM || r.ID == "lvm.queueing" || r.ID == "lvm.rbd" { // it has no dlm, multipath or RBD
 			want = api.CheckSkip
 		}
 		assert.Equal(t, want, r.State, "%s: %s", r.ID, r.Detail)
@@ -293,7 +293,7 @@ func TestHostWithoutLocksPasses(t *testing.T) {
 
 func TestJudgements(t *testing.T) {
 	seen := map[string]map[string]bool{}
-	for _, tt := range slices.Concat(rows(), moreRows(), platformRows()) {
+	for _, tt := range slices.Concat(rows(), moreRows(), platformRows(), deviceRows()) {
 		t.Run(tt.id+" "+tt.name, func(t *testing.T) {
 			f := good()
 			tt.spoil(f)
@@ -325,6 +325,7 @@ func TestNothingKnown(t *testing.T) {
 	f.LVMVersion.Err, f.LVMConfig.Err, f.VGs.Err, f.Known.Err, f.PVs.Err, f.Devices.Err, f.Open.Err = errBroken, errBroken, errBroken, errBroken, errBroken, errBroken, errBroken
 	f.Local.Err, f.Lockspaces.Err, f.Sanlock.Err, f.Watchdog.Err, f.Units.Err, f.Libvirt.Err = errBroken, errBroken, errBroken, errBroken, errBroken, errBroken
 	f.Hook.Err, f.AppArmor.Err, f.Pools.Err, f.Running.Err, f.Peers.Err, f.Damage.Err = errBroken, errBroken, errBroken, errBroken, errBroken, errBroken
+	f.Ignored.Err = errBroken
 	f.Config, f.Sockets, f.Spaces = errBroken, []Socket{{Bad: "x"}}, []Space{{Err: errBroken}}
 	f.Unreadable, f.Spool = []string{"x"}, api.SpoolSummary{Waiting: 1}
 	// These checks read files or the engine and found nothing.

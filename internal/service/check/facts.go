@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/engine/status"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/san/wdmd"
 )
@@ -65,6 +66,7 @@ type Facts struct {
 	AIO         AIO
 	DLM         DLM
 	Paths       Paths
+	Ignored     Got[lun.Ignored] // only the physical volumes that this host should use
 
 	Units     Got[map[string]Unit]
 	Libvirt   Got[[]Process] // libvirtd and virtqemud

@@ -38,7 +38,7 @@ func (s *Sources) gatherLocal(ctx context.Context, further ...func(context.Conte
 	var all sync.WaitGroup
 	for _, part := range append(further,
 		s.gatherVGs, s.gatherLVM, s.gatherLeases, s.gatherActivators, s.gatherSystemd, s.gatherLibvirt, s.gatherWatchdog,
-		s.gatherTransport, s.gatherLimits, s.gatherGate,
+		s.gatherTransport, s.gatherLimits, s.gatherGate, s.gatherIgnored,
 	) {
 		all.Go(func() { part(ctx, f) })
 	}

@@ -16,8 +16,10 @@ import (
 func (s *Sources) gatherPaths(ctx context.Context, f *Facts) {
 	f.Paths = Paths{Maps: map[string]Multipath{}, Twins: map[string][]string{}, Fabric: map[string]bool{}}
 	f.Paths.NVMe = map[string]lun.NVMeFabric{}
+	f.Paths.Backends = map[string]lun.Backend{}
 	byWWID := map[string][]lvm.PV{}
 	for _, pv := range f.managedPVs() {
+		f.Paths.Backends[pv.Name] = lun.BackendOf(s.Sys, s.kernelName(f, pv.Name))
 		// A partition of a multipath device is "part1-mpath-WWID".
 		if _, wwid, ok := strings.Cut(f.dmUUID(pv.Name), "mpath-"); ok {
 			byWWID[wwid] = append(byWWID[wwid], pv)

@@ -102,10 +102,25 @@ func All() []Check {
 			"Check the zoning, the LUN mapping and the LVM devices file. Enable multipathd.", withVGs(checkPaths),
 		}, {
 			"lvm.queueing", groupLVM, "multipath queueing",
-			"When all paths fail, multipath or NVMe should queue I/O for as long as sanlock waits, which is 8 x `io_timeout`. FAIL: it " +
-				"queues indefinitely. WARN: it queues longer, or for less than half of that.",
+			"When all paths fail, multipath, NVMe or RBD should queue I/O for as long as sanlock waits, which is " +
+				"8 x `io_timeout`. FAIL: it queues indefinitely. WARN: it queues longer, or for less than half of that.",
 			"Set `no_path_retry 16` in multipath.conf, for the default `io_timeout` and `polling_interval`. For NVMe, " +
-				"set `fast_io_fail_tmo` to 80.", checkQueueing,
+				"set `fast_io_fail_tmo` to 80. For RBD, set the map option `osd_request_timeout=80`.", checkQueueing,
+		}, {
+			"lvm.drivers", groupLVM, "block device drivers",
+			"LVM ignores the devices of a driver that it does not know, such as `scini` of Dell PowerFlex. FAIL: one of them belongs " +
+				"to a managed volume group. PASS names the other ignored drivers.",
+			"Run `virtlvm setup --device-type DRIVER`.", checkDrivers,
+		}, {
+			"lvm.drbd", groupLVM, "volume groups on DRBD",
+			"No physical volume may be on a DRBD device or its backing device. If the replication is interrupted, each host has its " +
+				"own copy of the leases, and can run the same guests.",
+			"[Move the volumes](../how-to/use-other-devices.md#leave-drbd) to a LUN that all hosts access directly.", withVGs(checkDRBD),
+		}, {
+			"lvm.rbd", groupLVM, "Ceph RBD features",
+			"An RBD image must not have the feature `exclusive-lock`. The hosts would pass that lock around to write, and Ceph " +
+				"blocklists one that answers late.",
+			"[Disable the feature](../how-to/use-other-devices.md#correct-an-image-that-is-in-use).", withVGs(checkRBD),
 		}, {
 			"lvm.kill_command", groupLVM, "lease-loss command",
 			"When leases are lost, lvmlockctl runs `lvmlockctl_kill_command` and drops the locks if it succeeds, so it must stop " +

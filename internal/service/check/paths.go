@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,6 +22,8 @@ type Paths struct {
 	FailedNVMe []string
 	// NVMe has the fabric controllers by PV name.
 	NVMe map[string]lun.NVMeFabric
+	// Backends has the DRBD and RBD devices below each PV, by its name.
+	Backends map[string]lun.Backend
 	// Err is set if multipathd cannot be queried although there are multipath devices.
 	Err error
 }
@@ -98,7 +101,7 @@ func checkQueueing(f *Facts) Result {
 		}
 	}
 	if len(queues) == 0 {
-		return skip("no sanlock lockspace is on a multipath device or an NVMe fabric that can be queried")
+		return skip("no sanlock lockspace is on a multipath device, an NVMe fabric or an RBD image that can be queried")
 	}
 	return found.result("%s", join(slices.Sorted(maps.Keys(queues)), ", "))
 }
@@ -110,6 +113,12 @@ func (p Paths) queueing(pv string, limit int) (seconds int, fix string) {
 	}
 	if m, multipath := p.Maps[pv]; multipath && p.Err == nil {
 		return m.Queue, fmt.Sprintf("in the overrides section of multipath.conf, set no_path_retry to %d divided by polling_interval", limit)
+	}
+	for _, image := range p.Backends[pv].Images {
+		if image.Err == nil {
+			const format = "run '%s', remove any other osd_request_timeout from /etc/ceph/rbdmap, then drain and reboot each host"
+			return cmp.Or(image.Timeout, -1), fmt.Sprintf(format, image.TimeoutCommand(limit))
+		}
 	}
 	return 0, ""
 }

@@ -92,8 +92,9 @@ func TestGatherPaths(t *testing.T) {
 	runner.ExpectLine("multipathd show maps raw format %w|%N|%Q|%f").Stdout("36a|1|16 chk|1 queue_if_no_path\n")
 	s.gatherPaths(t.Context(), f)
 	assert.Equal(t, Paths{
-		Maps:  map[string]Multipath{"/dev/mapper/mpatha": {Active: 1, Total: 2, Queue: 80}},
-		Twins: map[string][]string{"/dev/sdb1": {"sdc"}}, Fabric: map[string]bool{"/dev/sdb1": true},
+		Backends: map[string]lun.Backend{"/dev/mapper/mpatha": {}, "/dev/sdb1": {}, "/dev/vdb": {}},
+		Maps:     map[string]Multipath{"/dev/mapper/mpatha": {Active: 1, Total: 2, Queue: 80}},
+		Twins:    map[string][]string{"/dev/sdb1": {"sdc"}}, Fabric: map[string]bool{"/dev/sdb1": true},
 		NVMe: map[string]lun.NVMeFabric{"/dev/sdb1": {}, "/dev/vdb": {}},
 	}, f.Paths)
 

@@ -17,6 +17,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/peer"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lun"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -119,6 +120,9 @@ type Sources struct {
 	// Untuned describes the disks that lack settings, and Transport checks the section [migration]. They are optional.
 	Untuned   func(context.Context) []string
 	Transport func(at time.Time) error
+	// Ignored finds the storage whose driver LVM does not know, and InScope selects the VGs that virtlvm manages. They are optional.
+	Ignored func(context.Context) (lun.Ignored, error)
+	InScope func(vg string) bool
 	// Ports tests the migration ports between hosts. It is optional.
 	Ports func(ctx context.Context, hosts []string) ports.Result
 	// Ties compares the hardware of the hosts. It is optional.

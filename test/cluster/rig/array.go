@@ -127,6 +127,8 @@ func (arrayPort) Resize(context.Context, lun.Device) error { return nil }
 func (arrayPort) Admit(context.Context, lun.Device) error  { return nil }
 func (arrayPort) Dismiss(context.Context, string) error    { return nil }
 
+func (arrayPort) Ignored(context.Context) (lun.Ignored, error) { return lun.Ignored{}, nil }
+
 func (p arrayPort) LVMVersion(context.Context) (string, error) {
 	return cmp.Or(p.Version, "2.03.31"), nil
 }

@@ -33,7 +33,8 @@ type Cluster struct {
 type Group struct {
 	Name, PV, LockType string
 	Autoactivation     bool
-	Unlisted           bool // missing from the devices file
+	Unlisted           bool   // missing from the devices file
+	Driver             string // of PV, if LVM does not know it by itself
 	Slots              []lease.Slot
 	Tags               []string
 }

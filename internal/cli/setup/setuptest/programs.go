@@ -28,7 +28,7 @@ func (m *Machine) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	}
 	stderr := m.Intercept(strings.Join(cmd.Argv(), " "))
 	if stderr == "" {
-		out, err := m.execute(context.WithoutCancel(ctx), cmd.Argv())
+		out, err := m.execute(context.WithoutCancel(ctx), cmd)
 		if err == nil {
 			return run.Result{Stdout: []byte(out)}, nil
 		}
@@ -37,7 +37,8 @@ func (m *Machine) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	return run.Result{ExitCode: 5, Stderr: []byte(stderr)}, &run.ExitError{Argv: cmd.Argv(), ExitCode: 5, Stderr: stderr}
 }
 
-func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
+func (m *Machine) execute(ctx context.Context, cmd run.Cmd) (string, error) {
+	argv := cmd.Argv()
 	last := argv[len(argv)-1]
 	var out strings.Builder
 	switch verb := argv[0] + " " + argv[1]; verb {
@@ -50,6 +51,11 @@ func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 		for key, unset := range map[string]string{"host_id": "0", "use_lvmlockd": "0", "use_devicesfile": "0", "lvmlockctl_kill_command": `""`} {
 			fmt.Fprintf(&out, "%s=%s\n", key, cmp.Or(m.setting(key), unset))
 		}
+		if types := m.deviceTypes(); types != "" {
+			fmt.Fprintf(&out, "types=[%s]\n", types)
+		}
+	case "lvm devtypes":
+		return "  drbd\n  sd\n", nil
 	case "sanlock client":
 		if m.Units["sanlock"] != "active" {
 			return "", errors.New("connection refused")
@@ -65,7 +71,7 @@ func (m *Machine) execute(ctx context.Context, argv []string) (string, error) {
 			fmt.Fprintf(&out, "%08d lvm_%s %s %010d %04d 0001\n", 9437184+512*(s.ID-1), g.Name, s.Name, s.Timestamp, s.ID)
 		}
 	case "pvs --reportformat":
-		return m.report(slices.Contains(argv, "--devicesfile"))
+		return m.report(slices.Contains(argv, "--devicesfile"), cmp.Or(cmd.LVMSettings, m.deviceTypes()))
 	case "lsblk --json":
 		return marshal(map[string]any{"blockdevices": m.Devices})
 	case "sh /usr/lib/virtlvm/remove-gate":
@@ -155,6 +161,7 @@ func (m *Machine) join(g *Group) {
 	id, err := strconv.Atoi(m.setting("host_id"))
 	require.NoError(m.t, err)
 	require.True(m.t, m.Watchdog && m.setting("use_lvmlockd") == "1" && m.Units["lvmlockd"] == "active" && !g.Unlisted, "joined before the host was configured")
+	require.Contains(m.t, m.deviceTypes(), g.Driver, "joined before LVM knew the driver")
 	m.Lockspaces["lvm_"+g.Name] = id
 	g.Slots = append(slices.DeleteFunc(g.Slots, func(s lease.Slot) bool { return s.ID == id }), lease.Slot{ID: id, Name: m.SanlockName, Timestamp: 100})
 }
@@ -171,6 +178,16 @@ func (m *Machine) setting(key string) (value string) {
 	return value
 }
 
+// deviceTypes returns the items of devices/types without spaces. LVM concatenates the lists of its files.
+func (m *Machine) deviceTypes() string {
+	var lists []string
+	text := m.Files()["/etc/lvm/lvmlocal.conf"] + m.Files()["/etc/lvm/lvm.conf"]
+	for _, match := range regexp.MustCompile(`types = \[(.*)\]`).FindAllStringSubmatch(text, -1) {
+		lists = append(lists, strings.ReplaceAll(match[1], " ", ""))
+	}
+	return strings.Join(lists, ",")
+}
+
 func (m *Machine) group(nameOrPV string) *Group {
 	i := slices.IndexFunc(m.cluster.Groups, func(g *Group) bool { return g.Name == nameOrPV || g.PV == nameOrPV })
 	require.NotEqual(m.t, -1, i, "no volume group for %s", nameOrPV)
@@ -178,10 +195,10 @@ func (m *Machine) group(nameOrPV string) *Group {
 }
 
 // report lists each volume group with a lease volume whose first segment is not the first on the device.
-func (m *Machine) report(allDevices bool) (string, error) {
+func (m *Machine) report(allDevices bool, types string) (string, error) {
 	rows := []map[string]string{{"pv_name": "/dev/unused", "vg_name": ""}}
 	for _, g := range m.cluster.Groups {
-		if g.Unlisted && !allDevices {
+		if (g.Unlisted && !allDevices) || !strings.Contains(types, g.Driver) {
 			continue
 		}
 		for _, segment := range [][3]string{{"0", "vm1", "0"}, {"2", "[lvmlock]", "0"}, {"90", "[lvmlock]", "268435456"}} {

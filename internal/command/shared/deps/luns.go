@@ -23,6 +23,7 @@ type LUNs interface {
 	Find(ctx context.Context, device string) (lun.Device, error)
 	Resize(ctx context.Context, d lun.Device) error
 	RequireBlank(ctx context.Context, devices []string, forLeases bool) error
+	Ignored(ctx context.Context) (lun.Ignored, error)
 	Admit(ctx context.Context, d lun.Device) error
 	Dismiss(ctx context.Context, pvUUID string) error
 	GlobalLock(ctx context.Context) (vg string, err error)
