@@ -17,6 +17,7 @@ func (st *state) clone() *state {
 func (h *hostState) clone() *hostState {
 	c := *h
 	c.Conf = maps.Clone(h.Conf)
+	c.LUNs = maps.Clone(h.LUNs)
 	c.Spaces = cloneMap(h.Spaces, plain[space])
 	c.Locks = cloneAll(h.Locks, plain[localLock])
 	c.Devs = cloneMap(h.Devs, plain[device])

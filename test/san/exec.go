@@ -33,6 +33,7 @@ type call struct {
 	// implied are the options that a Runner appends; faults and waits do not match them.
 	implied []string
 	faults  []Fault
+	state   *state // during update and view
 	out     bytes.Buffer
 	err     bytes.Buffer
 	log     *reportLog // receives the output of warn and fail; if nil, stderr does
@@ -43,7 +44,8 @@ type tool func(*call) int
 // tools are the programs by name.
 func tools() map[string]tool {
 	return map[string]tool{
-		"lvchange": (*call).lvchange, "vgchange": (*call).vgchange, "lvcreate": (*call).lvcreate,
+		"lvchange": (*call).lvchange, "vgextend": (*call).vgextend,
+		"vgchange": (*call).vgchange, "lvcreate": (*call).lvcreate,
 		"lvremove": (*call).lvremove, "lvresize": (*call).lvresize, "lvextend": (*call).lvresize,
 		"lvreduce": (*call).lvresize, "lvs": (*call).lvs, "vgs": (*call).vgs, "pvs": (*call).pvs, "lvmconfig": (*call).lvmconfig,
 		"lvmlockctl": (*call).lvmlockctl, "sanlock": (*call).sanlock, "dmsetup": (*call).dmsetup,
@@ -181,6 +183,7 @@ func (c *call) still(st *state) (*hostState, error) {
 	if hs.Down || hs.Boots != c.boots {
 		return nil, errHostDown
 	}
+	c.state = st
 	return hs, nil
 }
 

@@ -14,6 +14,7 @@ type row struct {
 	host *hostState
 	vg   *vgState
 	lv   *lvState
+	lun  int // 1 or 2 in a row of memberRows
 }
 
 // field is a column of lvs or vgs.
@@ -55,11 +56,13 @@ func vgFields() map[string]field {
 		"vg_extent_count":     count("#Ext", func(r row) int { return int(r.vg.Size / extentSize) }),
 		"vg_free_count":       count("Free", func(r row) int { return int(r.vg.free() / extentSize) }),
 		"pv_name":             text("PV", row.pv),
+		"pv_uuid":             text("PV UUID", row.pvUUID),
+		"pv_attr":             text("Attr", row.pvAttr),
 		"pe_start":            size("1st PE", func(row) int64 { return 0 }),
-		"pv_count":            count("#PV", func(row) int { return 1 }),
+		"pv_count":            count("#PV", func(r row) int { return r.vg.pvCount() }),
 		"lv_count":            count("#LV", func(r row) int { return len(r.vg.visible()) }),
 		"snap_count":          count("#SN", func(r row) int { return len(r.vg.where((*lvState).isSnapshot)) }),
-		"vg_missing_pv_count": count("#PV Missing", func(row) int { return 0 }),
+		"vg_missing_pv_count": count("#PV Missing", func(r row) int { return r.host.missingPVs(r.vg) }),
 	}
 }
 
@@ -121,9 +124,6 @@ func lvFields() map[string]field {
 	}
 	return fields
 }
-
-// pv presents the data file of each LV as a physical volume of its own.
-func (r row) pv() string { return "/dev/" + dataLink(r.vg, r.lv) }
 
 // exclusively is lv_active_exclusively. Newer versions of LVM query lvmlockd; older ones report only that the volume is
 // active.

@@ -25,7 +25,7 @@ func (s *SAN) makeLV(vg *vgState, spec LVSpec) (*lvState, error) {
 	}
 	lv := &lvState{
 		Name: spec.Name, UUID: newUUID(), Seg: spec.Type, Size: roundUp(spec.Size), Origin: spec.Origin,
-		Pool: spec.Pool, Tags: sortedTags(spec.Tags), Host: spec.Host, Moving: spec.Moving,
+		Pool: spec.Pool, Tags: sortedTags(spec.Tags), Host: spec.Host, Moving: spec.Moving, OnSecondLUN: spec.OnSecondLUN,
 	}
 	if lv.Size == 0 {
 		lv.Size = 32 << 20

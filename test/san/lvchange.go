@@ -36,8 +36,8 @@ func (c *call) lvchange() int {
 	if !ok {
 		return exitUsage
 	}
-	if o.has("select") {
-		c.warn("sanfake: --select is not simulated")
+	selected, ok := c.selection(o)
+	if !ok {
 		return exitUsage
 	}
 	if len(o.rest) == 0 {
@@ -60,7 +60,7 @@ func (c *call) lvchange() int {
 	case o.has("refresh"):
 		return c.eachLV(o.rest, vgRead, func(l *lvCall) int { l.wait(delayRead); return l.refresh() })
 	case o.has("addtag"), o.has("deltag"), o.has("permission"), o.has("readahead"), o.has("setautoactivation"), o.has("setactivationskip"):
-		return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.properties(o) })
+		return c.eachLV(o.rest, vgWrite, func(l *lvCall) int { l.wait(delayMetadata); return l.properties(o, selected) })
 	}
 	return c.noCommand()
 }
@@ -112,6 +112,10 @@ func (l *lvCall) on(a activation, last bool) (lockResult, int) {
 				l.warn("Failed to lock logical volume %s.", vg.Name+"/"+lv.Name)
 			}
 			return exitFailed
+		}
+		if lv.OnSecondLUN && hs.missingPVs(vg) > 0 {
+			l.warn("Refusing activation of partial LV %s.  Use '--activationmode partial' to override.", l.full())
+			return exitFailed // the lock stays
 		}
 		if l.fault(FaultActivate, l.full()) != nil {
 			l.err.WriteString("  device-mapper: create ioctl on " + dmName(vg.Name, lv.Name) + " " + dmUUID(vg, lv) +
@@ -209,6 +213,10 @@ func (l *lvCall) askSnapshot(yes bool) (code int, asked bool) {
 // refresh reloads the device from the metadata.
 func (l *lvCall) refresh() int {
 	return l.update(func(_ *state, hs *hostState, vg *vgState, lv *lvState) int {
+		if lv.OnSecondLUN && hs.missingPVs(vg) > 0 {
+			l.warn("Refusing refresh of partial LV %s. Use '--activationmode partial' to override.", l.full())
+			return exitFailed
+		}
 		if d := hs.Devs[dmName(vg.Name, lv.Name)]; d != nil {
 			d.ReadOnly, d.Error = lv.ReadOnly, false
 			if err := errors.Join(l.san.relink(hs, d, dataLink(vg, lv)), l.san.showReadOnly(hs, d), l.showSize(hs, vg, lv)); err != nil {
@@ -220,8 +228,11 @@ func (l *lvCall) refresh() int {
 }
 
 // properties changes metadata; no LV lock is needed for it.
-func (l *lvCall) properties(o options) int {
+func (l *lvCall) properties(o options, selected selection) int {
 	return l.update(func(_ *state, hs *hostState, vg *vgState, lv *lvState) int {
+		if !selected.matches(hs, vg) {
+			return exitOK
+		}
 		if o.has("permission") {
 			ro := o.last("permission") == "r"
 			if lv.ReadOnly == ro {
@@ -251,6 +262,7 @@ func (l *lvCall) properties(o options) int {
 			lv.ActivationSkip = o.last("setactivationskip") == "y"
 		}
 		vg.Retagged++
+		vg.noteWrite(hs)
 		lv.Tags = sortedTags(append(lv.Tags, o.values["addtag"]...))
 		lv.Tags = slices.DeleteFunc(lv.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })
 		l.say("Logical volume %s changed.", l.full())

@@ -37,6 +37,7 @@ func (c *call) lvcreate() int {
 	if err := c.greet(); err != nil {
 		return c.broken(err)
 	}
+	c.awaitVGLock(n.vg, vgWrite)
 	code := exitOK
 	err := c.update(func(st *state, hs *hostState) error {
 		vg := st.VGs[n.vg]
@@ -77,7 +78,8 @@ func (c *call) newLV(o options) (newLV, bool) {
 		size = e * extentSize
 	}
 	n.spec.Size, n.fill = size, o.last("extents") == "100%FREE"
-	if len(o.rest) != 1 {
+	n.spec.OnSecondLUN = len(o.rest) == 2 && o.rest[1] == SecondLUN
+	if len(o.rest) != 1 && !n.spec.OnSecondLUN {
 		return n, false
 	}
 	vg, lv, _ := strings.Cut(strings.TrimPrefix(o.rest[0], "/dev/"), "/")

@@ -39,9 +39,21 @@ func (c *call) greet() error {
 	})
 }
 
-// vgLock takes the VG lock, and returns false if the command must fail. With unlocked, the command continues, but
-// cannot release LV locks, because the lockspace or lvmlockd is missing.
+// vgLock takes the VG lock and reads the VG. It returns false if the command must fail. With unlocked, the command
+// continues, but cannot release LV locks, because the lockspace or lvmlockd is missing.
 func (c *call) vgLock(hs *hostState, vg *vgState, access vgAccess) (ok, unlocked bool) {
+	if c.ctx.Err() != nil && hs.Spaces[vg.Name] != nil && hs.Spaces[vg.Name].Holder.Mode != "" { // see awaitVGLock
+		return false, false
+	}
+	ok, unlocked = c.lockdVG(hs, vg, access)
+	if !ok {
+		return false, unlocked
+	}
+	c.warnOfMissingPV(hs, vg)
+	return access != vgWrite || !c.refusesMissingPV(hs, vg), unlocked
+}
+
+func (c *call) lockdVG(hs *hostState, vg *vgState, access vgAccess) (ok, unlocked bool) {
 	if !vg.shared() {
 		return true, false
 	}
@@ -58,6 +70,8 @@ func (c *call) vgLock(hs *hostState, vg *vgState, access vgAccess) (ok, unlocked
 		return false, true
 	case hs.SanlockDown:
 		c.warn("VG %s lock skipped: error -221", vg.Name)
+	case c.vgLockedElsewhere(hs, vg, access):
+		return c.contended(vg, access), false
 	default:
 		return true, false
 	}
@@ -135,6 +149,7 @@ func (c *call) eachLV(args []string, access vgAccess, fn func(*lvCall) int) int 
 
 // resolve locks a VG and lists the LVs to work on.
 func (c *call) resolve(t target, access vgAccess) (names []string, unlocked bool, code int) {
+	c.awaitVGLock(t.vg, access)
 	err := c.view(func(st *state, hs *hostState) error {
 		vg := st.VGs[t.vg]
 		if vg == nil {
@@ -177,7 +192,7 @@ func (l *lvCall) update(fn func(*state, *hostState, *vgState, *lvState) int) int
 			code = l.noLV(l.vgName, l.lvName)
 			return nil
 		}
-		if d := vg.Deltas[hs.ID]; d != nil && !l.unlocked {
+		if d := vg.Deltas[hs.ID]; d != nil && !l.unlocked && vg.VGL.Timestamp == 0 {
 			vg.VGL.touch(hs, d.Gen) // LVM takes it only once per command
 		}
 		code = fn(st, hs, vg, vg.find(l.lvName))

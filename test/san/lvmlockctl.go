@@ -44,7 +44,8 @@ func (c *call) lockdInfo(st *state, hs *hostState, raw bool) {
 				vg.Name, vg.Name, vg.UUID, vg.lockArgs(), hs.ID, map[bool]int{true: 1}[first])
 			fmt.Fprintln(b, "info=r name=VGLK type=vg mode=un sh_count=0 version=0")
 		} else {
-			fmt.Fprintf(b, "%sVG %s lock_type=sanlock %s\nLS sanlock lvm_%s\nLK VG un ver 0\n", word(!first, "\n"), vg.Name, vg.UUID, vg.Name)
+			fmt.Fprintf(b, "%sVG %s lock_type=sanlock %s\nLS sanlock lvm_%s\n", word(!first, "\n"), vg.Name, vg.UUID, vg.Name)
+			hs.Spaces[vg.Name].Holder.printVGLock(b)
 		}
 		if first && raw {
 			fmt.Fprintln(b, "info=r name=GLLK type=gl mode=un sh_count=0 version=0")

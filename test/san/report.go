@@ -46,6 +46,11 @@ func (c *call) report(kind, columns string, fields map[string]field, prefixes []
 	if err := c.greet(); err != nil {
 		return c.broken(err)
 	}
+	if !o.has("nolocking") {
+		for _, t := range targets(c.vgNames(o.rest)) {
+			c.awaitVGLock(t.vg, vgRead)
+		}
+	}
 	asJSON := strings.HasPrefix(o.last("reportformat"), "json")
 	// Since 2.03.17 a JSON report carries LVM's messages, and stderr does not, unless the
 	// command log is switched off.
@@ -140,7 +145,19 @@ func (c *call) rows(st *state, hs *hostState, kind string, o options) ([]row, in
 			c.log.failure()
 			continue
 		}
-		c.vgLock(hs, vg, vgRead)
+		if o.has("nolocking") {
+			c.warnOfMissingPV(hs, vg)
+		} else {
+			c.vgLock(hs, vg, vgRead)
+		}
+		if kind == "vg" && strings.Contains(o.last("options"), "pv_uuid") {
+			members, err := c.memberRows(row{st: st, san: c.san, host: hs, vg: vg})
+			if err != nil {
+				return nil, c.broken(err)
+			}
+			rows = append(rows, members...)
+			continue
+		}
 		if kind == "vg" && !strings.Contains(o.last("options"), "pv_name") {
 			rows = append(rows, row{st: st, san: c.san, host: hs, vg: vg})
 			c.log.success()

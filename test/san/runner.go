@@ -65,7 +65,7 @@ func (r *runner) Run(ctx context.Context, cmd run.Cmd) (run.Result, error) {
 	res := run.Result{Stdout: stdout.Bytes(), Stderr: stderr.Bytes(), ExitCode: code, Duration: time.Since(began)}
 	switch code {
 	case exitOK:
-		return res, nil
+		return res, cmd.CheckGuard(res)
 	case exitMissing:
 		return res, &run.NotFoundError{Name: cmd.Name, Err: exec.ErrNotFound}
 	}

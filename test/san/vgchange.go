@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-const vgchangeOptions = "activate/a= lockstart lockstop setautoactivation= addtag= deltag= lockopt= refresh " +
+const vgchangeOptions = "activate/a= lockstart lockstop setautoactivation= addtag= deltag= lockopt= refresh select/S= " +
 	"force/f partial/P sysinit monitor= poll= ignoreactivationskip/K shared select/S="
 
 // vgchange is vgchange(8): lockspaces, activation of whole VGs, autoactivation, tags.
@@ -169,10 +169,18 @@ func (c *call) activateVG(name string, a activation) int {
 }
 
 func (c *call) changeVG(name string, o options) int {
+	selected, ok := c.selection(o)
+	if !ok {
+		return exitUsage
+	}
 	c.wait(delayMetadata)
+	c.awaitVGLock(name, vgWrite)
 	return c.onVG(name, func(_ *state, hs *hostState, vg *vgState) int {
 		if ok, _ := c.vgLock(hs, vg, vgWrite); !ok {
 			return exitFailed
+		}
+		if !selected.matches(hs, vg) {
+			return exitOK
 		}
 		if o.has("setautoactivation") {
 			off := o.last("setautoactivation") == "n"
@@ -184,6 +192,7 @@ func (c *call) changeVG(name string, o options) int {
 		}
 		vg.Tags = sortedTags(append(vg.Tags, o.values["addtag"]...))
 		vg.Tags = slices.DeleteFunc(vg.Tags, func(t string) bool { return slices.Contains(o.values["deltag"], t) })
+		vg.noteWrite(hs)
 		c.say("Volume group %q successfully changed.", name)
 		return exitOK
 	})

@@ -23,14 +23,15 @@ type VGSpec struct {
 
 // LVSpec describes a new logical volume, as lvcreate -an creates it.
 type LVSpec struct {
-	Name   string
-	Size   int64  // bytes, rounded up to extents of 4 MiB; 0 means 32 MiB
-	Type   string // linear (default), striped, thin-pool, thin, snapshot, raid1, mirror, cache, writecache
-	Origin string // of a snapshot
-	Pool   string // of a thin volume
-	Tags   []string
-	Host   string // lv_host; "" means the first host
-	Moving bool   // pvmove has not ended
+	Name        string
+	Size        int64  // bytes, rounded up to extents of 4 MiB; 0 means 32 MiB
+	Type        string // linear (default), striped, thin-pool, thin, snapshot, raid1, mirror, cache, writecache
+	Origin      string // of a snapshot
+	Pool        string // of a thin volume
+	Tags        []string
+	Host        string // lv_host; "" means the first host
+	Moving      bool   // pvmove has not ended
+	OnSecondLUN bool   // see PlaceOnSecondLUN
 }
 
 // Volume is the metadata of a logical volume.

@@ -180,7 +180,7 @@ func finish(cmd Cmd, p *Child, out *output) (Result, error) {
 		err = fmt.Errorf("cannot read the output of %s: %w", cmd.Name, err)
 	}
 	if res.ExitCode == 0 {
-		return res, err
+		return res, cmp.Or(err, cmd.CheckGuard(res))
 	}
 	stderr := string(res.Stderr)
 	if s := p.signal(); s != "" {

@@ -16,10 +16,13 @@ const lvmOutput = `log{verbose=0 command_names=0 indent=0 prefix="  " report_com
 
 // ImpliedArgs returns the options that a Runner appends to an LVM command. Like the C locale
 // they are the same on every run, so Argv, and with it the journal and messages, omits them.
-func (c Cmd) ImpliedArgs() []string {
+func (c Cmd) ImpliedArgs() []string { return append(c.guardArgs(), c.settingArgs()...) }
+
+// settingArgs returns the options that make a command independent of the site's settings.
+func (c Cmd) settingArgs() []string {
 	// lvmconfig is not listed: it must report the site's values, and no setting changes its format.
 	switch c.Name {
-	case "lvm", "lvs", "vgs", "pvs", "vgchange", "lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
+	case "lvm", "lvs", "vgs", "pvs", "vgchange", "vgremove", "lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
 	case "lvchange":
 		// The activation-skip flag guards against activation of a whole VG, and thin snapshots
 		// have it by default. virtlvm activates only volumes that were requested by name.

@@ -107,7 +107,8 @@ func FindProcesses(argv []string) []Process {
 	if err != nil || len(argv) == 0 {
 		return nil
 	}
-	full := slices.Concat(argv[1:], Cmd{Name: argv[0], Args: argv[1:]}.ImpliedArgs())
+	cmd := Cmd{Name: argv[0], Args: argv[1:]}
+	forms := [][]string{cmd.Args, slices.Concat(cmd.Args, cmd.settingArgs()), slices.Concat(cmd.Args, cmd.ImpliedArgs())}
 	var all []Process
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -119,7 +120,8 @@ func FindProcesses(argv []string) []Process {
 			continue
 		}
 		line := strings.Split(strings.TrimSuffix(string(data), "\x00"), "\x00")
-		if filepath.Base(line[0]) != argv[0] || !slices.Equal(line[1:], argv[1:]) && !slices.Equal(line[1:], full) {
+		hasArgs := func(args []string) bool { return slices.Equal(line[1:], args) }
+		if filepath.Base(line[0]) != argv[0] || !slices.ContainsFunc(forms, hasArgs) {
 			continue
 		}
 		if start, err := ProcessStart(pid); err == nil {

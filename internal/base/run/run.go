@@ -42,7 +42,7 @@ type Result struct {
 }
 
 // Runner runs programs. Run returns a nil error only for exit code 0; otherwise
-// *NotFoundError, *ExitError or *TimeoutError, with Result filled as far as known.
+// *NotFoundError, *ExitError, *TimeoutError or *IncompleteVGError, with Result filled as far as known.
 //
 // Cancelling ctx before the start prevents it; afterwards the program runs to its end:
 // an LVM command that is killed half-way leaves metadata and devices out of step.
@@ -58,7 +58,7 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string {
-	return fmt.Sprintf("%s: exit code %d: %s", strings.Join(e.Argv, " "), e.ExitCode, LastLine(e.Stderr))
+	return fmt.Sprintf("%s: exit code %d: %s", Brief(e.Argv), e.ExitCode, LastLine(e.Stderr))
 }
 
 // NotFoundError is a program that is not installed or cannot be executed.
@@ -83,7 +83,7 @@ type TimeoutError struct {
 }
 
 func (e *TimeoutError) Error() string {
-	return fmt.Sprintf("%s (pid %d) timed out", strings.Join(e.Argv, " "), e.PID)
+	return fmt.Sprintf("%s (pid %d) timed out", Brief(e.Argv), e.PID)
 }
 
 // LastLine returns the last line of a program's output that is not blank.

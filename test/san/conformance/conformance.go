@@ -17,6 +17,9 @@ import (
 //go:embed steps.txt
 var stepsText string
 
+//go:embed faults.txt
+var faultsText string
+
 // Shell runs a command line on a host as root, with LC_ALL=C, LVM_SUPPRESS_FD_WARNINGS=1 and an empty stdin. err is set
 // only if the command could not be run, not for a non-zero exit code.
 type Shell interface {
@@ -79,7 +82,7 @@ func (t Transcript) Diff() string {
 	var b strings.Builder
 	for _, r := range t {
 		if !r.OK() {
-			fmt.Fprintf(&b, "steps.txt:%d: %s$ %s\n--- expected\n%s+++ got\n%s\n", r.Line, r.Host, r.Cmd, r.Want, r.Got)
+			fmt.Fprintf(&b, "line %d: %s$ %s\n--- expected\n%s+++ got\n%s\n", r.Line, r.Host, r.Cmd, r.Want, r.Got)
 		}
 	}
 	return b.String()
@@ -95,8 +98,17 @@ func (t Transcript) String() string {
 }
 
 // Run runs the steps. It removes the volumes of an earlier run first, and its own at the end, also after an error.
-func Run(ctx context.Context, sh Shell, o Options) (t Transcript, err error) {
-	steps, err := parseSteps(stepsText)
+func Run(ctx context.Context, sh Shell, o Options) (Transcript, error) {
+	return runSteps(ctx, sh, o, stepsText)
+}
+
+// RunFaults is Run for faults.txt.
+func RunFaults(ctx context.Context, sh Shell) (Transcript, error) {
+	return runSteps(ctx, sh, Options{}, faultsText)
+}
+
+func runSteps(ctx context.Context, sh Shell, o Options, text string) (t Transcript, err error) {
+	steps, err := parseSteps(text)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +131,7 @@ func Run(ctx context.Context, sh Shell, o Options) (t Transcript, err error) {
 			continue
 		}
 		if err := r.step(ctx, s); err != nil {
-			return r.done, fmt.Errorf("steps.txt:%d: %w", s.line, err)
+			return r.done, fmt.Errorf("line %d: %w", s.line, err)
 		}
 	}
 	return r.done, nil

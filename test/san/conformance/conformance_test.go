@@ -26,6 +26,15 @@ func TestFake(t *testing.T) {
 	require.Error(t, err, "nothing is left")
 }
 
+func TestFakeInFaults(t *testing.T) {
+	f := newFake(t, "kvm-a", "kvm-b")
+	require.NoError(t, f.SAN.PlaceOnSecondLUN("vg_san"))
+	got, err := RunFaults(t.Context(), f)
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(got), 15)
+	require.Empty(t, got.Diff())
+}
+
 // TestSeesDifferences: a SAN that behaves in another way does not pass.
 func TestSeesDifferences(t *testing.T) {
 	f := newFake(t, "kvm-a", "kvm-b")

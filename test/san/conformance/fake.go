@@ -3,6 +3,7 @@ package conformance
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 
 	"virtlvm/test/san"
@@ -20,9 +21,29 @@ func (f Fake) Run(ctx context.Context, host, commandLine string) (stdout, stderr
 	if err != nil {
 		return "", "", 0, err
 	}
+	if fault, found := strings.CutPrefix(commandLine, "sanfault "); found {
+		return "", "", 0, inject(h, fault)
+	}
 	var out, errOut bytes.Buffer
 	code := h.Exec(ctx, strings.Fields(commandLine), &out, &errOut)
 	return out.String(), errOut.String(), code, nil
+}
+
+// inject stands in for the program sanfault of the real hosts.
+func inject(h *san.Host, fault string) error {
+	switch fault {
+	case "lun absent":
+		return h.SetLUN("vg_san", san.LUNAbsent)
+	case "lun works":
+		return h.SetLUN("vg_san", san.LUNWorks)
+	case "lock ex":
+		return h.HoldVGLock("vg_san", "ex", "lvremove")
+	case "lock sh":
+		return h.HoldVGLock("vg_san", "sh", "lvchange")
+	case "lock free":
+		return h.ReleaseVGLock("vg_san")
+	}
+	return fmt.Errorf("the fault %q is not simulated", fault)
 }
 
 // Open implements Opener.

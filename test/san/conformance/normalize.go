@@ -32,6 +32,8 @@ var noise = []*regexp.Regexp{
 	regexp.MustCompile(`^  (Wiping|Wiped) .* signature|signature detected on`),
 	regexp.MustCompile(`^  Thin pool volume with chunk size`),
 	regexp.MustCompile(`not initialized in udev database`),
+	regexp.MustCompile(`Couldn't find device with uuid`), // once for each time that LVM parses the metadata
+	regexp.MustCompile(`ignoring metadata seqno|Inconsistent metadata found|See vgck --updatemetadata`), // the fake has one copy
 	regexp.MustCompile(`^LK (GL|LV un) |^p -?\d+ `),
 }
 
@@ -41,6 +43,8 @@ var rules = []struct {
 	with string
 }{
 	{regexp.MustCompile(`1\.0\.0:\d+`), "1.0.0:OFFSET"},
+	{regexp.MustCompile(`(missing PV|lun2) ` + uuidRE.String()), "$1 <uuid>"},
+	{regexp.MustCompile(`\[unknown\]\(\d+\)`), "[unknown](N)"},
 	{regexp.MustCompile(`timestamp [1-9]\d*`), "timestamp T"},
 	{regexp.MustCompile(`\bgen \d+`), "gen G"},
 	{regexp.MustCompile(`^LK VG un ver \d+`), "LK VG un ver N"},

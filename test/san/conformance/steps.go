@@ -31,7 +31,7 @@ func parseSteps(text string) ([]step, error) {
 		case strings.HasPrefix(l, "open ") || strings.HasPrefix(l, "close "):
 			f := strings.Fields(l)
 			if len(f) != 3 {
-				return nil, fmt.Errorf("steps.txt:%d: %s HOST VG/LV", n, f[0])
+				return nil, fmt.Errorf("line %d: %s HOST VG/LV", n, f[0])
 			}
 			steps = append(steps, step{line: n, needs: needs, kind: f[0], host: f[1], cmd: f[2]})
 		case isCmd && !strings.ContainsAny(host, " |"):
@@ -42,7 +42,7 @@ func parseSteps(text string) ([]step, error) {
 			steps = append(steps, step{line: n, needs: needs, kind: kind, host: host, cmd: cmd})
 		default:
 			if len(steps) == 0 || !steps[len(steps)-1].expect(l) {
-				return nil, fmt.Errorf("steps.txt:%d: cannot read %q", n, l)
+				return nil, fmt.Errorf("line %d: cannot read %q", n, l)
 			}
 		}
 	}
