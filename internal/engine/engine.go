@@ -108,6 +108,7 @@ type Engine struct {
 	Sanlock       *locking.Sanlock
 	Locks         *locking.Locks
 	Cluster       *locking.Cluster
+	Contention    *locking.Contention
 	Observer      *inventory.Observer
 	Boot          *inventory.Boot
 	Catalog       *inventory.Catalog
@@ -191,6 +192,8 @@ func (e *Engine) wireLocking(d Deps) {
 		DLM: &locking.DLM{Env: e.Env, Remote: e.Remote, Members: d.Members, Leases: d.Leases},
 	}
 	e.Cluster = &locking.Cluster{Env: e.Env, Health: e.Health, Scope: e.Scope, Fencing: e.Fencing, Locks: e.Locks}
+	e.Contention = &locking.Contention{Env: e.Env, Health: e.Health, Remote: e.Remote, Scope: e.Scope, Locks: e.Locks, Leases: d.Leases}
+	e.Executor.Explain = e.Contention.Explain
 }
 
 func (e *Engine) wireInventory(d Deps) {
@@ -201,7 +204,7 @@ func (e *Engine) wireInventory(d Deps) {
 	e.Boot = &inventory.Boot{Env: e.Env, Observer: e.Observer}
 	e.Catalog = inventory.NewCatalog(inventory.CatalogDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
-		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
+		Scope: e.Scope, Contention: e.Contention, Observer: e.Observer, LVM: d.LVM,
 	})
 	e.Resolver = &inventory.Resolver{
 		Env: e.Env, Scope: e.Scope, Locks: e.Locks, Boot: e.Boot, Catalog: e.Catalog,
@@ -356,7 +359,8 @@ func (e *Engine) wireVolumes(d Deps) {
 		Scope: e.Scope, Observer: e.Observer, LVM: d.LVM,
 	}
 	e.Reporter = &status.Reporter{
-		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
+		Contention: e.Contention,
+		Env:        e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
 		Executor: e.Executor, Scope: e.Scope, Locks: e.Locks, Observer: e.Observer, Catalog: e.Catalog,
 		Preflight: e.Preflight, Inspector: e.Inspector, Started: d.Now(), Journal: d.Journal, LVM: d.LVM,
 		Guests: d.Guests, Disks: d.Disks, Unopened: d.Unopened, Tracker: e.Tracker,

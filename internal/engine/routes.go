@@ -18,6 +18,7 @@ func (e *Engine) PeerRoutes() []api.PeerRoute {
 		api.CallRetain.Handle(e.Transfers.Retain),
 		api.CallClaims.Handle(e.ClaimBackend.Claims),
 		e.Locks.DLM.PeerRoute(),
+		e.Contention.PeerRoute(),
 	}
 	return append(routes, e.Source.AnnouncementRoutes()...)
 }

@@ -45,6 +45,29 @@ var (
 		Key: "problem/{host}/LUNs", Cause: "lun-unusable", Severity: critical, Reboot: true,
 		Title: "{host} cannot use LUN {name} of volume group {vg}, so guests may fail to start and thin volumes to grow",
 	})
+	DiskFailed = declare(Type{
+		Key: "problem/{host}/disk-of-{guest}", Cause: "disk-failed", Severity: critical,
+		Title:  "volume {volume} of protected guest {guest} has failed on {host}, but the guest stays there",
+		Remedy: "restore the LUN on this host, or let another host run the guest",
+	})
+	LUNSlow = declare(Type{
+		Key: "problem/{host}/slow-LUNs", Cause: "lun-slow", Severity: warning, Follows: true, Reboot: true,
+		Title: "LUN {name} of volume group {vg} is slow on {host}", Remedy: "check the paths to the SAN, and the load of the array",
+	})
+	Frozen = declare(Type{
+		Key: "frozen/{vg}", Cause: "pv-flagged", Severity: critical, Shared: true,
+		Title: "LVM treats a LUN of volume group {vg} as missing although it is visible, so no volume can grow, and guests on it cannot start",
+	})
+	VGLocked = declare(Type{
+		Key: "vg-lock/{vg}", Cause: "vg-locked", Severity: critical, Shared: true,
+		Title:  "{name} on {peer} holds the lock of volume group {vg}",
+		Remedy: "answer its question or interrupt it with Ctrl-C; if it hangs, check that host's paths to the SAN",
+	})
+	GlobalLocked = declare(Type{
+		Key: "global-lock/{peer}", Cause: "global-locked", Severity: warning, Shared: true,
+		Title:  "{name} on {peer} holds LVM's global lock",
+		Remedy: "answer its question or interrupt it with Ctrl-C; if it hangs, check that host's paths to the SAN",
+	})
 	UnknownVG = declare(Type{
 		Key: "problem/{host}", Cause: "vg-unknown", Severity: critical, Reboot: true,
 		Title:  "volume group {vg} is named in virtlvm.toml but was not found on {host}",

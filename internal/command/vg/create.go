@@ -131,6 +131,9 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 	if k.create {
 		return k.ChangeStorage(ctx, "vgcreate", "--shared", "--setautoactivation", "n", "--addtag", model.TagAllHosts, p.VG, pv.Name)
 	}
+	if err := k.checkComplete(ctx, p.VG); err != nil {
+		return err
+	}
 	return k.ChangeStorage(ctx, "vgextend", p.VG, pv.Name)
 }
 

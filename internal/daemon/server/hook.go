@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,8 +46,9 @@ func (s *Server) superviseHook(ctx context.Context, w http.ResponseWriter, call 
 			return
 		}
 		cancel()
+		advice := cmp.Or(strings.Join(s.Engine.LockHolders(), "; "), api.BusyAdvice)
 		busy := api.Errorf(api.KindStuck, "virtlvmd is busy: the request made no progress within hook.deadline (waited %v); %s",
-			timeout.Round(time.Second), api.BusyAdvice)
+			timeout.Round(time.Second), advice)
 		s.sendJSON(w, busy.Kind.HTTPStatus(), busy)
 		s.Log.Warn("hook call timed out", "op", call.Op, "guest", call.Guest, "timeout", timeout)
 	})

@@ -134,3 +134,5 @@ func TestHundredSimultaneousHookCalls(t *testing.T) {
 	}
 	hooks.Wait()
 }
+
+func (*waitingEngine) LockHolders() []string { return nil }

@@ -20,6 +20,7 @@ type Engine interface {
 	Processes
 	Hook(context.Context, api.HookCall) api.HookVerdict
 	Status(context.Context) api.Status
+	LockHolders() []string
 	Volumes(ctx context.Context, vg string) ([]api.Volume, error)
 	ShowVolume(ctx context.Context, name string) (api.Volume, error)
 	ListGuests(context.Context) ([]api.Guest, error)

@@ -272,3 +272,5 @@ func TestLimits(t *testing.T) {
 	status, _ := ask(t, client, "GET", "/v1/commands?limit=1000000", "")
 	assert.Equal(t, http.StatusBadRequest, status)
 }
+
+func (*fakeEngine) LockHolders() []string { return nil }

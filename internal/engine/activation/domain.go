@@ -61,11 +61,17 @@ func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []invent
 // nextLevel returns the next level of a guest's chains. The top level includes the record of a registered guest.
 func (aq *Acquirer) nextLevel(ctx context.Context, owner string, walks []inventory.Walk, top bool) ([]inventory.Image, error) {
 	found, err := aq.Resolver.Next(ctx, walks)
-	if err == nil {
-		err = aq.Resolver.AwaitStorage(ctx, found)
-	}
-	if err != nil || !top || !model.IsGuest(owner) {
+	if err != nil {
 		return found, err
+	}
+	if err := aq.Resolver.AwaitStorage(ctx, found); err != nil {
+		return found, err
+	}
+	if err := aq.Resolver.CheckUncontended(found); err != nil {
+		return found, err
+	}
+	if !top || !model.IsGuest(owner) {
+		return found, nil
 	}
 	record, err := aq.Resolver.Record(ctx, owner, found)
 	return append(found, record...), err

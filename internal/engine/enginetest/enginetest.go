@@ -89,11 +89,11 @@ func (h *Host) Holds(holds ...model.Hold) *hold.Table {
 }
 
 // Inventory implements env.LVM.
-func (h *Host) Inventory(_ context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error) {
+func (h *Host) Inventory(_ context.Context, vgs ...string) (vols []model.Volume, missing []string, unlocked lvm.Unlocked, err error) {
 	if vgs[0] != "vg" {
-		return nil, vgs, nil, nil
+		return nil, vgs, unlocked, nil
 	}
-	return h.Volumes, nil, nil, nil
+	return h.Volumes, nil, unlocked, nil
 }
 
 // Devices implements env.LVM.

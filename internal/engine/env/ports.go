@@ -46,11 +46,11 @@ type Journal interface {
 type LVM interface {
 	Diagnoser
 	VGs(ctx context.Context, names ...string) ([]lvm.VG, error)
-	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error)
+	Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing []string, unlocked lvm.Unlocked, err error)
 	Devices() (map[string]lvm.Device, error)
 	DeviceSize(lvm.Device) (int64, error)
 	Placement(ctx context.Context, vols []model.Volume) (lvm.Placement, error)
-	AllVolumes(ctx context.Context) (vols []model.Volume, unlocked []string, err error)
+	AllVolumes(ctx context.Context) (vols []model.Volume, unlocked lvm.Unlocked, err error)
 	OpenCounts(context.Context) (map[string]int, error)
 	Table(ctx context.Context, device string) (lvm.Table, error)
 }
@@ -70,6 +70,7 @@ type Leases interface {
 	HoldersAll(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
 	List(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
 	Sharers(ctx context.Context, vg string, offsets map[string]int64) (map[string][]model.Holder, error)
+	MetadataHolders(ctx context.Context, vg string) ([]model.Holder, error)
 	LastOwner(ctx context.Context, vg string, offset int64, lvUUID string) (host string, self bool, err error)
 	HoldersKnown(ctx context.Context, vg string, offsets map[string]int64, age time.Duration) (map[string][]model.Holder, error)
 }

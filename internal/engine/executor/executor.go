@@ -42,6 +42,8 @@ type Deps struct {
 	Runner   run.Runner
 	Alive    func(pid int, start uint64) bool
 	Find     func(argv []string) []run.Process
+	// Explain is locking.Contention.Explain.
+	Explain func(ctx context.Context, vg string, err error) error
 }
 
 // NewExecutor returns an initialized Executor.
@@ -109,7 +111,11 @@ func (ex *Executor) Begin(ctx context.Context, kind string, cmd run.Cmd, targets
 	res, rerr := ex.Runner.Run(ctx, cmd)
 	done()
 	ex.Queues.touch(e.vg, kind == "deactivate")
-	e.Res, e.Err = res, lvm.Classify(cmd, res, rerr)
+	e.Res = res
+	e.Err = lvm.Classify(cmd, res, rerr)
+	if e.vg != "" && lvm.MayBeContended(e.Err) {
+		e.Err = ex.Explain(ctx, e.vg, e.Err)
+	}
 	if te, ok := errors.AsType[*run.TimeoutError](rerr); ok {
 		ex.Queues.MarkStuck(e.vg, te, began)
 		go func() { // once it exits, its row is resolved as an orphan

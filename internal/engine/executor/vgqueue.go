@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -172,7 +171,7 @@ func (qs *Queues) MarkStuck(vg string, te *run.TimeoutError, since time.Time) {
 		return // SIGTERM ended it
 	default:
 	}
-	s := &stuck{command: strings.Join(te.Argv, " "), pid: te.PID, since: since}
+	s := &stuck{command: run.Brief(te.Argv), pid: te.PID, since: since}
 	qs.mu.Lock()
 	q := qs.queue(vg)
 	q.stuck = append(q.stuck, s)

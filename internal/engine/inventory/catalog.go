@@ -38,13 +38,14 @@ type Catalog struct {
 // CatalogDeps lists the dependencies of Catalog.
 type CatalogDeps struct {
 	*env.Env
-	Signals  *env.Signals
-	Holds    *hold.Table
-	Health   *health.Board
-	Queues   *executor.Queues
-	Scope    *locking.Scope
-	Observer *Observer
-	LVM      env.LVM
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Health     *health.Board
+	Queues     *executor.Queues
+	Scope      *locking.Scope
+	Contention *locking.Contention
+	Observer   *Observer
+	LVM        env.LVM
 }
 
 // NewCatalog returns an initialized Catalog.
@@ -58,6 +59,7 @@ type Listing struct {
 	ByName   map[string]model.Volume // by LV name
 	lockType string                  // of the VG
 	Unlocked bool                    // read without a lock, so possibly out of date
+	Holder   string                  // describes the other host that has kept the lock, if that is the reason
 	// active restricts a cached listing to the volumes of these devices. It is nil in a fresh listing.
 	active map[string]lvm.Device
 }
@@ -125,8 +127,10 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 		ct.Queues.MarkStuck(vg, te, began)
 	}
 	if err != nil {
+		err = ct.Contention.Explain(ctx, vg, err)
 		return nil, api.Errorf(executor.KindOf(err), "cannot read volume group %s: %v", vg, err)
 	}
+	holder := ct.noteLock(ctx, vg, len(unlocked.Contended) > 0)
 	if len(missing) > 0 {
 		return nil, nil //nolint:nilnil // no such VG is an answer, not an error
 	}
@@ -136,12 +140,14 @@ func (ct *Catalog) list(ctx context.Context, vg string) (*Listing, error) {
 	} else if lockType, err = ct.lockTypeOf(ctx, vg); err != nil { // lvs prints nothing for an empty VG
 		return nil, err
 	}
-	return ct.register(vg, lockType, vols, len(unlocked) > 0), nil
+	return ct.register(Listing{VG: vg, lockType: lockType, Unlocked: len(unlocked.VGs) > 0, Holder: holder}, vols), nil
 }
 
-// register makes volumes the latest listing of their VG.
-func (ct *Catalog) register(vg, lockType string, vols []model.Volume, unlocked bool) *Listing {
-	inv := &Listing{VG: vg, ByName: map[string]model.Volume{}, lockType: lockType, Unlocked: unlocked}
+// register makes volumes the latest listing of their VG. header has its other fields.
+func (ct *Catalog) register(header Listing, vols []model.Volume) *Listing {
+	vg := header.VG
+	inv := &header
+	inv.ByName = map[string]model.Volume{}
 	for _, v := range vols {
 		inv.ByName[v.LV] = v
 	}
@@ -173,8 +179,15 @@ func (ct *Catalog) Forget(ctx context.Context, gone model.Volume) {
 	for i := range rest {
 		rest[i].VGFree += gone.Size
 	}
-	inv = ct.register(inv.VG, inv.lockType, rest, inv.Unlocked)
-	_, _ = shared(ctx, ct, "volumes", inv.VG, func() (*Listing, error) { return inv, nil }) //nolint:errcheck // the function returns no error
+	ct.register(*inv, rest)
+	ct.Reuse(ctx, inv.VG)
+}
+
+// Reuse gives the latest listing of a VG to the context's view, unless that has one.
+func (ct *Catalog) Reuse(ctx context.Context, vg string) {
+	if inv := ct.cached(vg); inv != nil {
+		_, _ = shared(ctx, ct, "volumes", vg, func() (*Listing, error) { return inv, nil }) //nolint:errcheck // the function returns no error
+	}
 }
 
 func (ct *Catalog) lockTypeOf(ctx context.Context, name string) (string, error) {
@@ -259,6 +272,9 @@ func (ct *Catalog) FindLocked(ctx context.Context, vg, lv string) (model.Volume,
 	}
 	if inv == nil {
 		return model.Volume{}, false, MissingVG(vg)
+	}
+	if inv.Holder != "" {
+		return model.Volume{}, false, api.NewError(api.KindLocking, inv.Holder)
 	}
 	if inv.Unlocked {
 		return model.Volume{}, false, api.Errorf(api.KindLocking, "volume group %s could only be read without its lock; its metadata may be out of date", vg)

@@ -45,6 +45,7 @@ func (ct *Catalog) groups(ctx context.Context) ([]lvm.VG, error) {
 		return nil, hung
 	}
 	all, err := ct.LVM.VGs(ctx)
+	err = ct.noteLocks(ctx, all, err)
 	ct.Health.Set("volume groups", alarm.Unlisted.If(err, alarm.About{}))
 	timeout, _ := errors.AsType[*run.TimeoutError](err)
 	ct.setHungListing(timeout)

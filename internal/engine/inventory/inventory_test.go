@@ -53,7 +53,10 @@ func TestObservationExpiresWhenVGIsLocked(t *testing.T) {
 func TestResolveName(t *testing.T) {
 	h := enginetest.NewHost("pool", "thin")
 	h.Volumes[1].Pool, h.Volumes[1].LeaseOffset = "pool", -1
-	ct := NewCatalog(CatalogDeps{Env: h.Env, LVM: h, Queues: newObserver(h).Queues, Scope: locking.NewScope(locking.ScopeDeps{Env: h.Env})})
+	ct := NewCatalog(CatalogDeps{
+		Env: h.Env, LVM: h, Queues: newObserver(h).Queues, Scope: locking.NewScope(locking.ScopeDeps{Env: h.Env}),
+		Contention: &locking.Contention{Health: health.NewBoard(h.Env)},
+	})
 	thin, err := ct.ResolveName(t.Context(), "/dev/vg/thin")
 	require.NoError(t, err)
 	assert.Equal(t, h.Volumes[:1], ct.CachedLocks("vg", []model.Volume{thin}), "the pool owns the lock")

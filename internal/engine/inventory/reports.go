@@ -63,7 +63,9 @@ func (ct *Catalog) listAll(ctx context.Context) map[string]*Listing {
 			if ours, _ := ct.Scope.Manages(vg, vols[0].LockType); !ours { //nolint:errcheck // a VG with an unsupported lock type is not managed
 				continue
 			}
-			all[vg] = ct.register(vg, vols[0].LockType, vols, slices.Contains(unlocked, vg))
+			header := Listing{VG: vg, lockType: vols[0].LockType, Unlocked: slices.Contains(unlocked.VGs, vg)}
+			header.Holder = ct.noteLock(ctx, vg, slices.Contains(unlocked.Contended, vg))
+			all[vg] = ct.register(header, vols)
 			//nolint:errcheck // the function returns no error
 			_, _ = view.Read(ctx, report{ct, "volumes", vg}, view.Stamp{Version: changes[vg], At: now.At}, func() (*Listing, error) { return all[vg], nil })
 		}

@@ -98,7 +98,7 @@ func (rs *Resolver) Locate(ctx context.Context, images []Image) error {
 		if err != nil {
 			return err
 		}
-		if inv != nil && inv.Unlocked {
+		if inv != nil && inv.Unlocked && inv.Holder == "" {
 			// During boot, metadata that was read without a lock may be out of date.
 			if err := rs.Boot.awaitLockspace(ctx, vg); err != nil {
 				return err

@@ -27,24 +27,25 @@ import (
 // Reporter builds the read-only views of this host.
 type Reporter struct {
 	*env.Env
-	Signals   *env.Signals
-	Holds     *hold.Table
-	Health    *health.Board
-	Queues    *executor.Queues
-	Executor  *executor.Executor
-	Scope     *locking.Scope
-	Locks     *locking.Locks
-	Observer  *inventory.Observer
-	Catalog   *inventory.Catalog
-	Preflight *migration.Preflight
-	Tracker   *lifecycle.Tracker
-	Inspector *volume.Inspector
-	Started   time.Time
-	Journal   env.Journal
-	LVM       env.LVM
-	Guests    env.Guests
-	Disks     *domain.Walker
-	Unopened  func(ctx context.Context, since time.Time) ([]Unopened, error)
+	Signals    *env.Signals
+	Holds      *hold.Table
+	Health     *health.Board
+	Queues     *executor.Queues
+	Executor   *executor.Executor
+	Scope      *locking.Scope
+	Locks      *locking.Locks
+	Contention *locking.Contention
+	Observer   *inventory.Observer
+	Catalog    *inventory.Catalog
+	Preflight  *migration.Preflight
+	Tracker    *lifecycle.Tracker
+	Inspector  *volume.Inspector
+	Started    time.Time
+	Journal    env.Journal
+	LVM        env.LVM
+	Guests     env.Guests
+	Disks      *domain.Walker
+	Unopened   func(ctx context.Context, since time.Time) ([]Unopened, error)
 
 	used sync.Map // by VG name: the used bytes of its thin volumes, by ID
 }
@@ -88,9 +89,13 @@ func (rp *Reporter) StatusWithoutEvents(ctx context.Context) api.Status {
 	for _, vg := range rp.Scope.VGs() {
 		s.VGs = append(s.VGs, rp.vgView(vg, now, observeErr))
 	}
-	alarm.AddProblems(&s, append(rp.Health.Alarms(), rp.SpaceAlarms()...)...)
+	longHeld := alarm.Render(rp.Host, rp.Contention.LongHeld(now.Locks.Metadata)...)
+	alarm.AddProblems(&s, slices.Concat(rp.Health.Alarms(), rp.SpaceAlarms(), longHeld)...)
 	return s
 }
+
+// LockHolders describes the programs for which LVM has waited in vain. It runs no program.
+func (rp *Reporter) LockHolders() []string { return rp.Contention.Reported() }
 
 // countHolds counts the holds by wanted mode.
 func (rp *Reporter) countHolds() (n api.HoldCounts) {

@@ -22,6 +22,7 @@ type Local struct {
 	Orphans []Orphan
 	// SanlockDown is set if sanlock did not respond to the orphan query, so orphans may exist.
 	SanlockDown bool
+	Metadata    []MetadataLock
 }
 
 // LocalVG is a VG as lvmlockd knows it.
@@ -155,6 +156,9 @@ func parseInfo(out string) (Local, error) {
 			locks := local.VGs[current].Locks
 			locks[f[3]] = mode.Max(locks[f[3]])
 		case f[0] == "LK" && len(f) > 2 && (f[1] == "VG" || f[1] == "GL"):
+			if lock, held := parseMetadataLock(current, f); held {
+				local.Metadata = append(local.Metadata, lock)
+			}
 		case f[0] == "LW", f[0] == "OP", f[0] == "PR", f[0] == "UN", strings.HasPrefix(f[0], "info="):
 			// Waiting requests, operations, fencing, and the raw form (--dump).
 		default:

@@ -84,7 +84,10 @@ func TestLocalStates(t *testing.T) {
 		},
 		"operations under way": {
 			info: startedVG + "LK VG ex ver 4 pid 12 (lvchange)\nLW LV ex " + lv1 + "\nOP start pid 9 (vgchange)\nLK GL sh ver 0 pid 12 (lvs)\n",
-			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{"vg_san": san}},
+			want: lease.Local{LockdRunning: true, VGs: map[string]lease.LocalVG{"vg_san": san}, Metadata: []lease.MetadataLock{
+				{VG: "vg_san", Mode: model.ModeEX, Version: "4", PID: 12, Program: "lvchange"},
+				{VG: "vg_san", Global: true, Mode: model.ModeSH, Version: "0", PID: 12, Program: "lvs"},
+			}},
 		},
 		"dlm's global lockspace": {
 			info: "VG . lock_type=dlm .\nLS dlm lvm_global\nLK GL un ver 0\n\n" + startedVG,

@@ -16,27 +16,21 @@ const (
 	activationOff = "global/activation is 0 in lvm.conf, so LVM does not create or remove devices; set it to 1"
 )
 
-var (
-	missingPV = regexp.MustCompile(`^WARNING: VG \S+ is missing PV (.*)\.$`)
-	partialLV = regexp.MustCompile(`(?:Refusing \w+ of partial|Aborting\. +) ?LV (\S+?)(?: is incomplete)?\.$`)
-)
+var partialLV = regexp.MustCompile(`(?:Refusing \w+ of partial|Aborting\. +) ?LV (\S+?)(?: is incomplete)?\.$`)
 
 // cause reads messages that point to the host's configuration or storage. LVM often follows
 // them with a generic line that would otherwise be reported in their place.
 func (r *reader) cause(line string) bool {
-	if m := missingPV.FindStringSubmatch(line); m != nil {
-		if !slices.Contains(r.missingPVs, m[1]) {
-			r.missingPVs = append(r.missingPVs, m[1])
-		}
+	if r.missing.read(line) {
 		return true
 	}
 	f := Failure{Kind: Other, Stderr: line}
 	has := func(text string) bool { return strings.Contains(line, text) }
 	switch partial := partialLV.FindStringSubmatch(line); {
 	case partial != nil:
-		f.Volume, f.Reason = partial[1], r.missing()
+		f.Volume, f.Reason = partial[1], r.missing.reason()
 	case has(" while PVs are missing"):
-		f.Reason = r.missing()
+		f.Reason = r.missing.reason()
 	case has("Test mode is not yet supported"):
 		f.Reason = testMode
 	case has(" that requires lvmlockd.") && slices.ContainsFunc(r.failures, func(f Failure) bool { return f.Reason == testMode }):
@@ -56,14 +50,6 @@ func (r *reader) cause(line string) bool {
 	}
 	r.add(f, false)
 	return true
-}
-
-func (r *reader) missing() string {
-	text := "a physical volume is missing"
-	if len(r.missingPVs) > 0 {
-		text += ": " + strings.Join(r.missingPVs, ", ")
-	}
-	return text + "; restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf"
 }
 
 // WhySkipped names the lvm.conf setting that makes lvchange report success without activating

@@ -19,6 +19,7 @@ func Classify(cmd run.Cmd, res run.Result, err error) error {
 	var exit *run.ExitError
 	var missing *run.NotFoundError
 	var late *run.TimeoutError
+	var incomplete *run.IncompleteVGError
 	switch {
 	case err == nil:
 		return classifyExit(cmd, res, nil)
@@ -26,14 +27,27 @@ func Classify(cmd run.Cmd, res run.Result, err error) error {
 		return lateError(late, err)
 	case errors.As(err, &missing):
 		return api.WrapError(api.KindLocking, fmt.Sprintf("%v; check that lvm2 and lvm2-lockd are installed", err), err)
+	case errors.As(err, &incomplete):
+		return incompleteError(cmd, res, incomplete)
 	case errors.As(err, &exit):
 		return classifyExit(cmd, res, exit)
 	}
 	return err
 }
 
+// incompleteError words the refusal of the runner like that of a command which LVM itself refuses.
+func incompleteError(cmd run.Cmd, res run.Result, incomplete *run.IncompleteVGError) error {
+	stderr := Messages(string(res.Stderr))
+	var missing missingPVs
+	for line := range strings.Lines(stderr) {
+		missing.read(strings.TrimSpace(line))
+	}
+	failure := Failure{Kind: MissingPV, VG: incomplete.VG, Reason: missing.reason(), Stderr: stderr}
+	return &Error{Argv: cmd.Argv(), Stderr: string(res.Stderr), Failures: []Failure{failure}, cause: incomplete}
+}
+
 func lateError(late *run.TimeoutError, err error) error {
-	line := strings.Join(late.Argv, " ")
+	line := run.Brief(late.Argv)
 	select {
 	case <-late.Done:
 		return api.WrapError(api.KindUnknown, fmt.Sprintf("%s timed out and was terminated; its result is unknown", line), err)

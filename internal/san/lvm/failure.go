@@ -1,6 +1,7 @@
 package lvm
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -27,6 +28,7 @@ const (
 	StartFailed       FailureKind = "start_failed"        // VG start failed
 	GlobalLockHeld    FailureKind = "global_lock_held"    // Global lock failed: held by other host
 	GlobalLockFailed  FailureKind = "global_lock_failed"  // Global lock failed, for another reason
+	MissingPV         FailureKind = "missing_pv"          // run.IncompleteVGError
 	Other             FailureKind = "other"               // any other message, verbatim
 )
 
@@ -41,7 +43,8 @@ func (k FailureKind) Kind() api.Kind {
 		return api.KindUnsupported
 	case NoSuchVolume, NoSuchVG:
 		return api.KindNotFound
-	case VGLockFailed, LockFailed, LockspaceInactive, LockdDown, UnlockFailed, StartFailed, GlobalLockHeld, GlobalLockFailed:
+	case VGLockFailed, LockFailed, LockspaceInactive, LockdDown, UnlockFailed, StartFailed, GlobalLockHeld, GlobalLockFailed,
+		MissingPV:
 		return api.KindLocking
 	case Other:
 	}
@@ -58,6 +61,7 @@ type Failure struct {
 	// LockVolume is the volume that owns the lock if that is not Volume, such as the pool of a thin volume.
 	LockVolume string
 	HostID     int    // of the holder, from LVM 2.03.33 on; else 0
+	Holder     string // describes the holder of a VG's lock; see WithHolder
 	Type       string // LVM's type of the volume, with SharedNotPossible
 	Reason     string // LVM's reason, if any
 	Stderr     string // the relevant lines
@@ -84,6 +88,9 @@ func (f Failure) text() string {
 	case LockdDown:
 		return "lvmlockd is not running on this host"
 	case VGLockFailed:
+		if f.contended() {
+			return cmp.Or(f.Holder, f.holder()+" holds the lock of the volume group; try again")
+		}
 		return "locking the metadata failed" + f.because() + "; if the lockspace is not started, run 'vgchange --lockstart " + f.VG + "'"
 	case LockFailed:
 		return "locking failed" + f.because()
@@ -95,7 +102,7 @@ func (f Failure) text() string {
 		return f.holder() + " holds the LVM global lock; try again"
 	case GlobalLockFailed:
 		return "the LVM global lock could not be acquired" + f.because()
-	case Other:
+	case MissingPV, Other:
 	}
 	return f.Reason
 }
@@ -128,7 +135,7 @@ type Error struct {
 	ExitCode int       // can be 0 despite a failure
 	Failures []Failure // at least one, in the order reported
 	Stderr   string    // complete output
-	cause    error     // *run.ExitError, nil with exit code 0
+	cause    error     // the runner's error; can be nil with exit code 0
 }
 
 // Kind returns the kind of the first failure.

@@ -25,13 +25,18 @@ type VG struct {
 	Attr           string
 	Tags           []string
 	Volumes        int // visible volumes
+	// PVs counts its physical volumes, and MissingPVs those that are absent on this host or flagged; see Member.
+	PVs, MissingPVs int
+	// Contended is set if it was read without a lock, because another host has kept that.
+	Contended bool
 	// MetadataArea is the size of the smallest metadata area in use, and MetadataFree how far the metadata can grow, in bytes.
 	MetadataArea, MetadataFree int64
 }
 
 // Fields of the two reports, see vgs(8) and lvs(8).
 const (
-	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count,vg_mda_size,vg_mda_free"
+	vgFields = "vg_name,vg_uuid,vg_lock_type,vg_autoactivation,vg_extent_size,vg_size,vg_free,vg_attr,vg_tags,lv_count,vg_mda_size,vg_mda_free," +
+		"pv_count,vg_missing_pv_count"
 	lvFields = "vg_name,vg_uuid,vg_lock_type,lv_name,lv_uuid,lv_lockargs,segtype,lv_tags,origin,pool_lv,lv_size,lv_allocation_locked,vg_extent_size,vg_size,vg_free,seg_start,seg_size,stripe_size,devices"
 )
 
@@ -50,12 +55,14 @@ func (l *LVM) VGs(ctx context.Context, names ...string) ([]VG, error) {
 		return nil, err
 	}
 	var vgs []VG
+	contended := readUnlocked(string(res.Stderr)).Contended
 	for _, part := range rep.Report {
 		for _, r := range part.VG {
 			vg, err := parseVG(r)
 			if err != nil {
 				return nil, badRow("vgs", err)
 			}
+			vg.Contended = slices.Contains(contended, vg.Name)
 			vgs = append(vgs, vg)
 		}
 	}
@@ -63,30 +70,28 @@ func (l *LVM) VGs(ctx context.Context, names ...string) ([]VG, error) {
 }
 
 // Inventory reads the given VGs with one lvs call, and reads nothing if there are none. VGs that do not exist are
-// returned in missing rather than as an error. unlocked lists those that LVM read "without a lock" because the
-// lockspace or lvmlockd is stopped; their data may be out of date.
-func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing, unlocked []string, err error) {
+// returned in missing rather than as an error.
+func (l *LVM) Inventory(ctx context.Context, vgs ...string) (vols []model.Volume, missing []string, unlocked Unlocked, err error) {
 	if len(vgs) == 0 {
-		return nil, nil, nil, nil
+		return nil, nil, unlocked, nil
 	}
 	cmd := reportCmd("lvs", lvFields, vgs...)
 	res, runErr := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	missing, err = absent(Classify(cmd, res, runErr))
 	if err != nil {
-		return nil, nil, nil, err
+		return nil, nil, unlocked, err
 	}
 	if len(missing) < len(distinct(vgs)) {
 		if vols, err = parseVolumes(res); err != nil {
-			return nil, nil, nil, err
+			return nil, nil, unlocked, err
 		}
 	}
 	return vols, missing, readUnlocked(string(res.Stderr)), nil
 }
 
-// AllVolumes reads every visible VG with one lvs call, for which LVM acquires its global lock. unlocked is as for
-// Inventory.
-func (l *LVM) AllVolumes(ctx context.Context) (vols []model.Volume, unlocked []string, err error) {
+// AllVolumes reads every visible VG with one lvs call, for which LVM acquires its global lock.
+func (l *LVM) AllVolumes(ctx context.Context) (vols []model.Volume, unlocked Unlocked, err error) {
 	cmd := reportCmd("lvs", lvFields+",vg_seqno")
 	res, err := l.runner.Run(ctx, cmd)
 	res = withLog(res)
@@ -158,18 +163,6 @@ func absent(err error) ([]string, error) {
 	return missing, nil
 }
 
-// readUnlocked finds the VGs that were read without a lock.
-func readUnlocked(stderr string) []string {
-	var vgs []string
-	for line := range strings.Lines(stderr) {
-		vg, ok := between(strings.TrimSpace(line), "Reading VG ", " without a lock.")
-		if ok && !slices.Contains(vgs, vg) {
-			vgs = append(vgs, vg)
-		}
-	}
-	return vgs
-}
-
 func distinct(names []string) []string {
 	sorted := slices.Sorted(slices.Values(names))
 	return slices.Compact(sorted)
@@ -192,10 +185,12 @@ func parseVG(r row) (VG, error) {
 	vg.UUID, errs[1] = r.need("vg_uuid")
 	vg.ExtentSize, errs[2] = r.bytes("vg_extent_size")
 	vg.Free, errs[3] = r.bytes("vg_free")
-	vg.Volumes, _ = strconv.Atoi(r.text("lv_count")) //nolint:errcheck // a start must not depend on it
-	vg.Size, _ = r.bytes("vg_size")                  //nolint:errcheck // a start must not depend on it
-	vg.MetadataArea, _ = r.bytes("vg_mda_size")      //nolint:errcheck // a start must not depend on it
-	vg.MetadataFree, _ = r.bytes("vg_mda_free")      //nolint:errcheck // a start must not depend on it
+	vg.Volumes, _ = strconv.Atoi(r.text("lv_count"))               //nolint:errcheck // a start must not depend on it
+	vg.Size, _ = r.bytes("vg_size")                                //nolint:errcheck // a start must not depend on it
+	vg.MetadataArea, _ = r.bytes("vg_mda_size")                    //nolint:errcheck // a start must not depend on it
+	vg.MetadataFree, _ = r.bytes("vg_mda_free")                    //nolint:errcheck // a start must not depend on it
+	vg.PVs, _ = strconv.Atoi(r.text("pv_count"))                   //nolint:errcheck // a start must not depend on it
+	vg.MissingPVs, _ = strconv.Atoi(r.text("vg_missing_pv_count")) //nolint:errcheck // a start must not depend on it
 	return vg, errors.Join(errs[:]...)
 }
 

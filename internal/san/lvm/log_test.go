@@ -32,7 +32,7 @@ func TestMessagesInTheReport(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, vols)
 	assert.Equal(t, []string{"nosuch"}, missing)
-	assert.Equal(t, []string{"vg_san"}, unlocked)
+	assert.Equal(t, []string{"vg_san"}, unlocked.VGs)
 }
 
 // Every encoding of a value decodes as it does with encoding/json.

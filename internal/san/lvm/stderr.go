@@ -10,12 +10,12 @@ import (
 // reader collects failures from LVM's stderr, line by line. LVM processes volumes in sequence and prints the cause
 // first, so a line such as "Failed to lock logical volume vg/lv." belongs to the preceding one.
 type reader struct {
-	failures   []Failure
-	down       bool              // lvmlockd is not running
-	reasons    map[string]string // why the lock of a VG failed, by VG
-	missingPVs []string          // UUID and last device of each
-	pending    bool              // the last failure still needs its volume
-	last       int               // index of the most recent failure
+	failures []Failure
+	down     bool              // lvmlockd is not running
+	reasons  map[string]string // why the lock of a VG failed, by VG
+	missing  missingPVs
+	pending  bool // the last failure still needs its volume
+	last     int  // index of the most recent failure
 }
 
 // parseStderr reads LVM's messages. The texts are in lib/locking/lvmlockd.c,

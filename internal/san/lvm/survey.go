@@ -32,11 +32,12 @@ type PV struct {
 	VG   string // "" if it is not in a VG
 	// Missing is set if the VG lists the PV, but no device has it.
 	Missing bool
+	Flagged bool // see Member
 }
 
 // PVs lists the physical volumes that this host sees, with one pvs.
 func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
-	cmd := reportCmd("pvs", "pv_name,vg_name")
+	cmd := reportCmd("pvs", "pv_name,vg_name,pv_attr")
 	res, err := l.runner.Run(ctx, cmd)
 	res = withLog(res)
 	if err := Classify(cmd, res, err); err != nil {
@@ -53,13 +54,13 @@ func (l *LVM) PVs(ctx context.Context) ([]PV, error) {
 			if err != nil {
 				return nil, badRow("pvs", err)
 			}
-			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name"), Missing: name == "[unknown]"})
+			pvs = append(pvs, PV{Name: name, VG: r.text("vg_name"), Missing: name == unknownDevice, Flagged: isFlagged(r)})
 		}
 	}
 	return pvs, nil
 }
 
-// Known lists all volumes of the given VGs, including internal ones, with one lvs call. unlocked is as in Inventory:
+// Known lists all volumes of the given VGs, including internal ones, with one lvs call. unlocked is Unlocked.VGs:
 // such a VG may have unlisted volumes.
 func (l *LVM) Known(ctx context.Context, vgs ...string) (all map[model.VolumeID]bool, unlocked []string, err error) {
 	all = map[model.VolumeID]bool{}
@@ -90,7 +91,7 @@ func (l *LVM) Known(ctx context.Context, vgs ...string) (all map[model.VolumeID]
 			all[model.VolumeID{VG: vg, LV: lv}] = true
 		}
 	}
-	return all, readUnlocked(string(res.Stderr)), nil
+	return all, readUnlocked(string(res.Stderr)).VGs, nil
 }
 
 // NoAutoactivationCmd returns the vgchange that disables autoactivation of a VG at boot.

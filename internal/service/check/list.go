@@ -73,6 +73,10 @@ func All() []Check {
 			"Must be disabled. Otherwise a booting host can activate every unlocked volume exclusively and block guests on other hosts.",
 			"Run `vgchange --setautoactivation n VG` or `virtlvm setup`, or use `--fix`.", withVGs(checkAutoactivation),
 		}, {
+			"lvm.missing_flag", groupLVM, "returned LUNs",
+			"If an LVM command changes a volume group on a host that misses one of its LUNs, all hosts treat that LUN as missing afterwards.",
+			"Run `vgextend --restoremissing VG DEVICE` on a host that sees all LUNs.", withVGs(checkFlagged),
+		}, {
 			"lvm.activators", groupLVM, "activation scripts",
 			"`vgchange -ay` in a unit, crontab or rc.local under /etc activates all volumes, even with autoactivation disabled.",
 			"Remove the command, or restrict it to other volume groups.", withVGs(checkActivators),

@@ -33,6 +33,7 @@ func coverages() map[string]coverage {
 		"lvm.lease_area": shared, "lvm.capacity": by(alarm.SpaceLow), "lvm.metadata": by(alarm.MetadataLow), "lvm.devices": full,
 		"lvm.paths": {repeated: true, by: alarm.PathFailed}, "lvm.queueing": full, "lvm.kill_command": full,
 		"lvm.drivers": full, "lvm.drbd": full, "lvm.rbd": full,
+		"lvm.missing_flag": by(alarm.Frozen),
 
 		"sanlock.daemon": quick, "sanlock.watchdog": quick, "sanlock.host_name": full, "sanlock.names": none,
 		"sanlock.renewal": by(alarm.RenewalFailed), "sanlock.orphans": full, "dlm.fencing": full, "dlm.names": full,

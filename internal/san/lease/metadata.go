@@ -1,0 +1,56 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
+)
+
+// MetadataLock is the lock of a VG, or LVM's global lock, while a program on this host holds it.
+type MetadataLock struct {
+	VG      string         `json:"vg"` // for the global lock, the VG that stores it
+	Global  bool           `json:"global,omitempty"`
+	Mode    model.LockMode `json:"mode"`
+	Version string         `json:"version"` // lvmlockd increments it with each change of the metadata
+	PID     int            `json:"pid"`
+	Program string         `json:"program"`
+}
+
+// parseMetadataLock reads the fields of "LK VG ex ver 7 pid 1234 (lvremove)". A free lock has no process.
+func parseMetadataLock(vg string, fields []string) (lock MetadataLock, held bool) {
+	const withProcess = 8
+	if len(fields) < withProcess {
+		return lock, false
+	}
+	mode, known := lockMode(fields[2])
+	pid, err := strconv.Atoi(fields[6])
+	if !known || mode == model.ModeOff || err != nil || pid == 0 {
+		return lock, false
+	}
+	return MetadataLock{
+		VG: vg, Global: fields[1] == "GL", Mode: mode, Version: fields[4], PID: pid, Program: strings.Trim(fields[7], "()"),
+	}, true
+}
+
+// MetadataHolders returns the hosts that hold the lock of a VG, like Holders for a volume.
+func (r *Reader) MetadataHolders(ctx context.Context, vg string) (holders []model.Holder, err error) {
+	const position = 66 // among the leases, whose size depends on the sector size and on lvm.conf
+	for _, size := range []int64{leaseSize, 8 * leaseSize, 2 * leaseSize, 4 * leaseSize} {
+		holders, err = r.Holders(ctx, vg, position*size, "VGLK")
+		if err == nil || isProgramFailure(err) {
+			break
+		}
+	}
+	return holders, err
+}
+
+// isProgramFailure tells a lease that cannot be read at all from one that is not at the expected offset.
+func isProgramFailure(err error) bool {
+	var exit *run.ExitError
+	var late *run.TimeoutError
+	return errors.As(err, &exit) || errors.As(err, &late)
+}
