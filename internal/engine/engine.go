@@ -272,8 +272,10 @@ func (e *Engine) wireLinks(d Deps) {
 	e.Links = &layers.Links{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver, Guests: d.Guests,
 		NewScanner: e.Inspector.PassiveScanner, SetTags: e.Editor.ChangeTags, FlushDisks: d.FlushDisks, Redeclare: d.Redeclare,
+		CheckFree: e.Contention.CheckFree,
 	}
 	e.Adopter.Links = e.Links
+	e.Commands.Links = e.Links
 	e.Operator.Links = e.Links
 	e.Processes.Links = e.Links
 }

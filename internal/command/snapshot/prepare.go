@@ -112,6 +112,11 @@ func (k base) createOverlay(ctx context.Context, guest *subject, target string, 
 			return model.VolumeID{}, err
 		}
 	}
+	if guest.running { // QEMU is about to open the overlay, as in a start
+		if err := storage.SetRunMark(ctx, k.Resolver.Root+overlay.Path, true); err != nil {
+			return model.VolumeID{}, err
+		}
+	}
 	return volume.ID, nil
 }
 

@@ -81,7 +81,7 @@ func (k volumeFlatten) stateAfterFailure(ctx context.Context, plan flattenPlan, 
 	switch {
 	case !plan.Linked || !k.selfContained(ctx, volume):
 		return chainInUse
-	case !plan.live() && mayAwaitFlush(volume): // a guest has run since, and its block pull may have changed the header
+	case !plan.live() && k.mayAwaitFlush(ctx, volume): // a guest has run since, and its block pull may have changed the header
 		return pullUnflushed
 	case !plan.live(): // a job changes the header only when all is written
 		return copyDurable
@@ -155,7 +155,7 @@ func (k volumeFlatten) completeIfStillFlat(
 		return command.Verdict{}, err
 	}
 
-	if volume.ID != plan.ID || backing != "" || mayAwaitFlush(volume) {
+	if volume.ID != plan.ID || backing != "" || k.mayAwaitFlush(ctx, volume) {
 		return k.Conclude(ctx, cmd.Key, plan.failed("it has been used since the command lost its lock, and may need its backing chain; "+
 			"keep that chain, and repeat the command"))
 	}

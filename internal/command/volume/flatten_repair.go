@@ -22,13 +22,18 @@ func hasLink(volume model.Volume) bool {
 }
 
 // mayAwaitFlush reports whether a flat header proves nothing, because a block pull may have changed it ahead of the data.
-// The link tag that a job has entrusted to the header does not count: a guest replaces it before it can pull.
-func mayAwaitFlush(volume model.Volume) bool {
+// A link that a job has suspended does not count: a guest puts it in force before it can pull.
+func (k volumeFlatten) mayAwaitFlush(ctx context.Context, volume model.Volume) bool {
 	link, found, err := storage.LinkOf(volume)
-	if err != nil {
+	if err != nil || !found {
+		return err != nil
+	}
+	if !link.Entrusted {
 		return true
 	}
-	return found && !link.Entrusted
+	header := k.Engine.Describe(ctx, volume, storage.Qcow2).Image.Header
+	isUnread := header.Size == 0
+	return isUnread || !link.Suspended(header)
 }
 
 // RecoverPull gives the definitions of a stopped guest the backing images that a block pull has dropped too early from a disk

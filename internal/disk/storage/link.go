@@ -35,11 +35,18 @@ type Link struct {
 	InHeader bool
 	// Manual is set if the chain cannot be rebuilt from the headers and the secret of the top image.
 	Manual bool
-	// Entrusted is set while no guest runs on the image and an administrator may rewrite it. Its header then overrules the link.
+	// Entrusted leaves it to the image whether the link is in force. Without the run mark, no guest runs on it, an
+	// administrator may rewrite it, and its header overrules the link.
 	Entrusted bool
 	// Provisional is set on a new overlay until its chain is known.
 	Provisional bool
 }
+
+// Suspended reports whether the header of the volume overrules the link.
+func (l Link) Suspended(h Header) bool { return l.Entrusted && !h.RunMark }
+
+// CanBeEntrusted reports whether the link may stay entrusted while a guest runs.
+func (l Link) CanBeEntrusted() bool { return l.InHeader && !l.Manual }
 
 // ProvisionalLink returns the link of an overlay that has at least depth unknown backing images.
 func ProvisionalLink(depth int) Link { return Link{Depth: depth, Manual: true, Provisional: true} }
@@ -48,7 +55,15 @@ func ProvisionalLink(depth int) Link { return Link{Depth: depth, Manual: true, P
 func HasProvisionalLink(v model.Volume) bool {
 	text, _ := v.HasTagOf(TagLink)
 	fields := strings.Split(text, ":")
-	return len(fields) == linkFields && strings.Contains(fields[2], "p")
+	return len(fields) == linkFields && isProvisional(fields[2])
+}
+
+// entrustedFlags encode Link.Entrusted. Release 0.4.0 writes "e" instead, and would ignore such a link after a failure.
+// It knows no run mark, but takes these flags for a provisional link: it replaces that at a start, and otherwise keeps it in force.
+const entrustedFlags = "pk"
+
+func isProvisional(flags string) bool {
+	return strings.Contains(flags, "p") && !strings.Contains(flags, "h")
 }
 
 // binding ties a link to its volume and to the tags that every release changes when it gives a volume another chain.
@@ -62,7 +77,7 @@ func binding(v model.Volume) string {
 func (l Link) Tag(v model.Volume) string { return TagLink + l.encode(v) }
 
 func (l Link) encode(v model.Volume) string {
-	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, "e") + when(l.Provisional, "p")
+	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, entrustedFlags) + when(l.Provisional, "p")
 	return strings.Join([]string{linkVersion, binding(v), flags, strconv.Itoa(l.Depth), l.Format, l.LV, escapePath(l.Path)}, ":")
 }
 
@@ -75,12 +90,16 @@ func unescapePath(text string) (string, error) {
 	return url.QueryUnescape(strings.ReplaceAll(text, "#", "%"))
 }
 
-// LinkOf returns the link of a volume. One that no guest can write has none: it was flushed when it became so.
+// CanHaveLink is false for a volume that no guest can write. It was flushed when it became so.
+func CanHaveLink(v model.Volume) bool {
+	_, incomplete := v.HasTagOf(model.TagIncomplete)
+	return !incomplete && !v.Retired() && !v.Template()
+}
+
+// LinkOf returns the link of a volume.
 func LinkOf(v model.Volume) (link Link, found bool, _ error) {
 	text, tagged := v.HasTagOf(TagLink)
-	_, incomplete := v.HasTagOf(model.TagIncomplete)
-	replaced := incomplete || v.Retired()
-	if !tagged || replaced || v.Template() {
+	if !tagged || !CanHaveLink(v) {
 		return link, false, nil
 	}
 	fields := strings.Split(text, ":")
@@ -110,7 +129,7 @@ func decodeLink(fields []string) (link Link, valid bool) {
 	flag := func(letter string) bool { return strings.Contains(fields[2], letter) }
 	return Link{
 		Path: path, Format: fields[4], LV: fields[5], Depth: depth,
-		InHeader: flag("h"), Manual: flag("m"), Entrusted: flag("e"), Provisional: flag("p"),
+		InHeader: flag("h"), Manual: flag("m"), Entrusted: flag("e") || flag("k"), Provisional: isProvisional(fields[2]),
 	}, true
 }
 
@@ -135,10 +154,9 @@ func (s *Scanner) NewLink(ctx context.Context, chain []Layer) (Link, error) {
 	return link, nil
 }
 
-// Describes reports whether a link needs no update for a chain with a backing image at path, and depth such images.
+// Describes reports whether a link is that of a chain with a backing image at path, and depth such images.
 func (s *Scanner) Describes(link Link, path string, depth int) bool {
-	final := !link.Entrusted && !link.Provisional
-	return final && link.Depth == depth && s.SameImage(link.Path, path)
+	return !link.Provisional && link.Depth == depth && s.SameImage(link.Path, path)
 }
 
 // SameImage reports whether two paths name the same image.

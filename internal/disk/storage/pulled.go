@@ -44,7 +44,7 @@ func (s *Scanner) CheckLink(ctx context.Context, v model.Volume, chain []Layer) 
 	if !found {
 		return err
 	}
-	if !link.Entrusted {
+	if !link.Suspended(top.Header) {
 		if err := s.checkLowerLinks(ctx, v, chain); err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ var ErrUncompared = errors.New("the images cannot be compared")
 // linkInForce is LinkOf, except for a link that the image on the volume overrules.
 func (s *Scanner) linkInForce(v model.Volume, top Layer) (Link, bool, error) {
 	link, found, err := LinkOf(v)
-	overruled := link.Entrusted && !s.names(top, link.Path)
+	overruled := link.Suspended(top.Header) && !s.names(top, link.Path)
 	isImage := top.Format == Qcow2 && top.Header.Size > 0
 	return link, found && isImage && !overruled, err
 }
@@ -149,11 +149,15 @@ func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool
 	if err != nil || !found {
 		return false
 	}
-	if link.Entrusted || link.Provisional {
+	if link.Provisional {
 		return false
 	}
 	stored, err := s.Chain(ctx, []api.Image{{Path: "/dev/" + overlay.Name(), Format: Qcow2}}, false)
 	if err == nil && len(stored) > link.Depth { // not shortened
+		return false
+	}
+	headerIsKnown := stored[0].Header.Size > 0 || errors.Is(err, ErrFormat)
+	if headerIsKnown && link.Suspended(stored[0].Header) {
 		return false
 	}
 	if s.awaitsCommit(ctx, overlay, stored, v) {

@@ -29,6 +29,7 @@ type Commands struct {
 	Reconciler *Reconciler
 	Acquirer   *Acquirer
 	Layers     *layers.Guard
+	Links      *layers.Links
 }
 
 // Work identifies a long-running command. Its key is the cause of the journal rows written on its behalf.
@@ -170,6 +171,7 @@ func (co *Commands) ReleaseHolds(ctx context.Context, key string) error {
 	}
 	ctx = Work{Key: key}.Context(ctx)
 	its := func(h model.Hold) bool { k, _, ok := model.CommandOf(h.Owner); return ok && k == key }
+	co.Links.Prepare(ctx, key, co.Holds.Where(its))
 	co.Holds.ApplyWhere(ctx, hold.Release, its)
 	for _, vg := range slices.Sorted(maps.Keys(co.commandVGs(key))) {
 		co.Reconciler.ReconcileVG(ctx, vg)
@@ -209,6 +211,7 @@ func (co *Commands) commandVGs(key string) map[string][]string {
 // RetainVolume converts a command's hold into a retained one: the volume stays exclusive here until it is needed. It is
 // idempotent.
 func (co *Commands) RetainVolume(ctx context.Context, w Work, v model.Volume) {
+	co.Links.Prepare(w.Context(ctx), w.Key, co.Holds.Where(func(h model.Hold) bool { return h.Owner == w.Owner() && h.Volume == v.ID }))
 	co.Holds.Commit(ctx, func(tx *hold.Tx) {
 		h, ok := tx.Get(w.Owner(), v.ID)
 		if ok && h.Phase == model.PhaseHeld && h.Mode == model.ModeEX && !co.Signals.ShuttingDown.Load() {

@@ -113,7 +113,7 @@ func (li *Links) AdmitLower(ctx context.Context, d *domain.Domain, disk domain.D
 	}
 	v, err := li.reread(view.New(ctx), top)
 	if err == nil {
-		err = li.SetTags(ctx, v, []string{storage.LowerLink{Link: link, Overlay: chain[depth].Path}.Tag(v)}, nil)
+		err = li.setTags(ctx, v, []string{storage.LowerLink{Link: link, Overlay: chain[depth].Path}.Tag(v)}, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record the backing chain on the shared storage: %w", err)

@@ -88,7 +88,7 @@ func (li *Links) Due(d *domain.Domain) bool {
 	}
 	for _, top := range li.topImages(d) {
 		v, listed := li.Resolver.Catalog.LastListed(top.volume)
-		if listed && !v.Retired() && !current(li.NewScanner(), v, top.disk.Backing) {
+		if listed && !v.Retired() && !li.current(li.NewScanner(), d.UUID, v, top.disk.Backing) {
 			return true
 		}
 	}
@@ -106,12 +106,14 @@ func (li *Links) Pass(ctx context.Context, workers *env.Workers, guests map[stri
 	li.mu.Lock()
 	maps.DeleteFunc(li.flushed, func(uuid string, _ backingImages) bool { return !topics[topicLinks+uuid] })
 	li.mu.Unlock()
+	li.forgetMarks()
 	li.repairDefinitions(ctx, workers)
 }
 
 // Update is FollowLinks, with an alarm in place of the error. The next adoption tries again.
 func (li *Links) Update(ctx context.Context, g running.Guest) {
-	err := li.FollowLinks(executor.WithCause(ctx, &executor.Cause{Text: "changed disk of guest " + message.Quote(g.Name)}), g.UUID)
+	ctx = executor.WithCause(ctx, &executor.Cause{Text: "changed disk of guest " + message.Quote(g.Name)})
+	err := li.FollowLinks(optional(ctx), g.UUID)
 	if errors.Is(err, errStopped) { // the next start checks the images
 		err = nil
 	}
@@ -193,7 +195,7 @@ func (li *Links) flush(ctx context.Context, g running.Guest, d *domain.Domain) e
 func (li *Links) followImage(ctx context.Context, g running.Guest, d *domain.Domain, top topImage) error {
 	s := li.NewScanner()
 	v, err := li.reread(ctx, top.volume)
-	if err != nil || v.Retired() || current(s, v, top.disk.Backing) {
+	if err != nil || v.Retired() || li.current(s, g.UUID, v, top.disk.Backing) {
 		return err
 	}
 	link, found, err := storage.LinkOf(v)
@@ -201,6 +203,9 @@ func (li *Links) followImage(ctx context.Context, g running.Guest, d *domain.Dom
 		return err
 	}
 	chain := li.chain(ctx, s, top.disk)
+	if chain[0].Header.RunMark {
+		li.noteMarked(g.UUID, v)
+	}
 	flat := len(chain) == 1
 	if found && hasLeft(s, chain[1:], link) {
 		if err := li.flush(ctx, g, d); err != nil {

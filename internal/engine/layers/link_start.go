@@ -22,7 +22,7 @@ type repair struct {
 }
 
 // CheckStart refuses a start whose definition is ahead of the data, repairs a header that is, and stores the links. images
-// are those that the guest holds. If relinked is set, it must acquire its chains again. Without overlays, no program runs.
+// are those that the guest holds. If relinked is set, it must acquire its chains again. For an unchanged guest, no program runs.
 func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inventory.Image) (relinked bool, failed error) {
 	li.mu.Lock()
 	delete(li.flushed, d.UUID)
@@ -39,7 +39,8 @@ func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inve
 			if !needsLink && len(im.Need.Volume.TagsWith(storage.TagLink)) == 0 {
 				continue
 			}
-			changed, err := li.checkImage(ctx, disk, im)
+			li.Resolver.Catalog.Reuse(ctx, im.Need.Volume.VG)
+			changed, err := li.checkImage(ctx, d.UUID, disk, im)
 			relinked = relinked || changed
 			failed = errors.Join(failed, err)
 		}
@@ -47,7 +48,7 @@ func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inve
 	return relinked, failed
 }
 
-func (li *Links) checkImage(ctx context.Context, disk domain.Disk, im inventory.Image) (relinked bool, err error) {
+func (li *Links) checkImage(ctx context.Context, uuid string, disk domain.Disk, im inventory.Image) (relinked bool, err error) {
 	v := im.Need.Volume
 	writable := im.Role == model.RoleWritable
 	if _, found, err := storage.LinkOf(v); !found && !writable {
@@ -68,7 +69,7 @@ func (li *Links) checkImage(ctx context.Context, disk domain.Disk, im inventory.
 	if !writable {
 		return false, err
 	}
-	if unflushed, ok := errors.AsType[*storage.UnflushedError](err); ok {
+	if unflushed, ok := errors.AsType[*storage.UnflushedError](err); ok { // the link stays in force
 		return true, li.restore(ctx, disk, repair{v, unflushed})
 	}
 	if err != nil || !guarded(disk) || !li.taggable(v) {
@@ -77,31 +78,41 @@ func (li *Links) checkImage(ctx context.Context, disk domain.Disk, im inventory.
 	if guessed { // FollowLinks stores the format that libvirt chooses
 		return false, nil
 	}
-	return false, li.storeAtStart(ctx, s, v, chain)
+	return false, li.storeAtStart(ctx, s, uuid, v, chain)
 }
 
-// storeAtStart lets a guest start without a link in force, for example if the metadata area is full. FollowLinks then tries
+// storeAtStart puts the link of a complete chain in force. If the tag is out of date and cannot be changed, as when the
+// metadata area is full or another host keeps the lock of the VG, the guest starts without a link. FollowLinks then tries
 // again, and raises an alarm.
-func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer) error {
-	var backing []domain.Source
-	for _, l := range chain[1:] {
-		backing = append(backing, domain.Source{Path: l.Path})
-	}
-	if current(s, v, backing) {
-		return nil
-	}
-	v, err := li.reread(ctx, v)
+func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, uuid string, v model.Volume, chain []storage.Layer) error {
+	old, found, err := storage.LinkOf(v)
 	if err != nil {
 		return err
 	}
-	if err = li.store(ctx, s, v, chain); err == nil {
-		return nil
+	describesChain := found && len(chain) > 1 && s.Describes(old, chain[1].Path, len(chain)-1)
+	mustChange := found && !describesChain && !old.Entrusted // it could put back the wrong chain
+	storing := ctx
+	if !mustChange {
+		storing = optional(ctx)
 	}
-	old, found, unread := storage.LinkOf(v)
-	if unread != nil || (found && !old.Entrusted) { // an outdated link could put back the wrong chain
+
+	entrusted, err := li.storeLink(storing, s, v, chain, true)
+	switch {
+	case err == nil && entrusted:
+		return li.mark(ctx, uuid, v)
+	case err == nil:
+		return nil
+	case mustChange:
 		return fmt.Errorf("cannot record the backing image of %s: %w", v.Name(), err)
 	}
+
 	li.Env.Log.Warn("cannot record the backing image of a volume", "volume", v.Name(), "err", err)
+	if describesChain {
+		return li.mark(ctx, uuid, v)
+	}
+	if chain[0].Header.RunMark {
+		return li.unmark(ctx, v)
+	}
 	return nil
 }
 

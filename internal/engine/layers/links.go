@@ -21,6 +21,10 @@ import (
 
 // Links keeps a block pull from losing data; see storage.Link. It stores the link of each top image before QEMU can pull
 // into it, changes that link only after a flush, and puts the backing image back if the flush never came.
+//
+// The link of an overlay is normally stored once, as entrusted. A start then only sets the run mark in the image, and a
+// stop clears it, so neither writes the metadata of the VG. An image that QEMU has opened without the mark gets a link that
+// is always in force, until it is closed.
 type Links struct {
 	Env      *env.Env
 	Signals  *env.Signals
@@ -31,6 +35,8 @@ type Links struct {
 	// NewScanner returns a scanner that activates no volume.
 	NewScanner func() *storage.Scanner
 	SetTags    func(ctx context.Context, v model.Volume, add, del []string) error
+	// CheckFree is locking.Contention.CheckFree.
+	CheckFree  func(ctx context.Context, vg string) error
 	FlushDisks func(ctx context.Context, uuid string) error
 	Redeclare  Redeclarer
 
@@ -39,6 +45,7 @@ type Links struct {
 	mu sync.Mutex
 	// flushed is, by guest, what each top image is known to need below it. It also covers those that have no tags.
 	flushed map[string]backingImages
+	marked  map[markedImage]bool
 	// undeclared contains the volumes that wait for Redeclare.
 	undeclared []repair
 }
@@ -46,30 +53,40 @@ type Links struct {
 // Redeclarer gives the definitions that have a volume as a disk its complete chain.
 type Redeclarer func(context.Context, model.Volume, *storage.UnflushedError) error
 
-// store makes the link of a volume that of a chain, whose data must be complete on the storage.
+// store makes the link of a volume that of a chain, whose data must be complete on the storage. The link is entrusted if the
+// top image has the run mark.
 func (li *Links) store(ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer) error {
+	_, err := li.storeLink(ctx, s, v, chain, chain[0].Header.RunMark)
+	return err
+}
+
+// storeLink is store for a caller that decides whether the link may be entrusted. It reports whether it is.
+func (li *Links) storeLink(
+	ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer, mayEntrust bool,
+) (entrusted bool, _ error) {
 	obsolete, err := s.ObsoleteLowerLinks(v, chain)
 	if err == nil && len(obsolete) > 0 {
-		err = li.SetTags(ctx, v, nil, obsolete)
+		err = li.setTags(ctx, v, nil, obsolete)
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	if len(chain) == 1 {
-		return li.replace(ctx, v)
+		return false, li.replace(ctx, v)
 	}
 	old, _, err := storage.LinkOf(v)
 	if err != nil {
-		return err
+		return false, err
 	}
 	link, err := s.NewLink(ctx, chain)
 	if err != nil {
-		return err
+		return false, err
 	}
-	if s.SameImage(old.Path, link.Path) && !old.Entrusted { // a pull may have just changed the header
+	if s.SameImage(old.Path, link.Path) && !old.Suspended(chain[0].Header) { // a pull may have just changed the header
 		link.InHeader = link.InHeader || old.InHeader
 	}
-	return li.replace(ctx, v, link.Tag(v))
+	link.Entrusted = mayEntrust && link.CanBeEntrusted()
+	return link.Entrusted, li.replace(ctx, v, link.Tag(v))
 }
 
 // replace makes tags the only link tags of a volume.
@@ -78,16 +95,23 @@ func (li *Links) replace(ctx context.Context, v model.Volume, tags ...string) er
 	if slices.Equal(old, tags) {
 		return nil
 	}
-	return li.SetTags(ctx, v, tags, slices.DeleteFunc(old, func(tag string) bool { return slices.Contains(tags, tag) }))
+	return li.setTags(ctx, v, tags, slices.DeleteFunc(old, func(tag string) bool { return slices.Contains(tags, tag) }))
 }
 
-// current reports whether the link of a volume needs no update for the given backing images.
-func current(s *storage.Scanner, v model.Volume, backing []domain.Source) bool {
+// current reports whether the link of a running guest's volume needs no update for the given backing images.
+func (li *Links) current(s *storage.Scanner, uuid string, v model.Volume, backing []domain.Source) bool {
 	if len(backing) == 0 {
 		return len(v.TagsWith(storage.TagLink)) == 0
 	}
 	link, found, err := storage.LinkOf(v)
-	return err == nil && found && s.Describes(link, s.Image(backing[0]).Path, len(backing))
+	if err != nil || !found || !s.Describes(link, s.Image(backing[0]).Path, len(backing)) {
+		return false
+	}
+	if !link.Entrusted {
+		return true
+	}
+	isPresentForm := v.HasTag(link.Tag(v)) // release 0.4.0 would ignore its own form after a failure
+	return isPresentForm && li.knownMarked(uuid, v)
 }
 
 func (li *Links) taggable(v model.Volume) bool { return li.Resolver.Scope.CheckMutable(v.VG) == nil }
@@ -119,10 +143,7 @@ func (li *Links) relink(ctx context.Context, v model.Volume, unflushed *storage.
 // must therefore be right, and may replace the images, to which no chain must then be added.
 func (li *Links) Entrust(ctx context.Context, owner string) error {
 	for _, h := range li.Holds.HoldsBy(owner) {
-		inUse := slices.ContainsFunc(li.Holds.HoldsOf(h.Volume), func(o model.Hold) bool {
-			return model.IsGuest(o.Owner) && o.Phase != model.PhaseEnding
-		})
-		if h.Role != model.RoleWritable || h.Phase != model.PhaseHeld || inUse {
+		if h.Role != model.RoleWritable || h.Phase != model.PhaseHeld || li.usedByGuest(h.Volume) {
 			continue
 		}
 		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed && len(v.TagsWith(storage.TagLink)) == 0 {
@@ -135,13 +156,14 @@ func (li *Links) Entrust(ctx context.Context, owner string) error {
 	return nil
 }
 
+// entrust suspends the link of a volume that nothing has open.
 func (li *Links) entrust(ctx context.Context, v model.Volume) error {
 	v, err := li.reread(ctx, v)
 	if err != nil {
 		return err
 	}
 	link, found, err := storage.LinkOf(v)
-	if err != nil || link.Entrusted {
+	if err != nil {
 		return err
 	}
 	if !found {
@@ -152,15 +174,24 @@ func (li *Links) entrust(ctx context.Context, v model.Volume) error {
 		return li.replace(ctx, v, link.Tag(v))
 	}
 	s := li.NewScanner()
-	err = s.CheckLink(ctx, v, li.chain(ctx, s, byHeaders(v)))
+	chain := li.chain(ctx, s, byHeaders(v))
+	err = s.CheckLink(ctx, v, chain)
 	if unflushed, found := errors.AsType[*storage.UnflushedError](err); found {
 		err = li.relink(ctx, v, unflushed)
 	}
 	if err != nil {
 		return err
 	}
-	link.Entrusted = true
-	return li.replace(ctx, v, link.Tag(v))
+	if !link.Entrusted {
+		link.Entrusted = true
+		if err := li.replace(ctx, v, link.Tag(v)); err != nil {
+			return err
+		}
+	}
+	if err := li.unmark(ctx, v); !errors.Is(err, storage.ErrFormat) { // another kind of image has no mark
+		return err
+	}
+	return nil
 }
 
 // byHeaders returns a disk on a volume whose chain only the headers determine.

@@ -28,7 +28,7 @@ func (li *Links) Stopped(ctx context.Context, uuid string) {
 		if !listed || h.Phase != model.PhaseHeld || h.Mode != model.ModeEX {
 			continue
 		}
-		li.warnIfKept(v, li.storeClosed(view.New(ctx), v, hasStopped))
+		li.warnIfKept(v, li.storeClosed(optional(view.New(ctx)), v, hasStopped))
 	}
 }
 
@@ -69,12 +69,13 @@ func (li *Links) warnIfKept(v model.Volume, err error) {
 // storeClosed updates the link of a volume if closed confirms that QEMU has given it up.
 func (li *Links) storeClosed(ctx context.Context, v model.Volume, closed func() (bool, error)) error {
 	link, found, err := storage.LinkOf(v)
-	if !found || !link.InHeader || link.Manual || link.Entrusted {
+	if !found || !link.CanBeEntrusted() {
 		return err
 	}
+	li.Resolver.Catalog.Reuse(ctx, v.VG)
 	s := li.NewScanner()
 	chain, err := s.DiskChain(ctx, byHeaders(v))
-	if err != nil {
+	if err != nil || link.Suspended(chain[0].Header) {
 		return err
 	}
 	if confirmed, err := closed(); !confirmed {
@@ -83,6 +84,8 @@ func (li *Links) storeClosed(ctx context.Context, v model.Volume, closed func() 
 	if len(chain) > link.Depth {
 		return li.entrust(ctx, v)
 	}
+
+	view.Refresh(ctx)
 	if v, err = li.reread(ctx, v); err != nil {
 		return err
 	}
@@ -93,5 +96,8 @@ func (li *Links) storeClosed(ctx context.Context, v model.Volume, closed func() 
 	if err != nil {
 		return err
 	}
-	return li.store(ctx, s, v, chain)
+	if _, err := li.storeLink(ctx, s, v, chain, true); err != nil {
+		return err
+	}
+	return li.unmark(ctx, v)
 }

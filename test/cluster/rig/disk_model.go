@@ -222,7 +222,13 @@ func (l *stepLibvirt) Passphrase(ctx context.Context, e api.Encryption) ([]byte,
 func (m *DiskModel) Start() error {
 	if top := m.Declared(m.A)[0][0]; m.Exists(top) {
 		before := m.Content(top)
-		defer func() { require.NoError(m.T, os.WriteFile(m.Data(top), before, 0o600)) }()
+		defer func() {
+			if bytes.HasPrefix(before, []byte("QFI\xfb")) {
+				const runMark = 80 // see storage.SetRunMark
+				before[runMark] = m.Content(top)[runMark]
+			}
+			require.NoError(m.T, os.WriteFile(m.Data(top), before, 0o600))
+		}()
 	}
 	return m.A.Virt.Start(ctx, "vm1")
 }
