@@ -46,7 +46,8 @@ const (
 // HAHost is one host in an HAStatus.
 type HAHost struct {
 	Host string `json:"host"`
-	// "ready", "unreachable", "degraded" if its libvirt does not answer, or "outdated" if its release has none of these functions.
+	// "ready", "unreachable", "degraded" if its libvirt does not answer or it cannot use a LUN, or "outdated" if its
+	// release has none of these functions.
 	State string `json:"state"`
 	// The networks of protected guests that have lost their uplink there.
 	NoUplink []string `json:"no_uplink,omitempty"`

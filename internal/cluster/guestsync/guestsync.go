@@ -38,6 +38,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine"
@@ -87,6 +88,8 @@ type Options struct {
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
 	// Reserve makes room for recording the end of a run, if the local disk is full.
 	Reserve func(context.Context)
+	// CheckVolume is lunwatch.Watch.CheckVolume.
+	CheckVolume func(v model.Volume, writes bool) error
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// Restarted, if set, is called for each automatic restart on this host.

@@ -136,6 +136,7 @@ func (r *Registry) PeerRoutes() []api.PeerRoute {
 		callPurge.Handle(r.answerPurge),
 		callRename.Handle(r.answerRename),
 		callAbandon.Handle(r.answerAbandon),
+		callStoreEnd.Handle(r.answerStoreEnd),
 	}
 }
 

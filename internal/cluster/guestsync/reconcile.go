@@ -17,6 +17,7 @@ var errLater = errors.New("the guest is in transition")
 // that fails does not keep the later ones from running. It must be called without the guest's turn.
 func (r *Registry) reconcile(ctx context.Context, uuid string) error {
 	entry := r.memory(uuid).entry
+	r.logFailure(uuid, r.delegateEnd(ctx, entry)) // the record's error makes the reconciliation repeat
 	if entry.Err != nil {
 		return entry.Err
 	}

@@ -36,7 +36,7 @@ const (
 	joinStagger = 40 * time.Second
 	// apartWait is added to the last turn before a host runs a second member of a keep-apart group that others could take.
 	apartWait = time.Minute
-	// uplinkWait is added to that before a host runs a guest whose network has no uplink there.
+	// uplinkWait is added to that before a host runs a guest whose network has no uplink there, or whose VG lacks a LUN.
 	uplinkWait = time.Minute
 	// backoff is added for each restart since the guest last ran stably.
 	backoff = 5 * time.Second
@@ -252,7 +252,7 @@ func (s *Supervisor) restart(ctx context.Context, ready []guest, groups placemen
 		case against != "":
 			s.failed(g, errors.New(against))
 		case s.Uptime() < t.crowded && slices.ContainsFunc(g.alternatives(s.Host), better),
-			s.Uptime() < t.crowded+uplinkWait && len(fit.NoUplink) > 0 && len(g.alternatives(s.Host)) > 0:
+			s.Uptime() < t.crowded+uplinkWait && fit.Impaired() && len(g.alternatives(s.Host)) > 0:
 			t.at = s.Uptime() + backoff
 			s.turns[g.UUID] = t
 		default:

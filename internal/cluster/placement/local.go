@@ -15,11 +15,13 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/lazy"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/gueststate"
 	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/prereq"
 	"virtlvm/internal/libvirt/uplink"
+	"virtlvm/internal/san/lunwatch"
 )
 
 // Guest is a guest to be placed.
@@ -35,6 +37,10 @@ type Guest struct {
 	Vendor string `json:"vendor,omitempty"`
 	// Prove has the host start a trial QEMU, because the guest will be powered off on its word.
 	Prove bool `json:"prove,omitempty"`
+	// Restart is set if the host would have to restart the guest automatically.
+	Restart bool `json:"restart,omitempty"`
+	// Volumes are those that the running guest uses, which can be more than its definition names.
+	Volumes []Volume `json:"volumes,omitempty"`
 }
 
 // Fit is a host's verdict on a guest.
@@ -54,6 +60,9 @@ type Fit struct {
 	StateProblems []string `json:"state_problems,omitempty"`
 	// NoUplink lists the guest's networks that have lost their uplink there. Such a host is the last choice.
 	NoUplink []string `json:"no_uplink,omitempty"`
+	// IncompleteVG describes an unusable LUN in a VG of the guest, which keeps its volumes from growing there. Such a host is
+	// the last choice too.
+	IncompleteVG string `json:"incomplete_vg,omitempty"`
 	// Risk is why a live migration to the host may harm the guest. Hosts without one are preferred.
 	Risk string `json:"risk,omitempty"`
 }
@@ -65,6 +74,9 @@ func (f Fit) Disconnection() string {
 	}
 	return "it has lost the uplink of " + strings.Join(f.NoUplink, " and ")
 }
+
+// Impaired reports whether the guest could run on the host, but would lack a network or space.
+func (f Fit) Impaired() bool { return len(f.NoUplink) > 0 || f.IncompleteVG != "" }
 
 // Installing returns the verdict for a start that needs the state from the guest's record.
 func (f Fit) Installing() Fit {
@@ -105,10 +117,14 @@ type Local struct {
 	Mark          MarkFile
 	DefinitionDir string // libvirt's, with GUEST.xml
 	Uplinks       *uplink.Reader
-	Parsed        *Cache      // optional
-	GoingDown     func() bool // optional; it keeps running guests away
+	LUNs          *lunwatch.Watch                 // optional
+	Tagged        func(tag string) []model.Volume // from the latest listings; optional
+	Parsed        *Cache                          // optional
+	GoingDown     func() bool                     // optional; it keeps running guests away
 	// Unready returns what the daemon knows against a start of a guest here. It is optional, and applies with Guest.Prove.
 	Unready func(ctx context.Context, uuid string) error
+	// Unable returns why this host restarts no guest. It is optional, and applies with Guest.Restart.
+	Unable func(context.Context) error
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
 }
@@ -126,6 +142,14 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 	}
 	if l.GoingDown != nil && slices.ContainsFunc(guests, func(g Guest) bool { return g.CPU != nil }) && l.GoingDown() {
 		general = append(general, "it is shutting down")
+	}
+	if hanging := l.hangingLUN(); hanging != "" {
+		general = append(general, hanging)
+	}
+	if l.Unable != nil && slices.ContainsFunc(guests, func(g Guest) bool { return g.Restart }) {
+		if err := l.Unable(ctx); err != nil {
+			general = append(general, err.Error())
+		}
 	}
 	memory, err := l.Memory()
 	if err != nil {
@@ -160,6 +184,7 @@ func (l Local) Evaluate(ctx context.Context, guests ...Guest) []Fit {
 			if needs.CPU = ""; g.CPU == nil && len(missing) > 0 && len(lacks(needs)) == 0 {
 				f.CPUProblem = missing[0]
 			}
+			l.checkStorage(ctx, f, g, dom)
 		}
 		if len(g.Definition) > 0 && l.hasNamesake(g.Name, dom.UUID) {
 			f.Problems = append(slices.Clip(f.Problems), "another guest has that name there; rename one of them with 'virsh domrename'")

@@ -98,8 +98,8 @@ func (c Choice) Reason() string {
 	return "no destination: " + c.String()
 }
 
-// Choose selects, for the guest with the given index, the fit host with the fewest lost uplinks, then without a risk,
-// then with the fewest members of its group, and then with the most available memory.
+// Choose selects, for the guest with the given index, the fit host with the fewest lost uplinks, then with all LUNs,
+// then without a risk, then with the fewest members of its group, and then with the most available memory.
 func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 	var best []int64 // the lowest rank so far
 	for _, c := range s {
@@ -127,12 +127,18 @@ func (s Survey) Choose(guest int, rules Rules) (choice Choice) {
 			if len(fit.NoUplink) > 0 {
 				v.Reason += ", but " + fit.Disconnection()
 			}
+			var incomplete int64
+			if fit.IncompleteVG != "" {
+				incomplete++
+				v.Reason += ", but " + fit.IncompleteVG
+			}
 			var risks int64
 			if fit.Risk != "" {
 				risks++
 				v.Reason += ", but " + fit.Risk
 			}
-			if rank := []int64{int64(len(fit.NoUplink)), risks, int64(len(others)), -free}; best == nil || slices.Compare(rank, best) < 0 {
+			rank := []int64{int64(len(fit.NoUplink)), incomplete, risks, int64(len(others)), -free}
+			if best == nil || slices.Compare(rank, best) < 0 {
 				best, choice.Host = rank, c.Host
 			}
 		}

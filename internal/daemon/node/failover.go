@@ -20,3 +20,8 @@ func (n *Node) newFailover() *failover.Agent {
 func (n *Node) Hangs(virt failover.Libvirt) *failover.Hangs {
 	return &failover.Hangs{Local: n.Failover.Local, Libvirt: virt, Mishaps: n.Mishaps, Load: n.GuestLoad}
 }
+
+// FailedDisks returns the part that gives up guests whose disk has failed.
+func (n *Node) FailedDisks() *failover.Disks {
+	return &failover.Disks{Local: n.Failover.Local, Health: n.Engine.Health, LUNs: n.LUNWatch, Latest: n.Engine.Catalog.Latest}
+}

@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lunwatch"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/internal/service/alarms"
 	"virtlvm/internal/service/audit"
@@ -104,6 +105,7 @@ type Node struct {
 	Guests   *running.Observer
 	Resolver *domain.Resolver
 	Uplinks  *uplink.Reader
+	LUNWatch *lunwatch.Watch
 	parsed   placement.Cache
 	Peers    holders.Peers
 	Reserve  *reserve.Reserve
@@ -142,6 +144,7 @@ func New(s System) *Node {
 	ports := n.engineDeps()
 	n.Engine = engine.New(ports)
 	n.Background.AwaitScan = n.Engine.Signals.AwaitReady
+	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
 	n.Engine.Hooks.Ending = n.ending

@@ -44,6 +44,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		},
 		RequireWatchdog: rule.Check,
 		Reserve:         n.Reserve.Open,
+		CheckVolume:     n.LUNWatch.CheckVolume,
 		GoingDown:       n.GoingDown,
 		Restarted:       n.Alarms.Restarted,
 	})

@@ -35,6 +35,8 @@ func (n *Node) Tasks(sources ...monitor.Source) []task.Task {
 		{Name: "failover", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(n.Failover.Pass, nil)},
 		{Name: "return", Deadline: task.Slow, AfterScan: true, Run: n.Failover.TakeBack},
 		{Name: "panics", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.HangPause, n.Hangs(n.Probes).Pass)},
+		{Name: "lun-watch", Deadline: task.Slow, AfterScan: true, Run: task.Repeat(n.WatchLUNs, nil)},
+		{Name: "failed-disks", Deadline: task.Slow, AfterScan: true, Run: task.Every(failover.DiskPause, n.FailedDisks().Pass)},
 
 		{Name: TaskPolicies, Deadline: task.Slow, AfterScan: true, Run: func(ctx context.Context) { n.Backups().Run(ctx) }},
 		{Name: "restores", Deadline: task.Slow, AfterScan: true, Run: restores.Run},

@@ -66,9 +66,12 @@ func (a *Agent) stranded(b *departure.Board) map[string]*departure.Guest {
 }
 
 // portable reports whether all data of a guest is on the shared storage.
-func (a *Agent) portable(e registration.Entry) bool {
+func (a *Agent) portable(e registration.Entry) bool { return e.Err == nil && a.onSharedStorage(e) }
+
+// onSharedStorage is portable for a record that may have become unreadable.
+func (h Local) onSharedStorage(e registration.Entry) bool {
 	dom, err := domain.Parse([]byte(e.Guest.Definition.XML))
-	return err == nil && e.Err == nil && a.Deps().Registry.LocalDisk(dom) == ""
+	return err == nil && h.Deps().Registry.LocalDisk(dom) == ""
 }
 
 // ask looks for a host on which the lost networks work.

@@ -1,5 +1,5 @@
-// Package failover keeps guests available through the outages that leave their host alive: a lost network, a hung guest and
-// a reboot. It only submits ordinary commands, so the locks remain the only authority.
+// Package failover keeps guests available through the outages that leave their host alive: a lost network or LUN, a hung guest
+// and a reboot. It only submits ordinary commands, so the locks remain the only authority.
 package failover
 
 import (

@@ -94,14 +94,15 @@ type haSim struct {
 	off    map[*cluster.Host]bool
 	lost   map[*cluster.Host]bool // has lost the storage in this schedule
 
-	mu      sync.Mutex
-	story   []string
-	wanted  bool // by the administrator
-	manual  bool // the administrator is starting or migrating the guest
-	written int  // the guest's TPM state
-	stored  int  // the newest state that was due to be in the record
-	cutAt   string
-	bad     string
+	mu         sync.Mutex
+	story      []string
+	wanted     bool // by the administrator
+	manual     bool // the administrator is starting or migrating the guest
+	written    int  // the guest's TPM state
+	stored     int  // the newest state that was due to be in the record
+	cutAt      string
+	diskFailed bool // on the guest's host alone
+	bad        string
 }
 
 func newHASim(t *testing.T, seed uint64, counts *tally) *haSim {
@@ -290,6 +291,8 @@ func (s *haSim) schedule() {
 		{"power cut after a migration", s.arriveAndCut, true},
 		{"power cut with two writers of the record", s.shareAndCut, true},
 		{"power cut during a record write", s.tearAndCut, true},
+		{"power cut with the lock of the VG", s.cutWithVGLock, true},
+		{"failed LUN", s.failLUN, true},
 		{"quick reboot", func(h *cluster.Host) { s.powerCut(h); s.repair(h) }, true},
 		{"crash of QEMU", func(h *cluster.Host) { require.NoError(s.t, h.Virt.Crash(ctx, "vm1")) }, true},
 		{"deliberate stop", s.stop, true},

@@ -73,7 +73,7 @@ func (c simCommands) Ensure(_ context.Context, key string, req api.CommandReques
 		Force bool
 	}
 	require.NoError(s.t, json.Unmarshal(req.Args, &args))
-	if s.say("%s submits %s %s", h.Name, req.Kind, req.Args); !args.Force && !s.justified(h) {
+	if s.say("%s submits %s %s", h.Name, req.Kind, req.Args); !args.Force && !s.diskFailed && !s.justified(h) {
 		s.bad = h.Name + " gives up the guest, although no better host exists"
 	}
 	s.count("automatic " + req.Kind)

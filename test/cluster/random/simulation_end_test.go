@@ -22,6 +22,7 @@ func (s *sim) settleAll() {
 		s.Members("vg_old")
 	}
 	_ = s.SAN.ClearFaults(s.faults...)
+	s.mendLUNs()
 	for _, name := range s.hosts {
 		s.Hosts[name].QEMUs.FailNext.Store(false)
 		if s.lockd[name] {

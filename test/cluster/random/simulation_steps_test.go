@@ -33,6 +33,7 @@ func (s *sim) define() {
 			require.NoError(s.t, err)
 		}
 	}
+	require.NoError(s.t, s.SAN.PlaceOnSecondLUN("vg_san", "d1"))
 	require.NoError(s.t, cluster.WriteQcow2(s.SAN, "top", "/dev/vg_san/base", "qcow2"))
 	require.NoError(s.t, cluster.WriteQcow2(s.SAN, "base", "", ""))
 	s.all = []cluster.Guest{
@@ -691,6 +692,8 @@ func (s *sim) breakSomething() {
 			h.QEMUs.FailNext.Store(true)
 		}},
 		choice{when(s.o.hostDeath && !dead, 8), func() { s.powerCut(h) }},
+		choice{when(s.o.hostDeath && !dead, 3), func() { s.dieWithVGLock(h) }},
+		choice{when(s.o.tools, 6), func() { s.loseLUN(h) }},
 		choice{when(s.o.hostDeath && d != nil, 4), func() { s.goDown(h) }},
 		choice{when(dead && s.quiet(h), 40), func() { s.boot(h) }},
 		choice{when(s.o.net && len(s.cut) == 0, 8), func() { s.cutLink(h, s.other(h)) }},

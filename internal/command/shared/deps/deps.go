@@ -31,6 +31,7 @@ import (
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/libvirt/uplink"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/lunwatch"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -181,6 +182,8 @@ type Deps struct {
 	Uplinks     *uplink.Reader
 	Parsed      *placement.Cache
 	Unready     func(ctx context.Context, uuid string) error // see placement.Local
+	Unable      func(context.Context) error                  // see placement.Local
+	LUNWatch    *lunwatch.Watch
 	Host        string
 	BootID      string
 	Dirs        Dirs

@@ -9,7 +9,8 @@ import (
 func (d Deps) Placement() placement.Local {
 	return placement.Local{
 		Name: d.Host, Hypervisor: d.Virt, Mark: placement.MarkIn(d.Dirs.State), DefinitionDir: d.Dirs.Definitions,
-		Uplinks: d.Uplinks, GoingDown: d.GoingDown, Parsed: d.Parsed, Unready: d.Unready,
+		Uplinks: d.Uplinks, GoingDown: d.GoingDown, Parsed: d.Parsed, Unready: d.Unready, Unable: d.Unable,
+		LUNs: d.LUNWatch, Tagged: d.Engine.CachedTagged,
 		Host: prereq.Host{Resolver: d.Resolver, Libvirt: d.Virt, Engine: d.Engine, Definitions: d.Definitions},
 	}
 }
