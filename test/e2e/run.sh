@@ -4,8 +4,8 @@
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
 # conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases; paths, hardware, dlm, rhel and selinux,
-# which need their profiles; and setup, readme, ha and linux, which must each run alone.
-# ha boots three hosts with watchdogs, linux two User-Mode Linux hosts with watchdogs, and
+# which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
+# ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
 # always cleans up. Environment:
@@ -74,6 +74,14 @@ for suite; do
         tests='HA.*' minutes=240
         export E2E_HA=1
         ;;
+    san)
+        (($# == 1)) || {
+            echo "run.sh: the san suite adds the second LUN to vg_san; run it alone" >&2
+            exit 2
+        }
+        tests=SAN minutes=150
+        export PROFILE=${PROFILE:-uml}
+        ;;
     linux)
         (($# == 1)) || {
             echo "run.sh: the linux suite needs its own image; run it alone" >&2
@@ -89,6 +97,7 @@ for suite; do
         case $name in
         TestHA*) export E2E_HA=1 ;;
         TestLinux*) export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1 ;;
+        TestSAN) export PROFILE=${PROFILE:-uml} ;;
         TestSetup | TestReadme) export E2E_STOCK=1 ;;
         esac
         ;;

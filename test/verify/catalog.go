@@ -40,11 +40,15 @@ func catalog(ctx context.Context, packages string) ([]group, error) {
 		}
 		all = append(all, groups...)
 	}
-	scenarios, err := listScenarios(ctx)
+	scenarios, err := listScenarios(ctx, "container", onContainers)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(all, scenarioGroups(scenarios, packages), longSteps()), nil
+	sanScenarios, err := listScenarios(ctx, "uml", onUML)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(all, scenarioGroups(scenarios, packages), umlGroups(sanScenarios, packages), longSteps()), nil
 }
 
 func longSteps() []group {

@@ -8,11 +8,16 @@ import (
 	"strings"
 )
 
-// listScenarios returns all that container hosts can run. The skipped tests fail without their own profiles.
-func listScenarios(ctx context.Context) (names []string, _ error) {
-	out, err := output(ctx, "env", "PROFILE=container", "E2E_LIST=1",
-		"go", "test", "-vet=off", "-v", "-tags=e2e", "-exec=env -C ..",
-		"-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux)$", "./test/e2e/scenario")
+// Flags of go test that select the scenarios of each kind of host.
+const (
+	onContainers = "-skip=^Test(Dlm|Hardware|Paths|Rhel|Selinux)$" // these fail without their own profiles
+	onUML        = "-run=^Test(SAN|MetadataLoss|SharedDevices)$"
+)
+
+// listScenarios returns those that hosts with a profile can run.
+func listScenarios(ctx context.Context, profile, selection string) (names []string, _ error) {
+	out, err := output(ctx, "env", "PROFILE="+profile, "E2E_LIST=1",
+		"go", "test", "-vet=off", "-v", "-tags=e2e", "-exec=env -C ..", selection, "./test/e2e/scenario")
 	for line := range strings.Lines(out) {
 		if name, found := strings.CutPrefix(line, "scenario: "); found {
 			names = append(names, strings.TrimSpace(name))
@@ -55,12 +60,28 @@ func scenarioGroups(scenarios []string, packages string) (all []group) {
 				byCluster[cluster] = append(byCluster[cluster], name)
 			}
 		}
-		argv := func(tests []string) []string {
-			return append([]string{"env", "PROFILE=container", p.variable, "E2E_PACKAGES=" + packages, "sh", "-c", buildAndRun, "sh"}, tests...)
-		}
-		for _, cluster := range slices.Sorted(maps.Keys(byCluster)) {
-			all = append(all, group{name: p.name, tests: byCluster[cluster], batch: 20, argv: argv, parse: parseScenarioResult})
-		}
+		all = append(all, clusterGroups(p.name, byCluster, "PROFILE=container", p.variable, "E2E_PACKAGES="+packages)...)
+	}
+	return all
+}
+
+// umlGroups gives each test its own hosts, because each changes their LUNs.
+func umlGroups(scenarios []string, packages string) []group {
+	byTest := map[string][]string{}
+	for _, name := range scenarios {
+		test, _, _ := strings.Cut(name, "/")
+		byTest[test] = append(byTest[test], name)
+	}
+	return clusterGroups("uml", byTest, "PROFILE=uml", "E2E_PACKAGES="+packages)
+}
+
+// clusterGroups returns a group for each cluster. variables are those of test/e2e/run.sh.
+func clusterGroups(name string, byCluster map[string][]string, variables ...string) (all []group) {
+	argv := func(tests []string) []string {
+		return slices.Concat([]string{"env"}, variables, []string{"sh", "-c", buildAndRun, "sh"}, tests)
+	}
+	for _, cluster := range slices.Sorted(maps.Keys(byCluster)) {
+		all = append(all, group{name: name, tests: byCluster[cluster], batch: 20, argv: argv, parse: parseScenarioResult})
 	}
 	return all
 }

@@ -159,6 +159,13 @@ func TestSelectsScenarios(t *testing.T) {
 	require.ErrorContains(t, err, "no test matches")
 }
 
+func TestEachSANTestHasItsOwnHosts(t *testing.T) {
+	groups := umlGroups([]string{"TestSAN/a", "TestMetadataLoss/b", "TestSAN/c"}, "")
+	require.Len(t, groups, 2)
+	assert.Equal(t, []string{"TestSAN/a", "TestSAN/c"}, groups[1].tests)
+	assert.Contains(t, groups[1].argv(groups[1].tests), "PROFILE=uml")
+}
+
 func TestCommitsAndChangedTrees(t *testing.T) {
 	t.Chdir(t.TempDir())
 	ctx := t.Context()

@@ -8,6 +8,7 @@ e2e-%: setup
 e2e-image:
 	SUITE=trixie test/e2e/image/build.sh
 	SUITE=bookworm test/e2e/image/build.sh
+	SUITE=trixie PROFILE=uml test/e2e/image/build.sh
 
 # Container hosts install nothing on this machine themselves.
 .PHONY: e2e-tools
@@ -35,6 +36,11 @@ $(CORE_CLUSTERS): e2e-core-%:
 .PHONY: e2e-quick
 e2e-quick: setup
 	test/e2e/run.sh TestSmoke/exclusive_start TestSmoke/qcow2_chain
+
+# The part of the san suite that CI runs, with the real LVM and sanlock.
+.PHONY: e2e-san-core
+e2e-san-core: setup
+	test/e2e/run.sh TestSAN/conformance TestSAN/missing_lun TestSAN/frozen_vg
 
 # libvirt's modular daemons, as on Enterprise Linux. The first run compiles them.
 .PHONY: e2e-modular
