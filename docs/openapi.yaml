@@ -4540,7 +4540,7 @@ components:
           type: array
           items: {type: string}
         state:
-          description: '"ready", "unreachable", "degraded" if its libvirt does not answer, or "outdated" if its release has none of these functions.'
+          description: '"ready", "unreachable", "degraded" if its libvirt does not answer or it cannot use a LUN, or "outdated" if its release has none of these functions.'
           type: string
     HASetArgs:
       description: HASetArgs changes the settings of the cluster for automatic restarts.
