@@ -140,6 +140,21 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/ReportPart"}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/vgs/recovery:
+    post:
+      operationId: planVGRecovery
+      tags: [volume]
+      summary: Find out how to repair a volume group whose metadata was overwritten
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/VGRecoveryRequest"}}}
+      responses:
+        "200":
+          description: The copies and the damage, with the steps of the repair or what prevents them. The shared storage is unchanged.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/VGRecovery"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/peers:
     get:
       operationId: listPeers
@@ -3060,6 +3075,24 @@ components:
         zero:
           description: zero the new space of a raw volume even if the storage cannot offload it
           type: boolean
+    DamagedLUN:
+      description: DamagedLUN is a physical volume that has lost its label or metadata.
+      type: object
+      required: [pv, device, overwritten]
+      properties:
+        device:
+          type: string
+        overwritten:
+          description: bytes at its start
+          type: integer
+          format: int64
+        pv:
+          description: UUID
+          type: string
+        volumes:
+          description: Volumes have extents in the overwritten range, so their data is lost.
+          type: array
+          items: {type: string}
     DeleteArgs:
       description: DeleteArgs removes an unused volume.
       type: object
@@ -5227,6 +5260,28 @@ components:
           items: {type: string}
         user:
           type: string
+    MetadataCopy:
+      description: MetadataCopy is a version of a volume group's metadata.
+      type: object
+      required: [host, source, uuid, seqno, written]
+      properties:
+        chosen:
+          type: boolean
+        host:
+          type: string
+        seqno:
+          description: LVM raises it with each change
+          type: integer
+          format: int64
+        source:
+          description: a file or a device
+          type: string
+        uuid:
+          description: of the VG
+          type: string
+        written:
+          type: string
+          format: date-time
     MigrateArgs:
       description: MigrateArgs migrates a guest from the executor to another host.
       type: object
@@ -5545,6 +5600,10 @@ components:
         host:
           description: this host's name among its peers
           type: string
+        known:
+          description: Known are the other hosts, including those that are down, as of the last time that the lockspaces could be read.
+          type: array
+          items: {type: string}
         peers:
           type: array
           items: {$ref: '#/components/schemas/Peer'}
@@ -5703,6 +5762,20 @@ components:
           description: empty if there was no holder or more than one
           type: string
         mode:
+          type: string
+    RecoveryStep:
+      description: RecoveryStep must have succeeded on all its hosts before the next one begins.
+      type: object
+      required: [text, hosts]
+      properties:
+        commands:
+          description: for root's shell; stop at the first that fails
+          type: array
+          items: {type: string}
+        hosts:
+          type: array
+          items: {type: string}
+        text:
           type: string
     RegisterArgs:
       description: RegisterArgs selects a guest.
@@ -6639,6 +6712,70 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    VGRecovery:
+      description: VGRecovery describes the damage to a volume group, and its repair.
+      type: object
+      required: [vg, host, intact, copies]
+      properties:
+        copies:
+          type: array
+          items: {$ref: '#/components/schemas/MetadataCopy'}
+        doubts:
+          description: why it is not current
+          type: array
+          items: {type: string}
+        file:
+          description: File contains the chosen copy, in the format that LVM stores on a LUN.
+          type: string
+        freshness:
+          description: 'of the chosen copy: current, uncertain or outdated'
+          type: string
+        host:
+          description: to which File and the device paths refer
+          type: string
+        intact:
+          description: Intact means that there is nothing to repair.
+          type: boolean
+        leases:
+          description: intact or lost; absent without sanlock
+          type: string
+        luns:
+          type: array
+          items: {$ref: '#/components/schemas/DamagedLUN'}
+        problem:
+          description: what prevents the steps, and what to do
+          type: string
+        steps:
+          description: Steps repair the damage. They are absent if the VG is intact, or if there is a Problem.
+          type: array
+          items: {$ref: '#/components/schemas/RecoveryStep'}
+        uuid:
+          type: string
+        vg:
+          type: string
+    VGRecoveryRequest:
+      description: VGRecoveryRequest asks how to recover a volume group whose metadata was overwritten.
+      type: object
+      required: [vg]
+      additionalProperties: false
+      properties:
+        accept_outdated:
+          description: AcceptOutdated asks for the steps even if the copy is not known to be current.
+          type: boolean
+        copy:
+          description: Copy is the text of a metadata backup, to use in place of the newest.
+          type: string
+        devices:
+          description: Devices has the paths of the LUNs that cannot be recognized, by the UUID of their physical volume.
+          type: object
+          additionalProperties:
+            type: string
+        overwritten:
+          description: Overwritten is the number of bytes that were overwritten at the start of each damaged LUN. Zeros are counted anyway.
+          type: integer
+          format: int64
+        vg:
+          type: string
     VGReduceRequest:
       description: Submits vg.reduce. The type of the result is VGResult.
       x-result: VGResult

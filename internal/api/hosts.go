@@ -27,6 +27,8 @@ type Peers struct {
 	CallTimeout    time.Duration `json:"call_timeout"`
 	Discover       bool          `json:"discover"` // a host that is not listed is reached by its name
 	Peers          []Peer        `json:"peers"`
+	// Known are the other hosts, including those that are down, as of the last time that the lockspaces could be read.
+	Known []string `json:"known,omitempty"`
 	// Problem is set if the hosts of the lockspace could not be listed.
 	Problem string `json:"problem,omitempty"`
 }

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/cli/report"
 	"virtlvm/internal/client"
 	"virtlvm/internal/config"
+	"virtlvm/internal/san/vgmeta"
 )
 
 func (p *program) reportCommand() *cli.Command {
@@ -25,8 +26,8 @@ func (p *program) reportCommand() *cli.Command {
 		name:    "report",
 		args:    "[ARCHIVE]",
 		summary: "Collect an archive from all hosts for a bug report",
-		text: "Writes the state, checks, configuration, guest definitions and recent logs of each host to the new file ARCHIVE, " +
-			"by default virtlvm-report-TIME.tar.gz. It omits keys, seeds, TPM state and passwords, but not names and addresses. " +
+		text: "Writes the state, checks, configuration, guest definitions, newest LVM backups and recent logs of each host to the " +
+			"new file ARCHIVE, by default virtlvm-report-TIME.tar.gz. It omits keys, seeds, TPM state and passwords, but not names and addresses. " +
 			"If virtlvmd is down, it covers only this host. Requires root.",
 		example: "virtlvm report",
 		run: func(c *cli.Context, args []string) error {
@@ -82,6 +83,9 @@ func reportHosts(c *cli.Context, conn *client.Client) (names, missing []string) 
 		missing = []string{"the list of hosts may be incomplete: " + err.Error()}
 	}
 	names = slices.Concat([]string{version.Host}, collect(peers.Peers, func(p api.Peer) string { return p.Name }), collect(hosts, func(h api.Host) string { return h.Name }))
+	if err != nil || len(hosts) == 0 { // no lockspace lists them
+		names = append(names, peers.Known...)
+	}
 	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(name string) bool { return api.CheckHostName(name) != nil }), missing
 }
 
@@ -96,8 +100,9 @@ func writeLocalReport(c *cli.Context, out *os.File, name string, why error) (rep
 	if err != nil { // which may be why the daemon is down
 		cfg = config.Default()
 	}
+	runner := run.NewExec(run.ExecOptions{OutDir: dir})
 	host := diagnostics.Host{
-		Runner: run.NewExec(run.ExecOptions{OutDir: dir}), Config: config.DefaultPath,
+		Runner: runner, Config: config.DefaultPath, Metadata: vgmeta.Host{Runner: runner}.Paths,
 		RunDir: cfg.Paths.RunDir, Definitions: cfg.Paths.Definitions, Running: cfg.Paths.LibvirtRun,
 	}
 	self, _ := os.Hostname() //nolint:errcheck // Linux always has one

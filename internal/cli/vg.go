@@ -44,6 +44,7 @@ func (p *program) vgCommand() *cli.Command {
 			example: "virtlvm vg reduce vg_san /dev/mapper/mpathb --plan",
 		}),
 		p.vgEvacuateCommand(),
+		p.vgRecoverCommand(),
 		p.vgRemoveCommand(), alias("delete", p.vgRemoveCommand()),
 	)
 }

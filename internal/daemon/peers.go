@@ -103,7 +103,7 @@ func (d *Daemon) listPeers(ctx context.Context) (api.Peers, error) {
 	}
 	cfg := d.Config().Peers
 	answer := api.Peers{
-		Host: d.Host, Peers: peers, SSHDir: cfg.SSHDir,
+		Host: d.Host, Peers: peers, Known: d.Alarms.Known(), SSHDir: cfg.SSHDir,
 		ConnectTimeout: cfg.ConnectTimeout, CallTimeout: cfg.CallTimeout, Discover: cfg.Discover,
 	}
 	if err != nil {

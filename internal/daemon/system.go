@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
 	"virtlvm/internal/san/lease"
+	"virtlvm/internal/san/vgmeta"
 	"virtlvm/internal/service/audit"
 	"virtlvm/internal/service/notify"
 )
@@ -57,6 +58,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 	})
 	report := diagnostics.Host{
 		Runner: d.exec, Config: d.configPath, RunDir: paths.RunDir, Definitions: paths.Definitions, Running: paths.LibvirtRun,
+		Metadata: vgmeta.Host{Runner: d.exec, Root: paths.Root}.Paths,
 	}
 	d.Node = node.New(node.System{
 		Host: host, BootID: bootID, Config: d.config.Load, Log: log, Now: time.Now, Uptime: uptime, Monotonic: monotonic,

@@ -6,6 +6,13 @@ const (
 	MetadataRemedy = "delete volumes or snapshots, or see 'Enlarge the metadata area' in /usr/share/doc/virtlvm/how-to/change-storage.md"
 )
 
+// The remedies for a VG that has vanished. A host that sees none cannot name it.
+const (
+	pathsRemedy    = "check the paths to the SAN, and run 'virtlvm check'; if they work, "
+	vanishedRemedy = pathsRemedy + "run 'virtlvm vg recover {vg}'"
+	noVGRemedy     = pathsRemedy + "see /usr/share/doc/virtlvm/how-to/recover-a-volume-group.md"
+)
+
 // Alarms about the shared storage.
 var (
 	Unlisted = declare(Type{
@@ -22,15 +29,15 @@ var (
 	})
 	NoVG = declare(Type{
 		Key: "storage/{host}", Cause: "no-vg", Severity: critical, Kind: "storage", Reboot: true,
-		Title: "{host} sees no shared volume group", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+		Title: "{host} sees no shared volume group", Remedy: noVGRemedy,
 	})
 	VGLost = declare(Type{
 		Key: "storage/{host}", Cause: "vg-lost", Severity: critical, Kind: "storage", Reboot: true,
-		Title: "{host} no longer sees volume group {vg}", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+		Title: "{host} no longer sees volume group {vg}", Remedy: vanishedRemedy,
 	})
 	RenewalFailed = declare(Type{
 		Key: "storage/{host}", Cause: "renewal-failed", Severity: critical, Kind: "storage", Reboot: true,
-		Title: "{host} cannot renew its leases in volume group {vg}", Remedy: "check the paths to the SAN, and run 'virtlvm check'",
+		Title: "{host} cannot renew its leases in volume group {vg}", Remedy: vanishedRemedy,
 	})
 	Lockspaces = declare(Type{
 		Key: "storage/{host}", Cause: "lockspaces-unreadable", Severity: critical, Kind: "storage", Reboot: true,
@@ -70,8 +77,9 @@ var (
 	})
 	UnknownVG = declare(Type{
 		Key: "problem/{host}", Cause: "vg-unknown", Severity: critical, Reboot: true,
-		Title:  "volume group {vg} is named in virtlvm.toml but was not found on {host}",
-		Remedy: "correct or remove the name, or check the storage paths and the devices file or filter in lvm.conf",
+		Title: "volume group {vg} is named in virtlvm.toml but was not found on {host}",
+		Remedy: "correct or remove the name, or check the storage paths and the devices file or filter in lvm.conf; " +
+			"if no host sees it, run 'virtlvm vg recover {vg}'",
 	})
 	ManualMove = declare(Type{
 		Key: "problem/{host}/pvmove", Cause: "pvmove", Severity: critical,

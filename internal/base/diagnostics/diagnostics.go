@@ -30,6 +30,8 @@ type Host struct {
 	Runner run.Runner
 	// RunDir has the daemon's sockets. Definitions and Running are libvirt's directories of XML files.
 	Config, RunDir, Definitions, Running string
+	// Metadata returns the paths of LVM's newest copies of each VG's metadata. It is optional.
+	Metadata func(context.Context) ([]string, error)
 }
 
 type source func(context.Context) string
@@ -69,6 +71,7 @@ func (h Host) sources() map[string]source {
 		"lvmlockd.txt":   tool("lvmlockctl --info"),
 		"sanlock.txt":    tool("sanlock client status -D"),
 		"devices.txt":    tool("dmsetup info --columns"),
+		"tables.txt":     tool("dmsetup table"),
 		"multipath.txt":  tool("multipath -l"),
 		"kernel.txt":     tool("uname -a"),
 		"libvirt.txt":    tool("virsh --readonly --connect qemu:///system version --daemon"),
@@ -83,6 +86,9 @@ func (h Host) sources() map[string]source {
 // Part answers api.RouteReport for this host. A source that fails is described in its file.
 func (h Host) Part(ctx context.Context, name string) (api.ReportPart, error) {
 	all := h.sources()
+	if h.Metadata != nil && all[name] == nil {
+		maps.Copy(all, h.metadata(ctx))
+	}
 	if name == "" {
 		return api.ReportPart{Files: slices.Sorted(maps.Keys(all))}, nil
 	}

@@ -17,6 +17,7 @@ func TestAccessTable(t *testing.T) {
 		"GET /v1/backups":       AccessWrite, // it reads directories that the caller names
 		"POST /v1/hook":         AccessRoot,  // libvirt's
 		"POST /v1/report":       AccessRoot,  // it shows the system's logs
+		"POST /v1/vgs/recovery": AccessRoot,  // it reads the devices that the caller names
 		"POST /v1/hosts/fenced": AccessRoot,  // nothing can prove it
 
 		"GET /v1/notify":         AccessWrite, // it shows addresses

@@ -39,6 +39,7 @@ var auditedRoutes = map[string]auditedRoute{
 	api.RouteFenced:           {command: "host.fenced"},
 	api.RouteRepair:           {command: "check.fix"},
 	api.RouteReport:           {command: "report"},
+	api.RouteVGRecovery:       {command: "vg.recover"},
 	api.RouteSilence:          {command: "alarm.silence"},
 	api.RouteUnsilence:        {command: "alarm.unsilence"},
 	api.RouteNotifyDelete:     {command: "notify.delete"},

@@ -55,6 +55,8 @@ type Options struct {
 	}
 	// VolumeGroups lists the VGs with their LUNs.
 	VolumeGroups func(context.Context) ([]api.VolumeGroup, error)
+	// VGRecovery answers api.RouteVGRecovery.
+	VGRecovery func(context.Context, api.VGRecoveryRequest) (api.VGRecovery, error)
 	// Addresses lists the IP addresses of a guest.
 	Addresses func(ctx context.Context, guest string) ([]api.GuestAddress, error)
 	// Settings describes the definition of a guest.
@@ -152,6 +154,7 @@ func (s *Server) routes() []route {
 		{"POST " + api.RoutePeerConsole, AccessPeer, s.console},
 		{"GET " + api.RouteSelftest, AccessRead, func(*http.Request) (any, error) { return s.Selftest() }},
 		{"POST " + api.RouteReport, AccessRoot, s.report},
+		{"POST " + api.RouteVGRecovery, AccessRoot, s.vgRecovery},
 		{"GET " + api.RouteHandoff, AccessRead, s.handoff},
 		{"GET " + api.RouteCommands, AccessRead, s.commands},
 		{"GET " + api.RouteCommand, AccessRead, s.command},
@@ -178,8 +181,8 @@ func (s *Server) may(r *http.Request, need Access) error {
 	switch c := callerOf(r.Context()); {
 	case c.peer == nil:
 		return c.may(need)
-	case r.Pattern == "POST "+api.RoutePeerAlarms && c.isRoot() && s.Notifier.Knows(c.peerName()):
-		return nil // notifications must work without the lockspaces
+	case worksWithoutLockspaces(r.Pattern) && c.isRoot() && s.Notifier.Knows(c.peerName()):
+		return nil
 	default:
 		return s.mayPeer(r.Context(), c, need)
 	}

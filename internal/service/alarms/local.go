@@ -47,6 +47,7 @@ type Local struct {
 	Monitored func() (all []api.Alarm, complete bool)
 
 	lost sync.Map // names of the VGs whose renewals failed, until they succeed again
+	used sync.Map // names of the VGs that were listed in a lockspace that is still joined
 }
 
 // Observe implements Options.Observe.
@@ -121,6 +122,27 @@ func (l *Local) storageFaults(ctx context.Context, status api.Status) (faults []
 			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
 		}
 	}
+	faults = append(faults, l.vanished(managed, sanlock)...)
 	slices.SortStableFunc(faults, func(a, b *alarm.Problem) int { return cmp.Compare(a.VG, b.VG) })
+	return faults
+}
+
+// vanished reports the VGs that LVM no longer lists although their leases are renewed, as after their metadata was
+// overwritten. A new VG has its lockspace before it is listed, and a removed one leaves it first.
+func (l *Local) vanished(managed []api.VG, sanlock lease.Daemon) (faults []*alarm.Problem) {
+	for _, vg := range managed {
+		l.used.Store(vg.Name, true)
+	}
+	for name := range l.used.Range {
+		vg, _ := name.(string)
+		_, isJoined := sanlock.Spaces[vg]
+		_, isReported := l.lost.Load(vg)
+		isListed := slices.ContainsFunc(managed, func(listed api.VG) bool { return listed.Name == vg })
+		if !isJoined || !l.Engine.Settings().Scope(vg) {
+			l.used.Delete(vg)
+		} else if !isListed && !isReported {
+			faults = append(faults, alarm.VGLost.Raise(alarm.About{VG: vg}))
+		}
+	}
 	return faults
 }

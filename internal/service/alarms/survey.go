@@ -44,6 +44,12 @@ func (s *Service) Knows(host string) bool {
 	return known && !s.Removed(host)
 }
 
+// Known returns the other hosts of which Knows is true.
+func (s *Service) Known() []string {
+	st, _ := s.store.read() //nolint:errcheck // it then knows none
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(st.Hosts)), s.Removed)
+}
+
 // otherHosts returns the hosts of an observation, and those from earlier ones if it is incomplete.
 func (s *Service) otherHosts(o Observation) []string {
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(o.Hosts)), s.Removed)

@@ -94,6 +94,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.call(404, api.RouteFenced, api.FencedRequest{Host: "kvm-b", Withdraw: true})
 	s.call(200, api.RouteReport, api.ReportRequest{})
 	s.call(200, api.RouteReport, api.ReportRequest{File: "defined-guests.xml"})
+	s.call(200, api.RouteVGRecovery, api.VGRecoveryRequest{VG: "vg_san"})
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-a", Seconds: 60})
 	s.call(200, api.RouteUnsilence, api.UnsilenceRequest{Key: "host/kvm-a"})
 	s.call(200, api.RouteSilence, api.SilenceRequest{Key: "host/kvm-b", Seconds: 3600})
