@@ -319,7 +319,7 @@ func (e *Engine) wireGuests(d Deps) {
 	})
 	e.Monitor = &migration.Monitor{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,
-		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, History: e.History,
+		Executor: e.Executor, Remote: e.Remote, Fencing: e.Fencing, Cluster: e.Cluster, Contention: e.Contention, History: e.History,
 		Verifier: e.Verifier, Protocols: e.Protocols, Acquirer: e.Acquirer, Destination: e.Destination, Journal: d.Journal,
 		Guests: d.Guests, AbortJob: d.AbortJob, SetPaused: d.SetPaused,
 		Observer: e.Observer, Catalog: e.Catalog, LVM: d.LVM, Gate: d.Gate, Libvirt: d.Sources,

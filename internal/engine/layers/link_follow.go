@@ -61,7 +61,7 @@ type topImage struct {
 	volume model.Volume
 }
 
-// topImages returns the disks that can have a link. During a migration, no volume can be tagged.
+// topImages returns the disks that can have a link. It omits those that are shared for a migration.
 func (li *Links) topImages(d *domain.Domain) (all []topImage) {
 	for _, disk := range d.Disks {
 		if !guarded(disk) || disk.Source.Format != storage.Qcow2 {

@@ -45,6 +45,9 @@ func (mo *Monitor) removeMark(ctx context.Context, mark gate.Mark) error {
 			return nil
 		}
 	}
+	if err := mo.Contention.CheckFree(ctx, mark.VG); err != nil { // starts would queue behind LVM's wait
+		return err
+	}
 	unlock, err := mo.Queues.Lock(ctx, mark.VG)
 	if err != nil {
 		return err

@@ -34,6 +34,7 @@ type Monitor struct {
 	Remote      *executor.Remote
 	Fencing     *locking.Fencing
 	Cluster     *locking.Cluster
+	Contention  *locking.Contention
 	History     *handoff.History
 	Verifier    *activation.Verifier
 	Protocols   *activation.Protocols

@@ -13,7 +13,7 @@ import (
 const markPrefix = "virtlvm.resumed="
 
 // Mark is a VG tag by which the destination of a migration tells the source, through the SAN, that it runs the guest.
-// It is evidence, not a lock. An LV cannot be tagged while two hosts share it.
+// It is evidence, not a lock.
 type Mark struct {
 	VG  string `json:"vg"`
 	Tag string `json:"tag"`

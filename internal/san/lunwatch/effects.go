@@ -87,12 +87,21 @@ func (w *Watch) readFails(ctx context.Context, v model.Volume, offset int64) boo
 
 // Problems returns the alarms about the LUNs of a host.
 func (w *Watch) Problems(host string) (problems []*alarm.Problem) {
+	responds := map[string]bool{} // by VG
+	for _, l := range w.LUNs() {
+		if l.Condition != Missing && l.Condition != Hanging {
+			responds[l.VG] = true
+		}
+	}
+
 	flagged := map[string][]string{} // devices by VG
 	incomplete := map[string]bool{}
 	var vgs []string
 	for _, l := range w.LUNs() {
 		about := alarm.About{Name: l.Name(), VG: l.VG}
 		switch {
+		case !responds[l.VG]: // the alarms about the whole VG cover it
+			incomplete[l.VG] = true
 		case l.Unusable():
 			incomplete[l.VG] = true
 			about.Detail = l.Symptom()

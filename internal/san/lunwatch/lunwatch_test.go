@@ -75,6 +75,7 @@ func TestAbsentLUNFailsOnlyAVolumeThatCannotBeRead(t *testing.T) {
 		require.Error(t, h.CheckVolume(volumeOn(device), false))
 	}
 	require.NoError(t, h.CheckVolume(volumeOn("/dev/sdb1"), true))
+	assert.Empty(t, h.Problems("kvm-a"), "the loss of a whole VG has its own alarm")
 
 	h.write("/dev/mapper/vg-lv", string(make([]byte, 4096)))
 	assert.False(t, h.HasFailed(t.Context(), volumeOn("[unknown]"), true))

@@ -39,12 +39,13 @@ func (k FailureKind) Kind() api.Kind {
 		return api.KindHeld
 	case InUse, LockMismatch:
 		return api.KindInUse
+	case MissingPV: // a command reports this kind as a refusal, and would wait for the LUN after another
+		return api.KindInUse
 	case SharedNotPossible, SnapshotRefused:
 		return api.KindUnsupported
 	case NoSuchVolume, NoSuchVG:
 		return api.KindNotFound
-	case VGLockFailed, LockFailed, LockspaceInactive, LockdDown, UnlockFailed, StartFailed, GlobalLockHeld, GlobalLockFailed,
-		MissingPV:
+	case VGLockFailed, LockFailed, LockspaceInactive, LockdDown, UnlockFailed, StartFailed, GlobalLockHeld, GlobalLockFailed:
 		return api.KindLocking
 	case Other:
 	}

@@ -47,7 +47,7 @@ const (
 // Commit point: the first command of step 4. The guest is then powered off even if the LUN returns, because it may
 // already be shutting down.
 //
-// After a crash: the commands have idempotency keys, and a restarted daemon continues with them.
+// After a crash: the commands have idempotency keys, and a restarted daemon continues with them while the LUN is unusable.
 type Disks struct {
 	Local
 	Health *health.Board

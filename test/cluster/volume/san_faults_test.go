@@ -1,8 +1,12 @@
 package volume
 
 import (
+	"context"
 	"fmt"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -62,13 +66,47 @@ func TestUnchangedGuestWritesNoMetadata(t *testing.T) {
 	}
 }
 
+func TestLinkedGuestsShareTheirLVMCalls(t *testing.T) {
+	suite.Ordinary(t)
+	synctest.Test(t, func(t *testing.T) {
+		const guests = 8
+		r := rig.New(t)
+		r.Completes(api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_san/vm1", Format: "raw"})
+		for i := range guests {
+			flat := fmt.Sprint("flat", i)
+			r.AddVolume("vg_san", flat, 4<<20)
+			cluster.Define(t, r.A, flat, 10+i, cluster.Disk{Path: flat})
+			linked := fmt.Sprint("linked", i)
+			r.Completes(api.KindVolumeCreate, api.CreateArgs{Volume: "vg_san/" + linked, Backing: "vg_san/vm1", Format: "qcow2"})
+			cluster.Define(t, r.A, linked, 20+i, cluster.Disk{Path: linked, Format: "qcow2"})
+		}
+		for _, tool := range []string{"lvs", "vgs", "lvchange"} {
+			cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultHang, Tool: tool, For: 300 * time.Millisecond})
+		}
+
+		calls := func(prefix string, do func(context.Context, string) error) int {
+			r.A.Programs.Take()
+			var all sync.WaitGroup
+			for i := range guests {
+				all.Go(func() { assert.NoError(t, do(ctx, fmt.Sprint(prefix, i))) })
+				time.Sleep(time.Millisecond)
+			}
+			all.Wait()
+			time.Sleep(20 * time.Second)
+			ran := r.A.Programs.Take()
+			return ran["lvs"] + ran["vgs"] + ran["lvchange"]
+		}
+		assert.LessOrEqual(t, calls("linked", r.A.Virt.Start), 2*calls("flat", r.A.Virt.Start), "starts")
+		assert.LessOrEqual(t, calls("linked", r.A.Virt.Destroy), 2*calls("flat", r.A.Virt.Destroy), "stops")
+	})
+}
+
 func TestPullIsCoveredOnAHostThatCannotWriteMetadata(t *testing.T) {
 	suite.Ordinary(t)
 	m := rig.LinkedClone(rig.New(t), false)
 	missLUN(m.Rig, m.A)
 	losePull(m)
-	_ = m.Start() // the first attempt may only repair the definition
-	require.Eventually(t, func() bool { return m.RunningHost() != nil || m.Start() == nil }, cluster.Patience, cluster.Patience/100)
+	require.NoError(t, m.A.Virt.Start(ctx, "vm1"))
 	runsWith(m, m.A, 2)
 	requireThawed(m.Rig)
 }
