@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
+	"virtlvm/internal/service/alarms"
 )
 
 // host is kvm-a, in a lockspace with some live hosts and a configuration with others.
@@ -29,6 +30,7 @@ func host(t *testing.T, discover bool, live []string, listed ...string) *Daemon 
 	t.Helper()
 	d := &Daemon{}
 	d.Node = &node.Node{System: node.System{Host: "kvm-a", Config: d.config.Load, Log: slog.New(slog.DiscardHandler)}}
+	d.Alarms = alarms.New(alarms.Options{Path: filepath.Join(t.TempDir(), "alarms.json"), Now: time.Now})
 	cfg := config.Default()
 	cfg.Peers.Discover = discover
 	for _, name := range listed {

@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/engine"
 	"virtlvm/internal/engine/env"
+	"virtlvm/internal/libvirt/platform"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/lvm"
@@ -34,6 +35,9 @@ func (d *Daemon) system() node.System {
 		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {
+			if h.Cluster.Options.Memory {
+				k.Unready = nil // it writes to the database
+			}
 			if wire := h.Cluster.Commands.Get(); wire != nil {
 				wire(d, k)
 			}
@@ -129,6 +133,10 @@ func (v engineVirt) AbortJob(ctx context.Context, uuid string) error {
 func (v engineVirt) AbortBlockJob(ctx context.Context, uuid, target string) error {
 	return v.h.AbortBlockJob.Get()(ctx, uuid, target)
 }
+
+// Provides and TryStart let placement accept every guest.
+func (v engineVirt) Provides(context.Context, platform.Virtual) error { return nil }
+func (v engineVirt) TryStart(context.Context, platform.Virtual) error { return nil }
 
 // SetPaused only suspends, because the engine resumes through sourceVirt.
 func (v engineVirt) SetPaused(ctx context.Context, uuid string, _ bool) error {

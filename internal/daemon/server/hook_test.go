@@ -32,6 +32,8 @@ func (e waitingEngine) Hook(ctx context.Context, _ api.HookCall) api.HookVerdict
 	return api.HookVerdict{Allow: true}
 }
 
+func (waitingEngine) LockHolders() []string { return nil }
+
 func waitingServer(wait func(context.Context)) *Server {
 	return New(Options{Engine: waitingEngine{wait: wait}, Log: slog.New(slog.DiscardHandler)})
 }
@@ -134,5 +136,3 @@ func TestHundredSimultaneousHookCalls(t *testing.T) {
 	}
 	hooks.Wait()
 }
-
-func (*waitingEngine) LockHolders() []string { return nil }

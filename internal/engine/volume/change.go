@@ -22,14 +22,20 @@ func (ed *Editor) lockForChange(ctx context.Context, v model.Volume) (now model.
 	if err := ed.Scope.CheckMutable(v.VG); err != nil {
 		return now, nil, err
 	}
-	if unlock, err = ed.Queues.Lock(ctx, v.VG); err != nil {
+	release, err := ed.Queues.Lock(ctx, v.VG)
+	if err != nil {
 		return now, nil, err
 	}
-	if now, err = ed.reread(context.WithoutCancel(ctx), v); err != nil {
-		unlock()
+	defer func() {
+		if unlock == nil { // the caller has not taken over
+			release()
+		}
+	}()
+	now, err = ed.reread(context.WithoutCancel(ctx), v)
+	if err != nil {
 		return now, nil, err
 	}
-	return now, unlock, nil
+	return now, release, nil
 }
 
 // reread returns the current metadata of a volume. The caller holds the VG lock.

@@ -41,6 +41,7 @@ func platformRows() []row {
 		{"lvm.paths", "single", func(f *Facts) { f.Paths.Fabric = map[string]bool{"/dev/sdb": true} }, w, "has a single path", "second path"},
 		{"lvm.paths", "bypassed", func(f *Facts) { f.Paths.Twins = map[string][]string{"/dev/sdb": {"sdc"}} }, f, "although sdc", "multipathd"},
 		{"lvm.paths", "missing", func(f *Facts) { f.PVs.Value[0].Missing = true }, f, "does not see", "lvmdevices --adddev"},
+		{"lvm.missing_flag", "set", func(f *Facts) { f.PVs.Value[0].Flagged = true }, f, "as missing", "--restoremissing vg_san /dev/sdb"},
 		{"lvm.paths", "unknown", func(f *Facts) { multipath(Multipath{})(f); f.Paths.Err = errBroken }, w, "cannot be determined", ""},
 		{"lvm.queueing", "matching", multipath(Multipath{2, 2, 80}), p, "80 s", ""},
 		{"lvm.queueing", "unlimited", multipath(Multipath{2, 2, -1}), f, "indefinitely", "no_path_retry to 80 divided"},

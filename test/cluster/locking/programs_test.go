@@ -94,6 +94,8 @@ func TestProgramsOfAnUnmanagedGuest(t *testing.T) {
 	require.NoError(t, err)
 	_, err = a.Run("lvchange", "-ay", "vg_plain/local")
 	require.NoError(t, err)
+	cluster.AwaitSettled(t, a)
+	a.Node().Registry.Rescan(ctx) // until then, a guest on a block device also looks for an interrupted move
 	file := filepath.Join(a.Dir, "disk.raw")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	for _, disk := range []string{"/dev/vg_plain/local", "/disk.raw"} {

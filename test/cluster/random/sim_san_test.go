@@ -8,6 +8,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/service/failover"
 	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
 	"virtlvm/test/san"
 )
 
@@ -83,8 +84,11 @@ func (s *haSim) failLUN(*cluster.Host) {
 
 // startWatchingLUNs returns a tick with the tasks for LUNs.
 func (s *haSim) startWatchingLUNs() (pass func()) {
+	files := &rig.Rig{T: s.t} // the other hosts really evaluate the guest
 	disks := map[*cluster.Host]*failover.Disks{}
 	for _, h := range s.hosts {
+		files.SetMemory(h, 1024)
+		files.PutFile(h, "/usr/bin/swtpm", "")
 		h.Node().Engine.Lockspaces.Survey(ctx)
 		h.Node().WatchLUNs(ctx)
 		disks[h] = h.Node().FailedDisks()

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
+	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -67,7 +68,9 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	leftHere(r, "vg_two/child")
 	base, err := r.A.Engine().Lookup(ctx, "vg_san/base")
 	require.NoError(t, err)
-	assert.ElementsMatch(t, []string{"virtlvm.command=kvm-a-7", "virtlvm.format=qcow2", "virtlvm.backing=" + base.ID.LV},
+	link := r.LookUp("vg_two/child").TagsWith(storage.TagLink)
+	require.Len(t, link, 1)
+	assert.ElementsMatch(t, []string{"virtlvm.command=kvm-a-7", "virtlvm.format=qcow2", "virtlvm.backing=" + base.ID.LV, link[0]},
 		r.Tags("vg_two/child"))
 	assert.Equal(t, "off", r.State(r.A, "vg_san/base"))
 

@@ -106,7 +106,8 @@ func TestPullIsCoveredOnAHostThatCannotWriteMetadata(t *testing.T) {
 	m := rig.LinkedClone(rig.New(t), false)
 	missLUN(m.Rig, m.A)
 	losePull(m)
-	require.NoError(t, m.A.Virt.Start(ctx, "vm1"))
+	starts := func() bool { return m.A.Virt.Start(ctx, "vm1") == nil } // the first attempt may only repair the definition
+	require.Eventually(t, starts, cluster.Patience, cluster.Patience/100)
 	runsWith(m, m.A, 2)
 	requireThawed(m.Rig)
 }

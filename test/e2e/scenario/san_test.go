@@ -56,7 +56,7 @@ func missingLUN(s *sanEnv) {
 	s.create("san-near", false, "")
 	s.must(s.a, "virtlvm snapshot create san-near one")
 	s.must(s.a, "lvcreate -qq -y -an -Zn -L 4M -n san-far vg_san "+cluster.SwitchedLUN)
-	s.must(s.a, "virtlvm volume create vg_san/san-spare --size 4M")
+	s.must(s.a, "virtlvm volume create vg_san/san-spare --size 4M && virtlvm volume deactivate vg_san/san-spare")
 	before := s.sequence()
 
 	require.NoError(s, s.b.SwitchLUN(s.ctx, cluster.LUNAbsent))
