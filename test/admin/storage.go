@@ -17,7 +17,18 @@ func storageActions() map[string]action {
 		api.KindVGExtend: borrowLUN, api.KindVGReduce: borrowLUN, api.KindVolumePVMove: borrowLUN,
 		api.KindVGCreate: borrowVG, api.KindVGRemove: borrowVG,
 		api.KindVGGrow: {1, func(a *administrator) { a.neutral(api.KindVGGrow, api.VGArgs{VG: pick(a, a.VGs[:])}) }},
+		"vg.recover":   {1, (*administrator).recoverIntactVG},
 	}
+}
+
+// recoverIntactVG checks that a healthy VG gets no repair. The simulated SAN has no labels, so there it gets a Problem.
+func (a *administrator) recoverIntactVG() {
+	q := api.VGRecoveryRequest{VG: pick(a, a.VGs[:]), AcceptOutdated: a.chance(50)}
+	r := request[api.VGRecovery](a, a.anyHost(), api.RouteVGRecovery, q)
+	if len(r.Steps) > 0 || r.Intact == (r.Problem != "") {
+		violated("vg.recover misjudges an intact VG: %+v", r)
+	}
+	a.tally.count("vg.recover", true)
 }
 
 // evacuate empties a VG that has only the administrator's volumes.

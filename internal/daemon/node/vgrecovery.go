@@ -10,7 +10,8 @@ import (
 	"virtlvm/internal/service/vgrecovery"
 )
 
-func (n *Node) vgRecovery() vgrecovery.Service {
+// VGRecovery returns the service behind `virtlvm vg recover`.
+func (n *Node) VGRecovery() vgrecovery.Service {
 	paths := n.Config().Paths
 	return vgrecovery.Service{
 		Host: n.Host, Root: paths.Root, Dir: filepath.Join(paths.StateDir, "metadata"), Runner: n.Runner, Peers: n.Peers,
