@@ -22,7 +22,8 @@ func (c Cmd) ImpliedArgs() []string { return append(c.guardArgs(), c.settingArgs
 func (c Cmd) settingArgs() []string {
 	// lvmconfig is not listed: it must report the site's values, and no setting changes its format.
 	switch c.Name {
-	case "lvm", "lvs", "vgs", "pvs", "vgchange", "vgremove", "lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
+	case "lvm", "lvs", "vgs", "pvs", "vgchange", "vgremove",
+		"lvcreate", "lvremove", "lvrename", "lvextend", "lvreduce", "lvresize", "lvconvert":
 	case "lvchange":
 		// The activation-skip flag guards against activation of a whole VG, and thin snapshots
 		// have it by default. virtlvm activates only volumes that were requested by name.

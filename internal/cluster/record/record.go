@@ -137,12 +137,18 @@ func tagged(all []model.Volume, tag string) []model.Volume {
 	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool { return !v.HasTag(tag) })
 }
 
-var errNotLocated = api.NewError(api.KindUnsupported, "the volume is being moved or removed, or is not linear")
+var (
+	errNotLocated   = api.NewError(api.KindUnsupported, "the volume is being moved or removed, or is not linear")
+	errOnMissingLUN = api.NewError(api.KindUnsupported, "the volume is on a LUN that this host misses")
+)
 
 func (s Store) reader(ctx context.Context, v model.Volume) (io.ReaderAt, error) {
 	segments, err := s.Engine.Segments(ctx, v.VG)
 	if err == nil && len(segments[v.LV]) == 0 {
 		err = errNotLocated
+		if _, onMissingLUN := lvm.OffsetOn(v, ""); onMissingLUN {
+			err = errOnMissingLUN
+		}
 	}
 	return segmentReader(ctx, s.Root, segments[v.LV]), err
 }
@@ -156,7 +162,8 @@ func (s Store) read(ctx context.Context, v model.Volume) (rec Record, err error)
 		if r, err = s.reader(ctx, v); err == nil {
 			rec, _, err = load(r, v)
 		}
-		if !errors.Is(err, errDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errNotLocated) {
+		mayHaveMoved := errors.Is(err, errNotLocated) || errors.Is(err, errOnMissingLUN)
+		if !errors.Is(err, errDamaged) && !errors.Is(err, io.ErrUnexpectedEOF) && !mayHaveMoved {
 			break
 		}
 		view.Refresh(ctx)

@@ -28,7 +28,8 @@ type Label struct {
 
 // Labels lists the physical volumes that have a device. It takes no lock.
 func (h Host) Labels(ctx context.Context) ([]Label, error) {
-	args := []string{"--reportformat", "json", "-o", "pv_name,pv_uuid,vg_name,vg_uuid,pv_mda_used_count", "--shared", "--foreign", "--nolocking"}
+	const fields = "pv_name,pv_uuid,vg_name,vg_uuid,pv_mda_used_count"
+	args := []string{"--reportformat", "json", "-o", fields, "--shared", "--foreign", "--nolocking"}
 	res, err := h.Runner.Run(ctx, run.Cmd{Name: "pvs", Args: args, Timeout: lunTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the physical volumes: %w", err)

@@ -34,7 +34,7 @@ func number(text string) int64 {
 	if err != nil {
 		return -1
 	}
-	return int64(n) //nolint:gosec // it has 53 bits
+	return int64(n)
 }
 
 // children returns the subsections of a subsection, which may be absent.

@@ -249,7 +249,8 @@ func (d *Disks) report() {
 	var problems []*alarm.Problem
 	for _, key := range slices.Sorted(maps.Keys(d.failing)) {
 		if failed := d.failing[key]; failed.obstacle != "" {
-			problems = append(problems, alarm.DiskFailed.Raise(alarm.About{Guest: failed.guest.Name, Volume: failed.volume, Detail: failed.obstacle}))
+			about := alarm.About{Guest: failed.guest.Name, Volume: failed.volume, Detail: failed.obstacle}
+			problems = append(problems, alarm.DiskFailed.Raise(about))
 		}
 	}
 	d.Health.Set(topicDisks, problems...)

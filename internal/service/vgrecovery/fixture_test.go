@@ -159,14 +159,14 @@ func (h *host) store(path string, s state) {
 func (h *host) backup(s state)  { h.store("/lvm/backups/vg", s) }
 func (h *host) archive(s state) { h.store(fmt.Sprintf("/lvm/archives/vg_%05d-123.vg", s.seqno), s) }
 
-// activate maps a volume to a range of /dev/sdb.
-func (h *host) activate(name, uuid string, start, size int64, opens int) {
+// activate maps an open volume to a range of /dev/sdb.
+func (h *host) activate(name, uuid string, start, size int64) {
 	dmUUID := "LVM-" + vgmeta.Compact(vgUUID+uuid)
 	dir := fmt.Sprintf("/sys/block/dm-%d/dm/", strings.Count(h.tables, "\n"))
 	h.write(dir+"name", "vg-"+name)
 	h.write(dir+"uuid", dmUUID)
 	h.tables += fmt.Sprintf("vg-%s: 0 %d linear 8:16 %d\n", name, size/512, start/512)
-	h.opens += fmt.Sprintf("%d:%s\n", opens, dmUUID)
+	h.opens += "1:" + dmUUID + "\n"
 }
 
 // sees lets LVM find a physical volume of a VG named vg.

@@ -50,7 +50,7 @@ func TestChoiceAndFreshness(t *testing.T) {
 		},
 		"a user without a copy": {func(w *world) {
 			require.NoError(w, os.Remove(w.b.root+"/lvm/backups/vg"))
-			w.b.activate("lvmlock", leasesLV, dataStart, 8*mib, 1)
+			w.b.activate("lvmlock", leasesLV, dataStart, 8*mib)
 		}, "kvm-a 10", api.CopyUncertain, "kvm-b uses the volume group"},
 		"a host has missed a restore": {
 			func(w *world) { w.b.backup(state{seqno: 30}); w.a.backup(state{seqno: 10, written: 500}) },
@@ -63,16 +63,16 @@ func TestChoiceAndFreshness(t *testing.T) {
 			w.a.committed = state{seqno: 11, second: true}
 			w.c.down = errors.New("no route")
 		}, "kvm-a 11", api.CopyCurrent, ""},
-		"a table that matches":    {func(w *world) { w.b.activate("disk", diskLV, diskStart, 10*mib, 1) }, "kvm-a 10", api.CopyCurrent, ""},
-		"a table that has lagged": {func(w *world) { w.b.activate("disk", diskLV, diskStart, 9*mib, 1) }, "kvm-a 10", api.CopyCurrent, ""},
+		"a table that matches":    {func(w *world) { w.b.activate("disk", diskLV, diskStart, 10*mib) }, "kvm-a 10", api.CopyCurrent, ""},
+		"a table that has lagged": {func(w *world) { w.b.activate("disk", diskLV, diskStart, 9*mib) }, "kvm-a 10", api.CopyCurrent, ""},
 		"a larger table": {
-			func(w *world) { w.b.activate("disk", diskLV, diskStart, 11*mib, 1) }, "kvm-a 10", api.CopyOutdated, "has 11.00 MiB on kvm-b",
+			func(w *world) { w.b.activate("disk", diskLV, diskStart, 11*mib) }, "kvm-a 10", api.CopyOutdated, "has 11.00 MiB on kvm-b",
 		},
 		"a moved volume": {
-			func(w *world) { w.b.activate("disk", diskLV, diskStart+mib, 10*mib, 1) }, "kvm-a 10", api.CopyOutdated, "other extents",
+			func(w *world) { w.b.activate("disk", diskLV, diskStart+mib, 10*mib) }, "kvm-a 10", api.CopyOutdated, "other extents",
 		},
 		"a volume with a reused name": {
-			func(w *world) { w.b.activate("disk", otherUUID, diskStart, 10*mib, 1) }, "kvm-a 10", api.CopyOutdated, "not in the copy",
+			func(w *world) { w.b.activate("disk", otherUUID, diskStart, 10*mib) }, "kvm-a 10", api.CopyOutdated, "not in the copy",
 		},
 		"a newer file": {func(w *world) { w.request.Copy = state{seqno: 11}.text() }, "kvm-a 11", api.CopyCurrent, ""},
 		"an older file": {
@@ -142,7 +142,7 @@ func TestRefusals(t *testing.T) {
 		},
 		"kvm-b has active volumes of another": func(w *world) {
 			w.a.sees("/dev/sdb", secondPV, otherUUID)
-			w.b.activate("disk", diskLV, diskStart, 10*mib, 1)
+			w.b.activate("disk", diskLV, diskStart, 10*mib)
 		},
 		"omit --file": func(w *world) {
 			w.a.sees("/dev/sdc", secondPV, vgUUID)
@@ -195,7 +195,7 @@ const (
 func TestRepairInPlace(t *testing.T) {
 	w := newWorld(t)
 	w.a.put("sdc", dataStart+diskLease, record(0x06152010, diskLV)) // the table tells the LUN from its clone
-	w.a.activate("disk", diskLV, diskStart, 10*mib, 1)
+	w.a.activate("disk", diskLV, diskStart, 10*mib)
 	r := w.recover()
 	assert.Equal(t, []api.DamagedLUN{{PV: firstPV, Device: "/dev/sdb", Overwritten: 4 * mib}}, r.LUNs)
 	assert.Equal(t, api.LeasesIntact, r.Leases)
@@ -209,8 +209,8 @@ func TestRepairInPlace(t *testing.T) {
 func TestNewLeasesFollowTheLastWriter(t *testing.T) {
 	w := newWorld(t)
 	w.a.put("sdb", 0, make([]byte, dataStart+mib))
-	w.b.activate("lvmlock", leasesLV, dataStart, 8*mib, 1)
-	w.b.activate("disk", diskLV, diskStart, 10*mib, 1)
+	w.b.activate("lvmlock", leasesLV, dataStart, 8*mib)
+	w.b.activate("disk", diskLV, diskStart, 10*mib)
 	r := w.recover()
 	assert.Equal(t, api.LeasesLost, r.Leases)
 	assert.Regexp(t, `^kvm-b: virsh shutdown --domain 'Ann'\\''s vm'\nkvm-a: When they have stopped[^\n]*$`, script(r))
@@ -238,7 +238,7 @@ func TestOnlyLeasesAreLost(t *testing.T) {
 
 func TestOutdatedCopyIsNotRestoredUnderAGuest(t *testing.T) {
 	w := newWorld(t)
-	w.b.activate("disk", diskLV, diskStart, 11*mib, 1)
+	w.b.activate("disk", diskLV, diskStart, 11*mib)
 	w.request.AcceptOutdated = true
 	steps := script(w.recover())
 	assert.Contains(t, steps, "virsh shutdown")

@@ -60,11 +60,11 @@ func (l lunTest) create(lun, size string) {
 }
 
 // attach lets a host see a LUN at a path. A container host has no udev, so the device file may be missing.
-func (l lunTest) attach(h *cluster.Host, lun, path string, options ...string) {
+func (l lunTest) attach(h *cluster.Host, lun, path string) {
 	l.must(h, fmt.Sprintf(`for try in 1 2 3 4 5; do
 		d=$(losetup -f | cut -d' ' -f1); [ -b $d ] || mknod $d b 7 ${d#/dev/loop}
-		losetup %s $d %s/%s && exec ln -s $d %s
-	done; false`, strings.Join(options, " "), l.dir, lun, path))
+		losetup $d %s/%s && exec ln -s $d %s
+	done; false`, l.dir, lun, path))
 	l.atEnd(h, fmt.Sprintf("losetup -d $(realpath %s) && rm %[1]s", path))
 }
 

@@ -106,7 +106,7 @@ func crossLUNFault(s *sanEnv, fault cluster.LUNFault) {
 	s.create("san-far", true, "--ha")
 	s.must(s.a, "virtlvm guest start san-far --on kvm-b")
 	s.write(s.b, "san-far")
-	qemu := s.qemuPID(s.b, "san-far")
+	qemu := s.farPID()
 	require.NoError(s, s.b.SwitchLUN(s.ctx, fault))
 
 	if fault == cluster.LUNSlow {
@@ -140,7 +140,7 @@ func crossLUNFault(s *sanEnv, fault cluster.LUNFault) {
 	s.Log(s.must(s.b, "journalctl -u san-work -o cat --since -15min | grep -v PROCESSING | tail -n 12"))
 	s.awaitCalm()
 	if !losesDisk {
-		assert.Equal(s, qemu, s.qemuPID(s.b, "san-far"), "it was restarted needlessly")
+		assert.Equal(s, qemu, s.farPID(), "it was restarted needlessly")
 		s.runsOn(s.b, "san-far")
 	}
 	s.succeeds(s.a, migrateTo(s.b, "san-work"))
@@ -154,17 +154,17 @@ func lunFailsEverywhere(s *sanEnv) {
 	s.create("san-far", true, "--ha")
 	s.must(s.a, "virtlvm guest start san-far --on kvm-b")
 	s.write(s.b, "san-far")
-	qemu := s.qemuPID(s.b, "san-far")
+	qemu := s.farPID()
 	for _, h := range s.hosts {
 		require.NoError(s, h.SwitchLUN(s.ctx, cluster.LUNFails))
 	}
 	s.awaitAlarm(alarm.DiskFailed, "san-far", "kvm-b", "no other host can run it")
-	assert.Equal(s, qemu, s.qemuPID(s.b, "san-far"))
+	assert.Equal(s, qemu, s.farPID())
 
 	require.NoError(s, s.b.SwitchLUN(s.ctx, cluster.LUNWorks))
 	require.NoError(s, s.a.SwitchLUN(s.ctx, cluster.LUNWorks))
 	s.awaitCalm()
-	assert.Equal(s, qemu, s.qemuPID(s.b, "san-far"))
+	assert.Equal(s, qemu, s.farPID())
 	s.grows(s.b, "san-far")
 	s.runsOn(s.b, "san-far")
 }

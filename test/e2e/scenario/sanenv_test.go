@@ -152,9 +152,8 @@ func (s *sanEnv) runsOn(h *cluster.Host, guest string) {
 	}
 }
 
-func (s *sanEnv) qemuPID(h *cluster.Host, guest string) string {
-	return s.must(h, "cat /run/libvirt/qemu/"+guest+".pid")
-}
+// farPID returns the process ID of the QEMU of san-far on kvm-b.
+func (s *sanEnv) farPID() string { return s.must(s.b, "cat /run/libvirt/qemu/san-far.pid") }
 
 // awaitAlarm waits until kvm-a lists an alarm of a type that contains some words, and returns it.
 func (s *sanEnv) awaitAlarm(t *alarm.Type, words ...string) (found api.Alarm) {
