@@ -113,7 +113,7 @@ func (k base) createOverlay(ctx context.Context, guest *subject, target string, 
 		}
 	}
 	if guest.running { // QEMU is about to open the overlay, as in a start
-		if err := storage.SetRunMark(ctx, k.Resolver.Root+overlay.Path, true); err != nil {
+		if err := storage.SetRunMark(ctx, k.Resolver.Root+overlay.Path, volume); err != nil {
 			return model.VolumeID{}, err
 		}
 	}

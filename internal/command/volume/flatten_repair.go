@@ -33,7 +33,7 @@ func (k volumeFlatten) mayAwaitFlush(ctx context.Context, volume model.Volume) b
 	}
 	header := k.Engine.Describe(ctx, volume, storage.Qcow2).Image.Header
 	isUnread := header.Size == 0
-	return isUnread || !link.Suspended(header)
+	return isUnread || !link.Suspended(volume, header)
 }
 
 // RecoverPull gives the definitions of a stopped guest the backing images that a block pull has dropped too early from a disk

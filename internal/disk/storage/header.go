@@ -28,10 +28,10 @@ type Header struct {
 	Keys Range
 	// Options are the qemu-img creation options that differ from the defaults.
 	Options []string
-	// RunMark is described at SetRunMark.
-	RunMark bool `json:"-"`
 	// Unrecognised describes a feature that no command can be trusted to preserve.
 	Unrecognised string
+
+	runMark uint32
 }
 
 // Range is a byte range within an image.
@@ -163,7 +163,7 @@ func (h *Header) option(set bool, option string) {
 func (h *Header) parseFeatures(b []byte) {
 	features := binary.BigEndian.Uint64(b[72:])
 	h.External = features&featureDataFile != 0
-	h.RunMark = b[runMarkByte]&runMarkBit != 0
+	h.runMark = binary.BigEndian.Uint32(b[runMarkOffset:])
 	h.option(features&featureExtendedL2 != 0, OptionSubclusters)
 	h.option(features&featureCompression != 0, "compression_type=zstd")
 	h.option(b[87]&1 != 0, "lazy_refcounts=on")

@@ -43,7 +43,7 @@ type Link struct {
 }
 
 // Suspended reports whether the header of the volume overrules the link.
-func (l Link) Suspended(h Header) bool { return l.Entrusted && !h.RunMark }
+func (l Link) Suspended(v model.Volume, h Header) bool { return l.Entrusted && !h.HasRunMark(v) }
 
 // CanBeEntrusted reports whether the link may stay entrusted while a guest runs.
 func (l Link) CanBeEntrusted() bool { return l.InHeader && !l.Manual }

@@ -44,7 +44,7 @@ func (s *Scanner) CheckLink(ctx context.Context, v model.Volume, chain []Layer) 
 	if !found {
 		return err
 	}
-	if !link.Suspended(top.Header) {
+	if !link.Suspended(v, top.Header) {
 		if err := s.checkLowerLinks(ctx, v, chain); err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ var ErrUncompared = errors.New("the images cannot be compared")
 // linkInForce is LinkOf, except for a link that the image on the volume overrules.
 func (s *Scanner) linkInForce(v model.Volume, top Layer) (Link, bool, error) {
 	link, found, err := LinkOf(v)
-	overruled := link.Suspended(top.Header) && !s.names(top, link.Path)
+	overruled := link.Suspended(v, top.Header) && !s.names(top, link.Path)
 	isImage := top.Format == Qcow2 && top.Header.Size > 0
 	return link, found && isImage && !overruled, err
 }
@@ -157,7 +157,7 @@ func (s *Scanner) awaitsFlush(ctx context.Context, overlay, v model.Volume) bool
 		return false
 	}
 	headerIsKnown := stored[0].Header.Size > 0 || errors.Is(err, ErrFormat)
-	if headerIsKnown && link.Suspended(stored[0].Header) {
+	if headerIsKnown && link.Suspended(overlay, stored[0].Header) {
 		return false
 	}
 	if s.awaitsCommit(ctx, overlay, stored, v) {

@@ -203,7 +203,7 @@ func (li *Links) followImage(ctx context.Context, g running.Guest, d *domain.Dom
 		return err
 	}
 	chain := li.chain(ctx, s, top.disk)
-	if chain[0].Header.RunMark {
+	if chain[0].Header.HasRunMark(v) {
 		li.noteMarked(g.UUID, v)
 	}
 	flat := len(chain) == 1

@@ -20,7 +20,7 @@ type markedImage struct {
 
 // mark puts the entrusted link of a volume in force for a start.
 func (li *Links) mark(ctx context.Context, uuid string, v model.Volume) error {
-	if err := storage.SetRunMark(ctx, li.device(v), true); err != nil {
+	if err := storage.SetRunMark(ctx, li.device(v), v); err != nil {
 		return fmt.Errorf("cannot write to the header of %s: %w", v.Name(), err)
 	}
 	li.noteMarked(uuid, v)
@@ -32,7 +32,7 @@ func (li *Links) unmark(ctx context.Context, v model.Volume) error {
 	li.mu.Lock()
 	maps.DeleteFunc(li.marked, func(m markedImage, _ bool) bool { return m.volume == v.ID })
 	li.mu.Unlock()
-	if err := storage.SetRunMark(ctx, li.device(v), false); err != nil {
+	if err := storage.ClearRunMark(ctx, li.device(v)); err != nil {
 		return fmt.Errorf("cannot write to the header of %s: %w", v.Name(), err)
 	}
 	return nil

@@ -110,7 +110,7 @@ func (li *Links) storeAtStart(ctx context.Context, s *storage.Scanner, uuid stri
 	if describesChain {
 		return li.mark(ctx, uuid, v)
 	}
-	if chain[0].Header.RunMark {
+	if chain[0].Header.HasRunMark(v) {
 		return li.unmark(ctx, v)
 	}
 	return nil

@@ -56,7 +56,7 @@ type Redeclarer func(context.Context, model.Volume, *storage.UnflushedError) err
 // store makes the link of a volume that of a chain, whose data must be complete on the storage. The link is entrusted if the
 // top image has the run mark.
 func (li *Links) store(ctx context.Context, s *storage.Scanner, v model.Volume, chain []storage.Layer) error {
-	_, err := li.storeLink(ctx, s, v, chain, chain[0].Header.RunMark)
+	_, err := li.storeLink(ctx, s, v, chain, chain[0].Header.HasRunMark(v))
 	return err
 }
 
@@ -82,7 +82,7 @@ func (li *Links) storeLink(
 	if err != nil {
 		return false, err
 	}
-	if s.SameImage(old.Path, link.Path) && !old.Suspended(chain[0].Header) { // a pull may have just changed the header
+	if s.SameImage(old.Path, link.Path) && !old.Suspended(v, chain[0].Header) { // a pull may have just changed the header
 		link.InHeader = link.InHeader || old.InHeader
 	}
 	link.Entrusted = mayEntrust && link.CanBeEntrusted()

@@ -28,7 +28,7 @@ func (li *Links) Stopped(ctx context.Context, uuid string) {
 		if !listed || h.Phase != model.PhaseHeld || h.Mode != model.ModeEX {
 			continue
 		}
-		li.warnIfKept(v, li.storeClosed(optional(view.New(ctx)), v, hasStopped))
+		li.warnIfKept(v, li.storeClosed(optional(view.New(ctx)), uuid, v, hasStopped))
 	}
 }
 
@@ -47,7 +47,7 @@ func (li *Links) Closed(ctx context.Context, uuid string, v model.Volume, awaite
 		if !listed || v.Retired() {
 			return nil
 		}
-		return li.storeClosed(view.New(ctx), v, unused)
+		return li.storeClosed(view.New(ctx), uuid, v, unused)
 	})
 	if !errors.Is(err, errStopped) {
 		li.warnIfKept(v, err)
@@ -67,15 +67,24 @@ func (li *Links) warnIfKept(v model.Volume, err error) {
 }
 
 // storeClosed updates the link of a volume if closed confirms that QEMU has given it up.
-func (li *Links) storeClosed(ctx context.Context, v model.Volume, closed func() (bool, error)) error {
+func (li *Links) storeClosed(ctx context.Context, uuid string, v model.Volume, closed func() (bool, error)) error {
 	link, found, err := storage.LinkOf(v)
-	if !found || !link.CanBeEntrusted() {
+	if err != nil {
 		return err
+	}
+	if !found && li.knownMarked(uuid, v) { // a complete pull has ended the link
+		if confirmed, err := closed(); !confirmed {
+			return err
+		}
+		return li.unmark(ctx, v)
+	}
+	if !found || !link.CanBeEntrusted() {
+		return nil
 	}
 	li.Resolver.Catalog.Reuse(ctx, v.VG)
 	s := li.NewScanner()
 	chain, err := s.DiskChain(ctx, byHeaders(v))
-	if err != nil || link.Suspended(chain[0].Header) {
+	if err != nil || link.Suspended(v, chain[0].Header) {
 		return err
 	}
 	if confirmed, err := closed(); !confirmed {

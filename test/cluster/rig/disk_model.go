@@ -225,7 +225,7 @@ func (m *DiskModel) Start() error {
 		defer func() {
 			if bytes.HasPrefix(before, []byte("QFI\xfb")) {
 				const runMark = 80 // see storage.SetRunMark
-				before[runMark] = m.Content(top)[runMark]
+				copy(before[runMark:runMark+4], m.Content(top)[runMark:])
 			}
 			require.NoError(m.T, os.WriteFile(m.Data(top), before, 0o600))
 		}()

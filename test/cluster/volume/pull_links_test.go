@@ -178,6 +178,31 @@ func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
 	runsWith(m, m.A, 1)
 }
 
+func TestRunMarkOfAnotherVolumeAddsNoChain(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.LinkedClone(rig.New(t), false)
+	m.RedefineVM1(cluster.Disk{Path: "top", Format: "qcow2"})
+	m.SetPower(true)
+	m.SetPower(false)
+	rig.QEMUTool(t, "qemu-img", "rebase", "-u", "-b", "", m.Data("vg_san/top"))
+	require.NoError(t, storage.SetRunMark(ctx, m.Data("vg_san/top"), m.LookUp("vg_san/vm1")))
+	m.Want = m.Read("vm1")
+	m.SetPower(true)
+	runsWith(m, m.A, 1)
+}
+
+func TestStopAfterAPullLeavesNoRunMark(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.LinkedClone(rig.New(t), false)
+	m.SetPower(true)
+	require.NoError(t, m.A.Virt.StartPull(ctx, "vm1", "vda"))
+	require.NoError(t, m.CompletePull(m.A, "vm1", "vda"))
+	require.NoError(t, m.A.Engine().FollowLinks(ctx, cluster.UUID(1)))
+	require.Empty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
+	m.SetPower(false)
+	assert.Equal(t, make([]byte, 4), m.Content("vg_san/top")[80:84])
+}
+
 func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
 	suite.Ordinary(t)
 	m := rig.LinkedClone(rig.New(t), false)
