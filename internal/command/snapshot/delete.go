@@ -63,6 +63,11 @@ func (k deletion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (command
 	if err := k.checkGuest(guest, args.Name); err != nil {
 		return command.Plan{}, err
 	}
+	if len(k.LUNWatch.Unusable()) > 0 { // a deletion that stops at its first tag can keep the guest from starting
+		if err := k.CheckAllLUNs(ctx, guest.vg); err != nil {
+			return command.Plan{}, err
+		}
+	}
 	if guest.Pending == nil {
 		if err := k.checkSteps(ctx, guest, args.Name); err != nil {
 			return command.Plan{}, err

@@ -131,7 +131,8 @@ func (k adder) add(ctx context.Context, c command.Command, p plan, hosts cluster
 	if k.create {
 		return k.ChangeStorage(ctx, "vgcreate", "--shared", "--setautoactivation", "n", "--addtag", model.TagAllHosts, p.VG, pv.Name)
 	}
-	if err := k.checkComplete(ctx, p.VG); err != nil {
+	// vgextend would mark a LUN that this host misses as missing for all hosts, and the runner cannot guard it.
+	if err := k.CheckAllLUNs(ctx, p.VG); err != nil {
 		return err
 	}
 	return k.ChangeStorage(ctx, "vgextend", p.VG, pv.Name)

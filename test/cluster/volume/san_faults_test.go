@@ -149,6 +149,18 @@ func TestHostThatMissesALUNChangesNothing(t *testing.T) {
 	assert.True(t, r.Exists("vg_san/spare"))
 }
 
+func TestSnapshotDeletionDoesNotBeginWithoutALUN(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.LinkedClone(rig.New(t), false)
+	m.Snapshot("one")
+	missLUN(m.Rig, m.A)
+	m.A.Engine().Lockspaces.Survey(ctx)
+	m.A.Node().WatchLUNs(ctx)
+	_, err := m.SubmitAsCLI(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
+	require.ErrorContains(t, err, "a LUN of volume group vg_san is missing on kvm-a")
+	m.SetPower(true)
+}
+
 func TestRefusalNamesTheHolderOfTheVGLock(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

@@ -75,6 +75,20 @@ func (d Deps) CheckAllFollow(ctx context.Context, from, to string) error {
 	return err
 }
 
+// CheckAllLUNs refuses a VG that lacks a LUN on this host, where its metadata cannot be changed.
+func (d Deps) CheckAllLUNs(ctx context.Context, vg string) error {
+	groups, err := d.Engine.Groups(view.New(ctx))
+	if err != nil {
+		return err
+	}
+	for _, g := range groups {
+		if g.Name == vg && g.MissingPVs > 0 {
+			return InUse("a LUN of volume group %s is missing on %s; see 'virtlvm status' there", vg, d.Host)
+		}
+	}
+	return nil
+}
+
 // FindPV finds a physical volume of this host by its UUID.
 func (d Deps) FindPV(ctx context.Context, uuid string) (lun.PV, error) {
 	all, err := d.LUNs.PVs(ctx)
