@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/san/lvm"
 )
 
 // States of a mark.
@@ -82,17 +83,26 @@ func (g *Guard) setMarks(ctx context.Context, vols []model.Volume, next func(mar
 	}
 	inOrder := func(a, b change) int { return cmp.Compare(a.vg+a.tag, b.vg+b.tag) }
 	for _, c := range slices.SortedFunc(maps.Keys(groups), inOrder) {
-		var old []string
-		for _, v := range groups[c] {
-			old = append(old, v.TagsWith(model.TagMemory)...)
+		err := g.replaceMarks(ctx, groups[c], c.tag)
+		if lvm.LacksPV(err) && g.delegateMarks(ctx, groups[c], c.tag) {
+			continue
 		}
-		slices.Sort(old)
-		old = slices.DeleteFunc(slices.Compact(old), func(tag string) bool { return tag == c.tag })
-		if err := g.e.Editor.ChangeTagsInVG(ctx, groups[c], []string{c.tag}, old); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// replaceMarks makes tag the only mark of some volumes of one VG.
+func (g *Guard) replaceMarks(ctx context.Context, vols []model.Volume, tag string) error {
+	var old []string
+	for _, v := range vols {
+		old = append(old, v.TagsWith(model.TagMemory)...)
+	}
+	slices.Sort(old)
+	old = slices.DeleteFunc(slices.Compact(old), func(other string) bool { return other == tag })
+	return g.e.Editor.ChangeTagsInVG(ctx, vols, []string{tag}, old)
 }
 
 func (g *Guard) taggable(v model.Volume) bool { return g.e.Locks.For(v.VG).Capabilities().Lockd }

@@ -111,7 +111,7 @@ func (ed *Editor) changeTags(ctx context.Context, vols []model.Volume, add, del 
 		return nil
 	}
 	err = cmp.Or(e.Err, err, errors.New("LVM reported success, but the tags were not updated"))
-	return api.Errorf(executor.KindOf(err), "cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err)
+	return api.WrapError(executor.KindOf(err), fmt.Sprintf("cannot tag %s: %v", strings.Join(model.Names(vols), ", "), err), err)
 }
 
 // Resize sets the size of a volume that the command or a guest holds exclusively. Shrinking requires that only the

@@ -2,11 +2,13 @@ package lvm
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
 
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/run"
 )
 
 // unknownDevice is LVM's name for the device of a PV that this host does not see.
@@ -56,6 +58,12 @@ func (m *missingPVs) reason() string {
 		text += ": " + strings.Join(m.absent, ", ")
 	}
 	return text + "; restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf"
+}
+
+// LacksPV reports whether a change was refused because a PV of its VG is missing.
+func LacksPV(err error) bool {
+	_, refused := errors.AsType[*run.IncompleteVGError](err)
+	return refused
 }
 
 // RestoreMissing returns the command line that clears the flag MISSING of some PVs of a VG.

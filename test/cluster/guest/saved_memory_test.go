@@ -86,6 +86,23 @@ func TestSavedMemoryResumesOnce(t *testing.T) {
 	}
 }
 
+func TestSavedMemoryResumesOnAHostThatMissesALUN(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	r.AddVolume("vg_san", "far", 4<<20)
+	require.NoError(t, r.Cluster.SAN.PlaceOnSecondLUN("vg_san", "far"))
+	r.StartOn(r.A)
+	require.NoError(t, r.A.LVM.SetLUN("vg_san", san.LUNAbsent))
+
+	image := imageOfVM1(r, r.A)
+	require.NoError(t, r.A.Virt.RestoreImage(ctx, image))
+	require.NoError(t, r.A.Virt.Destroy(ctx, "vm1"))
+	require.ErrorContains(t, r.B.Virt.RestoreImage(ctx, image), outdatedMemory)
+	frozen, err := r.Cluster.SAN.Frozen("vg_san")
+	require.NoError(t, err)
+	assert.False(t, frozen || memoryWarned(r.A))
+}
+
 func TestSavedMemoryIsOutdatedByEveryWriter(t *testing.T) {
 	suite.Ordinary(t)
 	for name, write := range map[string]func(*rig.Rig){
