@@ -89,7 +89,7 @@ done`, device))
 
 // metadataAndLeasesLost overwrites the only VG, with the lockspace and the global lock, under a protected guest.
 func metadataAndLeasesLost(e *env) {
-	require.Contains(e, e.must(e.a, "lvs --noheadings -o devices vg_san/lvmlock"), "(0)", "it needs new hosts, because it moves the leases")
+	require.Contains(e, e.must(e.a, "lvs -a --noheadings -o devices vg_san/lvmlock"), "(0)", "it needs new hosts, because it moves the leases")
 	e.wipeSecond()
 	g := e.startVictim(cluster.VG)
 	e.step(e.b, "virtlvm guest register victim && virtlvm ha enable victim")
