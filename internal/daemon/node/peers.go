@@ -23,11 +23,17 @@ func (c caller) Call(ctx context.Context, host, path string, in, out any) error 
 	err := c.Peers.Call(ctx, host, path, in, out)
 	// The engine records the answer to a claim itself, together with the boot ID.
 	if path != api.CallClaims.Path && (err == nil || api.Answered(err)) {
-		if err := c.n.Engine.Fencing.Heard(ctx, host); err != nil {
+		if err := c.n.heard(ctx, host); err != nil {
 			c.n.Log.Error("cannot clear the fenced status of a host that responded", "host", host, "err", err)
 		}
 	}
 	return err
+}
+
+// heard records the contact with a host. `vg recover` must know it even when no lockspace is left.
+func (n *Node) heard(ctx context.Context, host string) error {
+	n.Alarms.Remember(host)
+	return n.Engine.Fencing.Heard(ctx, host)
 }
 
 // PeerRoutes returns all calls that this host answers.

@@ -77,6 +77,17 @@ func (s *store) read() (state, error) {
 	return state{formatVersion, maps.Clone(s.state.Hosts), s.state.clone()}, nil
 }
 
+// knows reports whether a host is among the other hosts. If the file is unreadable, none is.
+func (s *store) knows(host string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.load() != nil {
+		return false
+	}
+	_, known := s.state.Hosts[host]
+	return known
+}
+
 // update applies a change, which must modify nothing if it fails. If the file cannot be written, the change still
 // takes effect, so that a full disk does not stop notifications; problem reports that, and the next update retries.
 func (s *store) update(change func(*state) error) error {

@@ -38,16 +38,25 @@ func (s *Service) Alarms(ctx context.Context) []api.Alarm {
 }
 
 // Knows reports whether a host belonged to the cluster when the lockspaces were last read.
-func (s *Service) Knows(host string) bool {
-	st, _ := s.store.read() //nolint:errcheck // it then knows none
-	_, known := st.Hosts[host]
-	return known && !s.Removed(host)
-}
+func (s *Service) Knows(host string) bool { return s.store.knows(host) && !s.Removed(host) }
 
 // Known returns the other hosts of which Knows is true.
 func (s *Service) Known() []string {
 	st, _ := s.store.read() //nolint:errcheck // it then knows none
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(st.Hosts)), s.Removed)
+}
+
+// Remember adds a host with which this one has had contact. Without targets, no survey would.
+func (s *Service) Remember(host string) {
+	if host == s.Host || s.store.knows(host) {
+		return
+	}
+	s.store.apply(func(st *state) {
+		if st.Hosts == nil {
+			st.Hosts = map[string]knownHost{}
+		}
+		st.Hosts[host] = knownHost{}
+	})
 }
 
 // otherHosts returns the hosts of an observation, and those from earlier ones if it is incomplete.

@@ -148,6 +148,9 @@ func (v *survey) judge() (freshness string, doubts []string) {
 			doubts = append(doubts, host.name+" uses the volume group, but has no copy of it")
 		}
 	}
+	if v.knowsNoOtherHost() {
+		doubts = append(doubts, v.Host+" knows no other host; if the cluster has any, list them under [peers] hosts in virtlvm.toml")
+	}
 	for _, host := range v.silent {
 		doubts = append(doubts, fmt.Sprintf("%s may have a newer copy, but cannot be asked: %s", host.name, api.OneLine(host.why.Error())))
 	}
@@ -160,6 +163,8 @@ func (v *survey) judge() (freshness string, doubts []string) {
 	}
 	return api.CopyCurrent, nil
 }
+
+func (v *survey) knowsNoOtherHost() bool { return len(v.hosts) == 1 && len(v.silent) == 0 }
 
 func (v *survey) hasCopyFrom(host string) bool {
 	return slices.ContainsFunc(v.versions(), func(c version) bool { return c.host == host })

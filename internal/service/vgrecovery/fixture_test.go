@@ -86,6 +86,7 @@ logical_volumes {
 type world struct {
 	*testing.T
 	a, b, c *host
+	others  []string
 	request api.VGRecoveryRequest
 }
 
@@ -105,7 +106,7 @@ type host struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{T: t, request: api.VGRecoveryRequest{VG: "vg"}}
+	w := &world{T: t, others: []string{"kvm-b", "kvm-c"}, request: api.VGRecoveryRequest{VG: "vg"}}
 	for name, h := range map[string]**host{"kvm-a": &w.a, "kvm-b": &w.b, "kvm-c": &w.c} {
 		*h = &host{t: t, name: name, root: t.TempDir(), lockspaces: []lease.Lockspace{{VG: "vg", GlobalLock: true}}}
 		require.NoError(t, os.MkdirAll((*h).root+"/sys/block", 0o700))
@@ -215,7 +216,7 @@ func (h *host) dump(cmd run.Cmd, s state) {
 func (w *world) service(h *host) Service {
 	return Service{
 		Host: h.name, Root: h.root, Dir: h.root + "/saved", Runner: h, Peers: api.CallerFunc(w.call),
-		Others:     func(context.Context) []string { return []string{"kvm-b", "kvm-c"} },
+		Others:     func(context.Context) []string { return w.others },
 		Lockspaces: func(context.Context) ([]lease.Lockspace, bool, error) { return h.lockspaces, false, nil },
 		Guests:     func(string) []string { return []string{"Ann's vm"} },
 	}

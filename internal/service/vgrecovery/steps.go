@@ -69,6 +69,9 @@ func (v *survey) checkSilentHosts() []api.RecoveryStep {
 }
 
 func (v *survey) powerOffSilentHosts() []api.RecoveryStep {
+	if v.knowsNoOtherHost() {
+		return []api.RecoveryStep{v.here("Make sure that any other host of the volume group is powered off, because none could be asked.")}
+	}
 	if len(v.silent) == 0 {
 		return nil
 	}

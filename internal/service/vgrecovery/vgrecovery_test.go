@@ -226,6 +226,18 @@ func TestNewLeasesFollowTheLastWriter(t *testing.T) {
 	assert.Contains(t, script(w.recover()), "--gl-disable vg\n")
 }
 
+func TestHostThatKnowsNoOtherCannotVouchForItsCopy(t *testing.T) {
+	w := newWorld(t)
+	w.others = nil
+	w.a.put("sdb", 0, make([]byte, dataStart+mib))
+	r := w.recover()
+	assert.Equal(t, api.CopyUncertain, r.Freshness)
+	assert.Empty(t, r.Steps)
+
+	w.request.AcceptOutdated = true
+	assert.Regexp(t, `^kvm-a: Make sure that any other host .* is powered off`, script(w.recover()))
+}
+
 func TestOnlyLeasesAreLost(t *testing.T) {
 	w := newWorld(t)
 	w.a.sees("/dev/sdb", firstPV, vgUUID)

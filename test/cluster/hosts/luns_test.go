@@ -103,6 +103,16 @@ func TestPlacementAvoidsAHostThatMissesALUN(t *testing.T) {
 	})
 }
 
+func TestRecoveryKnowsTheHostsWithoutALockspace(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	_, err := api.CallHello.Do(ctx, r.A.Node().Peers, "kvm-b", api.None{})
+	require.NoError(t, err)
+	r.A.StopDaemon()
+	r.A.StartDaemon()
+	assert.Equal(t, []string{"kvm-b"}, r.A.Node().Alarms.Known(), "no target has caused a survey")
+}
+
 func TestFrozenVGHasAnAlarmWhoseRemedyWorks(t *testing.T) {
 	suite.Sweep(t)
 	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
