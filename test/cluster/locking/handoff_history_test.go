@@ -89,7 +89,9 @@ func TestHandoffIsToldStepByStep(t *testing.T) {
 		h.StopDaemon()
 		h.StartDaemon()
 	}
-	assert.Equal(t, before, told(t, c, a))
+	after := told(t, c, a)
+	after.Destination.Ahead = before.Destination.Ahead // it is measured with each request, so it depends on the load
+	assert.Equal(t, before, after)
 
 	// The way back is the current one; what went before is told until that has ended.
 	require.NoError(t, fakevirt.Migrate(ctx, b.Virt, a.Virt, "vm1", fakevirt.MigrateOptions{Step: func(s fakevirt.Step) error {
