@@ -35,9 +35,6 @@ func (d *Daemon) system() node.System {
 		WrapEngine: d.injectFaults, Sources: sourceVirt{d}, Probes: probeVirt{h},
 
 		WrapCommands: func(k *deps.Deps) {
-			if h.Cluster.Options.Memory {
-				k.Unready = nil // it writes to the database
-			}
 			if wire := h.Cluster.Commands.Get(); wire != nil {
 				wire(d, k)
 			}
@@ -134,9 +131,8 @@ func (v engineVirt) AbortBlockJob(ctx context.Context, uuid, target string) erro
 	return v.h.AbortBlockJob.Get()(ctx, uuid, target)
 }
 
-// Provides and TryStart let placement accept every guest.
+// Provides lets placement accept every guest.
 func (v engineVirt) Provides(context.Context, platform.Virtual) error { return nil }
-func (v engineVirt) TryStart(context.Context, platform.Virtual) error { return nil }
 
 // SetPaused only suspends, because the engine resumes through sourceVirt.
 func (v engineVirt) SetPaused(ctx context.Context, uuid string, _ bool) error {

@@ -27,7 +27,7 @@ const (
 	DiskPause = 5 * time.Second
 	// diskPatience is how long a disk must have failed. By then, the other hosts have noticed a fault that they share.
 	diskPatience = 30 * time.Second
-	// diskRetry separates two searches for a host, because each makes the others start a trial QEMU.
+	// diskRetry separates two searches for a host, because each makes the others list their volumes.
 	diskRetry = 30 * time.Second
 	// shutdownTime lets a guest write to the disks that still work, before it is powered off.
 	shutdownTime = 30 * time.Second
@@ -40,7 +40,8 @@ const (
 //
 // Steps:
 //  1. A volume of the guest fails for diskPatience.
-//  2. Another host evaluates the guest with all its volumes, and starts a trial QEMU.
+//  2. Another host evaluates the guest with all its volumes. It starts no trial QEMU: a busy host would fail that,
+//     and the guest would stay without its disk.
 //  3. This host notes that the coming stop is not deliberate.
 //  4. It asks the guest to shut down, and powers it off after shutdownTime.
 //
@@ -174,7 +175,7 @@ func (d *Disks) giveUp(ctx context.Context, due []*failedDisk) {
 }
 
 func (d *Disks) describeGuest(entry registration.Entry) placement.Guest {
-	g := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML), Prove: true, Restart: true}
+	g := placement.Guest{Name: entry.Name, Definition: []byte(entry.Guest.Definition.XML), Restart: true}
 	for _, h := range d.volumes(entry.UUID) {
 		g.Volumes = append(g.Volumes, placement.Volume{Name: h.Name, Writes: h.Role.Writes()})
 	}
