@@ -32,7 +32,8 @@ var noise = []*regexp.Regexp{
 	regexp.MustCompile(`^  (Wiping|Wiped) .* signature|signature detected on`),
 	regexp.MustCompile(`^  Thin pool volume with chunk size`),
 	regexp.MustCompile(`not initialized in udev database`),
-	regexp.MustCompile(`Couldn't find device with uuid`),                                                // once for each time that LVM parses the metadata
+	// LVM prints this each time that it parses the metadata.
+	regexp.MustCompile(`Couldn't find device with uuid`),
 	regexp.MustCompile(`ignoring metadata seqno|Inconsistent metadata found|See vgck --updatemetadata`), // the fake has one copy
 	regexp.MustCompile(`^LK (GL|LV un) |^p -?\d+ `),
 }
