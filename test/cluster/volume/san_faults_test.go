@@ -154,7 +154,7 @@ func TestSnapshotDeletionDoesNotBeginWithoutALUN(t *testing.T) {
 	m := rig.LinkedClone(rig.New(t), false)
 	m.Snapshot("one")
 	missLUN(m.Rig, m.A)
-	m.A.Engine().Lockspaces.Survey(ctx)
+	m.A.Engine().Survey(ctx)
 	m.A.Node().WatchLUNs(ctx)
 	_, err := m.SubmitAsCLI(m.A, api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
 	require.ErrorContains(t, err, "a LUN of volume group vg_san is missing on kvm-a")
