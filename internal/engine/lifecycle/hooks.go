@@ -347,31 +347,45 @@ func (hk *Hooks) handleEvent(ctx context.Context, call api.HookCall) {
 		// libvirt still restores ownership of the disks before it calls `release`.
 		hk.Tracker.update(uuid, func(r *guestRecord) { r.stoppedAt = hk.Now() })
 		return
+	case call.Op == "release" && !call.Spooled:
+		hk.releaseVolumes(ctx, uuid, call)
+		return
 	case call.Op == "release" || call.Op == "stopped":
-		hk.Tracker.update(uuid, func(r *guestRecord) {
-			r.releasedAt, r.stoppedAt, r.unmanaged = max(r.releasedAt, call.Stamp.UptimeMillis), time.Time{}, nil
-		})
-		if call.Op == "release" && !call.Spooled {
-			// Release synchronously, so that the volumes are free when virsh returns. Continue even if the hook exits.
-			ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
-			defer done()
-			_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
-			hk.Adopter.Links.Stopped(ctx, uuid)
-			hk.Tracker.Sync(ctx, uuid)
-			if len(hk.Holds.VGs(uuid)) > 1 {
-				hk.Signals.Kick() // if one VG is slow, the workers release the others
-			}
-			// An orphaned command could still activate a volume until the engine is ready.
-			if hk.Signals.AwaitReady(ctx) == nil {
-				hk.Reconciler.ReconcileOwner(ctx, uuid)
-			}
-			if hk.History.InProgress(uuid) {
-				hk.Signals.Kick()
-			}
-			return
-		}
+		hk.noteReleased(uuid, call)
 	}
 	hk.Signals.Kick()
+}
+
+// releaseVolumes frees the volumes of a stopped guest before virsh returns. It continues even if the hook exits.
+func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookCall) {
+	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
+	defer done()
+
+	// These steps need the volumes. Until noteReleased, a pass takes the guest for stopping and leaves them active.
+	_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
+	hk.Adopter.Links.Stopped(ctx, uuid)
+
+	hk.noteReleased(uuid, call)
+	hk.Tracker.Sync(ctx, uuid)
+	if len(hk.Holds.VGs(uuid)) > 1 {
+		hk.Signals.Kick() // if one VG is slow, the workers release the others
+	}
+	// An orphaned command could still activate a volume until the engine is ready.
+	if hk.Signals.AwaitReady(ctx) == nil {
+		hk.Reconciler.ReconcileOwner(ctx, uuid)
+	}
+	if hk.History.InProgress(uuid) {
+		hk.Signals.Kick()
+	}
+}
+
+// noteReleased records the evidence on which Tracker ends the holds of a guest.
+func (hk *Hooks) noteReleased(uuid string, call api.HookCall) {
+	hk.Tracker.update(uuid, func(r *guestRecord) {
+		r.releasedAt = max(r.releasedAt, call.Stamp.UptimeMillis)
+		r.stoppedAt = time.Time{}
+		r.unmanaged = nil
+	})
 }
 
 // noteLastDisks catches a snapshot or pivot that no pass has seen before the guest stopped.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +177,28 @@ func TestImageThatReplacesAStoppedOverlayGetsNoChain(t *testing.T) {
 	m.Want = m.Read("vm1")
 	m.SetPower(true)
 	runsWith(m, m.A, 1)
+}
+
+func TestPassDuringAStopLeavesNoRunMark(t *testing.T) {
+	suite.Ordinary(t)
+	m := rig.LinkedClone(rig.New(t), false)
+	engine := m.A.Engine().Engine
+	var stopping atomic.Bool
+	newScanner := engine.Links.NewScanner
+	engine.Links.NewScanner = func() *storage.Scanner { // the stop is about to read the header
+		if stopping.Swap(false) {
+			engine.Tracker.Sync(ctx, "")
+			engine.Reconciler.ReconcileOwner(ctx, cluster.UUID(1))
+		}
+		return newScanner()
+	}
+	m.SetPower(true)
+	require.NoError(t, engine.Links.FollowLinks(ctx, cluster.UUID(1)))
+
+	stopping.Store(true)
+	m.SetPower(false)
+	require.False(t, stopping.Load(), "the pass has run")
+	assert.Equal(t, make([]byte, 4), m.Content("vg_san/top")[80:84])
 }
 
 func TestRunMarkOfAnotherVolumeAddsNoChain(t *testing.T) {
