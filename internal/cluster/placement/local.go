@@ -125,6 +125,9 @@ type Local struct {
 	Unready func(ctx context.Context, uuid string) error
 	// Unable returns why this host restarts no guest. It is optional, and applies with Guest.Restart.
 	Unable func(context.Context) error
+	// Scanned fails if the daemon is stuck in its initial scan, as with a hanging LUN. Other hosts then get no verdict instead
+	// of waiting for one.
+	Scanned func(context.Context) error
 	// Offline is that of prereq.Starter, and also omits the hardware that libvirt provides.
 	Offline bool
 }

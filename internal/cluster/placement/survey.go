@@ -182,6 +182,11 @@ func (s Survey) Host(name string) *Candidate {
 
 // PeerRoutes returns the routes through which other hosts have this one evaluated.
 func (l Local) PeerRoutes() []api.PeerRoute {
-	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) { return l.Evaluate(ctx, q.Guests...), nil }
+	evaluate := func(ctx context.Context, _ string, q Query) ([]Fit, error) {
+		if err := l.Scanned(ctx); err != nil {
+			return nil, err
+		}
+		return l.Evaluate(ctx, q.Guests...), nil
+	}
 	return []api.PeerRoute{callEvaluate.Handle(evaluate), callHardware.Handle(l.Hardware)}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/tolerate"
@@ -85,6 +86,17 @@ func (n *Node) unready(ctx context.Context, uuid string) error {
 		return fmt.Errorf("its journal cannot be written: %w", err)
 	}
 	return nil
+}
+
+// scanPatience is how long after the daemon's start other hosts wait for its initial scan.
+const scanPatience = 30 * time.Second
+
+// scanned is placement.Local.Scanned.
+func (n *Node) scanned(ctx context.Context) error {
+	elapsed := n.Now().Sub(n.Engine.Reporter.Started)
+	ctx, cancel := context.WithTimeout(ctx, scanPatience-elapsed)
+	defer cancel()
+	return n.Engine.Signals.AwaitReady(ctx)
 }
 
 // ClusterGuests answers api.RouteClusterGuests.

@@ -103,6 +103,26 @@ func TestPlacementAvoidsAHostThatMissesALUN(t *testing.T) {
 	})
 }
 
+func TestStartDoesNotWaitForAHostWhoseInitialScanHangs(t *testing.T) {
+	suite.Sweep(t)
+	rig.WithFleet(t, func(t *testing.T, f *rig.Fleet) {
+		f.Must(api.KindGuestStop, api.StopArgs{Guest: "db", Force: true})
+		stuck := f.Hosts[1]
+		stuck.StopDaemon()
+		stuck.LVMTimeout.Set(time.Hour)
+		hang, err := f.Cluster.SAN.AddFault(san.Fault{Kind: san.FaultHang, Host: stuck.Name, Tool: "vgs"})
+		require.NoError(t, err)
+		defer func() { assert.NoError(t, f.Cluster.SAN.ClearFaults(hang)) }()
+		daemon := stuck.Launch()
+		time.Sleep(time.Minute)
+		require.False(t, daemon.Engine.Signals.Ready())
+
+		began := time.Now() // simulated
+		f.Must(api.KindGuestStart, api.StartArgs{Guest: "db"})
+		assert.Less(t, time.Since(began), 20*time.Second)
+	})
+}
+
 func TestRecoveryKnowsTheHostsWithoutALockspace(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)

@@ -183,6 +183,7 @@ type Deps struct {
 	Parsed      *placement.Cache
 	Unready     func(ctx context.Context, uuid string) error // see placement.Local
 	Unable      func(context.Context) error                  // see placement.Local
+	Scanned     func(context.Context) error                  // see placement.Local
 	LUNWatch    *lunwatch.Watch
 	Host        string
 	BootID      string
