@@ -135,6 +135,9 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	if err := dst.notSaved(call.Guest); err != nil {
 		return nil, err
 	}
+	if err := checkCacheModes(d, here.found, arrival); err != nil {
+		return nil, err
+	}
 	if !handoff.ValidID(shared.Grant) {
 		return nil, api.Errorf(api.KindInternal, "%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant))
 	}

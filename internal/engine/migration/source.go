@@ -116,6 +116,9 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
 		}
 	}
+	if err := src.admitCacheModes(*g); err != nil {
+		return api.LendAnswer{}, err
+	}
 	// Hot-plugged disks may lack holds, and the volumes of a recent arrival may still be shared.
 	timeout := settleTimeout
 	if req.Patience > 0 {

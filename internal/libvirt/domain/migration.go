@@ -11,7 +11,7 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// migrationBlockers lists the parts of a live domain that libvirt (qemuMigrationSrcIsAllowed) or QEMU does not
+// migrationBlockers lists the parts of a live domain that libvirt (qemuMigrationSrcIsAllowed), QEMU or virtlvm does not
 // migrate. Devices whose support depends on a host driver or on the guest's state are included.
 func migrationBlockers(dom *element) (reasons []string) {
 	for _, x := range dom.all("devices/*") {
@@ -92,9 +92,24 @@ func deviceBlocker(x *element) string {
 	return ""
 }
 
+// cacheUnsafe is the cache mode in which QEMU ignores flushes. libvirt migrates such a disk, although its newest data may
+// only be in the page cache of the source.
+const cacheUnsafe = "unsafe"
+
+// IgnoresFlushes reports whether a live migration that does not copy the disk would lose writes.
+func (d Disk) IgnoresFlushes() bool { return d.Cache == cacheUnsafe && d.Role.Writes() }
+
+// FlushesIgnored explains why a disk that IgnoresFlushes prevents a live migration.
+func (d Disk) FlushesIgnored() string {
+	return fmt.Sprintf("disk %s has cache mode unsafe, so a live migration would lose its latest writes; "+
+		"set cache='none' in the disk's <driver>, and shut down and start the guest", d.Target)
+}
+
 func diskBlocker(x *element) string {
 	target := x.get("target@dev")
 	switch {
+	case x.get("driver@cache") == cacheUnsafe && diskRole(x).Writes():
+		return Disk{Target: target}.FlushesIgnored()
 	case x.first("transient") != nil:
 		return fmt.Sprintf("disk %s is transient; libvirt cannot migrate transient disks", target)
 	case x.get("target@bus") == "nvme":

@@ -87,9 +87,15 @@ func TestCanMigrate(t *testing.T) {
 			want:  "disk vda has cache mode writeback, which libvirt migrates only with --unsafe; use none or directsync",
 			virsh: "Migration may lead to data corruption if disks use cache other than none or directsync",
 		},
-		"directsync, old QEMU": {disk: block("vm1", " cache='directsync'", ""), old: true},
-		"read-only, old QEMU":  {disk: block("vm1", "", "<readonly/>"), old: true},
-		"shareable, old QEMU":  {disk: block("vm1", "", "<shareable/>"), old: true},
+		"ignores flushes": {
+			disk: block("vm1", " cache='unsafe'", ""),
+			want: "disk vda has cache mode unsafe, so a live migration would lose its latest writes; " +
+				"set cache='none' in the disk's <driver>, and shut down and start the guest",
+		},
+		"read-only, ignores flushes": {disk: block("vm1", " cache='unsafe'", "<readonly/>")},
+		"directsync, old QEMU":       {disk: block("vm1", " cache='directsync'", ""), old: true},
+		"read-only, old QEMU":        {disk: block("vm1", "", "<readonly/>"), old: true},
+		"shareable, old QEMU":        {disk: block("vm1", "", "<shareable/>"), old: true},
 		"as a file": {
 			disk: "<disk type='file' device='disk'><driver name='qemu' type='raw' cache='none'/><source file='/dev/vg_san/vm1'/>" +
 				"<target dev='vda' bus='virtio'/></disk>",
@@ -159,6 +165,34 @@ func TestCanMigrate(t *testing.T) {
 			if tt.unsafe {
 				require.NoError(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Unsafe: true}))
 			}
+		})
+	}
+}
+
+func TestUnsafeCacheModeOnEitherHostPreventsAMigration(t *testing.T) {
+	suite.Ordinary(t)
+	definition := func(cache string) []byte {
+		return []byte("<domain type='qemu'><name>vm1</name><uuid>" + cluster.UUID(1) + "</uuid><memory unit='MiB'>48</memory>" +
+			"<os><type arch='x86_64' machine='pc'>hvm</type></os><devices><disk type='block' device='disk'>" +
+			"<driver name='qemu' type='raw' cache='" + cache + "'/><source dev='/dev/vg_san/vm1'/><target dev='vda' bus='virtio'/>" +
+			"</disk></devices></domain>")
+	}
+	for source, destination := range map[string]string{"unsafe": "none", "none": "unsafe"} {
+		t.Run(source+" to "+destination, func(t *testing.T) {
+			c := cluster.New(t, "kvm-a", "kvm-b")
+			a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+			_, err := c.SAN.AddLV("vg_san", san.LVSpec{Name: "vm1"})
+			require.NoError(t, err)
+			_, err = a.Virt.Define(ctx, definition(source))
+			require.NoError(t, err)
+			require.NoError(t, a.Virt.Start(ctx, "vm1"))
+
+			arriving := filepath.Join(t.TempDir(), "vm1.xml")
+			require.NoError(t, os.WriteFile(arriving, definition(destination), 0o600))
+			err = fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{Unsafe: true, XML: arriving})
+			require.ErrorContains(t, err, "disk vda has cache mode unsafe")
+			assert.Equal(t, "running", stateOn(c, a))
+			require.Eventually(t, func() bool { return a.Mode("vm1") == "ex" }, cluster.Patience, time.Millisecond)
 		})
 	}
 }
