@@ -140,6 +140,8 @@ type Host struct {
 	Frozen sync.Map
 	// Ungated is set if its libvirt has no lock driver.
 	Ungated atomic.Bool
+	// OutdatedStatusDir, if set, has the status files that the gate reads, as if libvirt had failed to replace them.
+	OutdatedStatusDir Setting[string]
 	// Unguarded is set if the host has no watchdog, and GoingDown while it shuts down.
 	Unguarded, GoingDown atomic.Bool
 	// Release is the commit of an earlier release whose peer protocol it speaks, or "".

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -29,7 +30,7 @@ func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
 	volumes := lvm.New(h.LVM.Runner(), paths.Sys)
 	g := &gate.Gate{
 		Store:      gate.StoreIn(paths.RunDir),
-		StatusDir:  paths.LibvirtRun,
+		StatusDir:  cmp.Or(h.OutdatedStatusDir.Get(), paths.LibvirtRun),
 		Resolver:   &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs},
 		LVM:        SANDevices{volumes, h.LVM},
 		Runner:     h.LVM.Runner(),

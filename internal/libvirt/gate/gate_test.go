@@ -102,6 +102,18 @@ func TestSourceResumesOnlyBeforeTheSwitchover(t *testing.T) {
 	}
 }
 
+func TestResumeBeforeTheSwitchoverIsRecordedOrRefused(t *testing.T) {
+	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
+	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b"})
+	require.NoError(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
+	state, err := g.Store.Read(vm1.UUID)
+	require.NoError(t, err)
+	assert.True(t, state.Departure.Open, "the destination's announcement would be refused")
+
+	require.NoError(t, checkRoom(g.StatusDir, 1))
+	require.ErrorContains(t, checkRoom(g.StatusDir, 1<<60), "is full")
+}
+
 func TestSourceWaitsForEvidence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(t, volume, "")

@@ -6,13 +6,19 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/running"
 	"virtlvm/internal/san/lvm"
 )
 
-// pollInterval separates the reads of the state while the gate waits for virtlvmd.
-const pollInterval = 20 * time.Millisecond
+const (
+	// pollInterval separates the reads of the state while the gate waits for virtlvmd.
+	pollInterval = 20 * time.Millisecond
+	// markTimeout bounds the read of a Mark that only confirms the status file.
+	markTimeout = 5 * time.Second
+)
 
 // departureOf ignores the Departure of an earlier QEMU.
 func departureOf(state State, guest Guest) *Departure {
@@ -28,8 +34,8 @@ func (d *Departure) Survived(status running.Guest) bool {
 	return status.State == "running" && !d.Owns(status.Job) && d.Outcome != TakenOver
 }
 
-// transferring reports whether the migration has not yet reached its switchover. libvirt stores the next phase before it
-// lets the destination run.
+// transferring reports whether the migration has not yet reached its switchover, according to the status file. libvirt
+// stores the next phase before it lets the destination run, but also goes on if it cannot.
 func (d *Departure) transferring(job running.Job) bool {
 	early := job.Phase == "begin3" || job.Phase == "perform3"
 	return early && d.Owns(job) && d.Outcome != TakenOver
@@ -61,8 +67,15 @@ func (g *Gate) noteSurvival(guest Guest) error {
 
 // admitSource decides for the source of a migration. status is zero if it is unreadable.
 func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, status running.Guest) error {
-	if d.transferring(status.Job) || d.Survived(status) {
+	if d.Survived(status) {
 		return nil
+	}
+	if d.transferring(status.Job) {
+		err := g.openEarly(ctx, guest, d, status)
+		if err == nil {
+			return nil
+		}
+		g.Log.Warn("the status file of a migration's source may be outdated", "guest", guest.Name, "err", err)
 	}
 	d, err := g.awaitEvidence(ctx, guest)
 	if err != nil || d == nil {
@@ -84,6 +97,47 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 	}
 	return fmt.Errorf("guest %s may have run on %s since its migration, and stays paused until virtlvmd has ruled that out; "+
 		"see 'virtlvm status'", guest.Name, d.Peer)
+}
+
+var errTakenOver = errors.New("the destination has taken over")
+
+// openEarly lets a source continue whose status file shows a failure before the switchover. In case that file is outdated, it
+// looks for a takeover, and records the decision, so that a later announcement is refused.
+func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure, status running.Guest) error {
+	if d.Open {
+		return nil
+	}
+	if err := checkRoom(g.StatusDir, len(status.XML)); err != nil {
+		return err
+	}
+
+	reading, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	g.readMark(reading, guest, d)
+	if d.Outcome == TakenOver {
+		return errTakenOver
+	}
+
+	err := g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Open = d.Outcome != TakenOver })
+	if err == nil && !d.Open {
+		return errTakenOver
+	}
+	return err
+}
+
+// checkRoom fails if libvirt could not replace a status file of that size.
+func checkRoom(dir string, size int) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return fmt.Errorf("cannot examine %s: %w", dir, err)
+	}
+	const growth = 2 // a later phase makes the file longer
+	lacksBlocks := fs.Blocks > 0 && int64(fs.Bavail)*fs.Bsize < growth*int64(size)
+	lacksInodes := fs.Files > 0 && fs.Ffree == 0
+	if lacksBlocks || lacksInodes {
+		return fmt.Errorf("the file system of %s is full", dir)
+	}
+	return nil
 }
 
 // awaitEvidence returns the Departure once it is decided or Patience has passed, and nil if virtlvmd has settled it.
@@ -109,6 +163,7 @@ func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) {
 	}
 	set, err := d.Mark.IsSet(ctx, g.LVM)
 	if set {
+		d.Outcome = TakenOver // even if the state cannot be written
 		err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Outcome = TakenOver })
 	}
 	if err != nil {

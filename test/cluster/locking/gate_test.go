@@ -145,6 +145,28 @@ func TestGateKeepsAStaleSourcePaused(t *testing.T) {
 	}
 }
 
+func TestGateDoesNotTrustAnOutdatedStatusFile(t *testing.T) {
+	suite.Ordinary(t)
+	for name, disturb := range switchoverDisturbances {
+		runSwitchover(t, name, func(s *switchover) {
+			s.fail(fakevirt.StepSwitched, fakevirt.ErrReplyLost, func(s *switchover) {
+				status, err := os.ReadFile(filepath.Join(s.a.Virt.RunDir(), "vm1.xml"))
+				require.NoError(s, err)
+				require.Contains(s, string(status), "perform3")
+				dir := s.TempDir()
+				require.NoError(s, os.WriteFile(filepath.Join(dir, "vm1.xml"), status, 0o600))
+				s.a.OutdatedStatusDir.Set(dir)
+				if disturb != nil {
+					disturb(s)
+				}
+			})
+			s.sourceIs("paused sh")
+			assert.False(s, canWrite(s.a, "vm1"))
+			assert.Equal(s, "running", stateOn(s.c, s.b))
+		})
+	}
+}
+
 func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
 	suite.Ordinary(t)
 	for name, disturb := range switchoverDisturbances {
