@@ -18,6 +18,8 @@ func TestLossGate(t *testing.T) {
 	run(t,
 		scenario{"lost_reply", lostReply, true},
 		scenario{"lost_reply_suspended", lostReplySuspended, true},
+		scenario{"full_run", lostReplyWithFullRun, true},
+		scenario{"unsafe_cache", unsafeCache, true},
 		scenario{"gate_without_daemon", gateWithoutDaemon, true},
 		scenario{"killed_fork", killedFork, true},
 	)
@@ -69,6 +71,42 @@ func lostReplySuspended(e *env) {
 	e.succeeds(e.a, "virsh -q domstate "+guest+" | grep running")
 	mend()
 	e.over(e.a, guest, v)
+}
+
+// lostReplyWithFullRun: the source stays paused although its status file still shows the transfer.
+func lostReplyWithFullRun(e *env) {
+	guest, v := e.running()
+	makeRoom := func() {
+		_, err := e.a.Run(context.WithoutCancel(e.ctx), "rm -f /run/filler")
+		assert.NoError(e, err)
+	}
+	defer makeRoom()
+	e.loseFinishOf(guest, "$ssh", func(speedUp func()) {
+		e.must(e.a, `mount -o remount,size=$(($(df --output=used /run | tail -1) + 65536))k /run && ! cat /dev/zero >/run/filler`)
+		speedUp()
+		e.succeeds(e.a, "virsh -q domstate "+guest+" | grep paused")
+		e.pause(10 * time.Second) // virsh sends Finish next
+		e.must(e.a, `grep "phase='perform3'" /run/libvirt/qemu/`+guest+".xml")
+	})
+	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
+	e.counts(e.b, v)
+
+	makeRoom()
+	require.Contains(e, e.must(e.a, "! virsh resume "+guest+" 2>&1"), "this copy is stale")
+	e.destroy(e.a, guest)
+	e.over(e.b, guest, v)
+}
+
+// unsafeCache: libvirt would migrate a guest whose flushes QEMU ignores.
+func unsafeCache(e *env) {
+	e.define(disk("vm1", e.one), e.a, e.b)
+	e.must(e.a, `virsh dumpxml vm1 | sed "s/cache='none'/cache='unsafe'/" >/root/unsafe.xml && virsh -q define /root/unsafe.xml`)
+	defer e.define(disk("vm1", e.one), e.a)
+	e.start(e.a, "vm1")
+	const reason = "has cache mode unsafe"
+	require.Contains(e, e.must(e.a, "virtlvm guest show vm1"), reason)
+	require.Contains(e, e.migrate(e.a, e.b, "vm1").Stderr, reason)
+	e.over(e.a, "vm1", e.one)
 }
 
 // gateWithoutDaemon: a guest pauses and resumes while virtlvmd hangs, also after the gate was killed.

@@ -65,6 +65,17 @@ func (e *env) loseFinish(guest, victims string) {
 // loseFinishAfter is loseFinish with a disturbance just before the Finish call, and with options for virsh migrate.
 func (e *env) loseFinishAfter(guest, victims string, disturb func(), options ...string) {
 	e.Helper()
+	e.loseFinishOf(guest, victims, func(speedUp func()) {
+		speedUp()
+		e.succeeds(e.a, "grep -q perform3_done /run/libvirt/qemu/"+guest+".xml")
+		e.pause(10 * time.Second) // virsh sends Finish next
+		disturb()
+	}, options...)
+}
+
+// loseFinishOf is loseFinish for a caller that ends the slow transfer itself, and returns once virsh has sent Finish.
+func (e *env) loseFinishOf(guest, victims string, transfer func(speedUp func()), options ...string) {
+	e.Helper()
 	const pids = `virsh=$(pgrep -f '^virsh .* migrate') && ssh=$(pgrep -x -P "$virsh" ssh) && `
 	libvirtd := e.must(e.b, "systemctl show -P MainPID "+e.b.Libvirt())
 	require.NotEqual(e, "0", libvirtd)
@@ -78,10 +89,7 @@ func (e *env) loseFinishAfter(guest, victims string, disturb func(), options ...
 	r := e.whileMovingWith(e.a, e.b, guest, virsh, func(undo func()) {
 		// QEMU receives the memory without libvirtd, and the Finish call waits in libvirtd's socket.
 		e.must(e.b, "kill -STOP "+libvirtd)
-		undo()
-		e.succeeds(e.a, "grep -q perform3_done /run/libvirt/qemu/"+guest+".xml")
-		e.pause(10 * time.Second) // virsh sends Finish next
-		disturb()
+		transfer(undo)
 		e.must(e.a, pids+"kill -STOP $ssh")
 		e.must(e.b, "kill -CONT "+libvirtd)
 		e.succeeds(e.b, "virsh -q domstate --reason "+guest+" | grep -E 'running|user'")
