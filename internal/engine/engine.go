@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
@@ -80,6 +81,8 @@ type Deps struct {
 	// FlushDisks and Redeclare are described in layers.Links.
 	FlushDisks func(ctx context.Context, uuid string) error
 	Redeclare  layers.Redeclarer
+	// CheckLUNs fails if a volume is on a LUN that this host cannot use.
+	CheckLUNs func(v model.Volume, writes bool) error
 	// Snapshots counts the libvirt snapshots of a guest.
 	Snapshots func(guest string) (int, error)
 	// Pools is libvirt's storage driver. It is optional.
@@ -316,6 +319,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Remote: e.Remote, Locks: e.Locks,
 		Cluster: e.Cluster, Observer: e.Observer, Catalog: e.Catalog, Resolver: e.Resolver, History: e.History,
 		Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Guests: d.Guests, Saved: d.Saved, Gate: d.Gate,
+		CheckLUNs: d.CheckLUNs,
 	})
 	e.Monitor = &migration.Monitor{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Queues: e.Queues,

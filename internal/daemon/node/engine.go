@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/cluster/holders"
@@ -41,6 +42,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Snapshots: func(guest string) (int, error) {
 			return domain.CountSnapshots(filepath.Join(paths.ManagedSave, "../snapshot"), guest)
 		},
+		CheckLUNs:  func(v model.Volume, writes bool) error { return n.LUNWatch.CheckVolume(v, writes) },
 		FlushDisks: n.Virt.FlushDisks, Redeclare: n.redeclare,
 		Pools: n.Pools, Sources: n.Sources, Unopened: n.unopened,
 		AbortJob: n.Virt.AbortJob, SetPaused: n.Virt.SetPaused, AbortBlockJob: n.Virt.AbortBlockJob,

@@ -54,6 +54,7 @@ type DestinationDeps struct {
 	Guests     env.Guests
 	Gate       gate.Store
 	Saved      func(guest string) (bool, error)
+	CheckLUNs  func(v model.Volume, writes bool) error
 }
 
 // NewDestination returns an initialized Destination.
@@ -239,6 +240,11 @@ func (dst *Destination) acquireShared(ctx context.Context, t activation.Request,
 	for _, f := range found {
 		if f.Managed && !offered[f.Need.Volume.ID] && !arrival.provides(f) {
 			return api.Errorf(api.KindHeld, "the definition of %s refers to %s, but the guest does not use that volume on %s", message.Quote(t.Guest), f.Need.Volume.Name(), t.Grant.Peer)
+		}
+	}
+	for _, n := range needs { // LVM may activate a volume whose writes would then fail
+		if err := dst.CheckLUNs(n.Volume, n.Role.Writes()); err != nil {
+			return api.Errorf(api.KindLocking, "%s cannot run the guest: %v; see 'virtlvm status' on that host", dst.Host, err)
 		}
 	}
 	dst.mu.Lock()

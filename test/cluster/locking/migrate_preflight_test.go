@@ -1,6 +1,7 @@
 package locking
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -195,6 +198,30 @@ func TestUnsafeCacheModeOnEitherHostPreventsAMigration(t *testing.T) {
 			require.Eventually(t, func() bool { return a.Mode("vm1") == "ex" }, cluster.Patience, time.Millisecond)
 		})
 	}
+}
+
+func TestMigrationToAHostWithAReadOnlyLUNIsRefused(t *testing.T) {
+	suite.Ordinary(t)
+	readOnly := func(d *cluster.Daemon, deps *engine.Deps) {
+		deps.CheckLUNs = func(_ model.Volume, writes bool) error {
+			if writes && d.Host.Name == "kvm-b" {
+				return errors.New("its LUN is read-only")
+			}
+			return nil
+		}
+	}
+	c := cluster.NewWith(t, cluster.Options{Hosts: pair(), Break: readOnly})
+	a, b := c.Hosts["kvm-a"], c.Hosts["kvm-b"]
+	a.StartDaemon()
+	b.StartDaemon()
+	cluster.AddVolumes(t, c, "vm1")
+	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "vm1"})
+	require.NoError(t, a.Virt.Start(ctx, "vm1"))
+
+	err := fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1", fakevirt.MigrateOptions{})
+	require.ErrorContains(t, err, "kvm-b cannot run the guest: its LUN is read-only")
+	assert.Equal(t, "running", stateOn(c, a))
+	assert.Equal(t, "un", b.Mode("vm1"))
 }
 
 // On the way the answer is no, and why.
