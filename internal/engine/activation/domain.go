@@ -4,77 +4,86 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
-	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/engine/locking"
-	"virtlvm/internal/engine/message"
 )
 
-// AcquireDomain acquires all volumes of a guest or none, one backing chain level at a time. It returns the images that
-// it found.
+// AcquireDomain acquires all volumes of a guest or none, and returns the images that it found.
 func (aq *Acquirer) AcquireDomain(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
-	var (
-		all    []Acquired
-		placed []inventory.Image
-	)
-	err := func() error {
-		for top := true; ; top = false {
-			found, err := aq.nextLevel(ctx, t.Owner, walks, top)
-			if err == nil && top && t.Check != nil {
-				err = t.Check(ctx, found)
-			}
-			if err == nil && top {
-				err = aq.checkSwitches(t, found)
-			}
-			if err != nil || len(found) == 0 {
-				return err
-			}
-			placed = append(placed, found...)
-			// Merge all levels to detect a volume that appears in two of them.
-			needs, err := inventory.MergeNeeds(placed)
-			if err != nil {
-				return err
-			}
-			got, err := aq.acquireMissing(ctx, t, needs, all)
-			all = append(all, got...)
-			if err == nil {
-				err = aq.checkSharers(ctx, got)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}()
-	if err == nil {
-		err = aq.checkSwitches(t, placed)
-	}
+	images, acquired, err := aq.acquireChains(ctx, t, walks)
 	if err != nil {
-		aq.Rollback(context.WithoutCancel(ctx), all)
-		placed = nil
+		aq.Rollback(context.WithoutCancel(ctx), acquired)
+		return nil, err
 	}
-	return placed, err
+	return images, nil
 }
 
-// nextLevel returns the next level of a guest's chains. The top level includes the record of a registered guest.
-func (aq *Acquirer) nextLevel(ctx context.Context, owner string, walks []inventory.Walk, top bool) ([]inventory.Image, error) {
-	found, err := aq.Resolver.Next(ctx, walks)
+// acquireChains proceeds one level of the backing chains at a time, because a header can be read only once its volume is
+// locked. It returns what it has acquired even with an error.
+func (aq *Acquirer) acquireChains(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, []Acquired, error) {
+	level, err := aq.topLevel(ctx, t, walks)
 	if err != nil {
-		return found, err
+		return nil, nil, err
 	}
-	if err := aq.Resolver.AwaitStorage(ctx, found); err != nil {
-		return found, err
+
+	var images []inventory.Image
+	var acquired []Acquired
+	for len(level) > 0 {
+		images = append(images, level...)
+		needs, err := inventory.MergeNeeds(images) // of all levels, to detect a volume that appears in two of them
+		if err != nil {
+			return nil, acquired, err
+		}
+
+		added, err := aq.acquireMissing(ctx, t, needs, acquired)
+		acquired = append(acquired, added...)
+		if err != nil {
+			return nil, acquired, err
+		}
+		if err := aq.checkSharers(ctx, added); err != nil {
+			return nil, acquired, err
+		}
+
+		level, err = aq.nextLevel(ctx, walks)
+		if err != nil {
+			return nil, acquired, err
+		}
 	}
-	if err := aq.Resolver.CheckUncontended(found); err != nil {
-		return found, err
+	return images, acquired, aq.checkSwitches(t, images) // again, with the whole chains and the tags that are now known
+}
+
+// topLevel returns the top images of a guest and, if it is registered, its record. It makes the checks that need no lock.
+func (aq *Acquirer) topLevel(ctx context.Context, t Request, walks []inventory.Walk) ([]inventory.Image, error) {
+	images, err := aq.nextLevel(ctx, walks)
+	if err != nil {
+		return nil, err
 	}
-	if !top || !model.IsGuest(owner) {
-		return found, nil
+	if model.IsGuest(t.Owner) {
+		record, err := aq.Resolver.Record(ctx, t.Owner, images)
+		if err != nil {
+			return nil, err
+		}
+		images = append(images, record...)
 	}
-	record, err := aq.Resolver.Record(ctx, owner, found)
-	return append(found, record...), err
+	if t.Check != nil {
+		if err := t.Check(ctx, images); err != nil {
+			return nil, err
+		}
+	}
+	return images, aq.checkSwitches(t, images)
+}
+
+// nextLevel returns the next images of a guest's chains, or none at their end.
+func (aq *Acquirer) nextLevel(ctx context.Context, walks []inventory.Walk) ([]inventory.Image, error) {
+	images, err := aq.Resolver.Next(ctx, walks)
+	if err != nil {
+		return nil, err
+	}
+	if err := aq.Resolver.AwaitStorage(ctx, images); err != nil {
+		return nil, err
+	}
+	return images, aq.Resolver.CheckUncontended(images)
 }
 
 // acquireMissing acquires the needs that are not in have, one VG at a time.
@@ -107,102 +116,4 @@ func (aq *Acquirer) acquireMissing(ctx context.Context, t Request, needs []model
 		}
 	}
 	return all, nil
-}
-
-const afterHostFailure = " (if a host failed during a command, 'virtlvm guest start' completes or undoes that first)"
-
-// checkContent refuses to start a guest from an incomplete or outdated volume.
-func checkContent(v model.Volume, role model.Role) error {
-	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
-		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
-	}
-	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
-		return api.Errorf(api.KindHeld,
-			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it%s",
-			v.Name(), afterHostFailure)
-	}
-	if v.HasTag(model.TagCompacting) {
-		return api.Errorf(api.KindHeld, "%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
-	}
-	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
-		return api.Errorf(api.KindHeld,
-			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
-			v.Name(), key, afterHostFailure)
-	}
-	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
-		return api.Errorf(api.KindHeld,
-			"%s may be out of date: command %s is moving its guest to %s or was interrupted; 'virtlvm guest start' finds out while that host "+
-				"is up; to give up whatever the guest has written there, run 'lvchange --deltag %s --deltag %s %[1]s'",
-			v.Name(), l.Command, l.To, model.TagSuperseded, l.Tag())
-	}
-	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
-		return api.Errorf(api.KindHeld,
-			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",
-			v.Name(), model.TagSuperseded, afterHostFailure)
-	}
-	return nil
-}
-
-// listingMaxAge is how long a start trusts the metadata of a volume that is not locked here.
-const listingMaxAge = 5 * time.Second
-
-// recheckContent repeats checkContent, because the previous holder may have moved the content.
-func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role) })
-}
-
-// recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.
-func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
-	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error {
-		if was := n.Volume; now.ID != was.ID {
-			return api.Errorf(api.KindInUse, "%s was replaced or removed while the guest was starting; try again", was.Name())
-		}
-		return nil
-	})
-}
-
-// recheck compares volumes with the current metadata of the same names.
-func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(n model.Need, now model.Volume) error) error {
-	inv, err := aq.Catalog.List(ctx, vg)
-	if err != nil {
-		return err
-	}
-	if inv == nil {
-		return inventory.MissingVG(vg)
-	}
-	for _, n := range needs {
-		if err := same(n, inv.ByName[n.Volume.LV]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkUnchangedSinceSave refuses volumes that another host has locked since the guest was saved, because resuming with
-// stale caches would corrupt them. Readers cannot be distinguished from writers. Volumes without a lock of their own
-// are not checked.
-func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, needs []model.Need) error {
-	for _, n := range needs {
-		v := n.Volume
-		history, ok := aq.Locks.For(v.VG).(locking.OwnerHistory)
-		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV || v.HasTag(model.TagAnyMemory) {
-			continue
-		}
-		last, self, err := history.LastOwner(ctx, v)
-		if err != nil {
-			return api.Errorf(api.KindLocking, "cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest))
-		}
-		if !self {
-			holders, err := aq.Locks.Holders(ctx, v)
-			if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self }) {
-				return aq.Locks.ExplainHeld(ctx, v)
-			}
-			return api.Errorf(api.KindInUse,
-				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could "+
-					"corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %[2]s was only read there, or "+
-					"only shared for a migration that failed before the save, run 'lvchange --addtag %[4]s %[2]s' instead)",
-				last, v.Name(), message.Quote(t.Guest), model.TagAnyMemory)
-		}
-	}
-	return nil
 }

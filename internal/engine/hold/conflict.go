@@ -6,19 +6,29 @@ import (
 	"virtlvm/internal/engine/message"
 )
 
-// Conflict returns an error if another local owner prevents a need: a writable volume has one owner. A releasing hold
-// counts until its volume is inactive, because it may still be open.
+// Conflict returns an error if another owner on this host prevents a need: a writable volume has one owner. LVM cannot
+// enforce that, because its locks belong to the host. a is the state of the volume.
 func (s Set) Conflict(owner string, n model.Need, a model.Actual) error {
 	for h := range s.All() {
-		if h.Volume != n.Volume.ID || h.Owner == owner || model.Together(h.Owner, owner) || h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld || h.Phase == model.PhaseEnding && a.Is(model.ModeOff) {
-			continue
+		if h.Volume == n.Volume.ID && excludes(h, owner, n, a) {
+			return s.refusal(h, owner)
 		}
-		if !exclusive(h, n) || Yields(h, owner, n) {
-			continue
-		}
-		return s.refusal(h, owner)
 	}
 	return nil
+}
+
+// excludes reports whether a hold keeps an owner from using the same volume.
+func excludes(h model.Hold, owner string, n model.Need, a model.Actual) bool {
+	// A guest and the command that moves its disk count as one owner.
+	isOwn := h.Owner == owner || model.Together(h.Owner, owner)
+	// A retained lock has no user.
+	isRetained := h.Owner == model.OwnerRetained && h.Phase == model.PhaseHeld
+	// A releasing hold counts until its volume is inactive, because that may still be open.
+	isReleased := h.Phase == model.PhaseEnding && a.Is(model.ModeOff)
+	if isOwn || isRetained || isReleased {
+		return false
+	}
+	return exclusive(h, n) && !Yields(h, owner, n)
 }
 
 // refusal explains to an owner why a hold excludes it.
@@ -64,6 +74,7 @@ func (t *Table) Pinned(guest string) error {
 	return nil
 }
 
+// exclusive reports whether the hold or the need admits no other user.
 func exclusive(h model.Hold, n model.Need) bool {
 	return n.Role.Mode() == model.ModeEX || h.Role.Mode() == model.ModeEX
 }

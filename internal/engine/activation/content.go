@@ -1,0 +1,111 @@
+package activation
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/locking"
+	"virtlvm/internal/engine/message"
+)
+
+const afterHostFailure = " (if a host failed during a command, 'virtlvm guest start' completes or undoes that first)"
+
+// checkContent refuses to start a guest from an incomplete or outdated volume. A test compares it with model.Tags.
+func checkContent(v model.Volume, role model.Role) error {
+	if guest, ok := v.HasTagOf(model.TagRecord); ok && role != model.RoleMirror {
+		return api.Errorf(api.KindUnsupported, "%s contains the record of guest %s and cannot be used as a disk", v.Name(), guest)
+	}
+	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
+		return api.Errorf(api.KindHeld,
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it%s",
+			v.Name(), afterHostFailure)
+	}
+	if v.HasTag(model.TagCompacting) {
+		return api.Errorf(api.KindHeld, "%s is being compacted; if that was interrupted, run 'virtlvm volume compact %[1]s'", v.Name())
+	}
+	if key, ok := v.HasTagOf(model.TagIncomplete); ok {
+		return api.Errorf(api.KindHeld,
+			"%s is incomplete: command %s is still writing to it or has failed; check the command with 'virtlvm command list'%s",
+			v.Name(), key, afterHostFailure)
+	}
+	if l, leaving := v.Leaving(); leaving && role != model.RoleReadOnly {
+		return api.Errorf(api.KindHeld,
+			"%s may be out of date: command %s is moving its guest to %s or was interrupted; 'virtlvm guest start' finds out while that host "+
+				"is up; to give up whatever the guest has written there, run 'lvchange --deltag %s --deltag %s %[1]s'",
+			v.Name(), l.Command, l.To, model.TagSuperseded, l.Tag())
+	}
+	if v.HasTag(model.TagSuperseded) && role != model.RoleReadOnly { // an administrator may recover files from it
+		return api.Errorf(api.KindHeld,
+			"%s is tagged %s: its data was moved to another volume and this copy is out of date; update the disk in the guest definition%s",
+			v.Name(), model.TagSuperseded, afterHostFailure)
+	}
+	return nil
+}
+
+// listingMaxAge is how long a start trusts the metadata of a volume that is not locked here.
+const listingMaxAge = 5 * time.Second
+
+// recheckContent repeats checkContent, because the previous holder may have moved the content.
+func (aq *Acquirer) recheckContent(ctx context.Context, vg string, needs []model.Need) error {
+	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error { return checkContent(now, n.Role) })
+}
+
+// recheckIdentity fails if a name now refers to another volume. LVM commands take names, not UUIDs.
+func (aq *Acquirer) recheckIdentity(ctx context.Context, vg string, needs []model.Need) error {
+	return aq.recheck(ctx, vg, needs, func(n model.Need, now model.Volume) error {
+		if was := n.Volume; now.ID != was.ID {
+			return api.Errorf(api.KindInUse, "%s was replaced or removed while the guest was starting; try again", was.Name())
+		}
+		return nil
+	})
+}
+
+// recheck compares volumes with the current metadata of the same names.
+func (aq *Acquirer) recheck(ctx context.Context, vg string, needs []model.Need, same func(n model.Need, now model.Volume) error) error {
+	inv, err := aq.Catalog.List(ctx, vg)
+	if err != nil {
+		return err
+	}
+	if inv == nil {
+		return inventory.MissingVG(vg)
+	}
+	for _, n := range needs {
+		if err := same(n, inv.ByName[n.Volume.LV]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkUnchangedSinceSave refuses volumes that another host has locked since the guest was saved, because resuming with
+// stale caches would corrupt them. Readers cannot be distinguished from writers. Volumes without a lock of their own
+// are not checked.
+func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, needs []model.Need) error {
+	for _, n := range needs {
+		v := n.Volume
+		history, ok := aq.Locks.For(v.VG).(locking.OwnerHistory)
+		if !ok || n.Role != model.RoleWritable || !v.HasLock() || v.LockLV != v.ID.LV || v.HasTag(model.TagAnyMemory) {
+			continue
+		}
+		last, self, err := history.LastOwner(ctx, v)
+		if err != nil {
+			return api.Errorf(api.KindLocking, "cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest))
+		}
+		if !self {
+			holders, err := aq.Locks.Holders(ctx, v)
+			if err == nil && slices.ContainsFunc(holders, func(h model.Holder) bool { return !h.Self }) {
+				return aq.Locks.ExplainHeld(ctx, v)
+			}
+			return api.Errorf(api.KindInUse,
+				"%s has held %s since the guest was saved on this host and may have modified it, so restoring the saved state could "+
+					"corrupt the volume; run 'virsh managedsave-remove %s' and start the guest again (if %[2]s was only read there, or "+
+					"only shared for a migration that failed before the save, run 'lvchange --addtag %[4]s %[2]s' instead)",
+				last, v.Name(), message.Quote(t.Guest), model.TagAnyMemory)
+		}
+	}
+	return nil
+}
