@@ -2,8 +2,6 @@ package migration
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -22,7 +20,6 @@ import (
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/gate"
-	"virtlvm/internal/libvirt/running"
 )
 
 // Destination handles incoming live migrations.
@@ -71,68 +68,48 @@ func NewDestination(d DestinationDeps) *Destination {
 // the grant to the domain XML, which identifies the migration's prepare hook. For an offline migration it acquires
 // nothing.
 func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call api.HookCall, d *domain.Domain) (xml []byte, err error) {
-	began, arrival := dst.Now(), dst.Arrivals.of(d)
-	var found []inventory.Image
-	source := dst.guessSource(ctx, t, d)
-	if source == "" {
-		if found, err = dst.Resolver.Next(ctx, dst.Resolver.Walks(d)); err == nil {
-			err = dst.Resolver.AwaitStorage(ctx, found)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if dst.Uptime() < inventory.BootWindow {
-			began = dst.Now() // the hook extends its deadline by the boot wait too
-		}
+	arrival := dst.Arrivals.of(d)
+	source, err := dst.findSource(ctx, t, d, arrival)
+	if err != nil {
+		return nil, err
 	}
-	asking, done := context.WithTimeout(ctx, shareTimeout-dst.Now().Sub(began))
-	defer done()
-	if source == "" {
-		source, err = dst.awaitSource(ctx, t, found)
-		if err != nil && !errors.Is(err, locking.ErrUnreadable) {
-			return nil, err
-		}
-		if source == "" {
-			source = arrival.From
-		}
-		if source == "" {
-			source = dst.runsElsewhere(asking, t.Owner, slices.DeleteFunc(slices.Clone(found), arrival.provides))
-		}
-		if source == "" {
-			return nil, err
-		}
+	if source.host == "" { // no other host has an exclusive volume to hand over
+		return nil, nil
 	}
 	if !dst.Remote.Configured() {
-		return nil, api.Errorf(api.KindUnsupported, "its volumes are held by %s, but %s", source, executor.ErrNoPeers)
+		return nil, api.Errorf(api.KindUnsupported, "its volumes are held by %s, but %s", source.host, executor.ErrNoPeers)
 	}
 	if err := dst.awaitEnded(ctx, t); err != nil {
 		return nil, err
 	}
+
 	dst.History.Refresh(ctx)
-	s := dst.History.Begin(model.SideDestination, t.Owner, call.Guest, source, "")
-	defer dst.History.EndRequest(s)
-	dst.History.AddStep(ctx, t.Owner, model.StepAsked, source)
+	record := dst.History.Begin(model.SideDestination, t.Owner, call.Guest, source.host, "")
+	defer dst.History.EndRequest(record)
+	dst.History.AddStep(ctx, t.Owner, model.StepAsked, source.host)
 	defer func() {
 		if err != nil {
 			dst.History.AddStep(ctx, t.Owner, model.StepRefused, err.Error())
 		}
 	}()
-	wait := dst.resolveAsync(ctx, t, d, source, found)
-	shared, err := api.CallLend.Do(asking, dst.Remote.Idempotent(), source, api.LendRequest{
-		UUID: t.Owner, Guest: call.Guest, Attempt: s.Attempt, VerifiesCopy: true, Extends: true, CopyChecked: len(arrival.Disks) > 0,
-		Patience: max(time.Second, shareTimeout-dst.Now().Sub(began)-shareReserve),
-	})
-	here := wait()
-	if here.err != nil {
+
+	awaitLocal := dst.resolveAsync(ctx, t, d, source.host, source.images)
+	request := api.LendRequest{
+		UUID: t.Owner, Guest: call.Guest, Attempt: record.Attempt, VerifiesCopy: true, Extends: true, CopyChecked: len(arrival.Disks) > 0,
+	}
+	shared, err := dst.askToShare(ctx, source, request)
+	here := awaitLocal()
+	if here.err != nil { // it may show that the wrong host was asked
 		return nil, here.err
 	}
 	if err != nil {
-		return nil, api.Errorf(api.KindOf(err), "%s holds its volumes and did not share them: %s", source, executor.PeerMessage(err))
+		return nil, err
 	}
 	if !shared.Migrating {
-		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source+" reports no live migration of the guest in progress")
+		dst.History.AddStep(ctx, t.Owner, model.StepNothingLent, source.host+" reports no live migration of the guest in progress")
 		return nil, nil
 	}
+
 	if err := dst.notSaved(call.Guest); err != nil {
 		return nil, err
 	}
@@ -140,19 +117,38 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 		return nil, err
 	}
 	if !handoff.ValidID(shared.Grant) {
-		return nil, api.Errorf(api.KindInternal, "%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts", source, message.Clip(shared.Grant))
+		return nil, api.Errorf(api.KindInternal, "%s returned an invalid migration grant (%q); compare 'virtlvm version' on both hosts",
+			source.host, message.Clip(shared.Grant))
 	}
-	t.Incoming, t.Grant, t.Observed = true, model.Grant{ID: shared.Grant, Peer: source}, here.seen
+
+	t.Incoming = true
+	t.Grant = model.Grant{ID: shared.Grant, Peer: source.host}
+	t.Observed = here.seen
 	if err := dst.acquireShared(ctx, t, here.found, shared, arrival); err != nil {
 		return nil, err
 	}
 	dst.History.AddStep(ctx, t.Owner, model.StepTaken, volumeNames(shared.Volumes))
-	xml, err = domain.WithGrant(call.XML, domain.Grant{ID: shared.Grant, From: source})
+
+	xml, err = domain.WithGrant(call.XML, domain.Grant{ID: shared.Grant, From: source.host})
 	if err != nil {
 		dst.Tracker.Abandon(context.WithoutCancel(ctx), t.Owner)
 		return nil, err
 	}
 	return xml, nil
+}
+
+// askToShare has the source convert its locks to shared mode. Source.Share answers.
+func (dst *Destination) askToShare(ctx context.Context, source foundSource, request api.LendRequest) (api.LendAnswer, error) {
+	remaining := source.deadline.Sub(dst.Now())
+	ctx, cancel := context.WithTimeout(ctx, remaining)
+	defer cancel()
+
+	request.Patience = max(time.Second, remaining-shareReserve)
+	answer, err := api.CallLend.Do(ctx, dst.Remote.Idempotent(), source.host, request)
+	if err != nil {
+		return answer, api.Errorf(api.KindOf(err), "%s holds its volumes and did not share them: %s", source.host, executor.PeerMessage(err))
+	}
+	return answer, nil
 }
 
 // The timeouts are nested within the hook's minute, so that the side that knows the obstacle reports it first.
@@ -164,47 +160,6 @@ const (
 	// shareReserve is the part of shareTimeout that is reserved for delivering a refusal.
 	shareReserve = 5 * time.Second
 )
-
-// awaitEnded waits for the release of a guest's earlier holds, after a migration in the other direction or a failed
-// attempt.
-func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) error {
-	for end := dst.Now().Add(settleTimeout); ; {
-		dst.Tracker.Sync(ctx, t.Owner)
-		dst.endGone(ctx, t.Owner)
-		dst.endUnprepared(ctx, t.Owner)
-		dst.checkIncoming(ctx, t.Owner)
-		dst.Reconciler.ReconcileOwner(ctx, t.Owner)
-		left := dst.Holds.HoldsBy(t.Owner)
-		if len(left) == 0 {
-			return nil
-		}
-		if !dst.Retry(ctx, end, time.Second) {
-			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again", left[0].Name, left[0].Phase)
-		}
-	}
-}
-
-// endGone releases the holds of a guest whose QEMU has exited. Tracker.Sync skips them during the current decision.
-func (dst *Destination) endGone(ctx context.Context, uuid string) {
-	snap, err := dst.Guests.Observe()
-	if err != nil || snap.Liveness(uuid, "") != running.Gone {
-		return
-	}
-	if !dst.Tracker.Stopping(uuid) {
-		dst.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool { return h.Owner == uuid && h.Attempt.Seen })
-	}
-}
-
-// endUnprepared releases the holds of an earlier migrate hook without a prepare hook. libvirt calls them in sequence,
-// so that migration was abandoned.
-func (dst *Destination) endUnprepared(ctx context.Context, uuid string) {
-	if snap, err := dst.Guests.Observe(); err != nil || snap.Liveness(uuid, "") != running.Gone {
-		return
-	}
-	dst.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool {
-		return h.Owner == uuid && hold.StateOf(h) == hold.IncomingReserved
-	})
-}
 
 // acquireShared acquires all volumes that the source shares, or their replacements, or none.
 func (dst *Destination) acquireShared(ctx context.Context, t activation.Request, found []inventory.Image, shared api.LendAnswer, arrival Arrival) error {
@@ -345,67 +300,9 @@ func (dst *Destination) setAttempt(t activation.Request) {
 	})
 }
 
-// incomingTimeout is how long reserved holds await the prepare hook after the source's last confirmation.
-const incomingTimeout = 60 * time.Second
-
-// checkIncoming releases reserved holds if the source reports the end of the migration or stays unreachable.
-func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {
-	var held *model.Hold
-	for h := range dst.Holds.All() {
-		if h.Owner == uuid && hold.StateOf(h) == hold.IncomingReserved && h.Attempt.AnsweredMillis > 0 {
-			held = &h
-		}
-	}
-	if held == nil {
-		return
-	}
-	short, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	answer, err := dst.askGrant(short, uuid, held.Grant, false)
-	if err == nil && answer.Good {
-		dst.setConfirmed(uuid)
-		return
-	}
-	if err != nil && dst.UptimeMillis()-max(held.Attempt.AnsweredMillis, dst.confirmedAt(uuid)) < incomingTimeout.Milliseconds() {
-		return
-	}
-	dst.Log.Info("released the volumes of an abandoned migration", "guest", held.Guest, "from", held.Grant.Peer, "source_reason", answer.Reason, "err", err)
-	why := "libvirt did not continue the migration: " + answer.Reason
-	if err != nil {
-		why = fmt.Sprintf("libvirt did not continue the migration: %v", err)
-	}
-	dst.History.AddStep(ctx, uuid, model.StepFailed, why)
-	dst.Holds.ApplyWhere(ctx, hold.Release, func(h model.Hold) bool {
-		return h.Owner == uuid && h.Grant == held.Grant && hold.StateOf(h) == hold.IncomingReserved
-	})
-	dst.Signals.Kick()
-}
-
-func (dst *Destination) setConfirmed(uuid string) {
-	dst.mu.Lock()
-	defer dst.mu.Unlock()
-	dst.confirmed[uuid] = dst.UptimeMillis()
-}
-
-func (dst *Destination) confirmedAt(uuid string) int64 {
-	dst.mu.Lock()
-	defer dst.mu.Unlock()
-	return dst.confirmed[uuid]
-}
-
-// pruneConfirmed drops the confirmations of guests that are no longer incoming.
-func (dst *Destination) pruneConfirmed(incoming map[string]bool) {
-	dst.mu.Lock()
-	defer dst.mu.Unlock()
-	maps.DeleteFunc(dst.confirmed, func(uuid string, _ int64) bool { return !incoming[uuid] })
-}
-
 // notSaved refuses an incoming guest that has a managed save image here. libvirt would resume that stale image at the
 // next start, and the last-owner check would not detect it.
 func (dst *Destination) notSaved(guest string) error {
-	if dst.Saved == nil {
-		return nil
-	}
 	saved, err := dst.Saved(guest)
 	if err != nil {
 		return api.NewError(api.KindUnknown, err.Error())

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,52 @@ import (
 
 // hostsMaxAge is how long cached host information suffices to guess the source.
 const hostsMaxAge = 3 * time.Minute
+
+// foundSource is the host from which a guest arrives.
+type foundSource struct {
+	host     string            // empty if no other host has the guest's exclusive volumes
+	images   []inventory.Image // the guest's top images, or nil if host is only a guess
+	deadline time.Time         // for its answer
+}
+
+// findSource determines the source of a migration, which libvirt does not name. It tries the cheapest evidence first: the leases
+// of the volumes as last listed, those of a new listing, the command that has announced the arrival, and all hosts.
+func (dst *Destination) findSource(ctx context.Context, t activation.Request, d *domain.Domain, arrival Arrival) (foundSource, error) {
+	source := foundSource{deadline: dst.Now().Add(shareTimeout)}
+	source.host = dst.guessSource(ctx, t, d)
+	if source.host != "" {
+		return source, nil
+	}
+
+	images, err := dst.Resolver.Next(ctx, dst.Resolver.Walks(d))
+	if err != nil {
+		return source, err
+	}
+	if err := dst.Resolver.AwaitStorage(ctx, images); err != nil {
+		return source, err
+	}
+	source.images = images
+	if dst.Uptime() < inventory.BootWindow { // the hook extends its deadline by the boot wait too
+		source.deadline = dst.Now().Add(shareTimeout)
+	}
+
+	holder, leaseErr := dst.awaitSource(ctx, t, images)
+	if leaseErr != nil && !errors.Is(leaseErr, locking.ErrUnreadable) {
+		return source, leaseErr
+	}
+	source.host = cmp.Or(holder, arrival.From)
+	if source.host != "" {
+		return source, nil
+	}
+
+	asking, cancel := context.WithTimeout(ctx, source.deadline.Sub(dst.Now()))
+	defer cancel()
+	source.host = dst.runsElsewhere(asking, t.Owner, slices.DeleteFunc(slices.Clone(images), arrival.provides))
+	if source.host != "" {
+		return source, nil
+	}
+	return source, leaseErr // an unreadable lease may have a holder
+}
 
 // guessSource returns the probable source, if any, from cached metadata and current leases. resolveAsync verifies it.
 func (dst *Destination) guessSource(ctx context.Context, t activation.Request, d *domain.Domain) string {

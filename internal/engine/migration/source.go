@@ -1,4 +1,3 @@
-// Package migration hands a guest's locks from the source to the destination of a live migration. See docs/explanation/handoff.md.
 package migration
 
 import (

@@ -19,9 +19,38 @@ import (
 
 const topicStaleSource = "stale source "
 
-// checkStaleSource examines a guest that is still paused after its outgoing migration has ended. If the destination
-// has taken over, it is reported as stale, stays shared and is fenced. If it certainly has not, its locks become
-// exclusive again. Otherwise nothing changes.
+// sourceState is what this host knows about a guest that is still paused after its outgoing migration has ended.
+type sourceState int
+
+const (
+	// sourceUndecided means that the guest may have run on the destination.
+	sourceUndecided sourceState = iota
+	// sourceCurrent means that it has not run there, and no longer can.
+	sourceCurrent
+	// sourceStale means that the destination has taken over. That is final.
+	sourceStale
+)
+
+// stateOfSource uses only this host's evidence. Each record of a takeover suffices, because any of them can be lost. d may be nil.
+func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.Departure) sourceState {
+	switch {
+	case handoff.Stale(h): // an earlier check has marked the holds
+		return sourceStale
+	case takenOver(d): // the gate's state has the announcement or the tag
+		return sourceStale
+	case mo.History.Reached(h.Owner, model.StepLeftOver): // it was reported, but the holds are unmarked if isolation is off
+		return sourceStale
+	case mo.isolated(ctx, h.Owner): // the error tables outlive the journal
+		return sourceStale
+	case cleared(d):
+		return sourceCurrent
+	}
+	return sourceUndecided
+}
+
+// checkStaleSource examines a guest whose volumes are shared for an outgoing migration. If it is left paused and the destination
+// has taken over, it is reported as stale, stays shared and is fenced. If that certainly has not, its locks become exclusive
+// again. Otherwise nothing changes.
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
@@ -30,39 +59,47 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 		mo.Health.Set(topic, cmp.Or(postCopy, aborted))
 		return
 	}
+
 	peer := h.Grant.Peer
 	attempt := mo.History.AttemptOf(uuid)
 	d, unread := mo.gatherEvidence(ctx, uuid)
 	if !mo.Holds.Unchanged(h) {
 		return
 	}
-	stale := handoff.Stale(h) || takenOver(d) || mo.History.Reached(uuid, model.StepLeftOver) || mo.isolated(ctx, uuid)
-	if cleared(d) && !stale {
+	state := mo.stateOfSource(ctx, h, d)
+	if state == sourceCurrent {
 		mo.reclaim(ctx, h, d)
 		return
 	}
-	if stale && mo.markStale(ctx, h, peer, attempt) {
+
+	// A copy that is known to be stale does not wait for the query. fence acts only on marked holds.
+	if state == sourceStale && mo.markStale(ctx, h, peer, attempt) {
 		h = mo.current(h)
 	}
-	failure := mo.fence(ctx, uuid) // a copy that is known to be stale does not wait for the query
-	there, err := mo.askDestination(ctx, peer, uuid, attemptOf(d, attempt))
+	failure := mo.fence(ctx, uuid)
+
+	there, unreached := mo.askDestination(ctx, peer, uuid, attemptOf(d, attempt))
 	if !mo.Holds.Unchanged(h) {
 		return // another migration has begun, or checkResumedSource takes over
 	}
-	ranThere := err == nil && (there.Runs || there.Ran == api.RanThere)
-	switch {
-	case stale, ranThere:
+	if unreached == nil && (there.Runs || there.Ran == api.RanThere) {
+		state = sourceStale
+	}
+
+	if state == sourceStale {
 		mo.noteTakeover(h, d)
 		if mo.markStale(ctx, h, peer, attempt) {
 			failure = mo.fence(ctx, uuid)
 		}
 		mo.reportStale(ctx, h, peer, there, failure)
 		mo.makeWayForRestart(ctx, h, d)
-	case err != nil:
-		mo.Health.Set(topic, alarm.DestinationUnknown.If(errors.Join(err, unread), aboutSource(h)))
-	default:
-		mo.reclaimIfNeverRan(ctx, h, d, there, unread)
+		return
 	}
+	if unreached != nil {
+		mo.Health.Set(topic, alarm.DestinationUnknown.If(errors.Join(unreached, unread), aboutSource(h)))
+		return
+	}
+	mo.reclaimIfNeverRan(ctx, h, d, there, unread)
 }
 
 func aboutSource(h model.Hold) alarm.About {
