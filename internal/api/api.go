@@ -97,6 +97,18 @@ type HookCall struct {
 	Spooled bool `json:"spooled,omitempty"`
 }
 
+// The operations for which libvirt calls the hook, in the order of a guest's life.
+const (
+	OpMigrate = "migrate" // on the destination, before OpPrepare
+	OpRestore = "restore" // of a saved image, before OpPrepare
+	OpPrepare = "prepare"
+	OpStart   = "start"
+	OpStarted = "started"
+	OpAttach  = "attach" // instead of a start, for a QEMU that runs already
+	OpStopped = "stopped"
+	OpRelease = "release"
+)
+
 // The operations that the gate sends as a HookCall, with a UUID and without XML.
 const (
 	// OpImage asks whether a running guest may write the image whose path is in Extra.
@@ -111,7 +123,7 @@ const (
 // never fail.
 func Verdicting(op string) bool {
 	switch op {
-	case "prepare", "start", "started", "migrate", "restore", "attach":
+	case OpPrepare, OpStart, OpStarted, OpMigrate, OpRestore, OpAttach:
 		return true
 	}
 	return false

@@ -29,7 +29,7 @@ type confiningEngine struct {
 // Hook implements server.Engine. At "start", the profile exists, and the XML has the chains from the image headers.
 func (e confiningEngine) Hook(ctx context.Context, call api.HookCall) api.HookVerdict {
 	v := e.Engine.Hook(ctx, call)
-	if call.Op == "start" && v.Allow && !call.Spooled {
+	if call.Op == api.OpStart && v.Allow && !call.Spooled {
 		if err := e.allowBacking(ctx, call.XML); err != nil { // a local rule may still allow it
 			e.deps.Log.Warn("AppArmor may deny a backing image; declare its <backingStore> with 'virsh edit'", "guest", call.Guest, "err", err)
 		}

@@ -60,7 +60,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		Runner: d.exec, Config: d.configPath, RunDir: paths.RunDir, Definitions: paths.Definitions, Running: paths.LibvirtRun,
 		Metadata: vgmeta.Host{Runner: d.exec, Root: paths.Root}.Paths,
 	}
-	d.Node = node.New(node.System{
+	d.Node, err = node.New(node.System{
 		Host: host, BootID: bootID, Config: d.config.Load, Log: log, Now: time.Now, Uptime: uptime, Monotonic: monotonic,
 		Store: store, Runner: meteredRunner{d.exec, d.counters}, Jobs: d.jobs, Notify: notify.Send,
 		Virt: d.virt, Sources: d.virt, Probes: d.virt, RegistryVirt: registryVirt, Pools: d.pools, GuestLoad: d.guestLoad(),
@@ -73,6 +73,9 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		WatchdogInTime: func(ctx context.Context, sanlock lease.Daemon) error { return d.checker.WatchdogInTime(ctx, sanlock) },
 		CompleteStatus: func(ctx context.Context, s api.Status) api.Status { return d.server.CompleteStatus(ctx, s) },
 	})
+	if err != nil {
+		return err
+	}
 	d.Engine.OnGuests(d.guestMonitors(d.Engine))
 	d.checker = d.newChecker(store == nil)
 	return nil

@@ -49,7 +49,7 @@ type Deps struct {
 	Gate        gate.Store
 	Records     volume.RecordSearch
 	Lockspaces  string // directory of the activation.LockspaceHistory
-	// Saved reports whether a guest has a managed save image. It is optional.
+	// Saved reports whether a guest has a managed save image.
 	Saved  func(guest string) (bool, error)
 	Runner run.Runner // runs the commands that change state
 	Log    *slog.Logger
@@ -151,7 +151,7 @@ type Engine struct {
 	subscribers []func(context.Context, running.Snapshot) // see OnGuests
 }
 
-// New wires the components, each after its dependencies. Call Load before using them.
+// New wires the components, each after its dependencies. Call Connect and Load before using them.
 func New(d Deps) *Engine {
 	if d.After == nil {
 		d.After = time.After

@@ -43,7 +43,9 @@ func (h *Host) Launch() *Daemon {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	require.Nil(t, h.daemon, "the daemon of %s runs", h.Name)
-	d.Node = node.New(d.system())
+	var err error
+	d.Node, err = node.New(d.system())
+	require.NoError(t, err)
 	d.Node.Supervisor.Evaluate = func(ctx context.Context, guests ...placement.Guest) (fits []placement.Fit) { // every host has room
 		for _, g := range guests {
 			fit := placement.Fit{Memory: 1, Free: 100}

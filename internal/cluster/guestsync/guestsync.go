@@ -142,7 +142,7 @@ type guestMemory struct {
 	restart    *restart      // an automatic restart in progress
 }
 
-// New creates the registry of a host and connects it to the engine, which must not be running yet.
+// New creates the registry of a host. It is one of the engine's Collaborators.
 func New(e *engine.Engine, o Options) *Registry {
 	const parallel = 8
 	r := &Registry{
@@ -166,13 +166,20 @@ func New(e *engine.Engine, o Options) *Registry {
 		notices: make(chan struct{}, 1),
 		guests:  map[string]*guestMemory{},
 	}
-
-	e.Layers.StoreDefinition = r.storeDefinition
-	e.Hooks.Registry = r
-	e.Resolver.RecordVG = func(uuid string) string { return r.notes.get(uuid).VG }
-	e.OnGuests(func(_ context.Context, snapshot running.Snapshot) { r.observed.Store(&snapshot) })
 	return r
 }
+
+// RecordVG implements engine.Registry.
+func (r *Registry) RecordVG(uuid string) string { return r.notes.get(uuid).VG }
+
+// Restarts implements engine.Registry.
+func (r *Registry) Restarts(uuid string) bool {
+	entry, known := r.Lookup(uuid)
+	return known && entry.Guest != nil && entry.Guest.HA != nil
+}
+
+// GuestsObserved implements engine.Registry.
+func (r *Registry) GuestsObserved(_ context.Context, snapshot running.Snapshot) { r.observed.Store(&snapshot) }
 
 // withGuest runs a function on the memory of a guest, which it creates if necessary. The function runs under r.mu.
 func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {

@@ -13,9 +13,8 @@ import (
 // stableAfter is how long a restarted guest must run before its restarts are no longer counted.
 const stableAfter = 10 * time.Minute
 
-// storeDefinition writes the definition of a running guest to its record, if it is registered. It supplies
-// layers.Guard.StoreDefinition. libvirt may be waiting for the caller.
-func (r *Registry) storeDefinition(ctx context.Context, uuid string) error {
+// StoreDefinition implements engine.Registry. libvirt may be waiting for the caller.
+func (r *Registry) StoreDefinition(ctx context.Context, uuid string) error {
 	if r.memory(uuid).entry.Guest == nil {
 		return nil
 	}

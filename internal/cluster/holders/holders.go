@@ -1,4 +1,4 @@
-// Package holders is the cluster lock manager. It reports the holders of volumes, transfers locks between hosts, selects
+// Package holders reports who holds the locks of lvmlockd across the cluster. It also transfers locks between hosts, selects
 // the host for an operation and lists the hosts.
 //
 // The lease on shared storage is authoritative and takes one read regardless of the number of hosts. Other hosts are

@@ -17,27 +17,11 @@ import (
 // markTimeout bounds the release hook's wait for the marks.
 const markTimeout = 30 * time.Second
 
-// Decide implements lifecycle.Memory. The marks are voided as late as possible, so that the image survives a failed start.
-func (g *Guard) Decide(ctx context.Context, call api.HookCall, d *domain.Domain) error {
-	if call.Op == "restore" {
-		return g.restoring(ctx, call, d)
-	}
-	holds := g.writerHolds(d.UUID)
-	if len(holds) == 0 {
+// Preparing implements lifecycle.Memory. The marks are voided as late as possible, so that the image survives a failed start.
+func (g *Guard) Preparing(ctx context.Context, call api.HookCall, d *domain.Domain) error {
+	if len(g.writerHolds(d.UUID)) == 0 {
 		return nil
 	}
-	switch call.Op {
-	case "prepare":
-		return g.preparing(ctx, call, d)
-	case "start":
-		return g.launching(ctx, d.UUID, holds)
-	case "started":
-		return g.launched(ctx, d.UUID, holds)
-	}
-	return nil
-}
-
-func (g *Guard) preparing(ctx context.Context, call api.HookCall, d *domain.Domain) error {
 	images, err := g.imagesOfStart(ctx, call)
 	if err != nil {
 		return err
@@ -50,9 +34,13 @@ func (g *Guard) preparing(ctx context.Context, call api.HookCall, d *domain.Doma
 	return g.checkLocked(view.New(ctx), d, images)
 }
 
-// launching is the last call before a guest that boots can write. The stamp is requested now, so that it is ahead of any
-// save in libvirt's queue.
-func (g *Guard) launching(ctx context.Context, uuid string, holds []model.Hold) error {
+// Launching implements lifecycle.Memory. It is the last call before a guest that boots can write. The stamp is requested now,
+// so that it is ahead of any save in libvirt's queue.
+func (g *Guard) Launching(ctx context.Context, uuid string) error {
+	holds := g.writerHolds(uuid)
+	if len(holds) == 0 {
+		return nil
+	}
 	if !g.runs.get(uuid).Resuming {
 		vols, err := g.listed(ctx, holds)
 		if err != nil {
@@ -67,9 +55,13 @@ func (g *Guard) launching(ctx context.Context, uuid string, holds []model.Hold) 
 	return nil
 }
 
-// launched is the last call before a guest that has loaded an image can write. Volumes without a mark get a void one, so
-// that the image of an earlier release resumes only once.
-func (g *Guard) launched(ctx context.Context, uuid string, holds []model.Hold) error {
+// Launched implements lifecycle.Memory. It is the last call before a guest that has loaded an image can write. Volumes without a
+// mark get a void one, so that the image of an earlier release resumes only once.
+func (g *Guard) Launched(ctx context.Context, uuid string) error {
+	holds := g.writerHolds(uuid)
+	if len(holds) == 0 {
+		return nil
+	}
 	if g.runs.get(uuid).Resuming {
 		vols, err := g.listed(ctx, holds)
 		if err != nil {

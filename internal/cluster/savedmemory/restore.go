@@ -58,8 +58,8 @@ func (g *Guard) managedSaveTime(guest string) time.Time {
 	return info.ModTime()
 }
 
-// restoring decides the restore hook.
-func (g *Guard) restoring(ctx context.Context, call api.HookCall, d *domain.Domain) error {
+// Restoring implements lifecycle.Memory.
+func (g *Guard) Restoring(ctx context.Context, call api.HookCall, d *domain.Domain) error {
 	if err := g.admit(ctx, call, d); err != nil && g.e.Resolver.UsesManaged(ctx, d) {
 		return err
 	}

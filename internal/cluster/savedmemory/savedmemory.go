@@ -41,13 +41,9 @@ type Guard struct {
 	due      map[string]bool    // UUIDs of the guests that may need a stamp
 }
 
-// New creates the guard of a host and connects it to the engine, which must not be running yet.
+// New creates the guard of a host. It is one of the engine's Collaborators.
 func New(e *engine.Engine, o Options) *Guard {
-	g := &Guard{Options: o, e: e, runs: &runs{dir: o.Dir}, wake: make(env.Flag, 1), restores: map[string]restore{}, due: map[string]bool{}}
-	e.Hooks.Memory = g
-	e.Adopter.Memory = g
-	e.Acquirer.Writing = g.Writing
-	return g
+	return &Guard{Options: o, e: e, runs: &runs{dir: o.Dir}, wake: make(env.Flag, 1), restores: map[string]restore{}, due: map[string]bool{}}
 }
 
 // writerHolds returns the holds through which an owner can write to disks.

@@ -62,12 +62,6 @@ func (n *Node) newLocks() *holders.Locks {
 	})
 }
 
-// restarts reports whether a guest is protected by automatic restart.
-func (n *Node) restarts(uuid string) bool {
-	entry, known := n.Registry.Lookup(uuid)
-	return known && entry.Guest != nil && entry.Guest.HA != nil
-}
-
 func (n *Node) drained() bool { return placement.MarkIn(n.Config().Paths.StateDir).Drained() }
 
 func (n *Node) settings() env.Settings {

@@ -27,7 +27,7 @@ func (n *Node) GuestMonitor() monitor.Guests {
 	}
 }
 
-// ending is lifecycle.Hooks.Ending. A signal from another program is a crash, unless systemd is ending all processes.
+// ending is a lifecycle.EndingFunc. A signal from another program is a crash, unless systemd is ending all processes.
 func (n *Node) ending(uuid string, release api.HookCall) (corrected, failure string) {
 	signal := n.crashes().ForeignSignal(release.Guest, release.Stamp.LibvirtdPID)
 	if signal != "" && !n.GoingDown() {

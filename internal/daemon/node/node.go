@@ -129,7 +129,7 @@ type Node struct {
 }
 
 // New assembles a host. Call Engine.Load and Commands().Resume before it takes requests.
-func New(s System) *Node {
+func New(s System) (*Node, error) {
 	n, paths := &Node{System: s}, s.Config().Paths
 	timeout := func() time.Duration { return s.Config().LVM.Timeout }
 	n.Looks = executor.Recorder{Runner: s.Runner, Now: s.Now, BootID: s.BootID, Timeout: timeout}
@@ -147,17 +147,18 @@ func New(s System) *Node {
 	n.LUNWatch = n.newLUNWatch()
 	n.Locks = n.newLocks()
 	n.Monitor, n.Mishaps = &monitor.Monitor{Host: n.Host, Log: n.Log}, &monitor.Mishaps{Now: n.Now, Crash: n.crashes().Since}
-	n.Engine.Hooks.Ending = n.ending
 	n.Alarms = n.newAlarms()
 	n.Registry = n.newRegistry(ports.Guests)
 	n.Memory = n.newMemory(ports.Guests)
-	n.Engine.Monitor.Restarts = n.restarts
+	if err := n.Engine.Connect(engine.Collaborators{Registry: n.Registry, Memory: n.Memory, Ending: n.ending}); err != nil {
+		return nil, err
+	}
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
 	n.Audit = n.newAudit()
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
-	return n
+	return n, nil
 }
 
 func (n *Node) newAlarms() *alarms.Service {

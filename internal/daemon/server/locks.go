@@ -7,7 +7,7 @@ import (
 	"virtlvm/internal/api"
 )
 
-// Locks is the cluster lock manager.
+// Locks queries and transfers the locks of all hosts.
 type Locks interface {
 	Show(ctx context.Context, volume string) (api.Lock, error)
 	List(ctx context.Context, vg string, cluster bool) ([]api.Lock, error)

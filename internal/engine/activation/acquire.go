@@ -32,7 +32,7 @@ type Acquirer struct {
 	Verifier   *Verifier
 	Protocols  *Protocols
 	Reconciler *Reconciler
-	Writing    WritingFunc // optional
+	Writing    WritingFunc
 }
 
 // Request describes on whose behalf volumes are acquired.

@@ -13,9 +13,6 @@ type WritingFunc func(ctx context.Context, owner string, vols []model.Volume) (c
 
 // announceWrites calls Writing for the volumes that were acquired in a role that can write.
 func (aq *Acquirer) announceWrites(ctx context.Context, owner string, all []Acquired) error {
-	if aq.Writing == nil {
-		return nil
-	}
 	ctx = view.New(ctx)
 	var vols []model.Volume
 	for _, a := range all {
@@ -35,7 +32,7 @@ func (aq *Acquirer) announceWrites(ctx context.Context, owner string, all []Acqu
 // lookupAcquired returns a volume that a command has acquired, and first calls Writing if its role can write.
 func (co *Commands) lookupAcquired(ctx context.Context, w Work, name string, role model.Role) (model.Volume, error) {
 	v, err := co.Catalog.Lookup(ctx, name)
-	if err != nil || !role.Writes() || co.Acquirer.Writing == nil {
+	if err != nil || !role.Writes() {
 		return v, err
 	}
 	changed, err := co.Acquirer.Writing(ctx, w.Owner(), []model.Volume{v})

@@ -179,7 +179,7 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	if confirmed < 0 {
 		// The verdict on its prepare hook may not have been journalled.
 		if err != nil || slices.ContainsFunc(calls, func(c api.HookRecord) bool {
-			return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict != journal.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
+			return c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict != journal.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
 		}) {
 			return api.RanUnknown
 		}
@@ -187,16 +187,16 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	}
 	// No other start is allowed while the source shares the volumes, even if the clock was changed.
 	own := slices.IndexFunc(calls, func(c api.HookRecord) bool {
-		return c.UUID == q.UUID && c.Op == "prepare" && c.Verdict == journal.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
+		return c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict == journal.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
 	})
 	for i := own - 1; err == nil && i >= 0; i-- {
 		switch c := calls[i]; {
 		case c.UUID != q.UUID:
-		case c.Op == "prepare": // a later start, whose release hook is unrelated
+		case c.Op == api.OpPrepare: // a later start, whose release hook is unrelated
 			return api.RanUnknown
-		case c.Op == "release" && c.Extra == "failed":
+		case c.Op == api.OpRelease && c.Extra == "failed":
 			return api.RanNever
-		case c.Op == "release":
+		case c.Op == api.OpRelease:
 			return api.RanUnknown
 		}
 	}

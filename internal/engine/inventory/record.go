@@ -78,7 +78,7 @@ func (ct *Catalog) ForgetRecord(vg, uuid string) {
 func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([]Image, error) {
 	v, _ := rs.Catalog.CachedRecord(uuid)
 	vg := v.VG
-	if vg == "" && rs.RecordVG != nil {
+	if vg == "" {
 		vg = rs.RecordVG(uuid)
 	}
 	if vg == "" || !rs.Settings().Scope(vg) {

@@ -25,7 +25,7 @@ type Resolver struct {
 	Catalog *Catalog
 	LVM     env.LVM
 	Disks   *domain.Walker
-	// RecordVG returns the VG in which this host last saw a guest registered, or "". It is optional.
+	// RecordVG returns the VG in which this host last saw a guest registered, or "".
 	RecordVG func(uuid string) string
 }
 

@@ -36,7 +36,7 @@ type Guard struct {
 	Retag   func(ctx context.Context, vols []model.Volume, add, del []string) error
 	// Blank reports whether a volume is known not to contain an image of the source's format.
 	Blank func(context.Context, domain.Source) bool
-	// StoreDefinition, if set, writes the definition of a running guest to its record, if it is registered.
+	// StoreDefinition writes the definition of a running guest to its record, if it is registered.
 	StoreDefinition func(ctx context.Context, uuid string) error
 
 	turns batch.Queue[struct{}] // by owner

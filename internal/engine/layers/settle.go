@@ -141,7 +141,7 @@ func (gu *Guard) settle(ctx context.Context, d *domain.Domain, known evidence) (
 // either, a start is still refused.
 func (gu *Guard) storeDefinition(ctx context.Context, d *domain.Domain, known evidence) {
 	runs := known == changing || known == idle
-	if runs && gu.StoreDefinition != nil {
+	if runs {
 		tolerate.Log(ctx, "store the definition of a guest that has switched images", gu.StoreDefinition(ctx, d.UUID))
 	}
 }

@@ -70,7 +70,7 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 	if err := ad.holdImage(ctx, im); err != nil {
 		return err
 	}
-	if im.Managed && ad.Memory != nil {
+	if im.Managed {
 		if err := ad.Memory.Adopted(ctx, uuid); err != nil {
 			return err
 		}

@@ -17,11 +17,11 @@ func (hk *Hooks) imageCall(ctx context.Context, call api.HookCall) api.HookVerdi
 		err = hk.admitImage(executor.WithCause(ctx, cause), call)
 	}
 	if err == nil {
-		hk.finishCall(ctx, id, journal.HookVerdict{Verdict: journal.VerdictAllowed}, cause, journal.HoldChange{})
+		hk.finishCall(ctx, call, journal.HookVerdict{Verdict: journal.VerdictAllowed}, cause, journal.HoldChange{})
 		return api.HookVerdict{Allow: true}
 	}
 	text := "guest " + message.Quote(call.Guest) + " cannot write to " + call.Extra + ": " + api.OneLine(err.Error())
 	hk.Log.Warn("refused", "op", call.Op, "guest", call.Guest, "reason", text, "hook_call", id)
-	hk.finishCall(ctx, id, journal.HookVerdict{Verdict: journal.VerdictRefused, Message: text}, cause, journal.HoldChange{})
+	hk.finishCall(ctx, call, journal.HookVerdict{Verdict: journal.VerdictRefused, Message: text}, cause, journal.HoldChange{})
 	return api.HookVerdict{Message: text}
 }

@@ -7,27 +7,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/env"
-	"virtlvm/internal/engine/inventory"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
-
-// checkLinks completes the acquisition of a start with the backing images that a block pull has dropped too early. It
-// returns all images of the guest, or releases them.
-func (hk *Hooks) checkLinks(
-	ctx context.Context, t activation.Request, d *domain.Domain, placed []inventory.Image,
-) ([]inventory.Image, error) {
-	relinked, err := hk.Adopter.Links.CheckStart(ctx, d, placed)
-	if err == nil && relinked {
-		t.Check = nil // it has passed
-		placed, err = hk.Acquirer.AcquireDomain(ctx, t, hk.Resolver.Walks(d))
-	}
-	if err != nil {
-		hk.Tracker.Abandon(context.WithoutCancel(ctx), d.UUID)
-		return nil, err
-	}
-	return placed, nil
-}
 
 // updateLinks follows an adoption. A flush waits for QEMU, so it gets a worker of its own.
 func (ad *Adopter) updateLinks(ctx context.Context, workers *env.Workers, g running.Guest, doc Document) {

@@ -31,9 +31,8 @@ func (hk *Hooks) closeRun(uuid string, call api.HookCall) (reason string) {
 		if run.Boot != call.Stamp.BootID || run.Boot == "" {
 			return
 		}
-		if run.Boot = ""; hk.Ending != nil {
-			reason, run.Failure = hk.Ending(uuid, call)
-		}
+		run.Boot = ""
+		reason, run.Failure = hk.Ending(uuid, call)
 	})
 	if err != nil {
 		hk.Log.Warn("the guest may be reported as down", "err", err)
@@ -43,9 +42,9 @@ func (hk *Hooks) closeRun(uuid string, call api.HookCall) (reason string) {
 
 // markEnd repeats markRun for a guest that has stopped here, because the destination of a failed migration has marked
 // its own start since. libvirt also calls the hook after a refused start, a migration and a failed arrival.
-func (hk *Hooks) markEnd(uuid string, call api.HookCall) {
+func (hk *Hooks) markEnd(uuid string) {
 	ran := func(h model.Hold) bool { return h.Phase == model.PhaseHeld && h.Attempt.Seen }
-	if call.Op == "stopped" && !call.Spooled && slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(uuid), ran) && !hk.Tracker.guest(uuid).refused {
+	if slices.ContainsFunc(hk.Tracker.Holds.HoldsBy(uuid), ran) && !hk.Tracker.guest(uuid).refused {
 		hk.markRun(uuid)
 	}
 }

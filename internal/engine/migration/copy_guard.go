@@ -74,8 +74,8 @@ func exportable(ctx context.Context, path string, s domain.Source) bool {
 	return err == nil && !s.Sliced && h.Unrecognised == "" && h.Bitmaps == 0 && !slices.Contains(h.Options, "lazy_refcounts=on")
 }
 
-// Started decides the started hook. It refuses a migration that would copy a shared volume onto itself.
-func (dst *Destination) Started(ctx context.Context, t activation.Request) error {
+// CheckCopiedDisks refuses, in the started hook, a migration that would copy a shared volume onto itself.
+func (dst *Destination) CheckCopiedDisks(ctx context.Context, t activation.Request) error {
 	holds, err := dst.exposedHolds(t.Owner)
 	if err != nil || len(holds) == 0 {
 		return err

@@ -84,9 +84,6 @@ func (re *Responder) ranSince(ctx context.Context, q api.GuestQuery, present boo
 
 // defined returns the local definition of a guest, or nil if none can be found.
 func (re *Responder) defined(q api.GuestQuery) *domain.Domain {
-	if re.Definitions == nil {
-		return nil
-	}
 	all, err := re.Definitions()
 	for _, d := range all {
 		if err == nil && (q.UUID != "" && d.UUID == q.UUID || (q.UUID == "" || d.Err != nil) && d.Name == q.Name) {

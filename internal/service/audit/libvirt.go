@@ -86,12 +86,12 @@ func (v *Libvirt) Hook(ctx context.Context, call api.HookCall, decide func() api
 	case !verdict.Allow:
 		a.refused = true // libvirt goes on to call "stopped"
 		v.record(a, api.AuditRefused, verdict.Message)
-	case call.Op == "started", a.Command == libvirtStop:
+	case call.Op == api.OpStarted, a.Command == libvirtStop:
 		v.record(a, api.AuditSucceeded, "")
-	case call.Op == "stopped":
+	case call.Op == api.OpStopped:
 		v.record(a, api.AuditFailed, "")
 	}
-	if call.Op == "stopped" || call.Op == "started" && verdict.Allow {
+	if call.Op == api.OpStopped || call.Op == api.OpStarted && verdict.Allow {
 		delete(v.attempts, uuid)
 	}
 	return verdict

@@ -46,7 +46,7 @@ var mutants = []mutant{
 		"if !listed || g.Job.Async != running.JobOut", "if listed && g.Job.Async != running.JobOut {\nreturn &g, nil\n}\nif !listed",
 	},
 	{
-		"incoming volumes that no prepare follows are kept", "migration/destination.go",
+		"incoming volumes that no prepare follows are kept", "migration/abandoned.go",
 		"func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {\n", "if true {\nreturn\n}\n",
 	},
 	{
@@ -91,7 +91,7 @@ var mutants = []mutant{
 	},
 	{
 		"a start whose verdict came too late keeps its volumes", "lifecycle/hooks.go",
-		"if err == nil && ctx.Err() != nil {", "if false {",
+		"ctx.Err() != nil; hookHasExited {", "false; hookHasExited {",
 	},
 	{
 		"lends what is not yet promoted here", "migration/source.go",

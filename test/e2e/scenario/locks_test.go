@@ -16,7 +16,7 @@ import (
 	"virtlvm/test/e2e/cluster"
 )
 
-// TestLocks is the cluster lock manager: who holds what, asked from the other host, moving a
+// TestLocks covers the lock commands: who holds what, asked from the other host, moving a
 // lock, what others do by hand, `virtlvm check`, and storage that is lost.
 func TestLocks(t *testing.T) {
 	run(t,

@@ -216,7 +216,7 @@ func (r *run) ask(wait supervision) (outcome, error) {
 		return outcome{code: exitRefuse, line: verdict.Message}, nil
 	}
 	o := outcome{code: exitAllow}
-	if r.call.Op == "migrate" || r.call.Op == "restore" {
+	if r.call.Op == api.OpMigrate || r.call.Op == api.OpRestore {
 		o.stdout = verdict.XML
 	}
 	return o, nil

@@ -49,7 +49,7 @@ func (r *run) explain(err error) string {
 	var answer *answerError
 	var garbage *garbageError
 	lastResort := helpBreakGlass
-	if r.call.Op == "migrate" {
+	if r.call.Op == api.OpMigrate {
 		lastResort = "" // break-glass would not make the source share its locks
 	}
 	switch {

@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// Locks is the cluster lock manager.
+// Locks queries and transfers the locks of all hosts.
 type Locks interface {
 	Show(ctx context.Context, volume string) (api.Lock, error)
 	Lease(ctx context.Context, volume string) (api.Lock, error)

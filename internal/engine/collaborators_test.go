@@ -1,0 +1,31 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+)
+
+type (
+	someRegistry struct{ Registry }
+	someMemory   struct{ Memory }
+)
+
+func TestConnectRefusesAMissingCollaborator(t *testing.T) {
+	connect := func(change func(*Collaborators)) error {
+		c := Collaborators{
+			Registry: &someRegistry{},
+			Memory:   &someMemory{},
+			Ending:   func(string, api.HookCall) (corrected, failure string) { return "", "" },
+		}
+		change(&c)
+		return New(Deps{Now: time.Now}).Connect(c)
+	}
+	require.NoError(t, connect(func(*Collaborators) {}))
+	require.ErrorContains(t, connect(func(c *Collaborators) { c.Registry = nil }), "Registry is missing")
+	require.ErrorContains(t, connect(func(c *Collaborators) { c.Memory = (*someMemory)(nil) }), "Memory is missing")
+	require.ErrorContains(t, connect(func(c *Collaborators) { c.Ending = nil }), "Ending is missing")
+}

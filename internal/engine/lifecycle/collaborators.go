@@ -1,0 +1,45 @@
+package lifecycle
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Registry keeps the records of registered guests in step with their runs. Package guestsync implements it.
+type Registry interface {
+	// Preparing decides the start of any guest, registered or not, before its top images are locked.
+	Preparing(ctx context.Context, d *domain.Domain, images []inventory.Image) error
+	// Contended follows a start that has found a volume locked. It reports whether the holder has given way.
+	Contended(ctx context.Context, guest string) bool
+	// Starting decides a start or an incoming migration once the volumes are held.
+	Starting(ctx context.Context, d *domain.Domain) error
+	Started(ctx context.Context, uuid string)
+	// Migrating can refuse the migrate hook of any guest, after the volumes of a live migration have been reserved.
+	Migrating(ctx context.Context, d *domain.Domain) error
+	// Releasing receives the release hook of any guest, after which libvirt deletes the state of a transient one.
+	Releasing(call api.HookCall)
+	// Ended is called with libvirt's reason before the volumes are released. If late, they may be released already.
+	Ended(ctx context.Context, uuid, reason string, late bool)
+}
+
+// Memory lets the saved memory of a guest resume only on the disks that it left. Package savedmemory implements it.
+type Memory interface {
+	// Restoring can refuse the image of a restore hook, before anything is locked.
+	Restoring(ctx context.Context, call api.HookCall, d *domain.Domain) error
+	// Preparing can refuse a start with saved memory once the volumes are held.
+	Preparing(ctx context.Context, call api.HookCall, d *domain.Domain) error
+	// Launching invalidates the saved memory of a guest that is about to boot.
+	Launching(ctx context.Context, uuid string) error
+	// Launched invalidates the saved memory that a guest has just loaded.
+	Launched(ctx context.Context, uuid string) error
+	// Ended receives the release hook before the volumes are released.
+	Ended(ctx context.Context, uuid string, call api.HookCall)
+	// Adopted follows each adoption of a running guest.
+	Adopted(ctx context.Context, uuid string) error
+}
+
+// EndingFunc corrects libvirt's reason for the end of a guest, and describes the end if it is a failure.
+type EndingFunc func(uuid string, release api.HookCall) (corrected, failure string)

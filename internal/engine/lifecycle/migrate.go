@@ -1,0 +1,40 @@
+package lifecycle
+
+import (
+	"context"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/engine/activation"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// Migrations is the destination's side of a live migration. Package migration describes the handoff.
+type Migrations interface {
+	// Incoming reserves the volumes of a live migration, all or none, and returns the definition with its grant.
+	Incoming(context.Context, activation.Request, api.HookCall, *domain.Domain) (xml []byte, err error)
+	// Prepare reports whether a prepare hook launches that migration. It refuses any other start while one is under way.
+	Prepare(context.Context, activation.Request, api.HookCall) (isMigration bool, err error)
+	// Starting clears what the gate knows of a guest's earlier migrations, before an ordinary start.
+	Starting(uuid string) error
+	// CheckCopiedDisks refuses a migration whose QEMU would copy a shared volume onto itself.
+	CheckCopiedDisks(context.Context, activation.Request) error
+	// Promise tells the source that the gate will announce the takeover.
+	Promise(context.Context, *domain.Domain) error
+	// Announce does that, for the gate.
+	Announce(context.Context, api.HookCall) api.HookVerdict
+}
+
+// migrate decides the first hook of an incoming migration, live or offline. For a live one, the hooks of a start follow.
+//
+// It needs no rollback of its own: Incoming leaves nothing if it fails, and the registry refuses only an offline migration,
+// which has acquired nothing.
+func (hk *Hooks) migrate(ctx context.Context, call api.HookCall, d *domain.Domain) (xml []byte, _ error) {
+	xml, err := hk.Migrations.Incoming(ctx, requestFor(call), call, d)
+	if err != nil {
+		return nil, err
+	}
+	if err := hk.Registry.Migrating(ctx, d); err != nil {
+		return nil, err
+	}
+	return xml, nil
+}
