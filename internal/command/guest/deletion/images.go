@@ -37,52 +37,75 @@ func (k deleter) images(
 	if err != nil {
 		return nil, err
 	}
-	for i := 0; dom != nil && i < len(dom.Disks); i++ {
-		if err := k.addDisk(ctx, inv, g, dom.Disks[i], tree, s.Keep); err != nil {
-			return nil, err
+	if dom != nil {
+		for _, d := range dom.Disks {
+			if err := k.addDisk(ctx, inv, g, d, tree, s.Keep); err != nil {
+				return nil, err
+			}
 		}
 	}
 	inv.addLeftovers(all)
 	inv.addSnapshots(tree, dom != nil)
+	inv.addUnusedLayers(tree)
 	inv.addRemainder(g, all)
 	disks := model.DisksOf(all)
 	inv.addOwned(disks, all)
 	inv.addSelected(disks, s.Disks)
 	inv.spare(disks, s.Disks)
+	if err := k.decideOwn(ctx, inv, s.Keep); err != nil {
+		return nil, err
+	}
+	return inv.images, nil
+}
 
+// decideOwn keeps the volumes that something else needs. The others are the guest's own.
+func (k deleter) decideOwn(ctx context.Context, inv *inventory, keep bool) error {
 	var candidates []model.Volume
 	for _, im := range inv.images {
-		if im.Stays == "" {
+		if isDoomed(im) {
 			candidates = append(candidates, inv.volumes[im.Name])
 		}
 	}
-	needed, err := k.Engine.Needed(ctx, g.UUID, candidates, inv.overlays)
-	for i := range inv.images {
-		switch im := &inv.images[i]; {
-		case im.Stays != "":
-		case needed[im.Name] != "":
-			im.Stays = "it " + needed[im.Name]
-		case s.Keep:
-			im.Own, im.Stays = true, "--keep-volumes was specified"
-		default:
-			im.Own, im.Zero = true, k.ZeroFirst(deps.VGOf(im.Name))
-		}
+	needed, err := k.Engine.Needed(ctx, inv.uuid, candidates, inv.overlays)
+	if err != nil {
+		return err
 	}
-	return inv.images, err
+
+	for i := range inv.images {
+		im := &inv.images[i]
+		if !isDoomed(*im) {
+			continue
+		}
+		if needed[im.Name] != "" {
+			im.Stays = "it " + needed[im.Name]
+			continue
+		}
+		im.Own = true
+		if keep {
+			im.Stays = "--keep-volumes was specified"
+			continue
+		}
+		im.Zero = k.ZeroFirst(deps.VGOf(im.Name))
+	}
+	return nil
 }
 
 // add notes an image. A reason to keep it prevails, whichever of its uses gives it.
 func (inv *inventory) add(im image) {
-	switch v, managed := inv.volumes[im.Name]; {
-	case managed:
-		if im.ID, im.Size = v.ID, v.Size; v.Template() {
-			im.Stays = "it is a template"
-		}
-	case strings.HasPrefix(im.Name, "/"):
-		im.Stays = "it is outside the shared storage"
-	default:
-		im.Stays = "it does not exist in a volume group that virtlvm manages on this host"
+	v, managed := inv.volumes[im.Name]
+	if managed {
+		im.ID = v.ID
+		im.Size = v.Size
 	}
+	switch {
+	case !managed && strings.HasPrefix(im.Name, "/"):
+		im.Stays = "it is outside the shared storage"
+	case !managed:
+		im.Stays = "it does not exist in a volume group that virtlvm manages on this host"
+	case v.Template():
+		im.Stays = "it is a template"
+	}
+
 	if i := inv.index(im.Name); i >= 0 {
 		inv.images[i].Stays = cmp.Or(inv.images[i].Stays, im.Stays)
 		return
@@ -94,8 +117,8 @@ func (inv *inventory) index(name string) int {
 	return slices.IndexFunc(inv.images, func(im image) bool { return im.Name == name })
 }
 
-// doomed reports whether an interrupted deletion of the guest has marked a volume.
-func (inv *inventory) doomed(name string) bool {
+// isMarked reports whether an interrupted deletion of the guest has marked a volume.
+func (inv *inventory) isMarked(name string) bool {
 	key, marked := inv.volumes[name].HasTagOf(model.TagDeleting + inv.uuid + ":")
 	return marked && inv.volumes[name].HasTag(model.TagIncomplete+key)
 }
@@ -106,42 +129,67 @@ func (inv *inventory) link(below, above string) {
 
 // addDisk adds the backing chain of a disk or another device.
 func (k deleter) addDisk(ctx context.Context, inv *inventory, g lookup.Guest, d domain.Disk, tree *chain.Tree, keep bool) error {
-	above := k.Local().ImageName(d.Source)
-	top, managed := inv.volumes[above]
+	topName := k.Local().ImageName(d.Source)
+	top, managed := inv.volumes[topName]
 	if !d.Drive() && !managed { // firmware, a kernel or a state file
 		return nil
 	}
-	if len(d.Unknown) > 0 && managed && !keep {
-		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with 'virsh edit', or specify --keep-volumes", d.Target, strings.Join(d.Unknown, ", "))
+	mayDelete := managed && !keep
+	if mayDelete && len(d.Unknown) > 0 {
+		return deps.Unsupported("disk %s has %s, which virtlvm does not recognise; remove that with 'virsh edit', or specify --keep-volumes",
+			d.Target, strings.Join(d.Unknown, ", "))
 	}
 	layers, unread := k.Engine.Chain(ctx, d)
-	if managed && !keep {
+	if mayDelete {
 		tolerate.Warn(ctx, "find all layers of disk "+d.Target+", so some may remain", unread)
 	}
-	if len(layers) == 0 {
+	if len(layers) == 0 { // the top image is known from the definition
 		layers = []storage.Layer{{}}
 	}
-	for i, l := range layers {
-		im := image{Name: above, Disk: d.Target, What: "disk", Stays: topStays(g, d, top), Tags: l.Tags()}
-		if i > 0 {
-			im.Name, im.What, im.Stays = cmp.Or(l.Volume, l.Path), "snapshot layer", ""
-			if known, ok := tree.Layers[l.Path]; (!ok || known.Foreign) && !inv.volumes[im.Name].Frozen() {
-				im.Stays = "it is a base image that no snapshot of the guest has frozen"
-			}
+
+	var above string
+	for depth, layer := range layers {
+		im := image{Disk: d.Target, Tags: layer.Tags()}
+		if depth == 0 {
+			im.Name = topName
+			im.What = topKind(d)
+			im.Stays = topStays(g, d, top)
+		} else {
+			im.Name = cmp.Or(layer.Volume, layer.Path)
+			im.What = "snapshot layer"
+			im.Stays = backingStays(tree, layer, inv.volumes[im.Name])
 			inv.link(im.Name, above)
-		} else if d.Role == model.RoleReadOnly {
-			im.What = "medium"
 		}
-		if above = im.Name; im.Name == "" { // on the network
-			break
+		if im.Name == "" { // on the network
+			return nil
 		}
-		if inv.add(im); l.DataFile != "" {
-			data := image{Name: k.Local().ImageName(domain.Source{Path: l.DataFile}), Disk: d.Target, What: "external data file"}
+
+		inv.add(im)
+		if layer.DataFile != "" {
+			data := image{Name: k.Local().ImageName(domain.Source{Path: layer.DataFile}), Disk: d.Target, What: "external data file"}
 			inv.add(data)
 			inv.link(data.Name, im.Name)
 		}
+		above = im.Name
 	}
 	return nil
+}
+
+func topKind(d domain.Disk) string {
+	if d.Role == model.RoleReadOnly {
+		return "medium"
+	}
+	return "disk"
+}
+
+// backingStays returns why a backing image is not the guest's own, or "".
+func backingStays(tree *chain.Tree, layer storage.Layer, v model.Volume) string {
+	known, inTree := tree.Layers[layer.Path]
+	isOwnLayer := inTree && !known.Foreign
+	if isOwnLayer || v.Frozen() {
+		return ""
+	}
+	return "it is a base image that no snapshot of the guest has frozen"
 }
 
 // topStays returns why the top image of a disk is not the guest's own, or "".
@@ -175,37 +223,52 @@ func (inv *inventory) addLeftovers(all []model.Volume) {
 	}
 }
 
-// addSnapshots adds the layers of other branches and of detached disks, and those of unfinished snapshot commands.
-func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
-	exists := func(l chain.Layer) bool {
-		v, found := inv.volumes[l.Volume]
-		return found && (v.ID == l.ID || l.ID == model.VolumeID{} && v.HasTag(model.TagLayer+inv.uuid))
+// exists reports whether a layer of the snapshot tree is still the volume of its name. One that was only planned has no ID.
+func (inv *inventory) exists(l chain.Layer) bool {
+	v, found := inv.volumes[l.Volume]
+	if !found {
+		return false
 	}
+	if l.ID == (model.VolumeID{}) {
+		return v.HasTag(model.TagLayer + inv.uuid)
+	}
+	return v.ID == l.ID
+}
+
+// addSnapshots adds the layers of other branches and of detached disks. defined is set if the guest has a definition.
+func (inv *inventory) addSnapshots(tree *chain.Tree, defined bool) {
 	for _, path := range slices.Sorted(maps.Keys(tree.Layers)) {
 		l := tree.Layers[path]
-		if l.Foreign || !exists(l) {
+		if l.Foreign || !inv.exists(l) {
 			continue
 		}
-		if inv.link(tree.Layers[l.Parent].Volume, l.Volume); inv.index(l.Volume) >= 0 {
+		inv.link(tree.Layers[l.Parent].Volume, l.Volume)
+		if inv.index(l.Volume) >= 0 {
 			continue
 		}
+
 		im := image{Name: l.Volume, What: "snapshot layer", Tags: storage.Layer{Image: l.Image}.Tags()}
+		isUsableTop := tree.Writable(path) && !inv.volumes[l.Volume].Retired() && !inv.isMarked(l.Volume)
+		wasDetached := defined || tree.Detached(path) // the definition's disks are listed already
 		switch {
 		case !tree.InSnapshots(path):
 			im.Stays = staysOutside
-		case tree.Writable(path) && !inv.volumes[l.Volume].Retired() && !inv.doomed(l.Volume) && (defined || tree.Detached(path)):
+		case isUsableTop && wasDetached:
 			im.Stays = staysDetached
-
 		}
 		inv.add(im)
 	}
+}
+
+// addUnusedLayers adds what unfinished snapshot commands have left.
+func (inv *inventory) addUnusedLayers(tree *chain.Tree) {
 	unused := slices.DeleteFunc(slices.Clone(tree.Garbage), func(l chain.Layer) bool { return !inv.volumes[l.Volume].Retired() })
 	if tree.Pending != nil {
 		unused = slices.AppendSeq(unused, maps.Values(tree.Pending.Overlays))
 	}
 	slices.SortFunc(unused, func(a, b chain.Layer) int { return cmp.Compare(a.Volume, b.Volume) })
 	for _, l := range unused {
-		if exists(l) && l.Generated() {
+		if inv.exists(l) && l.Generated() {
 			inv.add(image{Name: l.Volume, What: "unused snapshot layer"})
 		}
 	}
@@ -216,7 +279,7 @@ func (inv *inventory) addRemainder(g lookup.Guest, all []model.Volume) {
 	for _, v := range all {
 		switch {
 		case inv.index(v.Name()) >= 0:
-		case inv.doomed(v.Name()):
+		case inv.isMarked(v.Name()):
 			inv.add(image{Name: v.Name(), What: "remainder of an interrupted deletion"})
 		case v.HasTag(model.TagLayer + inv.uuid):
 			inv.add(image{Name: v.Name(), Stays: "it is tagged as a layer of the guest, but is in none of its snapshots"})

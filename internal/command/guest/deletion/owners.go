@@ -1,12 +1,9 @@
 package deletion
 
 import (
-	"context"
 	"slices"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/engine/activation"
 )
 
 // scope is what the request says about the guest's volumes.
@@ -26,8 +23,8 @@ const (
 func (inv *inventory) addSelected(disks model.Disks, selected []string) {
 	for _, id := range selected {
 		volumes := disks.Volumes(id)
-		connected := slices.ContainsFunc(volumes, func(v model.Volume) bool { return inv.index(v.Name()) >= 0 || disks.Of(v).Owner == inv.uuid })
-		if !connected {
+		isConnected := func(v model.Volume) bool { return inv.index(v.Name()) >= 0 || disks.Of(v).Owner == inv.uuid }
+		if !slices.ContainsFunc(volumes, isConnected) {
 			continue
 		}
 		ambiguous := len(disks.Current(id)) > 1
@@ -60,7 +57,7 @@ func (inv *inventory) spare(disks model.Disks, selected []string) {
 	for i := range inv.images {
 		im := &inv.images[i]
 		v := inv.volumes[im.Name]
-		if im.Stays != "" || v.HasTag(model.TagMedium) || inv.doomed(im.Name) {
+		if im.Stays != "" || v.HasTag(model.TagMedium) || inv.isMarked(im.Name) {
 			continue
 		}
 		d := disks.Of(v)
@@ -78,22 +75,4 @@ func (inv *inventory) spare(disks model.Disks, selected []string) {
 		}
 		im.Spared = im.Stays != ""
 	}
-}
-
-// disown lets the kept disks of the guest belong to whichever guest uses them next.
-func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
-	kept, err := k.existing(ctx, p, func(im image) bool { return !isDoomed(im) })
-	if err != nil {
-		return err
-	}
-	for _, v := range kept {
-		d := model.Disks{}.Of(v)
-		if d.Owner != p.UUID {
-			continue
-		}
-		if err := deps.SetDisk(ctx, k.Deps, w, []model.Volume{v}, model.Disk{ID: d.ID}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

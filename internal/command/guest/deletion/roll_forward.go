@@ -1,0 +1,215 @@
+package deletion
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job"
+	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/engine/activation"
+)
+
+// rollForward does whatever remains after the commit point. It returns the hosts that still have a copy of the guest.
+func (k deleter) rollForward(ctx context.Context, c command.Command, p plan, remaining []model.Volume) (missed map[string]error, _ error) {
+	w := activation.Work{Key: c.Key}
+	hasLocks := slices.ContainsFunc(k.Engine.HoldsBy(w.Owner()), func(h model.Hold) bool { return h.Phase == model.PhaseHeld })
+	if !hasLocks {
+		if err := k.checkUnused(ctx, p); err != nil {
+			return nil, err
+		}
+	}
+	if len(remaining) > 0 {
+		if err := k.removeVolumes(ctx, c, p, remaining); err != nil {
+			return nil, err
+		}
+	}
+	if err := k.untie(ctx, w, p); err != nil {
+		return nil, err
+	}
+	if err := k.disown(ctx, w, p); err != nil {
+		return nil, err
+	}
+	return k.Registry.Delete(ctx, w, p.UUID, p.Guest, p.VG)
+}
+
+// checkUnused is for a command that has no locks, as after a reboot. Meanwhile, the guest may have been rescued by hand
+// or restored from a backup.
+func (k deleter) checkUnused(ctx context.Context, p plan) error {
+	g, lookupErr := k.Lookup().Identify(ctx, p.query())
+	if api.KindOf(lookupErr) == api.KindNotFound {
+		return nil
+	}
+	for _, c := range g.Copies { // these are known even with an error, and give the better reason
+		if c.Running() || c.LastRun.After(p.Planned) {
+			return deps.InUse("it has been started on %s since the command was interrupted", c.Host)
+		}
+		for _, d := range c.Disks {
+			if err := k.checkPlanned(ctx, p, c.Host, d); err != nil {
+				return err
+			}
+		}
+	}
+	return lookupErr
+}
+
+// checkPlanned refuses a disk in the definition on a host if the guest writes to a managed volume that the plan lacks.
+func (k deleter) checkPlanned(ctx context.Context, p plan, host string, d lookup.Disk) error {
+	v, err := k.Engine.Lookup(ctx, d.Top())
+	if err != nil || !d.Writable {
+		return nil
+	}
+	if !slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID }) {
+		return deps.InUse("its definition on %s has got the volume %s since the command was interrupted", host, v.Name())
+	}
+	return nil
+}
+
+// removeVolumes zeroes and removes the remaining volumes.
+func (k deleter) removeVolumes(ctx context.Context, c command.Command, p plan, remaining []model.Volume) error {
+	w := activation.Work{Key: c.Key}
+	volumes, err := k.lockUnmodified(ctx, w, p, remaining)
+	if err != nil {
+		return err
+	}
+	if err := k.markAll(ctx, w, p, volumes); err != nil { // Start may have marked only some
+		return err
+	}
+	if p.zeroes() {
+		if err := k.zero(ctx, c, p, volumes); err != nil {
+			return err
+		}
+		view.Refresh(ctx)
+	}
+	return k.Engine.RemoveAll(ctx, w, volumes, model.TagIncomplete+c.Key)
+}
+
+// lockUnmodified returns the remaining volumes as read under their locks, and refuses one that may have new content.
+func (k deleter) lockUnmodified(ctx context.Context, w activation.Work, p plan, remaining []model.Volume) ([]model.Volume, error) {
+	heldAllAlong := map[model.VolumeID]bool{}
+	for _, v := range remaining {
+		if k.Holds(w, v) {
+			heldAllAlong[v.ID] = true
+		}
+	}
+	if len(heldAllAlong) < len(remaining) {
+		err := k.Engine.AcquireAll(ctx, w, remaining)
+		if err != nil {
+			return nil, err
+		}
+		remaining, err = k.existing(ctx, p, isDoomed)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	for _, v := range remaining {
+		isBarred := v.HasTag(model.TagIncomplete + w.Key)
+		// With the mark alone, somebody has removed the other tag in order to use the volume.
+		awaitsTags := heldAllAlong[v.ID] && !v.HasTag(p.mark(w.Key))
+		if !isBarred && !awaitsTags {
+			return nil, deps.InUse("%s may have been modified while the command was interrupted", v.Name())
+		}
+	}
+	return remaining, nil
+}
+
+// zero starts the job that zeroes the volumes. It returns deps.ErrZeroing while that runs, and nil once it has succeeded.
+func (k deleter) zero(ctx context.Context, c command.Command, p plan, volumes []model.Volume) error {
+	report, err := k.Jobs.Status(ctx, c.Key)
+	if err != nil {
+		return deps.Undetermined("%v", err)
+	}
+	if report.State == job.Running {
+		return deps.ErrZeroing
+	}
+	if report.OK() {
+		return nil
+	}
+
+	var startErr error
+	if report.Why == job.Missing && c.Cancelled == "" {
+		startErr = deps.StartJob(ctx, k.Jobs, c.Key, "zero the volumes of guest "+p.Guest, p.zeroSteps(volumes))
+		if startErr == nil {
+			return deps.ErrZeroing
+		}
+	}
+
+	report, err = deps.JobResult(ctx, k.Jobs, c.Key)
+	if err != nil { // it may be running after all
+		return deps.Undetermined("%v", err)
+	}
+	return errors.New("its volumes were not zeroed: " + deps.FailureReason(k.Jobs, c, report, startErr))
+}
+
+func (p plan) zeroSteps(volumes []model.Volume) []job.Step {
+	var steps []job.Step
+	for _, v := range volumes {
+		if slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID && im.Zero }) {
+			steps = append(steps, step.ZeroSteps(deps.Device(v.Name()), v.ID.DMUUID(), 0, v.Size, 0, p.Discard)...)
+		}
+	}
+	return steps
+}
+
+// untie turns what stays of the guest's volumes into ordinary ones, whose tags state their format.
+func (k deleter) untie(ctx context.Context, w activation.Work, p plan) error {
+	layerTag := model.TagLayer + p.UUID
+	groups := map[string][]model.Volume{} // by the tags to add, so that one LVM command serves each
+	for _, im := range p.Images {
+		found, err := k.existing(ctx, p, func(other image) bool { return other.Name == im.Name })
+		if err != nil {
+			return err
+		}
+		if len(found) == 0 {
+			continue
+		}
+		v := found[0]
+		if im.Own || im.Spared || v.HasTag(layerTag) {
+			add := strings.Join(unstated(v, im.Tags), " ")
+			groups[add] = append(groups[add], v)
+		}
+	}
+
+	for _, add := range slices.Sorted(maps.Keys(groups)) {
+		if err := k.Engine.RetagAll(ctx, w, groups[add], strings.Fields(add), []string{layerTag, model.TagModified}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unstated returns those of some tags that a volume does not have with any value.
+func unstated(v model.Volume, tags []string) []string {
+	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
+		name, _, _ := strings.Cut(tag, "=")
+		_, stated := v.HasTagOf(name + "=")
+		return stated
+	})
+}
+
+// disown lets the kept disks of the guest belong to whichever guest uses them next.
+func (k deleter) disown(ctx context.Context, w activation.Work, p plan) error {
+	kept, err := k.existing(ctx, p, func(im image) bool { return !isDoomed(im) })
+	if err != nil {
+		return err
+	}
+	for _, v := range kept {
+		d := model.Disks{}.Of(v)
+		if d.Owner != p.UUID {
+			continue
+		}
+		if err := deps.SetDisk(ctx, k.Deps, w, []model.Volume{v}, model.Disk{ID: d.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
