@@ -74,7 +74,7 @@ docs: setup
 	tools/changelog-page.sh >CHANGELOG.md
 	$(GO) run ./internal/cli/gendocs packaging
 	UPDATE=1 $(GO) test -vet=off -count=1 ./test/openapi
-	UPDATE=1 $(GO) test -vet=off -count=1 -run '^Test(Reference|Docs)$$' ./internal/base/alarm ./internal/service/check
+	UPDATE=1 $(GO) test -vet=off -count=1 -run '^Test(Reference|Docs)$$' ./internal/base/alarm ./internal/base/model ./internal/service/check
 	cd $(PROVIDER) && UPDATE=1 CGO_ENABLED=0 $(GO) test -vet=off -count=1 -run '^TestReference$$' .
 
 .PHONY: clean

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
 	guestset "virtlvm/internal/command/guest/set"
 	"virtlvm/internal/config"
@@ -72,7 +73,7 @@ func (d *Daemon) newChecker(alone bool) *check.Checker {
 		LVM: d.LVM, Leases: d.Leases, Engine: checkAPI(d.Engine), Guests: d.Guests, Resolver: d.Resolver,
 		Peers: d.peers, Runner: d.Looks,
 		Journal: func() (check.Journal, error) {
-			return journal.Inspect(filepath.Join(cfg.Paths.StateDir, "virtlvm.db"))
+			return journal.Inspect(model.FileJournal.Path(cfg.Paths.StateDir))
 		},
 		Root: os.DirFS(filepath.Join("/", cfg.Paths.Root)), Proc: os.DirFS(cfg.Paths.Proc), Sys: os.DirFS(cfg.Paths.Sys),
 		Have: haveIn(cfg.Paths.Tools), Stat: os.Stat, Version: d.askSocket, Space: space,

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -20,6 +19,7 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/version"
@@ -136,7 +136,7 @@ func (d *Daemon) start(ctx context.Context, listeners map[net.Listener]string) (
 			return err
 		}
 	}
-	database := filepath.Join(cfg.Paths.StateDir, "virtlvm.db")
+	database := model.FileJournal.Path(cfg.Paths.StateDir)
 	if err := watchdog.RequireIfNew(cfg.Paths.StateDir, database); err != nil {
 		log.Error("cannot record that this host requires a watchdog", "err", err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/diagnostics"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/daemon/node"
@@ -53,7 +54,7 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		&rpc.Autostarts{Virt: d.virt, Links: filepath.Join(paths.Definitions, "autostart"), Log: log},
 	}
 	d.jobs = job.New(job.Options{
-		Dir: filepath.Join(paths.StateDir, "jobs"), BootID: bootID,
+		Dir: model.DirJobs.Path(paths.StateDir), BootID: bootID,
 		Path: paths.Tools, Units: cmp.Or[job.Units](d.platform.Units, job.Systemd{}), Now: time.Now,
 	})
 	report := diagnostics.Host{
@@ -85,7 +86,7 @@ func (d *Daemon) outDir() string {
 	if d.scratch != "" {
 		return d.scratch
 	}
-	return filepath.Join(d.config.Load().Paths.RunDir, "cmd")
+	return model.DirProgramOutput.Path(d.config.Load().Paths.RunDir)
 }
 
 // uptime is the time since boot, as the hook stamps it from /proc/uptime (proc_uptime(5)).

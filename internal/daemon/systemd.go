@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
 )
@@ -78,7 +78,7 @@ func (d *Daemon) writeHookSettings() error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(cfg.Paths.RunDir, "hook.json"), data, 0o644) // the hook may run confined
+	return atomicfile.Write(model.FileHookSettings.Path(cfg.Paths.RunDir), data, 0o644) // the hook may run confined
 }
 
 // newLogger writes to stderr; under systemd that is the journal, which adds the time.

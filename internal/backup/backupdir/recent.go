@@ -7,12 +7,10 @@ import (
 	"sync"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
 
-const (
-	recentVersion = 1
-	maxRecent     = 10
-)
+const maxRecent = 10
 
 // Recent is the path of a file that lists the directories of a host's latest manual backups.
 type Recent string
@@ -26,7 +24,7 @@ type recentFile struct {
 var recentMu sync.Mutex
 
 func (r Recent) file() jsondoc.File[recentFile] {
-	return jsondoc.File[recentFile]{Path: string(r), Version: recentVersion}
+	return jsondoc.File[recentFile]{Path: string(r), Version: model.FileBackupDirs.Version}
 }
 
 // List returns the directories, the most recently used first.
@@ -47,5 +45,5 @@ func (r Recent) Add(dir string) error {
 		return err
 	}
 	dirs = append([]string{dir}, slices.DeleteFunc(dirs, func(other string) bool { return other == dir })...)
-	return r.file().Write(recentFile{recentVersion, dirs[:min(len(dirs), maxRecent)]})
+	return r.file().Write(recentFile{model.FileBackupDirs.Version, dirs[:min(len(dirs), maxRecent)]})
 }

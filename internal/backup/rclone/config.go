@@ -14,10 +14,11 @@ import (
 	"unicode/utf8"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // ConfigName is the name of the configuration in virtlvm's state directory.
-const ConfigName = "rclone.conf"
+var ConfigName = model.FileRclone.Name
 
 // MaxConfig is the size limit of a configuration, in bytes.
 const MaxConfig = 48 << 10

@@ -8,10 +8,6 @@ import (
 	"strings"
 )
 
-// TagDisk + "1:ID:OWNER:LABEL" says which disk a volume stores. It lacks the prefix "virtlvm.", so that the moves and
-// restores of releases before 0.4.0 pass it on as a tag of the administrator.
-const TagDisk = "virtlvm-disk="
-
 // Values of Disk.Owner, besides the UUID of a guest.
 const (
 	// DiskIndependent is the owner of a disk that outlives every guest.

@@ -1,29 +1,5 @@
 package model
 
-// Tags of the volumes that make up a guest's snapshots.
-const (
-	// TagRecord + guest UUID marks the volume that contains the guest's record.
-	TagRecord = "virtlvm.record="
-	// TagRegistered marks the record of a registered guest, which holds it together with its disks.
-	TagRegistered = "virtlvm.registered"
-	// TagEdited + host name marks a record that lacks an edit of the definition on that host.
-	TagEdited = "virtlvm.edited="
-	// TagStopped + the serial number of a run marks a record that lacks the deliberate stop of that run.
-	TagStopped = "virtlvm.stopped="
-	// TagDeleted + host name marks the record of a guest that was deleted while that host was unavailable.
-	TagDeleted = "virtlvm.deleted="
-	// TagRenamed + host name marks the record of a guest that has an outdated name on that host.
-	TagRenamed = "virtlvm.renamed="
-	// TagOverruled + host name marks the record of a guest whose definition on that host stems from an interrupted command or run.
-	TagOverruled = "virtlvm.overruled="
-	// TagLayer + guest UUID marks a volume that the guest's snapshot tree refers to, including a current top layer.
-	TagLayer = "virtlvm.layer="
-	// TagFrozen marks a former top layer. It remains valid as a backing image, but not as a writable disk.
-	TagFrozen = "virtlvm.frozen"
-	// TagModified marks a snapshot layer that a block job has written outside of virtlvm. Its snapshots are invalid.
-	TagModified = "virtlvm.modified"
-)
-
 // ClusterRecord takes the place of a guest's UUID in the record of the cluster's own settings. libvirt gives it to no guest.
 const ClusterRecord = "00000000-0000-0000-0000-000000000000"
 

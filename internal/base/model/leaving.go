@@ -2,10 +2,6 @@ package model
 
 import "strings"
 
-// TagLeaving + 1:KEY:FROM:TO accompanies TagSuperseded on a disk that a migration is copying to another host, from before the
-// guest can run there until the outcome is known. The 1 is the version of the format.
-const TagLeaving = "virtlvm.leaving="
-
 // Leaving is the content of a TagLeaving.
 type Leaving struct {
 	Command  string // key

@@ -2,18 +2,6 @@ package model
 
 import "regexp"
 
-// Tags that connect a volume with a guest that does not use it.
-const (
-	// TagLeftover + guest UUID marks what a move, restore or snapshot command has left. It counts only while the volume
-	// is superseded or incomplete.
-	TagLeftover = "virtlvm.leftover="
-	// TagDetached + guest UUID marks a disk that was detached from the running guest, but not from its definition.
-	TagDetached = "virtlvm.detached="
-	// TagGuest + guest UUID marks a medium that was copied for the guest, and a disk that has left its definition.
-	// guest.delete finds them by it.
-	TagGuest = "virtlvm.guest="
-)
-
 var restoredName = regexp.MustCompile(`-([a-z]+)-r[0-9a-f]{6}$`)
 
 // RestoredAs reports whether a volume has the name that a restore gives to the disk with a target.

@@ -5,13 +5,8 @@ import (
 	"strings"
 )
 
-// Tags that tie the saved memory of a guest to its volumes; see package savedmemory.
-const (
-	// TagMemory begins the tag that describes the latest save.
-	TagMemory = "virtlvm.memory="
-	// TagAnyMemory is set by an administrator, and lets one image resume on the volume unchecked.
-	TagAnyMemory = TagMemory + "any"
-)
+// TagAnyMemory is set by an administrator, and lets one image resume on the volume unchecked.
+var TagAnyMemory = TagMemory + "any"
 
 // TagsExceptMemory returns the tags without TagMemory, which an acquisition can change.
 func (v Volume) TagsExceptMemory() []string {

@@ -103,10 +103,6 @@ func (v Volume) TagsWith(prefix string) []string {
 	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !strings.HasPrefix(tag, prefix) })
 }
 
-// TagShared marks a volume (template, cluster disk) that several hosts may hold shared;
-// it is never held exclusively for a guest.
-const TagShared = "virtlvm.shared"
-
 // Role is what a guest does with a volume; it decides the lock mode.
 type Role string
 
@@ -357,3 +353,9 @@ func (v Volume) HasLock() bool { return v.LeaseOffset >= 0 }
 
 // ShareLockOf records that the lock of another volume, such as a thin pool, protects this one.
 func (v *Volume) ShareLockOf(other Volume) { v.LockLV, v.LeaseOffset = other.ID.LV, other.LeaseOffset }
+
+// Format returns the tagged format, or "".
+func (v Volume) Format() string {
+	format, _ := v.HasTagOf(TagFormat)
+	return format
+}

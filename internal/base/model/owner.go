@@ -6,32 +6,6 @@ import (
 	"strings"
 )
 
-// Tags that long-running commands leave on volumes. KEY is the command's unique key.
-const (
-	// TagCommand + KEY: that command created the volume.
-	TagCommand = "virtlvm.command="
-	// TagIncomplete + KEY: that command is still writing the volume, or has failed. No guest can start from it. It may
-	// be removed if TagCommand has the same KEY.
-	TagIncomplete = "virtlvm.incomplete="
-	// TagErased + KEY:BYTES: that command has zeroed the first BYTES. It is valid only if TagIncomplete + KEY is the
-	// only TagIncomplete.
-	TagErased = "virtlvm.erased="
-	// TagDeleting + UUID:KEY: that command is deleting the volume together with that guest.
-	TagDeleting = "virtlvm.deleting="
-	// TagSuperseded marks the outdated source of a move. No guest can start from it.
-	TagSuperseded = "virtlvm.superseded"
-	// TagReplaced + guest UUID accompanies TagSuperseded on a disk that a restore has replaced. It is deleted with that guest.
-	TagReplaced = "virtlvm.replaced="
-	// TagRestoring marks an overlay whose backing chain is a backup, until that has been copied into it.
-	TagRestoring = "virtlvm.restoring"
-	// TagRestoringRate + MiB/s limits that copy.
-	TagRestoringRate = TagRestoring + "-rate="
-	// TagScratch marks a volume that is worthless once the command of its TagCommand no longer holds it.
-	TagScratch = "virtlvm.scratch"
-	// TagExcluded + guest UUID leaves the disk that is based on the volume out of that guest's backups.
-	TagExcluded = "virtlvm.excluded="
-)
-
 // HasTagOf reports whether the volume carries a tag that begins with prefix, and what
 // follows it.
 func (v Volume) HasTagOf(prefix string) (rest string, found bool) {

@@ -6,11 +6,7 @@ import (
 	"strings"
 )
 
-// TagRemovedHost + "NAME:GENERATION" marks a VG whose lockspace still lists a host that was removed from the cluster.
-// GENERATION is sanlock's for that host at the time. The lease itself is never rewritten.
-const TagRemovedHost = "virtlvm.removed-host="
-
-// RemovalTag returns the tag for a host.
+// RemovalTag returns the TagRemovedHost for a host, with sanlock's present generation for it. The lease itself is never rewritten.
 func RemovalTag(host string, generation int64) string {
 	return fmt.Sprintf("%s%s:%d", TagRemovedHost, host, generation)
 }

@@ -8,14 +8,8 @@ import (
 	"strings"
 )
 
-// Tags about the images that libvirt gives to a running guest. Their values are fields separated by colons, of which the
-// first is the version of the format.
+// The fields of TagSwitching and TagOutdated are separated by colons. The first is the version of the format.
 const (
-	// TagSwitching introduces a Switch.
-	TagSwitching = "virtlvm.switching="
-	// TagOutdated introduces an OutdatedImage.
-	TagOutdated = "virtlvm.outdated="
-
 	switchVersion = "1"
 	kindOverlay   = "overlay"
 	kindAny       = "any"

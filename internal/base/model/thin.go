@@ -2,15 +2,6 @@ package model
 
 import "strconv"
 
-// Tags of a thin volume: a qcow2 image on an LV that grows as the image does. It is unrelated to LVM's thin pools.
-const (
-	TagThin = "virtlvm.thin"
-	// TagSize + bytes is the virtual size, for capacity planning. The image header is authoritative.
-	TagSize = "virtlvm.size="
-	// TagCompacting accompanies the incomplete tag while a compaction replaces the image. Repeating it recovers the data.
-	TagCompacting = "virtlvm.compacting"
-)
-
 // ThinTags returns the tags that mark a qcow2 volume as thin.
 func ThinTags(virtual int64) []string {
 	return []string{TagThin, TagSize + strconv.FormatInt(virtual, 10)}

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/libvirt/domain"
 )
 
 // Section holds the Board.
 var Section = record.Section[Board]{
-	Name: "failover", What: "failover state", Version: 1,
+	Document: model.SectionFailover, What: "failover state",
 	New:   func(record.Record) *Board { return &Board{Version: 1, Departures: map[string]*Departure{}} },
 	Empty: func(b *Board) bool { return !b.Network && len(b.Departures) == 0 },
 }

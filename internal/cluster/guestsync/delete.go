@@ -204,8 +204,8 @@ func (r *Registry) purgeFiles(uuid string) error {
 	paths := []string{
 		filepath.Join(r.Dir, "kept", "earlier", uuid),
 		r.nvramMoveFile(uuid).Path,
-		filepath.Join(r.State, "bitmaps", uuid),
-		filepath.Join(r.State, "receipts", uuid+".json"),
+		filepath.Join(model.DirBitmaps.Path(r.State), uuid),
+		filepath.Join(model.DirStateReceipts.Path(r.State), uuid+".json"),
 	}
 	paths = append(paths, r.keptCopies(uuid)...)
 

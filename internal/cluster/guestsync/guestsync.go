@@ -179,7 +179,9 @@ func (r *Registry) Restarts(uuid string) bool {
 }
 
 // GuestsObserved implements engine.Registry.
-func (r *Registry) GuestsObserved(_ context.Context, snapshot running.Snapshot) { r.observed.Store(&snapshot) }
+func (r *Registry) GuestsObserved(_ context.Context, snapshot running.Snapshot) {
+	r.observed.Store(&snapshot)
+}
 
 // withGuest runs a function on the memory of a guest, which it creates if necessary. The function runs under r.mu.
 func (r *Registry) withGuest(uuid string, f func(*guestMemory)) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 )
 
@@ -95,7 +96,7 @@ type notes struct {
 func (ns *notes) path(uuid string) string { return filepath.Join(ns.dir, uuid+".json") }
 
 func (ns *notes) file(uuid string) jsondoc.File[note] {
-	return jsondoc.File[note]{Path: ns.path(uuid), Version: registration.Version}
+	return jsondoc.File[note]{Path: ns.path(uuid), Version: model.DirRegistry.Version}
 }
 
 // load reads the notes at their first use, and skips those that are unusable. The caller holds ns.mu.
@@ -163,7 +164,7 @@ func (ns *notes) update(uuid string, change func(*note)) error {
 		return ns.file(uuid).Remove()
 	}
 
-	noted.Version = registration.Version
+	noted.Version = model.DirRegistry.Version
 	ns.cache[uuid] = noted
 	after, _ := json.Marshal(noted)
 	if bytes.Equal(before, after) && !ns.dirty[uuid] {

@@ -115,7 +115,7 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 			return err
 		}
 		if nvramMoves {
-			move := nvramMove{Version: nvramMoveVersion, From: formerPath, To: newPath}
+			move := nvramMove{Version: model.DirRenames.Version, From: formerPath, To: newPath}
 			if err := r.nvramMoveFile(query.UUID).Write(move); err != nil {
 				return err
 			}
@@ -134,8 +134,6 @@ func (r *Registry) renameCopy(ctx context.Context, query renameQuery, late bool)
 	return r.nvramMoveFile(query.UUID).Remove()
 }
 
-const nvramMoveVersion = 1
-
 // nvramMove has the paths of a rename that has not ended on this host. Once libvirt has renamed the guest, neither its
 // definition nor a notice tells the former one.
 type nvramMove struct {
@@ -145,7 +143,7 @@ type nvramMove struct {
 }
 
 func (r *Registry) nvramMoveFile(uuid string) jsondoc.File[nvramMove] {
-	return jsondoc.File[nvramMove]{Path: filepath.Join(r.Dir, "renames", uuid+".json"), Version: nvramMoveVersion}
+	return jsondoc.File[nvramMove]{Path: filepath.Join(r.Dir, "renames", uuid+".json"), Version: model.DirRenames.Version}
 }
 
 // completeNVRAMMove removes the NVRAM that an interrupted rename has left. It spares a shared file system, where a new guest

@@ -3,14 +3,12 @@ package placement
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
-
-const markVersion = 1
 
 // Mark records that this host is drained, and which guests a drain has sent away.
 type Mark struct {
@@ -42,10 +40,10 @@ type Moved struct {
 type MarkFile string
 
 // MarkIn returns the MarkFile of a state directory.
-func MarkIn(stateDir string) MarkFile { return MarkFile(filepath.Join(stateDir, "drained.json")) }
+func MarkIn(stateDir string) MarkFile { return MarkFile(model.FileDrained.Path(stateDir)) }
 
 func (f MarkFile) file() jsondoc.File[Mark] {
-	return jsondoc.File[Mark]{Path: string(f), Version: markVersion}
+	return jsondoc.File[Mark]{Path: string(f), Version: model.FileDrained.Version}
 }
 
 // Read returns the mark, which is zero if the host was never drained. After an error, treat the host as drained.
@@ -68,6 +66,6 @@ func (f MarkFile) Drained() bool {
 
 // Write replaces the mark atomically and durably.
 func (f MarkFile) Write(m Mark) error {
-	m.Version = markVersion
+	m.Version = model.FileDrained.Version
 	return f.file().Write(m)
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/peer"
 )
 
 func TestMark(t *testing.T) {
 	f := MarkIn(t.TempDir())
 	assert.False(t, f.Drained())
-	want := Mark{Version: markVersion, Drained: time.Unix(1, 0).UTC(), Guests: []Moved{{Name: "vm1", To: "kvm-b"}}}
+	want := Mark{Version: model.FileDrained.Version, Drained: time.Unix(1, 0).UTC(), Guests: []Moved{{Name: "vm1", To: "kvm-b"}}}
 	require.NoError(t, f.Write(want))
 	got, err := f.Read()
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package policy
 import (
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 )
 
@@ -32,7 +33,7 @@ type GuestAdditions struct {
 }
 
 var additionsSection = record.Section[additions]{
-	Name: "backup-additions", What: "backup policies", Version: 1, KeepsUnknown: true,
+	Document: model.SectionBackupAdditions, What: "backup policies", KeepsUnknown: true,
 	New:   func(record.Record) *additions { return additionsOf(Document{}) },
 	Empty: func(a *additions) bool { return len(a.Policies)+len(a.Guests) == 0 },
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 )
 
@@ -77,7 +78,7 @@ type comparisons struct {
 }
 
 var comparisonsSection = record.Section[comparisons]{
-	Name: "backup-comparisons", What: "backup policies", Version: 1, KeepsUnknown: true,
+	Document: model.SectionBackupComparisons, What: "backup policies", KeepsUnknown: true,
 	New:   func(record.Record) *comparisons { return comparisonsOf(Document{}) },
 	Empty: func(c *comparisons) bool { return len(c.Compared)+len(c.Missed) == 0 },
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/record"
 )
@@ -40,7 +41,7 @@ type copyPolicy struct {
 }
 
 var copiesSection = record.Section[copies]{
-	Name: "backup-copies", What: "backup policies", Version: 1, KeepsUnknown: true,
+	Document: model.SectionBackupCopies, What: "backup policies", KeepsUnknown: true,
 	New:   func(record.Record) *copies { return copiesOf(Document{}) },
 	Empty: func(c *copies) bool { return len(c.Policies)+len(c.Runs)+len(c.Tags) == 0 },
 }

@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // Version is the format of a Document. A reader refuses a higher one, because writing it back could lose fields.
-const Version = 1
+var Version = model.SectionBackup.Version
 
 // Document is everything that is stored.
 type Document struct {

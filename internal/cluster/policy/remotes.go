@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
 )
 
@@ -104,7 +105,7 @@ type remotes struct {
 }
 
 var remotesSection = record.Section[remotes]{
-	Name: "backup-remotes", What: "backup policies", Version: 1, KeepsUnknown: true,
+	Document: model.SectionBackupRemotes, What: "backup policies", KeepsUnknown: true,
 	New:   func(record.Record) *remotes { return remotesOf(Document{}) },
 	Empty: func(r *remotes) bool { return len(r.Remotes)+len(r.Damage) == 0 },
 }

@@ -13,7 +13,7 @@ import (
 )
 
 var section = record.Section[Document]{
-	Name: "backup", What: "backup policies", Version: Version, KeepsUnknown: true,
+	Document: model.SectionBackup, What: "backup policies", KeepsUnknown: true,
 	New: func(record.Record) *Document {
 		return &Document{Version: Version, Policies: map[string]api.BackupPolicy{}, Guests: map[string]Guest{}}
 	},

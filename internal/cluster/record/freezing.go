@@ -1,5 +1,9 @@
 package record
 
+import (
+	"virtlvm/internal/base/model"
+)
+
 // Freezing says whether backups and snapshots may freeze the file systems of a guest.
 type Freezing struct {
 	Version int  `json:"version"`
@@ -8,7 +12,7 @@ type Freezing struct {
 
 // Freezings is the section with a guest's Freezing.
 var Freezings = Section[Freezing]{
-	Name: "freezing", What: "freeze setting", Version: 1,
+	Document: model.SectionFreezing, What: "freeze setting",
 	New:   func(Record) *Freezing { return &Freezing{Version: 1} },
 	Empty: func(f *Freezing) bool { return !f.Off },
 }

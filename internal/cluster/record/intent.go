@@ -1,6 +1,10 @@
 package record
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"virtlvm/internal/base/model"
+)
 
 // Intent is a command that is switching a guest's disks. It contains all that another host needs to complete or undo
 // the switch. That of a snapshot command is chain.Pending.
@@ -18,7 +22,7 @@ type Intent struct {
 
 // Intents is the section with the Intent.
 var Intents = Section[Intent]{
-	Name: "intent", What: "unfinished command", Version: 1,
+	Document: model.SectionIntent, What: "unfinished command",
 	New:   func(Record) *Intent { return &Intent{Version: 1} },
 	Empty: func(i *Intent) bool { return i.Command == "" },
 }

@@ -1,5 +1,9 @@
 package record
 
+import (
+	"virtlvm/internal/base/model"
+)
+
 // Protection guards a guest against slips. It is not in the definition, which a revert or restore replaces.
 type Protection struct {
 	Version int  `json:"version"`
@@ -8,7 +12,7 @@ type Protection struct {
 
 // Protections is the section with a guest's Protection.
 var Protections = Section[Protection]{
-	Name: "protection", What: "delete protection", Version: 1,
+	Document: model.SectionProtection, What: "delete protection",
 	New:   func(Record) *Protection { return &Protection{Version: 1} },
 	Empty: func(p *Protection) bool { return !p.Delete },
 }

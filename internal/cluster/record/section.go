@@ -10,16 +10,15 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/chain"
 )
 
 // Section describes a JSON document of type T in a record.
 type Section[T any] struct {
-	Name string
+	// Document is its entry in the catalogue. Without a version, it is refused if it has unknown fields, which saving it would drop.
+	model.Document
 	What string // its description in messages
-	// Version is the value of its field "version". A document without one is refused if it has unknown fields, which
-	// saving it would drop.
-	Version int
 	// KeepsUnknown makes a change keep the fields that a later release has added; see jsondoc.Rewrite. It suits a document
 	// that is edited, but not one that is replaced as a whole, where such a field would outlive its meaning.
 	KeepsUnknown bool
@@ -31,7 +30,7 @@ type Section[T any] struct {
 
 // Snapshots is the snapshot tree of a guest.
 var Snapshots = Section[chain.Tree]{
-	Name: "snapshots", What: "snapshots",
+	Document: model.SectionSnapshots, What: "snapshots",
 	New:   func(r Record) *chain.Tree { return chain.New(r.Name, r.UUID) },
 	Empty: func(t *chain.Tree) bool { return len(t.Snapshots) == 0 && len(t.Garbage) == 0 && t.Pending == nil },
 }

@@ -5,6 +5,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/model"
 )
 
 type setting struct {
@@ -14,7 +16,7 @@ type setting struct {
 
 func settingSection(keepsUnknown bool) Section[setting] {
 	return Section[setting]{
-		Name: "setting", What: "setting", Version: 1, KeepsUnknown: keepsUnknown,
+		Document: model.Document{Name: "setting", Version: 1}, What: "setting", KeepsUnknown: keepsUnknown,
 		New:   func(Record) *setting { return &setting{Version: 1} },
 		Empty: func(s *setting) bool { return s.Value == "" },
 	}

@@ -6,9 +6,8 @@ import (
 	"sync"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
-
-const runVersion = 1
 
 // run is what this host knows of a guest's latest QEMU.
 type run struct {
@@ -37,7 +36,7 @@ type runs struct {
 }
 
 func (rs *runs) file(uuid string) jsondoc.File[run] {
-	return jsondoc.File[run]{Path: filepath.Join(rs.dir, filepath.Base(uuid)+".json"), Version: runVersion, Volatile: true}
+	return jsondoc.File[run]{Path: filepath.Join(rs.dir, filepath.Base(uuid)+".json"), Version: model.DirStamps.Version, Volatile: true}
 }
 
 func (rs *runs) get(uuid string) run {
@@ -69,7 +68,7 @@ func (rs *runs) update(uuid string, change func(*run)) error {
 	if r == before {
 		return nil
 	}
-	r.Version = runVersion
+	r.Version = model.DirStamps.Version
 	if rs.known == nil {
 		rs.known = map[string]run{}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 var rosterSection = record.Section[roster]{
-	Name: "shutdown", What: "list of stopped guests", Version: 1,
+	Document: model.SectionShutdown, What: "list of stopped guests",
 	New:   func(record.Record) *roster { return &roster{1, map[string]stoppedGuest{}} },
 	Empty: func(r *roster) bool { return len(r.Guests) == 0 },
 }

@@ -397,7 +397,7 @@ func (k guestDetach) remember(ctx context.Context, key string, p detachPlan) (no
 	}
 	if err == nil {
 		outdated := slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-			return slices.Contains(p.Tags, tag) || !strings.HasPrefix(tag, model.TagFormat) && !strings.HasPrefix(tag, storage.TagLUKS)
+			return slices.Contains(p.Tags, tag) || !strings.HasPrefix(tag, model.TagFormat) && !strings.HasPrefix(tag, model.TagLUKS)
 		})
 		err = k.Engine.Retag(ctx, activation.Work{Key: key}, v, p.Tags, outdated)
 	}

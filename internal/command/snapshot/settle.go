@@ -136,7 +136,7 @@ func (k base) retire(ctx context.Context, guest *subject, retired []model.Volume
 		tags := append(guest.retiredTags(), model.TagLayer+guest.UUID)
 
 		// A link is the only content tag that does not describe the image itself.
-		described := len(deps.ContentTags(volume)) > len(volume.TagsWith(storage.TagLink))
+		described := len(deps.ContentTags(volume)) > len(volume.TagsWith(model.TagLink))
 		if !described {
 			layer := guest.Layers[deps.Device(volume.Name())]
 			tags = append(tags, storage.Layer{Image: layer.Image}.Tags()...)

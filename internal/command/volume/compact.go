@@ -215,7 +215,7 @@ func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan comp
 		return err
 	}
 
-	scratch, err := k.Engine.Create(ctx, work, scratchName(volume), plan.Scratch, tagCompacts+volume.LV)
+	scratch, err := k.Engine.Create(ctx, work, scratchName(volume), plan.Scratch, model.TagCompacts+volume.LV)
 	if err != nil {
 		return err
 	}

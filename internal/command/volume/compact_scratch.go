@@ -14,9 +14,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// tagCompacts, followed by the LV name of the original, marks the scratch volume of a compaction.
-const tagCompacts = "virtlvm.compacts="
-
 // scratchVolume is the volume to which a compaction rewrites an image. It is zero if there is none.
 type scratchVolume struct {
 	model.Volume
@@ -39,7 +36,7 @@ func findScratch(ctx context.Context, d deps.Deps, original model.Volume) (scrat
 	if err != nil {
 		return scratchVolume{}, err
 	}
-	if _, isScratch := volume.HasTagOf(tagCompacts); !isScratch {
+	if _, isScratch := volume.HasTagOf(model.TagCompacts); !isScratch {
 		return scratchVolume{}, nil
 	}
 
@@ -49,7 +46,7 @@ func findScratch(ctx context.Context, d deps.Deps, original model.Volume) (scrat
 
 // checkNotScratch refuses to destroy a pending scratch volume, which is the only complete copy of its original.
 func checkNotScratch(ctx context.Context, d deps.Deps, volume model.Volume) error {
-	originalLV, isScratch := volume.HasTagOf(tagCompacts)
+	originalLV, isScratch := volume.HasTagOf(model.TagCompacts)
 	if !isScratch {
 		return nil
 	}

@@ -199,7 +199,7 @@ func (k volumeFlatten) unlink(ctx context.Context, work activation.Work, plan fl
 			return deps.Undetermined("%v", err)
 		}
 	}
-	if links := volume.TagsWith(storage.TagLink); len(links) > 0 {
+	if links := volume.TagsWith(model.TagLink); len(links) > 0 {
 		if err := k.Engine.Retag(ctx, work, volume, nil, links); err != nil {
 			return err
 		}

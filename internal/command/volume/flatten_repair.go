@@ -182,7 +182,7 @@ func (k volumeFlatten) linkFromPlan(ctx context.Context, cmd command.Command, pl
 	}
 
 	work := activation.Work{Key: cmd.Key}
-	if err := k.Engine.Retag(ctx, work, volume, []string{link.Tag(volume)}, volume.TagsWith(storage.TagLink)); err != nil {
+	if err := k.Engine.Retag(ctx, work, volume, []string{link.Tag(volume)}, volume.TagsWith(model.TagLink)); err != nil {
 		return model.Volume{}, err
 	}
 	return k.Engine.Lookup(ctx, plan.Volume)

@@ -13,7 +13,7 @@ import (
 // Interrupted returns the key of the extension or compaction that keeps guests from starting with a volume, or "".
 func Interrupted(volume model.Volume) string {
 	key, _ := volume.HasTagOf(model.TagIncomplete)
-	recoverable := volume.HasTag(tagExtending+key) || volume.HasTag(model.TagCompacting)
+	recoverable := volume.HasTag(model.TagExtending+key) || volume.HasTag(model.TagCompacting)
 	if !recoverable || volume.IncompleteByOther(key) {
 		return ""
 	}

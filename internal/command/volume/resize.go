@@ -59,7 +59,7 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 	plan := resizePlan{ResizeArgs: args, ID: volume.ID, Old: volume.Size}
 
 	// Start removes the tags of an interrupted extension, so the checks must not see them.
-	if key := Interrupted(volume); volume.HasTag(tagExtending + key) {
+	if key := Interrupted(volume); volume.HasTag(model.TagExtending + key) {
 		plan.Resumes = true
 		volume = withoutTags(volume, extensionTags(key))
 	}

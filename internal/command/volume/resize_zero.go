@@ -11,13 +11,9 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// tagExtending, followed by the key of a command, accompanies the incomplete tag of that command. It means that only the
-// added space is affected.
-const tagExtending = "virtlvm.extending="
-
 // extensionTags returns the tags that a volume has while the command with a key zeroes its added space.
 func extensionTags(key string) []string {
-	return []string{model.TagIncomplete + key, tagExtending + key}
+	return []string{model.TagIncomplete + key, model.TagExtending + key}
 }
 
 // extend enlarges the volume, unless it is large enough. For a raw disk it zeroes the added space, or warns that it has not.

@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/service/audit"
@@ -15,7 +15,7 @@ import (
 func (n *Node) newAudit() *audit.Libvirt {
 	paths := n.Config().Paths
 	log := audit.New(audit.Options{
-		Host: n.Host, Dir: filepath.Join(paths.StateDir, "audit"), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
+		Host: n.Host, Dir: model.DirAudit.Path(paths.StateDir), Proc: paths.Proc, Peers: n.Peers, Now: n.Now, Log: n.Log,
 		Membership: n.Engine.Cluster.Membership, Publish: n.PublishAudit, Users: n.volumeUsers,
 		Keep:     func() time.Duration { return n.Config().Journal.KeepAudit },
 		Commands: func() audit.Commands { return n.Commands() },

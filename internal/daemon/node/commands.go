@@ -64,8 +64,8 @@ func (n *Node) UnwrappedDeps() deps.Deps {
 			Definitions: paths.Definitions,
 			Metadata:    filepath.Join(paths.ManagedSave, ".."),
 			State:       paths.StateDir,
-			Receipts:    filepath.Join(paths.StateDir, "receipts"),
-			Selftest:    filepath.Join(paths.StateDir, "selftest"),
+			Receipts:    model.DirStateReceipts.Path(paths.StateDir),
+			Selftest:    model.DirSelftest.Path(paths.StateDir),
 		},
 	}
 }

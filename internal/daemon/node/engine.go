@@ -30,7 +30,7 @@ func (n *Node) engineDeps() engine.Deps {
 		Journal: n.Store, Runner: n.Runner, Alive: run.ProcessAlive, Find: run.FindProcesses,
 		Peers: n.Peers, Alone: n.Alone, FenceStatus: n.FenceStatus,
 		LVM: n.LVM, Leases: n.Leases, Members: dlm.Reader{Runner: n.Looks, Sys: os.DirFS(paths.Sys)}, Records: record.Search,
-		Lockspaces: filepath.Join(paths.RunDir, "lockspaces"),
+		Lockspaces: model.DirLockspaces.Path(paths.RunDir),
 		Gate:       gate.StoreIn(paths.RunDir),
 		Guests:     n.Guests, Definitions: n.Definitions, Runs: running.RunsIn(paths.StateDir),
 		Disks:          &domain.Walker{Resolver: n.Resolver, Inspector: &domain.Inspector{Runner: n.Looks}},

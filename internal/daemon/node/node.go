@@ -5,11 +5,11 @@ package node
 import (
 	"context"
 	"log/slog"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/task"
 	"virtlvm/internal/cluster/guestsync"
@@ -169,7 +169,7 @@ func (n *Node) newAlarms() *alarms.Service {
 		},
 	}
 	return alarms.New(alarms.Options{
-		Host: n.Host, Path: filepath.Join(n.Config().Paths.StateDir, "alarms.json"),
+		Host: n.Host, Path: model.FileAlarms.Path(n.Config().Paths.StateDir),
 		Observe: local.Observe, Removed: n.Engine.Scope.Removed, Peers: n.Peers, Send: n.Notify, Now: n.Now, Log: n.Log,
 	})
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/guestsync"
 	"virtlvm/internal/cluster/ha"
@@ -32,7 +32,7 @@ func (n *Node) newRegistry(guests env.Guests) *guestsync.Registry {
 		Defined:     n.Definitions,
 		Saved:       paths.ManagedSave,
 		State:       paths.StateDir,
-		Dir:         filepath.Join(paths.StateDir, "registry"),
+		Dir:         model.DirRegistry.Path(paths.StateDir),
 		Watchdog:    n.Watchdog,
 		Finish: func(ctx context.Context, doc []byte) ([]byte, error) {
 			return n.Deps().Updater().Finish(ctx, doc)

@@ -2,8 +2,8 @@ package node
 
 import (
 	"context"
-	"path/filepath"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/savedmemory"
 	"virtlvm/internal/command"
 	"virtlvm/internal/engine/env"
@@ -14,7 +14,7 @@ func (n *Node) newMemory(guests env.Guests) *savedmemory.Guard {
 	paths := n.Config().Paths
 	return savedmemory.New(n.Engine, savedmemory.Options{
 		Guests:      guests,
-		Dir:         filepath.Join(paths.RunDir, "stamps"),
+		Dir:         model.DirStamps.Path(paths.RunDir),
 		Proc:        paths.Proc,
 		ManagedSave: paths.ManagedSave,
 		EndReason:   n.crashes().EndReason,

@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/diagnostics"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/version"
 	"virtlvm/internal/command/cluster/selftest"
 	"virtlvm/internal/command/guest"
@@ -58,7 +58,7 @@ func (n *Node) reportPart(ctx context.Context, q api.ReportRequest) (api.ReportP
 }
 
 // SpoolDir is where the hook leaves the events that it cannot deliver.
-func (n *Node) SpoolDir() string { return filepath.Join(n.Config().Paths.StateDir, "spool") }
+func (n *Node) SpoolDir() string { return model.DirSpool.Path(n.Config().Paths.StateDir) }
 
 // CountSpool counts the events in SpoolDir.
 func (n *Node) CountSpool() api.SpoolSummary {

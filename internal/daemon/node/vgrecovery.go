@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 
 	"virtlvm/internal/base/model"
@@ -14,7 +13,7 @@ import (
 func (n *Node) VGRecovery() vgrecovery.Service {
 	paths := n.Config().Paths
 	return vgrecovery.Service{
-		Host: n.Host, Root: paths.Root, Dir: filepath.Join(paths.StateDir, "metadata"), Runner: n.Runner, Peers: n.Peers,
+		Host: n.Host, Root: paths.Root, Dir: model.DirMetadata.Path(paths.StateDir), Runner: n.Runner, Peers: n.Peers,
 		Others: n.otherHosts, Lockspaces: n.Leases.Lockspaces, Guests: n.guestsIn,
 	}
 }

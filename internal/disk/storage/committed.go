@@ -9,9 +9,6 @@ import (
 	"virtlvm/internal/base/model"
 )
 
-// TagLowerLink + the fields of TagLink + :OVERLAY stores a LowerLink.
-const TagLowerLink = "virtlvm.lower-link="
-
 // LowerLink is the Link of a backing image whose header a block commit may rewrite. QEMU takes the committed images out of
 // that header before it flushes the base. The top volume stores it, because every start reads the tags of that one.
 type LowerLink struct {
@@ -21,13 +18,13 @@ type LowerLink struct {
 
 // Tag returns the tag that stores the link on the top volume.
 func (l LowerLink) Tag(top model.Volume) string {
-	return TagLowerLink + l.encode(top) + ":" + escapePath(l.Overlay)
+	return model.TagLowerLink + l.encode(top) + ":" + escapePath(l.Overlay)
 }
 
 // lowerLinks returns those that are bound to a volume.
 func lowerLinks(top model.Volume) (all []LowerLink, _ error) {
-	for _, tag := range top.TagsWith(TagLowerLink) {
-		fields := strings.Split(strings.TrimPrefix(tag, TagLowerLink), ":")
+	for _, tag := range top.TagsWith(model.TagLowerLink) {
+		fields := strings.Split(strings.TrimPrefix(tag, model.TagLowerLink), ":")
 		last := len(fields) - 1
 		link, valid := decodeLink(fields[:last])
 		overlay, err := unescapePath(fields[last])
@@ -53,7 +50,7 @@ func (s *Scanner) findOverlay(l LowerLink, chain []Layer) (depth int, follows bo
 // ObsoleteLowerLinks returns the tags of a volume that do not describe its chain, whose data must be complete.
 func (s *Scanner) ObsoleteLowerLinks(top model.Volume, chain []Layer) ([]string, error) {
 	links, err := lowerLinks(top)
-	obsolete := top.TagsWith(TagLowerLink)
+	obsolete := top.TagsWith(model.TagLowerLink)
 	for _, l := range links {
 		if _, follows := s.findOverlay(l, chain); follows {
 			obsolete = slices.DeleteFunc(obsolete, func(tag string) bool { return tag == l.Tag(top) })

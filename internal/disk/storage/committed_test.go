@@ -54,6 +54,6 @@ func TestUnflushedCommitWithoutItsImageIsRefused(t *testing.T) {
 	b.sh(dropLow + "; rm low")
 	require.ErrorContains(t, b.check(v, false), "--deltag '"+v.Tags[1])
 
-	v.Tags[1] = TagLowerLink + "2"
+	v.Tags[1] = model.TagLowerLink + "2"
 	require.ErrorContains(t, b.check(v, false), "newer release")
 }

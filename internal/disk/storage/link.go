@@ -15,9 +15,6 @@ import (
 	"virtlvm/internal/libvirt/domain"
 )
 
-// TagLink + VERSION:BINDING:FLAGS:DEPTH:FORMAT:UUID:PATH stores a Link.
-const TagLink = "virtlvm.link="
-
 const (
 	linkVersion = "1"
 	linkFields  = 7
@@ -53,7 +50,7 @@ func ProvisionalLink(depth int) Link { return Link{Depth: depth, Manual: true, P
 
 // HasProvisionalLink reports whether a volume stores a provisional link, even one that is not in force.
 func HasProvisionalLink(v model.Volume) bool {
-	text, _ := v.HasTagOf(TagLink)
+	text, _ := v.HasTagOf(model.TagLink)
 	fields := strings.Split(text, ":")
 	return len(fields) == linkFields && isProvisional(fields[2])
 }
@@ -74,7 +71,7 @@ func binding(v model.Volume) string {
 }
 
 // Tag returns the tag that stores the link on a volume.
-func (l Link) Tag(v model.Volume) string { return TagLink + l.encode(v) }
+func (l Link) Tag(v model.Volume) string { return model.TagLink + l.encode(v) }
 
 func (l Link) encode(v model.Volume) string {
 	flags := when(l.InHeader, "h") + when(l.Manual, "m") + when(l.Entrusted, entrustedFlags) + when(l.Provisional, "p")
@@ -98,14 +95,14 @@ func CanHaveLink(v model.Volume) bool {
 
 // LinkOf returns the link of a volume.
 func LinkOf(v model.Volume) (link Link, found bool, _ error) {
-	text, tagged := v.HasTagOf(TagLink)
+	text, tagged := v.HasTagOf(model.TagLink)
 	if !tagged || !CanHaveLink(v) {
 		return link, false, nil
 	}
 	fields := strings.Split(text, ":")
 	link, valid := decodeLink(fields)
 	if !valid {
-		return Link{}, false, unreadableTag(v, TagLink+text)
+		return Link{}, false, unreadableTag(v, model.TagLink+text)
 	}
 	if fields[1] != binding(v) {
 		return Link{}, false, nil

@@ -129,7 +129,7 @@ func TestLinkTag(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.False(t, found, name)
 	}
-	_, _, err = LinkOf(model.Volume{Tags: []string{TagLink + "2:x"}})
+	_, _, err = LinkOf(model.Volume{Tags: []string{model.TagLink + "2:x"}})
 	require.ErrorContains(t, err, "newer release")
 }
 

@@ -10,15 +10,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 )
-
-// TagLUKS + the UUID of a libvirt secret (or "unknown") marks an encrypted volume that no definition may describe:
-// a copy, or a detached disk.
-const TagLUKS = "virtlvm.luks="
 
 const unknownSecret = "unknown"
 
@@ -75,7 +70,7 @@ func (v *Volume) declarations() []api.VolumeUse {
 		}
 	}
 	tagged := api.Image{Format: v.Format()}
-	if secret, ok := v.HasTagOf(TagLUKS); ok {
+	if secret, ok := v.HasTagOf(model.TagLUKS); ok {
 		tagged.Format, tagged.Encryption.Format = cmp.Or(tagged.Format, Raw), LUKS
 		if secret != unknownSecret {
 			tagged.Encryption.UUID = secret
@@ -151,7 +146,7 @@ func (l Layer) Tags() []string {
 		tags = append(tags, model.TagFormat+l.Format)
 	}
 	if l.Encrypted() {
-		tags = append(tags, TagLUKS+cmp.Or(l.Encryption.UUID, unknownSecret))
+		tags = append(tags, model.TagLUKS+cmp.Or(l.Encryption.UUID, unknownSecret))
 	}
 	return tags
 }
@@ -170,10 +165,7 @@ func (v Volume) ContentTags() []string {
 
 // AdministratorTags returns the tags that an administrator has given a volume. A volume that takes its place inherits them.
 func AdministratorTags(v model.Volume) []string {
-	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool {
-		lasting := strings.HasPrefix(tag, model.TagExcluded) || strings.HasPrefix(tag, model.TagGuest) || tag == model.TagMedium
-		return strings.HasPrefix(tag, "virtlvm.") && !lasting
-	})
+	return slices.DeleteFunc(slices.Clone(v.Tags), func(tag string) bool { return !model.IsInherited(tag) })
 }
 
 // Use returns the first use as one of the given parts.

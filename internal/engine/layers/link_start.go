@@ -36,7 +36,7 @@ func (li *Links) CheckStart(ctx context.Context, d *domain.Domain, images []inve
 				continue
 			}
 			needsLink := im.Role == model.RoleWritable && len(own) > 1
-			if !needsLink && len(im.Need.Volume.TagsWith(storage.TagLink)) == 0 {
+			if !needsLink && len(im.Need.Volume.TagsWith(model.TagLink)) == 0 {
 				continue
 			}
 			li.Resolver.Catalog.Reuse(ctx, im.Need.Volume.VG)

@@ -91,7 +91,7 @@ func (li *Links) storeLink(
 
 // replace makes tags the only link tags of a volume.
 func (li *Links) replace(ctx context.Context, v model.Volume, tags ...string) error {
-	old := v.TagsWith(storage.TagLink)
+	old := v.TagsWith(model.TagLink)
 	if slices.Equal(old, tags) {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (li *Links) replace(ctx context.Context, v model.Volume, tags ...string) er
 // current reports whether the link of a running guest's volume needs no update for the given backing images.
 func (li *Links) current(s *storage.Scanner, uuid string, v model.Volume, backing []domain.Source) bool {
 	if len(backing) == 0 {
-		return len(v.TagsWith(storage.TagLink)) == 0
+		return len(v.TagsWith(model.TagLink)) == 0
 	}
 	link, found, err := storage.LinkOf(v)
 	if err != nil || !found || !s.Describes(link, s.Image(backing[0]).Path, len(backing)) {
@@ -146,7 +146,7 @@ func (li *Links) Entrust(ctx context.Context, owner string) error {
 		if h.Role != model.RoleWritable || h.Phase != model.PhaseHeld || li.usedByGuest(h.Volume) {
 			continue
 		}
-		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed && len(v.TagsWith(storage.TagLink)) == 0 {
+		if v, listed := li.Resolver.Catalog.LastListed(h.Target()); listed && len(v.TagsWith(model.TagLink)) == 0 {
 			continue
 		}
 		if err := li.entrust(view.New(ctx), h.Target()); err != nil {

@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
@@ -187,7 +186,7 @@ func (gu *Guard) apply(ctx context.Context, guest *domain.Domain, e edit) error 
 		if err != nil && !inventory.IsGone(err) {
 			return err
 		}
-		del = append(del, now.TagsWith(storage.TagLink)...)
+		del = append(del, now.TagsWith(model.TagLink)...)
 	}
 	if err := gu.Retag(ctx, []model.Volume{v}, add, del); err != nil && !inventory.IsGone(err) {
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 )
 
@@ -39,7 +40,7 @@ type Reserve struct {
 
 // In returns the reserve of a state directory. It is empty until the first Pass.
 func In(stateDir string) *Reserve {
-	return &Reserve{dir: filepath.Join(stateDir, "reserve"), Opened: make(chan struct{}, 1)}
+	return &Reserve{dir: model.DirReserve.Path(stateDir), Opened: make(chan struct{}, 1)}
 }
 
 // Open makes room for the stop or the departure of a guest, if the disk is full.

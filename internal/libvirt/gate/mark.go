@@ -6,11 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/san/lvm"
 )
-
-const markPrefix = "virtlvm.resumed="
 
 // Mark is a VG tag by which the destination of a migration tells the source, through the SAN, that it runs the guest.
 // It is evidence, not a lock.
@@ -21,14 +20,14 @@ type Mark struct {
 
 // NewMark returns the mark for a grant of the host source.
 func NewMark(vg, source, grant string) Mark {
-	return Mark{VG: vg, Tag: markPrefix + source + "/" + grant}
+	return Mark{VG: vg, Tag: model.TagResumed + source + "/" + grant}
 }
 
 // MarksFor returns the marks in a VG that are meant for a source.
 func MarksFor(vg lvm.VG, source string) []Mark {
 	var marks []Mark
 	for _, tag := range vg.Tags {
-		if strings.HasPrefix(tag, markPrefix+source+"/") {
+		if strings.HasPrefix(tag, model.TagResumed+source+"/") {
 			marks = append(marks, Mark{VG: vg.Name, Tag: tag})
 		}
 	}

@@ -12,12 +12,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
 
-const (
-	stateVersion = 1
-	guestPrefix  = "guest-"
-)
+const guestPrefix = "guest-"
 
 // Retention is how long the Arrival of a guest that has gone is kept for the source's queries.
 const Retention = 7 * 24 * time.Hour
@@ -27,15 +25,15 @@ const Retention = 7 * 24 * time.Hour
 type Store struct{ Dir string }
 
 // StoreIn returns the Store of virtlvm's runtime directory.
-func StoreIn(runDir string) Store { return Store{Dir: filepath.Join(runDir, "gate")} }
+func StoreIn(runDir string) Store { return Store{Dir: model.DirGate.Path(runDir)} }
 
 func (st Store) guestFile(uuid string) jsondoc.File[State] {
 	name := guestPrefix + filepath.Base(uuid) + ".json"
-	return jsondoc.File[State]{Path: filepath.Join(st.Dir, name), Version: stateVersion, Volatile: true}
+	return jsondoc.File[State]{Path: filepath.Join(st.Dir, name), Version: model.DirGate.Version, Volatile: true}
 }
 
 func (st Store) scopeFile() jsondoc.File[scope] {
-	return jsondoc.File[scope]{Path: filepath.Join(st.Dir, "scope.json"), Version: stateVersion, Volatile: true}
+	return jsondoc.File[scope]{Path: filepath.Join(st.Dir, "scope.json"), Version: model.DirGate.Version, Volatile: true}
 }
 
 // Read returns the state of a guest, which is empty for most.
@@ -59,7 +57,7 @@ func (st Store) Update(uuid string, change func(*State)) (State, error) {
 	if s.empty() {
 		return s, st.Forget(uuid)
 	}
-	s.Version = stateVersion
+	s.Version = model.DirGate.Version
 	return s, st.guestFile(uuid).Write(s)
 }
 
@@ -152,7 +150,7 @@ func (st Store) SetUnmanaged(vgs map[string]string) error {
 		return fmt.Errorf("cannot lock the state of the gate: %w", err)
 	}
 	defer lock.Close()
-	return st.scopeFile().Write(scope{Version: stateVersion, Unmanaged: vgs})
+	return st.scopeFile().Write(scope{Version: model.DirGate.Version, Unmanaged: vgs})
 }
 
 func (st Store) unmanaged() (map[string]string, error) {

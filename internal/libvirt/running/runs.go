@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
 
 // Runs records when each guest last ran on this host, in one file per guest. The hosts compare these times to
@@ -16,9 +17,7 @@ import (
 type Runs struct{ Dir string }
 
 // RunsIn returns the Runs of a state directory.
-func RunsIn(stateDir string) Runs { return Runs{filepath.Join(stateDir, "runs")} }
-
-const runVersion = 1
+func RunsIn(stateDir string) Runs { return Runs{model.DirRuns.Path(stateDir)} }
 
 // Run is the latest run of a guest on this host.
 type Run struct {
@@ -35,7 +34,7 @@ type Run struct {
 func (r Runs) path(uuid string) string { return filepath.Join(r.Dir, filepath.Base(uuid)+".json") }
 
 func (r Runs) file(uuid string) jsondoc.File[Run] {
-	return jsondoc.File[Run]{Path: r.path(uuid), Version: runVersion}
+	return jsondoc.File[Run]{Path: r.path(uuid), Version: model.DirRuns.Version}
 }
 
 // Mark records that this host has the current copy of a guest.
@@ -55,7 +54,7 @@ func (r Runs) Update(uuid string, change func(*Run)) error {
 	if change(&run); r.Dir == "" || run == before {
 		return nil
 	}
-	run.Version = runVersion
+	run.Version = model.DirRuns.Version
 	err := r.file(uuid).Write(run)
 	if errors.Is(err, jsondoc.ErrNewer) {
 		err = errors.Join(err, os.Chtimes(r.path(uuid), time.Time{}, run.Time)) // see Read

@@ -10,10 +10,11 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 )
 
 // formatVersion is that of the file, and of the document in an exchange.
-const formatVersion = 1
+var formatVersion = model.FileAlarms.Version
 
 // state is the content of the file.
 type state struct {

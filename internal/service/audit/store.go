@@ -15,10 +15,11 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 )
 
 // formatVersion is that of the lines of a file. A reader skips any other.
-const formatVersion = 1
+var formatVersion = model.DirAudit.Version
 
 // line is the state of an entry. It replaces the earlier lines with its ID.
 type line struct {

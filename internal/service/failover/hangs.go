@@ -11,6 +11,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/cluster/record/registration"
@@ -143,7 +144,7 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 // screenshot replaces the stored screen of a guest, and returns its path. A guest without a display has none.
 func (h *Hangs) screenshot(ctx context.Context, g running.Guest) string {
 	picture, err := h.Libvirt.Screenshot(ctx, g.UUID)
-	path := filepath.Join(h.Deps().Dirs.State, "screenshots", filepath.Base(g.Name+backupdir.ScreenshotSuffix(picture)))
+	path := filepath.Join(model.DirScreenshots.Path(h.Deps().Dirs.State), filepath.Base(g.Name+backupdir.ScreenshotSuffix(picture)))
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(path), 0o700)
 	}

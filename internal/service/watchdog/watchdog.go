@@ -9,22 +9,18 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"sync"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/atomicfile"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/san/lease"
 )
 
-const (
-	// markerName is the empty file in the state directory that turns the rule on.
-	markerName = "watchdog-required"
-	// trusted is how long a passed check spares further starts the query of sanlock.
-	trusted = 90 * time.Second
-)
+// trusted is how long a passed check spares further starts the query of sanlock.
+const trusted = 90 * time.Second
 
 var setting = regexp.MustCompile(`(?m)^use_watchdog[ \t]*=[ \t]*(\d+)`)
 
@@ -33,7 +29,7 @@ func RequireIfNew(stateDir, journal string) error {
 	if _, err := os.Stat(journal); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(stateDir, markerName), nil, 0o600)
+	return atomicfile.Write(model.FileWatchdogRequired.Path(stateDir), nil, 0o600)
 }
 
 // Rule decides whether guests may start with volumes that sanlock protects.
@@ -83,7 +79,7 @@ func (r *Rule) passed() bool {
 
 // waived reports whether the installation predates the rule, or sanlock.conf disables the watchdog.
 func (r *Rule) waived() (bool, error) {
-	if _, err := os.Stat(filepath.Join(r.StateDir, markerName)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(model.FileWatchdogRequired.Path(r.StateDir)); errors.Is(err, fs.ErrNotExist) {
 		return true, nil
 	}
 	conf, err := os.ReadFile(r.Root + "/etc/sanlock/sanlock.conf")

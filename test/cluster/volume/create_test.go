@@ -13,7 +13,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/san/lvm"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -68,7 +67,7 @@ func TestVolumeCreateOnTemplate(t *testing.T) {
 	leftHere(r, "vg_two/child")
 	base, err := r.A.Engine().Lookup(ctx, "vg_san/base")
 	require.NoError(t, err)
-	link := r.LookUp("vg_two/child").TagsWith(storage.TagLink)
+	link := r.LookUp("vg_two/child").TagsWith(model.TagLink)
 	require.Len(t, link, 1)
 	assert.ElementsMatch(t, []string{"virtlvm.command=kvm-a-7", "virtlvm.format=qcow2", "virtlvm.backing=" + base.ID.LV, link[0]},
 		r.Tags("vg_two/child"))

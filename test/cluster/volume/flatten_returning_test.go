@@ -9,7 +9,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -32,7 +31,7 @@ func TestReturningFlattenKeepsTheLinkOfAnotherPull(t *testing.T) {
 	w.Command.Rebooted = true
 	verdict := w.End()
 	assert.Equal(t, command.NotDone, verdict.Outcome, verdict.Reason)
-	assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
+	assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(model.TagLink))
 
 	m.B.PowerCut()
 	m.Expire()

@@ -11,7 +11,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
@@ -35,7 +34,7 @@ func outdated(t *testing.T, h *cluster.Host) string {
 	for _, v := range volumes {
 		assert.False(t, v.Template() || v.Frozen() && !v.HasTag(model.TagShared), v.Tags)
 		if v.HasTag(model.TagSuperseded) {
-			assert.Empty(t, v.TagsWith(storage.TagLink), "%s may be reused", v.LV)
+			assert.Empty(t, v.TagsWith(model.TagLink), "%s may be reused", v.LV)
 		}
 		for _, tag := range []string{model.TagFrozen, model.TagSuperseded, model.TagModified} {
 			if v.HasTag(tag) {

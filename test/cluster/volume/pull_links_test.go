@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/recovery"
 	"virtlvm/internal/disk/storage"
@@ -137,7 +138,7 @@ func TestFlushedPullIsKept(t *testing.T) {
 			flush(m)
 			m.SetPower(true)
 			runsWith(m, m.A, 1)
-			assert.Empty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
+			assert.Empty(t, m.LookUp("vg_san/top").TagsWith(model.TagLink))
 		})
 	}
 }
@@ -151,7 +152,7 @@ func TestLinkOutlastsAFlushWithoutEffect(t *testing.T) {
 	m.A.StartDaemon()
 	assert.Contains(t, fmt.Sprint(m.A.Engine().Status(ctx).Problems), "even after a flush")
 	assert.Contains(t, flattening(m, "vg_san/top").End().Reason, "even after a flush")
-	assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
+	assert.NotEmpty(t, m.LookUp("vg_san/top").TagsWith(model.TagLink))
 }
 
 func TestAdministratorGetsARepairedImageAndMayReplaceIt(t *testing.T) {
@@ -221,7 +222,7 @@ func TestStopAfterAPullLeavesNoRunMark(t *testing.T) {
 	require.NoError(t, m.A.Virt.StartPull(ctx, "vm1", "vda"))
 	require.NoError(t, m.CompletePull(m.A, "vm1", "vda"))
 	require.NoError(t, m.A.Engine().FollowLinks(ctx, cluster.UUID(1)))
-	require.Empty(t, m.LookUp("vg_san/top").TagsWith(storage.TagLink))
+	require.Empty(t, m.LookUp("vg_san/top").TagsWith(model.TagLink))
 	m.SetPower(false)
 	assert.Equal(t, make([]byte, 4), m.Content("vg_san/top")[80:84])
 }
@@ -238,7 +239,7 @@ func TestFlattenOfAnEarlierReleaseIsUndone(t *testing.T) {
 	var err error
 	w.Command.Plan, err = json.Marshal(plan)
 	require.NoError(t, err)
-	link := m.LookUp("vg_san/top").TagsWith(storage.TagLink)[0]
+	link := m.LookUp("vg_san/top").TagsWith(model.TagLink)[0]
 	m.A.StopDaemon()
 	m.ChangeLV("--deltag", link, "vg_san/top")
 	require.NoError(t, m.CompletePull(m.A, "vm1", "vda"))

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
@@ -115,7 +116,7 @@ func TestPullIsCoveredOnAHostThatCannotWriteMetadata(t *testing.T) {
 func TestStartDoesNotWaitToStoreALink(t *testing.T) {
 	suite.Ordinary(t)
 	m := rig.LinkedClone(rig.New(t), false)
-	m.ChangeLV("--deltag", m.LookUp("vg_san/top").TagsWith(storage.TagLink)[0], "vg_san/top")
+	m.ChangeLV("--deltag", m.LookUp("vg_san/top").TagsWith(model.TagLink)[0], "vg_san/top")
 	require.NoError(t, m.B.LVM.HoldVGLock("vg_san", "sh", "lvs"))
 	attempts, err := m.Cluster.SAN.AddFault(san.Fault{Kind: san.FaultWarnings, Tool: "lvchange", Match: "--addtag"})
 	require.NoError(t, err)

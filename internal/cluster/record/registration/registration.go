@@ -16,13 +16,13 @@ import (
 )
 
 // Version is the format of the sections. A reader refuses a higher one, because writing it back could lose fields.
-const Version = 1
+var Version = model.SectionGuest.Version
 
 // The sections of a record. State is separate, so that it need not be kept in memory.
-const (
-	guestSection     = "guest"
-	placementSection = "placement"
-	statePrefix      = "state/"
+var (
+	guestSection     = model.SectionGuest.Name
+	placementSection = model.SectionPlacement.Name
+	statePrefix      = model.SectionState.Name
 )
 
 // Sections is the content of a record.

@@ -173,7 +173,7 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	}
 	r := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Compare: p.Compare, Push: p.Push,
-		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(k.Dirs.Receipts, "..", "bitmaps", p.UUID),
+		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(model.DirBitmaps.Path(k.Dirs.State), p.UUID),
 		Manifest: k.newManifest(ctx, c.Key, p, src),
 	}
 	for _, d := range src.disks {

@@ -6,10 +6,9 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command/shared/deps"
 )
-
-const resultVersion = 1
 
 // stored is the file with the result of the last self-test.
 type stored struct {
@@ -18,7 +17,7 @@ type stored struct {
 }
 
 func resultFile(d deps.Deps) jsondoc.File[stored] {
-	return jsondoc.File[stored]{Path: d.Dirs.Selftest + ".json", Version: resultVersion}
+	return jsondoc.File[stored]{Path: d.Dirs.Selftest + ".json", Version: model.FileSelftest.Version}
 }
 
 func load(d deps.Deps) (stored, error) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -97,7 +98,7 @@ func (k selftest) Finish(ctx context.Context, c command.Command, p plan, _ comma
 	isNew := t.result.Key != c.Key
 	if isNew {
 		t.result = stored{api.SelftestResult{
-			Version: resultVersion, Host: k.Host, Command: c.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
+			Version: model.FileSelftest.Version, Host: k.Host, Command: c.ID, Guest: p.Guest, Started: k.Now(), Steps: []api.SelftestStep{},
 		}, c.Key}
 		if err := t.result.save(k.Deps); err != nil {
 			return deps.NotDone("cannot start the self-test: %v", err), nil

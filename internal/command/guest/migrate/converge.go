@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/base/jsondoc"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/config"
@@ -104,15 +105,13 @@ func (k Migration) maxDowntime(plan MigrationPlan) time.Duration {
 	return cmp.Or(time.Duration(plan.MaxDowntime)*time.Millisecond, k.MigrationSettings().MaxDowntime)
 }
 
-const convergenceVersion = 1
-
 func (k Migration) convergenceFile(cmd command.Command) jsondoc.File[convergence] {
-	return jsondoc.File[convergence]{Path: k.JobFile(cmd.Key, "convergence.json"), Version: convergenceVersion, Volatile: true}
+	return jsondoc.File[convergence]{Path: k.JobFile(cmd.Key, "convergence.json"), Version: model.FileConvergence.Version, Volatile: true}
 }
 
 func (k Migration) loadConvergence(cmd command.Command) convergence {
 	state, _, _ := k.convergenceFile(cmd).Read() //nolint:errcheck // without it, the steps begin again
-	state.Version = convergenceVersion
+	state.Version = model.FileConvergence.Version
 	return state
 }
 

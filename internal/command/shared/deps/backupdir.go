@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/lookup"
 )
@@ -181,5 +182,5 @@ func disksOf(g lookup.Guest) (names []string) {
 
 // RecentBackupDirs are the directories of this host's manual backups.
 func (d Deps) RecentBackupDirs() backupdir.Recent {
-	return backupdir.Recent(filepath.Join(d.Dirs.State, "backup-dirs.json"))
+	return backupdir.Recent(model.FileBackupDirs.Path(d.Dirs.State))
 }

@@ -5,13 +5,12 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 )
 
 // MissingFormatTags selects the tags for a format or an encryption that a volume does not state yet.
 func MissingFormatTags(v model.Volume, tags []string) (missing []string) {
-	for _, prefix := range []string{model.TagFormat, storage.TagLUKS} {
+	for _, prefix := range []string{model.TagFormat, model.TagLUKS} {
 		if len(v.TagsWith(prefix)) == 0 {
 			missing = append(missing, model.Volume{Tags: tags}.TagsWith(prefix)...)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/qemuimg"
@@ -134,4 +135,6 @@ func FailureReason(jobs Jobs, c command.Command, r job.Report, began error) stri
 }
 
 // JobFile returns the path of a file that is removed with the job of a command.
-func (d Deps) JobFile(key, name string) string { return filepath.Join(d.Dirs.State, "jobs", key, name) }
+func (d Deps) JobFile(key, name string) string {
+	return filepath.Join(model.DirJobs.Path(d.Dirs.State), key, name)
+}

@@ -13,9 +13,6 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
-// tagReferenced exists only for a moment, to change the sequence number of a VG.
-const tagReferenced = "virtlvm.referenced"
-
 // ConfirmReference follows a new reference to a volume in a definition or an overlay. It fails if a deletion that has missed
 // the reference has removed the volume, or still could; see decision 71.
 func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name string, id model.VolumeID) error {
@@ -31,7 +28,7 @@ func (d Deps) ConfirmReference(ctx context.Context, w activation.Work, name stri
 			return InUse("another command has locked %s exclusively; wait for it, and repeat this one", name)
 		}
 	}
-	tag := []string{tagReferenced}
+	tag := []string{model.TagReferenced}
 	err = errors.Join(d.Engine.Retag(ctx, w, v, tag, nil), d.Engine.Retag(ctx, w, v, nil, tag))
 	if IsNotFound(err) || Retryable(ctx, err) {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/rclone"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/disk/hostfile"
 )
@@ -78,7 +79,7 @@ func (r Remotes) WarnUnencrypted(ctx context.Context, path string) {
 // Outlines returns the private directory for outlines of remote backups. It removes those that no command can need any more.
 func (r Remotes) Outlines(ctx context.Context) (string, error) {
 	const longestCommand = 30 * 24 * time.Hour
-	dir := filepath.Join(r.State, "outlines")
+	dir := model.DirOutlines.Path(r.State)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}

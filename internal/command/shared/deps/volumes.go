@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"virtlvm/internal/base/model"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/san/lvm"
 )
@@ -55,8 +54,8 @@ func EraseTags(v model.Volume, but ...string) []string {
 func ContentTags(v model.Volume) []string {
 	var all []string
 	for _, tag := range v.Tags {
-		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, storage.TagLUKS) ||
-			strings.HasPrefix(tag, model.TagReplaced) || IsThinTag(tag) || tag == model.TagCompacting || strings.HasPrefix(tag, storage.TagLink) {
+		if strings.HasPrefix(tag, model.TagFormat) || strings.HasPrefix(tag, model.TagBacking) || strings.HasPrefix(tag, model.TagLUKS) ||
+			strings.HasPrefix(tag, model.TagReplaced) || IsThinTag(tag) || tag == model.TagCompacting || strings.HasPrefix(tag, model.TagLink) {
 			all = append(all, tag)
 		}
 	}

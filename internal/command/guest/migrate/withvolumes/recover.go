@@ -29,16 +29,13 @@ import (
 // starting, and its next start repeats the recovery. When the source host returns, its Finish reads the decision from the
 // sources: it commits if one is retired, and refuses to if one is usable again.
 
-// tagArriving + KEY marks an incomplete volume that is ready for that command's migration.
-const tagArriving = "virtlvm.arriving="
-
 // Interrupted returns the key of the migration that keeps guests from starting with a volume, or "".
 func Interrupted(volume model.Volume) string {
 	if leaving, isLeaving := volume.Leaving(); isLeaving {
 		return leaving.Command
 	}
 
-	key, _ := volume.HasTagOf(tagArriving)
+	key, _ := volume.HasTagOf(model.TagArriving)
 	awaitsOnlyCommit := volume.HasTag(model.TagIncomplete+key) && !volume.IncompleteByOther(key)
 	if !awaitsOnlyCommit {
 		return ""
@@ -119,7 +116,7 @@ func (r recovery) complete(ctx context.Context, sources, copies []model.Volume) 
 		}
 	}
 
-	remove := []string{model.TagIncomplete + r.work.Key, tagArriving + r.work.Key}
+	remove := []string{model.TagIncomplete + r.work.Key, model.TagArriving + r.work.Key}
 	return r.Engine.RetagAll(ctx, r.work, copies, nil, remove)
 }
 

@@ -25,7 +25,7 @@ func (s volumeStore) destination(extraTags ...string) dest.Volume {
 	volume := dest.NewVolume(s.Deps, s.work(), s.Copy.Volume, append(extraTags, s.Copy.Tags...)...)
 	volume.Properties = s.Copy.Properties
 	volume.KeepSize = true // the guest may be running on it
-	volume.Drop = []string{tagArriving + s.Key}
+	volume.Drop = []string{model.TagArriving + s.Key}
 	return volume
 }
 
@@ -120,7 +120,7 @@ func (s volumeStore) seal(ctx context.Context) error {
 	}
 
 	// The volume gets its final tags now, so that a recovery can complete it without knowing them.
-	add := append([]string{tagArriving + s.Key}, s.Copy.Tags...)
+	add := append([]string{model.TagArriving + s.Key}, s.Copy.Tags...)
 	if err := s.Engine.Retag(ctx, s.work(), volume, add, nil); err != nil {
 		return err
 	}
