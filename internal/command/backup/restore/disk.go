@@ -41,17 +41,20 @@ func (d disk) layer() storage.Layer {
 	return storage.Layer{Image: api.Image{Format: d.Format, Encryption: d.Encryption}}
 }
 
-func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (disks []disk, err error) {
+// planDisks plans a new volume for each disk of a backup, and fails if a VG has too little space for them.
+func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) ([]disk, error) {
 	// The original guest gets unique names, which no outdated definition can refer to.
 	var suffix string
-	if !p.New || p.Only != "" {
+	if !p.New || !p.restoresGuest() {
 		suffix = "-r" + uuid.NewString()[:6]
 	}
-	now, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID})
+	present, unread := k.Lookup().Identify(ctx, lookup.Query{UUID: b.UUID})
 	tolerate.Log(ctx, "find the guest of a backup", unread) // a recovery must not depend on the cluster
-	need := map[string]int64{}
+
+	var disks []disk
+	needed := map[string]int64{} // bytes by VG
 	for _, c := range b.Chains {
-		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, now.Disks, b.Manifest, c.Target))
+		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, present.Disks, b.Manifest, c.Target))
 		if vg == "" {
 			return nil, deps.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
 		}
@@ -59,6 +62,7 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "%v; select a volume group with --to-vg", err)
 		}
+
 		name := deps.DiskVolumeName(vg, p.Name, c.Target) + suffix
 		if suffix == "" {
 			name = k.NewDiskName(ctx, vg, p.Name, c.Target)
@@ -67,13 +71,16 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "cannot restore disk %s: %v", c.Target, err)
 		}
-		if need[vg] += deps.RoundUp(d.Need, extent); need[vg] > free {
-			return nil, deps.NoSpace(vg, need[vg], free)
+		needed[vg] += deps.RoundUp(d.Need, extent)
+		if needed[vg] > free {
+			return nil, deps.NoSpace(vg, needed[vg], free)
 		}
+
 		if !p.New {
 			old := k.replaced(ctx, p, c)
 			d.Tags = storage.AdministratorTags(old)
-			if d.Properties, err = k.Engine.Properties(ctx, old); err != nil {
+			d.Properties, err = k.Engine.Properties(ctx, old)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -85,26 +92,34 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 // PresentVG returns the VG in which the guest has a disk now, or else its other disks. For a deleted guest, it returns the
 // VG at the time of the backup or, if that is gone, the only one.
 func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.Manifest, target string) string {
-	var same, others []string
+	var ofDisk, ofOtherDisks []string
 	for _, d := range now {
-		if top := deps.VGOf(cmp.Or(d.Layers...)); d.Target == target {
-			same = append(same, top)
+		vg := deps.VGOf(cmp.Or(d.Layers...))
+		if d.Target == target {
+			ofDisk = append(ofDisk, vg)
 		} else if d.Writable {
-			others = append(others, top)
+			ofOtherDisks = append(ofOtherDisks, vg)
 		}
 	}
 	saved, _ := b.Disk(target)
-	then := []string{deps.VGOf(saved.Source)}
+	atBackup := []string{deps.VGOf(saved.Source)}
 	for _, d := range b.Disks {
-		then = append(then, deps.VGOf(d.Source))
+		atBackup = append(atBackup, deps.VGOf(d.Source))
 	}
-	open, err := k.Engine.ManagedVGs(ctx, "")
+
+	managed, err := k.Engine.ManagedVGs(ctx, "")
 	tolerate.Log(ctx, "list the volume groups", err) // without any, the caller asks for one
-	open = slices.DeleteFunc(slices.Clone(open), func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
-	if len(open) == 1 && cmp.Or(then...) != "" {
-		return open[0]
+	usable := slices.DeleteFunc(slices.Clone(managed), func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
+	hadVolumes := cmp.Or(atBackup...) != ""
+	if len(usable) == 1 && hadVolumes {
+		return usable[0]
 	}
-	return cmp.Or(slices.DeleteFunc(slices.Concat(same, others, then), func(vg string) bool { return !slices.Contains(open, vg) })...)
+	for _, vg := range slices.Concat(ofDisk, ofOtherDisks, atBackup) {
+		if slices.Contains(usable, vg) {
+			return vg
+		}
+	}
+	return ""
 }
 
 // mostData returns an upper bound for an image with the content of a chain, without reading its tables.
@@ -131,7 +146,7 @@ func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if
 // neither exists.
 func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model.Volume {
-	if dom, _ := k.defined(p); dom != nil { //nolint:errcheck // oldVolumes reports an unreadable definition
+	if dom, _ := k.defined(p); dom != nil { //nolint:errcheck // planGuest reports an unreadable definition
 		for _, d := range dom.Disks {
 			if d.Target != c.Target {
 				continue
@@ -149,60 +164,94 @@ func (k restorer) replaced(ctx context.Context, p plan, c backupdir.Chain) model
 }
 
 func (k restorer) planDisk(ctx context.Context, a api.BackupRestoreArgs, c backupdir.Chain, name string) (d disk, err error) {
+	wantsThin := (a.Thin || a.Start || c.Thin) && !a.Thick
 	d = disk{
 		ClonedDisk: api.ClonedDisk{Target: c.Target, From: c.Images[0].File.Path, To: name, Format: c.Format},
-		Thin:       (a.Thin || a.Start || c.Thin) && !a.Thick && c.Target != gueststate.NVRAM, Encryption: c.Encryption, Virtual: c.VirtualSize,
+		Thin:       wantsThin && c.Target != gueststate.NVRAM,
+		Encryption: c.Encryption,
+		Virtual:    c.VirtualSize,
+	}
+	if d.Thin {
+		d.Format = deps.FormatQcow2
+		d.Overlay = a.Start
 	}
 	if c.Encrypted() {
-		if d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption); err != nil {
+		d.Encryption.UUID, err = k.Virt.SecretUUID(ctx, c.Encryption)
+		if err != nil {
 			return d, deps.BadRequest("it is encrypted, and its libvirt secret must be defined on %s: %v", k.Host, err)
 		}
 	}
-	switch {
-	case d.Thin:
-		used := deps.EmptySize(c.Spec())
-		if d.Format, d.Overlay = deps.FormatQcow2, a.Start; d.Overlay {
-			data, err := k.mostData(ctx, c) // measuring it would take the longer, the larger the disk is
-			if used += data; err != nil {
-				return d, err
-			}
-		}
-		d.Need, err = k.Sizer().ThinSize(ctx, deps.VGOf(name), d.Virtual, used)
-	case d.Format == deps.FormatRaw:
-		d.Need, err = k.reader().RawSize(ctx, c)
-	default:
-		d.Need, err = k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
-		d.Need += deps.KeySpace(d.layer())
-	}
+	d.Need, err = k.plannedSize(ctx, d, c)
 	return d, err
+}
+
+// plannedSize returns disk.Need.
+func (k restorer) plannedSize(ctx context.Context, d disk, c backupdir.Chain) (int64, error) {
+	switch {
+	case d.Overlay:
+		data, err := k.mostData(ctx, c) // measuring it would take the longer, the larger the disk is
+		if err != nil {
+			return 0, err
+		}
+		return k.thinSize(ctx, d, c, data)
+	case d.Thin:
+		return k.thinSize(ctx, d, c, 0)
+	case d.Format == deps.FormatRaw:
+		return k.reader().RawSize(ctx, c)
+	}
+	size, err := k.Sizer().VolumeSize(ctx, d.Format, d.Virtual, 0)
+	return size + deps.KeySpace(d.layer()), err
+}
+
+// thinSize returns the size of a thin volume with room for some bytes of data.
+func (k restorer) thinSize(ctx context.Context, d disk, c backupdir.Chain, data int64) (int64, error) {
+	return k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
 }
 
 // createImage creates a volume with an empty image that has room for the chain, and the chain's keys.
 func (k restorer) createImage(ctx context.Context, out dest.Dest, d disk, c backupdir.Chain, p plan) (model.Volume, error) {
-	spec, image := dest.Spec{Format: d.Format, Size: d.Need}, c.Spec()
-	if d.Thin {
-		spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
+	spec, err := k.volumeSpec(ctx, d, c, p)
+	if err != nil {
+		return model.Volume{}, err
 	}
+	to, err := out.Create(ctx, spec)
+	if err != nil {
+		return model.Volume{}, err
+	}
+
+	if d.Format == deps.FormatQcow2 {
+		image := c.Spec()
+		if d.Overlay {
+			image.Backing = d.From
+			image.BackingFormat = deps.FormatQcow2
+		}
+		if err := k.Images.Create(ctx, to.Path(), image); err != nil {
+			return model.Volume{}, err
+		}
+	}
+	return to.Volume, k.reader().CopyKeys(ctx, c, k.Resolver.Root+to.Path(), d.Format)
+}
+
+// volumeSpec returns the size and tags of a new volume. The data of a thin one is measured only now, because that can take minutes.
+func (k restorer) volumeSpec(ctx context.Context, d disk, c backupdir.Chain, p plan) (dest.Spec, error) {
+	spec := dest.Spec{Format: d.Format, Size: d.Need}
+	if !d.Thin {
+		return spec, nil
+	}
+	spec.Tags = deps.WithThin([]string{model.TagFormat + deps.FormatQcow2}, d.Virtual)
+
 	if d.Overlay {
 		if p.Bandwidth > 0 {
 			spec.Tags = append(spec.Tags, fmt.Sprint(model.TagRestoringRate, p.Bandwidth))
 		}
-		spec.Tags, image.Backing, image.BackingFormat = append(spec.Tags, model.TagRestoring), d.From, deps.FormatQcow2
-	} else if d.Thin {
-		data, err := k.measure(ctx, p, c)
-		if err == nil {
-			spec.Size, err = k.Sizer().ThinSize(ctx, deps.VGOf(d.To), d.Virtual, deps.EmptySize(c.Spec())+data)
-		}
-		if err != nil {
-			return model.Volume{}, err
-		}
+		spec.Tags = append(spec.Tags, model.TagRestoring)
+		return spec, nil
 	}
-	to, err := out.Create(ctx, spec)
-	if err == nil && d.Format == deps.FormatQcow2 {
-		err = k.Images.Create(ctx, to.Path(), image)
+
+	data, err := k.measure(ctx, p, c)
+	if err != nil {
+		return spec, err
 	}
-	if err == nil {
-		err = k.reader().CopyKeys(ctx, c, k.Resolver.Root+to.Path(), d.Format)
-	}
-	return to.Volume, err
+	spec.Size, err = k.thinSize(ctx, d, c, data)
+	return spec, err
 }

@@ -19,6 +19,7 @@ type guest struct {
 	state map[string]gueststate.Item // by path
 }
 
+// readGuest returns the definition and state that the restored guest gets.
 func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 	m, err := k.repo(p).Load(ctx, p.Backup)
 	if err != nil {
@@ -28,43 +29,60 @@ func (k restorer) readGuest(ctx context.Context, p plan) (guest, error) {
 	if err != nil {
 		return guest{}, deps.Refusal(err)
 	}
-	g := guest{state: map[string]gueststate.Item{}}
-	if g.xml, err = k.definition(ctx, p, source, m); err != nil {
-		return g, deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
+	xml, err := k.definition(ctx, p, source, m)
+	if err != nil {
+		return guest{}, deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
-	dom, err := domain.Parse(g.xml)
+	dom, err := domain.Parse(xml)
 	if err != nil || dom.UUID != p.UUID || dom.Name != p.Name {
-		return g, deps.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
+		return guest{}, deps.BadRequest("the definition in backup %s is not that of guest %s", p.Backup, p.Name)
 	}
-	g.dom = dom
-	all, err := k.Definitions()
+
+	defined, err := k.Definitions()
+	if err != nil {
+		return guest{}, err
+	}
+	g := guest{xml: xml, dom: dom, state: map[string]gueststate.Item{}}
 	for _, l := range gueststate.Locations(dom, k.Resolver) {
-		if other := gueststate.OtherUser(l.Path, p.UUID, all, k.Resolver); other != "" {
-			return g, deps.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
+		if other := gueststate.OtherUser(l.Path, p.UUID, defined, k.Resolver); other != "" {
+			return guest{}, deps.InUse("guest %s already uses %s; specify another name with --name", other, l.Path)
 		}
 		if bundle[l.Name].Exists() {
 			g.state[l.Path] = bundle[l.Name]
 		}
 	}
-	return g, err
+	return g, nil
 }
 
 // definition adapts that of the backup to the new volumes.
 func (k restorer) definition(ctx context.Context, p plan, source []byte, m backupdir.Manifest) ([]byte, error) {
 	doc, err := k.withoutExcluded(p, source)
-	if err == nil {
-		doc, err = p.withReferences(doc)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && p.Port != nil {
+	doc, err = p.withReferences(doc)
+	if err != nil {
+		return nil, err
+	}
+	if p.Port != nil {
 		doc, err = p.Port.Apply(doc)
+		if err != nil {
+			return nil, err
+		}
 	}
-	if err == nil {
-		doc, err = p.definition(doc, m)
+	doc, err = p.withNewDisks(doc, m)
+	if err != nil {
+		return nil, err
 	}
-	if err != nil || !p.Start {
-		return doc, err
+	if p.Start {
+		return k.withBackupChains(ctx, p, doc)
 	}
-	// With the chains declared, no host needs to read the share in a hook, and libvirt knows the secret of every image.
+	return doc, nil
+}
+
+// withBackupChains declares the images of the backup below each overlay. No host then needs to read the share in a hook, and
+// libvirt knows the secret of every image.
+func (k restorer) withBackupChains(ctx context.Context, p plan, doc []byte) ([]byte, error) {
 	b, err := k.repo(p).Checker(backupdir.Structure).Open(ctx, p.Backup)
 	if err != nil {
 		return nil, err
@@ -86,20 +104,13 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	if len(p.Excluded) == 0 {
 		return source, nil
 	}
-	var current map[string]string
-	dom, err := k.defined(p)
-	if dom != nil {
-		var doc []byte
-		if doc, err = k.Local().Document(dom.Name); err == nil {
-			current, err = derive.PortableDrives(doc)
-		}
-	}
+	present, err := k.presentDrives(p)
 	if err != nil {
 		return nil, err
 	}
 	drives := map[string]string{}
 	for _, target := range p.Excluded {
-		drives[target] = current[target]
+		drives[target] = present[target]
 	}
 	doc, err := derive.WithDrives(source, drives, true)
 	if err != nil {
@@ -108,8 +119,23 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	return derive.WithBootOrder(doc, source)
 }
 
-func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
-	disks, secrets := map[string]derive.Disk{}, map[string]api.Encryption{}
+// presentDrives returns the <disk> elements of the plan's guest by target, or none if this host does not define it.
+func (k restorer) presentDrives(p plan) (map[string]string, error) {
+	dom, err := k.defined(p)
+	if err != nil || dom == nil {
+		return nil, err
+	}
+	doc, err := k.Local().Document(dom.Name)
+	if err != nil {
+		return nil, err
+	}
+	return derive.PortableDrives(doc)
+}
+
+// withNewDisks gives a definition the new volumes, and the name and identity of the plan's guest.
+func (p plan) withNewDisks(source []byte, m backupdir.Manifest) ([]byte, error) {
+	disks := map[string]derive.Disk{}
+	secrets := map[string]api.Encryption{}
 	for _, d := range p.Disks {
 		disks[d.Target] = derive.Disk{Device: deps.Device(d.To), Format: d.Format, Size: d.Virtual}
 		if saved, _ := m.Disk(d.Target); saved.Encrypted() {
@@ -117,16 +143,20 @@ func (p plan) definition(source []byte, m backupdir.Manifest) ([]byte, error) {
 		}
 	}
 	doc, err := derive.Restored(source, disks, secrets)
-	if err == nil && !p.New && m.Guest != p.Name {
-		doc, err = derive.Renamed(doc, p.Name)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case !p.New:
-		return derive.WithNewGenID(doc)
 	}
-	return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
+	if p.New {
+		return derive.Definition(doc, derive.Guest{Name: p.Name, UUID: p.UUID, Disks: disks})
+	}
+
+	if m.Guest != p.Name {
+		doc, err = derive.Renamed(doc, p.Name)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return derive.WithNewGenID(doc)
 }
 
 // defined returns this host's definition of the plan's guest, or nil.
@@ -138,28 +168,35 @@ func (k restorer) defined(p plan) (*domain.Domain, error) {
 // other hosts that define it. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
 func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, err error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
-	switch {
-	case err != nil && api.KindOf(err) != api.KindNotFound:
+	if err != nil && api.KindOf(err) != api.KindNotFound {
 		return nil, deps.Refusal(err)
-	case g.Running():
+	}
+	if g.Running() {
 		return nil, deps.InUse("guest %s is running on %s; shut it down, or restore to a new guest with --name", p.Name, g.Host)
-	case g.SavedOn != "":
-		return nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
+	}
+	if g.SavedOn != "" {
+		return nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
+			"discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
 	}
 	if err := g.CheckRefreshed(); err != nil {
 		return nil, err
 	}
+
 	for _, c := range g.Copies {
-		if c.Name != p.Name && (c.Host == k.Host || c.Host == g.Host) {
+		nameCounts := c.Host == k.Host || c.Host == g.Host // any other copy may be outdated
+		if nameCounts && c.Name != p.Name {
 			return nil, deps.InUse("guest %s has been renamed to %s; restore it under that name, or to a new guest with --name", p.Name, c.Name)
 		}
 		if c.Host != k.Host {
 			elsewhere = append(elsewhere, c.Host)
 		}
 	}
-	if err := g.CheckUnique(); api.KindOf(err) == api.KindInUse {
+
+	err = g.CheckUnique()
+	if api.KindOf(err) == api.KindInUse {
 		return nil, deps.InUse("%v with --name", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	return elsewhere, nil

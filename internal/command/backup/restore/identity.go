@@ -33,7 +33,8 @@ func (k restorer) planIdentities(ctx context.Context, p *plan, b backupdir.Backu
 		if !recorded {
 			identity = disks.Of(k.replaced(ctx, *p, c))
 		}
-		if identity, err = k.succeed(ctx, p, disks, identity, d); err != nil {
+		identity, err = k.succeed(ctx, p, disks, identity, d)
+		if err != nil {
 			return err
 		}
 		p.Disks[i].Tags = model.WithDisk(d.Tags, identity)
@@ -54,12 +55,15 @@ func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved
 		saved = disks.Of(v) // it may have been assigned since
 		uses := k.Engine.Describe(ctx, v, "").Uses
 		attached := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID == p.UUID })
-		listed := slices.Contains(p.oldNames(), v.Name())
-		if listed && (attached || !saved.Foreign(p.UUID)) {
+		isOwn := attached || !saved.Foreign(p.UUID)
+		if isOwn && slices.Contains(p.oldNames(), v.Name()) {
 			continue
 		}
+
 		usedByOthers := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID != p.UUID })
-		if !attached || usedByOthers || !startable(v) || saved.Owner == "" {
+		usedOnlyByGuest := attached && !usedByOthers
+		isReplaceable := usedOnlyByGuest && startable(v) && saved.Owner != ""
+		if !isReplaceable {
 			api.Warn(ctx, api.WarnOther, "", "%s was disk %s at the backup; it stays as it is, and %s is a new disk", v.Name(), d.Target, d.To)
 			return model.NewDisk("", uuid.NewString()), nil
 		}

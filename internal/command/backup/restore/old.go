@@ -19,25 +19,28 @@ func (p plan) restores(target string) bool {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Target == target })
 }
 
-// oldVolumes finds the volumes from which a host could start the guest with its data from before the restore. own
-// names those that a definition or a tag, rather than only their name, connects with the guest.
-func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target, own []string, err error) {
-	dom, err := k.defined(p)
-	if err != nil || p.New {
-		return nil, nil, err
-	}
-	candidates, err := k.candidates(ctx, p, dom)
+// oldVolumes finds the volumes from which a host could start the original guest with its data from before the restore. own
+// names those that a definition or a tag, rather than only their name, connects with the guest. present is this host's definition,
+// or nil.
+func (k restorer) oldVolumes(ctx context.Context, p plan, present *domain.Domain) (old []command.Target, own []string, _ error) {
+	candidates, err := k.candidates(ctx, p, present)
 	if err != nil {
 		return nil, nil, err
 	}
-	unknown := slices.Clone(p.Elsewhere)
+
+	unaccounted := slices.Clone(p.Elsewhere) // the hosts whose definition has none of the candidates
 	for _, v := range candidates {
 		uses := k.Engine.Describe(ctx, v, "").Uses
 		for _, u := range uses {
-			unknown = slices.DeleteFunc(unknown, func(host string) bool { return u.Host == host && u.Guest == p.Name && u.Part == api.PartDisk })
+			if u.Guest == p.Name && u.Part == api.PartDisk {
+				unaccounted = slices.DeleteFunc(unaccounted, func(host string) bool { return host == u.Host })
+			}
 		}
-		foreign := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.Guest != p.Name })
-		if owner, owned := v.OwningGuest(); foreign || owned && owner != p.UUID || !startable(v) {
+
+		usedByOther := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.Guest != p.Name })
+		owner, owned := v.OwningGuest()
+		ownedByOther := owned && owner != p.UUID
+		if usedByOther || ownedByOther || !startable(v) {
 			continue
 		}
 		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
@@ -48,29 +51,35 @@ func (k restorer) oldVolumes(ctx context.Context, p plan) (old []command.Target,
 			own = append(own, v.Name())
 		}
 	}
-	if dom == nil && len(unknown) > 0 {
-		return nil, nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; restore it with --host %[2]s, or undefine it there", p.Name, unknown[0])
+
+	if present == nil && len(unaccounted) > 0 {
+		return nil, nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; "+
+			"restore it with --host %[2]s, or undefine it there", p.Name, unaccounted[0])
 	}
 	return old, own, nil
 }
 
 // oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.
-func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
-	dom, _ := k.defined(p) //nolint:errcheck // oldVolumes reports an unreadable definition
-	if dom == nil {
+func (k restorer) oldBases(ctx context.Context, p plan, present *domain.Domain) (names []string) {
+	if present == nil {
 		return nil
 	}
-	for _, d := range dom.Disks {
+	for _, d := range present.Disks {
 		if !p.restores(d.Target) {
 			continue
 		}
 		layers, unread := k.Engine.Chain(ctx, d)
 		tolerate.Warn(ctx, "find the backing images of a replaced disk", unread)
-		for i, l := range layers {
-			if i == 0 || l.Volume == "" || slices.Contains(names, l.Volume) {
+		for depth, l := range layers {
+			isBackingVolume := depth > 0 && l.Volume != ""
+			if !isBackingVolume || slices.Contains(names, l.Volume) {
 				continue
 			}
-			if v, err := k.Engine.Lookup(ctx, l.Volume); err == nil && !v.Template() && !v.Frozen() {
+			v, err := k.Engine.Lookup(ctx, l.Volume)
+			if err != nil { // it is only not mentioned
+				continue
+			}
+			if !v.Template() && !v.Frozen() {
 				names = append(names, l.Volume)
 			}
 		}
@@ -79,9 +88,8 @@ func (k restorer) oldBases(ctx context.Context, p plan) (names []string) {
 }
 
 // droppedVolumes returns the volumes that the guest loses without a replacement, because its restored definition lacks them.
-func (k restorer) droppedVolumes(ctx context.Context, p plan, restored *domain.Domain) (dropped []command.Target) {
-	now, _ := k.defined(p) //nolint:errcheck // oldVolumes reports an unreadable definition
-	volumes := deps.DroppedVolumes(ctx, k.Deps, now, restored)
+func (k restorer) droppedVolumes(ctx context.Context, p plan, present, restored *domain.Domain) (dropped []command.Target) {
+	volumes := deps.DroppedVolumes(ctx, k.Deps, present, restored)
 	for _, target := range slices.Sorted(maps.Keys(volumes)) {
 		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) {
 			dropped = append(dropped, deps.VolumeTarget(v, true))
@@ -94,20 +102,27 @@ func droppedNote(t command.Target) string {
 	return t.Name + " is not in the backup, and is kept as an unattached volume"
 }
 
-// attributeDropped tags the dropped volumes, so that guest.delete accounts for them.
+// attributeDropped tags the dropped volumes, so that guest.delete accounts for them. The restore is past its commit point, so
+// a lasting failure is only a warning.
 func (k restorer) attributeDropped(ctx context.Context, w activation.Work, p plan) error {
 	for _, t := range p.Dropped {
-		v, err := k.Engine.Lookup(ctx, t.Name)
-		if err == nil && v.ID == t.Volume {
-			err = k.Engine.Retag(ctx, w, v, []string{model.TagGuest + p.UUID}, nil)
-		}
+		err := k.tagUnlessReplaced(ctx, w, t, model.TagGuest+p.UUID)
 		if deps.Retryable(ctx, err) {
 			return err
-		} else if err != nil && !deps.IsNotFound(err) { // the restore is past its commit point
+		}
+		if err != nil && !deps.IsNotFound(err) {
 			api.Warn(ctx, api.WarnOther, "", "cannot tag %s, so 'virtlvm guest delete' will not list it: %v", t.Name, err)
 		}
 	}
 	return nil
+}
+
+func (k restorer) tagUnlessReplaced(ctx context.Context, w activation.Work, t command.Target, tag string) error {
+	v, err := k.Engine.Lookup(ctx, t.Name)
+	if err != nil || v.ID != t.Volume {
+		return err
+	}
+	return k.Engine.Retag(ctx, w, v, []string{tag}, nil)
 }
 
 // restoredSuffix matches what planDisks appends to the volume names of the original guest.
@@ -116,63 +131,97 @@ var restoredSuffix = regexp.MustCompile(`-r[0-9a-f]{6}$`)
 // Created reports whether a volume has a name that a restore of its guest gives it.
 func Created(volume string) bool { return restoredSuffix.MatchString(volume) }
 
+// restoredEarlier reports whether a volume has a name that a restore gives to one of the plan's disks.
 func (p plan) restoredEarlier(v model.Volume) bool {
 	suffix := restoredSuffix.FindString(v.LV)
-	return suffix != "" && slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == deps.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
+	if suffix == "" {
+		return false
+	}
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return v.Name() == deps.DiskVolumeName(v.VG, p.Name, d.Target)+suffix })
 }
 
+// startable reports whether a guest could write to a volume.
 func startable(v model.Volume) bool { return deps.CheckCurrent(v) == nil && !v.HasTag(model.TagShared) }
 
 // candidates returns the volumes of the disks that are restored. Unless this host has a current definition, it adds
 // the guest's snapshot layers, the volumes of earlier restores and the sources of its latest backup.
-func (k restorer) candidates(ctx context.Context, p plan, dom *domain.Domain) ([]model.Volume, error) {
-	var names []string
-	current := dom != nil
-	for i := 0; dom != nil && i < len(dom.Disks); i++ {
-		if d := dom.Disks[i]; d.Role == model.RoleWritable && p.restores(d.Target) {
-			v, managed, err := k.VolumeOf(ctx, dom, d)
-			if err != nil && !deps.IsNotFound(err) {
-				return nil, err
-			}
-			names, current = append(names, v.Name()), current && managed && err == nil && startable(v)
-		}
+func (k restorer) candidates(ctx context.Context, p plan, present *domain.Domain) ([]model.Volume, error) {
+	names, isCurrent, err := k.definedVolumes(ctx, p, present)
+	if err != nil {
+		return nil, err
 	}
-	if !current {
+	if !isCurrent {
 		names = append(names, k.latestSources(ctx, p)...)
 	}
 	all, err := k.Engine.ManagedVolumes(ctx)
-	return slices.DeleteFunc(slices.Clone(all), func(v model.Volume) bool {
-		return !slices.Contains(names, v.Name()) && (current || !v.HasTag(model.TagLayer+p.UUID) && !p.restoredEarlier(v))
-	}), err
+	if err != nil {
+		return nil, err
+	}
+
+	var found []model.Volume
+	for _, v := range all {
+		mayBeADisk := v.HasTag(model.TagLayer+p.UUID) || p.restoredEarlier(v)
+		if slices.Contains(names, v.Name()) || (!isCurrent && mayBeADisk) {
+			found = append(found, v)
+		}
+	}
+	return found, nil
 }
 
+// definedVolumes names the volumes that a definition has for the restored disks. It is current if the guest could start from them all.
+func (k restorer) definedVolumes(ctx context.Context, p plan, dom *domain.Domain) (names []string, isCurrent bool, _ error) {
+	if dom == nil {
+		return nil, false, nil
+	}
+	isCurrent = true
+	for _, d := range dom.Disks {
+		if d.Role != model.RoleWritable || !p.restores(d.Target) {
+			continue
+		}
+		v, managed, err := k.VolumeOf(ctx, dom, d)
+		isGone := deps.IsNotFound(err)
+		if err != nil && !isGone {
+			return nil, false, err
+		}
+		names = append(names, v.Name())
+		if isGone || !managed || !startable(v) {
+			isCurrent = false
+		}
+	}
+	return names, isCurrent, nil
+}
+
+// latestSources names the volumes from which the guest's latest readable backup has the restored disks.
 func (k restorer) latestSources(ctx context.Context, p plan) (names []string) {
 	ids, unread := k.repo(p).IDs(ctx)
 	tolerate.Warn(ctx, "find the volumes of the latest backup", unread)
 	for _, id := range slices.Backward(ids) {
-		if m, err := k.repo(p).Load(ctx, id); err == nil && m.UUID == p.UUID {
-			for _, d := range m.Disks {
-				if p.restores(d.Target) {
-					names = append(names, d.Source)
-				}
-			}
-			break
+		m, err := k.repo(p).Load(ctx, id)
+		if err != nil || m.UUID != p.UUID {
+			continue
 		}
+		for _, d := range m.Disks {
+			if p.restores(d.Target) {
+				names = append(names, d.Source)
+			}
+		}
+		return names
 	}
-	return names
+	return nil
 }
 
 // acquireOld locks the old volumes that still exist, so that no host can start the guest.
-func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) (held []model.Volume, err error) {
+func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) ([]model.Volume, error) {
+	var held []model.Volume
 	for _, t := range p.Old {
 		v, err := k.Engine.Acquire(ctx, w, t.Name, model.RoleWritable)
 		if deps.IsNotFound(err) {
 			continue
 		}
-		if err == nil {
-			err = deps.Unreplaced(v, t.Volume)
-		}
 		if err != nil {
+			return nil, err
+		}
+		if err := deps.Unreplaced(v, t.Volume); err != nil {
 			return nil, err
 		}
 		held = append(held, v)

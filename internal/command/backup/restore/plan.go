@@ -18,8 +18,18 @@ import (
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
-// restorer implements backup.restore. It writes only new volumes, which remain tagged as incomplete until the
-// definition and state are in place. The definition is the commit point: an earlier failure changes nothing.
+// restorer implements backup.restore. It writes only new volumes. Package produce drives the steps:
+//  1. Prepare locks the guest's record and previous volumes, and creates the new volumes, tagged as incomplete.
+//  2. A job copies the backup into them and verifies it. With --start, they are overlays on the backup instead.
+//  3. Publish stores the intent in the guest's record, and defines the guest with the new volumes.
+//  4. Install tags the previous volumes as superseded, restores the NVRAM and TPM state, and updates the other hosts.
+//  5. The new volumes lose their incomplete tag, so that the guest can start.
+//
+// Commit point: the definition in step 3. An earlier failure removes the new volumes, and changes nothing else. With --disk,
+// no guest is defined, and step 5 commits.
+//
+// After a crash: the executor continues when it returns. Meanwhile, a start on another host finds the intent. If step 4 had begun,
+// Recover completes the restore there. Otherwise the guest keeps its previous disks, and the executor does not overrule a later run.
 type restorer struct{ deps.Deps }
 
 var _ produce.Publisher[plan] = restorer{}
@@ -71,18 +81,25 @@ func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.File
 
 func (restorer) Place(context.Context, api.BackupRestoreArgs) (string, error) { return "", nil }
 
+// restoresGuest is false for the restore of a single disk.
+func (p plan) restoresGuest() bool { return p.Only == "" }
+
 func checkArgs(a api.BackupRestoreArgs) error {
-	switch err := derive.CheckName(a.Name); {
+	hasGuestOptions := a.Start || a.Name != "" || a.Network != "" || len(a.Networks) > 0
+	switch {
 	case a.Thin && a.Thick:
 		return deps.BadRequest("specify either --thin or --thick")
 	case a.Start && a.Thick:
 		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
-	case a.Disk != "" && (a.Start || a.Name+a.Network != "" || len(a.Networks) > 0):
+	case a.Disk != "" && hasGuestOptions:
 		return deps.BadRequest("--disk restores only a volume, so it cannot be combined with --start, --name or --network")
 	case a.Network != "" && len(a.Networks) > 0:
 		return deps.BadRequest("specify either one network for all interfaces, or a map")
-	case a.Name != "" && err != nil:
-		return deps.BadRequest("%v", err)
+	}
+	if a.Name != "" {
+		if err := derive.CheckName(a.Name); err != nil {
+			return deps.BadRequest("%v", err)
+		}
 	}
 	return deps.CheckBandwidth(a.Bandwidth)
 }
@@ -94,44 +111,46 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if a.Remote != "" {
 		return k.planRemote(ctx, a)
 	}
-	r, b, name, err := k.selectBackup(ctx, a)
+	selected, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	return k.plan(ctx, a, plan{Dir: r.Path, Name: name}, b)
+	return k.plan(ctx, a, plan{Dir: selected.repo.Path, Name: selected.guest}, selected.backup)
 }
 
 // plan completes one that has the directory and the present name of the backup's guest.
-func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (_ command.Plan, err error) {
-	p.Backup, p.Name, p.UUID = b.ID, cmp.Or(a.Name, p.Name, b.Guest), b.UUID
-	p.New, p.Only, p.Start = a.Name+a.Disk != "", a.Disk, a.Start
-	p.Bandwidth, p.AllowDamaged = a.Bandwidth, a.AllowDamaged
+func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b backupdir.Backup) (command.Plan, error) {
+	p.Backup = b.ID
+	p.Name = cmp.Or(a.Name, p.Name, b.Guest)
+	p.UUID = b.UUID
+	p.New = a.Name != "" || a.Disk != ""
+	p.Only = a.Disk
+	p.Start = a.Start
+	p.Bandwidth = a.Bandwidth
+	p.AllowDamaged = a.AllowDamaged
+
 	if a.AllowDamaged {
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
 	if test := k.repo(p).Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {
 		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
 	}
+
 	out := command.Plan{Once: true, Backend: true}
-	if p.Only != "" {
-		p.Disks, err = k.planDisks(ctx, a, p, b)
+	if p.restoresGuest() {
+		if err := k.planGuest(ctx, a, &p, b); err != nil {
+			return command.Plan{}, err
+		}
+		out.Targets = p.guestTargets()
+		out.Notes = omissions(ctx, p, b)
 	} else {
-		out.Targets, err = k.planGuest(ctx, a, &p, b)
-	}
-	if err != nil {
-		return command.Plan{}, err
-	}
-	for _, d := range b.Lacks() {
-		if p.Only == "" {
-			out.Notes = append(out.Notes, fmt.Sprintf("disk %s is not in the backup", d))
+		disks, err := k.planDisks(ctx, a, p, b)
+		if err != nil {
+			return command.Plan{}, err
 		}
-		if p.Only == "" && d.Reason == api.OmittedShareable {
-			api.Warn(ctx, api.WarnOther, "", "the content of disk %s is not restored", d)
-		}
+		p.Disks = disks
 	}
-	for _, t := range p.Dropped {
-		out.Notes = append(out.Notes, droppedNote(t))
-	}
+
 	for _, d := range p.Disks {
 		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
@@ -142,68 +161,120 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	return out, nil
 }
 
-// planGuest completes the plan for a whole guest, and returns its targets except for the new volumes.
-func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) (targets []command.Target, err error) {
-	if p.Excluded = b.Excluded; p.New {
-		p.UUID = uuid.NewString()
+// omissions lists what the guest does not get back. It also warns of a shareable disk, which stays in the definition.
+func omissions(ctx context.Context, p plan, b backupdir.Backup) (notes []string) {
+	for _, d := range b.Lacks() {
+		notes = append(notes, fmt.Sprintf("disk %s is not in the backup", d))
+		if d.Reason == api.OmittedShareable {
+			api.Warn(ctx, api.WarnOther, "", "the content of disk %s is not restored", d)
+		}
 	}
-	if p.Elsewhere, err = k.checkHosts(ctx, *p); err != nil {
-		return nil, err
+	for _, t := range p.Dropped {
+		notes = append(notes, droppedNote(t))
 	}
-	if p.Disks, err = k.planDisks(ctx, a, *p, b); err != nil {
-		return nil, err
-	}
-	if err := k.planReferences(ctx, a, p, b); err != nil {
-		return nil, err
-	}
-	dom, unread := k.defined(*p)
-	if unread != nil {
-		return nil, unread
-	}
-	if !p.New && dom == nil && len(p.Elsewhere) == 0 && !k.Registered(p.UUID) {
-		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
-	}
-	g, err := k.readGuest(ctx, *p)
-	if err != nil {
-		return nil, err
-	}
-	p.Old, p.Own, err = k.oldVolumes(ctx, *p)
-	if err == nil {
-		err = k.planIdentities(ctx, p, b)
-	}
-	p.Bases, p.Dropped = k.oldBases(ctx, *p), k.droppedVolumes(ctx, *p, g.dom)
-	if !p.Start && p.Settings == (Settings{}) { // that would exclude the sub-commands; the locks of its volumes and record remain
-		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
-	}
-	return append(append(targets, deps.GuestTarget("name "+p.Name, p.Name)), p.Old...), err
+	return notes
 }
 
-// selectBackup also returns the name that the backup's guest has now, or had at its latest backup.
-func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (r backupdir.Owned, b backupdir.Backup, name string, err error) {
-	all, r, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+// planGuest completes the plan for a whole guest.
+func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) (err error) {
+	p.Excluded = b.Excluded
+	if p.New {
+		p.UUID = uuid.NewString()
+	}
+	p.Elsewhere, err = k.checkHosts(ctx, *p)
 	if err != nil {
-		return r, b, "", err
+		return err
 	}
-	ids, err := r.IDs(ctx)
+	p.Disks, err = k.planDisks(ctx, a, *p, b)
+	if err != nil {
+		return err
+	}
+	if err := k.planReferences(ctx, a, p, b); err != nil {
+		return err
+	}
+
+	present, err := k.defined(*p)
+	if err != nil {
+		return err
+	}
+	isDefined := present != nil || len(p.Elsewhere) > 0
+	wasDeleted := !p.New && !isDefined && !k.Registered(p.UUID)
+	if wasDeleted {
+		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
+	}
+	restored, err := k.readGuest(ctx, *p)
+	if err != nil {
+		return err
+	}
+
+	if !p.New {
+		p.Old, p.Own, err = k.oldVolumes(ctx, *p, present)
+		if err != nil {
+			return err
+		}
+	}
+	if err := k.planIdentities(ctx, p, b); err != nil {
+		return err
+	}
+	p.Bases = k.oldBases(ctx, *p, present)
+	p.Dropped = k.droppedVolumes(ctx, *p, present, restored.dom)
+	return nil
+}
+
+// guestTargets returns the targets of a whole guest, except for the new volumes.
+func (p plan) guestTargets() []command.Target {
+	var targets []command.Target
+	// The guest itself as a target would exclude the sub-commands. The locks of its volumes and record still protect it.
+	hasSubCommands := p.Start || p.Settings != Settings{}
+	if !hasSubCommands {
+		targets = append(targets, deps.GuestTarget(p.UUID, p.Name))
+	}
+	targets = append(targets, deps.GuestTarget("name "+p.Name, p.Name))
+	return append(targets, p.Old...)
+}
+
+// selection is the backup that a request names.
+type selection struct {
+	repo   backupdir.Owned
+	backup backupdir.Backup
+	// guest is the name that its guest has now, or had at its latest backup. It is empty if that is not the requested guest.
+	guest string
+}
+
+// selectBackup opens the requested backup, or else the latest.
+func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (selection, error) {
+	requested, repo, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
+	if err != nil {
+		return selection{}, err
+	}
+	ids, err := repo.IDs(ctx)
 	if len(ids) == 0 {
-		return r, b, "", cmp.Or(err, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup))
+		return selection{}, cmp.Or(err, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup))
 	}
+
 	id := cmp.Or(a.Backup, ids[len(ids)-1])
 	level := backupdir.Headers
 	if a.AllowDamaged {
 		level = backupdir.Structure
 	}
-	switch b, err = r.Checker(level).OpenDisk(ctx, id, a.Disk); {
-	case errors.Is(err, backupdir.ErrDamaged):
-		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list', or restore it with --allow-damaged", id, err)
-	case err != nil:
-		err = deps.BadRequest("cannot restore backup %s: %v; select another one from 'virtlvm backup list'", id, err)
-	case b.UUID == all.UUID, b.Guest == a.Guest, b.UUID == r.UUID && r.Guest == a.Guest:
-		name = a.Guest
-	case b.UUID == a.Guest:
-		name = r.Guest
-	case a.Name == "" && a.Disk == "":
-		err = deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
+	b, err := repo.Checker(level).OpenDisk(ctx, id, a.Disk)
+	if err != nil {
+		remedy := "select another one from 'virtlvm backup list'"
+		if errors.Is(err, backupdir.ErrDamaged) {
+			remedy += ", or restore it with --allow-damaged"
+		}
+		return selection{}, deps.BadRequest("cannot restore backup %s: %v; %s", id, err, remedy)
 	}
-	return r, b, name, err
+
+	selected := selection{repo: repo, backup: b}
+	wasRenamedTo := b.UUID == repo.UUID && repo.Guest == a.Guest
+	switch {
+	case b.UUID == requested.UUID, b.Guest == a.Guest, wasRenamedTo:
+		selected.guest = a.Guest
+	case b.UUID == a.Guest: // the request has the UUID in place of a name
+		selected.guest = repo.Guest
+	case a.Name == "" && a.Disk == "":
+		return selection{}, deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
+	}
+	return selected, nil
 }

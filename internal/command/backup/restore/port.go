@@ -31,11 +31,14 @@ func (k restorer) planPort(ctx context.Context, p *plan, source []byte) error {
 			return !deps.IsNotFound(err)
 		},
 	})
+	if err != nil {
+		return err
+	}
 	if len(changes) > 0 {
 		api.Warn(ctx, api.WarnOther, k.Host, "%s lacks hardware of the backup, so the guest gets %s", k.Host, strings.Join(changes, ", "))
 	}
 	if len(changes) > 0 || port.Emulator {
 		p.Port = &port
 	}
-	return err
+	return nil
 }

@@ -18,32 +18,39 @@ func (d disk) attachedTo(dom *domain.Domain) bool {
 	return dom != nil && slices.ContainsFunc(dom.Disks, func(at domain.Disk) bool { return at.Source.Path == deps.Device(d.To) })
 }
 
+// Published implements produce.Publisher.
 func (k restorer) Published(_ context.Context, p plan) (bool, error) {
-	if p.Only != "" {
+	if !p.restoresGuest() {
 		return false, nil
 	}
 	dom, err := k.defined(p)
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.attachedTo(dom) }), err
 }
 
+// Publish implements produce.Publisher.
 func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (string, error) {
-	if p.Only != "" {
+	if !p.restoresGuest() {
 		return "", nil
 	}
 	if !p.New {
 		for _, t := range slices.Concat(p.Old, p.Dropped) {
 			deps.RecordFormat(ctx, k.Deps, w, t.Name)
 		}
-		if _, err := k.Intents().Intend(ctx, w, deps.User{Guest: p.Name, UUID: p.UUID}, api.KindBackupRestore, p, p.oldNames()); err != nil {
+		user := deps.User{Guest: p.Name, UUID: p.UUID}
+		if _, err := k.Intents().Intend(ctx, w, user, api.KindBackupRestore, p, p.oldNames()); err != nil {
 			return "", err
 		}
 	}
-	if dom, _ := k.defined(p); dom != nil && dom.Name == p.Name { //nolint:errcheck // in doubt, the names are locked
+
+	present, _ := k.defined(p) //nolint:errcheck // in doubt, the names are locked
+	hasItsName := present != nil && present.Name == p.Name
+	if hasItsName {
 		return "", k.define(ctx, p)
 	}
 	return "", k.WithNames(ctx, w, func() error { return k.define(ctx, p) })
 }
 
+// define repeats the checks of the other hosts, and passes the commit point.
 func (k restorer) define(ctx context.Context, p plan) error {
 	// Every host answered at planning. One that has failed since must not block the command.
 	elsewhere, err := k.checkHosts(ctx, p)
@@ -55,6 +62,10 @@ func (k restorer) define(ctx context.Context, p plan) error {
 			return deps.InUse("the guest was defined on %s during the restore", host)
 		}
 	}
+	return k.defineUnchecked(ctx, p)
+}
+
+func (k restorer) defineUnchecked(ctx context.Context, p plan) error {
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
 		return err
@@ -73,15 +84,31 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts.
 func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
-	if p.Only != "" {
+	if !p.restoresGuest() {
 		return "", nil
 	}
 	if err := k.checkNotOvertaken(ctx, w, p); err != nil {
 		return "", err
 	}
+	if err := k.supersedeOld(ctx, w, p); err != nil {
+		return "", err
+	}
+	if err := k.attributeDropped(ctx, w, p); err != nil {
+		return "", err
+	}
+	if err := k.restoreState(ctx, w.Key, p); err != nil {
+		return "", err
+	}
+	note = k.notes(ctx, p, w.Key)
+	return note, k.spread(ctx, w.Key, p)
+}
+
+// supersedeOld keeps every host from starting the guest from its previous volumes. Those that are certainly its own go with it
+// when it is deleted.
+func (k restorer) supersedeOld(ctx context.Context, w activation.Work, p plan) error {
 	old, err := k.acquireOld(ctx, w, p)
 	if err != nil {
-		return "", err
+		return err
 	}
 	for _, v := range old {
 		tags := []string{model.TagSuperseded}
@@ -89,44 +116,54 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 			tags = append(tags, model.TagReplaced+p.UUID)
 		}
 		if err := k.Engine.Retag(ctx, w, v, tags, nil); err != nil {
-			return "", err
+			return err
 		}
 	}
-	if err := k.attributeDropped(ctx, w, p); err != nil {
-		return "", err
-	}
+	return nil
+}
+
+// restoreState writes the NVRAM and TPM state. The previous state is kept under a name with the command's key.
+func (k restorer) restoreState(ctx context.Context, key string, p plan) error {
 	g, err := k.readGuest(ctx, p)
 	if err != nil {
-		return "", err
+		return err
 	}
 	for path, item := range g.state {
-		if err := gueststate.Restore(k.Resolver.Root+path, item, w.Key); err != nil {
-			return "", err
+		if err := gueststate.Restore(k.Resolver.Root+path, item, key); err != nil {
+			return err
 		}
 	}
-	return k.notes(ctx, p, w.Key), k.spread(ctx, w.Key, p)
+	return nil
 }
 
 // spread gives the restored definition and state to the other hosts that define the guest.
-func (k restorer) spread(ctx context.Context, key string, p plan) (err error) {
+func (k restorer) spread(ctx context.Context, key string, p plan) error {
 	dom, err := k.defined(p)
-	if dom == nil || p.New {
+	if err != nil {
 		return err
+	}
+	if dom == nil || p.New {
+		return nil
 	}
 	doc, err := k.Local().Document(dom.Name)
 	if err != nil {
 		return err
 	}
-	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: map[string][]api.Image{}, KeepState: key}
-	if change.State, err = k.Local().State(dom); err != nil {
+	state, err := k.Local().State(dom)
+	if err != nil {
 		return err
 	}
+
+	scanner := &storage.Scanner{Resolver: k.Resolver}
+	chains := map[string][]api.Image{}
 	for _, d := range dom.Disks {
-		if d.Drive() && p.restores(d.Target) {
-			for _, source := range append([]domain.Source{d.Source}, d.Backing...) {
-				change.Disks[d.Target] = append(change.Disks[d.Target], (&storage.Scanner{Resolver: k.Resolver}).Image(source))
-			}
+		if !d.Drive() || !p.restores(d.Target) {
+			continue
+		}
+		for _, source := range append([]domain.Source{d.Source}, d.Backing...) {
+			chains[d.Target] = append(chains[d.Target], scanner.Image(source))
 		}
 	}
+	change := definition.Change{Guest: dom.Name, UUID: p.UUID, Definition: string(doc), Disks: chains, State: state, KeepState: key}
 	return k.Updater().Spread(ctx, change)
 }

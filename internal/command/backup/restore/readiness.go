@@ -55,30 +55,44 @@ func (n Needs) Survey(ctx context.Context, d deps.Deps) []Readiness {
 			return n.check(ctx, d)
 		}
 		r, err := callReadiness.Do(ctx, d.Peers, host, n)
-		if r.Host = host; err != nil {
+		r.Host = host
+		if err != nil {
 			r.Problem = err.Error()
 		}
 		return r
 	})
 }
 
-func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
-	memory, err := d.Placement().Memory()
-	if r.Host, r.Memory = d.Host, memory; err == nil && d.Placement().Mark.Drained() {
-		err = errors.New("it is drained")
-	}
-	if err == nil && n.Remote != "" {
-		err = d.Remotes().Try(ctx, n.Remote, n.findChains)
-	}
-	if err != nil {
+// check answers for this host.
+func (n Needs) check(ctx context.Context, d deps.Deps) Readiness {
+	r := Readiness{Host: d.Host}
+	if err := n.examine(ctx, d, &r); err != nil {
 		r.Problem = err.Error()
-		return r
 	}
+	return r
+}
+
+// examine fills in an answer, until it finds a reason why the host can take no work.
+func (n Needs) examine(ctx context.Context, d deps.Deps, r *Readiness) (err error) {
+	r.Memory, err = d.Placement().Memory()
+	if err != nil {
+		return err
+	}
+	if d.Placement().Mark.Drained() {
+		return errors.New("it is drained")
+	}
+	if n.Remote != "" {
+		if err := d.Remotes().Try(ctx, n.Remote, n.findChains); err != nil {
+			return err
+		}
+	}
+
 	for _, path := range n.Files {
-		if _, err := d.Files.Stat(ctx, path); api.KindOf(err) == api.KindUnknown {
-			r.Problem = err.Error()
-			return r
-		} else if err != nil {
+		_, err := d.Files.Stat(ctx, path)
+		if api.KindOf(err) == api.KindUnknown {
+			return err
+		}
+		if err != nil {
 			r.Missing = append(r.Missing, path)
 		}
 	}
@@ -87,10 +101,9 @@ func (n Needs) check(ctx context.Context, d deps.Deps) (r Readiness) {
 			r.Missing = append(r.Missing, id)
 		}
 	}
-	var unread error
-	r.Networks, unread = provision.Networks(ctx, d, nil)
-	tolerate.Log(ctx, "list the networks", unread) // they then count as missing
-	return r
+	r.Networks, err = provision.Networks(ctx, d, nil)
+	tolerate.Log(ctx, "list the networks", err) // they then count as missing
+	return nil
 }
 
 func (n Needs) findChains(ctx context.Context, remote rclone.Remote) error {

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -23,56 +22,92 @@ func (k restorer) planReferences(ctx context.Context, a api.BackupRestoreArgs, p
 	if err != nil {
 		return deps.Refusal(err)
 	}
-	if p.New {
-		var removed []string
-		source, removed, err = derive.Unshared(source, func(target string) bool { return p.restores(target) || slices.Contains(p.Excluded, target) })
-		if len(removed) > 0 {
-			api.Warn(ctx, api.WarnOther, "", "guest %s does not get what it could write together with the original: %s", p.Name, strings.Join(removed, ", "))
-		}
-	}
-	if err == nil {
-		err = k.planDrives(ctx, p, source)
-		if err == nil {
-			err = k.planPort(ctx, p, source)
-		}
-	}
+	source, err = k.planHardware(ctx, p, source)
 	if err != nil {
 		return deps.Unsupported("cannot use the definition in backup %s: %v", p.Backup, err)
 	}
-	switch networks := derive.Networks(source); {
-	case a.Network == derive.NoNetwork:
-		p.Network = a.Network
-	case a.Network != "":
-		p.Network, err = provision.Connection(ctx, k.Deps, a.Network)
-	case len(networks) > 0:
-		if p.Networks, err = Connections(ctx, k.Deps, a.Networks, networks); err == nil {
-			k.warnNetworks(ctx, *p, slices.DeleteFunc(networks, func(name string) bool { return p.Networks[name] != "" }))
+	return k.planNetworks(ctx, a, p, derive.Networks(source))
+}
+
+// planHardware decides the drives and devices. It returns the definition without what a new guest must not share with the original.
+func (k restorer) planHardware(ctx context.Context, p *plan, source []byte) ([]byte, error) {
+	if p.New {
+		unshared, removed, err := derive.Unshared(source, p.decides)
+		if err != nil {
+			return nil, err
 		}
+		if len(removed) > 0 {
+			api.Warn(ctx, api.WarnOther, "", "guest %s does not get what it could write together with the original: %s",
+				p.Name, strings.Join(removed, ", "))
+		}
+		source = unshared
 	}
-	return err
+	if err := k.planDrives(ctx, p, source); err != nil {
+		return nil, err
+	}
+	return source, k.planPort(ctx, p, source)
+}
+
+// decides reports whether a disk is restored or excluded, so that its source in the backup's definition does not matter.
+func (p plan) decides(target string) bool {
+	return p.restores(target) || slices.Contains(p.Excluded, target)
+}
+
+// planNetworks applies the request's replacements to the networks of the backup.
+func (k restorer) planNetworks(ctx context.Context, a api.BackupRestoreArgs, p *plan, networks []string) (err error) {
+	if a.Network == derive.NoNetwork {
+		p.Network = a.Network
+		return nil
+	}
+	if a.Network != "" {
+		p.Network, err = provision.Connection(ctx, k.Deps, a.Network)
+		return err
+	}
+	if len(networks) == 0 {
+		return nil
+	}
+
+	p.Networks, err = Connections(ctx, k.Deps, a.Networks, networks)
+	if err != nil {
+		return err
+	}
+	unmapped := slices.DeleteFunc(networks, func(name string) bool { return p.Networks[name] != "" })
+	k.warnNetworks(ctx, *p, unmapped)
+	return nil
 }
 
 // Connections resolves the entries of a map that concern the given networks, for derive.WithNetworks.
-func Connections(ctx context.Context, d deps.Deps, mapped map[string]string, networks []string) (all map[string]string, err error) {
-	all = map[string]string{}
+func Connections(ctx context.Context, d deps.Deps, mapped map[string]string, networks []string) (map[string]string, error) {
+	connections := map[string]string{}
 	for _, name := range networks {
-		if to := mapped[name]; to == derive.NoNetwork {
-			all[name] = to
-		} else if to != "" && err == nil {
-			all[name], err = provision.Connection(ctx, d, to)
+		switch to := mapped[name]; to {
+		case "":
+		case derive.NoNetwork:
+			connections[name] = to
+		default:
+			connection, err := provision.Connection(ctx, d, to)
+			if err != nil {
+				return nil, err
+			}
+			connections[name] = connection
 		}
 	}
-	return all, err
+	return connections, nil
 }
 
 func (k restorer) warnNetworks(ctx context.Context, p plan, networks []string) {
 	if p.New && len(networks) > 0 {
-		api.Warn(ctx, api.WarnOther, "", "guest %s is on the networks of the original, with any static address that it has; --network none or another network avoids that", p.Name)
+		api.Warn(ctx, api.WarnOther, "", "guest %s is on the networks of the original, with any static address that it has; "+
+			"--network none or another network avoids that", p.Name)
 	}
 	available, err := provision.Networks(ctx, k.Deps, nil)
+	if err != nil { // libvirt reports a missing network at the start
+		return
+	}
 	for _, name := range networks {
-		if err == nil && name != "" && !slices.Contains(available, name) {
-			api.Warn(ctx, api.WarnOther, k.Host, "guest %s cannot start on %s, where network %s is missing or inactive; see --network", p.Name, k.Host, name)
+		if name != "" && !slices.Contains(available, name) {
+			api.Warn(ctx, api.WarnOther, k.Host, "guest %s cannot start on %s, where network %s is missing or inactive; see --network",
+				p.Name, k.Host, name)
 		}
 	}
 }
@@ -80,43 +115,56 @@ func (k restorer) warnNetworks(ctx context.Context, p plan, networks []string) {
 // planDrives replaces each unusable drive with the one that the guest has now. Otherwise, it ejects or removes it.
 func (k restorer) planDrives(ctx context.Context, p *plan, source []byte) error {
 	then, err := domain.Parse(source)
-	drives, invalid := derive.Drives(source)
-	if err := cmp.Or(err, invalid); err != nil {
+	if err != nil {
 		return err
 	}
-	now, unread := k.Local().Definition("", then.UUID)
-	if unread != nil {
-		return unread
+	elements, err := derive.Drives(source)
+	if err != nil {
+		return err
 	}
+	now, err := k.Local().Definition("", then.UUID)
+	if err != nil {
+		return err
+	}
+
 	p.Drives = map[string]string{}
 	for _, d := range then.Disks {
-		if !d.Drive() || p.restores(d.Target) || slices.Contains(p.Excluded, d.Target) {
+		if !d.Drive() || p.decides(d.Target) {
 			continue
 		}
-		why, result := k.unusable(ctx, then, d), "is the one that the guest has now"
+		why := k.unusable(ctx, then, d)
 		if why == "" {
 			continue
 		}
-		switch p.Drives[d.Target] = k.presentDrive(ctx, now, d); {
-		case p.Drives[d.Target] != "":
-		case d.Device == "cdrom":
-			result = "is empty"
-			if p.Drives[d.Target], err = derive.Ejected(drives[d.Target]); err != nil {
-				return err
-			}
-		default:
-			result = "is left out"
+		replacement, result, err := k.replaceDrive(ctx, now, d, elements[d.Target])
+		if err != nil {
+			return err
 		}
+		p.Drives[d.Target] = replacement
 		api.Warn(ctx, api.WarnOther, "", "drive %s %s, because %s %s", d.Target, result, d.Source, why)
 	}
 	return nil
 }
 
+// replaceDrive returns the <disk> element that takes the place of an unusable one, or "" to remove that, and describes the result.
+func (k restorer) replaceDrive(ctx context.Context, now *domain.Domain, d domain.Disk, element string) (replacement, result string, _ error) {
+	if present := k.presentDrive(ctx, now, d); present != "" {
+		return present, "is the one that the guest has now", nil
+	}
+	if d.Device == "cdrom" {
+		ejected, err := derive.Ejected(element)
+		return ejected, "is empty", err
+	}
+	return "", "is left out", nil
+}
+
 // presentDrive returns the usable <disk> element that takes the place of an earlier one in a definition, or "".
 func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then domain.Disk) string {
-	if now == nil || !slices.ContainsFunc(now.Disks, func(d domain.Disk) bool {
-		return d.Target == then.Target && d.Device == then.Device && d.Role == then.Role && k.unusable(ctx, now, d) == ""
-	}) {
+	isSuccessor := func(d domain.Disk) bool {
+		isSameDrive := d.Target == then.Target && d.Device == then.Device && d.Role == then.Role
+		return isSameDrive && k.unusable(ctx, now, d) == ""
+	}
+	if now == nil || !slices.ContainsFunc(now.Disks, isSuccessor) {
 		return ""
 	}
 	doc, err := k.Local().Document(now.Name)
@@ -129,19 +177,24 @@ func (k restorer) presentDrive(ctx context.Context, now *domain.Domain, then dom
 // unusable returns why a guest must not get the source of a drive back, or "".
 func (k restorer) unusable(ctx context.Context, dom *domain.Domain, d domain.Disk) string {
 	v, managed, err := k.VolumeOf(ctx, dom, d)
-	if err == nil && !managed && d.Source.Path != "" && !d.Source.Optional {
+	isRequiredFile := !managed && d.Source.Path != "" && !d.Source.Optional
+	if err == nil && isRequiredFile {
 		_, err = k.Files.Stat(ctx, d.Source.Path)
 	}
-	switch {
-	case deps.IsNotFound(err):
+	if deps.IsNotFound(err) {
 		return "no longer exists"
-	case !managed:
+	}
+	if !managed {
 		return ""
-	case deps.CheckCurrent(v) != nil:
+	}
+	if deps.CheckCurrent(v) != nil {
 		return "is outdated or incomplete"
 	}
+
 	for _, u := range k.Engine.Describe(ctx, v, "").Uses {
-		if u.UUID != dom.UUID && (u.Role == string(model.RoleWritable) || u.Part != api.PartDisk && d.Role != model.RoleReadOnly) {
+		otherWrites := u.Role == string(model.RoleWritable)
+		wouldChangeItsChain := u.Part != api.PartDisk && d.Role != model.RoleReadOnly
+		if u.UUID != dom.UUID && (otherWrites || wouldChangeItsChain) {
 			return "now belongs to guest " + u.Guest
 		}
 	}
@@ -154,14 +207,21 @@ func (p plan) withReferences(doc []byte) ([]byte, error) {
 		return derive.Isolated(doc, p.restores)
 	}
 	doc, err := derive.WithDrives(doc, p.Drives, true)
-	if err == nil && p.New {
-		doc, _, err = derive.Unshared(doc, p.restores)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && p.Network != "" {
+	if p.New {
+		doc, _, err = derive.Unshared(doc, p.restores)
+		if err != nil {
+			return nil, err
+		}
+	}
+
+	if p.Network != "" {
 		return derive.WithNetwork(doc, p.Network)
 	}
-	if err == nil && len(p.Networks) > 0 {
+	if len(p.Networks) > 0 {
 		return derive.WithNetworks(doc, p.Networks)
 	}
-	return doc, err
+	return doc, nil
 }

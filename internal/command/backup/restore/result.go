@@ -20,6 +20,7 @@ import (
 	"virtlvm/internal/libvirt/gueststate"
 )
 
+// originTags say from which backup a volume of the original guest was restored.
 func (p plan) originTags(now time.Time) []string {
 	if p.New {
 		return nil
@@ -31,16 +32,17 @@ func (p plan) originTags(now time.Time) []string {
 	return []string{fmt.Sprintf("%s%s/%d", tag, p.Backup, now.UnixNano())}
 }
 
+// Product implements produce.Producer.
 func (k restorer) Product(c command.Command, p plan) produce.Product {
 	out := produce.Product{
 		Action:  fmt.Sprintf("restore guest %s from backup %s", p.Name, p.Backup),
 		Success: fmt.Sprintf("guest %s was restored on %s from backup %s", p.Name, c.Executor, p.Backup),
 	}
-	if p.Only != "" {
+	if !p.restoresGuest() {
 		out.Action = fmt.Sprintf("restore disk %s from backup %s", p.Only, p.Backup)
 		out.Success = fmt.Sprintf("a disk of guest %s was restored from backup %s, and is not attached", p.Name, p.Backup)
 	}
-	if !p.New && p.Only == "" {
+	if !p.New && p.restoresGuest() {
 		out.Guest = p.UUID
 	}
 	if p.Origin != nil {
@@ -55,8 +57,11 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 		out.Action = "restore the guest"
 	}
 	for _, d := range p.Disks {
-		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))...)
-		v.Properties, v.KeepSize, v.Guest = d.Properties, d.Overlay, out.Guest
+		tags := slices.Concat(d.layer().Tags(), d.Tags, p.originTags(k.Now()))
+		v := dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...)
+		v.Properties = d.Properties
+		v.KeepSize = d.Overlay
+		v.Guest = out.Guest
 		out.Outputs = append(out.Outputs, v)
 		out.Success += fmt.Sprintf("; %s is %s", d.Target, d.To)
 	}
@@ -102,6 +107,7 @@ func (k restorer) notes(ctx context.Context, p plan, key string) (text string) {
 	return text
 }
 
+// Result implements produce.Producer.
 func (restorer) Result(_ context.Context, c command.Command, p plan) any {
 	r := api.BackupRestoreResult{Guest: p.Name, UUID: p.UUID, Host: c.Executor, Backup: p.Backup, Replaced: p.oldNames(), Excluded: p.Excluded}
 	for _, d := range p.Disks {

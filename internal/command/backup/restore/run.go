@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/engine/activation"
 )
 
+// Prepare implements produce.Producer.
 func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, outputs []dest.Dest) ([]job.Step, error) {
 	if err := k.lockGuest(ctx, w, p); err != nil {
 		return nil, err
@@ -22,9 +23,11 @@ func (k restorer) Prepare(ctx context.Context, w activation.Work, p plan, output
 	if err != nil {
 		return nil, deps.Refusal(err)
 	}
-	if !slices.EqualFunc(p.Disks, b.Chains, func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }) {
+	isPlanned := func(d disk, c backupdir.Chain) bool { return d.Target == c.Target && d.Virtual == c.VirtualSize }
+	if !slices.EqualFunc(p.Disks, b.Chains, isPlanned) {
 		return nil, deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
+
 	restore := step.RestoreBackup{Dir: p.Dir, ID: p.Backup, Bandwidth: p.Bandwidth, Unverified: p.AllowDamaged, Origin: p.Origin}
 	if p.Origin != nil {
 		restore.Bandwidth = 0 // rclone applies it
@@ -48,24 +51,37 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 	if p.New {
 		return nil
 	}
-	switch r, err := k.Records().Open(ctx, w, p.UUID, "", ""); {
-	case errors.Is(err, record.ErrNone):
-	case err != nil:
+	if err := k.lockRecord(ctx, w, p.UUID); err != nil {
 		return err
-	default:
-		tree, err := record.Snapshots.Read(r.Record)
-		if tree.Pending != nil { // its repair would redefine the guest
-			err = deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name", tree.Pending.Op, tree.Pending.Snapshot)
-		}
-		if err != nil {
-			return err
-		}
 	}
 	old, err := k.acquireOld(ctx, w, p)
+	if err != nil {
+		return err
+	}
 	for _, v := range old {
 		if !startable(v) {
 			return deps.InUse("another command has changed %s; repeat the restore", v.Name())
 		}
 	}
-	return err
+	return nil
+}
+
+// lockRecord locks the record of a guest, if it has one. It refuses an unfinished snapshot command, whose repair would redefine the guest.
+func (k restorer) lockRecord(ctx context.Context, w activation.Work, uuid string) error {
+	writer, err := k.Records().Open(ctx, w, uuid, "", "")
+	if errors.Is(err, record.ErrNone) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	tree, err := record.Snapshots.Read(writer.Record)
+	if err != nil {
+		return err
+	}
+	if tree.Pending != nil {
+		return deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name",
+			tree.Pending.Op, tree.Pending.Snapshot)
+	}
+	return nil
 }

@@ -22,7 +22,8 @@ type Settings struct {
 
 // SettingsOf returns those in a backup. It leaves out the allowed hosts that this cluster lacks.
 func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings {
-	s := Settings{Register: m.Registered != nil && *m.Registered, HA: m.HA, Protect: m.Settings.Protected, NoFreeze: m.Settings.NoFreeze}
+	wasRegistered := m.Registered != nil && *m.Registered
+	s := Settings{Register: wasRegistered, HA: m.HA, Protect: m.Settings.Protected, NoFreeze: m.Settings.NoFreeze}
 	if m.Registered == nil {
 		api.Warn(ctx, api.WarnProtection, "", "backup %s does not record whether guest %s was registered or restarted automatically; "+
 			"see 'virtlvm guest register' and 'virtlvm ha enable'", m.ID, m.Guest)
@@ -45,7 +46,8 @@ func SettingsOf(ctx context.Context, d deps.Deps, m backupdir.Manifest) Settings
 			strings.Join(unknown, " or "), m.Guest, cmp.Or(strings.Join(known, " or "), "any host"))
 	}
 	s.HA = new(*m.HA)
-	if s.HA.Hosts = nil; known != nil {
+	s.HA.Hosts = nil
+	if known != nil {
 		s.HA.Hosts = &known
 	}
 	return s

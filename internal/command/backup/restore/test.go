@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
-	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -42,18 +41,23 @@ type testPlan struct {
 // Place implements deps.Command. If this host lacks the memory, it selects the one with the most that has the backup's files
 // and secrets. Plan reports all errors.
 func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error) {
-	r, b, _, err := k.selectBackup(ctx, a)
-	var definition []byte
-	if err == nil {
-		definition, _, err = r.Repo.Guest(ctx, b.Manifest)
-	}
-	need, _, _ := placement.RequiredMemory(definition) //nolint:errcheck // Plan reports the error
-	//nolint:errcheck // Plan reports the error
-	if here, _ := k.Placement().Memory(); err != nil || !command.ByRoot(ctx) || here.Free >= need && !k.Placement().Mark.Drained() {
+	selected, err := k.selectBackup(ctx, a)
+	if err != nil {
 		return "", ctx.Err()
 	}
+	definition, _, err := selected.repo.Repo.Guest(ctx, selected.backup.Manifest)
+	if err != nil || !command.ByRoot(ctx) {
+		return "", ctx.Err()
+	}
+	need, _, _ := placement.RequiredMemory(definition) //nolint:errcheck // Plan reports the error
+	here, _ := k.Placement().Memory()                  //nolint:errcheck // Plan reports the error
+	if here.Free >= need && !k.Placement().Mark.Drained() {
+		return "", ctx.Err()
+	}
+
 	var best Readiness
-	needs := Needs{Files: []string{filepath.Join(r.Path, backupdir.ManifestName(b.ID))}, Secrets: SecretsOf(b.Manifest)}
+	manifest := filepath.Join(selected.repo.Path, backupdir.ManifestName(selected.backup.ID))
+	needs := Needs{Files: []string{manifest}, Secrets: SecretsOf(selected.backup.Manifest)}
 	for _, h := range needs.Survey(ctx, k.Deps) {
 		if h.Problem == "" && len(h.Missing) == 0 && h.Memory.Free >= max(need, best.Memory.Free) {
 			best = h
@@ -66,56 +70,74 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	if a.Timeout < 0 || a.Timeout > 24*60*60 {
 		return command.Plan{}, deps.BadRequest("invalid boot timeout of %d seconds; specify at most 24 hours", a.Timeout)
 	}
-	r, b, name, err := k.selectBackup(ctx, a)
+	selected, err := k.selectBackup(ctx, a)
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
+	b := selected.backup
+
 	// The same identity each time keeps libvirt's logs and profiles from piling up.
 	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
-	p := testPlan{plan: plan{Dir: r.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true}}
-	p.Original, p.Agent = deps.User{Guest: cmp.Or(name, b.Guest), UUID: b.UUID}, k.hasAgent(ctx, r.Repo, b.Manifest)
-	err = k.planOverlays(ctx, &p, b)
-	if err == nil {
-		err = k.planGuest(ctx, &p, b)
+	p := testPlan{
+		plan:     plan{Dir: selected.repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true},
+		Original: deps.User{Guest: cmp.Or(selected.guest, b.Guest), UUID: b.UUID},
+		Agent:    k.hasAgent(ctx, selected.repo.Repo, b.Manifest),
 	}
-	if err != nil {
-		return command.Plan{}, api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
+	untestable := func(err error) error {
+		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
 	}
+	if err := k.planOverlays(ctx, &p, b); err != nil {
+		return command.Plan{}, untestable(err)
+	}
+	if err := k.planGuest(ctx, &p, b); err != nil {
+		return command.Plan{}, untestable(err)
+	}
+
 	p.Timeout = cmp.Or(time.Duration(a.Timeout)*time.Second, p.Timeout)
 	return command.Plan{
 		Targets: []command.Target{deps.GuestTarget(id, "the test of "+p.Original.Guest)}, Record: p, Backend: true,
-		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, r.Path, p.Timeout)},
+		Notes: []string{fmt.Sprintf("backup %s in %s runs without a network for at most %s", b.ID, p.Dir, p.Timeout)},
 	}, nil
 }
 
-// selectBackup searches the directories of the policies and of this host's manual backups, unless one is specified.
-func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backupdir.Owned, backupdir.Backup, string, error) {
+func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (selection, error) {
 	if a.Dir == "" {
-		stored, err := k.Policies().Read(ctx)
-		dirs, unread := k.RecentBackupDirs().List()
-		for _, p := range stored.Policies {
-			dirs = append(dirs, p.Dir)
+		dir, err := k.findDir(ctx, a)
+		if err != nil {
+			return selection{}, err
 		}
-		latest := ""
-		for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
-			_, r, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
-			if err != nil {
-				tolerate.Warn(ctx, "search "+dir, err)
-				continue
-			}
-			ids, err := r.IDs(ctx)
-			tolerate.Warn(ctx, "search "+dir, err)
-			if len(ids) > 0 && ids[len(ids)-1] > latest {
-				a.Dir = dir
-				latest = ids[len(ids)-1]
-			}
-		}
-		if a.Dir == "" {
-			return backupdir.Owned{}, backupdir.Backup{}, "", cmp.Or(err, unread,
-				deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest))
-		}
+		a.Dir = dir
 	}
 	return restorer(k).selectBackup(ctx, api.BackupRestoreArgs{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, Name: api.TestGuestPrefix})
+}
+
+// findDir returns the directory with the guest's latest backup, among those of the policies and of this host's manual backups.
+func (k tester) findDir(ctx context.Context, a api.BackupTestArgs) (string, error) {
+	stored, policiesErr := k.Policies().Read(ctx)
+	dirs, recentErr := k.RecentBackupDirs().List()
+	for _, p := range stored.Policies {
+		dirs = append(dirs, p.Dir)
+	}
+
+	var found, latest string
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
+		_, repo, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
+		if err != nil {
+			tolerate.Warn(ctx, "search "+dir, err)
+			continue
+		}
+		ids, err := repo.IDs(ctx)
+		tolerate.Warn(ctx, "search "+dir, err)
+		if len(ids) > 0 && ids[len(ids)-1] > latest {
+			found = dir
+			latest = ids[len(ids)-1]
+		}
+	}
+	if found == "" {
+		unknown := deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest)
+		return "", cmp.Or(policiesErr, recentErr, unknown)
+	}
+	return found, nil
 }
 
 // hasAgent reports whether the agent has connected in an earlier test, or during this or an earlier backup. A guest that no
@@ -125,9 +147,14 @@ func (k tester) hasAgent(ctx context.Context, r backupdir.Repo, m backupdir.Mani
 	tolerate.Warn(ctx, "determine whether the guest has had an agent", err)
 	ids, err := r.IDs(ctx)
 	tolerate.Warn(ctx, "list the backups", err)
-	return m.Agent || !stored.Guests[m.UUID].Booted.IsZero() || slices.ContainsFunc(ids, func(id string) bool {
-		earlier, _ := r.Load(ctx, id) //nolint:errcheck // an unreadable backup is no evidence
-		return id <= m.ID && earlier.UUID == m.UUID && (earlier.Agent || earlier.Frozen)
+	hasBooted := !stored.Guests[m.UUID].Booted.IsZero()
+	if m.Agent || hasBooted {
+		return true
+	}
+	return slices.ContainsFunc(ids, func(id string) bool {
+		other, _ := r.Load(ctx, id) //nolint:errcheck // an unreadable backup is no evidence
+		isEarlier := id <= m.ID && other.UUID == m.UUID
+		return isEarlier && (other.Agent || other.Frozen)
 	})
 }
 
@@ -140,11 +167,13 @@ func (k tester) planOverlays(ctx context.Context, p *testPlan, b backupdir.Backu
 			return deps.Unsupported("its NVRAM is on a volume, which cannot have an overlay; restore it with --name and --network none instead")
 		}
 		vg, _, err := k.Scratch().ScratchSpace(ctx, deps.VGOf(c.Source), deps.ScratchImage{ImageSpec: c.Spec()})
-		if err == nil && c.Encrypted() {
-			_, err = k.Virt.SecretUUID(ctx, c.Encryption)
-		}
 		if err != nil {
 			return err
+		}
+		if c.Encrypted() {
+			if _, err := k.Virt.SecretUUID(ctx, c.Encryption); err != nil {
+				return err
+			}
 		}
 		p.Disks = append(p.Disks, disk{
 			ClonedDisk: api.ClonedDisk{Target: c.Target, To: deps.ScratchName(vg, "", c.Target), Format: deps.FormatQcow2},
@@ -166,16 +195,13 @@ func (k tester) planGuest(ctx context.Context, p *testPlan, b backupdir.Backup) 
 	if err != nil {
 		return err
 	}
-	dom, err := domain.Parse(g.xml)
-	if err != nil {
-		return err
-	}
-	for _, l := range gueststate.Locations(dom, k.Resolver) {
+	for _, l := range gueststate.Locations(g.dom, k.Resolver) {
 		p.State = append(p.State, l.Path)
 	}
 	switch {
 	case !bytes.Contains(g.xml, []byte(derive.AgentChannel)):
-		p.Agent, p.Timeout = false, 30*time.Second
+		p.Agent = false
+		p.Timeout = 30 * time.Second
 	case p.Agent:
 		p.Timeout = 10 * time.Minute
 	default:

@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
@@ -31,30 +32,48 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		return nil
 	}
 	b, err := restorer(k).repo(p.plan).Checker(backupdir.Headers).Open(ctx, p.Backup)
-	for i := 0; i < len(p.Disks) && err == nil; i++ {
-		p.Disks[i].To, err = k.createOverlay(ctx, activation.Work{Key: c.Key, Guest: p.UUID}, deps.VGOf(p.Disks[i].To), b.Chain(p.Disks[i].Target))
-	}
 	if err != nil {
 		return err
 	}
-	g, err := restorer(k).readGuest(ctx, p.plan)
-	for path, item := range g.state {
-		if err == nil {
-			err = gueststate.Replace(k.Resolver.Root+path, item, c.Key)
+	w := activation.Work{Key: c.Key, Guest: p.UUID}
+	for i, d := range p.Disks {
+		p.Disks[i].To, err = k.createOverlay(ctx, w, deps.VGOf(d.To), b.Chain(d.Target))
+		if err != nil {
+			return err
 		}
 	}
-	if err == nil {
-		g.xml, err = k.Updater().Finish(ctx, g.xml)
+	if err := k.writeGuest(ctx, c.Key, p); err != nil {
+		return err
 	}
+
+	boot := step.BootBackup{
+		Dir:        p.Dir,
+		ID:         p.Backup,
+		Definition: k.definitionFile(p),
+		Timeout:    p.Timeout,
+		Turn:       model.FileBackupTestLock.Path(k.Dirs.State),
+		Memory:     p.Memory,
+		Root:       k.Resolver.Root,
+	}
+	return deps.StartJob(ctx, k.Jobs, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+}
+
+// writeGuest writes the NVRAM and TPM state and the definition of the transient guest.
+func (k tester) writeGuest(ctx context.Context, key string, p testPlan) error {
+	g, err := restorer(k).readGuest(ctx, p.plan)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(k.definitionFile(p), g.xml, 0o600); err != nil {
+	for path, item := range g.state {
+		if err := gueststate.Replace(k.Resolver.Root+path, item, key); err != nil {
+			return err
+		}
+	}
+	xml, err := k.Updater().Finish(ctx, g.xml)
+	if err != nil {
 		return err
 	}
-	boot := step.BootBackup{Dir: p.Dir, ID: p.Backup, Definition: k.definitionFile(p), Timeout: p.Timeout}
-	boot.Turn, boot.Memory, boot.Root = filepath.Join(k.Dirs.State, "backup-test.lock"), p.Memory, k.Resolver.Root
-	return deps.StartJob(ctx, k.Jobs, c.Key, "test backup "+p.Backup, job.Steps("booting", boot.Step()))
+	return os.WriteFile(k.definitionFile(p), xml, 0o600)
 }
 
 func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string, c backupdir.Chain) (string, error) {
@@ -62,15 +81,17 @@ func (k tester) createOverlay(ctx context.Context, w activation.Work, vg string,
 		return "", deps.InUse("the backup changed after the command was submitted; repeat the command")
 	}
 	image := c.Spec()
-	image.Backing, image.BackingFormat = c.Images[0].File.Path, deps.FormatQcow2
+	image.Backing = c.Images[0].File.Path
+	image.BackingFormat = deps.FormatQcow2
 	v, err := k.Scratch().CreateScratch(ctx, w, vg, c.Target, deps.ScratchImage{ImageSpec: image})
-	if err == nil {
-		err = k.Images.Create(ctx, deps.Device(v.Name()), image)
+	if err != nil {
+		return "", err
 	}
-	if err == nil {
-		err = restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+deps.Device(v.Name()), deps.FormatQcow2)
+	device := deps.Device(v.Name())
+	if err := k.Images.Create(ctx, device, image); err != nil {
+		return "", err
 	}
-	return v.Name(), err
+	return v.Name(), restorer(k).reader().CopyKeys(ctx, c, k.Resolver.Root+device, deps.FormatQcow2)
 }
 
 func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (command.Status, error) {
@@ -81,37 +102,55 @@ func (k tester) Status(ctx context.Context, c command.Command, _ testPlan) (comm
 func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s command.Status) (command.Verdict, error) {
 	var seen step.BootResult
 	failure, err := backups.JobResult(ctx, k.Deps, c, s, &seen)
-	if err == nil {
-		err = k.cleanUp(ctx, c, p)
+	if err != nil {
+		return command.Verdict{}, err
 	}
-	subject, screen := fmt.Sprintf("backup %s of guest %s", p.Backup, p.Original.Guest), "its screen is in "+seen.Screenshot
+	if err := k.cleanUp(ctx, c, p); err != nil {
+		return command.Verdict{}, err
+	}
+	if failure != "" {
+		return deps.NotDone("cannot test %s: %s", p.subject(), failure), nil
+	}
+
+	verdict := p.judge(seen)
+	k.record(ctx, c, p, verdict, seen.Agent)
+	result := api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot}
+	return deps.WithResult(verdict, result)
+}
+
+func (p testPlan) subject() string {
+	return fmt.Sprintf("backup %s of guest %s", p.Backup, p.Original.Guest)
+}
+
+// judge returns the verdict on a guest that has run.
+func (p testPlan) judge(seen step.BootResult) command.Verdict {
+	screen := "its screen is in " + seen.Screenshot
 	if seen.Screenshot == "" {
 		screen = "there is no screenshot: " + seen.NoScreenshot
 	}
-	v := deps.Done("%s has booted, and its guest agent has connected; %s", subject, screen)
 	switch {
-	case err != nil || failure != "":
-		return deps.NotDone("cannot test %s: %s", subject, failure), err
 	case seen.Agent:
+		return deps.Done("%s has booted, and its guest agent has connected; %s", p.subject(), screen)
 	case seen.Stopped:
-		v = deps.NotDone("%s did not boot: the guest stopped or paused; %s", subject, screen)
+		return deps.NotDone("%s did not boot: the guest stopped or paused; %s", p.subject(), screen)
 	case p.Agent:
-		v = deps.NotDone("%s did not boot: its guest agent has not connected within %s; %s", subject, p.Timeout, screen)
-	default:
-		v = deps.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", subject, p.Timeout, screen)
+		return deps.NotDone("%s did not boot: its guest agent has not connected within %s; %s", p.subject(), p.Timeout, screen)
 	}
-	k.record(ctx, c, p, v, seen.Agent)
-	return deps.WithResult(v, api.BackupTestResult{Guest: p.Original.Guest, Backup: p.Backup, Confirmed: seen.Agent, Screenshot: seen.Screenshot})
+	return deps.Done("%s has run for %s, but its boot is unconfirmed without a guest agent; %s", p.subject(), p.Timeout, screen)
 }
 
 // record stores a result with its backup. The guest's status shows that of its latest tested backup.
 func (k tester) record(ctx context.Context, c command.Command, p testPlan, v command.Verdict, confirmed bool) {
-	r, result, failure := restorer(k).repo(p.plan), api.BootTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}, ""
+	result := api.BootTest{Time: k.Now().UTC(), Result: api.TestUnconfirmed}
+	var failure string
 	if v.Outcome != command.Done {
-		result.Result, failure = api.TestFailed, v.Reason
+		result.Result = api.TestFailed
+		failure = v.Reason
 	} else if confirmed {
 		result.Result = api.TestBooted
 	}
+
+	r := restorer(k).repo(p.plan)
 	if err := r.SetTest(ctx, p.Backup, result); err != nil {
 		api.Warn(ctx, api.WarnOther, "", "'virtlvm backup list' does not show the result: %v", err)
 	}
@@ -128,12 +167,15 @@ func (k tester) record(ctx context.Context, c command.Command, p testPlan, v com
 
 // cleanUp removes all that the transient guest has used, once libvirt has destroyed it.
 func (k tester) cleanUp(ctx context.Context, c command.Command, p testPlan) error {
-	if now, err := k.Guests.Observe(); err != nil || now.Liveness(p.UUID, p.Name) != running.Gone || len(k.Engine.HoldsBy(p.UUID)) > 0 {
+	now, err := k.Guests.Observe()
+	hasExited := err == nil && now.Liveness(p.UUID, p.Name) == running.Gone
+	if !hasExited || len(k.Engine.HoldsBy(p.UUID)) > 0 {
 		_, failure := k.Virsh.Run(ctx, run.Cmd{Name: "virsh", Args: []string{"-c", "qemu:///system", "destroy", "--domain", p.UUID}})
 		tolerate.Log(ctx, "destroy a test guest", failure) // it survives a crash of libvirt
 		return deps.Undetermined("the test guest %s has not stopped yet", p.Name)
 	}
-	err := errors.Join(os.RemoveAll(k.definitionFile(p)), k.Local().Runs.Forget(p.UUID))
+
+	err = errors.Join(os.RemoveAll(k.definitionFile(p)), k.Local().Runs.Forget(p.UUID))
 	for _, path := range p.State {
 		if strings.Contains(path, p.Name) || strings.Contains(path, p.UUID) {
 			err = errors.Join(err, gueststate.Purge(k.Resolver.Root+path))
