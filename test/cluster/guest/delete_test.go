@@ -19,7 +19,6 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
-	"virtlvm/internal/disk/storage"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
@@ -270,7 +269,7 @@ func TestGuestDeleteKeepsTheEncryptionKnown(t *testing.T) {
 		Path: "vm1", Extra: "<encryption format='luks'><secret type='passphrase' uuid='" + cluster.UUID(7) + "'/></encryption>",
 	})
 	assert.Contains(t, r.Completes(api.KindGuestDelete, rig.KeepVM1), "the libvirt secret "+cluster.UUID(7)+" stays")
-	assert.Equal(t, []string{storage.TagLUKS + cluster.UUID(7)}, r.Tags("vg_san/vm1"))
+	assert.Equal(t, []string{model.TagLUKS + cluster.UUID(7)}, r.Tags("vg_san/vm1"))
 }
 
 // olderUses answers like the releases that do not say which volume a use refers to.
@@ -557,4 +556,25 @@ func TestGuestDeleteSparesARescuedGuest(t *testing.T) {
 	r.RunOnce(r.B)
 	assert.Contains(t, w.End().Reason, "has been started on kvm-b")
 	assert.True(t, r.Exists("vg_san/vm1") && r.IsDefined(r.A))
+}
+
+// A volume that cannot be looked up may be the disk of a guest that was restored meanwhile.
+func TestGuestDeleteSparesARestoredGuestDespiteAnLVMError(t *testing.T) {
+	suite.Ordinary(t)
+	r := rig.New(t)
+	w := r.MustAsk(r.A, api.KindGuestDelete, rig.DeleteVM1)
+	require.NoError(t, r.Kind(r.A, w.Kind).Start(ctx, w.Command))
+	w.Begun = true
+	failHost(r, r.A)
+	returnHost(r, r.A)
+	r.AddVolume("vg_two", "restored", rig.Size)
+	for _, h := range []*cluster.Host{r.A, r.B} {
+		cluster.Define(t, h, "vm1", 1, cluster.Disk{Path: "/dev/vg_two/restored"})
+	}
+
+	fault := cluster.AddFault(t, r.Cluster, san.Fault{Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", Match: "vg_two"})
+	assert.Contains(t, w.Tries(1).Reason, "cannot check disk vda")
+	require.NoError(t, r.Cluster.SAN.ClearFaults(fault))
+	assert.Contains(t, w.End().Reason, "has got the volume vg_two/restored")
+	assert.True(t, r.IsDefined(r.A) && r.IsDefined(r.B))
 }

@@ -3,6 +3,7 @@ package deletion
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -63,9 +64,20 @@ func (k deleter) checkUnused(ctx context.Context, p plan) error {
 
 // checkPlanned refuses a disk in the definition on a host if the guest writes to a managed volume that the plan lacks.
 func (k deleter) checkPlanned(ctx context.Context, p plan, host string, d lookup.Disk) error {
-	v, err := k.Engine.Lookup(ctx, d.Top())
-	if err != nil || !d.Writable {
+	wasUnmanaged := slices.ContainsFunc(p.Images, func(im image) bool { return im.Name == d.Top() && !im.isManaged() })
+	if !d.Writable || wasUnmanaged {
 		return nil
+	}
+	if _, _, err := deps.SplitName(d.Top()); err != nil { // a file, or a network image
+		return nil
+	}
+
+	v, err := k.Engine.Lookup(ctx, d.Top())
+	if deps.IsNotFound(err) || api.KindOf(err) == api.KindOutOfScope {
+		return nil
+	}
+	if err != nil {
+		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot check disk %s of its definition on %s: %v", d.Target, host, err), err)
 	}
 	if !slices.ContainsFunc(p.Images, func(im image) bool { return im.ID == v.ID }) {
 		return deps.InUse("its definition on %s has got the volume %s since the command was interrupted", host, v.Name())
