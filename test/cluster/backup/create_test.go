@@ -19,7 +19,9 @@ func TestBackupCreateOfStoppedGuest(t *testing.T) {
 	r, b := rig.New(t), new(rig.Backup)
 	r.Images = &rig.RealImages{Rig: r}
 	b.Stopped(r)
-	r.Jobs["kvm-a"].Gate = func(string, int) { assert.Error(t, r.B.Virt.Start(ctx, "vm1")) }
+	r.Jobs["kvm-a"].Gate = func(string, int) {
+		assert.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "is held exclusively by kvm-a, where it is used by command")
+	}
 	v := r.MustAsk(r.A, api.KindBackupCreate, b).End()
 	require.Equal(t, command.Done, v.Outcome, v.Reason)
 	assert.Contains(t, v.Reason, "vda was copied in full because a raw disk")

@@ -83,7 +83,7 @@ func TestRecordFollowsTheImage(t *testing.T) {
 	saveVM1(r, r.B)
 	assert.Equal(t, "kvm-b", savedOn(r, c))
 	r.B.QEMUs.FailNext.Store(true)
-	require.Error(t, r.B.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "process exited while connecting to monitor")
 	assert.Equal(t, "kvm-b", savedOn(r, c), "libvirt keeps the image if it cannot resume")
 
 	r.Edit(r.A, 51)

@@ -237,7 +237,7 @@ func TestPostCopyMigrationLosesItsNetwork(t *testing.T) {
 		for range 10 {
 			time.Sleep(time.Minute)
 			assert.Equal(t, []string{"sh", "sh"}, []string{a.Mode(vm1), b.Mode(vm1)})
-			assert.Error(t, other.Virt.Start(ctx, vm1))
+			assert.ErrorContains(t, other.Virt.Start(ctx, vm1), "is held shared by kvm-a and shared by kvm-b")
 		}
 		assert.Contains(t, strings.Join(a.Daemon().Engine.Status(ctx).Problems, "\n"), "--postcopy-resume")
 		for _, h := range []*cluster.Host{a, b} { // nor by a daemon that comes anew, connected or not

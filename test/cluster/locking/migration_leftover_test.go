@@ -350,7 +350,7 @@ func TestLeftOverAndAPowerCut(t *testing.T) {
 			b.Skew.Set(-back)
 			b.Boot()
 			problem(t, a, mayHaveRun)
-			require.Error(t, b.Virt.Start(ctx, "vm1"))
+			require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "is held shared by kvm-a")
 			for range 3 {
 				a.Engine().Kick()
 				time.Sleep(100 * time.Millisecond) // it asks again

@@ -127,7 +127,7 @@ func TestRetainedIsGivenUpOnlyWhenClosed(t *testing.T) {
 	c.Cut.Set(nil)
 
 	id := cluster.AddFault(t, c, san.Fault{Kind: san.FaultUnlock, Host: "kvm-a", Tool: "lvchange", Match: "-an"})
-	require.Error(t, b.Virt.Start(ctx, "vm1"), "it said that it was off, and was not")
+	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "its lock could not be released", "it said that it was off, and was not")
 	require.NoError(t, c.SAN.ClearFaults(id))
 	cluster.AwaitSettled(t, a)
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))
@@ -143,7 +143,7 @@ func TestRetainedSurvivesAFailedStart(t *testing.T) {
 	_, err := b.Run("lvchange", "-aey", "vg_san/more")
 	require.NoError(t, err)
 	cluster.Define(t, a, "both", 2, cluster.Disk{Path: "vm1"}, cluster.Disk{Path: "more"})
-	require.Error(t, a.Virt.Start(ctx, "both"))
+	require.ErrorContains(t, a.Virt.Start(ctx, "both"), "vg_san/more is held exclusively by kvm-b")
 	cluster.AwaitSettled(t, a)
 	assert.Equal(t, "lease: kvm-a(ex,live,active yes,open no,retained vm1)", shown(t, a, "vg_san/vm1"))
 	// A reader gets it shared, and what was retained is no more.

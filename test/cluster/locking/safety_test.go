@@ -76,7 +76,7 @@ func TestSafetyStartOverALivingQEMU(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(a.Virt.RunDir(), "vm1.xml")))
 	require.Equal(t, 1, a.Engine().Status(ctx).Guests, "its QEMU is still known to run")
 	err := a.Virt.Start(ctx, "vm1")
-	require.Error(t, err, "a second QEMU writes the volume beside the first")
+	require.ErrorContains(t, err, "already has a QEMU process on this host", "a second QEMU writes the volume beside the first")
 }
 
 // A pass goes on with the snapshot it made before it waited for lvs: a guest that stopped
@@ -135,7 +135,7 @@ func TestSafetyAdoptionIsAllOrNothing(t *testing.T) {
 	a.BreakGlass.Store(false)
 	require.Eventually(t, func() bool { return len(a.Engine().Status(ctx).Problems) > 0 }, cluster.Patience, time.Millisecond)
 	err = a.Virt.Start(ctx, "clone")
-	require.Error(t, err, "vm1 runs and writes vg_san/good")
+	require.ErrorContains(t, err, "vg_san/good is used on this host (kvm-a) by guest vm1", "vm1 runs and writes vg_san/good")
 }
 
 // A volume that something on this host has open, which is no guest of ours, is handed out.
@@ -148,7 +148,7 @@ func TestSafetyOpenedBySomebodyHere(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242)) // mounted, say
 	cluster.Define(t, a, "vm1", 1, cluster.Disk{Path: "disk"})
-	require.Error(t, a.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "is open on this host (kvm-a), but not by a known guest")
 }
 
 // An exclusive lock that somebody else relies on (the volume is mounted here) is turned
@@ -182,7 +182,7 @@ func TestSafetyVanishedVGIsTakenForUnmanaged(t *testing.T) {
 		Kind: san.FaultExit, Host: "kvm-a", Tool: "lvs", ExitCode: 5,
 		Stderr: "  Volume group \"vg_san\" not found\n  Cannot process volume group vg_san\n",
 	})
-	require.Error(t, a.Virt.Start(ctx, "vm1"), "a writable disk, locked shared on two hosts")
+	require.ErrorContains(t, a.Virt.Start(ctx, "vm1"), "LVM cannot find volume group vg_san", "a writable disk, locked shared on two hosts")
 }
 
 // Between prepare and start the lock is lost to SH (the other hook of the field does just
@@ -426,7 +426,7 @@ func TestSafetyEndingButOpen(t *testing.T) {
 	require.NoError(t, a.LVM.Open("vg_san", "disk", 4242))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.Equal(t, "ex", a.Mode("disk"))
-	require.Error(t, a.Virt.Start(ctx, "clone"))
+	require.ErrorContains(t, a.Virt.Start(ctx, "clone"), "vg_san/disk is open on this host")
 }
 
 // kill -9 between the start of an lvchange and the write of its pid: the next daemon must

@@ -138,7 +138,7 @@ func TestResumedSourceOfAFailedMigrationRuns(t *testing.T) {
 		})
 		require.Error(t, fakevirt.Migrate(ctx, a.Virt, b.Virt, "vm1",
 			fakevirt.MigrateOptions{Step: failAt(fakevirt.StepPerformed, fakevirt.ErrAborted)}))
-		require.Error(t, b.Virt.Start(ctx, "vm1"))
+		require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "is held shared by kvm-a")
 		time.Sleep(2 * time.Minute)
 		assert.Equal(t, "running sh sh", stateOn(c, a)+" "+a.Mode("vm1")+" "+b.Mode("vm1"))
 		require.NoError(t, c.SAN.ClearFaults(id))

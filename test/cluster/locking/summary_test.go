@@ -22,7 +22,7 @@ func TestSummary(t *testing.T) {
 	assert.True(t, s.Ready)
 	assert.Equal(t, 1, s.Holds.Exclusive)
 	assert.Equal(t, 1, s.Changes[health.Change{Kind: "activate", Cause: "hook", State: "COMPLETED"}])
-	require.Error(t, b.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, b.Virt.Start(ctx, "vm1"), "is held exclusively by kvm-a")
 	assert.Equal(t, 1, b.Engine().Summary().Changes[health.Change{Kind: "activate", Cause: "hook", State: "FAILED"}])
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.Eventually(t, func() bool {

@@ -52,7 +52,7 @@ func TestGuestSnapshotRevertKeepsNewerOnes(t *testing.T) {
 	assert.Equal(t, name, r.ListedSnapshots(r.B)[1].Parent)
 
 	r.BootA()
-	require.Error(t, r.A.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "(disk vda) does not exist")
 	r.Rejects(api.KindSnapshotCreate, rig.SnapshotOfVM1("three"), "snapshot repair")
 	r.Completes(api.KindSnapshotRepair, rig.RepairArgs)
 	assert.Equal(t, r.Declared(r.B), r.Declared(r.A))
@@ -149,7 +149,7 @@ func TestGuestSnapshotExcludesOtherHosts(t *testing.T) {
 	first.Begun = true
 	require.NoError(t, r.Kind(r.A, first.Kind).Start(ctx, first.Command))
 	assert.Contains(t, second.End().Reason, "another operation")
-	require.Error(t, r.A.Virt.Start(ctx, "vm1"))
+	require.ErrorContains(t, r.A.Virt.Start(ctx, "vm1"), "is held on this host (kvm-a) by command")
 	assert.Equal(t, command.Done, first.End().Outcome)
 	r.LinearSnapshots(r.B, 1)
 }

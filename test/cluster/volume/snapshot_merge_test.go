@@ -266,7 +266,7 @@ func TestMergeKilledDuringPivot(t *testing.T) {
 			if resumed {
 				m.Write(9, 2<<16, 4096)
 				m.SetPower(false)
-				require.Error(t, m.B.Virt.Start(ctx, "vm1"))
+				require.ErrorContains(t, m.B.Virt.Start(ctx, "vm1"), "is tagged virtlvm.superseded")
 			}
 			require.Equal(t, command.Done, w.End().Outcome)
 			if resumed {
