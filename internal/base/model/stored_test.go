@@ -73,7 +73,8 @@ func TestReference(t *testing.T) {
 
 // A tag with a value, a constant for a tag, or a name in the state or runtime directory would bypass the catalogue.
 func TestNothingIsStoredOutsideTheCatalogue(t *testing.T) {
-	declaration := regexp.MustCompile(`"virtlvm[.-][a-z-]+="|\b[tT]ag[A-Z]\w* += "virtlvm|Join\([\w.()]*([sS]tateDir|[rR]unDir|Dirs\.State), "`)
+	declaration := regexp.MustCompile(`"virtlvm[.-][a-z-]+="|\b[tT]ag[A-Z]\w* += "virtlvm|` +
+		`Join\([\w.()]*([sS]tateDir|[rR]unDir|Dirs\.State), "`)
 	files := 0
 	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		isSource := strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go")

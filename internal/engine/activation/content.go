@@ -21,7 +21,8 @@ func checkContent(v model.Volume, role model.Role) error {
 	}
 	if v.Frozen() && (role == model.RoleWritable || role == model.RoleShareable) {
 		return api.Errorf(api.KindHeld,
-			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, if virsh took the snapshot, copy the definition from the host that took it%s",
+			"%s is an outdated layer: a snapshot froze it, and newer data is in an overlay; run 'virtlvm snapshot repair' for the guest or, "+
+				"if virsh took the snapshot, copy the definition from the host that took it%s",
 			v.Name(), afterHostFailure)
 	}
 	if v.HasTag(model.TagCompacting) {
@@ -93,7 +94,9 @@ func (aq *Acquirer) checkUnchangedSinceSave(ctx context.Context, t Request, need
 		}
 		last, self, err := history.LastOwner(ctx, v)
 		if err != nil {
-			return api.Errorf(api.KindLocking, "cannot determine whether another host has used %s since the guest was saved: %v; try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest", v.Name(), err, message.Quote(t.Guest))
+			return api.Errorf(api.KindLocking, "cannot determine whether another host has used %s since the guest was saved: %v; "+
+				"try again, or discard the saved state with 'virsh managedsave-remove %s' and start the guest",
+				v.Name(), err, message.Quote(t.Guest))
 		}
 		if !self {
 			holders, err := aq.Locks.Holders(ctx, v)

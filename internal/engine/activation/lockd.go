@@ -47,7 +47,9 @@ func (lp *LockdProtocol) acquire(ctx context.Context, t Request, vg string, need
 	return m.acquired, nil
 }
 
-// acquireBatch runs one lvchange per mode for all members, and then rolls back those that have failed.
+// acquireBatch is where a start gets its locks. The members are the requests that have waited for the same VG, and each
+// succeeds or fails on its own. It creates their holds, runs one lvchange per mode for all of them, which journals the holds first
+// and reads the locks back afterwards, and then rolls back the members that have failed.
 func (lp *LockdProtocol) acquireBatch(ctx context.Context, vg string, members []*member, before inventory.Observation) {
 	each(view.New(ctx), members, func(ctx context.Context, m *member) error { return lp.admit(ctx, vg, m, before) })
 	lp.confirmActive(ctx, members)

@@ -179,7 +179,8 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	if confirmed < 0 {
 		// The verdict on its prepare hook may not have been journalled.
 		if err != nil || slices.ContainsFunc(calls, func(c api.HookRecord) bool {
-			return c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict != journal.VerdictRefused && c.Received.UnixMilli() >= s.steps[0].AtMillis
+			mayHaveStarted := c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict != journal.VerdictRefused
+			return mayHaveStarted && c.Received.UnixMilli() >= s.steps[0].AtMillis
 		}) {
 			return api.RanUnknown
 		}
@@ -187,7 +188,8 @@ func (hs *History) RanSince(ctx context.Context, q api.GuestQuery) api.Ran {
 	}
 	// No other start is allowed while the source shares the volumes, even if the clock was changed.
 	own := slices.IndexFunc(calls, func(c api.HookRecord) bool {
-		return c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict == journal.VerdictAllowed && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
+		isAllowedStart := c.UUID == q.UUID && c.Op == api.OpPrepare && c.Verdict == journal.VerdictAllowed
+		return isAllowedStart && c.Received.UnixMilli() <= s.steps[confirmed].AtMillis
 	})
 	for i := own - 1; err == nil && i >= 0; i-- {
 		switch c := calls[i]; {

@@ -311,7 +311,8 @@ func renamedUnder(holds hold.Set, n model.Need, open []model.Hold, same bool) er
 			others = others || o.Volume == h.Volume && o.Owner != h.Owner && o.Phase != model.PhaseEnding
 		}
 		if !others && h.Volume.VG == n.Volume.ID.VG && (same || h.Name == n.Volume.Name()) {
-			return api.Errorf(api.KindLocking, "%s is not the volume that the guest was started with (UUID %s), which has been renamed; restore the original name, or shut down the guest", n.Volume.Name(), h.Volume.LV)
+			return api.Errorf(api.KindLocking, "%s is not the volume that the guest was started with (UUID %s), which has been renamed; "+
+				"restore the original name, or shut down the guest", n.Volume.Name(), h.Volume.LV)
 		}
 	}
 	return nil

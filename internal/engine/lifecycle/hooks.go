@@ -138,7 +138,9 @@ func requestFor(call api.HookCall) activation.Request {
 }
 
 // refuse journals a refusal, and returns it with the message that libvirt shows.
-func (hk *Hooks) refuse(ctx context.Context, call api.HookCall, cause *executor.Cause, holds journal.HoldChange, why error) api.HookVerdict {
+func (hk *Hooks) refuse(
+	ctx context.Context, call api.HookCall, cause *executor.Cause, holds journal.HoldChange, why error,
+) api.HookVerdict {
 	verb := "start"
 	if call.Op == api.OpMigrate || call.Op == api.OpRestore || call.Op == api.OpAttach {
 		verb = call.Op
@@ -184,7 +186,9 @@ func (hk *Hooks) beginCall(ctx context.Context, call api.HookCall) (*executor.Ca
 }
 
 // finishCall journals the verdict on a call together with the change of the holds.
-func (hk *Hooks) finishCall(ctx context.Context, call api.HookCall, v journal.HookVerdict, cause *executor.Cause, holds journal.HoldChange) {
+func (hk *Hooks) finishCall(
+	ctx context.Context, call api.HookCall, v journal.HookVerdict, cause *executor.Cause, holds journal.HoldChange,
+) {
 	if call.Op == api.OpStarted {
 		defer hk.Signals.Kick() // QEMU can be observed now
 	}

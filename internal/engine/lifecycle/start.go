@@ -126,10 +126,12 @@ func (hk *Hooks) mustBeGone(d *domain.Domain) error {
 	case running.Gone:
 		return nil
 	case running.Alive:
-		return api.Errorf(api.KindHeld, "the guest already has a QEMU process on this host (pid %d); that process must exit first", snap.ByUUID[d.UUID].PID)
+		return api.Errorf(api.KindHeld, "the guest already has a QEMU process on this host (pid %d); that process must exit first",
+			snap.ByUUID[d.UUID].PID)
 	case running.Unknown:
 	}
-	return api.NewError(api.KindUnknown, "cannot determine whether the guest already has a QEMU process on this host; check its status file in /run/libvirt/qemu and its process")
+	return api.NewError(api.KindUnknown, "cannot determine whether the guest already has a QEMU process on this host; "+
+		"check its status file in /run/libvirt/qemu and its process")
 }
 
 // acquire locks all volumes of a guest or none, and returns its images. The registry sees the top images before any is locked.

@@ -30,7 +30,8 @@ func (dst *Destination) awaitEnded(ctx context.Context, t activation.Request) er
 			return nil
 		}
 		if !dst.Retry(ctx, end, time.Second) {
-			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again", left[0].Name, left[0].Phase)
+			return api.Errorf(api.KindInUse, "%s still has an earlier hold (%s) on this host; see 'virtlvm status' and try again",
+				left[0].Name, left[0].Phase)
 		}
 	}
 }
@@ -81,7 +82,8 @@ func (dst *Destination) checkIncoming(ctx context.Context, uuid string) {
 	if err != nil && dst.UptimeMillis()-max(held.Attempt.AnsweredMillis, dst.confirmedAt(uuid)) < incomingTimeout.Milliseconds() {
 		return
 	}
-	dst.Log.Info("released the volumes of an abandoned migration", "guest", held.Guest, "from", held.Grant.Peer, "source_reason", answer.Reason, "err", err)
+	dst.Log.Info("released the volumes of an abandoned migration",
+		"guest", held.Guest, "from", held.Grant.Peer, "source_reason", answer.Reason, "err", err)
 	why := "libvirt did not continue the migration: " + answer.Reason
 	if err != nil {
 		why = fmt.Sprintf("libvirt did not continue the migration: %v", err)

@@ -23,5 +23,7 @@
 // takeover was recorded, it is isolated from its volumes. If the destination has released its locks without recording one, it
 // resumes. The grant is in the journal and the evidence in the gate's files or on the SAN, so a daemon that restarts continues.
 //
+// The peer protocol and the journal say "lend" and "lent" for step 2, and "left over" for a stale source.
+//
 // test/model/handoff.pml checks this protocol in all its states.
 package migration

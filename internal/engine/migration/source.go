@@ -101,6 +101,7 @@ func (src *Source) settlePrevious(ctx context.Context, uuid, peer string) error 
 	return nil
 }
 
+// share makes all checks, converts the locks and closes the gate. If it fails after the conversion, the end of the job undoes that.
 func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) (api.LendAnswer, error) {
 	s, err := src.Tracker.Snapshot()
 	if err != nil {
@@ -128,12 +129,13 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 		return api.LendAnswer{}, err
 	}
 	prefix, err := src.admitCopy(ctx, *g, req)
-	if err == nil {
-		err = src.admitThin(ctx, peer, req)
-	}
 	if err != nil {
 		return api.LendAnswer{}, err
 	}
+	if err := src.admitThin(ctx, peer, req); err != nil {
+		return api.LendAnswer{}, err
+	}
+
 	grant := handoff.NewGrant(g.Job, peer)
 	grant.ID = prefix + grant.ID
 	if err := src.Acquirer.ShareGuest(context.WithoutCancel(ctx), req.UUID, grant, seen); err != nil {

@@ -147,7 +147,9 @@ func (k restorer) planDrives(ctx context.Context, p *plan, source []byte) error 
 }
 
 // replaceDrive returns the <disk> element that takes the place of an unusable one, or "" to remove that, and describes the result.
-func (k restorer) replaceDrive(ctx context.Context, now *domain.Domain, d domain.Disk, element string) (replacement, result string, _ error) {
+func (k restorer) replaceDrive(
+	ctx context.Context, now *domain.Domain, d domain.Disk, element string,
+) (replacement, result string, _ error) {
 	if present := k.presentDrive(ctx, now, d); present != "" {
 		return present, "is the one that the guest has now", nil
 	}
