@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,10 +55,20 @@ func TestEarlierStopDoesNotEndNewStart(t *testing.T) {
 	}
 }
 
+// noRegistry and noMemory ignore the end of a guest.
+type (
+	noRegistry struct{ Registry }
+	noMemory   struct{ Memory }
+)
+
+func (noRegistry) Releasing(api.HookCall)                      {}
+func (noRegistry) Ended(context.Context, string, string, bool) {}
+func (noMemory) Ended(context.Context, string, api.HookCall)   {}
+
 func TestTransientGuestsLeaveNoRecords(t *testing.T) {
 	h := enginetest.NewHost()
 	tr := testTracker(h, enginetest.Hold("holding", "a", model.PhaseHeld))
-	hooks := &Hooks{Env: h.Env, Signals: tr.Signals, Tracker: tr}
+	hooks := &Hooks{Env: h.Env, Signals: tr.Signals, Tracker: tr, Registry: noRegistry{}, Memory: noMemory{}}
 	for i := range 10000 {
 		uuid := fmt.Sprint(i)
 		unlock, err := tr.lockStart(t.Context(), uuid)

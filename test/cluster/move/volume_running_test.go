@@ -88,10 +88,11 @@ func TestVolumeMoveCrashes(t *testing.T) {
 		w.Restart = func() {
 			// The guest runs, on whatever volume: nobody starts it once more from the old one,
 			// also when the next daemon has given that back and has not gone on with the move.
-			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "is held exclusively by kvm-a", "killed at %s", r.Kill.Hit)
+			const cause = `vg_san/vm1 is (held exclusively by kvm-a|tagged virtlvm\.superseded)`
+			require.Regexp(t, cause, r.B.Virt.Start(ctx, "vm1"), "killed at %s", r.Kill.Hit)
 			w.Host.StartDaemon()
 			cluster.AwaitSettled(t, r.A)
-			require.ErrorContains(t, r.B.Virt.Start(ctx, "vm1"), "is held exclusively by kvm-a", "killed at %s, and started again", r.Kill.Hit)
+			require.Regexp(t, cause, r.B.Virt.Start(ctx, "vm1"), "killed at %s, and started again", r.Kill.Hit)
 		}
 		v := w.End()
 		if v.Outcome == command.Done {

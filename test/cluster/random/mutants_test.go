@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"virtlvm/internal/base/model"
 	"virtlvm/test/cluster/suite"
 )
 
