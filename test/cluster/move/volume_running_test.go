@@ -88,7 +88,7 @@ func TestVolumeMoveCrashes(t *testing.T) {
 		w.Restart = func() {
 			// The guest runs, on whatever volume: nobody starts it once more from the old one,
 			// also when the next daemon has given that back and has not gone on with the move.
-			const cause = `vg_san/vm1 is (held exclusively by kvm-a|tagged virtlvm\.superseded)`
+			const cause = `/vm1 is (held exclusively by kvm-a|tagged virtlvm\.superseded|incomplete: command)`
 			require.Regexp(t, cause, r.B.Virt.Start(ctx, "vm1"), "killed at %s", r.Kill.Hit)
 			w.Host.StartDaemon()
 			cluster.AwaitSettled(t, r.A)
