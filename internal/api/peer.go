@@ -22,6 +22,8 @@ type LendAnswer struct {
 	Migrating bool         `json:"migrating"`         // false for an offline migration, which shares no volumes
 	Grant     string       `json:"grant,omitempty"`   // identifies the source's consent to this migration
 	Volumes   []LentVolume `json:"volumes,omitempty"` // includes backing chains and hot-plugged disks
+	// IgnoreFlushes has the targets of the disks that run with the cache mode unsafe.
+	IgnoreFlushes []string `json:"ignore_flushes,omitempty"`
 }
 
 // LentVolume is one volume of a guest, by the uuids of its VG and LV.

@@ -18,6 +18,8 @@ type Migrations interface {
 	Starting(uuid string) error
 	// CheckCopiedDisks refuses a migration whose QEMU would copy a shared volume onto itself.
 	CheckCopiedDisks(context.Context, activation.Request) error
+	// CheckShareableDisks refuses a migration that would lose the cached writes to a shareable disk.
+	CheckShareableDisks(*domain.Domain) error
 	// Promise tells the source that the gate will announce the takeover.
 	Promise(context.Context, *domain.Domain) error
 	// Announce does that, for the gate.

@@ -101,6 +101,9 @@ func (hk *Hooks) started(ctx context.Context, call api.HookCall, d *domain.Domai
 	if err := hk.Migrations.CheckCopiedDisks(ctx, requestFor(call)); err != nil {
 		return err
 	}
+	if err := hk.Migrations.CheckShareableDisks(d); err != nil {
+		return err
+	}
 	if err := hk.Migrations.Promise(ctx, d); err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func (dst *Destination) Incoming(ctx context.Context, t activation.Request, call
 	if err := dst.notSaved(call.Guest); err != nil {
 		return nil, err
 	}
-	if err := checkCacheModes(d, here.found, arrival); err != nil {
+	if err := checkCacheModes(d, here.found, arrival, shared); err != nil {
 		return nil, err
 	}
 	if !handoff.ValidID(shared.Grant) {

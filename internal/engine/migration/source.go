@@ -116,7 +116,8 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 			return api.LendAnswer{}, api.NewError(api.KindUnsupported, why)
 		}
 	}
-	if err := src.admitCacheModes(*g); err != nil {
+	ignoreFlushes, err := src.admitCacheModes(*g)
+	if err != nil {
 		return api.LendAnswer{}, err
 	}
 	// Hot-plugged disks may lack holds, and the volumes of a recent arrival may still be shared.
@@ -148,7 +149,7 @@ func (src *Source) share(ctx context.Context, peer string, req api.LendRequest) 
 		return api.LendAnswer{}, err
 	}
 	src.Log.Info("converted volumes to shared mode for a live migration", "guest", g.Name, "to", peer, "grant", grant.ID)
-	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID)}, nil
+	return api.LendAnswer{Migrating: true, Grant: grant.ID, Volumes: src.sharedVolumes(req.UUID), IgnoreFlushes: ignoreFlushes}, nil
 }
 
 // migratingOut returns the guest if it is migrating live from this host, or else nil.

@@ -95,6 +95,11 @@ func TestCanMigrate(t *testing.T) {
 			want: "disk vda has cache mode unsafe, so a live migration would lose its latest writes; " +
 				"set cache='none' in the disk's <driver>, and shut down and start the guest",
 		},
+		"shareable, ignores flushes": {
+			disk: block("vm1", " cache='unsafe'", "<shareable/>"),
+			want: "disk vda has cache mode unsafe, so a live migration would lose its latest writes; " +
+				"set cache='none' in the disk's <driver>, and shut down and start the guest",
+		},
 		"read-only, ignores flushes": {disk: block("vm1", " cache='unsafe'", "<readonly/>")},
 		"directsync, old QEMU":       {disk: block("vm1", " cache='directsync'", ""), old: true},
 		"read-only, old QEMU":        {disk: block("vm1", "", "<readonly/>"), old: true},
