@@ -73,3 +73,6 @@ func (v sourceVirt) DestroySource(ctx context.Context, uuid string) error {
 	h := v.d.Host
 	return Around(ctx, v.d, "change", "destroy "+uuid, func() error { return h.Virt.Destroy(ctx, h.runningName(uuid)) })
 }
+
+// RefreshStatus does nothing, because the simulated libvirt keeps its state in the status file.
+func (sourceVirt) RefreshStatus(context.Context, string) error { return nil }

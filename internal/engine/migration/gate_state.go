@@ -25,6 +25,8 @@ type Libvirt interface {
 	// ResumeSource resumes a guest if a migration has paused it.
 	ResumeSource(ctx context.Context, uuid string) error
 	DestroySource(ctx context.Context, uuid string) error
+	// RefreshStatus has libvirt write the status file of a guest again, unless the guest has a job.
+	RefreshStatus(ctx context.Context, uuid string) error
 }
 
 // closeGate stores the Departure of a guest. It precedes the grant, so the gate knows of every migration that can switch over.

@@ -115,6 +115,21 @@ func (mo *Monitor) checkAll(ctx context.Context) {
 	all.Wait()
 }
 
+// refreshStatus corrects a status file that still shows a migration which has ended. libvirt does not repeat a write that has
+// failed, as in a full /run, so the volumes would stay shared and a paused source would never be examined.
+func (mo *Monitor) refreshStatus(ctx context.Context, h model.Hold) {
+	if mo.Now().Sub(time.UnixMilli(h.Since)) < time.Minute { // most migrations have ended by then
+		return
+	}
+	snap, err := mo.Guests.Observe()
+	if err != nil || !handoff.Granted(h.Grant, snap.ByUUID[h.Owner].Job) { // the pass reports what is unreadable
+		return
+	}
+	if err := mo.Libvirt.RefreshStatus(ctx, h.Owner); err != nil {
+		mo.Log.Warn("cannot determine whether a migration is still in progress", "guest", h.Guest, "err", err)
+	}
+}
+
 // failedPostCopy reports a post-copy migration that has broken off. libvirt keeps its job until somebody decides.
 func (mo *Monitor) failedPostCopy(h model.Hold) *alarm.Problem {
 	//nolint:errcheck // the engine reports what is unreadable

@@ -54,6 +54,7 @@ func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.Depa
 func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Hold) {
 	topic := topicStaleSource + uuid
 	if !mo.mayBeStale(h) {
+		mo.refreshStatus(ctx, h)
 		postCopy := mo.failedPostCopy(h)
 		aborted := mo.abortIfDestinationFailed(ctx, h)
 		mo.Health.Set(topic, cmp.Or(postCopy, aborted))

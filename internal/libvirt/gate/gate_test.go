@@ -20,6 +20,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/san/lvm"
 )
 
 var vm1 = Guest{Name: "vm1", UUID: "11111111-2222-4333-8444-000000000001", PID: 700}
@@ -112,6 +113,19 @@ func TestResumeBeforeTheSwitchoverIsRecordedOrRefused(t *testing.T) {
 
 	require.NoError(t, checkRoom(g.StatusDir, 1))
 	require.ErrorContains(t, checkRoom(g.StatusDir, 1<<60), "is full")
+}
+
+type unreadableSAN struct{ LVM }
+
+func (unreadableSAN) VGs(context.Context, ...string) ([]lvm.VG, error) {
+	return nil, errors.New("timed out")
+}
+
+func TestUnreadableMarkIsNoEvidence(t *testing.T) {
+	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
+	g.LVM = unreadableSAN{}
+	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Mark: NewMark("vg_san", "kvm-a", "grant")})
+	require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "may have run on kvm-b")
 }
 
 func TestSourceWaitsForEvidence(t *testing.T) {

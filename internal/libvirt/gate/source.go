@@ -82,7 +82,9 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 		return err
 	}
 	if d.Outcome == Undecided && !d.Open {
-		g.readMark(ctx, guest, d)
+		if err := g.readMark(ctx, guest, d); err != nil {
+			g.Log.Warn("cannot determine whether the destination has taken over", "guest", guest.Name, "err", err)
+		}
 	}
 	switch {
 	case d.Outcome == TakenOver:
@@ -113,7 +115,9 @@ func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure, status 
 
 	reading, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	g.readMark(reading, guest, d)
+	if err := g.readMark(reading, guest, d); err != nil {
+		return err
+	}
 	if d.Outcome == TakenOver {
 		return errTakenOver
 	}
@@ -156,19 +160,17 @@ func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*Departure, erro
 	}
 }
 
-// readMark learns of a takeover without virtlvmd.
-func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) {
+// readMark learns of a takeover without virtlvmd. d then has that outcome, even if it cannot be stored.
+func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) error {
 	if d.Mark.IsZero() {
-		return
+		return nil
 	}
 	set, err := d.Mark.IsSet(ctx, g.LVM)
-	if set {
-		d.Outcome = TakenOver // even if the state cannot be written
-		err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Outcome = TakenOver })
+	if err != nil || !set {
+		return err
 	}
-	if err != nil {
-		g.Log.Warn("cannot determine whether the destination has taken over", "guest", guest.Name, "err", err)
-	}
+	d.Outcome = TakenOver
+	return g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Outcome = TakenOver })
 }
 
 // isolate loads error tables before the refusal. libvirt 11.1 and later answer it by reactivating the images, and QEMU

@@ -35,3 +35,16 @@ func (v *Virt) ResumeSource(ctx context.Context, uuid string) error {
 func (v *Virt) DestroySource(ctx context.Context, uuid string) error {
 	return tell(ctx, v, "destroy the stale source domain", uuid, (*libvirt.Libvirt).DomainDestroy)
 }
+
+// RefreshStatus has libvirt write the status file of a guest again, unless the guest has a job. libvirt has no call for that, but
+// does it after any change of the metadata, also the removal of an element that does not exist.
+func (v *Virt) RefreshStatus(ctx context.Context, uuid string) error {
+	job, err := v.JobStats(ctx, uuid)
+	if err != nil || job.Active {
+		return err
+	}
+	return tell(ctx, v, "refresh the guest's status file", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
+		unusedNamespace := libvirt.OptString{"urn:virtlvm:none"}
+		return l.DomainSetMetadata(dom, int32(libvirt.DomainMetadataElement), nil, nil, unusedNamespace, libvirt.DomainAffectLive)
+	})
+}

@@ -19,6 +19,7 @@ func TestLossGate(t *testing.T) {
 		scenario{"lost_reply", lostReply, true},
 		scenario{"lost_reply_suspended", lostReplySuspended, true},
 		scenario{"full_run", lostReplyWithFullRun, true},
+		scenario{"full_run_cancelled", cancelledWithFullRun, true},
 		scenario{"unsafe_cache", unsafeCache, true},
 		scenario{"gate_without_daemon", gateWithoutDaemon, true},
 		scenario{"killed_fork", killedFork, true},
@@ -73,16 +74,22 @@ func lostReplySuspended(e *env) {
 	e.over(e.a, guest, v)
 }
 
-// lostReplyWithFullRun: the source stays paused although its status file still shows the transfer.
+// fillRun leaves no room in /run on kvm-a.
+func (e *env) fillRun() {
+	e.must(e.a, `mount -o remount,size=$(($(df --output=used /run | tail -1) + 65536))k /run && ! cat /dev/zero >/run/filler`)
+}
+
+func (e *env) emptyRun() {
+	_, err := e.a.Run(context.WithoutCancel(e.ctx), "rm -f /run/filler")
+	assert.NoError(e, err)
+}
+
+// lostReplyWithFullRun: the source stays paused although its status file still shows the transfer, and is isolated later.
 func lostReplyWithFullRun(e *env) {
 	guest, v := e.running()
-	makeRoom := func() {
-		_, err := e.a.Run(context.WithoutCancel(e.ctx), "rm -f /run/filler")
-		assert.NoError(e, err)
-	}
-	defer makeRoom()
+	defer e.emptyRun()
 	e.loseFinishOf(guest, "$ssh", func(speedUp func()) {
-		e.must(e.a, `mount -o remount,size=$(($(df --output=used /run | tail -1) + 65536))k /run && ! cat /dev/zero >/run/filler`)
+		e.fillRun()
 		speedUp()
 		e.succeeds(e.a, "virsh -q domstate "+guest+" | grep paused")
 		e.pause(10 * time.Second) // virsh sends Finish next
@@ -91,10 +98,38 @@ func lostReplyWithFullRun(e *env) {
 	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
 	e.counts(e.b, v)
 
-	makeRoom()
+	e.emptyRun()
+	e.awaitRefresh(guest)
+	e.succeeds(e.a, "virtlvm status | grep 'virsh destroy "+guest+"'")
+	require.Contains(e, e.must(e.a, "dmsetup table "+cluster.VG+"-"+v.Name), " error")
 	require.Contains(e, e.must(e.a, "! virsh resume "+guest+" 2>&1"), "this copy is stale")
 	e.destroy(e.a, guest)
 	e.over(e.b, guest, v)
+}
+
+// cancelledWithFullRun: a source that the gate could not let continue resumes once /run has room again.
+func cancelledWithFullRun(e *env) {
+	guest, v := e.running()
+	defer e.emptyRun()
+	cancelled := e.whileMovingWith(e.a, e.b, guest, []string{"migrate"}, func(func()) { // not live, so the guest is paused
+		e.fillRun()
+		e.must(e.a, "virsh domjobabort "+guest)
+	})
+	require.NotZero(e, cancelled.Exit)
+	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
+
+	e.emptyRun()
+	e.awaitRefresh(guest)
+	e.succeeds(e.a, "virsh -q domstate "+guest+" | grep running")
+	e.over(e.a, guest, v)
+}
+
+// awaitRefresh waits until the status file on kvm-a no longer shows a migration.
+func (e *env) awaitRefresh(guest string) {
+	require.NoError(e, cluster.Eventually(e.ctx, 10*time.Minute, func() error {
+		_, err := e.a.Must(e.ctx, "! grep perform3 /run/libvirt/qemu/"+guest+".xml")
+		return err
+	}))
 }
 
 // unsafeCache: libvirt would migrate a guest whose flushes QEMU ignores.
