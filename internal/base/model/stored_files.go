@@ -6,7 +6,7 @@ var (
 		Name: "virtlvm.db", In: InStateDir, Since: dev595, Format: "SQLite, with migrations",
 		Meaning: "The journal: holds, hook calls, commands and their plans. The [upgrade notes](../how-to/upgrade.md#releases) list its " +
 			"schemas.",
-		AtStart: "Refused while it cannot be written",
+		AtStart: "A guest with managed volumes is refused while it cannot be written",
 	})
 	DirSpool = declare(Document{
 		Name: "spool/", In: InStateDir, Since: dev595, Format: "JSON of a hook call",

@@ -221,7 +221,7 @@ var (
 	TagEdited = declareTag(Tag{
 		Name: "virtlvm.edited=", Value: "HOST", On: OnRecord, Since: dev921,
 		Meaning: "That host has an edit of the definition that it could neither store nor hand to the guest's host.",
-		AtStart: "Refused while that host does not respond",
+		AtStart: "Refused while that host does not respond, except for an automatic restart",
 	})
 	TagOverruled = declareTag(Tag{
 		Name: "virtlvm.overruled=", Value: "HOST", On: OnRecord, Since: release0_2,

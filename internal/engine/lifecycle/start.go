@@ -29,7 +29,8 @@ import (
 //
 // Commit point: the verdict on prepare, which is journalled with the time of the answer. From then on, only evidence ends the
 // holds: the release hook, the exit of QEMU or of the libvirtd that asked, or StartGrace without a QEMU. So start and
-// started roll nothing back. libvirt follows their refusal with the release hook.
+// started do not roll a refusal back: libvirt follows it with the release hook. A hook that exits before its verdict has refused
+// the start, so Hooks.judge then releases the holds of a QEMU that has not been observed.
 //
 // After a crash: without a verdict the hook refuses, and the next daemon waits for the LVM commands of this one and releases
 // the holds that have no answer. With a verdict, it keeps them until it has evidence; see Tracker.assess. A crash of the

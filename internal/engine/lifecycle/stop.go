@@ -76,7 +76,8 @@ func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookC
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), 2*StartGrace)
 	defer done()
 
-	// These steps need the volumes. Until noteReleased, a pass takes the guest for stopping and leaves them active.
+	// These steps need the volumes. Until noteReleased, a pass takes the guest for stopping and leaves them active,
+	// for at most StartGrace.
 	_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
 	hk.Adopter.Links.Stopped(ctx, uuid)
 

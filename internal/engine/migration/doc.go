@@ -17,11 +17,12 @@
 //
 // Commit point: step 7. From then on the source's copy is stale, and never runs again.
 //
-// After a failure or crash: no step needs a further message. A grant ends with its job, so a source that is still running regains
-// its exclusive locks, and the destination releases a reservation that the source no longer confirms (Destination.checkIncoming). A
+// After a failure or crash: no host relies on being told. A grant ends with its job, so a source that is still running regains its
+// exclusive locks, and the destination releases a reservation that the source no longer confirms (Destination.checkIncoming). A
 // source that libvirt has paused for the switchover stays paused and shared until Monitor.checkStaleSource has evidence. If the
-// takeover was recorded, it is isolated from its volumes. If the destination has released its locks without recording one, it
-// resumes. The grant is in the journal and the evidence in the gate's files or on the SAN, so a daemon that restarts continues.
+// takeover was recorded, it is stale and by default isolated from its volumes. If the destination has released its locks without
+// recording one, it resumes. The grant is in the journal and the evidence in the gate's files or on the SAN, so a daemon that
+// restarts continues.
 //
 // The peer protocol and the journal say "lend" and "lent" for step 2, and "left over" for a stale source.
 //

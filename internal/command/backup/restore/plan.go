@@ -25,11 +25,12 @@ import (
 //  4. Install tags the previous volumes as superseded, restores the NVRAM and TPM state, and updates the other hosts.
 //  5. The new volumes lose their incomplete tag, so that the guest can start.
 //
-// Commit point: the definition in step 3. An earlier failure removes the new volumes, and changes nothing else. With --disk,
-// no guest is defined, and step 5 commits.
+// Commit point: the definition in step 3. An earlier failure removes the new volumes, and changes nothing else. With --name, there is
+// no previous guest, and so no record and no intent. With --disk, no guest is defined either, and step 5 commits.
 //
-// After a crash: the executor continues when it returns. Meanwhile, a start on another host finds the intent. If step 4 had begun,
-// Recover completes the restore there. Otherwise the guest keeps its previous disks, and the executor does not overrule a later run.
+// After a crash: the executor continues when it returns. Meanwhile, 'guest start' or an automatic restart on another host finds the
+// intent. If step 4 had begun, Recover completes the restore there. Otherwise the guest keeps its previous disks, and the executor
+// does not overrule a later run.
 type restorer struct{ deps.Deps }
 
 var _ produce.Publisher[plan] = restorer{}

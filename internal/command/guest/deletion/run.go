@@ -25,9 +25,9 @@ import (
 //
 // Commit point: step 2. Before it, a failure leaves the guest as it was. Afterwards, the command only rolls forward.
 //
-// After a crash: the incomplete tag keeps the guest from starting, and the executor continues when it returns. It has lost its locks
-// by then, so it first checks that nobody has rescued or restored the guest. The definitions and the record go last, so if the
-// host fails for good, the command can be repeated on any other.
+// After a crash: the incomplete tag keeps the guest from starting on volumes that are being deleted. The executor continues when it
+// returns. It has lost its locks by then, so it first checks that nobody has started or restored the guest. The definitions and
+// the record go last, so if the host fails for good, the command can be repeated on any other.
 
 // mark returns the tag with which the command with a key commits.
 func (p plan) mark(key string) string { return model.TagDeleting + p.UUID + ":" + key }
