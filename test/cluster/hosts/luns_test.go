@@ -115,7 +115,7 @@ func TestStartDoesNotWaitForAHostWhoseInitialScanHangs(t *testing.T) {
 		defer func() { assert.NoError(t, f.Cluster.SAN.ClearFaults(hang)) }()
 		daemon := stuck.Launch()
 		time.Sleep(time.Minute)
-		require.False(t, daemon.Engine.Signals.Ready())
+		require.False(t, daemon.Engine.Ready())
 
 		began := time.Now() // simulated
 		f.Must(api.KindGuestStart, api.StartArgs{Guest: "db"})
