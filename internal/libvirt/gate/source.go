@@ -135,7 +135,8 @@ func checkRoom(dir string, size int) error {
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return fmt.Errorf("cannot examine %s: %w", dir, err)
 	}
-	const growth = 2                                                               // a later phase makes the file longer
+	// A later phase makes the file longer.
+	const growth = 2
 	lacksBlocks := fs.Blocks > 0 && int64(fs.Bavail)*fs.Bsize < growth*int64(size) //nolint:gosec // none has 2^63 blocks
 	lacksInodes := fs.Files > 0 && fs.Ffree == 0
 	if lacksBlocks || lacksInodes {
