@@ -107,7 +107,7 @@ func (ms *Mishaps) recent(guests []running.Guest) (all []*alarm.Problem) {
 	return all
 }
 
-// Ending serves lifecycle.Hooks.Ending. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
+// Ending serves lifecycle.EndingFunc. libvirt can take the stop by a watchdog for a shutdown, and before 10.5 gives no reason.
 func (ms *Mishaps) Ending(uuid, guest, reason string) (corrected, failure string) {
 	const crashed = registration.EndCrashed
 	ms.mu.Lock()
