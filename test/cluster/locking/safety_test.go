@@ -111,7 +111,8 @@ func TestSafetyStaleLookEndsARunningGuest(t *testing.T) {
 	hang := cluster.AddFault(t, c, san.Fault{Kind: san.FaultHang, Host: "kvm-a", Tool: "lvs", Nth: 2})
 	require.NoError(t, a.Virt.Start(ctx, "vm1"))
 	cluster.AwaitFault(t, c, hang)
-	require.NoError(t, a.Virt.Start(ctx, "vm2"))
+	// The start waits until that lvs has timed out, and is refused if it has not exited by then.
+	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.NoError(t, a.Virt.Start(ctx, "vm2")) }, 5*time.Minute, 100*time.Millisecond)
 	c.Advance(70 * time.Second)
 	require.NoError(t, c.SAN.ClearFaults(hang))
 	time.Sleep(300 * time.Millisecond)
