@@ -11,6 +11,9 @@
  *   NO_PROMISE   the source trusts the silence of a destination that may have no gate
  *   MARK_FIRST   the source reads the mark before the lease
  *   NO_RESUME    virtlvmd leaves a cleared source paused
+ *   NO_EVIDENCE  the destination retracts whenever its QEMU is gone
+ *   NO_END       it retracts while its QEMU can still be resumed
+ *   NO_RETRACT   it never retracts
  */
 mtype = { none, shared, exclusive, paused, running, undecided, takenOver, neverRan,
           begun, granted, reserved, launched, transferring, transferred, ended };
@@ -23,8 +26,9 @@ bool dstGated;
 byte faults;
 
 mtype outcome = undecided;               /* the source's Departure */
-bool promised, open;
-bool announced;                          /* the destination's gate has passed */
+bool promised, open, retracted;
+bool arrival = true;                     /* the destination has its Arrival, which ends with a boot */
+bool resumed;                            /* the destination's gate has passed, and has not seen the resume fail */
 bool mark;                               /* the VG tag */
 bool firstRead;                          /* the source is between its two reads of the SAN */
 
@@ -36,6 +40,8 @@ bool srcRanSince, dstRan;                /* since then */
 #define connected (srcUp && dstUp && link)
 #define deciding (srcUp && job == ended && srcQEMU == paused && outcome == undecided)
 #define arriving (dstQEMU == paused && switched)
+#define mayHaveRun (mark || outcome == takenOver || (switched && !promised))
+#define disproved (connected && dstGated && arrival && !resumed)
 
 #ifdef NO_GATE
 #define admitted true
@@ -47,6 +53,16 @@ bool srcRanSince, dstRan;                /* since then */
 #define trusted true
 #else
 #define trusted promised
+#endif
+
+#if defined(NO_EVIDENCE)
+#define neverRanThere (dstGated && dstQEMU == none)
+#elif defined(NO_END)
+#define neverRanThere (dstGated && arrival && !resumed)
+#elif defined(NO_RETRACT)
+#define neverRanThere false
+#else
+#define neverRanThere (dstGated && arrival && !resumed && dstQEMU == none)
 #endif
 
 #ifdef MARK_FIRST
@@ -89,21 +105,30 @@ active proctype cluster() {
   :: atomic { job == transferring && srcQEMU == paused && dstQEMU == paused && link -> switched = true; job = transferred }
 
   /* The destination's gate. Finish or 'virsh resume' may come after the source has given up. */
-  :: atomic { arriving && dstGated && !announced && connected && !open ->
-       outcome = takenOver;
+  :: atomic { arriving && dstGated && !resumed && connected && !open ->
+       outcome = (retracted -> outcome : takenOver);
        if
-       :: announced = true
+       :: resumed = true
        :: faults < 4 -> faults++ /* the reply is lost */
        fi }
 #ifdef NO_MARK
-  :: atomic { arriving && dstGated && !announced -> announced = true }
+  :: atomic { arriving && dstGated && !resumed -> resumed = true }
 #else
-  :: atomic { arriving && dstGated && !announced -> mark = true; announced = true }
+  :: atomic { arriving && dstGated && !resumed -> mark = true; resumed = true }
 #endif
-  :: atomic { arriving && (announced || !dstGated) ->
+  :: atomic { arriving && (resumed || !dstGated) ->
        dstQEMU = running;
        dstRan = true;
        assert(!srcRanSince && dstLock != none) }
+
+  /* The resume fails, and the gate sees that. QEMU can also end without a word; see below. */
+  :: atomic { arriving && resumed -> resumed = false; dstQEMU = none }
+  /* The tag is set, but LVM reports a failure, so the gate refuses. */
+  :: atomic { arriving && dstGated && !resumed && faults < 4 -> faults++; mark = true }
+
+  /* The retraction, by a call in either direction or through the SAN */
+  :: atomic { switched && neverRanThere && connected && !retracted -> retracted = true; outcome = neverRan }
+  :: atomic { switched && neverRanThere && dstUp && mark -> mark = false }
 
   /* libvirt confirms, gives up, loses its client, or destroys the incoming guest */
   :: atomic { job == transferred && dstRan && link -> srcQEMU = none; job = ended }
@@ -118,7 +143,6 @@ active proctype cluster() {
   :: atomic { deciding && (mark || (connected && dstRan)) -> outcome = takenOver }
   :: atomic { deciding && trusted && !firstRead && FIRST -> firstRead = true }
   :: atomic { deciding && firstRead && SECOND -> outcome = neverRan }
-  :: atomic { deciding && !promised && connected && dstGated && dstQEMU == none && !announced -> outcome = neverRan }
   :: atomic { srcUp && job == ended && srcLock == shared && dstLock == none && (srcQEMU == running || outcome == neverRan) ->
        srcLock = exclusive }
   :: atomic { srcUp && outcome == neverRan && srcLock == exclusive && !open -> open = true }
@@ -140,14 +164,14 @@ active proctype cluster() {
        :: srcDaemon = false; firstRead = false
        :: dstDaemon = false
        :: srcHost = false; srcQEMU = none; job = ended
-       :: dstHost = false; dstQEMU = none
+       :: dstHost = false; dstQEMU = none; arrival = false
        :: dstQEMU = none
        :: skip
        fi }
 
-  /* At rest, the source runs with exclusive locks, unless the destination has run, announced that or made no promise. */
+  /* At rest, the source runs with exclusive locks, unless the destination has run, or no evidence to the contrary can reach it. */
   :: timeout ->
-       assert(!srcHost || dstRan || mark || outcome == takenOver || (switched && !promised) || (srcQEMU == running && srcLock == exclusive));
+       assert(!srcHost || dstRan || (mayHaveRun && !disproved) || (srcQEMU == running && srcLock == exclusive));
        assert(dstQEMU != running || srcQEMU != none || dstLock == exclusive);
        break
   od

@@ -40,12 +40,16 @@ func TestHandoffIsSafeInAllStates(t *testing.T) {
 func TestEachRuleIsNeeded(t *testing.T) {
 	t.Parallel()
 	const twoWriters = `assertion violated +(!\(dstRan\)|\( !\(srcRanSince\))`
+	const needlessOutage = `assertion violated .*srcHost`
 	for macro, violation := range map[string]string{
-		"NO_GATE":    twoWriters,
-		"NO_MARK":    twoWriters,
-		"NO_PROMISE": twoWriters,
-		"MARK_FIRST": twoWriters,
-		"NO_RESUME":  `assertion violated .*srcHost`,
+		"NO_GATE":     twoWriters,
+		"NO_MARK":     twoWriters,
+		"NO_PROMISE":  twoWriters,
+		"MARK_FIRST":  twoWriters,
+		"NO_RESUME":   needlessOutage,
+		"NO_EVIDENCE": twoWriters,
+		"NO_END":      twoWriters,
+		"NO_RETRACT":  needlessOutage,
 	} {
 		t.Run(macro, func(t *testing.T) {
 			t.Parallel()
