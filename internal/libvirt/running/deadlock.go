@@ -15,11 +15,15 @@ import (
 // deadlockPatience is how long a fork must have been seen waiting.
 const deadlockPatience = 5 * time.Second
 
+// spinTicks is the processor time that shows a spinning fork, in hundredths of a second. A start needs a few of them.
+const spinTicks = 300
+
 // Deadlocks ends the starts that hang in libvirt's lockd driver. Only one goroutine may use it.
 //
 // That driver connects to its service between fork and exec, and takes a global mutex of GLib for that. If another thread of
 // libvirt has held the mutex at the fork, nothing ever releases it. libvirt then waits for ever with the guest locked, so that
-// even 'virsh destroy' hangs. The process has not become QEMU, so killing it only fails the start.
+// even 'virsh destroy' hangs. The process has not become QEMU, so killing it only fails the start. The wrapper in
+// hooks/lock-driver avoids all this, but libvirt loads it only when it starts.
 type Deadlocks struct {
 	Observer *Observer
 
@@ -44,11 +48,10 @@ func (d *Deadlocks) Break(now time.Time) (guests []string, failed error) {
 	return guests, failed
 }
 
-// deadlocked reports whether a guest's process is not QEMU yet, and has only one thread, which waits for a futex.
+// deadlocked reports whether a guest's process is not QEMU yet, and has only one thread, which waits for a futex or spins.
 func (o *Observer) deadlocked(g Guest) bool {
 	dir := filepath.Join(o.proc, strconv.Itoa(g.PID))
-	waitsIn, err := os.ReadFile(filepath.Join(dir, "wchan"))
-	if err != nil || !bytes.Contains(waitsIn, []byte("futex")) {
+	if !waitsForFutex(dir) && !spins(dir) {
 		return false
 	}
 	if threads, err := os.ReadDir(filepath.Join(dir, "task")); err != nil || len(threads) != 1 {
@@ -57,6 +60,16 @@ func (o *Observer) deadlocked(g Guest) bool {
 	cmdline, err := readLimited(filepath.Join(dir, "cmdline"), maxCmdline)
 	program, _, _ := bytes.Cut(cmdline, []byte{0})
 	return err == nil && isLibvirt(string(program))
+}
+
+func waitsForFutex(process string) bool {
+	waitsIn, err := os.ReadFile(filepath.Join(process, "wchan"))
+	return err == nil && bytes.Contains(waitsIn, []byte("futex"))
+}
+
+func spins(process string) bool {
+	stat, err := readStat(filepath.Join(process, "stat"))
+	return err == nil && stat.state == 'R' && stat.ticks >= spinTicks
 }
 
 func isLibvirt(program string) bool {

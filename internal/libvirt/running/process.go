@@ -26,6 +26,7 @@ const pfKthread = 0x00200000
 type procStat struct {
 	state byte   // field 3: 'R', 'S', 'D', 'Z', 'X', ...
 	flags uint64 // field 9
+	ticks uint64 // fields 14 and 15, its processor time
 	start uint64 // field 22, clock ticks since boot
 }
 
@@ -155,7 +156,10 @@ func readStat(path string) (procStat, error) {
 	var errFlags, errStart error
 	s.flags, errFlags = strconv.ParseUint(fields[9-3], 10, 64)
 	s.start, errStart = strconv.ParseUint(fields[22-3], 10, 64)
-	return s, errors.Join(errFlags, errStart)
+	user, errUser := strconv.ParseUint(fields[14-3], 10, 64)
+	system, errSystem := strconv.ParseUint(fields[15-3], 10, 64)
+	s.ticks = user + system
+	return s, errors.Join(errFlags, errStart, errUser, errSystem)
 }
 
 func readLimited(path string, limit int64) ([]byte, error) {
