@@ -4,12 +4,16 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/digitalocean/go-libvirt"
 )
 
 const (
 	// maxLingering bounds the connections that wait for their end. libvirt accepts 5,000.
 	maxLingering = 128
 	lingerPause  = 50 * time.Millisecond
+	// closeTimeout bounds the wait for libvirt to acknowledge the end of a connection.
+	closeTimeout = time.Second
 )
 
 // lingering counts them for the whole process.
@@ -17,9 +21,9 @@ var lingering atomic.Int32
 
 // release closes an idle connection, but not while a hook is running. libvirt 9.0 then locks every domain in its event loop, and
 // so serves nobody until the hook has ended. A hook that waits for a storage pool would time out.
-func (v *Virt) release(conn net.Conn) {
+func (v *Virt) release(l *libvirt.Libvirt, conn net.Conn) {
 	if v.o.HookRuns == nil || !v.o.HookRuns() || lingering.Load() >= maxLingering {
-		_ = conn.Close()
+		hangUp(l, conn)
 		return
 	}
 	lingering.Add(1)
@@ -28,6 +32,14 @@ func (v *Virt) release(conn net.Conn) {
 		for v.o.HookRuns() {
 			time.Sleep(lingerPause)
 		}
-		_ = conn.Close()
+		hangUp(l, conn)
 	}()
+}
+
+// hangUp announces the end of a connection, because libvirt otherwise logs an I/O error.
+func hangUp(l *libvirt.Libvirt, conn net.Conn) {
+	abort := time.AfterFunc(closeTimeout, func() { _ = conn.Close() })
+	defer abort.Stop()
+	_ = l.ConnectClose() //nolint:errcheck // the work is done
+	_ = conn.Close()
 }

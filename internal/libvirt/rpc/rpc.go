@@ -104,7 +104,7 @@ func call[T any](ctx context.Context, v *Virt, what string, sockets []string, do
 	}()
 	select {
 	case a := <-done:
-		v.release(conn)
+		v.release(l, conn)
 		return a.value, explain(what, a.err)
 	case <-ctx.Done():
 		_ = conn.Close() // this aborts the call, because the library has no deadlines
