@@ -77,6 +77,7 @@ func newGate(log *slog.Logger) (*gate.Gate, error) {
 		StatusDir:  "/run/libvirt/qemu",
 		Resolver:   &domain.Resolver{},
 		LVM:        lvm.New(runner, "/sys"),
+		QEMU:       gate.ImageLocks{Proc: "/proc"},
 		Runner:     runner,
 		Ask:        ask,
 		BreakGlass: breakGlass,
@@ -102,12 +103,20 @@ func activatedListener() (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
+	var ours net.Listener
 	for _, l := range listeners {
-		if l != nil && filepath.Base(l.Addr().String()) == filepath.Base(gate.SocketPath) {
-			return l, nil
+		switch {
+		case l == nil:
+		case filepath.Base(l.Addr().String()) == filepath.Base(gate.SocketPath):
+			ours = l
+		default: // that of virt-admin
+			go gate.Dismiss(l)
 		}
 	}
-	return nil, errors.New("systemd has not passed " + gate.SocketPath + "; enable the gate with 'virtlvm setup --gate on'")
+	if ours == nil {
+		return nil, errors.New("systemd has not passed " + gate.SocketPath + "; enable the gate with 'virtlvm setup --gate on'")
+	}
+	return ours, nil
 }
 
 func feedWatchdog(log *slog.Logger, interval time.Duration) {

@@ -115,6 +115,8 @@ const (
 	OpImage = "image"
 	// SubOpShared accompanies OpImage for a shareable disk.
 	SubOpShared = "shared"
+	// SubOpBitmap accompanies OpImage if libvirt only removes a dirty bitmap from the image.
+	SubOpBitmap = "bitmap"
 	// OpArrive asks the daemon to tell the source of a migration that the guest is about to run here.
 	OpArrive = "arrive"
 )

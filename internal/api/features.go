@@ -32,6 +32,7 @@ const (
 	FeatureComparisons   = "backup-comparisons"
 	FeatureDisks         = "disk-identities" // also changes of a cloud-init seed, and guest import --tag
 	FeatureStorageFaults = "storage-faults"  // copies of VG metadata, and hosts that miss a LUN
+	FeatureRetraction    = "retraction"      // the destination of a failed migration retracts its takeover
 )
 
 // Features returns those of this release, oldest first.
@@ -40,7 +41,7 @@ func Features() []string {
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
-		FeatureStorageFaults,
+		FeatureStorageFaults, FeatureRetraction,
 	}
 }
 

@@ -86,6 +86,8 @@ type GuestAnswer struct {
 	Defined bool   `json:"defined"`         // a definition was found
 	Saved   bool   `json:"saved,omitempty"` // it has a managed-save image there
 	Ran     Ran    `json:"ran,omitempty"`   // whether it has run since GuestQuery.Attempt
+	// RetractedGrant is the grant of the last incoming migration, if the gate proves that its QEMU has ended without running.
+	RetractedGrant string `json:"retracted_grant,omitempty"`
 }
 
 // Ran answers whether a guest has run on a host.

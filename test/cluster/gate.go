@@ -33,6 +33,7 @@ func (h *Host) lockDriver(ctx context.Context, call fakevirt.LockCall) error {
 		StatusDir:  cmp.Or(h.OutdatedStatusDir.Get(), paths.LibvirtRun),
 		Resolver:   &domain.Resolver{Root: paths.Root, PoolDirs: paths.PoolDirs},
 		LVM:        SANDevices{volumes, h.LVM},
+		QEMU:       fakevirt.ImageLocks{Host: h.Virt},
 		Runner:     h.LVM.Runner(),
 		Ask:        h.askForGate,
 		BreakGlass: h.BreakGlass.Load,

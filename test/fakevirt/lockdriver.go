@@ -40,6 +40,23 @@ func GateDriver(g *gate.Gate) func(context.Context, LockCall) error {
 	}
 }
 
+// ImageLocks implements gate.QEMU for guests that hold no real locks, and whose libvirt never reactivates their images.
+type ImageLocks struct {
+	Host *Host // if nil, all images count as active
+}
+
+// ImagesActive implements gate.QEMU.
+func (l ImageLocks) ImagesActive(guest gate.Guest) (bool, error) {
+	if l.Host == nil {
+		return true, nil
+	}
+	state, _, err := l.Host.RunState(guest.Name)
+	return state != "postmigrate", err
+}
+
+// KeepInactive implements gate.QEMU.
+func (ImageLocks) KeepInactive(gate.Guest) (release func(), _ error) { return nil, nil }
+
 // lock calls the lock driver, if the host has one.
 func (h *Host) lock(ctx context.Context, s *status, call LockCall) error {
 	if h.o.LockDriver == nil {

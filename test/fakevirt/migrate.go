@@ -75,6 +75,8 @@ var (
 	ErrFinishLate = errors.New("connection closed due to keepalive timeout")
 	// ErrDiesInFinish at StepPerformed kills the destination's QEMU after libvirt has stored the definition, and before the resume.
 	ErrDiesInFinish = errors.New("internal error: QEMU unexpectedly closed the monitor")
+	// ErrCannotContinue at StepPerformed has the destination's QEMU refuse to resume, after the lock driver has agreed.
+	ErrCannotContinue = errors.New("internal error: unable to execute QEMU command 'cont': Could not reopen qcow2 layer")
 	// ErrHostGone is the power failure of a host. On the source, it also kills virsh, so Migrate returns at once; the
 	// destination notices in Host.ConnectionLost.
 	ErrHostGone = errors.New("End of file while reading data: Input/output error")
@@ -110,6 +112,7 @@ type migration struct {
 	late error // an error of Step that could no longer fail the migration
 
 	beforeResume error // fails Finish once the definition is stored
+	inResume     error // fails the resume in Finish
 }
 
 // Migrate migrates a guest, like `virsh migrate --live`. The error is ErrClientGone, or an *Error that wraps what Step
@@ -196,9 +199,15 @@ func (m *migration) complete(ctx, work context.Context) error {
 	case errors.Is(err, ErrReplyLost):
 		return errors.Join(m.cancel(work, err), m.dst.ConnectionLost(work, m.name))
 	case errors.Is(err, ErrFinishLate):
+		if errors.Is(err, ErrCannotContinue) {
+			m.inResume = err
+		}
 		return errors.Join(m.cancel(work, err), m.finish(ctx, work))
 	case errors.Is(err, ErrDiesInFinish):
 		m.beforeResume = err
+		err = m.finish(ctx, work)
+	case errors.Is(err, ErrCannotContinue):
+		m.inResume = err
 		err = m.finish(ctx, work)
 	case err != nil:
 		err = errors.Join(err, m.finishCancelled(work))

@@ -83,6 +83,9 @@ func (m *migration) takeOver(ctx context.Context) error {
 			return err
 		}
 	}
+	if m.inResume != nil {
+		return errors.Join(m.inResume, m.dst.lock(ctx, &m.in, LockCall{Op: LockRelease}))
+	}
 	if err := m.up.qemu.Continue(!paused); err != nil {
 		return fmt.Errorf("internal error: resume operation failed: %w", err)
 	}

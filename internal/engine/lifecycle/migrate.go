@@ -24,6 +24,8 @@ type Migrations interface {
 	Promise(context.Context, *domain.Domain) error
 	// Announce does that, for the gate.
 	Announce(context.Context, api.HookCall) api.HookVerdict
+	// Ended retracts the announcement for a guest that has ended without running.
+	Ended(ctx context.Context, uuid string)
 }
 
 // migrate decides the first hook of an incoming migration, live or offline. For a live one, the hooks of a start follow.

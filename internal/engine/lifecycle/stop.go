@@ -55,6 +55,7 @@ func (hk *Hooks) stopped(uuid string, call api.HookCall) {
 
 // release records the end of a run while the volumes are still locked, and then frees them.
 func (hk *Hooks) release(ctx context.Context, uuid string, call api.HookCall) {
+	hk.Migrations.Ended(ctx, uuid) // first, because the source of a failed migration is paused
 	hk.Memory.Ended(ctx, uuid, call)
 	reason := hk.closeRun(uuid, call)
 	hk.Registry.Releasing(call)

@@ -55,20 +55,22 @@ func TestEarlierStopDoesNotEndNewStart(t *testing.T) {
 	}
 }
 
-// noRegistry and noMemory ignore the end of a guest.
+// noRegistry, noMemory and noMigrations ignore the end of a guest.
 type (
-	noRegistry struct{ Registry }
-	noMemory   struct{ Memory }
+	noRegistry   struct{ Registry }
+	noMemory     struct{ Memory }
+	noMigrations struct{ Migrations }
 )
 
 func (noRegistry) Releasing(api.HookCall)                      {}
 func (noRegistry) Ended(context.Context, string, string, bool) {}
+func (noMigrations) Ended(context.Context, string)             {}
 func (noMemory) Ended(context.Context, string, api.HookCall)   {}
 
 func TestTransientGuestsLeaveNoRecords(t *testing.T) {
 	h := enginetest.NewHost()
 	tr := testTracker(h, enginetest.Hold("holding", "a", model.PhaseHeld))
-	hooks := &Hooks{Env: h.Env, Signals: tr.Signals, Tracker: tr, Registry: noRegistry{}, Memory: noMemory{}}
+	hooks := &Hooks{Env: h.Env, Signals: tr.Signals, Tracker: tr, Registry: noRegistry{}, Memory: noMemory{}, Migrations: noMigrations{}}
 	for i := range 10000 {
 		uuid := fmt.Sprint(i)
 		unlock, err := tr.lockStart(t.Context(), uuid)

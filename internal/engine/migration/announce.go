@@ -22,7 +22,7 @@ import (
 //  3. At the first resume, the gate has the source record the takeover. If that fails, it sets a Mark on the SAN.
 //
 // A source that has the promise, and finds neither record after the destination's locks are gone, knows that the guest
-// never ran there. Without the promise, it concludes nothing from their absence.
+// never ran there. Without the promise, it concludes nothing from their absence. See also retract.go.
 
 // announcement is a message from the destination about one migration.
 type announcement struct {
@@ -137,7 +137,7 @@ func (dst *Destination) Announce(ctx context.Context, call api.HookCall) api.Hoo
 
 // AnnouncementRoutes returns the routes on which a source receives announcements.
 func (src *Source) AnnouncementRoutes() []api.PeerRoute {
-	return []api.PeerRoute{callPromise.Handle(src.notePromise), callTakeover.Handle(src.noteTakeover)}
+	return []api.PeerRoute{callPromise.Handle(src.notePromise), callTakeover.Handle(src.noteTakeover), callRetract.Handle(src.noteRetraction)}
 }
 
 // concerns compares the job, because a repeated request replaces the grant. d may be nil.
@@ -165,7 +165,7 @@ func (src *Source) noteTakeover(_ context.Context, peer string, a announcement) 
 		}
 		answer.Continued = s.Departure.Open
 		if !answer.Continued {
-			s.Departure.Outcome = gate.TakenOver
+			s.Departure.TakeOver()
 		}
 	})
 	return answer, err

@@ -44,8 +44,5 @@ func (mo *Monitor) keepVolume(ctx context.Context, h model.Hold, destination str
 // NeverResumed reports whether the gate proves that the guest of the last incoming migration has not run on this host.
 func (as *Arrivals) NeverResumed(uuid string) (bool, error) {
 	state, err := as.gate.Read(uuid)
-	if err != nil || state.Arrival == nil {
-		return false, err
-	}
-	return state.Arrival.Gated && !state.Arrival.Resumed, nil
+	return err == nil && state.Arrival.NeverRan(), err
 }

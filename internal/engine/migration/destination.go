@@ -26,6 +26,8 @@ import (
 type Destination struct {
 	DestinationDeps
 	Arrivals *Arrivals
+	// RemoveMark is Monitor.RemoveMark.
+	RemoveMark func(context.Context, gate.Mark) error
 
 	mu        sync.Mutex
 	confirmed map[string]int64 // by guest UUID: uptime in ms when the source last confirmed the grant

@@ -15,7 +15,8 @@
 //  8. libvirt ends the source's QEMU, whose release hook frees the locks. A pass on the destination sees that the migration is
 //     over (handoff.MigrationOver), and makes its locks exclusive once no other host has them.
 //
-// Commit point: step 7. From then on the source's copy is stale, and never runs again.
+// Commit point: step 7. From then on the source's copy is stale, unless the destination's QEMU ends without having run. The
+// destination then retracts its takeover (Destination.Ended), and the source continues.
 //
 // After a failure or crash: no host relies on being told. A grant ends with its job, so a source that is still running regains its
 // exclusive locks, and the destination releases a reservation that the source no longer confirms (Destination.checkIncoming). A

@@ -60,13 +60,13 @@ func (mo *Monitor) announced(ctx context.Context, d *gate.Departure) bool {
 	return set
 }
 
-// conclude stores an outcome. A takeover is final, also one that was announced meanwhile. d may be nil.
+// conclude stores an outcome. Only a retraction undoes a takeover, also one that was announced meanwhile. d may be nil.
 func (mo *Monitor) conclude(uuid string, d *gate.Departure, outcome gate.Outcome) error {
 	if d == nil {
 		return nil
 	}
 	return mo.Gate.UpdateDeparture(uuid, d, func(d *gate.Departure) {
-		if d.Outcome != gate.TakenOver {
+		if d.Outcome != gate.TakenOver && !d.Retracted {
 			d.Outcome = outcome
 		}
 	})

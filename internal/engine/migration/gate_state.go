@@ -138,6 +138,11 @@ func (mo *Monitor) settleDeparture(ctx context.Context, g running.Guest, d *gate
 	if err != nil {
 		return false, err
 	}
+	if exclusive && d.Retracted && !d.Open {
+		if err := mo.endIsolation(ctx, g.UUID); err != nil {
+			return false, err
+		}
+	}
 	if exclusive && d.Outcome == gate.NeverRan {
 		if err := mo.rejectCopies(ctx, g.UUID, d); err != nil { // reclaim has done so, unless the journal was lost
 			return false, err

@@ -22,7 +22,7 @@ func (mo *Monitor) Survey(ctx context.Context) {
 			continue
 		}
 		for _, mark := range gate.MarksFor(vg, mo.Host) {
-			failed = errors.Join(failed, mo.removeMark(ctx, mark))
+			failed = errors.Join(failed, mo.removeUnneeded(ctx, mark))
 		}
 	}
 	if err := errors.Join(failed, mo.Gate.SetUnmanaged(unmanaged)); err != nil {
@@ -30,8 +30,8 @@ func (mo *Monitor) Survey(ctx context.Context) {
 	}
 }
 
-// removeMark waits until no migration from this host is undecided. A promise can arrive later than its mark.
-func (mo *Monitor) removeMark(ctx context.Context, mark gate.Mark) error {
+// removeUnneeded waits until no migration from this host is undecided. A promise can arrive later than its mark.
+func (mo *Monitor) removeUnneeded(ctx context.Context, mark gate.Mark) error {
 	guests, err := mo.Gate.Guests()
 	if err != nil {
 		return err
@@ -45,6 +45,11 @@ func (mo *Monitor) removeMark(ctx context.Context, mark gate.Mark) error {
 			return nil
 		}
 	}
+	return mo.RemoveMark(ctx, mark)
+}
+
+// RemoveMark removes a mark from its VG.
+func (mo *Monitor) RemoveMark(ctx context.Context, mark gate.Mark) error {
 	if err := mo.Contention.CheckFree(ctx, mark.VG); err != nil { // starts would queue behind LVM's wait
 		return err
 	}

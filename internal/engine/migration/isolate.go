@@ -92,6 +92,41 @@ func (mo *Monitor) isolateOne(ctx context.Context, h model.Hold) error {
 	return nil
 }
 
+// endIsolation restores the devices of a guest that has exclusive locks again.
+func (mo *Monitor) endIsolation(ctx context.Context, uuid string) error {
+	for _, h := range exclusiveOf(mo.Holds.HoldsBy(uuid)) {
+		if err := mo.restoreOne(ctx, h); err != nil {
+			return fmt.Errorf("cannot end the isolation of %s: %w", h.Name, err)
+		}
+	}
+	return nil
+}
+
+func (mo *Monitor) restoreOne(ctx context.Context, h model.Hold) error {
+	unlock, err := mo.Queues.Lock(ctx, h.VG())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	ctx = context.WithoutCancel(ctx)
+	table, _, err := mo.Verifier.TableOf(ctx, h)
+	if err != nil || !table.All(lvm.TargetError) {
+		return err
+	}
+
+	e, err := mo.Executor.Begin(ctx, "refresh", lvm.RefreshCmd(h.Name), []model.Volume{h.Target()}, journal.HoldChange{}, executor.BestEffort)
+	if err != nil {
+		return err
+	}
+	table, _, err = mo.Verifier.TableOf(ctx, h)
+	done := err == nil && !table.All(lvm.TargetError)
+	mo.Executor.Finish(ctx, e, done, h.Name+" table: "+strings.Join(table, ", "))
+	if !done {
+		return errors.Join(e.Err, err, errors.New("see 'virtlvm command list --all'"))
+	}
+	return nil
+}
+
 // isolated reports whether all writable volumes of a guest have an error table.
 func (mo *Monitor) isolated(ctx context.Context, uuid string) bool {
 	all := false

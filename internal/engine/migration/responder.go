@@ -57,8 +57,21 @@ func (re *Responder) GuestState(ctx context.Context, peer string, q api.GuestQue
 		a.Saved = a.Defined && defined.Saved
 		var err error
 		a.Ran, err = re.ranSince(ctx, q, a.Present)
+		if err != nil || a.Ran != api.RanNever || a.Present {
+			return a, err
+		}
+		a.RetractedGrant, err = re.retractedGrant(q.UUID)
 		return a, err
 	})
+}
+
+// retractedGrant is api.GuestAnswer.RetractedGrant for a guest that was gone before this call.
+func (re *Responder) retractedGrant(uuid string) (string, error) {
+	state, err := re.Gate.Read(uuid)
+	if err != nil || !state.Arrival.NeverRan() {
+		return "", err
+	}
+	return state.Arrival.Grant, nil
 }
 
 // ranSince prefers the gate's record of a migration, which misses no resume, to the journal's.

@@ -27,13 +27,15 @@ const (
 	sourceUndecided sourceState = iota
 	// sourceCurrent means that it has not run there, and no longer can.
 	sourceCurrent
-	// sourceStale means that the destination has taken over. That is final.
+	// sourceStale means that the destination has taken over. Only its retraction ends that.
 	sourceStale
 )
 
 // stateOfSource uses only this host's evidence. Each record of a takeover suffices, because any of them can be lost. d may be nil.
 func (mo *Monitor) stateOfSource(ctx context.Context, h model.Hold, d *gate.Departure) sourceState {
 	switch {
+	case retracted(d):
+		return sourceCurrent
 	case handoff.Stale(h): // an earlier check has marked the holds
 		return sourceStale
 	case takenOver(d): // the gate's state has the announcement or the tag
@@ -67,6 +69,10 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	if !mo.Holds.Unchanged(h) {
 		return
 	}
+	if needsUnmarking(h, d) {
+		mo.unmarkStale(ctx, h, d)
+		return
+	}
 	state := mo.stateOfSource(ctx, h, d)
 	if state == sourceCurrent {
 		mo.reclaim(ctx, h, d)
@@ -82,6 +88,10 @@ func (mo *Monitor) checkStaleSource(ctx context.Context, uuid string, h model.Ho
 	there, unreached := mo.askDestination(ctx, peer, uuid, attemptOf(d, attempt))
 	if !mo.Holds.Unchanged(h) {
 		return // another migration has begun, or checkResumedSource takes over
+	}
+	if unreached == nil && mo.learnRetraction(h, there) {
+		mo.Signals.Kick()
+		return
 	}
 	if unreached == nil && (there.Runs || there.Ran == api.RanThere) {
 		state = sourceStale
@@ -163,7 +173,7 @@ func (mo *Monitor) reclaim(ctx context.Context, h model.Hold, d *gate.Departure)
 	mo.Signals.Kick()
 }
 
-// noteTakeover closes the gate for good. A failure must not prevent the fencing.
+// noteTakeover closes the gate. A failure must not prevent the fencing.
 func (mo *Monitor) noteTakeover(h model.Hold, d *gate.Departure) {
 	if err := mo.conclude(h.Owner, d, gate.TakenOver); err != nil {
 		mo.Log.Warn("cannot tell the gate of a stale source domain", "guest", h.Guest, "err", err)
@@ -269,12 +279,14 @@ func (mo *Monitor) regrant(ctx context.Context, asked model.Hold, grant model.Gr
 
 // reportStale records and reports a stale source domain. failure is the result of fencing it.
 func (mo *Monitor) reportStale(ctx context.Context, h model.Hold, peer string, there api.GuestAnswer, failure error) {
-	text := "the guest was taken over by " + peer
+	text := "the guest may have run on " + peer
 	switch {
 	case there.Runs:
 		text = "the guest is running on " + peer
+	case there.RetractedGrant != "":
+		text = "the guest never ran on " + peer + ", but QEMU here may have closed its disks"
 	case there.State != "" && !there.Present:
-		text = "the guest ran on " + peer + " and is no longer running there"
+		text += " and is no longer running there"
 	}
 	mo.History.AddStep(ctx, h.Owner, model.StepLeftOver, peer+" has taken over")
 	switch {

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/wait"
+	"virtlvm/internal/libvirt/running"
 )
 
 const (
@@ -21,12 +24,54 @@ func (g *Gate) admitArrival(ctx context.Context, guest Guest, a *Arrival) error 
 	if a == nil || a.Resumed {
 		return nil
 	}
-	if !a.Mark.IsZero() {
-		if err := g.announce(ctx, guest, a); err != nil {
-			return err
-		}
+	if a.Mark.IsZero() {
+		return g.noteResumed(guest)
+	}
+	if err := g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Announced = true }); err != nil {
+		return err
+	}
+	if err := g.announce(ctx, guest, a); err != nil {
+		return err
 	}
 	return g.noteResumed(guest)
+}
+
+// noteFailedResume follows a Release, which libvirt also sends if QEMU has refused or never got the command to resume. The guest
+// is then still paused for its migration: QEMU reports a resume before it starts the CPUs, and libvirt stores that at once.
+func (g *Gate) noteFailedResume(guest Guest) error {
+	state, err := g.Store.Read(guest.UUID)
+	if err != nil || state.Arrival == nil || !state.Arrival.Resumed {
+		return err
+	}
+	status, err := running.ReadSummary(g.StatusDir, guest.Name)
+	if err != nil {
+		return err
+	}
+	finishing := status.Job.Async == running.JobIn && status.Job.Phase == "finish3"
+	neverResumed := status.State == "paused" && status.Reason == "migration"
+	if !finishing || !neverResumed {
+		return nil
+	}
+	if err := checkRoom(g.StatusDir, len(status.XML)); err != nil {
+		return err
+	}
+	return g.Store.UpdateArrival(guest.UUID, func(a *Arrival) { a.Resumed = false })
+}
+
+// checkRoom fails if libvirt could not replace a status file of that size, which may therefore be outdated.
+func checkRoom(dir string, size int) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		return fmt.Errorf("cannot examine %s: %w", dir, err)
+	}
+	// A later phase makes the file longer.
+	const growth = 2
+	lacksBlocks := fs.Blocks > 0 && int64(fs.Bavail)*fs.Bsize < growth*int64(size) //nolint:gosec // none has 2^63 blocks
+	lacksInodes := fs.Files > 0 && fs.Ffree == 0
+	if lacksBlocks || lacksInodes {
+		return fmt.Errorf("the file system of %s is full", dir)
+	}
+	return nil
 }
 
 func (g *Gate) noteResumed(guest Guest) error {

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -24,6 +25,7 @@ type Gate struct {
 	StatusDir string // of libvirt's status files
 	Resolver  *domain.Resolver
 	LVM       LVM
+	QEMU      QEMU
 	Runner    run.Runner
 	// Ask sends a call to virtlvmd.
 	Ask        func(context.Context, api.HookCall) (api.HookVerdict, error)
@@ -32,6 +34,9 @@ type Gate struct {
 	// destination retries a Mark.
 	Patience time.Duration
 	Log      *slog.Logger
+
+	open       sync.WaitGroup // connections and restraints
+	restraints sync.Map       // the function that ends each, by guest UUID
 }
 
 // LVM reads volume groups and devices.
@@ -48,8 +53,10 @@ type Guest struct {
 
 // Image is a writable image. The driver does not announce read-only or network images.
 type Image struct {
-	Path   string // empty if the driver is configured to send a digest or a lease instead
+	Path   string // empty for a known resume, and if the driver is configured to send a digest or a lease instead
 	Shared bool   // the disk is shareable
+	// Bitmap is set if libvirt is known to write only a dirty bitmap. Only virtlvm's wrapper of the driver tells that.
+	Bitmap bool
 }
 
 // Launched notes that libvirt is about to execute a guest's QEMU, and so uses the gate.
@@ -63,8 +70,16 @@ func (g *Gate) Launched(guest Guest) {
 	}
 }
 
-// Acquire decides a resume or a new image; the driver does not say which it is. The error is the refusal.
+// Release notes a pause, a resume that has failed, or the removal of an image.
+func (g *Gate) Release(guest Guest) {
+	if err := errors.Join(g.noteSurvival(guest), g.noteFailedResume(guest)); err != nil {
+		g.Log.Warn("cannot check a pause against the guest's last migration", "guest", guest.Name, "err", err)
+	}
+}
+
+// Acquire decides a resume or a new image; libvirt's driver does not say which it is. The error is the refusal.
 func (g *Gate) Acquire(ctx context.Context, guest Guest, image Image) error {
+	g.endRestraint(guest)
 	if g.BreakGlass() {
 		g.bypass(ctx, guest)
 		return nil

@@ -38,6 +38,7 @@ func newGate(t *testing.T, disk, job string) *Gate {
 		Store:      StoreIn(dir),
 		StatusDir:  dir,
 		Resolver:   &domain.Resolver{Root: dir},
+		QEMU:       &fakeQEMU{},
 		BreakGlass: func() bool { return false },
 		Log:        slog.New(slog.DiscardHandler),
 		Ask: func(context.Context, api.HookCall) (api.HookVerdict, error) {
@@ -110,9 +111,19 @@ func TestResumeBeforeTheSwitchoverIsRecordedOrRefused(t *testing.T) {
 	state, err := g.Store.Read(vm1.UUID)
 	require.NoError(t, err)
 	assert.True(t, state.Departure.Open, "the destination's announcement would be refused")
+}
 
-	require.NoError(t, checkRoom(g.StatusDir, 1))
-	require.ErrorContains(t, checkRoom(g.StatusDir, 1<<60), "is full")
+// fakeQEMU holds no lock.
+type fakeQEMU struct{ inactive bool }
+
+func (q *fakeQEMU) ImagesActive(Guest) (bool, error) { return !q.inactive, nil }
+func (*fakeQEMU) KeepInactive(Guest) (func(), error) { return nil, nil }
+
+func TestACompleteTransferOverrulesTheStatusFile(t *testing.T) {
+	g := newGate(t, volume, `<job type='none' async='migration out' phase='perform3' asyncStarted='5'/>`)
+	g.QEMU = &fakeQEMU{inactive: true}
+	depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Peer: "kvm-b", Resume: true})
+	require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "may have run on kvm-b")
 }
 
 type unreadableSAN struct{ LVM }
@@ -205,7 +216,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(registration())
 	f.Add(acquisition())
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if guest, err := decodeGuest(body); err == nil {
+		if guest, _, err := decodeGuest(body); err == nil {
 			assert.Contains(t, string(body), guest.Name)
 		}
 		if image, err := decodeImage(body); err == nil {

@@ -63,6 +63,9 @@ func (g *Gate) admitImage(ctx context.Context, guest Guest, live *domain.Domain,
 	if image.Shared {
 		call.SubOp = api.SubOpShared
 	}
+	if image.Bitmap {
+		call.SubOp = api.SubOpBitmap
+	}
 	ctx, cancel := context.WithTimeout(ctx, imageTimeout)
 	defer cancel()
 	verdict, err := g.Ask(ctx, call)

@@ -28,6 +28,10 @@ const (
 
 	flagShared = 1
 
+	// The wrapper of the driver (hooks/lock-driver) names these operations in place of the domain's ID.
+	idResume           = 0x766c7601
+	idCheckpointDelete = 0x766c7602
+
 	typeReply   = 1
 	statusError = 1
 
@@ -128,17 +132,17 @@ func (d *decoder) text() string {
 	return s
 }
 
-func decodeGuest(body []byte) (Guest, error) {
+func decodeGuest(body []byte) (guest Guest, domainID uint32, _ error) {
 	d := decoder{data: bytes.NewBuffer(body)}
 	var id uuid.UUID
 	copy(id[:], d.next(len(id)))
 	name := d.text()
-	d.number() // libvirt's ID
+	domainID = d.number()
 	pid := d.number()
 	if d.err != nil {
-		return Guest{}, d.err
+		return Guest{}, 0, d.err
 	}
-	return Guest{Name: name, UUID: id.String(), PID: int(pid)}, nil
+	return Guest{Name: name, UUID: id.String(), PID: int(pid)}, domainID, nil
 }
 
 func decodeImage(body []byte) (Image, error) {

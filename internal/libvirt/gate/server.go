@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
 )
 
@@ -16,8 +15,7 @@ const idleTimeout = time.Minute
 
 // Serve answers the lock driver until the listener is closed, and then finishes the operations in progress.
 func (g *Gate) Serve(ctx context.Context, listener net.Listener) error {
-	var open sync.WaitGroup
-	defer open.Wait()
+	defer g.open.Wait()
 	for {
 		conn, err := listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -26,7 +24,7 @@ func (g *Gate) Serve(ctx context.Context, listener net.Listener) error {
 		if err != nil {
 			return fmt.Errorf("cannot accept a connection from libvirt: %w", err)
 		}
-		open.Go(func() {
+		g.open.Go(func() {
 			defer conn.Close()
 			if err := g.serveConnection(ctx, conn); err != nil && !errors.Is(err, io.EOF) {
 				g.Log.Warn("a connection from libvirt has failed", "err", err)
@@ -47,6 +45,9 @@ func (g *Gate) serveConnection(ctx context.Context, conn net.Conn) error {
 			return err
 		}
 		if err := writeReply(conn, call, op.answer(ctx, call, body)); err != nil {
+			if op.acquired { // libvirt has exited, and has not resumed the guest
+				g.Release(op.guest)
+			}
 			return err
 		}
 		if call.Procedure == procRestrict {
@@ -59,6 +60,7 @@ func (g *Gate) serveConnection(ctx context.Context, conn net.Conn) error {
 type operation struct {
 	gate     *Gate
 	guest    Guest
+	domainID uint32
 	acquired bool
 	released bool
 }
@@ -72,7 +74,7 @@ func (op *operation) answer(ctx context.Context, call header, body []byte) (err 
 		return nil
 	case procRegister:
 		*op = operation{gate: op.gate}
-		op.guest, err = decodeGuest(body)
+		op.guest, op.domainID, err = decodeGuest(body)
 		return err
 	case procRestrict:
 		op.gate.Launched(op.guest)
@@ -98,9 +100,24 @@ func (op *operation) acquire(ctx context.Context, body []byte) error {
 	if err != nil || op.acquired {
 		return err
 	}
+	image.Bitmap = op.domainID == idCheckpointDelete
+	if op.domainID == idResume {
+		image.Path = ""
+	}
 	err = op.gate.Acquire(ctx, op.guest, image)
 	op.acquired = err == nil
 	return err
+}
+
+// Dismiss closes each connection to a socket that the gate does not serve, so that its client does not wait for ever.
+func Dismiss(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+		_ = conn.Close() // nothing was written
+	}
 }
 
 // Probe reports whether the gate answers on a socket, as opposed to virtlockd.

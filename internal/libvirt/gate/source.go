@@ -10,7 +10,6 @@ import (
 
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/running"
-	"virtlvm/internal/san/lvm"
 )
 
 const (
@@ -41,14 +40,8 @@ func (d *Departure) transferring(job running.Job) bool {
 	return early && d.Owns(job) && d.Outcome != TakenOver
 }
 
-// Release notes a pause, or the removal of an image. libvirt has not yet stored the new state, so this is the last
-// chance to see that the guest has survived a failed migration while virtlvmd was down.
-func (g *Gate) Release(guest Guest) {
-	if err := g.noteSurvival(guest); err != nil {
-		g.Log.Warn("cannot check a pause against the guest's last migration", "guest", guest.Name, "err", err)
-	}
-}
-
+// noteSurvival follows a pause, before libvirt has stored it. That is the last chance to see that the guest has survived a failed
+// migration while virtlvmd was down.
 func (g *Gate) noteSurvival(guest Guest) error {
 	state, err := g.Store.Read(guest.UUID)
 	if err != nil {
@@ -71,7 +64,7 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 		return nil
 	}
 	if d.transferring(status.Job) {
-		err := g.openEarly(ctx, guest, d, status)
+		err := g.openEarly(ctx, guest, d)
 		if err == nil {
 			return nil
 		}
@@ -86,16 +79,20 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 			g.Log.Warn("cannot determine whether the destination has taken over", "guest", guest.Name, "err", err)
 		}
 	}
-	switch {
-	case d.Outcome == TakenOver:
-		if err := g.isolate(ctx, d); err != nil {
-			g.Log.Error("cannot isolate a stale source domain from its volumes", "guest", guest.Name, "err", err)
-		}
-		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run 'virsh destroy %[1]s' on this host", guest.Name, d.Peer)
-	case d.Open:
+	if d.Open && d.Outcome != TakenOver {
 		return nil
-	case d.Outcome == NeverRan:
+	}
+	g.restrain(ctx, guest, d, status)
+	return refusalOf(guest, d)
+}
+
+func refusalOf(guest Guest, d *Departure) error {
+	switch d.Outcome {
+	case TakenOver:
+		return fmt.Errorf("guest %s was migrated to %s, and this copy is stale; run 'virsh destroy %[1]s' on this host", guest.Name, d.Peer)
+	case NeverRan:
 		return fmt.Errorf("guest %s has no exclusive locks yet after its failed migration to %s; see 'virtlvm status'", guest.Name, d.Peer)
+	case Undecided:
 	}
 	return fmt.Errorf("guest %s may have run on %s since its migration, and stays paused until virtlvmd has ruled that out; "+
 		"see 'virtlvm status'", guest.Name, d.Peer)
@@ -104,13 +101,18 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 var errTakenOver = errors.New("the destination has taken over")
 
 // openEarly lets a source continue whose status file shows a failure before the switchover. In case that file is outdated, it
-// looks for a takeover, and records the decision, so that a later announcement is refused.
-func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure, status running.Guest) error {
+// requires that QEMU has not given up its images, which it does before it sends the last of the guest. libvirt can have
+// reactivated them since, so it also looks for a takeover, and records the decision, so that a later announcement is refused.
+func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure) error {
 	if d.Open {
 		return nil
 	}
-	if err := checkRoom(g.StatusDir, len(status.XML)); err != nil {
+	active, err := g.QEMU.ImagesActive(guest)
+	if err != nil {
 		return err
+	}
+	if !active {
+		return errors.New("QEMU has completed the transfer")
 	}
 
 	reading, cancel := context.WithTimeout(ctx, markTimeout)
@@ -122,27 +124,14 @@ func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure, status 
 		return errTakenOver
 	}
 
-	err := g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Open = d.Outcome != TakenOver })
+	err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Open = d.Outcome != TakenOver })
+	if errors.Is(err, unix.ENOSPC) && d.Resume { // libvirt reactivates a running guest's images only after asking
+		return nil
+	}
 	if err == nil && !d.Open {
 		return errTakenOver
 	}
 	return err
-}
-
-// checkRoom fails if libvirt could not replace a status file of that size.
-func checkRoom(dir string, size int) error {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return fmt.Errorf("cannot examine %s: %w", dir, err)
-	}
-	// A later phase makes the file longer.
-	const growth = 2
-	lacksBlocks := fs.Blocks > 0 && int64(fs.Bavail)*fs.Bsize < growth*int64(size) //nolint:gosec // none has 2^63 blocks
-	lacksInodes := fs.Files > 0 && fs.Ffree == 0
-	if lacksBlocks || lacksInodes {
-		return fmt.Errorf("the file system of %s is full", dir)
-	}
-	return nil
 }
 
 // awaitEvidence returns the Departure once it is decided or Patience has passed, and nil if virtlvmd has settled it.
@@ -163,30 +152,13 @@ func (g *Gate) awaitEvidence(ctx context.Context, guest Guest) (*Departure, erro
 
 // readMark learns of a takeover without virtlvmd. d then has that outcome, even if it cannot be stored.
 func (g *Gate) readMark(ctx context.Context, guest Guest, d *Departure) error {
-	if d.Mark.IsZero() {
+	if d.Mark.IsZero() || d.Retracted {
 		return nil
 	}
 	set, err := d.Mark.IsSet(ctx, g.LVM)
 	if err != nil || !set {
 		return err
 	}
-	d.Outcome = TakenOver
-	return g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Outcome = TakenOver })
-}
-
-// isolate loads error tables before the refusal. libvirt 11.1 and later answer it by reactivating the images, and QEMU
-// would then repair lazy refcounts and update bitmaps under the running destination.
-func (g *Gate) isolate(ctx context.Context, d *Departure) error {
-	devices, err := g.LVM.Devices()
-	if err != nil {
-		return err
-	}
-	var failed error
-	for _, uuid := range d.Devices {
-		if device, active := devices[uuid]; active {
-			_, err := g.Runner.Run(ctx, lvm.WipeCmd(device.Name))
-			failed = errors.Join(failed, err)
-		}
-	}
-	return failed
+	d.TakeOver()
+	return g.Store.UpdateDeparture(guest.UUID, d, (*Departure).TakeOver)
 }

@@ -41,6 +41,10 @@ type Departure struct {
 	// Mark is set once the destination has promised to run the guest only after it has told this host or set that mark.
 	Mark    Mark    `json:"mark,omitzero"`
 	Outcome Outcome `json:"outcome,omitempty"`
+	// Retracted is set once the destination has proved that it never ran. Its announcement and the Mark then mean nothing.
+	Retracted bool `json:"retracted,omitempty"`
+	// Final is set while the gate isolates the source, and remains if QEMU may have closed its images as a result.
+	Final bool `json:"final,omitempty"`
 	// Open is set once the source may run.
 	Open bool `json:"open,omitempty"`
 	// Resume is set while virtlvmd has to resume the guest if the migration fails.
@@ -50,6 +54,23 @@ type Departure struct {
 // Owns reports whether a job is the migration of d.
 func (d *Departure) Owns(job running.Job) bool {
 	return job.Async == running.JobOut && job.Started == d.JobStarted
+}
+
+// TakeOver records that the destination may have run.
+func (d *Departure) TakeOver() {
+	if !d.Retracted {
+		d.Outcome = TakenOver
+	}
+}
+
+// Retract records that the destination never ran, whatever it has announced. It reports false if that comes too late.
+func (d *Departure) Retract() bool {
+	if d.Final {
+		return false
+	}
+	d.Retracted = true
+	d.Outcome = NeverRan
+	return true
 }
 
 // Continue records that the source runs, or is about to.
@@ -70,6 +91,11 @@ type Arrival struct {
 	Gated bool `json:"gated,omitempty"`
 	// Mark is set if the source may rely on it; see Departure.
 	Mark Mark `json:"mark,omitzero"`
-	// Resumed is set before the guest first runs.
+	// Announced is set before the source can learn of a takeover, until that is retracted.
+	Announced bool `json:"announced,omitempty"`
+	// Resumed is set before the guest first runs, and cleared if that resume fails.
 	Resumed bool `json:"resumed,omitempty"`
 }
+
+// NeverRan reports whether the guest is known not to have run here so far. a may be nil.
+func (a *Arrival) NeverRan() bool { return a != nil && a.Gated && !a.Resumed }

@@ -1,6 +1,7 @@
 package locking
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/test/cluster"
 	"virtlvm/test/cluster/suite"
 	"virtlvm/test/fakevirt"
@@ -118,6 +120,17 @@ var switchoverDisturbances = map[string]func(*switchover){
 	},
 }
 
+// disturbancesOfAFailure restarts a destination that has lost its journal. Nothing would otherwise tell it to release its volumes.
+func disturbancesOfAFailure() map[string]func(*switchover) {
+	all := maps.Clone(switchoverDisturbances)
+	all["partitioned without journals"] = func(s *switchover) {
+		s.partition()
+		s.loseJournals()
+		s.b.StartDaemon()
+	}
+	return all
+}
+
 func TestGateKeepsAStaleSourcePaused(t *testing.T) {
 	suite.Ordinary(t)
 	for name, disturb := range switchoverDisturbances {
@@ -169,15 +182,7 @@ func TestGateDoesNotTrustAnOutdatedStatusFile(t *testing.T) {
 
 func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
 	suite.Ordinary(t)
-	for name, disturb := range switchoverDisturbances {
-		if name == "partitioned without journals" {
-			// Nothing would tell the destination to release its volumes.
-			disturb = func(s *switchover) {
-				s.partition()
-				s.loseJournals()
-				s.b.StartDaemon()
-			}
-		}
+	for name, disturb := range disturbancesOfAFailure() {
 		runSwitchover(t, name, func(s *switchover) {
 			s.fail(fakevirt.StepPerformed, fakevirt.ErrReplyLost, disturb)
 			s.startDaemons()
@@ -217,6 +222,45 @@ func TestGateResumesASourceWhoseDestinationNeverRan(t *testing.T) {
 		s.sourceIs("paused ex")
 		s.a.StopDaemon()
 		require.NoError(s, s.a.Virt.Resume(ctx, "vm1"))
+	})
+}
+
+func TestRetractionLetsTheSourceContinue(t *testing.T) {
+	suite.Ordinary(t)
+	continues := func(s *switchover) {
+		s.sourceIs("running ex")
+		assert.True(s, canWrite(s.a, "vm1"))
+		assert.Empty(s, s.a.Engine().Status(ctx).Problems)
+		assert.NotContains(s, s.tags(), "virtlvm.resumed")
+	}
+	for name, disturb := range disturbancesOfAFailure() {
+		runSwitchover(t, name, func(s *switchover) {
+			s.fail(fakevirt.StepPerformed, fakevirt.ErrCannotContinue, disturb)
+			s.startDaemons()
+			s.partitioned.Store(false)
+			s.settle()
+			continues(s)
+		})
+	}
+	runSwitchover(t, "through the SAN alone", func(s *switchover) {
+		s.fail(fakevirt.StepPerformed, fakevirt.ErrCannotContinue, (*switchover).partition)
+		s.settle()
+		continues(s)
+	})
+	runSwitchover(t, "after the source has been isolated", func(s *switchover) {
+		s.fail(fakevirt.StepPerformed, fakevirt.ErrCannotContinue, func(s *switchover) { s.b.StopDaemon() })
+		s.settle()
+		s.sourceIs("paused sh")
+		require.False(s, canWrite(s.a, "vm1"))
+		s.startDaemons()
+		continues(s)
+	})
+	runSwitchover(t, "but not without the destination's evidence", func(s *switchover) {
+		s.fail(fakevirt.StepPerformed, fakevirt.ErrCannotContinue, func(s *switchover) { s.b.StopDaemon() })
+		require.NoError(s, os.RemoveAll(gate.StoreIn(filepath.Join(s.b.Dir, "run", s.b.BootID())).Dir))
+		s.startDaemons()
+		s.sourceIs("paused sh")
+		problem(s.T, s.a, "may have run on kvm-b")
 	})
 }
 

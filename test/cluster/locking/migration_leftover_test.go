@@ -150,7 +150,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 	problem(t, a, "isolated from its volumes")
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
 	cluster.AwaitMode(t, b, "un")
-	problem(t, a, "ran on kvm-b and is no longer running there"+isIsolated+destroyIt)
+	problem(t, a, "may have run on kvm-b and is no longer running there"+isIsolated+destroyIt)
 	assert.Equal(t, "error", target(t, a))
 
 	// Long after, when the journal has forgotten how it came, its table still tells.
@@ -170,7 +170,7 @@ func TestIsolatedLeftOverStaysSo(t *testing.T) {
 // old memory over what the guest has written since.
 func TestLeftOverIsOutOfDate(t *testing.T) {
 	suite.Ordinary(t)
-	const outOfDate = "ran on kvm-b and is no longer running there" + destroyIt
+	const outOfDate = "may have run on kvm-b and is no longer running there" + destroyIt
 	stays := func(t *testing.T, a, b *cluster.Host) {
 		t.Helper()
 		problem(t, a, outOfDate)
@@ -378,7 +378,7 @@ func TestLeftOverWithoutAJournal(t *testing.T) {
 	a.StartDaemon()
 	problem(t, a, isHere)
 	require.NoError(t, b.Virt.Destroy(ctx, "vm1"))
-	problem(t, a, "ran on kvm-b and is no longer running there")
+	problem(t, a, "may have run on kvm-b and is no longer running there")
 	assert.Equal(t, "sh", a.Mode("vm1"))
 	require.NoError(t, a.Virt.Destroy(ctx, "vm1"))
 	require.NoError(t, b.Virt.Start(ctx, "vm1"))

@@ -51,6 +51,40 @@ func TestGuestMigrate(t *testing.T) {
 	assert.Equal(t, command.Done, v.Outcome)
 }
 
+func TestGuestMigrateEndsAfterALateFailure(t *testing.T) {
+	suite.Ordinary(t)
+	migrate := func(t *testing.T, at fakevirt.Step, fault error, disturb func(*rig.Rig)) command.Verdict {
+		t.Helper()
+		r := rig.New(t)
+		r.StartVM1()
+		r.Step = func(s fakevirt.Step) error {
+			if s != at {
+				return nil
+			}
+			disturb(r)
+			return fault
+		}
+		return r.MustAsk(r.A, api.KindGuestMigrate, rig.MigrateArgs).End()
+	}
+	undisturbed := func(*rig.Rig) {}
+
+	t.Run("the destination cannot resume", func(t *testing.T) {
+		v := migrate(t, fakevirt.StepPerformed, fakevirt.ErrCannotContinue, undisturbed)
+		assert.Equal(t, command.NotDone, v.Outcome)
+		assert.Regexp(t, "vm1 is still on kvm-a: .*'cont'", v.Reason)
+	})
+	t.Run("the reply is lost", func(t *testing.T) {
+		v := migrate(t, fakevirt.StepSwitched, fakevirt.ErrReplyLost, undisturbed)
+		assert.Equal(t, command.Done, v.Outcome)
+		assert.Contains(t, v.Reason, "a stale copy remains on kvm-a")
+	})
+	t.Run("the guest has also ended there", func(t *testing.T) {
+		v := migrate(t, fakevirt.StepSwitched, fakevirt.ErrReplyLost, func(r *rig.Rig) { assert.NoError(t, r.B.Virt.Destroy(ctx, "vm1")) })
+		assert.Equal(t, command.NotDone, v.Outcome)
+		assert.Contains(t, v.Reason, "vm1 has ended on kvm-b, and is paused on kvm-a")
+	})
+}
+
 // The daemon of either host dies at any step of the migration, or that of the source at a
 // line of its own: the verdict is where the guest is. A sample is every fourth step.
 func TestGuestMigrateCrashes(t *testing.T) {

@@ -637,7 +637,9 @@ func (s *sim) drawLostConnection() lostConnection {
 		{at: fakevirt.StepSwitched, fault: fakevirt.ErrReplyLost},
 		{at: fakevirt.StepPerformed, fault: fakevirt.ErrReplyLost},
 		{at: fakevirt.StepPerformed, fault: fakevirt.ErrFinishLate},
-	}[s.draw(3, "what is lost")]
+		{at: fakevirt.StepPerformed, fault: fakevirt.ErrCannotContinue},
+		{at: fakevirt.StepPerformed, fault: errors.Join(fakevirt.ErrFinishLate, fakevirt.ErrCannotContinue)},
+	}[s.draw(5, "what is lost")]
 	lost.partition = s.draw(2, "partition") == 1
 	return lost
 }

@@ -36,6 +36,7 @@ func gateOf(o fakevirt.Options) (g *gate.Gate, enabled bool, err error) {
 		StatusDir: filepath.Join(runDir, "libvirt/qemu"),
 		Resolver:  &domain.Resolver{Root: root},
 		LVM:       lvm.New(tools, filepath.Join(root, "sys")),
+		QEMU:      fakevirt.ImageLocks{},
 		Runner:    tools,
 		Ask: func(ctx context.Context, call api.HookCall) (api.HookVerdict, error) {
 			c := client.New(client.Options{Socket: filepath.Join(runDir, "virtlvm.sock")})

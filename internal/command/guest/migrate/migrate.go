@@ -172,6 +172,9 @@ func (k Migration) finishLive(
 		return verdict, err
 	}
 
+	if verdict.Outcome == command.NotYet && k.sourceIsStale(plan) {
+		return k.judgeStaleSource(ctx, plan, deps.FailureReason(k.Jobs, cmd, report, startErr)), nil
+	}
 	if verdict.Outcome == command.NotDone {
 		if report.OK() { // virsh reported success; later events are not a failure
 			return deps.Done("%s was migrated to %s, but is no longer running there", plan.Guest, plan.To), nil

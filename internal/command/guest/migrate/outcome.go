@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/libvirt/running"
 )
 
@@ -65,6 +66,26 @@ func (k Migration) Judge(ctx context.Context, plan MigrationPlan) (command.Verdi
 		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To), nil
 	}
 	return k.judgeByAllHosts(ctx, plan)
+}
+
+// sourceIsStale reports whether this host keeps the guest paused because the destination has announced its takeover.
+func (k Migration) sourceIsStale(plan MigrationPlan) bool {
+	return plan.From == k.Host && slices.ContainsFunc(k.Engine.HoldsBy(plan.UUID), handoff.Stale)
+}
+
+// judgeStaleSource ends a migration whose source remains until an administrator destroys it. failure is that of virsh.
+func (k Migration) judgeStaleSource(ctx context.Context, plan MigrationPlan, failure string) command.Verdict {
+	destination, err := k.presenceOn(ctx, plan.To, plan.query())
+	if err != nil {
+		return deps.NotYet("%s has announced its takeover of %s, but does not respond: %v", plan.To, plan.Guest, err)
+	}
+	if destination.isSettled(plan) {
+		return deps.Done("%s is running on %s, but a stale copy remains on %s; run 'virsh destroy %[1]s' there", plan.Guest, plan.To, plan.From)
+	}
+	if destination.Present {
+		return deps.NotYet("%s is %s on %s", plan.Guest, destination.State, plan.To)
+	}
+	return deps.NotDone("%s has ended on %s, and is paused on %s (see 'virtlvm status' there): %s", plan.Guest, plan.To, plan.From, failure)
 }
 
 // judgeWithoutDestination is for a destination that has not answered. Exclusive locks on the source rule it out.
