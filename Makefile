@@ -28,6 +28,7 @@ LDFLAGS := -s -w -X virtlvm/internal/base/version.Version=$(VERSION) -X virtlvm/
 # With the same flags, the programs, the tests and the linters share the build cache, also between checkouts.
 export GOFLAGS += -trimpath -buildvcs=false
 GOBUILD := $(GO) build -ldflags '$(LDFLAGS)'
+DRIVER_FLAGS := -std=gnu11 -O2 -Wall -Wextra -fPIC -shared -s -fstack-protector-strong -D_FORTIFY_SOURCE=2 -Wl,-z,relro,-z,now
 SAY := $(CURDIR)/tools/announce.sh
 PROVIDER := cmd/terraform-provider-virtlvm
 
@@ -43,6 +44,7 @@ build: setup
 	@$(SAY) "building the hook" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/hook/qemu ./hooks/qemu
 	@$(SAY) "building the CLI" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm ./cmd/virtlvm
 	@$(SAY) "building the gate" env CGO_ENABLED=0 $(GOBUILD) -o $(BUILD)/virtlvm-gate ./cmd/virtlvm-gate
+	@$(SAY) "building the lock driver" gcc $(DRIVER_FLAGS) -o $(BUILD)/hook/lockd.so hooks/lock-driver/lockd.c -ldl
 	@$(SAY) "building the daemon; SQLite takes a few minutes the first time" \
 		env CGO_ENABLED=1 $(GOBUILD) -o $(BUILD)/virtlvmd ./cmd/virtlvmd
 

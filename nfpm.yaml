@@ -96,6 +96,10 @@ contents:
   # `virtlvm setup` links the drop-ins into /etc/systemd/system, because a host may need the real virtlockd.
   - {src: "${BUILD}/virtlvm-gate", dst: /usr/sbin/virtlvm-gate, file_info: {mode: 0755}, expand: true}
   - {src: packaging/remove-gate.sh, dst: /usr/lib/virtlvm/remove-gate, file_info: {mode: 0755}}
+  - {dst: /usr/lib/virtlvm/lock-driver, type: dir, file_info: {mode: 0755}}
+  - {src: "${BUILD}/hook/lockd.so", dst: /usr/lib/virtlvm/lock-driver/lockd.so, file_info: {mode: 0644}, expand: true}
+  - {src: lockd.so, dst: /usr/lib/virtlvm/lock-driver/sanlock.so, type: symlink}
+  - {src: hooks/lock-driver/environment, dst: /usr/lib/virtlvm/lock-driver/environment, file_info: {mode: 0644}}
   - {dst: /usr/lib/virtlvm/gate, type: dir, file_info: {mode: 0755}}
   - {src: systemd/gate/virtlockd.service.conf, dst: /usr/lib/virtlvm/gate/virtlockd.service.conf, file_info: {mode: 0644}}
   - {src: systemd/gate/virtlockd.socket.conf, dst: /usr/lib/virtlvm/gate/virtlockd.socket.conf, file_info: {mode: 0644}}

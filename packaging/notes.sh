@@ -77,11 +77,23 @@ gate() {
 	say "the gate is not enabled, so a failed migration can leave a guest writing on two hosts. Run: virtlvm setup --gate on"
 }
 
+# driver reminds a host with the gate that libvirt loads the wrapper of its lock driver only when it starts.
+driver() {
+	for unit in virtqemud libvirtd; do
+		pid=$(cat "$root/run/$unit.pid" 2>/dev/null) || continue
+		maps=$root/proc/$pid/maps
+		if grep -qs /libvirt/lock-driver/lockd.so "$maps" && ! grep -qs /usr/lib/virtlvm/lock-driver/ "$maps"; then
+			say "simultaneous starts can deadlock until $unit is restarted; guests keep running. Run: systemctl restart $unit"
+		fi
+	done
+}
+
 missing
 gate
 if [ -d "$root/run/systemd/system" ]; then
 	daemon
 	reload
+	driver
 else
 	say "systemd is not running: virtlvmd starts at the next boot"
 fi

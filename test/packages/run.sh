@@ -49,6 +49,7 @@ package 0.1.0 "$work/b"
 mkdir "$work/c"
 cp -a "$build/virtlvm" "$build/virtlvmd" "$build/virtlvm-gate" "$work/c/"
 mkdir "$work/c/hook"
+cp "$build/hook/lockd.so" "$work/c/hook/"
 head -c 4096 "$build/hook/qemu" >"$work/c/hook/qemu"
 "$tools/packages.sh" "$work/c" 0.1.1 "$go" | tail -n 2
 cp "$work"/c/packages/*.deb "$root/tmp/"

@@ -40,6 +40,8 @@ install-files:
 	install -D -m 0755 $(BUILD)/virtlvm-gate $(DESTDIR)$(sbindir)/virtlvm-gate
 	install -D -m 0755 packaging/remove-gate.sh $(DESTDIR)/usr/lib/virtlvm/remove-gate
 	install -D -m 0644 -t $(DESTDIR)/usr/lib/virtlvm/gate systemd/gate/virtlockd.service.conf systemd/gate/virtlockd.socket.conf
+	install -D -m 0644 -t $(DESTDIR)/usr/lib/virtlvm/lock-driver $(BUILD)/hook/lockd.so hooks/lock-driver/environment
+	ln -sf lockd.so $(DESTDIR)/usr/lib/virtlvm/lock-driver/sanlock.so
 	packaging/install-hook.sh $(BUILD)/hook/qemu $(DESTDIR)$(hooksdir)
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvmd.service systemd/virtlvmd.socket systemd/virtlvmd-ro.socket systemd/virtlvmd-peer.socket
 	install -D -m 0644 -t $(DESTDIR)$(unitdir) systemd/virtlvm-backup@.service systemd/virtlvm-backup@.timer

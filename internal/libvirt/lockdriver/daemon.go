@@ -14,6 +14,8 @@ type State struct {
 	Config
 	Daemon string // "libvirtd" or "virtqemud", or "" if neither runs
 	Loaded string // the driver of that daemon, or ""
+	// Unwrapped is set if that daemon has loaded lockd without the wrapper, although that is installed.
+	Unwrapped bool
 	// Edited is set if qemu-lockd.conf has changed since the daemon started.
 	Edited bool
 }
@@ -49,6 +51,8 @@ func (s *State) readDaemon(root fs.FS, name string) error {
 	if match := mappedDriver.FindStringSubmatch(maps); match != nil {
 		s.Loaded = match[1]
 	}
+	_, err = fs.Stat(root, Wrapper[1:])
+	s.Unwrapped = err == nil && s.Loaded == Lockd && !strings.Contains(maps, Wrapper)
 	s.Edited, err = newer(root, LockdConf, pidFile)
 	return err
 }

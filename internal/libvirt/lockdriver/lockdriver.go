@@ -20,6 +20,9 @@ const (
 	SocketLink  = "/etc/systemd/system/virtlockd.socket.d/50-virtlvm-gate.conf"
 )
 
+// Wrapper is virtlvm's wrapper of the lockd driver; see hooks/lock-driver.
+const Wrapper = "/usr/lib/virtlvm/lock-driver/lockd.so"
+
 // Package contains the lockd driver, except on Debian 12, where libvirt-daemon does.
 const Package = "libvirt-daemon-plugin-lockd"
 

@@ -61,6 +61,8 @@ func checkGate(f *Facts) Result {
 			strings.Join(g.Overrides, ", "), lockdriver.LockdConf)
 	case g.NeedsRestart():
 		found.warn(enable, "%s has not been restarted since its lock driver was configured, %s", g.Daemon, risk)
+	case g.Unwrapped:
+		return found.result("restart " + g.Daemon + " to load virtlvm's lock driver, which keeps simultaneous starts from deadlocking")
 	}
 	return found.result("")
 }
