@@ -19,6 +19,15 @@ func (d *Daemon) profiles() apparmor.Profiles {
 	return apparmor.Profiles{Root: paths.Root, Runner: d.exec, Resolve: d.platform.newFiles(paths).Resolve}
 }
 
+// allowWrites is engine.Deps.AllowWrites.
+func (d *Daemon) allowWrites(ctx context.Context, uuid, path string) error {
+	profiles := d.profiles()
+	if !profiles.Confines(uuid) {
+		return nil
+	}
+	return profiles.Set(ctx, uuid, map[string]apparmor.Access{path: apparmor.Write})
+}
+
 // confiningEngine lets a starting guest read the backing images that its definition does not declare (decision 83).
 type confiningEngine struct {
 	server.Engine

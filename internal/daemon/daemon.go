@@ -29,6 +29,7 @@ import (
 	"virtlvm/internal/daemon/server"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/switches"
 	"virtlvm/internal/peer"
 	"virtlvm/internal/service/check"
 	"virtlvm/internal/service/watchdog"
@@ -67,6 +68,7 @@ type Daemon struct {
 	exec     *run.Exec
 	counters *counters
 	virt     *rpc.Virt
+	switches *switches.History
 	pools    poolDriver
 	peers    *peer.Peers
 	jobs     *job.Jobs

@@ -31,6 +31,13 @@ func (d *Daemon) watchGuests(ctx context.Context) {
 	}
 }
 
+// followSwitches reads every version of the status files.
+func (d *Daemon) followSwitches(ctx context.Context) {
+	if err := d.switches.Follow(ctx); ctx.Err() == nil {
+		d.Log.Warn("cannot follow block jobs; a guest that stops during one may need 'virtlvm guest resolve'", "err", err)
+	}
+}
+
 // breakDeadlocks returns the pass that fails the starts which libvirt would never end.
 func (d *Daemon) breakDeadlocks() func(context.Context) {
 	deadlocks := &running.Deadlocks{Observer: d.Guests}

@@ -21,6 +21,7 @@ import (
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/journal"
 	"virtlvm/internal/libvirt/rpc"
+	"virtlvm/internal/libvirt/switches"
 	"virtlvm/internal/san/lease"
 	"virtlvm/internal/san/vgmeta"
 	"virtlvm/internal/service/audit"
@@ -61,7 +62,9 @@ func (d *Daemon) assemble(store *journal.Store, log *slog.Logger) error {
 		Runner: d.exec, Config: d.configPath, RunDir: paths.RunDir, Definitions: paths.Definitions, Running: paths.LibvirtRun,
 		Metadata: vgmeta.Host{Runner: d.exec, Root: paths.Root}.Paths,
 	}
+	d.switches = &switches.History{Dir: paths.LibvirtRun}
 	d.Node, err = node.New(node.System{
+		AllowWrites: d.allowWrites, MayBeSwitching: d.switches.MayBeSwitching,
 		Host: host, BootID: bootID, Config: d.config.Load, Log: log, Now: time.Now, Uptime: uptime, Monotonic: monotonic,
 		Store: store, Runner: meteredRunner{d.exec, d.counters}, Jobs: d.jobs, Notify: notify.Send,
 		Virt: d.virt, Sources: d.virt, Probes: d.virt, RegistryVirt: registryVirt, Pools: d.pools, GuestLoad: d.guestLoad(),

@@ -12,6 +12,7 @@ import (
 func (d *Daemon) tasks() []task.Task {
 	own := []task.Task{
 		{Name: "status-files", Deadline: task.Quick, Run: d.watchGuests},
+		{Name: "block-jobs", Deadline: task.Quick, Run: d.followSwitches},
 		{Name: "devices", Deadline: task.Slow, Run: d.watchDevices},
 		{Name: "routes", Deadline: task.Quick, Run: d.watchNetwork},
 		{Name: "libvirt-events", Deadline: task.Quick, Run: d.watchLibvirt},

@@ -78,6 +78,12 @@ type Deps struct {
 	AwaitOperation func(ctx context.Context, uuid string) error
 	// Checkpointed returns the disks of a guest for which virtlvm has defined a checkpoint in libvirt.
 	Checkpointed func(guest string) ([]string, error)
+	// AllowWrites lets a confined guest write one of its backing images. It is optional.
+	AllowWrites func(ctx context.Context, uuid, path string) error
+	// MayBeSwitching is described in layers.Guard.
+	MayBeSwitching func(guest string) bool
+	// MakeRoom frees reserved space for the journal if its disk is full. It is optional.
+	MakeRoom func(context.Context)
 	// FlushDisks and Redeclare are described in layers.Links.
 	FlushDisks func(ctx context.Context, uuid string) error
 	Redeclare  layers.Redeclarer
@@ -159,6 +165,12 @@ func New(d Deps) *Engine {
 	if d.Branch == nil {
 		d.Branch = func(ctx context.Context, _ string) context.Context { return ctx }
 	}
+	if d.AllowWrites == nil {
+		d.AllowWrites = func(context.Context, string, string) error { return nil }
+	}
+	if d.MakeRoom == nil {
+		d.MakeRoom = func(context.Context) {}
+	}
 	e := &Engine{Journal: d.Journal, Gate: d.Gate, Signals: env.NewSignals(), Activity: executor.NewActivity()}
 	e.Env = &env.Env{Host: d.Host, BootID: d.BootID, Log: d.Log, Now: d.Now, Uptime: d.Uptime, After: d.After, Branch: d.Branch, Resumed: d.Resumed, Settings: d.Settings}
 	e.Holds = hold.NewTable(e.Env, d.Journal)
@@ -215,7 +227,7 @@ func (e *Engine) wireInventory(d Deps) {
 	}
 	e.Layers = &layers.Guard{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Resolver: e.Resolver,
-		Guests: d.Guests, Definitions: d.Definitions,
+		Guests: d.Guests, Definitions: d.Definitions, MayBeSwitching: d.MayBeSwitching,
 	}
 	e.History = handoff.NewHistory(handoff.HistoryDeps{
 		Env: e.Env, Holds: e.Holds, Executor: e.Executor, Remote: e.Remote, Observer: e.Observer,
@@ -308,7 +320,7 @@ func (e *Engine) wireGuests(d Deps) {
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Health: e.Health, Locks: e.Locks,
 		Observer: e.Observer, Resolver: e.Resolver, Reconciler: e.Reconciler, Tracker: e.Tracker, JobGuard: e.JobGuard,
 		LVM: d.LVM, Layers: e.Layers,
-		Gate:     d.Gate,
+		Gate: d.Gate, AllowWrites: d.AllowWrites,
 		Acquirer: e.Acquirer, AwaitOperation: d.AwaitOperation, Checkpointed: d.Checkpointed, CheckNotInSnapshot: e.Inspector.CheckNotInSnapshot,
 	}
 	e.Preflight = &migration.Preflight{
@@ -341,7 +353,7 @@ func (e *Engine) wireGuests(d Deps) {
 	e.Hooks = &lifecycle.Hooks{
 		Env: e.Env, Adopter: e.Adopter, Signals: e.Signals, Holds: e.Holds, Observer: e.Observer, Resolver: e.Resolver,
 		History: e.History, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Tracker: e.Tracker, Migrations: e.Destination,
-		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Runs: d.Runs, Publisher: e.Publisher,
+		Journal: d.Journal, Guests: d.Guests, Disks: d.Disks, Saved: d.Saved, Runs: d.Runs, Publisher: e.Publisher, MakeRoom: d.MakeRoom,
 	}
 }
 
@@ -355,6 +367,7 @@ func (e *Engine) wireVolumes(d Deps) {
 	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeAllTags
 	e.Layers.Blank = e.Inspector.Blank
 	e.Monitor.SetTags = e.Editor.ChangeTags
+	e.Destination.RemoveMark = e.Monitor.RemoveMark
 	e.Processes = &activation.Processes{
 		Signals: e.Signals, Holds: e.Holds, Health: e.Health, Executor: e.Executor, Resolver: e.Resolver,
 		Verifier: e.Verifier, Reconciler: e.Reconciler, Acquirer: e.Acquirer, Selector: e.Inspector, Alive: d.Alive,

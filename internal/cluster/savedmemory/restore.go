@@ -11,6 +11,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/saveimage"
@@ -167,6 +168,24 @@ func (g *Guard) takeRestore(uuid string) (restore, bool) {
 	return r, found
 }
 
+// Reverting implements lifecycle.Memory. libvirt calls no restore hook for a revert.
+func (g *Guard) Reverting(ctx context.Context, call api.HookCall) bool {
+	g.mu.Lock()
+	announced, found := g.restores[call.UUID]
+	g.mu.Unlock()
+	if found && !announced.expired(call) {
+		return false
+	}
+	files, err := saveimage.Find(ctx, g.Proc, call.Stamp.LibvirtdPID, call.UUID)
+	tolerate.Log(ctx, "search for the memory file of a snapshot", err) // the start is then judged like any other
+	ofSnapshots := domain.SnapshotMemoryFiles(filepath.Join(g.ManagedSave, "../snapshot", filepath.Base(call.Guest)))
+	return slices.ContainsFunc(files, func(file saveimage.File) bool { return slices.Contains(ofSnapshots, file.Path) })
+}
+
+func (r restore) expired(prepare api.HookCall) bool {
+	return prepare.Stamp.UptimeMillis-r.answered > restoreLife.Milliseconds()
+}
+
 // imagesOfStart returns the images from which the guest of a prepare hook resumes, or none if it boots.
 func (g *Guard) imagesOfStart(ctx context.Context, call api.HookCall) ([]image, error) {
 	announced, found := g.takeRestore(call.UUID)
@@ -179,8 +198,7 @@ func (g *Guard) imagesOfStart(ctx context.Context, call api.HookCall) ([]image, 
 	if err != nil || len(now.images) > 0 {
 		return now.images, err
 	}
-	expired := call.Stamp.UptimeMillis-announced.answered > restoreLife.Milliseconds()
-	if announced.open || announced.stamp != stamp || expired {
+	if announced.open || announced.stamp != stamp || announced.expired(call) {
 		return nil, nil
 	}
 	return announced.images, nil

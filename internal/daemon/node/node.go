@@ -68,11 +68,13 @@ type System struct {
 	// LiveHosts returns the hosts of the lockspaces from a cache.
 	LiveHosts func(context.Context) ([]string, error)
 	// The following functions are described in engine.Deps, deps.Deps and guestsync.Options.
-	Alone       func(context.Context) string
-	FenceStatus func(ctx context.Context, host string) (off bool, err error)
-	URI         func(ctx context.Context, host string) (string, error)
-	ForgetPeer  func(ctx context.Context, host string) error
-	Watchdog    func(context.Context) error
+	Alone          func(context.Context) string
+	FenceStatus    func(ctx context.Context, host string) (off bool, err error)
+	URI            func(ctx context.Context, host string) (string, error)
+	ForgetPeer     func(ctx context.Context, host string) error
+	Watchdog       func(context.Context) error
+	AllowWrites    func(ctx context.Context, uuid, path string) error
+	MayBeSwitching func(guest string) bool
 	// WatchdogInTime is watchdog.Rule.InTime.
 	WatchdogInTime func(context.Context, lease.Daemon) error
 	GoingDown      func() bool

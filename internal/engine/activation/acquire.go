@@ -45,6 +45,8 @@ type Request struct {
 	Grant    model.Grant
 	Saved    bool                   // the guest resumes from a managed save image
 	Observed *inventory.Observation // an earlier observation, or nil
+	// Reverting, if set, is layers.Start.Reverting.
+	Reverting func() bool
 	// Check, if set, can refuse a guest by its top images before AcquireDomain locks any of them.
 	Check  func(context.Context, []inventory.Image) error
 	listed time.Time // when the volumes were read from LVM

@@ -50,7 +50,7 @@ func (aq *Acquirer) acquireChains(ctx context.Context, t Request, walks []invent
 			return nil, acquired, err
 		}
 	}
-	return images, acquired, aq.checkSwitches(t, images) // again, with the whole chains and the tags that are now known
+	return images, acquired, aq.checkSwitches(t, images, true) // again, with the whole chains and the tags that are now known
 }
 
 // topLevel returns the top images of a guest and, if it is registered, its record. It makes the checks that need no lock.
@@ -71,7 +71,7 @@ func (aq *Acquirer) topLevel(ctx context.Context, t Request, walks []inventory.W
 			return nil, err
 		}
 	}
-	return images, aq.checkSwitches(t, images)
+	return images, aq.checkSwitches(t, images, false)
 }
 
 // nextLevel returns the next images of a guest's chains, or none at their end.

@@ -11,12 +11,12 @@ import (
 )
 
 // checkSwitches is layers.CheckStart, except for a guest that arrives running, whose disks are the current ones.
-func (aq *Acquirer) checkSwitches(t Request, images []inventory.Image) error {
+func (aq *Acquirer) checkSwitches(t Request, images []inventory.Image, complete bool) error {
 	arriving := func(h model.Hold) bool { return h.Phase == model.PhaseIncoming }
 	if t.Incoming || slices.ContainsFunc(aq.Holds.HoldsBy(t.Owner), arriving) {
 		return nil
 	}
-	return layers.CheckStart(aq.Resolver, t.Owner, images)
+	return layers.CheckStart(aq.Resolver, layers.Start{UUID: t.Owner, Guest: t.Guest, Images: images, Complete: complete, Reverting: t.Reverting})
 }
 
 // UndecidedSwitches is layers.Guard.Undecided.

@@ -36,15 +36,23 @@ type Guard struct {
 	Retag   func(ctx context.Context, vols []model.Volume, add, del []string) error
 	// Blank reports whether a volume is known not to contain an image of the source's format.
 	Blank func(context.Context, domain.Source) bool
+	// MayBeSwitching is switches.History.MayBeSwitching. It is optional.
+	MayBeSwitching func(guest string) bool
 	// StoreDefinition writes the definition of a running guest to its record, if it is registered.
 	StoreDefinition func(ctx context.Context, uuid string) error
 
 	turns batch.Queue[struct{}] // by owner
 
 	mu sync.Mutex
-	// pending contains the owners whose release waits for Flush, with the last live configuration if it is known.
-	pending   map[string]*domain.Domain
+	// pending contains the owners whose release waits for Flush.
+	pending   map[string]ending
 	announced map[string][]model.Volume // see remember
+}
+
+// ending is the end of an owner's holds.
+type ending struct {
+	live  *domain.Domain // its last configuration, if that is known
+	known evidence
 }
 
 func (gu *Guard) serialized(ctx context.Context, owner string, do func() error) error {
@@ -94,8 +102,12 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 // of a guest that has stopped; without it, the definitions are examined. Ending runs no program.
 func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
 	unsettled := gu.unsettled(live)
+	end := ending{live: live, known: stopped}
 	if unsettled {
 		gu.addMirrors(live)
+		if gu.MayBeSwitching != nil && !gu.MayBeSwitching(live.Name) {
+			end.known = watched
+		}
 	}
 	changed := unsettled || len(gu.changes(owner, live)) > 0
 	gu.mu.Lock()
@@ -103,9 +115,9 @@ func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
 	_, waiting := gu.pending[owner]
 	if changed && !waiting {
 		if gu.pending == nil {
-			gu.pending = map[string]*domain.Domain{}
+			gu.pending = map[string]ending{}
 		}
-		gu.pending[owner] = live
+		gu.pending[owner] = end
 		gu.Signals.Kick()
 	}
 	return changed || waiting
@@ -148,14 +160,14 @@ func (gu *Guard) Flush(ctx context.Context, owner string) error {
 	}
 	return gu.serialized(ctx, owner, func() error {
 		gu.mu.Lock()
-		live, waiting := gu.pending[owner]
+		end, waiting := gu.pending[owner]
 		gu.mu.Unlock()
 		if !waiting {
 			return nil
 		}
-		err := gu.tagAll(ctx, gu.changes(owner, live))
-		if err == nil && gu.unsettled(live) {
-			_, err = gu.settle(ctx, live, stopped)
+		err := gu.tagAll(ctx, gu.changes(owner, end.live))
+		if err == nil && gu.unsettled(end.live) {
+			_, err = gu.settle(ctx, end.live, end.known)
 		}
 		if gu.Health.Set("layers of "+owner, alarm.Layers.If(err, alarm.About{UUID: owner, Name: owner})); err == nil {
 			gu.mu.Lock()

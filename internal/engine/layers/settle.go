@@ -23,6 +23,7 @@ const (
 	changing evidence = iota // the guest runs, and libvirt may be about to use a new image
 	idle                     // it runs, and libvirt has finished the operations that have asked for images
 	stopped                  // it has stopped, and libvirt believes that it had these disks
+	watched                  // as stopped, and every version of its status file shows that no switch was under way
 	chosen                   // an administrator has declared them current
 )
 
@@ -161,7 +162,7 @@ func (gu *Guard) judge(d *domain.Domain, v model.Volume, s model.Switch, known e
 		return switched, disk
 	case disk.Mirror != nil && Name(gu.Resolver, *disk.Mirror) == s.To:
 		// libvirt does not announce the pivot, and learns of it after QEMU has made it.
-		if known == stopped && !disk.MirrorPivoting {
+		if (known == stopped || known == watched) && !disk.MirrorPivoting {
 			return stayed, disk
 		}
 		return open, disk
@@ -169,7 +170,7 @@ func (gu *Guard) judge(d *domain.Domain, v model.Volume, s model.Switch, known e
 		return open, disk
 	case known == stopped && !s.Overlay && !gu.Writes(d, s.To):
 		// If QEMU ends for any reason after a pivot, but before libvirt has fetched the result, libvirt drops the job as if it
-		// had failed. Only a guest that outlives its job proves that it has not switched.
+		// had failed.
 		return open, disk
 	case known == changing && !gu.Writes(d, s.To):
 		return awaited, disk

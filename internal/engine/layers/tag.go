@@ -33,7 +33,7 @@ func (gu *Guard) tag(ctx context.Context, c change) error {
 		if err != nil {
 			return err
 		}
-		for _, e := range edits(c, chain) {
+		for _, e := range append(edits(c, chain), gu.reviveOverlay(c, chain)...) {
 			if err := gu.apply(ctx, c.guest, e); err != nil {
 				return err
 			}

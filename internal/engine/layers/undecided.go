@@ -9,56 +9,101 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
-const chooseImage = "make the guest's definition name the current image ('virsh edit'), " +
-	"then run 'virtlvm guest resolve GUEST --keep HOST' with the host of that definition"
+// resolveCommand returns the command that declares the disks of a guest's definition on a host current.
+func resolveCommand(guest, host string) string {
+	return fmt.Sprintf("'virtlvm guest resolve %s --keep %s'", message.Quote(guest), host)
+}
 
-func undecidedError(v model.Volume, s model.Switch) error {
-	return api.Errorf(api.KindHeld, "it is unknown whether %s or %s has the newest writes, because libvirt may have switched "+
-		"the guest from one to the other; unless the guest is still running, %s", origin(v, s), s.To, chooseImage)
+func chooseImage(guest, host string) string {
+	return fmt.Sprintf("make the definition name the current image ('virsh edit %s'), then run %s",
+		message.Quote(guest), resolveCommand(guest, host))
+}
+
+// undecidedError does not offer the new image as an equal choice, because it is unusable unless the job has ended.
+func undecidedError(v model.Volume, s model.Switch, remedy string) error {
+	return api.Errorf(api.KindHeld, "it is unknown whether %s has the newest writes, because libvirt had begun to switch the guest to %s; "+
+		"that image is unfinished unless virsh has reported the pivot or snapshot; %s", origin(v, s), s.To, remedy)
+}
+
+// otherGuestRemedy is for a switch of a guest whose name is not known here.
+func otherGuestRemedy(s model.Switch) string {
+	return "unless the guest with UUID " + s.Guest + " is still running, try to start it, which explains the choice"
+}
+
+// Start is a guest that is about to start.
+type Start struct {
+	UUID, Guest string
+	Images      []inventory.Image
+	Complete    bool // Images has the whole chains
+	// Reverting, if set, reports whether libvirt is reverting to a snapshot. It then adds a new overlay before the guest runs.
+	Reverting func() bool
+}
+
+// writes reports whether an image is the top of a disk, or of any disk if that is "".
+func (s Start) writes(rs *inventory.Resolver, name model.ImageName, disk string) bool {
+	return slices.ContainsFunc(s.Images, func(im inventory.Image) bool {
+		writable := im.Role == model.RoleWritable || im.Role == model.RoleShareable
+		return writable && (disk == "" || im.Disk == disk) && Name(rs, im.Source) == name
+	})
+}
+
+func (s Start) undecided(rs *inventory.Resolver, v model.Volume, open model.Switch) error {
+	if open.Guest != s.UUID {
+		return undecidedError(v, open, otherGuestRemedy(open))
+	}
+	return undecidedError(v, open, fmt.Sprintf("unless the guest is still running, continue with its present definition by running %s, "+
+		"or change that first with 'virsh edit %s'", resolveCommand(s.Guest, rs.Host), message.Quote(s.Guest)))
 }
 
 // CheckStart refuses the images of a starting guest if newer writes may be elsewhere. It runs no program.
-func CheckStart(rs *inventory.Resolver, owner string, images []inventory.Image) error {
-	written := func(name model.ImageName, disk string) bool {
-		return slices.ContainsFunc(images, func(im inventory.Image) bool {
-			writable := im.Role == model.RoleWritable || im.Role == model.RoleShareable
-			return writable && (disk == "" || im.Disk == disk) && Name(rs, im.Source) == name
-		})
-	}
-	for _, im := range images {
+func CheckStart(rs *inventory.Resolver, s Start) error {
+	var outdated []model.OutdatedImage
+	for _, im := range s.Images {
 		if !im.Managed {
 			continue
 		}
 		v := rs.Catalog.Latest(im.Need.Volume)
-		for _, s := range v.Switches() {
+		for _, open := range v.Switches() {
 			// If the guest writes both, the new image was for another disk.
-			if written(origin(v, s), "") && (s.Guest != owner || !written(s.To, "")) {
-				return undecidedError(v, s)
+			if s.writes(rs, origin(v, open), "") && (open.Guest != s.UUID || !s.writes(rs, open.To, "")) {
+				return s.undecided(rs, v, open)
 			}
 		}
 		if v.Retired() && im.Role == model.RoleWritable {
-			if err := checkTarget(rs, owner, v); err != nil {
+			if err := s.checkTarget(rs, v); err != nil {
 				return err
 			}
 		}
-		for _, o := range v.OutdatedImages(owner) {
-			if written(o.Image, o.Disk) {
-				return api.Errorf(api.KindHeld, "%s is outdated: disk %s has continued on another image; %s", o.Image, o.Disk, chooseImage)
-			}
+		outdated = append(outdated, v.OutdatedImages(s.UUID)...)
+	}
+	return s.checkOutdated(rs, outdated)
+}
+
+// checkOutdated refuses a top image that the guest has left.
+func (s Start) checkOutdated(rs *inventory.Resolver, outdated []model.OutdatedImage) error {
+	for _, o := range outdated {
+		if !s.writes(rs, o.Image, o.Disk) || s.showsCurrentImage(rs, o.Disk, outdated) {
+			continue
 		}
+		if s.Reverting != nil && s.Reverting() {
+			return nil
+		}
+		return api.Errorf(api.KindHeld, "%s is outdated: disk %s has continued on another image; %s",
+			o.Image, o.Disk, chooseImage(s.Guest, rs.Host))
 	}
 	return nil
 }
 
-// checkTarget refuses a retired volume with the right remedy if a guest may have returned to it.
-func checkTarget(rs *inventory.Resolver, guest string, target model.Volume) error {
-	for _, v := range rs.Catalog.CachedWhere(func(v model.Volume) bool { return v.HasSwitchOf(guest) }) {
-		for _, s := range v.Switches() {
-			if s.Guest == guest && s.To == model.NameImage(target.Name()) {
-				return undecidedError(v, s)
+// checkTarget refuses a retired volume with the right remedy if the guest may have returned to it.
+func (s Start) checkTarget(rs *inventory.Resolver, target model.Volume) error {
+	for _, v := range rs.Catalog.CachedWhere(func(v model.Volume) bool { return v.HasSwitchOf(s.UUID) }) {
+		for _, open := range v.Switches() {
+			if open.Guest == s.UUID && open.To == model.NameImage(target.Name()) {
+				return s.undecided(rs, v, open)
 			}
 		}
 	}
@@ -70,7 +115,7 @@ func (gu *Guard) CheckDecided(v model.Volume) error {
 	for _, s := range v.Switches() {
 		held := gu.Holds.Any(func(h model.Hold) bool { return h.Owner == s.Guest && h.Volume == v.ID && h.Attempt.Seen })
 		if s.From == "" && !held && !v.Retired() {
-			return undecidedError(v, s)
+			return undecidedError(v, s, otherGuestRemedy(s))
 		}
 	}
 	return nil
@@ -82,6 +127,7 @@ func (gu *Guard) Undecided(ctx context.Context, d *domain.Domain) (carriers []mo
 		return nil, "", err
 	}
 	var unused []string
+	var caution string
 	for _, v := range gu.carriers(d) {
 		v = gu.Resolver.Catalog.Latest(v)
 		revived := len(gu.revived(d, v)) > 0
@@ -97,17 +143,19 @@ func (gu *Guard) Undecided(ctx context.Context, d *domain.Domain) (carriers []mo
 			switch {
 			case s.Guest != d.UUID:
 			case depth < 0 && targetDepth < 0 && gu.writesRetired(d):
-				return nil, "", api.Errorf(api.KindInUse, "the definition has neither %s nor %s; %s", origin(v, s), s.To, chooseImage)
+				return nil, "", api.Errorf(api.KindInUse, "the definition has neither %s nor %s; enter the current one with 'virsh edit %s', and try again",
+					origin(v, s), s.To, message.Quote(d.Name))
 			case !gu.Writes(d, s.To):
 				unused = append(unused, s.To.String())
 			case depth < 0:
 				unused = append(unused, origin(v, s).String())
+				caution = ", and " + s.To.String() + " is unfinished unless virsh has reported the pivot"
 			}
 		}
 	}
 	if len(unused) > 0 {
 		slices.Sort(unused)
-		loss = fmt.Sprintf("the guest does not get writes that only %s has", strings.Join(slices.Compact(unused), " or "))
+		loss = fmt.Sprintf("the guest does not get writes that only %s has%s", strings.Join(slices.Compact(unused), " or "), caution)
 	}
 	return carriers, loss, nil
 }

@@ -2,8 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
 	"virtlvm/internal/api"
@@ -17,12 +15,20 @@ import (
 	"virtlvm/internal/libvirt/running"
 )
 
+// imageRequest is what the gate knows of a new image.
+type imageRequest struct {
+	path   string
+	role   model.Role
+	bitmap bool // libvirt only removes a dirty bitmap from it
+}
+
 // newImage is an image that libvirt is about to let a running guest write.
 type newImage struct {
 	inventory.Image
 	name   model.ImageName
 	guest  running.Guest
 	domain *domain.Domain
+	bitmap bool // see imageRequest
 }
 
 // ExpectImage admits a file to a guest until done is called, for a command that records the switch itself. A volume
@@ -35,8 +41,8 @@ func (ad *Adopter) ExpectImage(uuid, path string) (done func()) {
 
 // admit locks an image for a running guest and records that the guest may switch to it, or returns the reason why the
 // guest must not write it. libvirt is waiting, and must not be called.
-func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role) error {
-	if _, expected := ad.Tracker.expected.Load([2]string{uuid, path}); expected {
+func (ad *Adopter) admit(ctx context.Context, uuid string, request imageRequest) error {
+	if _, expected := ad.Tracker.expected.Load([2]string{uuid, request.path}); expected {
 		return nil
 	}
 	if err := ad.Signals.AwaitReady(ctx); err != nil {
@@ -46,7 +52,7 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 	if err != nil {
 		return err
 	}
-	im, err := ad.describe(s.ByUUID[uuid], path, role)
+	im, err := ad.describe(s.ByUUID[uuid], request)
 	if err != nil || ad.needsNoAdmission(im) {
 		return err
 	}
@@ -64,7 +70,7 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 		return err
 	}
 	im.Image = located[0]
-	im.Need.Role = role
+	im.Need.Role = request.role
 	defer ad.Signals.Kick()
 	defer ad.beginAdmission(uuid)()
 	if err := ad.holdImage(ctx, im); err != nil {
@@ -74,6 +80,9 @@ func (ad *Adopter) admit(ctx context.Context, uuid, path string, role model.Role
 		if err := ad.Memory.Adopted(ctx, uuid); err != nil {
 			return err
 		}
+	}
+	if im.bitmap && im.Managed { // libvirt leaves the rule that has denied writes to a backing image
+		return ad.AllowWrites(ctx, uuid, request.path)
 	}
 	if !im.maySwitch() {
 		return nil
@@ -124,7 +133,7 @@ func (ad *Adopter) announceCommit(ctx context.Context, im newImage, disk domain.
 }
 
 // describe resolves the path of a new image, without running LVM.
-func (ad *Adopter) describe(g running.Guest, path string, role model.Role) (newImage, error) {
+func (ad *Adopter) describe(g running.Guest, request imageRequest) (newImage, error) {
 	if g.Alive != running.Alive {
 		return newImage{}, api.NewError(api.KindUnknown, "the guest is not known to be running; check its status file in /run/libvirt/qemu")
 	}
@@ -132,20 +141,20 @@ func (ad *Adopter) describe(g running.Guest, path string, role model.Role) (newI
 	if err != nil {
 		return newImage{}, err
 	}
-	source := domain.Source{Path: path}
+	source := domain.Source{Path: request.path}
 	ref, isLV, err := ad.Resolver.Disks.Resolver.Resolve(source)
 	if err != nil {
 		return newImage{}, err
 	}
 	// It is located as a backing image, because checkWritable has the better reason to refuse a template.
 	found := domain.Found{Source: source, Role: model.RoleBacking, Ref: ref, LV: isLV}
-	image := inventory.Image{Found: found, Disk: path, Need: model.Need{Role: role}}
-	return newImage{image, layers.Name(ad.Resolver, source), g, doc.Domain}, nil
+	image := inventory.Image{Found: found, Disk: request.path, Need: model.Need{Role: request.role}}
+	return newImage{image, layers.Name(ad.Resolver, source), g, doc.Domain, request.bitmap}, nil
 }
 
 // maySwitch reports whether the image can replace a top image.
 func (im newImage) maySwitch() bool {
-	return im.Need.Role != model.RoleShareable && !preparesBackup(im.guest)
+	return im.Need.Role != model.RoleShareable && !im.bitmap && !preparesBackup(im.guest)
 }
 
 // needsNoAdmission reports whether an image is a file that replaces no disk, or a volume that a command holds for this purpose.
@@ -160,8 +169,8 @@ func (ad *Adopter) needsNoAdmission(im newImage) bool {
 	})
 }
 
-// removesBitmap reports whether a backup is removing its dirty bitmap from a layer, for which libvirt asks as for a commit.
-// Its checkpoint exists only around the backup's own job on that disk, during which libvirt refuses a commit.
+// removesBitmap reports whether a backup is removing its dirty bitmap from a layer, for which libvirt's own driver asks as for a
+// commit. Its checkpoint exists only around the backup's own job on that disk, during which libvirt refuses a commit.
 func (ad *Adopter) removesBitmap(im newImage) (bool, error) {
 	disk, depth := ad.Layers.DiskWith(im.domain, im.name)
 	ownLayer := slices.ContainsFunc(ad.Holds.HoldsBy(im.guest.UUID), func(h model.Hold) bool {
@@ -206,65 +215,4 @@ func (ad *Adopter) holdImage(ctx context.Context, im newImage) error {
 		return err
 	}
 	return ad.checkWritable(ctx, im)
-}
-
-// checkWritable refuses an image if writing it would change anything but one disk of the guest.
-func (ad *Adopter) checkWritable(ctx context.Context, im newImage) error {
-	disk, depth := ad.Layers.DiskWith(im.domain, im.name)
-	for _, other := range im.domain.Disks {
-		uses := slices.ContainsFunc(other.Images(), func(o domain.Image) bool {
-			return layers.Name(ad.Resolver, o.Source) == im.name && o.Role != model.RoleShareable
-		})
-		if im.Managed && uses && (other.Target != disk.Target || depth == 0) {
-			return fmt.Errorf("disk %s of the guest already uses it; choose another volume", other.Target)
-		}
-	}
-	// A commit also invalidates the images that it passes.
-	passed := ad.JobGuard.managedImages(domain.Disk{Backing: disk.Backing[:max(0, depth)]})
-	if err := ad.Resolver.Locate(ctx, passed); err != nil {
-		return err
-	}
-	for _, layer := range passed {
-		if err := ad.checkUnshared(ctx, layer.Need.Volume); err != nil {
-			return err
-		}
-	}
-	if !im.Managed {
-		return nil
-	}
-	if depth < 0 {
-		if err := ad.checkNewVolume(im.Need); err != nil {
-			return err
-		}
-	}
-	if err := ad.JobGuard.noOtherOverlays(ctx, im.guest.UUID, disk, im.Need.Volume); err != nil {
-		return fmt.Errorf("%w; write to another volume, or flatten the overlays with 'virtlvm volume flatten'", err)
-	}
-	return nil
-}
-
-// checkUnshared refuses a backing image that is a template, or part of a snapshot.
-func (ad *Adopter) checkUnshared(ctx context.Context, v model.Volume) error {
-	if v.Template() {
-		return fmt.Errorf("%s is a template; to make the disk independent of it, run 'virtlvm volume flatten'", v.Name())
-	}
-	return ad.CheckNotInSnapshot(ctx, v)
-}
-
-// checkNewVolume refuses a volume outside the guest's chains by its tags. A superseded one can be reused as a target.
-func (ad *Adopter) checkNewVolume(n model.Need) error {
-	v := n.Volume
-	_, record := v.HasTagOf(model.TagRecord)
-	_, incomplete := v.HasTagOf(model.TagIncomplete)
-	switch {
-	case record:
-		return errors.New("it contains the record of a guest; choose another volume")
-	case v.Frozen():
-		return errors.New("a snapshot has frozen it; attach it read-only, or choose another volume")
-	case v.Template() && n.Role != model.RoleShareable:
-		return errors.New("it is a template or cluster disk; attach it read-only, or choose another volume")
-	case incomplete, v.HasTag(model.TagCompacting):
-		return errors.New("a command is still writing it or has failed; see 'virtlvm command list'")
-	}
-	return ad.Layers.CheckDecided(v)
 }

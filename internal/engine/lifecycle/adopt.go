@@ -39,7 +39,8 @@ type Adopter struct {
 	Memory     Memory
 	Acquirer   *activation.Acquirer
 	Gate       gate.Store
-	// AwaitOperation and Checkpointed are those of engine.Deps.
+	// AllowWrites, AwaitOperation and Checkpointed are those of engine.Deps.
+	AllowWrites        func(ctx context.Context, uuid, path string) error
 	AwaitOperation     func(ctx context.Context, uuid string) error
 	Checkpointed       func(guest string) ([]string, error)
 	CheckNotInSnapshot func(context.Context, model.Volume) error

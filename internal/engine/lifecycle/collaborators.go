@@ -29,6 +29,8 @@ type Registry interface {
 type Memory interface {
 	// Restoring can refuse the image of a restore hook, before anything is locked.
 	Restoring(ctx context.Context, call api.HookCall, d *domain.Domain) error
+	// Reverting reports whether a prepare hook belongs to the revert to a snapshot of libvirt with a memory file.
+	Reverting(ctx context.Context, call api.HookCall) bool
 	// Preparing can refuse a start with saved memory once the volumes are held.
 	Preparing(ctx context.Context, call api.HookCall, d *domain.Domain) error
 	// Launching invalidates the saved memory of a guest that is about to boot.

@@ -11,6 +11,7 @@ import (
 
 // imageCall journals and decides the gate's call for a new writable image.
 func (hk *Hooks) imageCall(ctx context.Context, call api.HookCall) api.HookVerdict {
+	hk.MakeRoom(ctx) // a commit or copy may be what frees a full disk
 	id, err := hk.Journal.AddHookCall(ctx, call)
 	cause := &executor.Cause{Text: "new image of guest " + message.Quote(call.Guest), HookCall: id, Record: id != 0}
 	if err == nil {

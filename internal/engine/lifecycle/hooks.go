@@ -45,6 +45,7 @@ type Hooks struct {
 	Registry   Registry
 	Memory     Memory
 	Ending     EndingFunc
+	MakeRoom   func(context.Context) // see engine.Deps
 }
 
 // Hook answers one call of the libvirt hook or of the gate. If ctx ends first, the verdict cannot reach libvirt and the start

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -57,6 +58,7 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 		if err != nil {
 			return api.NewError(api.KindUnknown, err.Error())
 		}
+		request.Reverting = sync.OnceValue(func() bool { return hk.Memory.Reverting(ctx, call) })
 		images, err = hk.acquire(ctx, request, d)
 		if err != nil {
 			return err

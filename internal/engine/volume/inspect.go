@@ -372,9 +372,11 @@ func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string
 }
 
 // CheckNotBacking fails if a guest other than the given one is known to use a volume as a backing image. A stopped
-// guest holds no lock that would show this.
+// guest holds no lock that would show this. It does not wait for absent hosts, because libvirt waits for it.
 func (ins *Inspector) CheckNotBacking(ctx context.Context, v model.Volume, guest string) error {
-	for _, u := range ins.clusterUses(ctx, ins.scanner(true), v, true).Uses {
+	impatient := *ins
+	impatient.Remote = ins.Remote.Impatient()
+	for _, u := range impatient.clusterUses(ctx, ins.scanner(true), v, true).Uses {
 		if u.Part == api.PartBacking && u.UUID != guest {
 			return fmt.Errorf("%s %s", v.Name(), storage.Describe(u))
 		}

@@ -43,7 +43,7 @@ func In(stateDir string) *Reserve {
 	return &Reserve{dir: model.DirReserve.Path(stateDir), Opened: make(chan struct{}, 1)}
 }
 
-// Open makes room for the stop or the departure of a guest, if the disk is full.
+// Open makes room for the stop or the departure of a guest, or for a block job, if the disk is full.
 func (r *Reserve) Open(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -250,6 +250,7 @@ func TestSwitchIsRefused(t *testing.T) {
 		withNextVolume(m.Rig)
 		require.NoError(t, m.A.Virt.PushOverlay(ctx, "vm1", "vda", nextDevice))
 		require.ErrorContains(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 1), "is part of a snapshot")
+		require.ErrorContains(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 1), "run 'virsh blockcommit vm1 vda --active --shallow --pivot'")
 		require.NoError(t, m.A.Virt.BlockCommit(ctx, "vm1", "vda", 0))
 	})
 }

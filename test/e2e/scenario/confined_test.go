@@ -18,7 +18,8 @@ import (
 func TestStock(t *testing.T) {
 	defer withoutSecond(t)
 	run(t, scenario{"foreign_backing_file", foreignBackingFile, false})
-	appArmor.run(t, scenario{"confined_chains", confinedChains, true}, scenario{"confined_moves", confinedMoves, true})
+	appArmor.run(t, scenario{"confined_chains", confinedChains, true}, scenario{"confined_moves", confinedMoves, true},
+		scenario{"confined_checkpoint", confinedCheckpoint, true})
 	realLVM.run(t, scenario{"metadata_full", metadataFull, true}, scenario{"terabyte_growth", terabyteGrowth, false})
 }
 
@@ -74,6 +75,16 @@ func confinedChains(e *env) {
 	e.must(e.a, "virtlvm guest stop --force chained")
 	g.contains(4)
 	e.must(e.a, "virtlvm guest delete chained --yes && lvremove -qq -y "+template)
+}
+
+// confinedCheckpoint deletes another tool's checkpoint from a layer to which the profile denies writes.
+func confinedCheckpoint(e *env) {
+	defer e.startJobs()()
+	e.must(e.a, "virsh checkpoint-create-as jobs theirs && virtlvm snapshot create jobs ours")
+	e.confined(e.a, "jobs", "vg_san/jobs-vda")
+	e.must(e.a, "grep /usr/lib/virtlvm/lock-driver/lockd.so /proc/$(systemctl show -P MainPID "+e.a.Libvirt()+")/maps")
+	e.must(e.a, "virsh checkpoint-delete jobs theirs")
+	e.succeeds(e.a, "virtlvm snapshot delete jobs ours --yes")
 }
 
 // confinedMoves moves two chains at once. libvirt generates the profile anew at the first pivot.

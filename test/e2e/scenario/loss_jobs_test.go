@@ -1,0 +1,140 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestLossJobs covers operations of virsh that must work as they do without the gate.
+func TestLossJobs(t *testing.T) {
+	run(t,
+		scenario{"shutdown_in_job", shutdownInJob, true},
+		scenario{"checkpoint_below_snapshot", checkpointBelowSnapshot, true},
+		scenario{"reused_name", reusedName, true},
+		scenario{"revert", revertExternal, true},
+		scenario{"simultaneous_starts", simultaneousStarts, true},
+	)
+}
+
+const (
+	jobFiles = "/var/lib/libvirt/images/jobs"
+	// jobsPowerOff enters the ACPI state S5, as the guest's system would.
+	jobsPowerOff = "virsh qemu-monitor-command jobs --hmp 'o /h 0x604 0x2000'"
+)
+
+// startJobs starts a registered guest on kvm-a.
+func (e *env) startJobs() (remove func()) {
+	e.must(e.a, "truncate -s 64M /srv/jobs.raw && "+
+		"virtlvm guest create jobs --image /srv/jobs.raw --vg vg_san --memory 48M --network none && rm /srv/jobs.raw")
+	e.start(e.a, "jobs")
+	return func() {
+		e.must(e.a, "for s in $(virsh -q snapshot-list jobs --name); do virsh snapshot-delete jobs $s --metadata; done")
+		e.removeGuests("jobs")
+		e.must(e.a, "rm -f "+jobFiles+".*")
+	}
+}
+
+func addOverlay(suffix string) string {
+	return "virsh snapshot-create-as jobs --disk-only --no-metadata --diskspec vda,file=" + jobFiles + suffix
+}
+
+// jobsHas reads a MiB of the guest's disk through QEMU, which reports a mismatch in its log.
+func (e *env) jobsHas(pattern string) {
+	e.Helper()
+	e.must(e.a, `virsh qemu-monitor-command jobs --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "read -P `+pattern+` 1M 1M"'`)
+	e.must(e.a, "! grep 'Pattern verification failed' /var/log/libvirt/qemu/jobs.log")
+}
+
+// shutdownInJob: a guest that powers itself off long before the end of a block job starts again.
+func shutdownInJob(e *env) {
+	defer e.startJobs()()
+	e.must(e.a, addOverlay(".1"))
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 7, 1<<20, 48<<20))
+	e.must(e.a, addOverlay(".2"))
+
+	for _, job := range []string{
+		"blockcommit jobs vda --active",
+		"blockcommit jobs vda --top " + jobFiles + ".1",
+		"blockcopy jobs vda " + jobFiles + ".copy --transient-job",
+	} {
+		e.step(e.a, "virsh "+job+" --bytes --bandwidth 65536 && "+jobsPowerOff)
+		e.succeeds(e.a, "virsh -q domstate jobs | grep 'shut off'")
+		e.start(e.a, "jobs")
+		e.jobsHas("7")
+	}
+}
+
+// checkpointBelowSnapshot: another tool deletes a checkpoint whose bitmap is in a layer that must not be committed into.
+func checkpointBelowSnapshot(e *env) {
+	defer e.startJobs()()
+	e.must(e.a, "virsh checkpoint-create-as jobs theirs && virtlvm snapshot create jobs ours")
+	require.Contains(e, e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1"), "is part of a snapshot")
+	e.must(e.a, "virsh checkpoint-delete jobs theirs && virsh checkpoint-create-as jobs theirs && virsh checkpoint-delete jobs theirs")
+
+	e.must(e.a, addOverlay(".1"))
+	refusal := e.must(e.a, "! virsh blockcommit jobs vda --active 2>&1")
+	_, advice, found := strings.Cut(refusal, "above it, run '")
+	require.True(e, found, refusal)
+	e.step(e.a, strings.TrimSuffix(advice, "'"))
+	e.succeeds(e.a, "virtlvm snapshot delete jobs ours --yes")
+}
+
+// reusedName: the snapshot of a stopped guest gives a new overlay the name of an outdated one.
+func reusedName(e *env) {
+	defer e.startJobs()()
+	e.must(e.a, addOverlay(".1"))
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 3, 1<<20, 1<<20))
+	e.must(e.a, "virsh blockcommit jobs vda --active --pivot && rm "+jobFiles+".1")
+	e.destroy(e.a, "jobs")
+
+	e.must(e.a, "virtlvm run vg_san/jobs-vda -- "+addOverlay(".1"))
+	e.start(e.a, "jobs")
+	e.jobsHas("3")
+
+	// That overlay is still empty, but it is outdated once the guest has continued above it.
+	e.must(e.a, "virsh dumpxml jobs --inactive >"+jobFiles+".xml && "+addOverlay(".2"))
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 4, 1<<20, 1<<20))
+	e.destroy(e.a, "jobs")
+	e.must(e.a, "virsh define "+jobFiles+".xml")
+	require.Contains(e, e.must(e.a, "! virsh start jobs 2>&1"), "is outdated")
+}
+
+// revertExternal: a running guest returns to a snapshot with a memory file, whose top image it has left.
+func revertExternal(e *env) {
+	if strings.HasPrefix(e.must(e.a, "virsh --version"), "9.") {
+		e.Skip("libvirt 9.0 cannot revert to an external snapshot")
+	}
+	defer e.startJobs()()
+	e.must(e.a, "virsh snapshot-create-as jobs first --disk-only --diskspec vda,file="+jobFiles+".1")
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 4, 1<<20, 1<<20))
+	e.must(e.a, "virsh snapshot-create-as jobs second --diskspec vda,file="+jobFiles+".2 --memspec file="+jobFiles+".memory")
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 5, 1<<20, 1<<20))
+
+	e.destroy(e.a, "jobs")
+	require.Contains(e, e.must(e.a, "! virsh restore "+jobFiles+".memory 2>&1"), "outdated", "that would write the snapshot's image")
+	for range 2 { // from a stopped guest, and from a running one
+		e.must(e.a, "virsh snapshot-revert jobs second")
+		e.jobsHas("4")
+	}
+	e.destroy(e.a, "jobs")
+	e.start(e.a, "jobs")
+	e.jobsHas("4")
+}
+
+// simultaneousStarts: libvirt has loaded the wrapper of its lock driver, and no start deadlocks.
+func simultaneousStarts(e *env) {
+	defer e.removeGuests("crowd")
+	for _, digit := range "0123456789" {
+		e.defineWith(e.a, "crowd"+string(digit), "", "")
+	}
+	e.must(e.a, "grep /usr/lib/virtlvm/lock-driver/lockd.so /proc/$(systemctl show -P MainPID "+e.a.Libvirt()+")/maps")
+	for range 3 {
+		e.must(e.a, "seq -f crowd%g 0 9 | xargs -P 10 -n 1 virsh -q start")
+		e.must(e.a, "seq -f crowd%g 0 9 | xargs -P 10 -n 1 virsh -q destroy")
+	}
+	e.must(e.a, "timeout 60 virt-admin -c virtlockd:///system version || [ $? != 124 ]")
+}
