@@ -62,6 +62,7 @@ func (r *Registry) answerStoreEnd(ctx context.Context, host string, query change
 		return api.None{}, nil
 	}
 
+	r.Reserve(ctx)
 	last := r.pullChanges(ctx, query.UUID, query.Name, []string{host}, pullTimeout)[0]
 	if last.err != nil {
 		return api.None{}, last.err

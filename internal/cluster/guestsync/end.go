@@ -55,6 +55,7 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	}
 
 	defer r.recheck(uuid)
+	r.Reserve(ctx) // the record and the release of the volumes need room for the journal
 	ended := r.interpretEnd(uuid, reason, late, noted, guestHold)
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.End = ended }))
 	if late {

@@ -86,7 +86,7 @@ type Options struct {
 	Finish func(ctx context.Context, definition []byte) ([]byte, error)
 	// Recover resolves what an interrupted command has left of a guest, and reports whether there was such a command.
 	Recover func(ctx context.Context, uuid string) (found bool, err error)
-	// Reserve makes room for recording the end of a run, if the local disk is full.
+	// Reserve makes room for recording the end of a run or for an automatic restart, if the local disk is full.
 	Reserve func(context.Context)
 	// CheckVolume is lunwatch.Watch.CheckVolume.
 	CheckVolume func(v model.Volume, writes bool) error

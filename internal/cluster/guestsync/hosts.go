@@ -127,6 +127,7 @@ func (r *Registry) Hosts(ctx context.Context, vg string) (map[int]lease.Host, er
 
 // Rejoin starts a lockspace again that was dropped when this host lost the storage.
 func (r *Registry) Rejoin(ctx context.Context, vg string) error {
+	r.Reserve(ctx)
 	return r.engine.Lockspaces.Rejoin(ctx, vg)
 }
 

@@ -23,6 +23,7 @@ func (r *Registry) Restart(ctx context.Context, uuid string) error {
 	if entry.Guest == nil {
 		return notRegistered()
 	}
+	r.Reserve(ctx)
 	r.logFailure(uuid, r.updateDefinition(ctx, entry)) // the hook refuses what is outdated
 
 	var recoveryErr error

@@ -7,12 +7,12 @@ import (
 
 func (n *Node) newFailover() *failover.Agent {
 	local := failover.Local{
-		Env: n.Engine.Env, Deps: n.Deps, Recent: n.Guests.Recent, Ping: n.Probes.Ping,
+		Env: n.Engine.Env, Deps: n.Deps, Recent: n.Guests.Recent, Ping: n.Probes.Ping, Reserve: n.Reserve.Open,
 		Commands: func(cause string) failover.Commands { return command.Children{Commands: n.Commands(), Cause: cause} },
 	}
 	return &failover.Agent{
 		Local: local, Evaluate: n.Supervisor.Evaluate, Unable: n.Supervisor.Unable, Moved: n.Alarms.Moved,
-		FailedToStart: n.Registry.FailedToStart, Reserve: n.Reserve.Open,
+		FailedToStart: n.Registry.FailedToStart,
 	}
 }
 

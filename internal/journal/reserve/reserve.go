@@ -1,4 +1,4 @@
-// Package reserve sets disk space aside, so that guests can stop on a host whose state directory is full, or leave it.
+// Package reserve sets disk space aside, so that guests can stop or be restarted on a host whose state directory is full, or leave it.
 //
 // Whatever has filled the disk may take freed space too. The reserve therefore consists of small files, and gives up one
 // at a time, only while such work is under way. They are allocated but empty, so that backups do not copy them.
@@ -43,7 +43,7 @@ func In(stateDir string) *Reserve {
 	return &Reserve{dir: model.DirReserve.Path(stateDir), Opened: make(chan struct{}, 1)}
 }
 
-// Open makes room for the stop or the departure of a guest, if the disk is full.
+// Open makes room for the stop, the departure or the automatic restart of a guest, if the disk is full.
 func (r *Reserve) Open(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

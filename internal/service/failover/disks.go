@@ -205,6 +205,7 @@ func (d *Disks) obstacle(entry registration.Entry, choice placement.Choice) stri
 
 func (d *Disks) beginLeaving(ctx context.Context, failed *failedDisk) error {
 	g := failed.guest
+	d.Reserve(ctx)
 	registry := d.Deps().Registry
 	if err := registry.BeginLeaving(g.UUID, registration.EndEvacuated, shutdownTime+departure.RestartTime); err != nil {
 		return err

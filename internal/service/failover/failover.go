@@ -45,6 +45,7 @@ type Local struct {
 	Recent   func() (running.Snapshot, error) // running.Observer.Recent
 	Ping     func(context.Context) error      // rpc.Virt.Ping
 	Commands func(cause string) Commands
+	Reserve  func(context.Context) // reserve.Reserve.Open; it precedes the first local write of each action
 }
 
 // Agent takes part in the departures of all hosts. Only one goroutine may use it.
@@ -56,8 +57,6 @@ type Agent struct {
 	Unable func(context.Context) error
 	// FailedToStart is guestsync.Registry.FailedToStart.
 	FailedToStart func(uuid string, within time.Duration) bool
-	// Reserve is reserve.Reserve.Open.
-	Reserve func(context.Context)
 	// Moved reports a migration.
 	Moved func(guest, text string)
 

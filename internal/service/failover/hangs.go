@@ -129,9 +129,12 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	if watchdog != "" {
 		reason = registration.EndWatchdog
 	}
-	h.Mishaps.Handle(rpc.Mishap{Guest: g.Name, UUID: g.UUID, ID: g.ID, Watchdog: watchdog}, h.screenshot(ctx, g))
+	screenshot := h.screenshot(ctx, g)
+	h.Reserve(ctx) // after the screenshot, which could take all the room that this makes
 	registry := h.Deps().Registry
 	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
+		// Only now, because a later pass does not act on a reset that is handled.
+		h.Mishaps.Handle(rpc.Mishap{Guest: g.Name, UUID: g.UUID, ID: g.ID, Watchdog: watchdog}, screenshot)
 		stop := command.NewRequest(api.KindGuestStop, h.Host, api.StopArgs{Guest: g.Name, Force: true})
 		_, err = commands.Ensure(guest.ForRestart(ctx), key, stop)
 	}
