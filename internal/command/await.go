@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/journal"
@@ -53,6 +54,31 @@ func (m *Manager) WorksOn(ctx context.Context, id model.VolumeID) bool {
 	return slices.ContainsFunc(m.executing(ctx), func(e journal.Entry) bool {
 		return slices.ContainsFunc(m.command(e).Targets, func(t Target) bool { return t.Volume == id })
 	})
+}
+
+// Executing returns the commands that are known to be in progress on this host.
+func (m *Manager) Executing(ctx context.Context) (all []Command) {
+	for _, e := range m.executing(ctx) {
+		if !lost(e.State) {
+			all = append(all, m.command(e))
+		}
+	}
+	return all
+}
+
+// CancelSelected cancels some of the commands of Executing and returns them, without waiting for their end.
+func (m *Manager) CancelSelected(ctx context.Context, why string, selected func(Command) bool) (all []Command) {
+	for _, c := range m.Executing(ctx) {
+		if !selected(c) {
+			continue
+		}
+		if c.Cancelled == "" {
+			_, err := m.Cancel(ctx, c.ID, api.CancelRequest{}, why)
+			tolerate.Log(ctx, "cancel a command", err) // it has ended, or the cancellation is repeated
+		}
+		all = append(all, c)
+	}
+	return all
 }
 
 // Interrupt cancels the selected commands that this host executes, waits for their end, and reports whether there were any.

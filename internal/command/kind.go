@@ -95,7 +95,7 @@ type Placer interface {
 }
 
 // Preempter is a Kind that takes precedence over other commands. The origin calls Preempt before it places and plans a
-// request, but not for a preview.
+// request, but not for a preview. Its warnings become those of a command that runs on the origin.
 type Preempter interface {
 	Preempt(ctx context.Context, args json.RawMessage)
 }

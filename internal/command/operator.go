@@ -24,8 +24,9 @@ const longestTimeout = 30 * 24 * time.Hour
 // submit creates a new command. digest accompanies an idempotency key.
 func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest string) (api.Command, error) {
 	ctx = view.New(ctx)
+	var preempted []api.Warning
 	if p, ok := m.Kinds[req.Kind].(Preempter); ok {
-		p.Preempt(ctx, req.Args)
+		p.Preempt(api.CollectWarnings(ctx, &preempted), req.Args)
 	}
 	if err := m.place(WithCause(ctx, by), &req); err != nil {
 		return api.Command{}, err
@@ -38,6 +39,7 @@ func (m *Manager) submit(ctx context.Context, req api.CommandRequest, by, digest
 	if e.Executor != m.Host {
 		return m.runElsewhere(ctx, e)
 	}
+	e.Warnings = preempted
 	plan, record, err := Prepare(api.CollectWarnings(WithCause(ctx, by), &e.Warnings), kind, e.Args)
 	if err != nil {
 		return api.Command{}, err

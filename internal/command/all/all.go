@@ -36,7 +36,7 @@ func All(d deps.Deps) map[string]command.Kind {
 			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}
 		if t.Preempts {
-			kind = urgent{kind, d, t.Name}
+			kind = urgent{kind, d, t.Name, t.Clear}
 		}
 		all[t.Name] = kind
 	}
@@ -83,14 +83,18 @@ func (k rootOnly) Plan(ctx context.Context, args json.RawMessage) (command.Plan,
 
 type urgent struct {
 	typed
-	deps deps.Deps
-	name string
+	deps  deps.Deps
+	name  string
+	clear func(context.Context, json.RawMessage)
 }
 
 func (k urgent) Preempt(ctx context.Context, args json.RawMessage) {
 	var a struct{ Guest, Host string }
 	if json.Unmarshal(args, &a) == nil && (a.Guest+a.Host != "" || k.name == api.KindClusterShutdown) {
 		backupcreate.Yield(ctx, k.deps, backupcreate.Claim{Guest: a.Guest, Host: a.Host, For: k.name})
+	}
+	if k.clear != nil {
+		k.clear(ctx, args)
 	}
 }
 

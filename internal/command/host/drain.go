@@ -54,10 +54,20 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	if err != nil {
 		return command.Plan{}, err
 	}
-	var candidates []*candidate
+	var ending map[string]string
+	if a.Shutdown {
+		ending = k.endingCopies(ctx, running)
+	}
+	var candidates, delayed []*candidate
 	var asked []placement.Guest
 	for _, name := range slices.Sorted(maps.Keys(running)) {
 		c := &candidate{Move: bulk.Move{PlannedGuest: api.PlannedGuest{Guest: name, From: k.Host}, UUID: running[name]}, index: len(asked)}
+		if reason, isEnding := ending[c.UUID]; isEnding {
+			c.Reason = reason
+			c.delayed = true
+			delayed = append(delayed, c)
+			continue
+		}
 		live, err := k.Examine(ctx, k.Host, name)
 		if err != nil {
 			c.Reason = api.OneLine(err.Error())
@@ -70,6 +80,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 	if len(candidates) > 0 {
 		k.assign(ctx, p, k.Placement().Survey(ctx, k.Peers, hosts, asked...), candidates, a.To != "")
 	}
+	candidates = append(candidates, delayed...)
 	for _, c := range candidates {
 		p.Moves = append(p.Moves, c.Move)
 	}
@@ -115,7 +126,7 @@ type candidate struct {
 	bulk.Move
 	index    int    // in the survey
 	accepted string // the last destination for which the migration was planned successfully
-	delayed  bool   // a destination was ruled out for a reason that may pass
+	delayed  bool   // it stays, or a destination was ruled out, for a reason that may pass
 }
 
 // assign chooses destinations, for the largest guest first, and has guest.migrate check them. A refusal rules out

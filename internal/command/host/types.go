@@ -11,9 +11,10 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	c := locate.Locator{Deps: d}
+	drainer := drain{bulk.Migrations(c, recordDrain)}
 	return []deps.Type{
 		{
-			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Kind: deps.Typed(drain{bulk.Migrations(c, recordDrain)}),
+			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Clear: drainer.cancelCopies, Kind: deps.Typed(drainer),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
 		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c}), Recovery: deps.OnlyRunState},

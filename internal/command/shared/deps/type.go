@@ -1,6 +1,11 @@
 package deps
 
-import "virtlvm/internal/command"
+import (
+	"context"
+	"encoding/json"
+
+	"virtlvm/internal/command"
+)
 
 // Type declares a command type. Package all registers the results of every exported function of a command package that
 // has the signature func(Deps) []Type.
@@ -12,6 +17,8 @@ type Type struct {
 	Recovery Recovery
 	// Preempts lets the type interrupt the scheduled backups of the guest or host in its arguments.
 	Preempts bool
+	// Clear, if set with Preempts, then interrupts whatever else is in the way of a request.
+	Clear func(ctx context.Context, args json.RawMessage)
 }
 
 // Access states who may submit a command type; the zero value admits only root. Rights to files and options depend on the

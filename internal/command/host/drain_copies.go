@@ -1,0 +1,108 @@
+package host
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/running"
+)
+
+// A guest cannot migrate while a command copies its disks. At a shutdown, that copy would fail anyway when the guest stops with
+// its host, so the drain cancels it as an administrator would. Each of these commands then leaves the guest on intact disks.
+
+// copyEndTime is how long a drain waits for the cancelled copies before it migrates the other guests.
+const copyEndTime = 30 * time.Second
+
+const cancelledForShutdown = "the host is shutting down, and the guest must migrate"
+
+// copyKinds are the commands that can work on a running guest for long.
+var copyKinds = []string{
+	api.KindBackupCreate, api.KindGuestClone, api.KindGuestMove, api.KindSnapshotDelete, api.KindVolumeExport, api.KindVolumeFlatten,
+	api.KindVolumeMove, api.KindVolumePVMove, api.KindVolumeRelocate, api.KindVolumeSnapshot,
+}
+
+// copies reports whether a command copies the disks of a guest that stays on this host. A move to another host takes it away.
+func copies(c command.Command, uuid string) bool {
+	var args api.GuestMoveArgs
+	changesHost := json.Unmarshal(c.Args, &args) == nil && args.ToHost != "" && args.ToHost != c.Executor
+	isGuest := func(t command.Target) bool { return t.Volume == deps.GuestTarget(uuid, "").Volume }
+	return slices.Contains(copyKinds, c.Kind) && !changesHost && slices.ContainsFunc(c.Targets, isGuest)
+}
+
+// cancelCopies is the deps.Type.Clear of a drain. It does nothing unless this host is shutting down.
+func (k drain) cancelCopies(ctx context.Context, encoded json.RawMessage) {
+	var args api.DrainArgs
+	isOwnShutdown := deps.DecodeArgs(encoded, &args) == nil && args.Shutdown && args.Host == k.Host && k.GoingDown()
+	if !isOwnShutdown {
+		return
+	}
+	guests := k.heldByCopies(ctx)
+	if len(guests) == 0 || !k.othersStayUp(ctx) {
+		return
+	}
+
+	var cancelled []command.Command
+	for _, g := range guests {
+		selected := k.Commands().CancelSelected(ctx, cancelledForShutdown, func(c command.Command) bool { return copies(c, g.UUID) })
+		for _, c := range selected {
+			api.Warn(ctx, api.WarnOther, k.Host, "cancelled command %d (%s) of guest %s, so that the guest can migrate; repeat it later",
+				c.ID, c.Kind, g.Name)
+		}
+		cancelled = append(cancelled, selected...)
+	}
+
+	defer view.Refresh(ctx)
+	waiting, cancel := context.WithTimeout(ctx, copyEndTime)
+	defer cancel()
+	for _, c := range cancelled {
+		k.Commands().AwaitEnd(waiting, c.ID)
+	}
+}
+
+// heldByCopies returns the guests that have a copy, and no device that prevents their migration anyway.
+func (k drain) heldByCopies(ctx context.Context) (guests []running.Guest) {
+	now, err := k.Guests.Observe()
+	tolerate.Log(ctx, "observe the guests", err) // Plan reports it
+	commands := k.Commands().Executing(ctx)
+	for uuid, g := range now.ByUUID {
+		hasCopy := slices.ContainsFunc(commands, func(c command.Command) bool { return copies(c, uuid) })
+		if !hasCopy || g.Alive != running.Alive {
+			continue
+		}
+		if dom, err := domain.ParseStatus(g.XML); err == nil && len(dom.MigrationBlockers) == 0 {
+			guests = append(guests, g)
+		}
+	}
+	return guests
+}
+
+// othersStayUp reports whether any host may take guests. One that does not answer may do so in a moment.
+func (k drain) othersStayUp(ctx context.Context) bool {
+	loads, silent := locate.Loads(ctx, k.Deps)
+	delete(silent, k.Host)
+	return len(silent) > 0 || slices.ContainsFunc(loads, func(l placement.Load) bool { return l.Host != k.Host && !l.Drained })
+}
+
+// endingCopies describes the cancelled copies that are still cleaning up, by the UUID of their guest.
+func (k drain) endingCopies(ctx context.Context, guests map[string]string) map[string]string {
+	reasons := map[string]string{}
+	for _, c := range k.Commands().Executing(ctx) {
+		for _, uuid := range guests {
+			if c.Cancelled != "" && copies(c, uuid) {
+				reasons[uuid] = fmt.Sprintf("command %d (%s) was cancelled, and has not ended yet", c.ID, c.Kind)
+			}
+		}
+	}
+	return reasons
+}
