@@ -2,7 +2,9 @@ package command
 
 import (
 	"context"
+	"math"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -64,6 +66,26 @@ func (m *Manager) Executing(ctx context.Context) (all []Command) {
 		}
 	}
 	return all
+}
+
+// AcceptedAfter returns the commands of a type that this host's journal has accepted after a time, in any state.
+func (m *Manager) AcceptedAfter(ctx context.Context, kind string, after time.Time) ([]Command, error) {
+	rows, err := m.Journal.Commands(ctx, api.CommandFilter{Limit: math.MaxInt32, Since: after, Submitted: true})
+	if err != nil {
+		return nil, err
+	}
+	var all []Command
+	for _, row := range rows {
+		if row.Kind != kind || !row.Created.After(after) {
+			continue
+		}
+		e, err := m.Journal.Entry(ctx, row.ID)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m.command(e))
+	}
+	return all, nil
 }
 
 // CancelSelected cancels some of the commands of Executing and returns them, without waiting for their end.

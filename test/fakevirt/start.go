@@ -75,7 +75,7 @@ func (h *Host) bootFrom(ctx context.Context, name string, saved bool, from *libv
 		}
 		dom.ID = &id
 		s = status{State: "paused", Reason: "starting up", Job: jobStart, Domain: dom}
-		if err := h.launch(ctx, &s); err != nil {
+		if err := h.launch(ctx, &s, saved || image != nil); err != nil {
 			return errors.Join(err, h.end(ctx, &s, reasonFailed))
 		}
 		if image != nil {
@@ -87,8 +87,8 @@ func (h *Host) bootFrom(ctx context.Context, name string, saved bool, from *libv
 
 // launch takes a guest from its definition to running CPUs. It records its progress in s, for the clean-up after a
 // failure.
-func (h *Host) launch(ctx context.Context, s *status) error {
-	u := &startup{h: h, s: s}
+func (h *Host) launch(ctx context.Context, s *status, restores bool) error {
+	u := &startup{h: h, s: s, restores: restores}
 	for _, stage := range []func(context.Context) error{u.prepare, u.start, u.exec, u.started} {
 		if err := stage(ctx); err != nil {
 			return err
@@ -103,6 +103,7 @@ type startup struct {
 	h        *Host
 	s        *status
 	incoming bool // QEMU waits for a migration, its CPUs do not run
+	restores bool // from saved memory
 	disks    []Disk
 	qemu     QEMU
 }
@@ -157,6 +158,9 @@ func (u *startup) exec(context.Context) error {
 		return fmt.Errorf("internal error: process exited while connecting to monitor: %w", err)
 	}
 	s.State, s.Reason = "running", "booted"
+	if u.restores {
+		s.Reason = "restored"
+	}
 	if u.incoming {
 		s.State, s.Reason = "paused", "migration"
 	}

@@ -99,6 +99,10 @@ func (r *Registry) interpretEnd(uuid, reason string, late bool, noted note, gues
 		ended.Reason = registration.EndStopped
 	}
 
+	if r.isRestartCancelled(uuid) {
+		ended.Reason = registration.EndStopped
+	}
+
 	if handoff.Stale(guestHold) { // only the copy that a migration left behind has ended
 		ended.Reason = registration.EndMigrated
 	}

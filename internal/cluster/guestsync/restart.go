@@ -14,7 +14,10 @@ import (
 )
 
 // restart marks a start as automatic. The hook then verifies under the lock that it is still due, and counts it.
-type restart struct{ counted bool }
+type restart struct {
+	counted   bool
+	cancelled bool // an administrator has stopped the guest meanwhile
+}
 
 // Restart starts a guest whose automatic restart is due. A failure is noted in the record, unless it is only because
 // a volume is locked or libvirt is down.
@@ -94,6 +97,25 @@ func (r *Registry) handleFailedRestart(ctx context.Context, entry registration.E
 
 // Restarting reports whether this host is starting a guest automatically.
 func (r *Registry) Restarting(uuid string) bool { return r.memory(uuid).restart != nil }
+
+// CancelRestart makes the failure of this host's automatic restart of a guest count as a deliberate stop, so that no host tries again.
+func (r *Registry) CancelRestart(uuid string) (inProgress bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.guests[uuid]
+	if g == nil || g.restart == nil {
+		return false
+	}
+	g.restart.cancelled = true
+	return true
+}
+
+func (r *Registry) isRestartCancelled(uuid string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	g := r.guests[uuid]
+	return g != nil && g.restart != nil && g.restart.cancelled
+}
 
 // FailedToStart reports whether the latest start or arrival of a guest on this host is recent, and has produced no QEMU.
 func (r *Registry) FailedToStart(uuid string, within time.Duration) bool {

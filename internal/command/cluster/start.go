@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -30,6 +31,12 @@ func newStart(c locate.Locator) start {
 		Noun: "start", Verb: "start", Ongoing: "starting", Past: "started",
 		Request: func(_ bulk.Plan, m bulk.Move) api.CommandRequest {
 			return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: m.Guest, On: m.To})
+		},
+		Check: func(ctx context.Context, parent command.Command, _ bulk.Plan, m bulk.Move) error {
+			if c.StoppedDuring(ctx, parent, m.Guest) {
+				return errors.New("it was stopped meanwhile")
+			}
+			return nil
 		},
 		Retries: func(p bulk.Plan) bool { return len(p.Moves) > 1 },
 	})}
@@ -117,17 +124,23 @@ func (k start) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 	if err != nil {
 		return command.Verdict{}, err
 	}
-	var gone []string
+	var gone, stopped []string
 	for _, m := range p.Moves {
 		if m.Reason == deleted {
 			gone = append(gone, m.Guest)
 		}
 		label := p.Label(m.Guest, m.UUID)
-		if t.Failed[label] != "" && k.needsNoStart(ctx, m) {
+		switch {
+		case t.Failed[label] == "":
+		case k.needsNoStart(ctx, m):
 			delete(t.Failed, label)
+		case k.StoppedDuring(ctx, c, m.Guest):
+			delete(t.Failed, label)
+			stopped = append(stopped, m.Guest)
 		}
 	}
-	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", gone)
+	notes := bulk.List("; started ", names(t.Moved)) + bulk.List("; no longer defined: ", gone) +
+		bulk.List("; stopped meanwhile: ", stopped)
 	err = updateRoster(ctx, k.Deps, c, func(guests map[string]stoppedGuest) {
 		for _, m := range p.Moves {
 			if t.Failed[p.Label(m.Guest, m.UUID)] == "" {

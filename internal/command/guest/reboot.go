@@ -53,7 +53,7 @@ func (k stop) interruptReboot(ctx context.Context, uuid string) {
 	if m := k.Commands(); m != nil {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 		defer cancel()
-		m.Interrupt(ctx, byStop+"the guest is being stopped", func(c command.Command) bool {
+		m.Interrupt(ctx, stoppingReason, func(c command.Command) bool {
 			return len(c.Targets) > 0 && c.Targets[0].Volume == rebootTarget(uuid, "").Volume
 		})
 	}

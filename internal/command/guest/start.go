@@ -247,8 +247,12 @@ func (k start) Status(ctx context.Context, c command.Command, _ startPlan) (comm
 	return s, nil
 }
 
-// Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result.
-func (start) Cancel(context.Context, command.Command) error { return nil }
+// Cancel implements deps.Command. libvirt completes a start even if virsh is stopped, so the command awaits the result of
+// the attempt in progress, and only makes no other.
+func (k start) Cancel(_ context.Context, c command.Command) error {
+	_, err := k.Jobs.Revoke(c.Key)
+	return err
+}
 
 func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s command.Status) (command.Verdict, error) {
 	r, err := deps.JobResult(ctx, k.Jobs, c.Key)
@@ -261,7 +265,9 @@ func (k start) Finish(ctx context.Context, c command.Command, p startPlan, s com
 			return command.Verdict{}, err
 		}
 		if !there.Running() {
-			c.Cancelled = "" // never the cause
+			if r.Step > 0 { // a cancellation does not end an attempt, so it is not the cause
+				c.Cancelled = ""
+			}
 			return deps.NotDone("cannot start guest %s on %s: %s", p.Guest, p.Host, deps.FailureReason(k.Jobs, c, r, s.Began)), nil
 		}
 	}

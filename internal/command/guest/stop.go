@@ -24,7 +24,7 @@ type stop struct{ locate.Locator }
 // stopMargin is how long the request for a stop outlasts its timeout, unless the command withdraws it.
 const stopMargin = time.Minute
 
-// stopPlan has no Host if the guest was not running.
+// stopPlan has no Host if the guest was not running. Unless the stop is forced, a guest that libvirt is launching counts as that.
 type stopPlan struct {
 	instance
 	Force   bool          `json:"force,omitempty"`
@@ -48,6 +48,10 @@ func ForRestart(ctx context.Context) context.Context {
 // observePower notes what keeps a guest that runs on this host from shutting down.
 func (k stop) observePower(p *stopPlan) {
 	g, _ := k.Local().Running(p.Guest) //nolint:errcheck // no state prevents the attempt
+	if isLaunching(g) && !p.Reboot {
+		p.Host = ""
+		return
+	}
 	dom, err := domain.ParseStatus(g.XML)
 	if err != nil {
 		return
@@ -160,10 +164,14 @@ func (k stop) find(ctx context.Context, name string) (i instance, err error) {
 func (k stop) Start(ctx context.Context, c command.Command, p stopPlan) error {
 	if !p.Reboot {
 		k.Registry.CancelLeaving(p.UUID, "")
-		k.interruptReboot(ctx, p.UUID)
 	}
-	if p.Host == "" {
+	if p.Host == "" { // Finish cancels the starts on all hosts
 		return nil
+	}
+	if !p.Reboot {
+		_, err := k.cancelStartsHere(ctx, p.instance)
+		tolerate.Log(ctx, "observe a guest", err) // only the cancellation matters here
+		k.interruptReboot(ctx, p.UUID)
 	}
 	if p.Host == k.Host && !p.Reboot {
 		// After a failure, the release hook still records the stop.
@@ -209,6 +217,15 @@ func (k stop) Finish(ctx context.Context, c command.Command, p stopPlan, s comma
 	if p.Host != "" {
 		if r, err = deps.JobResult(ctx, k.Jobs, c.Key); err != nil {
 			return command.Verdict{}, err
+		}
+	}
+	if k.mayMeetStart(c, p, r) {
+		verdict, err := k.outlastStarts(ctx, c, p)
+		if err != nil {
+			return command.Verdict{}, err
+		}
+		if verdict != nil {
+			return *verdict, nil
 		}
 	}
 	w := k.Locate(ctx, p.query())

@@ -21,5 +21,5 @@ func Types(d deps.Deps) []deps.Type {
 
 // PeerRoutes returns the requests that other hosts send about a guest.
 func PeerRoutes(d deps.Deps) []api.PeerRoute {
-	return []api.PeerRoute{addressRoute(d)}
+	return []api.PeerRoute{addressRoute(d), cancelStartsRoute(stop{locate.Locator{Deps: d}})}
 }

@@ -52,6 +52,8 @@ type fakeRegistry struct {
 
 func (*fakeRegistry) CancelLeaving(string, string) {}
 
+func (*fakeRegistry) CancelRestart(string) bool { return false }
+
 func (f *fakeRegistry) Registered(guest string) bool {
 	_, found := f.Lookup(guest)
 	return found

@@ -34,7 +34,7 @@ type Action struct {
 	Noun, Verb, Ongoing, Past string
 	Request                   func(Plan, Move) api.CommandRequest
 	// Check, if set, precedes each submission. Its error is the reason why the guest has failed.
-	Check func(context.Context, Plan, Move) error
+	Check func(context.Context, command.Command, Plan, Move) error
 	// Retries reports whether a failure is followed by a second attempt. Unless Together is set, those run one at a time.
 	Retries  func(Plan) bool
 	Together bool
@@ -82,7 +82,7 @@ func (k Batch) task(c command.Command, p Plan, move Move) schedule.Task {
 		Weight:  move.Memory,
 	}
 	if k.Check != nil {
-		task.Check = func(ctx context.Context) error { return k.Check(ctx, p, move) }
+		task.Check = func(ctx context.Context) error { return k.Check(ctx, c, p, move) }
 	}
 	return task
 }

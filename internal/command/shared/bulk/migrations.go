@@ -36,7 +36,9 @@ func Migrations(c locate.Locator, record func(*placement.Mark, Plan, time.Time))
 				Guest: m.Guest, To: m.To, Persistent: m.Persistent, UndefineSource: m.Undefine, MigrationOptions: p.MigrationOptions,
 			})
 		},
-		Check: func(ctx context.Context, p Plan, m Move) error { return checkDestination(ctx, c.Deps, p, m.To) },
+		Check: func(ctx context.Context, _ command.Command, p Plan, m Move) error {
+			return checkDestination(ctx, c.Deps, p, m.To)
+		},
 		// Parallel migrations can fail merely because they overload a host.
 		Retries: func(p Plan) bool { return p.Parallel > 1 && len(p.Moves) > 1 },
 		Burst:   loginsAtOnce,

@@ -29,6 +29,7 @@ type Registry interface {
 	RequestStop(ctx context.Context, key, uuid string, within time.Duration) error
 	WithdrawStop(ctx context.Context, key, uuid string) error
 	Reread(ctx context.Context, vg string, uuids ...string) error
+	CancelRestart(uuid string) (inProgress bool)
 	SetStopped(ctx context.Context, uuid string) error
 	Resolve(ctx context.Context, uuid, host string) error
 	Register(ctx context.Context, w activation.Work, uuid, name, vg string) error

@@ -62,7 +62,7 @@ func (d directory) create(r record, found [][]string) error {
 		return err
 	}
 	files := map[string]string{
-		"job.json": string(doc), "job.sh": script(string(d), r.Phases, found), "lock": "", "out": "", "err": "",
+		"job.json": string(doc), "job.sh": script(string(d), r.Phases, found), "repeat": "", "lock": "", "out": "", "err": "",
 		// Preallocate these files, in case the disk fills up later.
 		"step": "0\n", "end.new": strings.Repeat(" ", 64),
 	}

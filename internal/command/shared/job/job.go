@@ -6,6 +6,7 @@
 //	job.json  the definition and boot ID; written before the job starts
 //	job.sh    runs the steps in order
 //	ready/    removed by job.sh, so that it runs at most once; renaming it to revoked/ prevents the start
+//	repeat    removing it prevents a further attempt at a step
 //	lock      held (flock) while job.sh or any of its children is alive
 //	step      number of the most recently started step
 //	out, err  output of the steps; files, so that the job does not depend on a reader

@@ -250,11 +250,14 @@ func (j *Jobs) Stop(ctx context.Context, id string) error {
 }
 
 // Revoke prevents a job from starting, even if systemd has already received the request. If begun is
-// true, it is too late; call Status again.
+// true, it is too late for that, but no step is repeated any more; call Status again.
 func (j *Jobs) Revoke(id string) (begun bool, err error) {
 	d, err := j.directory(id)
 	if err != nil {
 		return false, err
+	}
+	if err := os.Remove(d.path("repeat")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, fmt.Errorf("cannot revoke job %s: %w", id, err)
 	}
 	err = os.Rename(d.path("ready"), d.path("revoked"))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,11 @@
 package job_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -36,4 +39,26 @@ func TestStepIsRepeatedOnlyAfterItsMessage(t *testing.T) {
 			assert.Equal(t, tt.runs, strings.Count(stdout, "ran"))
 		})
 	}
+}
+
+func TestRevokedStepEndsButIsNotRepeated(t *testing.T) {
+	b := newBench(t)
+	b.program("work", `echo ran; until [ -e "$1" ]; do sleep 0.01; done; echo busy >&2; exit 1`)
+	signal := filepath.Join(t.TempDir(), "go-on")
+	step := job.Step{Argv: []string{"work", signal}, RepeatOn: "busy"}
+	require.NoError(t, b.jobs().Start(ctx, job.Job{ID: "1", Steps: []job.Step{step}}))
+	require.Eventually(t, func() bool {
+		stdout, _, _ := b.jobs().Output("1")
+		return stdout != ""
+	}, time.Minute, time.Millisecond)
+
+	begun, err := b.jobs().Revoke("1")
+	require.NoError(t, err)
+	assert.True(t, begun)
+	require.NoError(t, os.WriteFile(signal, nil, 0o600))
+
+	assert.Equal(t, 1, b.end().Code)
+	stdout, _, err := b.jobs().Output("1")
+	require.NoError(t, err)
+	assert.Equal(t, "ran\n", stdout)
 }

@@ -58,7 +58,7 @@ retry() {
 		"$@" && return
 		code=$?
 		case $(tail -c "+$((before + 1))" "$dir/err") in
-		*"$message") [ -z "$stopped" ] || break ;;
+		*"$message") [ -z "$stopped" ] && [ -e "$dir/repeat" ] || break ;;
 		*) break ;;
 		esac
 	done

@@ -16,7 +16,7 @@ type Step struct {
 	Phase string `json:"phase,omitempty"`
 	// Bytes is the size of its data, if it prints percentages as qemu-img does.
 	Bytes int64 `json:"bytes,omitempty"`
-	// RepeatOn is the end of an error message after which the program has had no effect, and is run again.
+	// RepeatOn is the end of an error message after which the program has had no effect, and is run again unless it is revoked.
 	RepeatOn string `json:"-"`
 }
 

@@ -30,6 +30,9 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		callLive.Handle(func(ctx context.Context, _ string, g placement.Guest) (LiveGuest, error) {
 			return k.Examine(ctx, k.Host, g.Name)
 		}),
+		callStopped.Handle(func(ctx context.Context, _ string, query stopQuery) (bool, error) {
+			return k.hasAcceptedStop(ctx, query)
+		}),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -112,7 +113,7 @@ func (p *InProcess) steps(ctx context.Context, j *inProcess) {
 		p.mu.Lock()
 		j.report.Step = i + 1
 		p.mu.Unlock()
-		code = p.Run(ctx, step.Argv, live{&p.mu, &j.out}, live{&p.mu, &j.err})
+		code = p.runStep(ctx, j, step)
 		if code != 0 {
 			break
 		}
@@ -122,6 +123,22 @@ func (p *InProcess) steps(ctx context.Context, j *inProcess) {
 	if !j.lost {
 		j.report.State, j.report.Code, j.report.Ended = job.Exited, code, time.Now()
 	}
+}
+
+// runStep makes up to three attempts, as job.sh does.
+func (p *InProcess) runStep(ctx context.Context, j *inProcess, step job.Step) (code int) {
+	for range 3 {
+		var stderr strings.Builder
+		code = p.Run(ctx, step.Argv, live{&p.mu, &j.out}, live{&p.mu, io.MultiWriter(&j.err, &stderr)})
+
+		p.mu.Lock()
+		repeats := step.RepeatOn != "" && !j.revoked && strings.HasSuffix(strings.TrimSpace(stderr.String()), step.RepeatOn)
+		p.mu.Unlock()
+		if code == 0 || !repeats || ctx.Err() != nil {
+			break
+		}
+	}
+	return code
 }
 
 // Status does what job.Jobs.Status does.
@@ -156,7 +173,7 @@ func (p *InProcess) Revoke(id string) (begun bool, err error) {
 	if j == nil {
 		return false, nil
 	}
-	j.revoked = j.revoked || !j.begun
+	j.revoked = true
 	return j.begun, nil
 }
 
