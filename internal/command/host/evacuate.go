@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/command/shared/bulk"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
-	"virtlvm/internal/command/shared/schedule"
 )
 
 const (
@@ -30,7 +29,10 @@ const (
 
 // evacuate implements host.evacuate. The request travels through the cluster's record, and takes effect only if this command
 // confirms the host's answer. The supervisors restart the protected guests, and the command starts the others.
-type evacuate struct{ locate.Locator }
+type evacuate struct {
+	locate.Locator
+	refusals *refusals
+}
 
 // request returns the command's entry on the board, or nil.
 func (p evacuatePlan) request(c command.Command, b *departure.Board) *departure.Departure {
@@ -141,43 +143,6 @@ func (k evacuate) unattended(ctx context.Context, g evacuee) bool {
 	return g.To != "" && now != nil && now.HA == nil && now.Run.Wanted && now.Run.End == registration.EndEvacuated
 }
 
-func startKey(c command.Command, g evacuee, again bool) string {
-	key := bulk.GuestKey(c, g.UUID)
-	if again {
-		return schedule.AttemptKey(key, 1)
-	}
-	return key
-}
-
-// startAgain tries the planned host, and then any. It repeats a refused start in each round, which schedule.Scheduler would not:
-// a host records the end of a run before it releases the volumes, and a start is refused while a silent host still locks them.
-func (k evacuate) startAgain(ctx context.Context, c command.Command, g evacuee) {
-	if !k.unattended(ctx, g) {
-		return
-	}
-	children := k.Commands().Children(c)
-	startOn := func(host string) api.CommandRequest {
-		return command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: g.Guest, On: host})
-	}
-	if first, err := children.Ensure(ctx, startKey(c, g, false), startOn(g.To)); err != nil || first.Status == command.ChildFailed {
-		_, failure := children.Ensure(ctx, startKey(c, g, true), startOn(""))
-		tolerate.Log(ctx, "start an evacuated guest", failure) // Finish reports a guest that remains stopped
-	}
-}
-
-// starting reports whether a start is running or still to be tried.
-func (k evacuate) starting(ctx context.Context, c command.Command, p evacuatePlan) bool {
-	children := k.Commands().Children(c)
-	return slices.ContainsFunc(p.Guests, func(g evacuee) bool {
-		first, err := children.Find(ctx, startKey(c, g, false))
-		tolerate.Log(ctx, "find a sub-command", err) // unknown counts as absent
-		last, err := children.Find(ctx, startKey(c, g, true))
-		tolerate.Log(ctx, "find a sub-command", err)
-		return first.Status == command.ChildRunning || last.Status == command.ChildRunning ||
-			last.Status == command.ChildAbsent && k.unattended(ctx, g)
-	})
-}
-
 // moved returns the guests that run on another host.
 func (k evacuate) moved(ctx context.Context, p evacuatePlan) []api.MigratedGuest {
 	all := []api.MigratedGuest{}
@@ -206,6 +171,7 @@ func (k evacuate) Finish(ctx context.Context, c command.Command, p evacuatePlan,
 		return command.Verdict{}, ctx.Err()
 	}
 	tolerate.Warn(ctx, "remove the request from the shared storage, where it expires by itself", err)
+	defer k.refusals.forget(c, p)
 	return k.Conclude(ctx, c.Key, k.judge(ctx, c, p, d))
 }
 
@@ -256,6 +222,9 @@ func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *
 	tolerate.Log(ctx, "find a sub-command", err)
 	if child.Status == command.ChildFailed {
 		return "it is stopped: " + child.Result()
+	}
+	if refused := k.refusals.of(c, g); child.Status == command.ChildAbsent && refused.reason != "" {
+		return "it is stopped: " + refused.reason
 	}
 	return "it is stopped; start it with 'virtlvm guest start'"
 }

@@ -17,7 +17,7 @@ func Types(d deps.Deps) []deps.Type {
 			Name: api.KindHostDrain, Access: deps.Members, Preempts: true, Clear: drainer.cancelCopies, Kind: deps.Typed(drainer),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
 		},
-		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c}), Recovery: deps.OnlyRunState},
+		{Name: api.KindHostEvacuate, Access: deps.Members, Kind: deps.Typed(evacuate{c, &refusals{}}), Recovery: deps.OnlyRunState},
 		{
 			Name: api.KindHostRestore, Access: deps.Members, Kind: deps.Typed(restore{bulk.Migrations(c, recordRestore)}),
 			Recovery: deps.RecoveredAs(api.KindGuestMigrate),
