@@ -129,8 +129,9 @@ func (h *Hangs) restart(ctx context.Context, g running.Guest, watchdog string) {
 	if watchdog != "" {
 		reason = registration.EndWatchdog
 	}
+	h.Reserve(ctx)
 	screenshot := h.screenshot(ctx, g)
-	h.Reserve(ctx) // after the screenshot, which could take all the room that this makes
+	h.Reserve(ctx) // the screenshot may have taken all the room
 	registry := h.Deps().Registry
 	if err = registry.BeginLeaving(g.UUID, reason, departure.RestartTime); err == nil {
 		// Only now, because a later pass does not act on a reset that is handled.

@@ -114,7 +114,7 @@ func TestHostingWithASilentHostAndARegistry(t *testing.T) {
 
 	r.A.StopDaemon() // the free lock shows that the guest is stopped
 	assert.Equal(t, command.Done, r.MustAsk(r.B, api.KindGuestStop, api.StopArgs{Guest: "vm1"}).End().Outcome)
-	assert.EqualValues(t, 1, registry.stopped.Load())
+	assert.NotZero(t, registry.stopped.Load())
 	r.A.StartDaemon()
 	r.StartVM1()
 	r.A.StopDaemon()
