@@ -55,6 +55,7 @@ func (r *Registry) Ended(ctx context.Context, uuid, reason string, late bool) {
 	}
 
 	defer r.recheck(uuid)
+	r.Reserve(ctx) // the record and the release of the volumes need room for the journal
 	ended := r.interpretEnd(uuid, reason, late, noted, guestHold)
 	r.logFailure(uuid, r.notes.update(uuid, func(n *note) { n.End = ended }))
 	if late {
@@ -95,6 +96,10 @@ func (r *Registry) interpretEnd(uuid, reason string, late bool, noted note, gues
 	// After a request to stop, an end for any other known reason than a migration is deliberate too.
 	explained := migrated || ended.Reason == "" || registration.Deliberate(ended.Reason)
 	if !explained && r.stopRequested(noted) {
+		ended.Reason = registration.EndStopped
+	}
+
+	if r.isRestartCancelled(uuid) {
 		ended.Reason = registration.EndStopped
 	}
 
