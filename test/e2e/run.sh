@@ -3,8 +3,8 @@
 # A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
-# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases; paths, hardware, dlm, rhel and selinux,
-# which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
+# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential;
+# paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
 # ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
 # image if needed, builds the packages, boots the hosts, installs the .deb, runs the scenarios and
@@ -18,7 +18,8 @@
 #   E2E_LIST=1             print the names of the selected scenarios, and boot nothing
 #   STEPS=N, SEED=N        length (default 150) and seed (default 1) of the soak suite; REPLAY=SEQUENCE replaces them
 #   QUIET=1                the soak suite fails no host, and accepts no critical alarm
-#   SEQUENCES=N            number of sequences of the soak suite (default 1)
+#   SEQUENCES=N            number of sequences of the soak suite (default 1), or of the differential suite (default 20),
+#                          which also takes SEED and REPLAY
 #   SHAPES=REGEX           only these cells of the shapes suite, which are named SHAPE,STORY,STATE
 #   POINTS=REGEX           only these points of the sweep suite
 #   E2E_LOGS=DIR           evidence of failures (default test/e2e/logs)
@@ -51,6 +52,10 @@ for suite; do
         ;;
     shapes)
         tests+="${tests:+|}Shapes" minutes=$((minutes + 120))
+        export PROFILE=${PROFILE:-container}
+        ;;
+    differential)
+        tests+="${tests:+|}Differential" minutes=$((minutes + ${SEQUENCES:-20}))
         export PROFILE=${PROFILE:-container}
         ;;
     livedin) tests+=${tests:+|}LivedIn minutes=$((minutes + 60)) ;;

@@ -1,0 +1,58 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"slices"
+	"strings"
+)
+
+// diffLoss is a difference by which virtlvm prevents a loss.
+type diffLoss struct {
+	row     string // of docs/explanation/guarantees.md
+	step    string // that virtlvm refuses
+	message string // a part of the refusal
+	// isAtStake reports whether the steps before the refusal have put data at risk.
+	isAtStake func(before []diffStep) bool
+}
+
+// diffPreventedLosses returns the only differences that the suite accepts.
+func diffPreventedLosses() []diffLoss {
+	return []diffLoss{
+		{"Saved memory", "restore", "saved", diffWrittenSinceSave},
+		{"the guest stops as that job ends", "start", "guest resolve", diffStoppedWithReadyJob},
+	}
+}
+
+// preventedLoss returns the row that explains the last of the steps, or "".
+func preventedLoss(steps []diffStep) string {
+	last, before := steps[len(steps)-1], steps[:len(steps)-1]
+	for _, loss := range diffPreventedLosses() {
+		isRefusal := last.name == loss.step && last.outcome == diffFailed && strings.Contains(last.output, loss.message)
+		if isRefusal && loss.isAtStake(before) {
+			return loss.row
+		}
+	}
+	return ""
+}
+
+// diffWrittenSinceSave reports whether the guest has run, or its disks have changed, since its last save to a file.
+func diffWrittenSinceSave(before []diffStep) bool {
+	for _, step := range slices.Backward(before) {
+		if step.outcome != diffSucceeded || slices.Contains(diffHostFaultNames(), step.name) {
+			continue
+		}
+		return step.name != "save"
+	}
+	return false
+}
+
+// diffStoppedWithReadyJob reports whether a job could have pivoted when the guest was last seen active.
+func diffStoppedWithReadyJob(before []diffStep) bool {
+	for _, step := range slices.Backward(before) {
+		if !step.after.isOff() {
+			return step.after.hasReadyJob()
+		}
+	}
+	return false
+}

@@ -1,0 +1,141 @@
+//go:build e2e
+
+package scenario
+
+import (
+	"encoding/xml"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// diffState is what a step leaves.
+type diffState struct {
+	state       string // as virsh domstate prints it
+	disks       []diffDisk
+	snapshots   []string
+	checkpoints []string
+	managedSave bool
+	savedFile   bool
+	hasJob      bool
+	// data lists what a running guest reads: "vda:3" for the block of step 3, and each disk's length.
+	data []string
+}
+
+// diffDisk is a <disk>, or one of its <backingStore> elements.
+type diffDisk struct {
+	Driver struct {
+		Type string `xml:"type,attr"`
+	} `xml:"driver"`
+	Source struct {
+		Dev  string `xml:"dev,attr"`
+		File string `xml:"file,attr"`
+	} `xml:"source"`
+	Target struct {
+		Dev string `xml:"dev,attr"`
+	} `xml:"target"`
+	Alias struct {
+		Name string `xml:"name,attr"`
+	} `xml:"alias"`
+	Mirror struct {
+		Ready string `xml:"ready,attr"`
+	} `xml:"mirror"`
+	Backing *diffDisk `xml:"backingStore"`
+}
+
+// layers returns the paths of the chain, from the top.
+func (d diffDisk) layers() (paths []string) {
+	for layer := &d; layer != nil; layer = layer.Backing {
+		if path := layer.Source.Dev + layer.Source.File; path != "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// device returns the name by which qemu-io finds the disk.
+func (d diffDisk) device() string {
+	if strings.HasPrefix(d.Target.Dev, "vd") {
+		return "/machine/peripheral/" + d.Alias.Name + "/virtio-backend"
+	}
+	return d.Alias.Name
+}
+
+func (s diffState) isRunning() bool { return s.state == "running" }
+func (s diffState) isPaused() bool  { return s.state == "paused" }
+func (s diffState) isOff() bool     { return s.state == "shut off" }
+
+// vda returns the disk of the jobs. libvirt sorts the disks of each bus, and adds other buses behind.
+func (s diffState) vda() diffDisk { return s.disks[0] }
+
+func (s diffState) isQcow2() bool     { return s.vda().Driver.Type == "qcow2" }
+func (s diffState) hasReadyJob() bool { return s.vda().Mirror.Ready == "yes" }
+
+func (s diffState) targets() (names []string) {
+	for _, d := range s.disks {
+		names = append(names, d.Target.Dev)
+	}
+	return names
+}
+
+// isPortable reports whether the other host has all that the guest needs.
+func (s diffState) isPortable() bool {
+	for _, d := range s.disks {
+		if slices.ContainsFunc(d.layers(), func(path string) bool { return !strings.HasPrefix(path, "/dev/") }) {
+			return false
+		}
+	}
+	return len(s.snapshots) == 0 && len(s.checkpoints) == 0 && !s.managedSave && !s.savedFile
+}
+
+// parseDiffState reads the output of the script's function describe.
+func parseDiffState(text string) (diffState, error) {
+	sections := strings.Split(text, "@@")
+	if len(sections) != 5 {
+		return diffState{}, fmt.Errorf("cannot read the guest's state from %q", text)
+	}
+	var domain struct {
+		Disks []diffDisk `xml:"devices>disk"`
+	}
+	if err := xml.Unmarshal([]byte(sections[1]), &domain); err != nil {
+		return diffState{}, fmt.Errorf("cannot read the guest's definition from %q: %w", text, err)
+	}
+	return diffState{
+		state:       strings.TrimSpace(sections[0]),
+		disks:       domain.Disks,
+		snapshots:   strings.Fields(sections[2]),
+		checkpoints: strings.Fields(sections[3]),
+		managedSave: strings.Contains(sections[4], "managed"),
+		savedFile:   strings.Contains(sections[4], "file"),
+		hasJob:      strings.Contains(sections[4], "job"),
+	}, nil
+}
+
+var (
+	diffRead   = regexp.MustCompile(`^read 4096/4096 bytes at offset (\d+)$`)
+	diffLength = regexp.MustCompile(`^[0-9.]+ MiB$`)
+)
+
+// parseDiffData reads the output of the script's function exercise. qemu-io reports a wrong pattern in the line before its read.
+func parseDiffData(log string, targets []string) (data []string) {
+	const blockDistance = 100 << 10 // bytes
+	previous := ""
+	for _, line := range strings.Split(log, "\n") {
+		if len(targets) == 0 {
+			break
+		}
+		read := diffRead.FindStringSubmatch(line)
+		if read != nil && !strings.HasPrefix(previous, "Pattern verification failed") {
+			offset, _ := strconv.Atoi(read[1]) // it consists of digits
+			data = append(data, fmt.Sprintf("%s:%d", targets[0], offset/blockDistance))
+		}
+		if diffLength.MatchString(line) {
+			data = append(data, targets[0]+"="+strings.ReplaceAll(line, " ", ""))
+			targets = targets[1:]
+		}
+		previous = line
+	}
+	return data
+}

@@ -1,0 +1,140 @@
+# shellcheck shell=bash disable=SC2154,SC2034
+# Creates, observes and removes the guests of the differential suite. All that differs between the two sides is in this file.
+#
+# The caller sets side (plain or virtlvm), guest, peer (the other host) and step (a number). From the last observation, it sets state,
+# and the arrays disks (their targets), layers (the paths of vda, from the top) and checkpoints.
+
+VG=vg_san
+IMAGES=/var/lib/libvirt/images
+STATUS=/run/libvirt/qemu/$guest.xml
+NEW_VOLUME=${guest}_$step
+
+# await COMMAND... polls for at most three minutes.
+await() {
+    local end=$((SECONDS + 180))
+    until "$@" >/dev/null 2>&1; do
+        ((SECONDS < end)) || { echo "timed out: $*" && return 1; }
+        sleep 0.2
+    done
+}
+
+is_off() { [ "$(virsh -q domstate "$guest")" = 'shut off' ]; }
+has_job() { grep -qs '<blockjob ' "$STATUS"; }
+# shellcheck disable=SC2029
+on_peer() { ssh -n "$peer" "$@"; }
+
+# create_volume NAME MIB [ACTIVATION] leaves a volume active by default. Without virtlvm, its lock is shared, so that the peer can
+# activate it too.
+create_volume() {
+    local output activation=ey
+    [ "$side" = virtlvm ] || activation=sy
+    output=$(lvcreate -y "-a${3:-$activation}" -Wn -Zn -L "$2M" -n "$1" $VG 2>&1) && return
+    echo "$output"
+    return 1
+}
+
+# share_volumes prepares a migration without virtlvm.
+share_volumes() {
+    [ "$side" = plain ] || return 0
+    local volumes
+    volumes=$(cd /dev && echo "$VG/$guest"_*)
+    on_peer lvchange -asy "$volumes"
+}
+
+# with_new_volume PROGRAM... runs a program while NEW_VOLUME exists, and is active like the guest's volumes.
+with_new_volume() {
+    if [ "$side" = plain ]; then
+        create_volume "$NEW_VOLUME" 16 && "$@"
+        return
+    fi
+    create_volume "$NEW_VOLUME" 16 n || return
+    local held=("$VG/$NEW_VOLUME")
+    [ "$state" != 'shut off' ] || held+=(--guest "$guest")
+    virtlvm run "${held[@]}" -- "$@"
+}
+
+# with_disks PROGRAM... runs a program while the guest's volumes are active.
+with_disks() {
+    if [[ $side = virtlvm && $state = 'shut off' ]]; then
+        virtlvm run --guest "$guest" -- "$@"
+        return
+    fi
+    "$@"
+}
+
+# unused_file PURPOSE prints the first name that libvirt no longer refers to, and removes its file, as a backup script would.
+unused_file() {
+    local n=1
+    while grep -qrsF "$guest.$1.$n'" "$STATUS" "/etc/libvirt/qemu/$guest.xml" "/var/lib/libvirt/qemu/snapshot/$guest"; do
+        n=$((n + 1))
+    done
+    rm -f "$IMAGES/$guest.$1.$n"
+    echo "$IMAGES/$guest.$1.$n"
+}
+
+# create_guest FORMAT... defines a guest with a disk of 8 MiB for each format. Its firmware only halts.
+create_guest() {
+    local format target devices='' volumes=() targets=(vda vdb)
+    for format; do
+        target=${targets[${#volumes[@]}]}
+        volumes+=("$VG/${guest}_$target")
+        if [ "$format" = raw ]; then
+            create_volume "${guest}_$target" 8 || return
+        else
+            create_volume "${guest}_$target" 16 || return
+            qemu-img create -q -f qcow2 "/dev/${volumes[-1]}" 8M || return
+        fi
+        devices+="<disk type='block' device='disk'><driver name='qemu' type='$format' cache='none'/>
+            <source dev='/dev/${volumes[-1]}'/><target dev='$target' bus='virtio'/></disk>"
+    done
+    [ "$side" = plain ] || lvchange -an "${volumes[@]}" || return
+    virsh -q define /dev/stdin <<<"<domain type='qemu'><name>$guest</name><memory unit='MiB'>32</memory><features><acpi/></features>
+        <os><type arch='x86_64' machine='pc'>hvm</type><loader type='rom'>$IMAGES/halt.rom</loader></os>
+        <devices>$devices<controller type='scsi' model='virtio-scsi'/>
+        <controller type='usb' model='none'/><memballoon model='none'/></devices></domain>"
+}
+
+# describe prints sections that are separated by "@@": the state, the definition, the snapshots, the checkpoints, and what else exists.
+describe() {
+    virsh -q "domstate $guest; echo @@; dumpxml $guest; echo @@; snapshot-list --name $guest; echo @@; checkpoint-list --name $guest"
+    echo @@
+    [ ! -e "/var/lib/libvirt/qemu/save/$guest.save" ] || echo managed
+    [ ! -e "$IMAGES/$guest.save" ] || echo file
+    ! has_job || echo job
+}
+
+# exercise DEVICE... writes this step's block to each device of the running guest, reads the blocks of all steps, and prints
+# QEMU's answers. Block N has the pattern N. The answers arrive in QEMU's log, where those of each device end with its length.
+exercise() {
+    local device n io commands='' log=/var/log/libvirt/qemu/$guest.log
+    for device; do
+        io="qemu-monitor-command $guest --hmp -- qemu-io -d $device"
+        commands+="$io '\"write -q -P $step ${step}00k 4k\"'; $io flush;"
+        for ((n = 1; n <= step; n++)); do
+            commands+="$io '\"read -P $n ${n}00k 4k\"';"
+        done
+        commands+="$io length;"
+    done
+    local begin=$(($(wc -c <"$log") + 1))
+    virsh -q "$commands" >&2 || return
+    await has_lengths "$log" "$begin" $# || return
+    tail -c "+$begin" "$log"
+}
+has_lengths() { (($(tail -c "+$2" "$1" | grep -c '^[0-9.]* MiB$') >= $3)); }
+
+# remove_guests removes the suite's guests and files from this host, and deactivates their volumes.
+remove_guests() {
+    local name commands=''
+    for name in $(virsh -q list --all --name | grep '^diff'); do
+        commands+="destroy $name; undefine $name --managed-save --snapshots-metadata --checkpoints-metadata;"
+    done
+    [ -z "$commands" ] || virsh -q "$commands" 2>/dev/null
+    rm -f "$IMAGES"/diff*
+    await are_released
+}
+are_released() {
+    local active
+    active=$(cd /dev && compgen -G "$VG/diff*") || return 0
+    # shellcheck disable=SC2086
+    [ "$side" = plain ] && lvchange -an $active
+}
