@@ -56,6 +56,7 @@ func randomDiffSequence(seed uint64) *diffSequence {
 	random := rand.New(rand.NewPCG(seed, 0))
 	author := &diffAuthor{random: random, length: 5 + random.IntN(3), faultAt: 1 + random.IntN(4)}
 	s := &diffSequence{formats: diffPick(random, diffFormats()), author: author}
+	s.steps = strings.Fields(diffPick(random, diffOpenings()))
 	switch random.IntN(3) {
 	case 0:
 		s.hostFault = diffPick(random, diffHostFaultNames())
@@ -63,10 +64,20 @@ func randomDiffSequence(seed uint64) *diffSequence {
 	case 1:
 		author.fault = diffPick(random, diffGuestFaults())
 		if author.fault.name != "kill_qemu" {
-			author.faultAt = 1 // most later states cannot migrate
+			s.steps = nil // most later states cannot migrate
+			author.faultAt = 1
 		}
 	}
 	return s
+}
+
+// diffOpenings returns first steps. They lead to states that a short sequence would seldom reach by chance.
+func diffOpenings() []string {
+	return []string{
+		"", "", "", "", "",
+		"start snapshot", "start snapshot_lv", "start snapshot_lv snapshot",
+		"start snapshot commit", "start snapshot commit poweroff",
+	}
 }
 
 func diffPick[T any](random *rand.Rand, all []T) T { return all[random.IntN(len(all))] }
