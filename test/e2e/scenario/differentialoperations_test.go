@@ -23,7 +23,7 @@ func diffOperations() []diffOperation {
 		// A job below libvirt's snapshots invalidates them.
 		unrecorded = func(s diffState) bool { return idle(s) && len(s.snapshots) == 0 }
 		layered    = func(s diffState) bool { return unrecorded(s) && len(s.vda().layers()) > 1 }
-		deep       = func(s diffState) bool { return unrecorded(s) && len(s.vda().layers()) > 2 }
+		deep       = func(s diffState) bool { return unrecorded(s) && (len(s.snapshots) > 1 || len(s.vda().layers()) > 2) }
 		recorded   = func(s diffState) bool { return !s.hasJob && !s.managedSave && len(s.snapshots) > 0 }
 		attached   = func(s diffState) bool { return slices.Contains(s.targets(), "sda") }
 	)
@@ -49,7 +49,7 @@ func diffOperations() []diffOperation {
 		{"snapshot_memory", 3, idle},
 		{"snapshot_memory", 8, func(s diffState) bool { return idle(s) && recorded(s) }},
 		// libvirt cannot name a new overlay directly above a volume.
-		{"revert", 40, func(s diffState) bool { return recorded(s) && len(s.vda().layers()) > 2 }},
+		{"revert", 25, func(s diffState) bool { return recorded(s) && len(s.vda().layers()) > 2 }},
 		{"snapshot_delete", 12, recorded},
 		{"commit", 14, layered},
 		{"commit_shallow", 20, deep},

@@ -30,6 +30,9 @@ type diffStep struct {
 	after   diffState
 }
 
+// message returns the output in one line.
+func (s diffStep) message() string { return strings.Join(strings.Fields(s.output), " ") }
+
 // diffPlayer plays one sequence on one side.
 type diffPlayer struct {
 	e          *env
@@ -178,7 +181,7 @@ func (p *diffPlayer) catchUp(plain diffStep, outcome diffOutcome) error {
 }
 
 func (p *diffPlayer) describe() error {
-	text, err := p.must("describe")
+	text, err := p.must("remove_unused_files; describe")
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (p diffPair) story() string {
 	var text strings.Builder
 	text.WriteString(p.sequence.String())
 	line := func(side diffSide, s diffStep) {
-		fmt.Fprintf(&text, "\n   %-7s %s, %s %v %s", side, s.outcome, s.after.state, s.after.data, strings.Join(strings.Fields(s.output), " "))
+		fmt.Fprintf(&text, "\n   %-7s %s, %s %v %s", side, s.outcome, s.after.state, s.after.data, s.message())
 	}
 	for i, plain := range p.plain {
 		fmt.Fprintf(&text, "\n%d. %s", i+1, plain.name)
@@ -83,7 +83,7 @@ func (p diffPair) judge(e *env) (verdict string) {
 		return diffSame
 	}
 	if row := preventedLoss(p.ours); row != "" {
-		e.Logf("prevented loss in step %d of %s: %s", last+1, p.sequence, ours.output)
+		e.Logf("prevented loss in step %d of %s: %s", last+1, p.sequence, ours.message())
 		return "prevented loss (" + row + ")"
 	}
 	e.Errorf("with virtlvm, step %d (%s) differs: %s\nreplay: make e2e-differential E2E_RUN=random REPLAY=%s",
@@ -124,7 +124,7 @@ func reportDifferences(e *env, pairs []diffPair) {
 		played += len(p.plain)
 		for _, step := range p.plain {
 			if step.outcome == diffFailed {
-				plainFailures[step.name] = strings.Join(strings.Fields(step.output), " ")
+				plainFailures[step.name] = step.message()
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/xml"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -19,6 +18,7 @@ type diffState struct {
 	checkpoints []string
 	managedSave bool
 	savedFile   bool
+	hasFiles    bool // on this host only
 	hasJob      bool
 	// data lists what a running guest reads: "vda:3" for the block of step 3, and each disk's length.
 	data []string
@@ -45,7 +45,7 @@ type diffDisk struct {
 	Backing *diffDisk `xml:"backingStore"`
 }
 
-// layers returns the paths of the chain, from the top.
+// layers returns the paths of the chain, from the top. The definition of a stopped guest can lack the lower ones.
 func (d diffDisk) layers() (paths []string) {
 	for layer := &d; layer != nil; layer = layer.Backing {
 		if path := layer.Source.Dev + layer.Source.File; path != "" {
@@ -82,12 +82,7 @@ func (s diffState) targets() (names []string) {
 
 // isPortable reports whether the other host has all that the guest needs.
 func (s diffState) isPortable() bool {
-	for _, d := range s.disks {
-		if slices.ContainsFunc(d.layers(), func(path string) bool { return !strings.HasPrefix(path, "/dev/") }) {
-			return false
-		}
-	}
-	return len(s.snapshots) == 0 && len(s.checkpoints) == 0 && !s.managedSave && !s.savedFile
+	return !s.hasFiles && !s.managedSave && len(s.snapshots) == 0 && len(s.checkpoints) == 0
 }
 
 // parseDiffState reads the output of the script's function describe.
@@ -108,7 +103,8 @@ func parseDiffState(text string) (diffState, error) {
 		snapshots:   strings.Fields(sections[2]),
 		checkpoints: strings.Fields(sections[3]),
 		managedSave: strings.Contains(sections[4], "managed"),
-		savedFile:   strings.Contains(sections[4], "file"),
+		savedFile:   strings.Contains(sections[4], "saved"),
+		hasFiles:    strings.Contains(sections[4], "files"),
 		hasJob:      strings.Contains(sections[4], "job"),
 	}, nil
 }

@@ -62,14 +62,23 @@ with_disks() {
     "$@"
 }
 
-# unused_file PURPOSE prints the first name that libvirt no longer refers to, and removes its file, as a backup script would.
+# unused_file PURPOSE prints the first free name, so names recur.
 unused_file() {
     local n=1
-    while grep -qrsF "$guest.$1.$n'" "$STATUS" "/etc/libvirt/qemu/$guest.xml" "/var/lib/libvirt/qemu/snapshot/$guest"; do
+    while [ -e "$IMAGES/$guest.$1.$n" ]; do
         n=$((n + 1))
     done
-    rm -f "$IMAGES/$guest.$1.$n"
     echo "$IMAGES/$guest.$1.$n"
+}
+
+# remove_unused_files does what a backup script does after its commit. libvirt knows the whole chain only while the guest is active.
+remove_unused_files() {
+    [ -e "$STATUS" ] || return 0
+    local file
+    for file in "$IMAGES/$guest".*.*; do
+        [ -e "$file" ] || continue
+        grep -qrsF "$file'" "$STATUS" "/etc/libvirt/qemu/$guest.xml" "/var/lib/libvirt/qemu/snapshot/$guest" || rm "$file"
+    done
 }
 
 # create_guest FORMAT... defines a guest with a disk of 8 MiB for each format. Its firmware only halts.
@@ -99,7 +108,8 @@ describe() {
     virsh -q "domstate $guest; echo @@; dumpxml $guest; echo @@; snapshot-list --name $guest; echo @@; checkpoint-list --name $guest"
     echo @@
     [ ! -e "/var/lib/libvirt/qemu/save/$guest.save" ] || echo managed
-    [ ! -e "$IMAGES/$guest.save" ] || echo file
+    [ ! -e "$IMAGES/$guest.save" ] || echo saved
+    ! compgen -G "$IMAGES/$guest.*" >/dev/null || echo files
     ! has_job || echo job
 }
 

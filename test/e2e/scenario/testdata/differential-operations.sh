@@ -83,7 +83,7 @@ op_snapshot_lv() {
 op_snapshot_lv_offline() { op_snapshot_lv; }
 
 op_revert() { with_disks virsh -q snapshot-revert "$guest" --current; }
-op_snapshot_delete() { with_disks virsh -q snapshot-delete "$guest" --current; }
+op_snapshot_delete() { virsh -q snapshot-delete "$guest" --current; } # libvirt starts a stopped guest for its commit
 
 op_commit() { virsh -q blockcommit "$guest" vda --active --wait --pivot; }
 op_commit_shallow() { virsh -q blockcommit "$guest" vda --active --shallow --wait --pivot; }
