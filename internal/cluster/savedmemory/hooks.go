@@ -86,7 +86,7 @@ func (g *Guard) Ended(ctx context.Context, uuid string, call api.HookCall) {
 		ended = *r
 		*r = run{Version: r.Version, Since: r.Since}
 	})
-	if ended.ID == "" || call.Stamp.BootID != g.e.BootID || !g.endedBySave(call) {
+	if ended.ID == "" || call.Stamp.BootID != g.e.BootID || g.ReasonOf(call) != "saved" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(view.New(context.WithoutCancel(ctx)), markTimeout)
@@ -97,12 +97,12 @@ func (g *Guard) Ended(ctx context.Context, uuid string, call api.HookCall) {
 	}
 }
 
-func (g *Guard) endedBySave(call api.HookCall) bool {
-	const saved = "saved"
-	if call.Extra == "" || call.Extra == "-" { // libvirt before 10.5 gives no reason
-		return g.EndReason(call.Guest) == saved
+// ReasonOf implements lifecycle.Memory.
+func (g *Guard) ReasonOf(release api.HookCall) string {
+	if release.Extra == "" || release.Extra == "-" { // libvirt before 10.5 gives no reason
+		return g.EndReason(release.Guest)
 	}
-	return call.Extra == saved
+	return release.Extra
 }
 
 // markSaved marks the volumes that a saved guest still has locked. live is its last XML, which a spooled call lacks.

@@ -39,6 +39,8 @@ type Memory interface {
 	Launched(ctx context.Context, uuid string) error
 	// Ended receives the release hook before the volumes are released.
 	Ended(ctx context.Context, uuid string, call api.HookCall)
+	// ReasonOf returns libvirt's reason for the end of a guest, such as "saved".
+	ReasonOf(release api.HookCall) string
 	// Adopted follows each adoption of a running guest.
 	Adopted(ctx context.Context, uuid string) error
 }

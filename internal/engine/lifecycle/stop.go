@@ -81,6 +81,10 @@ func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookC
 	// for at most StartGrace.
 	_ = hk.Tracker.Layers.Flush(ctx, uuid) // reported, and retried by the next pass
 	hk.Adopter.Links.Stopped(ctx, uuid)
+	if hk.Memory.ReasonOf(call) == "from-snapshot" {
+		go hk.releaseAfterRevert(context.WithoutCancel(ctx), uuid, call)
+		return
+	}
 
 	hk.noteReleased(uuid, call)
 	hk.Tracker.Sync(ctx, uuid)
@@ -94,6 +98,14 @@ func (hk *Hooks) releaseVolumes(ctx context.Context, uuid string, call api.HookC
 	if hk.History.InProgress(uuid) {
 		hk.Signals.Kick()
 	}
+}
+
+// releaseAfterRevert keeps the volumes for the qemu-img with which libvirt continues a revert after the hook. It must not run
+// within the hook, because it waits for libvirt.
+func (hk *Hooks) releaseAfterRevert(ctx context.Context, uuid string, call api.HookCall) {
+	_ = hk.Adopter.AwaitOperation(ctx, uuid) //nolint:errcheck // libvirt reports a stopped guest only after the revert
+	hk.noteReleased(uuid, call)
+	hk.Signals.Kick()
 }
 
 // noteReleased records the evidence on which Tracker ends the holds of a guest.

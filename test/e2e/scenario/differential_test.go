@@ -36,6 +36,7 @@ func diffFixed(e *env) {
 		raw+qcow2,start,copy_slow,kill_qemu,start
 		raw,start,snapshot,commit,destroy,snapshot_offline,start
 		raw,start,snapshot_kept,snapshot_memory,revert
+		raw,start,snapshot_kept,snapshot_kept,revert,start
 		qcow2,start,checkpoint,snapshot_lv,backup,checkpoint_delete
 		raw,start,save,restore,destroy,restore`)
 	for _, pair := range playBothSides(e, sequences) {

@@ -20,7 +20,7 @@ type diffLoss struct {
 func diffPreventedLosses() []diffLoss {
 	return []diffLoss{
 		{"Saved memory", "restore", "saved", diffWrittenSinceSave},
-		{"the guest stops as that job ends", "start", "guest resolve", diffStoppedWithReadyJob},
+		{"the guest stops during such a job while virtlvmd is down", "start", "guest resolve", diffStoppedWithoutDaemon},
 	}
 }
 
@@ -47,11 +47,11 @@ func diffWrittenSinceSave(before []diffStep) bool {
 	return false
 }
 
-// diffStoppedWithReadyJob reports whether a job could have pivoted when the guest was last seen active.
-func diffStoppedWithReadyJob(before []diffStep) bool {
+// diffStoppedWithoutDaemon reports whether the guest has stopped right after virtlvmd was killed, which may have missed a pivot.
+func diffStoppedWithoutDaemon(before []diffStep) bool {
 	for _, step := range slices.Backward(before) {
 		if !step.after.isOff() {
-			return step.after.hasReadyJob()
+			return step.name == "kill_daemon"
 		}
 	}
 	return false

@@ -70,8 +70,7 @@ func (s diffState) isOff() bool     { return s.state == "shut off" }
 // vda returns the disk of the jobs. libvirt sorts the disks of each bus, and adds other buses behind.
 func (s diffState) vda() diffDisk { return s.disks[0] }
 
-func (s diffState) isQcow2() bool     { return s.vda().Driver.Type == "qcow2" }
-func (s diffState) hasReadyJob() bool { return s.vda().Mirror.Ready == "yes" }
+func (s diffState) isQcow2() bool { return s.vda().Driver.Type == "qcow2" }
 
 func (s diffState) targets() (names []string) {
 	for _, d := range s.disks {

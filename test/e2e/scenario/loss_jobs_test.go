@@ -16,6 +16,7 @@ func TestLossJobs(t *testing.T) {
 		scenario{"checkpoint_below_snapshot", checkpointBelowSnapshot, true},
 		scenario{"reused_name", reusedName, true},
 		scenario{"revert", revertExternal, true},
+		scenario{"revert_internal", revertInternal, true},
 		scenario{"simultaneous_starts", simultaneousStarts, true},
 	)
 }
@@ -123,6 +124,21 @@ func revertExternal(e *env) {
 	e.destroy(e.a, "jobs")
 	e.start(e.a, "jobs")
 	e.jobsHas("4")
+}
+
+// revertInternal: libvirt stops a guest to revert it to a snapshot without memory, and then needs its volume.
+func revertInternal(e *env) {
+	defer e.startJobs()()
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 5, 1<<20, 1<<20))
+	e.destroy(e.a, "jobs")
+	e.must(e.a, "virtlvm run --guest jobs -- virsh snapshot-create-as jobs stopped")
+	e.start(e.a, "jobs")
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 6, 1<<20, 1<<20))
+
+	e.must(e.a, "virsh snapshot-revert jobs stopped")
+	e.succeeds(e.a, "test ! -e /dev/vg_san/jobs-vda")
+	e.start(e.a, "jobs")
+	e.jobsHas("5")
 }
 
 // simultaneousStarts: libvirt has loaded the wrapper of its lock driver, and no start deadlocks.
