@@ -14,6 +14,7 @@ import (
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/locking"
 	"virtlvm/internal/journal"
 )
@@ -41,12 +42,11 @@ type Request struct {
 	Guest   string // guest name
 	Attempt model.Attempt
 	// Incoming is set if the volumes are shared with the source of a live migration.
-	Incoming bool
-	Grant    model.Grant
-	Saved    bool                   // the guest resumes from a managed save image
-	Observed *inventory.Observation // an earlier observation, or nil
-	// Reverting, if set, is layers.Start.Reverting.
-	Reverting func() bool
+	Incoming      bool
+	Grant         model.Grant
+	Saved         bool                   // the guest resumes from a managed save image
+	Observed      *inventory.Observation // an earlier observation, or nil
+	Circumstances layers.Circumstances
 	// Check, if set, can refuse a guest by its top images before AcquireDomain locks any of them.
 	Check  func(context.Context, []inventory.Image) error
 	listed time.Time // when the volumes were read from LVM

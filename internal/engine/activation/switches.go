@@ -16,7 +16,12 @@ func (aq *Acquirer) checkSwitches(t Request, images []inventory.Image, complete 
 	if t.Incoming || slices.ContainsFunc(aq.Holds.HoldsBy(t.Owner), arriving) {
 		return nil
 	}
-	return layers.CheckStart(aq.Resolver, layers.Start{UUID: t.Owner, Guest: t.Guest, Images: images, Complete: complete, Reverting: t.Reverting})
+	return layers.CheckStart(aq.Resolver, t.Start(images, complete))
+}
+
+// Start describes the start of a request's guest. complete says that images has its whole chains.
+func (t Request) Start(images []inventory.Image, complete bool) layers.Start {
+	return layers.Start{UUID: t.Owner, Guest: t.Guest, Images: images, Complete: complete, Circumstances: t.Circumstances}
 }
 
 // UndecidedSwitches is layers.Guard.Undecided.

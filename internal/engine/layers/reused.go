@@ -1,6 +1,8 @@
 package layers
 
 import (
+	"context"
+	"os"
 	"slices"
 
 	"virtlvm/internal/base/model"
@@ -10,30 +12,89 @@ import (
 )
 
 // A tag calls a file outdated by its name, which a later snapshot can use again. While the guest runs, the gate asks for that
-// file. After a snapshot of a stopped guest, the new file is recognized by being empty: the guest then sees only the image below.
+// file. After a snapshot of a stopped guest, the new file is recognized by being recent and empty: the guest then sees only the
+// image below, which is retired as the snapshot would have done.
 
-func isEmptyOverlay(rs *inventory.Resolver, source domain.Source) bool {
-	resolver := rs.Disks.Resolver
-	located, err := resolver.Locate(source)
-	return err == nil && source.Format == storage.Qcow2 && storage.IsEmptyOverlay(resolver.Root+located.Path)
+// filePath returns the path of a source, or "".
+func filePath(rs *inventory.Resolver, source domain.Source) string {
+	located, err := rs.Disks.Resolver.Locate(source)
+	if err != nil {
+		return ""
+	}
+	return rs.Disks.Resolver.Root + located.Path
 }
 
-// showsCurrentImage reports whether the top of a disk consists of empty overlays above an image that could be the top itself.
-func (s Start) showsCurrentImage(rs *inventory.Resolver, disk string, outdated []model.OutdatedImage) bool {
-	chain := slices.DeleteFunc(slices.Clone(s.Images), func(im inventory.Image) bool { return im.Disk != disk })
-	for _, im := range chain {
+func isEmptyOverlay(rs *inventory.Resolver, source domain.Source) bool {
+	return source.Format == storage.Qcow2 && storage.IsEmptyOverlay(filePath(rs, source))
+}
+
+// isNewOverlay reports whether a file is an empty overlay that was created after the guest last ran on this host.
+func (s Start) isNewOverlay(rs *inventory.Resolver, source domain.Source) bool {
+	if s.LastRun == nil || !isEmptyOverlay(rs, source) {
+		return false
+	}
+	lastRun := s.LastRun()
+	info, err := os.Stat(filePath(rs, source))
+	return err == nil && !lastRun.IsZero() && info.ModTime().After(lastRun)
+}
+
+// currentBelow returns the image below the new overlays of a disk whose top is called outdated, if it could be the top itself.
+// While the chain is incomplete, that can be the zero image.
+func (s Start) currentBelow(rs *inventory.Resolver, disk string, outdated []model.OutdatedImage) (below inventory.Image, isCurrent bool) {
+	for _, im := range s.Images {
+		if im.Disk != disk {
+			continue
+		}
+		isOutdated := isAmong(outdated, Name(rs, im.Source))
 		if im.Managed {
 			v := rs.Catalog.Latest(im.Need.Volume)
-			return !v.Retired() && !v.Template() && !v.HasSwitchOf(s.UUID) && !isAmong(outdated, Name(rs, im.Source))
+			return im, !isOutdated && !v.Retired() && !v.Template() && !v.HasSwitchOf(s.UUID)
 		}
-		if !isAmong(outdated, Name(rs, im.Source)) {
-			return true
+		if !isOutdated {
+			return im, true
 		}
-		if !isEmptyOverlay(rs, im.Source) {
-			return false
+		if !s.isNewOverlay(rs, im.Source) {
+			return im, false
 		}
 	}
-	return !s.Complete
+	return inventory.Image{}, !s.Complete
+}
+
+// RetireBelowReused follows CheckStart. For each new overlay that it has accepted, it retires the image below, and then the tag.
+func (gu *Guard) RetireBelowReused(ctx context.Context, d *domain.Domain, s Start) error {
+	var outdated []model.OutdatedImage
+	carriers := map[model.OutdatedImage]model.Volume{}
+	for _, im := range s.Images {
+		if !im.Managed {
+			continue
+		}
+		v := gu.Resolver.Catalog.Latest(im.Need.Volume)
+		for _, o := range v.OutdatedImages(s.UUID) {
+			outdated = append(outdated, o)
+			carriers[o] = v
+		}
+	}
+
+	for _, o := range outdated {
+		if !s.writes(gu.Resolver, o.Image, o.Disk) {
+			continue
+		}
+		below, isCurrent := s.currentBelow(gu.Resolver, o.Disk, outdated)
+		if !isCurrent {
+			continue // a revert
+		}
+		retire := edit{volume: below.Need.Volume, add: model.FrozenTags()}
+		if !below.Managed {
+			retire = gu.outdate(d, domain.Disk{Target: o.Disk}, carriers[o], Name(gu.Resolver, below.Source))
+		}
+		if err := gu.apply(ctx, d, retire); err != nil {
+			return err
+		}
+		if err := gu.apply(ctx, d, edit{volume: carriers[o], del: []string{o.Tag()}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func isAmong(outdated []model.OutdatedImage, name model.ImageName) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -39,8 +40,15 @@ type Start struct {
 	UUID, Guest string
 	Images      []inventory.Image
 	Complete    bool // Images has the whole chains
-	// Reverting, if set, reports whether libvirt is reverting to a snapshot. It then adds a new overlay before the guest runs.
+	Circumstances
+}
+
+// Circumstances can explain why a start names an outdated file. Each function is optional, and only called in that case.
+type Circumstances struct {
+	// Reverting reports whether libvirt is reverting to a snapshot. It then adds a new overlay before the guest runs.
 	Reverting func() bool
+	// LastRun returns when the guest last started or stopped on this host.
+	LastRun func() time.Time
 }
 
 // writes reports whether an image is the top of a disk, or of any disk if that is "".
@@ -86,7 +94,10 @@ func CheckStart(rs *inventory.Resolver, s Start) error {
 // checkOutdated refuses a top image that the guest has left.
 func (s Start) checkOutdated(rs *inventory.Resolver, outdated []model.OutdatedImage) error {
 	for _, o := range outdated {
-		if !s.writes(rs, o.Image, o.Disk) || s.showsCurrentImage(rs, o.Disk, outdated) {
+		if !s.writes(rs, o.Image, o.Disk) {
+			continue
+		}
+		if _, isCurrent := s.currentBelow(rs, o.Disk, outdated); isCurrent {
 			continue
 		}
 		if s.Reverting != nil && s.Reverting() {
@@ -143,7 +154,8 @@ func (gu *Guard) Undecided(ctx context.Context, d *domain.Domain) (carriers []mo
 			switch {
 			case s.Guest != d.UUID:
 			case depth < 0 && targetDepth < 0 && gu.writesRetired(d):
-				return nil, "", api.Errorf(api.KindInUse, "the definition has neither %s nor %s; enter the current one with 'virsh edit %s', and try again",
+				return nil, "", api.Errorf(api.KindInUse,
+					"the definition has neither %s nor %s; enter the current one with 'virsh edit %s', and try again",
 					origin(v, s), s.To, message.Quote(d.Name))
 			case !gu.Writes(d, s.To):
 				unused = append(unused, s.To.String())

@@ -4,11 +4,13 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
 )
@@ -58,7 +60,10 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 		if err != nil {
 			return api.NewError(api.KindUnknown, err.Error())
 		}
-		request.Reverting = sync.OnceValue(func() bool { return hk.Memory.Reverting(ctx, call) })
+		request.Circumstances = layers.Circumstances{
+			Reverting: sync.OnceValue(func() bool { return hk.Memory.Reverting(ctx, call) }),
+			LastRun:   func() time.Time { return hk.Runs.Last(d.UUID) },
+		}
 		images, err = hk.acquire(ctx, request, d)
 		if err != nil {
 			return err
@@ -75,6 +80,9 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 	if !isMigration {
 		images, err = hk.checkLinks(ctx, request, d, images)
 		if err != nil {
+			return err
+		}
+		if err := hk.Tracker.Layers.RetireBelowReused(ctx, d, request.Start(images, true)); err != nil {
 			return err
 		}
 		hk.Tracker.setUnmanaged(d.UUID, images)

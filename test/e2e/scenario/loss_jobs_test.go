@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/base/model"
 )
 
 // TestLossJobs covers operations of virsh that must work as they do without the gate.
@@ -46,7 +48,8 @@ func addOverlay(suffix string) string {
 // jobsHas reads a MiB of the guest's disk through QEMU, which reports a mismatch in its log.
 func (e *env) jobsHas(pattern string) {
 	e.Helper()
-	e.must(e.a, `virsh qemu-monitor-command jobs --hmp 'qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend "read -P `+pattern+` 1M 1M"'`)
+	const disk = "/machine/peripheral/virtio-disk0/virtio-backend"
+	e.must(e.a, `virsh qemu-monitor-command jobs --hmp 'qemu-io -d `+disk+` "read -P `+pattern+` 1M 1M"'`)
 	e.must(e.a, "! grep 'Pattern verification failed' /var/log/libvirt/qemu/jobs.log")
 }
 
@@ -95,6 +98,14 @@ func reusedName(e *env) {
 	e.must(e.a, "virtlvm run vg_san/jobs-vda -- "+addOverlay(".1"))
 	e.start(e.a, "jobs")
 	e.jobsHas("3")
+
+	// The same with bare LVM, which leaves it to the start to freeze the volume.
+	e.must(e.a, "virsh blockcommit jobs vda --active --pivot && rm "+jobFiles+".1")
+	e.destroy(e.a, "jobs")
+	e.must(e.a, "lvchange -aey vg_san/jobs-vda && "+addOverlay(".1")+" && lvchange -an vg_san/jobs-vda")
+	e.start(e.a, "jobs")
+	e.jobsHas("3")
+	require.Contains(e, e.must(e.a, "lvs -o lv_tags vg_san/jobs-vda"), model.TagFrozen)
 
 	// That overlay is still empty, but it is outdated once the guest has continued above it.
 	e.must(e.a, "virsh dumpxml jobs --inactive >"+jobFiles+".xml && "+addOverlay(".2"))
