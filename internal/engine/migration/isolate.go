@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/handoff"
 	"virtlvm/internal/journal"
+	"virtlvm/internal/libvirt/gate"
 	"virtlvm/internal/san/lvm"
 )
 
@@ -25,7 +27,7 @@ func (mo *Monitor) staleHolds(uuid string) []model.Hold {
 // VG or libvirt may be busy.
 func (mo *Monitor) fence(ctx context.Context, uuid string) error {
 	holds := mo.staleHolds(uuid)
-	if len(holds) == 0 || !mo.Settings().IsolateLeftovers {
+	if len(holds) == 0 || !mo.Settings().IsolateLeftovers || mo.awaitsGate(holds[0]) {
 		return nil
 	}
 	var pausing sync.WaitGroup
@@ -52,6 +54,15 @@ func (mo *Monitor) fence(ctx context.Context, uuid string) error {
 		return fmt.Errorf("cannot be paused (%w)", notPaused)
 	}
 	return nil
+}
+
+// awaitsGate reports whether libvirt is about to ask the gate for a paused source. After the refusal, it tries to reactivate the
+// images, which must not meet an isolated device; see gate/restrain.go. The end of its job requests a pass.
+func (mo *Monitor) awaitsGate(stale model.Hold) bool {
+	snap, err := mo.Guests.Observe()
+	g := snap.ByUUID[stale.Owner]
+	isRecent := mo.Now().Sub(time.UnixMilli(stale.Since)).Abs() < gate.RestraintLimit
+	return err == nil && g.State == "paused" && handoff.Cancelled(g.Job) && isRecent
 }
 
 // isolateOne loads an error table into the device of a hold. The table outlives the daemon and disappears on

@@ -36,6 +36,7 @@ type Gate struct {
 	Log      *slog.Logger
 
 	open       sync.WaitGroup // connections and restraints
+	isolating  sync.Mutex     // serializes isolateIfStale
 	restraints sync.Map       // the function that ends each, by guest UUID
 }
 

@@ -13,53 +13,52 @@ import (
 
 // libvirt 11.1 and later answer the refused resume of a migration's source by reactivating its images. QEMU would then repair
 // lazy refcounts and update bitmaps under a running destination. On an isolated device it would close a qcow2 image for good,
-// so that no retraction could save the guest. The gate therefore keeps the images inactive until libvirt's job has ended.
+// so that no retraction could save the guest. The gate therefore keeps the images inactive until libvirt's job has ended, and
+// isolates a stale source only then.
 
-// restraintLimit ends a restraint if the status file never shows the end of the job.
-const restraintLimit = 30 * time.Second
+// RestraintLimit ends a restraint if the status file never shows the end of the job.
+const RestraintLimit = 30 * time.Second
 
 // restrain precedes the refusal of a source. status is zero if it is unreadable.
 func (g *Gate) restrain(ctx context.Context, guest Guest, d *Departure, status running.Guest) {
-	var notInactive error
 	libvirtMayReactivate := d.Owns(status.Job) || status.State == ""
-	if libvirtMayReactivate {
-		notInactive = g.keepInactive(guest, *d)
-	}
-	if notInactive != nil {
-		g.Log.Warn("cannot keep libvirt from reactivating the images of a migration's source", "guest", guest.Name, "err", notInactive)
-	}
-	if d.Outcome != TakenOver {
+	if !libvirtMayReactivate {
+		g.isolateIfStale(ctx, guest, d, true)
 		return
 	}
-	if err := g.isolate(ctx, guest, d, notInactive == nil); err != nil {
-		g.Log.Error("cannot isolate a stale source domain from its volumes", "guest", guest.Name, "err", err)
-	}
-}
-
-func (g *Gate) keepInactive(guest Guest, d Departure) error {
 	unlock, err := g.QEMU.KeepInactive(guest)
-	if err != nil || unlock == nil {
-		return err
+	if err != nil {
+		g.Log.Warn("cannot keep libvirt from reactivating the images of a migration's source", "guest", guest.Name, "err", err)
 	}
+	if unlock == nil {
+		g.isolateIfStale(ctx, guest, d, err == nil)
+		return
+	}
+
 	release := sync.OnceFunc(unlock)
 	g.restraints.Store(guest.UUID, release)
 	g.open.Go(func() {
 		defer release()
-		deadline := time.Now().Add(restraintLimit)
-		for g.mayBeMigrating(guest, &d) && time.Now().Before(deadline) {
-			time.Sleep(pollInterval)
+		if remains := g.awaitEndOfJob(guest, d); remains {
+			g.isolateIfStale(ctx, guest, d, true)
 		}
 	})
-	return nil
 }
 
-// mayBeMigrating is false without a status file, so that the volumes of a destroyed guest can be deactivated.
-func (g *Gate) mayBeMigrating(guest Guest, d *Departure) bool {
-	status, err := running.ReadSummary(g.StatusDir, guest.Name)
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist)
+// awaitEndOfJob reports false if the guest has ended too, whose volumes must then be free to be deactivated.
+func (g *Gate) awaitEndOfJob(guest Guest, d *Departure) (remains bool) {
+	deadline := time.Now().Add(RestraintLimit)
+	for time.Now().Before(deadline) {
+		status, err := running.ReadSummary(g.StatusDir, guest.Name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return false
+		}
+		if err == nil && !d.Owns(status.Job) {
+			break
+		}
+		time.Sleep(pollInterval)
 	}
-	return d.Owns(status.Job)
+	return true
 }
 
 // endRestraint is for a guest about which libvirt asks again, and so has finished with the refusal.
@@ -70,26 +69,36 @@ func (g *Gate) endRestraint(guest Guest) {
 	}
 }
 
-// isolate loads error tables into the devices of a stale source. No retraction applies meanwhile, because virtlvmd could
+// isolateIfStale loads error tables into the devices of a stale source. No retraction applies meanwhile, because virtlvmd could
 // otherwise restore the devices first. None applies afterwards either, unless QEMU's images stay intact.
-func (g *Gate) isolate(ctx context.Context, guest Guest, d *Departure, imagesStayIntact bool) error {
-	if len(d.Devices) == 0 {
-		return nil
+func (g *Gate) isolateIfStale(ctx context.Context, guest Guest, d *Departure, imagesStayIntact bool) {
+	if d.Outcome != TakenOver || len(d.Devices) == 0 {
+		return
 	}
-	wasFinal := d.Final
-	unrecorded := g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Final = !d.Retracted })
-	if d.Retracted {
-		return nil
+	g.isolating.Lock()
+	defer g.isolating.Unlock()
+	state, err := g.Store.Read(guest.UUID) // an update fails if /run is full
+	if err == nil && (!state.Departure.Same(d) || state.Departure.Retracted) {
+		return
+	}
+	var wasFinal bool
+	unrecorded := g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) {
+		wasFinal = d.Final
+		d.Final = !d.Retracted
+	})
+	if d.Retracted || errors.Is(unrecorded, ErrReplaced) {
+		return
 	}
 
-	failed := g.loadErrorTables(ctx, d.Devices)
+	if err := g.loadErrorTables(ctx, d.Devices); err != nil {
+		g.Log.Error("cannot isolate a stale source domain from its volumes", "guest", guest.Name, "err", err)
+	}
 	if unrecorded == nil && imagesStayIntact && !wasFinal {
 		unrecorded = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Final = false })
 	}
 	if unrecorded != nil {
 		g.Log.Warn("cannot record the isolation of a stale source domain", "guest", guest.Name, "err", unrecorded)
 	}
-	return failed
 }
 
 func (g *Gate) loadErrorTables(ctx context.Context, uuids []string) error {

@@ -95,9 +95,9 @@ func TestAnIsolatedSourceAcceptsARetractionOnlyWithIntactImages(t *testing.T) {
 				require.NoError(t, err)
 				return state.Departure.Retract()
 			}
-			wiped := false
+			var wiped atomic.Bool
 			source := &staleSource{unlockable: unlockable, onWipe: func() {
-				wiped = true
+				wiped.Store(true)
 				assert.False(t, retracts(), "virtlvmd could restore the device before it is wiped")
 			}}
 			g.LVM = source
@@ -106,15 +106,36 @@ func TestAnIsolatedSourceAcceptsARetractionOnlyWithIntactImages(t *testing.T) {
 			depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
 
 			require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "this copy is stale")
-			assert.True(t, wiped)
 			time.Sleep(time.Second)
+			assert.Equal(t, unlockable, wiped.Load())
 			assert.Equal(t, !unlockable, source.locked.Load(), "libvirt may still reactivate the images")
 			editStatus(t, g, job, "")
 			time.Sleep(time.Second)
 			assert.False(t, source.locked.Load())
+			assert.True(t, wiped.Load())
 
 			require.ErrorContains(t, g.Acquire(t.Context(), vm1, Image{Path: volume}), "this copy is stale")
 			assert.Equal(t, !unlockable, retracts())
+		})
+	}
+}
+
+func TestASourceIsNotIsolatedAfterItsRetraction(t *testing.T) {
+	const job = `<job type='none' async='migration out' phase='confirm3_cancelled' asyncStarted='5'/>`
+	for _, next := range []*Departure{{PID: vm1.PID, JobStarted: 5, Outcome: NeverRan, Retracted: true}, nil} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGate(t, volume, job)
+			source := &staleSource{onWipe: func() { t.Error("the guest may be running") }}
+			g.LVM = source
+			g.QEMU = source
+			g.Runner = source
+			depart(t, g, &Departure{PID: vm1.PID, JobStarted: 5, Outcome: TakenOver, Devices: []string{"LVM-1"}})
+			require.Error(t, g.Acquire(t.Context(), vm1, Image{Path: volume}))
+
+			depart(t, g, next)
+			editStatus(t, g, job, "")
+			time.Sleep(time.Second)
+			assert.False(t, source.locked.Load())
 		})
 	}
 }

@@ -82,8 +82,9 @@ func (g *Gate) admitSource(ctx context.Context, guest Guest, d *Departure, statu
 	if d.Open && d.Outcome != TakenOver {
 		return nil
 	}
+	refusal := refusalOf(guest, d)
 	g.restrain(ctx, guest, d, status)
-	return refusalOf(guest, d)
+	return refusal
 }
 
 func refusalOf(guest Guest, d *Departure) error {

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -25,6 +26,11 @@ func (v *Virt) ResumeSource(ctx context.Context, uuid string) error {
 		const pausedByAPIError = 14 // VIR_DOMAIN_PAUSED_API_ERROR: the gate has refused libvirt's own resume
 		switch libvirt.DomainPausedReason(reason) {
 		case libvirt.DomainPausedMigration, libvirt.DomainPausedUnknown, pausedByAPIError:
+			// QEMU closes an image that it has failed to activate, and a second attempt would resume the guest without it.
+			var nodes []struct{}
+			if err := monitorQuery(l, dom, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
+				return fmt.Errorf("QEMU may have lost a disk (%w); run 'virsh destroy %s', and start it again", err, dom.Name)
+			}
 			return l.DomainResume(dom)
 		}
 		return nil

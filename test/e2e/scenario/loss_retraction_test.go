@@ -55,7 +55,8 @@ func cannotContinue(e *env) {
 	undo := e.throttle(e.a)
 	defer undo()
 
-	e.must(e.a, "rm -f /run/migrate.*; systemd-run -qG sh -c 'virtlvm guest migrate stranded kvm-b >/run/migrate.out 2>&1; touch /run/migrate.done'")
+	e.must(e.a, "rm -f /run/migrate.*")
+	e.must(e.a, "systemd-run -qG sh -c 'virtlvm guest migrate stranded kvm-b >/run/migrate.out 2>&1; touch /run/migrate.done'")
 	e.succeeds(e.a, "virsh -q domjobinfo stranded | grep 'Memory processed'")
 	e.must(e.b, breakStrandedDisk)
 	undo()
