@@ -17,6 +17,10 @@ import (
 // before the holds are released.
 const StartGrace = 60 * time.Second
 
+// arrivalGrace replaces it for the status file of an incoming migration, whose source may be paused until the release. libvirt
+// leaves that file behind, and calls no hook, if QEMU dies just before the switchover.
+const arrivalGrace = 3 * time.Second
+
 // assessment is what a snapshot proves about the guest of a hold.
 type assessment int
 
@@ -99,7 +103,11 @@ func (tr *Tracker) assess(h model.Hold, r *guestRecord, snap running.Snapshot) a
 	}
 	if listed { // only the status file remains: libvirtd is down, or about to call the hook
 		r.exitedAt = cmp.Or(r.exitedAt, tr.Now())
-		if tr.Now().Sub(r.exitedAt) > StartGrace {
+		grace := StartGrace
+		if h.Phase == model.PhaseIncoming {
+			grace = arrivalGrace
+		}
+		if tr.Now().Sub(r.exitedAt) > grace {
 			return guestGone
 		}
 		return undecided
