@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/engine/env"
@@ -214,12 +215,15 @@ type reply struct {
 
 // pullChanges asks other hosts for their changes.
 func (r *Registry) pullChanges(ctx context.Context, uuid, name string, hosts []string, timeout time.Duration) []reply {
+	return r.pullThrough(ctx, r.engine.Remote, changesQuery{UUID: uuid, Name: name}, hosts, timeout)
+}
+
+func (r *Registry) pullThrough(ctx context.Context, remote api.Caller, query changesQuery, hosts []string, timeout time.Duration) []reply {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	query := changesQuery{UUID: uuid, Name: name}
 	return env.Map(hosts, func(host string) reply {
-		changes, err := callChanges.Do(r.engine.Branch(ctx, "changes of "+host), r.engine.Remote, host, query)
+		changes, err := callChanges.Do(r.engine.Branch(ctx, "changes of "+host), remote, host, query)
 		changes.Definition.Host = host
 		return reply{hostChanges: changes, host: host, err: err}
 	})

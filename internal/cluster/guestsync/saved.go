@@ -180,7 +180,7 @@ func (r *Registry) readRegistration(ctx context.Context, uuid, vg string) *regis
 func (r *Registry) checkImagesOn(ctx context.Context, hosts []string, dom *domain.Domain, disks []model.Volume) error {
 	query := savedQuery{UUID: dom.UUID, Volumes: model.Names(disks)}
 	refusals := env.Map(hosts, func(host string) error {
-		answer, err := r.askSaved(ctx, host, dom.Name, query)
+		answer, err := r.askSaved(ctx, r.engine.Remote.Impatient(), host, dom.Name, query)
 		if err != nil && host == r.engine.Host {
 			return err
 		}
@@ -220,7 +220,7 @@ func (r *Registry) checkImage(ctx context.Context, dom *domain.Domain, guest *re
 	if host == "" || host == r.engine.Host {
 		return false, nil
 	}
-	answer, err := r.askSaved(ctx, host, dom.Name, savedQuery{UUID: dom.UUID})
+	answer, err := r.askSaved(ctx, r.engine.Remote, host, dom.Name, savedQuery{UUID: dom.UUID})
 	if err != nil {
 		return false, undetermined("it has a managed-save image on %s, which does not respond; start it there when that host is back, "+
 			"or boot it without its saved memory with 'virtlvm guest start %s --discard-saved'", host, dom.Name)
@@ -268,19 +268,19 @@ func (r *Registry) remembersHolder(volume model.Volume) bool {
 
 // askSaved asks a host, which may be this one, for an image that a start would invalidate. A host with an older release
 // reports only an image of the guest itself.
-func (r *Registry) askSaved(ctx context.Context, host, name string, query savedQuery) (savedAnswer, error) {
+func (r *Registry) askSaved(ctx context.Context, remote api.Caller, host, name string, query savedQuery) (savedAnswer, error) {
 	if host == r.engine.Host {
 		return r.answerSaved(ctx, host, query)
 	}
 
 	ctx, cancel := context.WithTimeout(r.engine.Branch(ctx, "images of "+host), savedTimeout)
 	defer cancel()
-	answer, err := callSaved.Do(ctx, r.engine.Remote, host, query)
+	answer, err := callSaved.Do(ctx, remote, host, query)
 	if !api.Outdated(err) {
 		return answer, err
 	}
 
-	there, err := api.CallGuest.Do(ctx, r.engine.Remote, host, api.GuestQuery{UUID: query.UUID})
+	there, err := api.CallGuest.Do(ctx, remote, host, api.GuestQuery{UUID: query.UUID})
 	if there.Saved {
 		answer.Guest = name
 	}

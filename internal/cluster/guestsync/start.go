@@ -201,7 +201,11 @@ func (r *Registry) mergeHosts(ctx context.Context, draft *recordDraft, own hostC
 
 	others := r.hosts.others(ctx, draft.volume.VG, recent)
 	replies := []reply{{hostChanges: own, host: r.engine.Host}}
-	replies = append(replies, r.pullChanges(ctx, draft.uuid, name, others, timeout)...)
+	remote := r.engine.Remote
+	if needsNobody := checkHeard(draft, table, []string{r.engine.Host}, name) == nil; needsNobody {
+		remote = remote.Impatient()
+	}
+	replies = append(replies, r.pullThrough(ctx, remote, changesQuery{UUID: draft.uuid, Name: name}, others, timeout)...)
 	heard := r.mergeReplies(ctx, draft, replies)
 
 	if automatic {

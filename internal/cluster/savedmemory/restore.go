@@ -128,7 +128,7 @@ func (g *Guard) checkLastHolder(ctx context.Context, v model.Volume) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	if !api.Outdated(api.Require(ctx, g.e.Remote, host, api.FeatureSavedMemory)) { // the saving host may well be down
+	if !api.Outdated(api.Require(ctx, g.e.Remote.Impatient(), host, api.FeatureSavedMemory)) { // the saving host may well be down
 		return nil
 	}
 	return api.Errorf(api.KindInUse, "%s has held %s since the save, and its release of virtlvm does not record writes; "+
