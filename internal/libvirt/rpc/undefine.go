@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 
@@ -36,7 +37,7 @@ func (v *Virt) undefine(ctx context.Context, uuid string, flags libvirt.DomainUn
 			return err
 		}
 		if active == 0 {
-			if err := l.DomainUndefineFlags(dom, flags|libvirt.DomainUndefineKeepNvram|libvirt.DomainUndefineKeepTpm); err != nil {
+			if err := l.DomainUndefineFlags(dom, flags|keepingState(doc)); err != nil {
 				return err
 			}
 			if active, err = l.DomainIsActive(dom); err != nil || active == 0 {
@@ -54,4 +55,12 @@ func (v *Virt) undefine(ctx context.Context, uuid string, flags libvirt.DomainUn
 		return nil
 	}
 	return err
+}
+
+// keepingState returns the flags that keep the NVRAM and TPM state of a definition. libvirt logs an error for the latter.
+func keepingState(doc string) libvirt.DomainUndefineFlagsValues {
+	if strings.Contains(doc, "<tpm") {
+		return libvirt.DomainUndefineKeepNvram | libvirt.DomainUndefineKeepTpm
+	}
+	return libvirt.DomainUndefineKeepNvram
 }

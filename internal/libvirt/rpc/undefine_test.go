@@ -15,7 +15,7 @@ func TestUndefineRestoresAGuestThatStartsConcurrently(t *testing.T) {
 	f := newFake(t, both...)
 	v := New(Options{Dir: f.dir})
 	dom := xdr("vm1", [16]byte{1, 2, 3}, uint32(5))
-	f.set(procGetXML, xdr("<domain/>"))
+	f.set(procGetXML, xdr("<domain><tpm/></domain>"))
 	f.set(define, dom)
 	active := make(chan uint32, 4)
 	for _, answer := range []uint32{0, 0, 0, 1} {
@@ -28,5 +28,5 @@ func TestUndefineRestoresAGuestThatStartsConcurrently(t *testing.T) {
 	assert.Empty(t, f.last(define))
 
 	assert.Equal(t, api.KindInUse, api.KindOf(v.Undefine(ctx, uuid)))
-	assert.Equal(t, xdr("<domain/>"), f.last(define).args)
+	assert.Equal(t, xdr("<domain><tpm/></domain>"), f.last(define).args)
 }

@@ -95,6 +95,7 @@ func (v *Virt) listen(ctx context.Context, ids []libvirt.DomainEventID, worth fu
 			return nil
 		case <-ticks.C:
 			if !worth() {
+				hangUp(l, conn)
 				return nil
 			}
 		}

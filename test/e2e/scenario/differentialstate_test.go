@@ -39,9 +39,6 @@ type diffDisk struct {
 	Alias struct {
 		Name string `xml:"name,attr"`
 	} `xml:"alias"`
-	Mirror struct {
-		Ready string `xml:"ready,attr"`
-	} `xml:"mirror"`
 	Backing *diffDisk `xml:"backingStore"`
 }
 
