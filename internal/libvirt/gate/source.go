@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/libvirt/running"
 )
@@ -126,9 +124,6 @@ func (g *Gate) openEarly(ctx context.Context, guest Guest, d *Departure) error {
 	}
 
 	err = g.Store.UpdateDeparture(guest.UUID, d, func(d *Departure) { d.Open = d.Outcome != TakenOver })
-	if errors.Is(err, unix.ENOSPC) && d.Resume { // libvirt reactivates a running guest's images only after asking
-		return nil
-	}
 	if err == nil && !d.Open {
 		return errTakenOver
 	}

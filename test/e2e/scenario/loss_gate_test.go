@@ -107,7 +107,7 @@ func lostReplyWithFullRun(e *env) {
 	e.over(e.b, guest, v)
 }
 
-// cancelledWithFullRun: a source whose transfer was incomplete continues, although nothing can be recorded.
+// cancelledWithFullRun: a source that the gate could not let continue resumes once /run has room again.
 func cancelledWithFullRun(e *env) {
 	guest, v := e.running()
 	defer e.emptyRun()
@@ -116,10 +116,11 @@ func cancelledWithFullRun(e *env) {
 		e.must(e.a, "virsh domjobabort "+guest)
 	})
 	require.NotZero(e, cancelled.Exit)
-	require.Equal(e, "running", e.must(e.a, "virsh -q domstate "+guest))
+	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate "+guest))
 
 	e.emptyRun()
 	e.awaitRefresh(guest)
+	e.succeeds(e.a, "virsh -q domstate "+guest+" | grep running")
 	e.over(e.a, guest, v)
 }
 

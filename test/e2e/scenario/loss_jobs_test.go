@@ -148,6 +148,7 @@ func revertInternal(e *env) {
 
 	e.must(e.a, "virsh snapshot-revert jobs stopped")
 	e.succeeds(e.a, "test ! -e /dev/vg_san/jobs-vda")
+	require.Contains(e, e.must(e.a, "virsh -q domstate jobs"), "shut off")
 	e.start(e.a, "jobs")
 	e.jobsHas("5")
 }

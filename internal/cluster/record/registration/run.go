@@ -51,7 +51,8 @@ const (
 
 // Deliberate reports whether a reason means that the guest was stopped on purpose.
 func Deliberate(reason string) bool {
-	return slices.Contains([]string{EndShutdown, "destroyed", "from-snapshot", "snapshot", EndSaved, EndStopped, EndUnmanaged}, reason)
+	reverted := []string{"from snapshot", "from-snapshot", "snapshot"} // the first is that of the hook and of the guest's log
+	return slices.Contains(append(reverted, EndShutdown, "destroyed", EndSaved, EndStopped, EndUnmanaged), reason)
 }
 
 // Begin opens a new run.
