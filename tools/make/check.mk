@@ -5,7 +5,7 @@
 export GOLANGCI_LINT_CACHE := $(abspath $(BUILD))/lint-cache
 
 .PHONY: check
-check: check-format check-lines check-lint check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
+check: check-format check-lines check-lint check-driver check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
 	@echo "check: ok"
 
 .PHONY: check-format
@@ -30,6 +30,10 @@ check-lines: setup
 check-lint: setup
 	$(TOOL) golangci-lint run
 	lint=$$($(TOOL) -n golangci-lint) && cd $(PROVIDER) && CGO_ENABLED=0 $$lint run
+
+.PHONY: check-driver
+check-driver: setup
+	gcc $(DRIVER_FLAGS) -Werror -fanalyzer -o /dev/null hooks/lock-driver/lockd.c -ldl
 
 .PHONY: check-scripts
 check-scripts:

@@ -3,7 +3,6 @@ package lifecycle
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"virtlvm/internal/api"
@@ -61,7 +60,7 @@ func (hk *Hooks) prepare(ctx context.Context, call api.HookCall, d *domain.Domai
 			return api.NewError(api.KindUnknown, err.Error())
 		}
 		request.Circumstances = layers.Circumstances{
-			Reverting: sync.OnceValue(func() bool { return hk.Memory.Reverting(ctx, call) }),
+			Reverting: func() bool { return hk.Memory.Reverting(ctx, call) },
 			LastRun:   func() time.Time { return hk.Runs.Last(d.UUID) },
 		}
 		images, err = hk.acquire(ctx, request, d)

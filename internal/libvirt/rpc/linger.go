@@ -40,6 +40,6 @@ func (v *Virt) release(l *libvirt.Libvirt, conn net.Conn) {
 func hangUp(l *libvirt.Libvirt, conn net.Conn) {
 	abort := time.AfterFunc(closeTimeout, func() { _ = conn.Close() })
 	defer abort.Stop()
-	_ = l.ConnectClose() //nolint:errcheck // the work is done
+	_ = l.ConnectClose() // the work is done
 	_ = conn.Close()
 }

@@ -63,7 +63,7 @@ func (h *History) Follow(ctx context.Context) error {
 
 	h.begin(events)
 	defer h.end()
-	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(time.Now()) })() //nolint:errcheck // it is open
+	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(time.Now()) })()
 	err = raw.Read(func(uintptr) bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -96,7 +96,7 @@ func (h *History) begin(events *os.File) {
 	defer h.mu.Unlock()
 	h.events = events
 	h.guests = map[string]*guest{}
-	paths, _ := filepath.Glob(filepath.Join(h.Dir, "*.xml")) //nolint:errcheck // a malformed pattern matches nothing
+	paths, _ := filepath.Glob(filepath.Join(h.Dir, "*.xml")) // a malformed pattern matches nothing
 	for _, path := range paths {
 		if doc, err := os.ReadFile(path); err == nil {
 			g := &guest{}

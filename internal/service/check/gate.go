@@ -62,7 +62,7 @@ func checkGate(f *Facts) Result {
 	case g.NeedsRestart():
 		found.warn(enable, "%s has not been restarted since its lock driver was configured, %s", g.Daemon, risk)
 	case g.Unwrapped:
-		return found.result("restart " + g.Daemon + " to load virtlvm's lock driver, which keeps simultaneous starts from deadlocking")
+		return found.result("restart %s to load virtlvm's lock driver, which keeps simultaneous starts from deadlocking", g.Daemon)
 	}
 	return found.result("")
 }
