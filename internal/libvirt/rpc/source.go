@@ -2,7 +2,9 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/digitalocean/go-libvirt"
 )
@@ -26,15 +28,27 @@ func (v *Virt) ResumeSource(ctx context.Context, uuid string) error {
 		const pausedByAPIError = 14 // VIR_DOMAIN_PAUSED_API_ERROR: the gate has refused libvirt's own resume
 		switch libvirt.DomainPausedReason(reason) {
 		case libvirt.DomainPausedMigration, libvirt.DomainPausedUnknown, pausedByAPIError:
-			// QEMU closes an image that it has failed to activate, and a second attempt would resume the guest without it.
-			var nodes []struct{}
-			if err := monitorQuery(l, dom, "query-named-block-nodes", map[string]any{"flat": true}, &nodes); err != nil {
-				return fmt.Errorf("QEMU may have lost a disk (%w); run 'virsh destroy %s', and start it again", err, dom.Name)
+			if err := checkImagesOpen(l, dom); err != nil {
+				return err
 			}
 			return l.DomainResume(dom)
 		}
 		return nil
 	})
+}
+
+// checkImagesOpen fails if QEMU has closed an image that it could not activate. A second attempt would resume the guest without it.
+func checkImagesOpen(l *libvirt.Libvirt, dom libvirt.Domain) error {
+	var nodes []struct{}
+	err := monitorQuery(l, dom, "query-named-block-nodes", map[string]any{"flat": true}, &nodes)
+	refusal, isRefusal := errors.AsType[*monitorError](err)
+	if !isRefusal {
+		return err
+	}
+	if strings.Contains(refusal.Error(), "is ejected") { // it has no error class of its own
+		return fmt.Errorf("QEMU has lost a disk (%w); run 'virsh destroy %s', and start it again", err, dom.Name)
+	}
+	return nil // the bitmaps of an inactive image can be unreadable
 }
 
 // DestroySource kills the stale source of a migration.

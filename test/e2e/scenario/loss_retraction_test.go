@@ -70,7 +70,8 @@ func cannotContinue(e *env) {
 // lateRetraction: the destination's daemon is down, so the source is isolated before it learns that the guest never ran.
 func lateRetraction(e *env) {
 	defer e.removeGuests("stranded")
-	defer e.comeBack()
+	restart := func() { e.must(e.b, "systemctl unmask -q "+units+" && systemctl start "+units) }
+	defer restart()
 	pid := e.startStranded()
 
 	failed := e.whileMoving(e.a, e.b, "stranded", func(speedUp func()) {
@@ -81,6 +82,6 @@ func lateRetraction(e *env) {
 	require.Equal(e, "paused", e.must(e.a, "virsh -q domstate stranded"))
 	e.succeeds(e.a, "virtlvm status | grep 'isolated from its volumes'")
 
-	e.comeBack()
+	restart()
 	e.strandedContinues(pid)
 }
