@@ -105,6 +105,7 @@ op_job_finish() {
     has_job || return 0 # a pull has no pivot
     virsh -q blockjob "$guest" vda --pivot
 }
+# shellcheck disable=SC2153 # differential-guest.sh sets STATUS
 is_job_done() { ! has_job || grep -q "<mirror .*ready='yes'" "$STATUS"; }
 
 op_checkpoint() {
