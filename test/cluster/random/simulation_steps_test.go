@@ -637,10 +637,13 @@ func (s *sim) drawLostConnection() lostConnection {
 		{at: fakevirt.StepSwitched, fault: fakevirt.ErrReplyLost},
 		{at: fakevirt.StepPerformed, fault: fakevirt.ErrReplyLost},
 		{at: fakevirt.StepPerformed, fault: fakevirt.ErrFinishLate},
-		{at: fakevirt.StepPerformed, fault: fakevirt.ErrCannotContinue},
-		{at: fakevirt.StepPerformed, fault: errors.Join(fakevirt.ErrFinishLate, fakevirt.ErrCannotContinue)},
-	}[s.draw(5, "what is lost")]
+	}[s.draw(3, "what is lost")]
 	lost.partition = s.draw(2, "partition") == 1
+
+	s.lostConnections++
+	if errors.Is(lost.fault, fakevirt.ErrFinishLate) && s.lostConnections%2 == 0 { // the destination then has to retract
+		lost.fault = errors.Join(lost.fault, fakevirt.ErrCannotContinue)
+	}
 	return lost
 }
 

@@ -54,6 +54,8 @@ type sim struct {
 	migrations int    // started by administrators
 	bad        string // the first violated invariant
 	trace      []event
+
+	lostConnections int // drawn so far
 }
 
 // event is a line of the trace. who is empty for a decision of the schedule.
