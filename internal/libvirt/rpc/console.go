@@ -33,8 +33,9 @@ func (v *Virt) Serial(ctx context.Context, uuid string, force bool) (io.ReadWrit
 	user, guest := net.Pipe()
 	opened := make(chan error, 2)
 	go func() {
-		defer func() { _, _ = guest.Close(), conn.Close() }()
 		l := newClient(conn)
+		defer hangUp(l, conn)
+		defer guest.Close()
 		err := l.ConnectToURI(libvirt.QEMUSystem)
 		if err == nil {
 			s := &serialStream{guest: guest, libvirt: conn, opened: opened}
@@ -69,9 +70,11 @@ func (s *serialStream) Read(b []byte) (int, error) {
 	}
 	n, err := s.guest.Read(b)
 	if err != nil {
-		_ = s.libvirt.Close()
+		// go-libvirt finishes the stream, which ends the session unless libvirt hangs.
+		time.AfterFunc(closeTimeout, func() { _ = s.libvirt.Close() })
+		return n, io.EOF
 	}
-	return n, err
+	return n, nil
 }
 
 // Write never fails, because go-libvirt would then block on the next packet. Read ends the session.
