@@ -36,8 +36,53 @@ var copyKinds = []string{
 func copies(c command.Command, uuid string) bool {
 	var args api.GuestMoveArgs
 	changesHost := json.Unmarshal(c.Args, &args) == nil && args.ToHost != "" && args.ToHost != c.Executor
-	isGuest := func(t command.Target) bool { return t.Volume == deps.GuestTarget(uuid, "").Volume }
-	return slices.Contains(copyKinds, c.Kind) && !changesHost && slices.ContainsFunc(c.Targets, isGuest)
+	return slices.Contains(copyKinds, c.Kind) && !changesHost && worksOn(c, uuid)
+}
+
+func worksOn(c command.Command, uuid string) bool {
+	return slices.ContainsFunc(c.Targets, func(t command.Target) bool { return t.Volume == deps.GuestTarget(uuid, "").Volume })
+}
+
+// hasForeignJob reports whether virsh or another tool runs a block job or a backup on a guest.
+func hasForeignJob(g running.Guest, commands []command.Command) bool {
+	hasJob := g.BlockJobs || g.Job.Async == domain.JobBackup
+	hasCommand := slices.ContainsFunc(commands, func(c command.Command) bool { return worksOn(c, g.UUID) })
+	return hasJob && !hasCommand && g.Job.Async != running.JobOut
+}
+
+// abortForeignJobs leaves the guest on its present images.
+func (k drain) abortForeignJobs(ctx context.Context, g running.Guest) {
+	if !hasForeignJob(g, k.Commands().Executing(ctx)) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, copyEndTime)
+	defer cancel()
+	if err := k.abortJobs(ctx, g); err != nil {
+		tolerate.Warn(ctx, "abort the jobs of guest "+g.Name, err)
+		return
+	}
+	api.Warn(ctx, api.WarnOther, k.Host, "aborted the libvirt job of guest %s, so that the guest can migrate; repeat it later", g.Name)
+	tolerate.Log(ctx, "release the images of an aborted job", k.Engine.Settle(ctx, g.UUID))
+}
+
+func (k drain) abortJobs(ctx context.Context, g running.Guest) error {
+	if g.Job.Async == domain.JobBackup {
+		return k.Virt.AbortJob(ctx, g.UUID)
+	}
+	dom, err := domain.ParseStatus(g.XML)
+	if err != nil {
+		return err
+	}
+	for _, disk := range dom.Disks {
+		hasJob := disk.Job.Type != "" || disk.Mirror != nil
+		if !hasJob || disk.MirrorPivoting {
+			continue
+		}
+		if err := k.Virt.AbortBlockJob(ctx, g.UUID, disk.Target); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // cancelCopies is the deps.Type.Clear of a drain. It does nothing unless this host is shutting down.
@@ -60,6 +105,9 @@ func (k drain) cancelCopies(ctx context.Context, encoded json.RawMessage) {
 				c.ID, c.Kind, g.Name)
 		}
 		cancelled = append(cancelled, selected...)
+		if len(selected) == 0 {
+			k.abortForeignJobs(ctx, g)
+		}
 	}
 
 	defer view.Refresh(ctx)
@@ -76,7 +124,7 @@ func (k drain) heldByCopies(ctx context.Context) (guests []running.Guest) {
 	tolerate.Log(ctx, "observe the guests", err) // Plan reports it
 	commands := k.Commands().Executing(ctx)
 	for uuid, g := range now.ByUUID {
-		hasCopy := slices.ContainsFunc(commands, func(c command.Command) bool { return copies(c, uuid) })
+		hasCopy := hasForeignJob(g, commands) || slices.ContainsFunc(commands, func(c command.Command) bool { return copies(c, uuid) })
 		if !hasCopy || g.Alive != running.Alive {
 			continue
 		}

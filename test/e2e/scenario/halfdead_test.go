@@ -19,6 +19,7 @@ func TestOutagesHalfDead(t *testing.T) {
 		scenario{"hung_qemu", hungQEMU, true},
 		scenario{"hung_libvirt", hungLibvirt, true},
 		scenario{"reboot_during_drain", rebootDuringDrain, true},
+		scenario{"reboot_during_virsh_jobs", rebootDuringVirshJobs, true},
 		scenario{"reboot_with_hung_guest", rebootWithHungGuest, true},
 	)
 }
@@ -88,6 +89,26 @@ func rebootDuringDrain(e *env) {
 	}
 	e.boot(e.a)
 	e.until(e.a, "systemctl disable --now virtlvm-shutdown && virtlvm host restore kvm-a")
+}
+
+func rebootDuringVirshJobs(e *env) {
+	const copied = "/var/lib/libvirt/images/al-copied"
+	defer e.removeGuests("al-")
+	e.startProtected("al-copied")
+	e.startProtected("al-exported")
+	e.must(e.a, "virsh blockcopy al-copied vda "+copied+" --transient-job --bytes --bandwidth 65536")
+	export := "<domainbackup mode='pull'><server transport='unix' socket='/tmp/al-exported'/><disks>" +
+		"<disk name='vda' type='file'><scratch file='" + copied + ".scratch'/></disk></disks></domainbackup>"
+	e.must(e.a, "echo "+cluster.Quote(export)+" | virsh backup-begin al-exported /dev/stdin")
+	e.must(e.a, "systemctl enable --now virtlvm-shutdown")
+
+	e.goesDown(e.a)
+	for _, guest := range []string{"al-copied", "al-exported"} {
+		assert.Equal(e, "running (migrated)", e.must(e.b, "virsh -q domstate --reason "+guest))
+	}
+	e.until(e.b, "! lvs -o lv_tags vg_san | grep virtlvm.switching")
+	e.boot(e.a)
+	e.until(e.a, "rm -f "+copied+" && systemctl disable --now virtlvm-shutdown && virtlvm host restore kvm-a")
 }
 
 // rebootWithHungGuest has kvm-b refuse a guest three times, while the migration of another one never ends.
