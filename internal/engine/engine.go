@@ -325,7 +325,7 @@ func (e *Engine) wireGuests(d Deps) {
 	}
 	e.Preflight = &migration.Preflight{
 		Env: e.Env, Holds: e.Holds, Health: e.Health, Catalog: e.Catalog, Tracker: e.Tracker,
-		Alone: d.Alone, Disks: d.Disks, Snapshots: d.Snapshots,
+		Layers: e.Layers, Alone: d.Alone, Disks: d.Disks, Snapshots: d.Snapshots,
 	}
 	e.Destination = migration.NewDestination(migration.DestinationDeps{
 		Env: e.Env, Signals: e.Signals, Holds: e.Holds, Remote: e.Remote, Locks: e.Locks,

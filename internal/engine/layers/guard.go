@@ -91,6 +91,9 @@ func (gu *Guard) CatchUp(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
+	if err := gu.CheckRecorded(uuid); err != nil {
+		return err
+	}
 	if err := gu.Follow(ctx, d); err != nil {
 		return err
 	}
@@ -107,6 +110,9 @@ func (gu *Guard) Ending(owner string, live *domain.Domain) bool {
 		gu.addMirrors(live)
 		if gu.MayBeSwitching != nil && !gu.MayBeSwitching(live.Name) {
 			end.known = watched
+		}
+		if gu.CheckRecorded(owner) != nil {
+			end.known = misled
 		}
 	}
 	changed := unsettled || len(gu.changes(owner, live)) > 0
@@ -187,6 +193,7 @@ func (gu *Guard) Starting(ctx context.Context, uuid string) error {
 			return err
 		}
 	}
+	gu.Health.Set(unrecordedTopic(uuid))
 	gu.ForgetDetached(ctx, &domain.Domain{UUID: uuid}) // the previous run may have had other disks
 	return nil
 }

@@ -24,6 +24,7 @@ const (
 	idle                     // it runs, and libvirt has finished the operations that have asked for images
 	stopped                  // it has stopped, and libvirt believes that it had these disks
 	watched                  // as stopped, and every version of its status file shows that no switch was under way
+	misled                   // it has stopped, and QEMU wrote an image that libvirt did not know
 	chosen                   // an administrator has declared them current
 )
 
@@ -55,6 +56,11 @@ func (gu *Guard) Settle(ctx context.Context, d *domain.Domain, finished func() b
 		current, err := domain.ParseStatus(now.ByUUID[d.UUID].XML)
 		if err != nil {
 			return err
+		}
+		if known == idle {
+			if err := gu.compareWithQEMU(view.New(ctx), current, now.ByUUID[d.UUID].PID); err != nil {
+				return err
+			}
 		}
 		waiting, err = gu.settle(ctx, current, known)
 		return err
@@ -171,6 +177,8 @@ func (gu *Guard) judge(d *domain.Domain, v model.Volume, s model.Switch, known e
 	case known == stopped && !s.Overlay && !gu.Writes(d, s.To):
 		// If QEMU ends for any reason after a pivot, but before libvirt has fetched the result, libvirt drops the job as if it
 		// had failed.
+		return open, disk
+	case known == misled && !gu.Writes(d, s.To):
 		return open, disk
 	case known == changing && !gu.Writes(d, s.To):
 		return awaited, disk

@@ -27,6 +27,7 @@ func TestJudgeACommit(t *testing.T) {
 		"a middle layer is committed":      {job: job("commit"), known: changing, want: stayed},
 		"a stop before the pivot":          {mirror: mirror, known: stopped, want: stayed},
 		"a stop has taken the job with it": {known: stopped, want: open},
+		"libvirt has missed the pivot":     {known: misled, want: open},
 		"the guest has outlived the job":   {known: idle, want: stayed},
 	} {
 		d, err := domain.ParseStatus([]byte("<domstatus state='running' pid='1'><blockjobs>" + c.job + `</blockjobs>

@@ -27,7 +27,8 @@ func chooseImage(guest, host string) string {
 // undecidedError does not offer the new image as an equal choice, because it is unusable unless the job has ended.
 func undecidedError(v model.Volume, s model.Switch, remedy string) error {
 	return api.Errorf(api.KindHeld, "it is unknown whether %s has the newest writes, because libvirt had begun to switch the guest to %s; "+
-		"that image is unfinished unless virsh has reported the pivot or snapshot; %s", origin(v, s), s.To, remedy)
+		"that image is unfinished unless virsh has reported the pivot or snapshot, or libvirt crashed during it; %s",
+		origin(v, s), s.To, remedy)
 }
 
 // otherGuestRemedy is for a switch of a guest whose name is not known here.

@@ -75,6 +75,7 @@ func (ad *Adopter) Adopt(ctx context.Context, workers *env.Workers, s Snapshot, 
 		running["guest "+g.Name] = true
 	}
 	ad.Health.ClearExcept("guest ", running)
+	ad.Layers.ForgetUnrecorded()
 }
 
 // unprotectedError is why a running guest lacks a lock that it needs.

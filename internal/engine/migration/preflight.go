@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/engine/health"
 	"virtlvm/internal/engine/hold"
 	"virtlvm/internal/engine/inventory"
+	"virtlvm/internal/engine/layers"
 	"virtlvm/internal/engine/lifecycle"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/running"
@@ -25,6 +26,7 @@ type Preflight struct {
 	Health    *health.Board
 	Catalog   *inventory.Catalog
 	Tracker   *lifecycle.Tracker
+	Layers    *layers.Guard
 	Alone     func(context.Context) string
 	Disks     *domain.Walker
 	Snapshots func(guest string) (int, error)
@@ -46,6 +48,9 @@ func (pf *Preflight) Blockers(ctx context.Context, g running.Guest, now inventor
 	}
 	if note := pf.Health.Problem("guest " + g.Name); note != "" {
 		why = append(why, note)
+	}
+	if err := pf.Layers.CheckRecorded(g.UUID); err != nil {
+		why = append(why, err.Error())
 	}
 	holds, exclusive := pf.Holds.HoldsBy(g.UUID), false
 	for _, h := range holds {

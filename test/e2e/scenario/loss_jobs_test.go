@@ -16,6 +16,8 @@ func TestLossJobs(t *testing.T) {
 	run(t,
 		scenario{"shutdown_in_job", shutdownInJob, true},
 		scenario{"checkpoint_below_snapshot", checkpointBelowSnapshot, true},
+		scenario{"unrecorded_pivot", unrecordedPivot, true},
+		scenario{"quiet_log", quietLog, true},
 		scenario{"reused_name", reusedName, true},
 		scenario{"revert", revertExternal, true},
 		scenario{"revert_internal", revertInternal, true},
@@ -70,6 +72,40 @@ func shutdownInJob(e *env) {
 		e.start(e.a, "jobs")
 		e.jobsHas("7")
 	}
+}
+
+// unrecordedPivot: QEMU completes a copy without libvirt's knowledge, which is what a crash of libvirt during the pivot leaves.
+func unrecordedPivot(e *env) {
+	defer e.startJobs()()
+	e.must(e.a, "virsh blockcopy jobs vda "+jobFiles+".copy --transient-job --wait")
+	job := e.must(e.a, "grep -o 'copy-vda-[a-z0-9-]*' /run/libvirt/qemu/jobs.xml")
+	e.must(e.a, `virsh qemu-monitor-command jobs '{"execute": "job-complete", "arguments": {"id": "`+job+`"}}'`)
+	e.succeeds(e.a, "virtlvm status | grep 'which libvirt has not recorded'")
+	require.NoError(e, e.a.WriteDisk(e.ctx, "jobs", 0, 9, 1<<20, 1<<20))
+
+	for _, refused := range []string{
+		"virsh migrate --live jobs qemu+ssh://kvm-b/system", "virtlvm snapshot create jobs late", "virtlvm backup create jobs --to-dir /srv",
+	} {
+		require.Contains(e, e.must(e.a, "! "+refused+" 2>&1"), "has not recorded")
+	}
+	require.Contains(e, e.must(e.a, "virsh qemu-monitor-command jobs --hmp info block"), jobFiles+".copy")
+	e.must(e.a, "virtlvm guest stop jobs --force")
+	require.Contains(e, e.must(e.a, "! virsh start jobs 2>&1"), jobFiles+".copy")
+
+	e.must(e.a, "virt-xml jobs --edit target=vda --disk type=file,path="+jobFiles+".copy && virtlvm guest resolve jobs --keep kvm-a")
+	e.start(e.a, "jobs")
+	e.jobsHas("9")
+	e.succeeds(e.a, "! virtlvm status | grep 'has not recorded'")
+}
+
+// quietLog: successful commands leave no error in libvirt's log.
+func quietLog(e *env) {
+	defer e.startJobs()()
+	errorsLogged := "sleep 2; journalctl -u " + e.a.Libvirt() + " -p err -o cat"
+	before := e.must(e.a, errorsLogged)
+	e.must(e.a, "virtlvm snapshot create jobs one && virtlvm snapshot delete jobs one --yes")
+	e.must(e.a, `(sleep 2; printf '\035') | script -qec 'virtlvm guest console jobs' /dev/null`)
+	require.Equal(e, before, e.must(e.a, errorsLogged))
 }
 
 // checkpointBelowSnapshot: another tool deletes a checkpoint whose bitmap is in a layer that must not be committed into.
