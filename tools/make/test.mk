@@ -42,7 +42,7 @@ SCHEDULES ?= 1000
 HA_SCHEDULES ?= $(SCHEDULES)
 SIM := $(GO) test -count=1 -vet=off -timeout 3h -v ./test/cluster/random $(SIMFLAGS)
 .PHONY: sim
-sim: setup
+sim: test-tools
 	$(SIM) -run '^Test(Sim|Scenarios(Inside)?)$$' -rapid.checks=$(SCHEDULES)
 	$(SIM) -run '^Test(SimClaims|SimWithoutGate|RandomKinds)$$' -rapid.checks=$$((($(SCHEDULES) + 3) / 4))
 	$(SIM) -run '^TestSimHA$$' -ha.seed=0 -ha.schedules=$(HA_SCHEDULES)
