@@ -40,3 +40,6 @@ func (co *Commands) ChooseDisks(ctx context.Context, key string, dom *domain.Dom
 	}
 	return co.Layers.Choose(ctx, dom)
 }
+
+// CheckRecorded is layers.Guard.CheckRecorded.
+func (co *Commands) CheckRecorded(uuid string) error { return co.Layers.CheckRecorded(uuid) }

@@ -81,6 +81,7 @@ func confinedChains(e *env) {
 func confinedCheckpoint(e *env) {
 	defer e.startJobs()()
 	e.must(e.a, "virsh checkpoint-create-as jobs theirs && virtlvm snapshot create jobs ours")
+	e.must(e.a, "virsh managedsave jobs && virsh start jobs") // only a new profile denies writes to the layer
 	e.confined(e.a, "jobs", "vg_san/jobs-vda")
 	e.must(e.a, "grep /usr/lib/virtlvm/lock-driver/lockd.so /proc/$(systemctl show -P MainPID "+e.a.Libvirt()+")/maps")
 	e.must(e.a, "virsh checkpoint-delete jobs theirs")

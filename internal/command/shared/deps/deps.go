@@ -79,6 +79,7 @@ type Engine interface {
 	Settle(ctx context.Context, uuid string) error
 	Gate
 	ExpectImage(uuid, path string) (done func())
+	CheckRecorded(uuid string) error
 	UndecidedSwitches(ctx context.Context, dom *domain.Domain) (carriers []model.Volume, loss string, err error)
 	ChooseDisks(ctx context.Context, key string, dom *domain.Domain) error
 	ExpectArrival(uuid string, a migration.Arrival)

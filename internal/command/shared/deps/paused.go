@@ -10,7 +10,12 @@ import (
 // ActivatePaused prepares a paused guest for a block job, a resize or a migration. If it was migrated or restored while
 // paused, its images remain inactive until it resumes: QEMU has not loaded their bitmaps and refuses to copy them, and
 // QEMU 7.2 crashes when it is to resize them or hand them over.
+//
+// It refuses any guest whose QEMU writes other images than libvirt reports, because the job would work on the wrong ones.
 func (d Deps) ActivatePaused(ctx context.Context, uuid string) error {
+	if err := d.Engine.CheckRecorded(uuid); err != nil {
+		return err
+	}
 	snap, err := d.Guests.Observe()
 	g := snap.ByUUID[uuid]
 	if err != nil || g.State != StatePaused {
