@@ -158,7 +158,7 @@ func imagesPivotCut(e *env) {
 	e.step(e.a, imagesCreate+" --ha && virsh start img && "+imagesNext+" && "+imagesCopy)
 	e.step(e.a, imagesFreeze+" && virsh blockjob img vda --pivot")
 	require.NoError(e, e.a.Kill())
-	require.Contains(e, e.must(e.b, "! virsh start img 2>&1"), "unknown whether vg_san/img-vda or vg_san/img-next has the newest writes")
+	require.Contains(e, e.must(e.b, "! virsh start img 2>&1"), "had begun to switch the guest to vg_san/img-next")
 	e.until(e.b, "virtlvm guest resolve img --keep stored")
 	e.until(e.b, "virsh start img; virsh domstate img | grep running")
 	imagesSurviveReturn(e)
