@@ -30,9 +30,10 @@ const (
 	FeatureSavedMemory   = "saved-memory"          // saves mark volumes, and writers void the marks
 	FeatureGate          = "gate"                  // the destination of a migration announces its takeover
 	FeatureComparisons   = "backup-comparisons"
-	FeatureDisks         = "disk-identities" // also changes of a cloud-init seed, and guest import --tag
-	FeatureStorageFaults = "storage-faults"  // copies of VG metadata, and hosts that miss a LUN
-	FeatureRetraction    = "retraction"      // the destination of a failed migration retracts its takeover
+	FeatureDisks         = "disk-identities"    // also changes of a cloud-init seed, and guest import --tag
+	FeatureStorageFaults = "storage-faults"     // copies of VG metadata, and hosts that miss a LUN
+	FeatureRetraction    = "retraction"         // the destination of a failed migration retracts its takeover
+	FeatureCompression   = "compressed-backups" // also backup policy run, single files, and the undoing of a restore
 )
 
 // Features returns those of this release, oldest first.
@@ -41,7 +42,7 @@ func Features() []string {
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
-		FeatureStorageFaults, FeatureRetraction,
+		FeatureStorageFaults, FeatureRetraction, FeatureCompression,
 	}
 }
 

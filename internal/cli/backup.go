@@ -3,7 +3,6 @@ package cli
 import (
 	"math"
 	"path/filepath"
-	"slices"
 
 	"github.com/urfave/cli/v2"
 
@@ -30,6 +29,15 @@ func (p *program) backupCommand() *cli.Command {
 func backupDirFlag() cli.Flag {
 	return valueFlag("dir", "Backup directory `DIR`", "", "from-dir", "to-dir")
 }
+
+// knownDirFlag is for the commands that find the directory themselves.
+func knownDirFlag() cli.Flag {
+	return valueFlag("dir", "Backup directory `DIR`", "those of the policies and of this host's manual backups", "from-dir", "to-dir")
+}
+
+// backupOrDate explains the argument BACKUP.
+const backupOrDate = "BACKUP is an ID, a date such as 2027-03-01 for the last backup of that day, or a time such as '2027-03-01 06:00' " +
+	"for the last one until then."
 
 // prepareBackupDir requires the backup directory and converts it to an absolute path.
 func prepareBackupDir(option string) func(*cli.Context) error {
@@ -79,12 +87,11 @@ func (p *program) backupVerifyCommand() *cli.Command {
 	return spec{
 		name:    "backup verify",
 		args:    "[GUEST] [BACKUP]",
-		needs:   "--dir DIR",
 		summary: "Compare backups with their checksums",
 		text: "Reads every file that the backups depend on. The command fails if one is missing or damaged, and names the " +
 			"file and the backups that it affects. Encrypted images need no key.",
 		example: "virtlvm backup verify vm1 --dir /srv/backup",
-		flags:   backgroundFlags(backupDirFlag(), remoteFlag(), bandwidthFlag("reading")),
+		flags:   backgroundFlags(knownDirFlag(), remoteFlag(), bandwidthFlag("reading")),
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupVerify, api.BackupVerifyArgs{
@@ -123,47 +130,6 @@ func optionalBackupDir(c *cli.Context) error {
 		return nil
 	}
 	return prepareBackupDir("dir")(c)
-}
-
-func (p *program) backupRestoreCommand() *cli.Command {
-	return spec{
-		name:    "backup restore",
-		args:    "GUEST [BACKUP]",
-		needs:   "--dir DIR",
-		summary: "Restore a guest from a backup",
-		text: "Copies a backup, by default the latest, to new volumes while verifying it, and restores the definition, NVRAM " +
-			"and TPM state. If GUEST still exists, it must be shut off. Its previous volumes are kept, but no guest can " +
-			"start from them.\n\n" +
-			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
-			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm volume list` " +
-			"no longer shows its volumes as restoring. " +
-			"Only root can restore a backup.",
-		example: "virtlvm backup restore vm1 --dir /srv/backup --name vm1-test",
-		flags: backgroundFlags(
-			backupDirFlag(),
-			remoteFlag(),
-			valueFlag("name", "Restore to a new guest called `NAME`", "", "to-guest"),
-			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "where the guest is now", "vg"),
-			boolFlag("thin", "Create thin qcow2 volumes, whatever the originals were"),
-			boolFlag("thick", "Create fully allocated volumes, whatever the originals were"),
-			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
-			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
-			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
-			boolFlag("allow-damaged", "Ignore the checksums of the disks"),
-			bandwidthFlag("reading"),
-		),
-		prepare: prepareDirOrRemote,
-		run: func(c *cli.Context, args []string) error {
-			if slices.ContainsFunc([]string{"name", "disk", "network"}, func(name string) bool { return c.IsSet(name) && c.String(name) == "" }) || len(args) > 1 && args[1] == "" {
-				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
-			}
-			return p.submit(c, api.KindBackupRestore, api.BackupRestoreArgs{
-				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
-				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
-				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
-			})
-		},
-	}.command()
 }
 
 func (p *program) backupExcludeCommand() *cli.Command {

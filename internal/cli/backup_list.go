@@ -16,12 +16,11 @@ func (p *program) backupListCommand() *cli.Command {
 	return spec{
 		name:    "backup list",
 		args:    "[GUEST]",
-		needs:   "--dir DIR",
 		summary: "List the backups in a directory",
 		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
 			"damage, why a backup is full, and the disks that it lacks.",
 		example: "virtlvm backup list vm1 --dir /srv/backup",
-		flags:   []cli.Flag{backupDirFlag(), remoteFlag()},
+		flags:   []cli.Flag{knownDirFlag(), remoteFlag()},
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
 			list, err := p.fetchBackups(c, api.BackupListArgs{Guest: optional(args), Dir: c.String("dir"), FromRemote: fromRemote(c)})

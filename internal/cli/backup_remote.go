@@ -21,7 +21,7 @@ func remoteFlag() cli.Flag {
 func prepareDirOrRemote(c *cli.Context) error {
 	switch {
 	case !c.IsSet("remote"):
-		return prepareBackupDir("dir")(c)
+		return optionalBackupDir(c)
 	case c.IsSet("dir"):
 		return misuse(c, "specify either --dir or --remote")
 	}

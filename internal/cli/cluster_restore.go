@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -103,26 +102,11 @@ func mapOption(c *cli.Context, name string) (map[string]string, error) {
 // pointInTime parses a time in the local zone, unless it has another. What it omits is included: a date means the end of
 // that day.
 func pointInTime(c *cli.Context, name string) (time.Time, error) {
-	text := strings.TrimSpace(c.String(name))
 	if !c.IsSet(name) {
 		return time.Time{}, nil
 	}
-	if t, err := time.ParseInLocation(time.DateOnly, text, time.Local); err == nil {
-		return t.AddDate(0, 0, 1).Add(-time.Second), nil
-	}
-	if t, err := time.Parse("20060102T150405Z", strings.Split(text, "-")[0]); err == nil { // a backup's ID
-		return t, nil
-	}
-	if seconds, err := strconv.ParseInt(strings.TrimPrefix(text, "@"), 10, 33); err == nil && text[0] == '@' {
-		return time.Unix(seconds, 0), nil
-	}
-	text = strings.Replace(strings.Replace(text, " UTC", "Z", 1), "T", " ", 1)
-	for _, zone := range []string{"", "Z07:00", " -0700"} {
-		if t, err := time.ParseInLocation(time.DateTime+zone, text, time.Local); err == nil {
-			return t, nil
-		} else if t, err := time.ParseInLocation("2006-01-02 15:04"+zone, text, time.Local); err == nil {
-			return t.Add(time.Minute - time.Second), nil
-		}
+	if period, valid := api.ParsePeriod(c.String(name)); valid {
+		return period.End, nil
 	}
 	return time.Time{}, misuse(c, "--%s takes a time such as '2027-03-01 06:00' or 2027-03-01T05:00:00Z, or the ID of a backup", name)
 }

@@ -183,6 +183,16 @@ func (d Document) Protects(uuid, name string, tags []string) bool {
 	return false
 }
 
+// Selects reports whether a policy applies to a guest with a name or UUID, or would if that still existed.
+func (d Document) Selects(policy, guest string) bool {
+	for uuid, g := range d.Guests {
+		if uuid == guest || g.Name == guest {
+			return g.selectedBy(d.Policies[policy])
+		}
+	}
+	return Guest{Name: guest, Tags: d.Policies[policy].Tags}.selectedBy(d.Policies[policy])
+}
+
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a

@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/google/uuid"
@@ -90,6 +89,8 @@ func checkArgs(a api.BackupRestoreArgs) error {
 	switch {
 	case a.Thin && a.Thick:
 		return deps.BadRequest("specify either --thin or --thick")
+	case a.Start && a.Remote != "":
+		return deps.BadRequest("a guest cannot run from a remote; omit --start")
 	case a.Start && a.Thick:
 		return deps.BadRequest("--start needs thin volumes; omit --thick or --start")
 	case a.Disk != "" && hasGuestOptions:
@@ -109,14 +110,24 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	if err := checkArgs(a); err != nil {
 		return command.Plan{}, err
 	}
-	if a.Remote != "" {
-		return k.planRemote(ctx, a)
-	}
-	selected, err := k.selectBackup(ctx, a)
+	opened, err := backups.Open(ctx, k.Deps, backups.Request{
+		Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, FromRemote: a.FromRemote,
+		Disk: a.Disk, AllowDamaged: a.AllowDamaged, Bandwidth: a.Bandwidth,
+	})
 	if err != nil {
-		return command.Plan{}, deps.Refusal(err)
+		return command.Plan{}, err
 	}
-	return k.plan(ctx, a, plan{Dir: selected.repo.Path, Name: selected.guest}, selected.backup)
+	ofAnotherGuest := opened.Guest == "" && opened.Origin == nil
+	if ofAnotherGuest && a.Name == "" && a.Disk == "" {
+		return command.Plan{}, deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name",
+			opened.Backup.ID, opened.Backup.Guest)
+	}
+
+	planned, err := k.plan(ctx, a, plan{Dir: opened.Repo.Path, Name: opened.Guest, Origin: opened.Origin}, opened.Backup)
+	if err != nil && opened.Origin != nil {
+		deps.RemoveOutline(ctx, opened.Repo.Path)
+	}
+	return planned, err
 }
 
 // plan completes one that has the directory and the present name of the backup's guest.
@@ -232,50 +243,4 @@ func (p plan) guestTargets() []command.Target {
 	}
 	targets = append(targets, deps.GuestTarget("name "+p.Name, p.Name))
 	return append(targets, p.Old...)
-}
-
-// selection is the backup that a request names.
-type selection struct {
-	repo   backupdir.Owned
-	backup backupdir.Backup
-	// guest is the name that its guest has now, or had at its latest backup. It is empty if that is not the requested guest.
-	guest string
-}
-
-// selectBackup opens the requested backup, or else the latest.
-func (k restorer) selectBackup(ctx context.Context, a api.BackupRestoreArgs) (selection, error) {
-	requested, repo, err := backups.Locate(ctx, k.Deps, a.Dir, a.Guest, a.Backup)
-	if err != nil {
-		return selection{}, err
-	}
-	ids, err := repo.IDs(ctx)
-	if len(ids) == 0 {
-		return selection{}, cmp.Or(err, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup))
-	}
-
-	id := cmp.Or(a.Backup, ids[len(ids)-1])
-	level := backupdir.Headers
-	if a.AllowDamaged {
-		level = backupdir.Structure
-	}
-	b, err := repo.Checker(level).OpenDisk(ctx, id, a.Disk)
-	if err != nil {
-		remedy := "select another one from 'virtlvm backup list'"
-		if errors.Is(err, backupdir.ErrDamaged) {
-			remedy += ", or restore it with --allow-damaged"
-		}
-		return selection{}, deps.BadRequest("cannot restore backup %s: %v; %s", id, err, remedy)
-	}
-
-	selected := selection{repo: repo, backup: b}
-	wasRenamedTo := b.UUID == repo.UUID && repo.Guest == a.Guest
-	switch {
-	case b.UUID == requested.UUID, b.Guest == a.Guest, wasRenamedTo:
-		selected.guest = a.Guest
-	case b.UUID == a.Guest: // the request has the UUID in place of a name
-		selected.guest = repo.Guest
-	case a.Name == "" && a.Disk == "":
-		return selection{}, deps.BadRequest("backup %s belongs to guest %q; restore it to a new guest with --name", id, b.Guest)
-	}
-	return selected, nil
 }

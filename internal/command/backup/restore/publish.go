@@ -6,6 +6,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/storage"
@@ -76,7 +77,7 @@ func (k restorer) defineUnchecked(ctx context.Context, p plan) error {
 // Withdraw implements produce.Publisher. A failed Publish leaves nothing, but the job may have found damage.
 func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (string, error) {
 	if p.Origin != nil {
-		k.reportOrigin(ctx, w.Key, *p.Origin)
+		backups.ReportOrigin(ctx, k.Deps, w.Key, *p.Origin)
 	}
 	return "", nil
 }

@@ -45,7 +45,7 @@ func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	if err != nil {
 		return "", ctx.Err()
 	}
-	definition, _, err := selected.repo.Repo.Guest(ctx, selected.backup.Manifest)
+	definition, _, err := selected.Repo.Guest(ctx, selected.Backup.Manifest)
 	if err != nil || !command.ByRoot(ctx) {
 		return "", ctx.Err()
 	}
@@ -56,8 +56,8 @@ func (k tester) Place(ctx context.Context, a api.BackupTestArgs) (string, error)
 	}
 
 	var best Readiness
-	manifest := filepath.Join(selected.repo.Path, backupdir.ManifestName(selected.backup.ID))
-	needs := Needs{Files: []string{manifest}, Secrets: SecretsOf(selected.backup.Manifest)}
+	manifest := filepath.Join(selected.Repo.Path, backupdir.ManifestName(selected.Backup.ID))
+	needs := Needs{Files: []string{manifest}, Secrets: SecretsOf(selected.Backup.Manifest)}
 	for _, h := range needs.Survey(ctx, k.Deps) {
 		if h.Problem == "" && len(h.Missing) == 0 && h.Memory.Free >= max(need, best.Memory.Free) {
 			best = h
@@ -74,14 +74,14 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	if err != nil {
 		return command.Plan{}, deps.Refusal(err)
 	}
-	b := selected.backup
+	b := selected.Backup
 
 	// The same identity each time keeps libvirt's logs and profiles from piling up.
 	id := uuid.NewSHA1(uuid.Nil, []byte(k.Host+" "+b.UUID)).String()
 	p := testPlan{
-		plan:     plan{Dir: selected.repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true},
-		Original: deps.User{Guest: cmp.Or(selected.guest, b.Guest), UUID: b.UUID},
-		Agent:    k.hasAgent(ctx, selected.repo.Repo, b.Manifest),
+		plan:     plan{Dir: selected.Repo.Path, Backup: b.ID, Name: api.TestGuestPrefix + id[:8], UUID: id, New: true, Start: true, Test: true},
+		Original: deps.User{Guest: cmp.Or(selected.Guest, b.Guest), UUID: b.UUID},
+		Agent:    k.hasAgent(ctx, selected.Repo, b.Manifest),
 	}
 	untestable := func(err error) error {
 		return api.WrapError(api.KindOf(err), fmt.Sprintf("cannot test backup %s on %s: %v", b.ID, k.Host, err), err)
@@ -100,44 +100,8 @@ func (k tester) Plan(ctx context.Context, a api.BackupTestArgs) (command.Plan, e
 	}, nil
 }
 
-func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (selection, error) {
-	if a.Dir == "" {
-		dir, err := k.findDir(ctx, a)
-		if err != nil {
-			return selection{}, err
-		}
-		a.Dir = dir
-	}
-	return restorer(k).selectBackup(ctx, api.BackupRestoreArgs{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, Name: api.TestGuestPrefix})
-}
-
-// findDir returns the directory with the guest's latest backup, among those of the policies and of this host's manual backups.
-func (k tester) findDir(ctx context.Context, a api.BackupTestArgs) (string, error) {
-	stored, policiesErr := k.Policies().Read(ctx)
-	dirs, recentErr := k.RecentBackupDirs().List()
-	for _, p := range stored.Policies {
-		dirs = append(dirs, p.Dir)
-	}
-
-	var found, latest string
-	for _, dir := range slices.Compact(slices.Sorted(slices.Values(dirs))) {
-		_, repo, err := backups.Locate(ctx, k.Deps, dir, a.Guest, a.Backup)
-		if err != nil {
-			tolerate.Warn(ctx, "search "+dir, err)
-			continue
-		}
-		ids, err := repo.IDs(ctx)
-		tolerate.Warn(ctx, "search "+dir, err)
-		if len(ids) > 0 && ids[len(ids)-1] > latest {
-			found = dir
-			latest = ids[len(ids)-1]
-		}
-	}
-	if found == "" {
-		unknown := deps.BadRequest("%s knows no directory with that backup of guest %s; specify --dir", k.Host, a.Guest)
-		return "", cmp.Or(policiesErr, recentErr, unknown)
-	}
-	return found, nil
+func (k tester) selectBackup(ctx context.Context, a api.BackupTestArgs) (backups.Opened, error) {
+	return backups.Open(ctx, k.Deps, backups.Request{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup})
 }
 
 // hasAgent reports whether the agent has connected in an earlier test, or during this or an earlier backup. A guest that no

@@ -128,11 +128,13 @@ type Backups struct {
 	Disks []string
 	// Own contains the subdirectory of that guest. Earlier contains those of other guests that had the name.
 	Own, Earlier []backupdir.Owned
+	// HasOwnElsewhere means that another backup directory may have the subdirectory that Own lacks.
+	HasOwnElsewhere bool
 }
 
 // Preferred returns the backups of the existing guest, or the earlier ones if it has none.
 func (b Backups) Preferred() []backupdir.Owned {
-	if len(b.Own) > 0 {
+	if len(b.Own) > 0 || b.HasOwnElsewhere {
 		return b.Own
 	}
 	return b.Earlier

@@ -1,4 +1,4 @@
-package restore
+package backups
 
 import (
 	"context"
@@ -13,69 +13,92 @@ import (
 	"virtlvm/internal/backup/rclone"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
-	"virtlvm/internal/command"
-	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 )
 
-// planRemote plans a restore from a remote. It leaves an outline of the backup in a temporary directory, unless it fails.
-func (k restorer) planRemote(ctx context.Context, a api.BackupRestoreArgs) (command.Plan, error) {
-	if a.Start {
-		return command.Plan{}, deps.BadRequest("a guest cannot run from a remote; omit --start")
-	}
-	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+// openRemote leaves an outline of the backup in a temporary directory, unless it fails.
+func openRemote(ctx context.Context, d deps.Deps, a Request) (Opened, error) {
+	remote, err := OpenRemote(ctx, d, a.Dir, a.FromRemote)
 	if err != nil {
-		return command.Plan{}, err
+		return Opened{}, err
 	}
 	remote.Versions = true
 
-	outlines, err := k.Remotes().Outlines(ctx)
+	outlines, err := d.Remotes().Outlines(ctx)
 	if err != nil {
-		return command.Plan{}, err
+		return Opened{}, err
 	}
 	dir, err := os.MkdirTemp(outlines, "")
 	if err != nil {
-		return command.Plan{}, err
+		return Opened{}, err
 	}
 
-	planned, err := k.planFromOutline(ctx, a, remote, dir)
+	opened, err := openOutline(ctx, d, a, remote, dir)
 	if err != nil {
 		deps.RemoveOutline(ctx, dir)
 	}
-	return planned, err
+	return opened, err
 }
 
-// planFromOutline writes the outline of the selected backup to dir, and plans the restore from it.
-func (k restorer) planFromOutline(ctx context.Context, a api.BackupRestoreArgs, remote rclone.Remote, dir string) (command.Plan, error) {
+// openOutline writes the outline of the selected backup to dir, and opens it there.
+func openOutline(ctx context.Context, d deps.Deps, a Request, remote rclone.Remote, dir string) (Opened, error) {
 	var entry backupdir.Entry
 	var name string
 	err := offsite.With(ctx, remote, func(r offsite.Remote) (err error) {
-		entry, name, err = k.outline(ctx, r, a, dir)
+		entry, name, err = outline(ctx, d, r, a, dir)
 		return err
 	})
 	if err != nil {
 		if entry.Readable() { // which proves the password
 			err = offsite.Origin{Remote: remote, Chain: entry.Dir}.Mark(ctx, err)
 		}
-		return command.Plan{}, deps.Refusal(err)
+		return Opened{}, deps.Refusal(err)
 	}
 
-	p := plan{Dir: dir, Name: name}
-	backup, err := k.repo(p).Checker(backupdir.Structure).OpenDisk(ctx, entry.ID, a.Disk)
+	repo := backupdir.Repo{FS: d.Files, Path: dir}
+	backup, err := repo.Checker(backupdir.Structure).OpenDisk(ctx, entry.ID, a.Disk)
 	if err != nil {
 		withRemotePaths := strings.ReplaceAll(err.Error(), dir, entry.Dir)
-		return command.Plan{}, unusableCopy(entry, remote.Path, errors.New(withRemotePaths))
+		return Opened{}, unusableCopy(entry, remote.Path, errors.New(withRemotePaths))
 	}
 
 	remote.Bandwidth = a.Bandwidth
-	p.Origin = &offsite.Origin{Remote: remote, Chain: entry.Dir}
-	return k.plan(ctx, a, p, backup)
+	return Opened{Repo: repo, Backup: backup, Guest: name, Origin: &offsite.Origin{Remote: remote, Chain: entry.Dir}}, nil
+}
+
+// RemoteID returns the ID of the backup in a remote that a request selects by its date. Any other selection is returned as it is.
+func RemoteID(ctx context.Context, d deps.Deps, remote rclone.Remote, a Request) (id string, _ error) {
+	if !isDate(a.Backup) {
+		return a.Backup, nil
+	}
+	err := offsite.With(ctx, remote, func(r offsite.Remote) (err error) {
+		id, err = remoteID(ctx, d, r, Selection(ctx, d, a.Guest), a)
+		return err
+	})
+	return id, deps.Refusal(err)
+}
+
+func remoteID(ctx context.Context, d deps.Deps, r offsite.Remote, selected offsite.Selection, a Request) (string, error) {
+	if !isDate(a.Backup) {
+		return a.Backup, nil
+	}
+	guest, err := findGuest(ctx, r, selected, Request{Guest: a.Guest})
+	if err != nil {
+		return "", err
+	}
+	entry, err := atDate(r.Catalog(ctx, guest), a, d.Now())
+	return entry.ID, err
 }
 
 // outline describes the selected backup of a remote in a directory. It also returns the name that its guest has now, or had
 // at its latest backup. Once the guest is found, the entry is returned with an error too.
-func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRestoreArgs, dir string) (backupdir.Entry, string, error) {
-	selected := backups.Selection(ctx, k.Deps, a.Guest)
+func outline(ctx context.Context, d deps.Deps, r offsite.Remote, a Request, dir string) (backupdir.Entry, string, error) {
+	selected := Selection(ctx, d, a.Guest)
+	id, err := remoteID(ctx, d, r, selected, a)
+	if err != nil {
+		return backupdir.Entry{}, "", err
+	}
+	a.Backup = id
 	guest, err := findGuest(ctx, r, selected, a)
 	if err != nil {
 		return backupdir.Entry{}, "", err
@@ -103,7 +126,7 @@ func (k restorer) outline(ctx context.Context, r offsite.Remote, a api.BackupRes
 }
 
 // findGuest returns the one guest in a remote that has the requested backup.
-func findGuest(ctx context.Context, r offsite.Remote, selected offsite.Selection, a api.BackupRestoreArgs) (offsite.Guest, error) {
+func findGuest(ctx context.Context, r offsite.Remote, selected offsite.Selection, a Request) (offsite.Guest, error) {
 	guests, err := r.Find(ctx, selected, a.Backup)
 	if err != nil {
 		return offsite.Guest{}, err
@@ -134,25 +157,25 @@ func latestName(ctx context.Context, r offsite.Remote, guest offsite.Guest, entr
 }
 
 func unusableCopy(entry backupdir.Entry, remote string, why error) error {
-	text := fmt.Sprintf("cannot restore backup %s from %s: %v; select another one from 'virtlvm backup list --remote', and run "+
+	text := fmt.Sprintf("cannot read backup %s from %s: %v; select another one from 'virtlvm backup list --remote', and run "+
 		"'virtlvm backup verify --remote' to have any damage replaced", entry.ID, remote, why)
 	return api.WrapError(api.KindBadRequest, text, why)
 }
 
-// reportOrigin has the policies replace a copy in which the job of a failed restore has found damage.
-func (k restorer) reportOrigin(ctx context.Context, key string, origin offsite.Origin) {
+// ReportOrigin has the policies replace a copy in which the job of a failed restore has found damage.
+func ReportOrigin(ctx context.Context, k deps.Deps, key string, origin offsite.Origin) {
 	output, _, err := k.Jobs.Output(key)
 	tolerate.Log(ctx, "read the output of a restore", err) // the next upload finds the mark
 
 	var found offsite.OriginError
-	reportsDamage := backups.DecodeLastLine(output, &found) == nil && found.Damage != ""
+	reportsDamage := DecodeLastLine(output, &found) == nil && found.Damage != ""
 	if !reportsDamage {
 		return
 	}
 
 	stored, err := k.Policies().ReadIfListed(ctx)
 	if err != nil {
-		backups.WarnStatus(ctx, err)
+		WarnStatus(ctx, err)
 		return
 	}
 	copiedByPolicy := stored.CopiedTo(origin.Remote.Path)[origin.UUID()] != ""
@@ -163,6 +186,6 @@ func (k restorer) reportOrigin(ctx context.Context, key string, origin offsite.O
 	damage := policy.CopyDamage{Text: found.Damage, Found: k.Now().UTC(), Unmarked: found.Unmarked}
 	_, err = k.UpdatePolicies(ctx, key, func(d policy.Document) { d.SetCopyDamage(origin.UUID(), origin.Remote.Path, damage) })
 	if err != nil {
-		backups.WarnStatus(ctx, err)
+		WarnStatus(ctx, err)
 	}
 }

@@ -1,0 +1,176 @@
+package backups
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/command/shared/deps"
+)
+
+// Found is what one backup directory has of a guest.
+type Found struct {
+	Dir string
+	deps.Backups
+}
+
+// Search looks for the backups of a guest, or of all guests, in dir. If that is empty, it looks in the directories of the policies
+// and of this host's manual backups. The error is then about one that should have some, and the others are returned with it.
+func Search(ctx context.Context, d deps.Deps, dir, guest string) (all []Found, failed error) {
+	if dir != "" {
+		found, err := d.BackupRoots().BackupDirs(ctx, dir, guest)
+		if err != nil {
+			return nil, err
+		}
+		return []Found{{dir, found}}, nil
+	}
+
+	known, err := knownDirs(ctx, d, guest)
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range slices.Sorted(maps.Keys(known)) {
+		found, err := searchMounted(ctx, d, dir, known[dir].mount, guest)
+		switch {
+		case err == nil:
+			all = append(all, Found{dir, found})
+		case known[dir].expected:
+			failed = api.WrapError(api.KindOf(err), err.Error()+", or select another directory with --dir", err)
+		default:
+			api.Warn(ctx, api.WarnNotChecked, "", "%s was not searched: %v", dir, err)
+		}
+	}
+	// The backups of an earlier guest with the name must not compete with those of the present one.
+	if slices.ContainsFunc(all, func(f Found) bool { return len(f.Own) > 0 }) {
+		for i := range all {
+			all[i].HasOwnElsewhere = true
+		}
+	}
+	return all, failed
+}
+
+func searchMounted(ctx context.Context, d deps.Deps, dir, mount, guest string) (deps.Backups, error) {
+	if _, _, err := d.BackupRoots().BackupMount(ctx, dir, mount); err != nil {
+		return deps.Backups{}, err
+	}
+	return d.BackupRoots().BackupDirs(ctx, dir, guest)
+}
+
+type knownDir struct {
+	mount    string
+	expected bool // a policy writes the guest's backups there
+}
+
+func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]knownDir, error) {
+	stored, err := d.Policies().Read(ctx)
+	if err != nil {
+		return nil, api.WrapError(api.KindOf(err), err.Error()+"; specify the backup directory with --dir", err)
+	}
+	recent, err := d.RecentBackupDirs().List()
+	tolerate.Warn(ctx, "search the directories of manual backups", err)
+
+	known := map[string]knownDir{}
+	for _, dir := range recent {
+		known[dir] = knownDir{}
+	}
+	for _, p := range stored.Policies {
+		expected := guest == "" || known[p.Dir].expected || stored.Selects(p.Name, guest)
+		known[p.Dir] = knownDir{mount: p.Mount, expected: expected}
+	}
+	if len(known) == 0 {
+		return nil, deps.BadRequest("there is no backup policy, and %s has made no manual backup; specify the directory with --dir", d.Host)
+	}
+	return known, nil
+}
+
+// Describe names the directories of a search.
+func Describe(all []Found) string {
+	var dirs []string
+	for _, found := range all {
+		dirs = append(dirs, found.Dir)
+	}
+	return cmp.Or(strings.Join(dirs, " or "), "each known directory")
+}
+
+// Resolve returns a request with its directory, and with an ID in place of a date.
+func Resolve(ctx context.Context, d deps.Deps, a Request) (Request, error) {
+	if a.Dir != "" && !isDate(a.Backup) {
+		return a, nil
+	}
+	var id string
+	if !isDate(a.Backup) {
+		id = a.Backup
+	}
+	searched, incomplete := Search(ctx, d, a.Dir, a.Guest)
+	if incomplete != nil && id == "" { // an older backup would be taken for the latest
+		return a, incomplete
+	}
+	all, err := candidates(ctx, d, searched, a.Guest, id)
+	if err != nil {
+		return a, cmp.Or(incomplete, err)
+	}
+
+	entry, _ := all.Find(id)
+	if isDate(a.Backup) {
+		entry, err = atDate(all, a, d.Now())
+	}
+	a.Dir = filepath.Dir(entry.Dir)
+	a.Backup = entry.ID
+	return a, err
+}
+
+// candidates lists the backups of the one guest that a name, and perhaps an ID, select.
+func candidates(ctx context.Context, d deps.Deps, searched []Found, guest, id string) (all backupdir.Catalog, _ error) {
+	var guests []backupdir.Owned
+	for _, found := range searched {
+		repos, err := Containing(ctx, found.Backups, id)
+		if err != nil {
+			return nil, err
+		}
+		for _, repo := range repos {
+			ids, err := repo.IDs(ctx)
+			if err != nil {
+				return nil, err
+			}
+			catalog, err := repo.Catalog(ctx, ids)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, catalog...)
+			if !slices.ContainsFunc(guests, func(other backupdir.Owned) bool { return other.UUID == repo.UUID }) {
+				guests = append(guests, repo)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b backupdir.Entry) int { return cmp.Compare(a.ID, b.ID) })
+	_, err := Only(d, guests, Describe(searched), guest, id)
+	return all, err
+}
+
+// isDate reports whether a backup is selected by its time.
+func isDate(backup string) bool {
+	_, isTime := api.ParsePeriod(backup)
+	resemblesID := strings.Contains(backup, "Z-") // a mistyped one must not select another backup
+	return isTime && !resemblesID
+}
+
+// atDate returns the last backup of a day, or the last one up to a time.
+func atDate(all backupdir.Catalog, a Request, now time.Time) (backupdir.Entry, error) {
+	period, _ := api.ParsePeriod(a.Backup)
+	entry, found := all.Until(period.End, now).Find("")
+	if !found {
+		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s or earlier; see 'virtlvm backup list'", a.Guest, a.Backup)
+	}
+	if entry.Time().Before(period.Start) {
+		return entry, api.Errorf(api.KindNotFound, "guest %s has no backup from %s; the last one before that day is %s",
+			a.Guest, a.Backup, entry.ID)
+	}
+	return entry, nil
+}
