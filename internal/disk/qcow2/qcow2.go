@@ -1,11 +1,12 @@
 // Package qcow2 writes a new image from its start to its end, which QEMU cannot: only the header is written twice. A
-// backup can thus compute the checksums of its file in passing. See docs/interop/qcow2 in QEMU's source for the format.
+// backup can thus compute the checksums of its file in passing. It also merges such images without decompressing them.
+// See docs/interop/qcow2 in QEMU's source for the format.
 package qcow2
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"io"
 	"math/bits"
 	"slices"
@@ -15,9 +16,18 @@ import (
 const DefaultCluster = 64 << 10
 
 const (
-	entrySize = 8
-	copied    = 1 << 63 // the reference count is 1
-	readsZero = 1
+	entrySize  = 8
+	copied     = 1 << 63 // the reference count is 1
+	compressed = 1 << 62
+	readsZero  = 1
+	offsetMask = 1<<56 - sector
+	sector     = 512
+)
+
+const (
+	magic = "QFI\xfb\x00\x00\x00\x03" // with the version
+	// featureCompression says that the header names a compression type.
+	featureCompression = 1 << 3
 )
 
 // Spec describes an image.
@@ -28,6 +38,8 @@ type Spec struct {
 	Keys    []byte // the LUKS header of an encrypted image
 	// Encrypt encrypts data in place for an offset in the file.
 	Encrypt func(offset int64, data []byte) error
+	// Compressed selects zstd clusters. QEMU does not encrypt those, so it excludes Keys.
+	Compressed bool
 }
 
 // Output is an empty file. WriteAt only replaces a part of the first cluster.
@@ -44,6 +56,10 @@ type Writer struct {
 	l1, l2 []byte
 	table  int64 // index of l2 in l1; -1 before the first cluster
 	err    error
+
+	stored    int64 // see Stored
+	refcounts refcounts
+	packer    packer
 }
 
 // NewWriter begins an image.
@@ -51,6 +67,9 @@ func NewWriter(out Output, spec Spec) *Writer {
 	spec.Cluster = cmp.Or(spec.Cluster, DefaultCluster)
 	w := &Writer{spec: spec, out: out, l2: make([]byte, spec.Cluster), table: -1}
 	w.l1 = make([]byte, count(spec.Size, w.span())*entrySize)
+	if spec.Compressed && spec.Keys != nil {
+		w.err = errors.New("an encrypted image cannot be compressed")
+	}
 	w.add(w.l2) // the place of the header
 	w.add(spec.Keys)
 	return w
@@ -65,6 +84,7 @@ func (w *Writer) span() int64 { return w.spec.Cluster / entrySize * w.spec.Clust
 func (w *Writer) add(data []byte) int64 {
 	at := w.end
 	w.end += count(int64(len(data)), w.spec.Cluster) * w.spec.Cluster
+	w.refcounts.extend((w.end - at) / w.spec.Cluster)
 	for _, part := range [][]byte{data, make([]byte, w.end-at-int64(len(data)))} {
 		if w.err == nil && len(part) > 0 {
 			_, w.err = w.out.Write(part)
@@ -79,15 +99,21 @@ func put(table []byte, index, offset int64, flags uint64) {
 
 // set maps the cluster at a virtual offset.
 func (w *Writer) set(virtual, offset int64, flags uint64) {
+	put(w.l2, w.seek(virtual), offset, flags)
+}
+
+// seek makes l2 the table of a virtual offset, and returns the index of its entry.
+func (w *Writer) seek(virtual int64) int64 {
 	if table := virtual / w.span(); table != w.table {
 		w.endTable()
 		w.table = table
 	}
-	put(w.l2, virtual%w.span()/w.spec.Cluster, offset, flags)
+	return virtual % w.span() / w.spec.Cluster
 }
 
 func (w *Writer) endTable() {
 	if w.table >= 0 {
+		w.flushPacked()
 		put(w.l1, w.table, w.add(w.l2), copied)
 		clear(w.l2)
 	}
@@ -96,6 +122,15 @@ func (w *Writer) endTable() {
 // Data stores clusters, as far as they lie within the image. It may modify data.
 func (w *Writer) Data(virtual int64, data []byte) error {
 	data = data[:min(int64(len(data)), count(w.spec.Size-virtual, w.spec.Cluster)*w.spec.Cluster)]
+	if w.spec.Compressed {
+		w.compress(virtual, data)
+	} else {
+		w.addPlain(virtual, data)
+	}
+	return w.err
+}
+
+func (w *Writer) addPlain(virtual int64, data []byte) {
 	if w.spec.Keys != nil && w.err == nil {
 		w.err = w.spec.Encrypt(w.end, data)
 	}
@@ -103,8 +138,12 @@ func (w *Writer) Data(virtual int64, data []byte) error {
 	for n := int64(0); n < int64(len(data)); n += w.spec.Cluster {
 		w.set(virtual+n, at+n, copied)
 	}
-	return w.err
+	w.stored += int64(len(data))
+	w.addFullRefcounts()
 }
+
+// Stored returns the number of bytes in the clusters so far, before compression.
+func (w *Writer) Stored() int64 { return w.stored }
 
 // Zero makes clusters read as zeros, which takes no space without a backing image.
 func (w *Writer) Zero(virtual, length int64) error {
@@ -125,27 +164,11 @@ func (w *Writer) Close() error {
 	return w.err
 }
 
-// addRefcounts counts one reference to each cluster, including those that it adds. It returns the offset of their table,
-// which ends the file.
-func (w *Writer) addRefcounts() int64 {
-	cluster := w.spec.Cluster
-	perBlock, blocks, total := cluster/2, int64(0), w.end/cluster
-	for blocks*perBlock < total {
-		blocks = count(total, perBlock)
-		total = w.end/cluster + blocks + count(blocks*entrySize, cluster)
-	}
-	table, ones := make([]byte, blocks*entrySize), bytes.Repeat([]byte{0, 1}, int(perBlock))
-	for i := range blocks {
-		put(table, i, w.add(ones[:2*min(perBlock, total-i*perBlock)]), 0)
-	}
-	return w.add(table)
-}
-
 //nolint:gosec // the values fit their fields
 func (w *Writer) header(l1, refcounts int64) []byte {
 	const length, luks, backingFormat, cryptoHeader = 104, 2, 0xe2792aca, 0x0537be77
 	h, be, s := make([]byte, length), binary.BigEndian, w.spec
-	copy(h, "QFI\xfb\x00\x00\x00\x03")
+	copy(h, magic)
 	be.PutUint32(h[20:], uint32(bits.TrailingZeros64(uint64(s.Cluster))))
 	be.PutUint64(h[24:], uint64(s.Size))
 	be.PutUint32(h[36:], uint32(len(w.l1)/entrySize))
@@ -153,7 +176,12 @@ func (w *Writer) header(l1, refcounts int64) []byte {
 	be.PutUint64(h[48:], uint64(refcounts))
 	be.PutUint32(h[56:], uint32((w.end-refcounts)/s.Cluster))
 	be.PutUint32(h[96:], 4) // 16 bits per reference count
-	be.PutUint32(h[100:], length)
+	if s.Compressed {
+		const zstdType = 1
+		be.PutUint64(h[72:], featureCompression)
+		h = append(h, zstdType, 0, 0, 0, 0, 0, 0, 0)
+	}
+	be.PutUint32(h[100:], uint32(len(h)))
 	extend := func(kind uint32, data []byte) {
 		h = slices.Concat(be.AppendUint32(be.AppendUint32(h, kind), uint32(len(data))), data, make([]byte, -len(data)&7))
 	}
