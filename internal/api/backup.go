@@ -29,6 +29,8 @@ type BackupCreateArgs struct {
 	Full  bool   `json:"full,omitempty"` // start a new chain
 	// Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
 	Compare bool `json:"compare,omitempty"`
+	// Compress writes zstd clusters, except for encrypted disks. No host may have a release before 0.5.0.
+	Compress bool `json:"compress,omitempty"`
 	// ExcludeDisks lists the targets of disks to leave out, in addition to those of backup.exclude.
 	ExcludeDisks []string `json:"exclude_disks,omitempty"`
 	// Scheduled is set by a backup policy.
@@ -63,6 +65,9 @@ type Backup struct {
 	Running  bool          `json:"running,omitempty"` // the guest was running
 	Verified time.Time     `json:"verified,omitzero"` // when backup.verify last found it intact
 	Test     *BootTest     `json:"test,omitempty"`    // the result of its last backup.test
+	// RetiredSize is the number of bytes in the images of pruned backups that it still depends on.
+	RetiredSize int64  `json:"retired_size,omitempty"`
+	Dir         string `json:"dir,omitempty"` // the backup directory, in a listing of directories
 }
 
 // Reasons of an OmittedDisk.
@@ -112,6 +117,7 @@ type BackupDisk struct {
 	Parent      string `json:"parent,omitempty"` // ID of the backup that an increment depends on
 	Reason      string `json:"reason,omitempty"` // why the image is full
 	Encrypted   bool   `json:"encrypted,omitempty"`
+	Compressed  bool   `json:"compressed,omitempty"`
 	Compared    bool   `json:"compared,omitempty"` // the whole disk was compared with the parent
 	Missed      int64  `json:"missed,omitempty"`   // bytes that differed although the dirty bitmap did not mark them
 }
@@ -119,7 +125,7 @@ type BackupDisk struct {
 // BackupListArgs lists backups without reading their images.
 type BackupListArgs struct {
 	Guest string `json:"guest,omitempty"` // all guests by default
-	Dir   string `json:"dir"`             // absolute path of the backup directory; empty with a remote
+	Dir   string `json:"dir"`             // absolute path of the backup directory; if empty, all known ones or the remote
 	FromRemote
 }
 
@@ -131,8 +137,8 @@ type BackupList struct {
 // BackupVerifyArgs compares the files of backups with their checksums.
 type BackupVerifyArgs struct {
 	Guest     string `json:"guest,omitempty"`     // all guests by default
-	Dir       string `json:"dir"`                 // absolute path of the backup directory
-	Backup    string `json:"backup,omitempty"`    // ID; all backups by default
+	Dir       string `json:"dir"`                 // absolute path of the backup directory; if empty, all known ones or the remote
+	Backup    string `json:"backup,omitempty"`    // ID or date; all backups by default
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	FromRemote
 }
@@ -145,8 +151,8 @@ type BackupVerifyResult struct {
 // BackupRestoreArgs restores a backup to new volumes and defines the guest with them. It requires root.
 type BackupRestoreArgs struct {
 	Guest  string `json:"guest"`            // the guest that was backed up
-	Dir    string `json:"dir"`              // absolute path of the backup directory
-	Backup string `json:"backup,omitempty"` // ID; the latest by default
+	Dir    string `json:"dir"`              // absolute path of the backup directory; if empty, a known one or the remote
+	Backup string `json:"backup,omitempty"` // ID or date; the latest by default
 	Name   string `json:"name,omitempty"`   // name of a new guest; by default the original guest is restored
 	ToVG   string `json:"to_vg,omitempty"`  // volume group of the new volumes; by default where the guest is now
 	Thin   bool   `json:"thin,omitempty"`   // create thin volumes; by default each is allocated like its original
@@ -158,7 +164,7 @@ type BackupRestoreArgs struct {
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	// Network replaces the networks of all interfaces; "none" removes the interfaces.
 	Network string `json:"network,omitempty"`
-	// AllowDamaged restores a backup regardless of its checksums.
+	// AllowDamaged restores all that is readable of a backup. The warnings list the rest.
 	AllowDamaged bool `json:"allow_damaged,omitempty"`
 	FromRemote
 	RestoreMaps

@@ -12,6 +12,7 @@ const (
 const (
 	KindBackupPolicySet    = "backup.policy-set"    // BackupPolicySetArgs -> BackupPolicy
 	KindBackupPolicyDelete = "backup.policy-delete" // BackupPolicyDeleteArgs -> BackupPolicy
+	KindBackupPolicyRun    = "backup.policy-run"    // BackupPolicyRunArgs -> BackupPolicyRunResult
 	KindBackupExclude      = "backup.exclude"       // BackupExcludeArgs -> BackupExcludeResult
 )
 
@@ -35,6 +36,7 @@ type BackupPolicy struct {
 	Test      string    `json:"test,omitempty"`      // the schedule on which the latest backups are booted
 	Bandwidth int64     `json:"bandwidth,omitempty"` // MiB/s to and from the directory; 0 for no limit
 	Created   time.Time `json:"created,omitzero"`    // it prunes no earlier backup
+	Compress  bool      `json:"compress,omitempty"`
 	PolicyCopy
 	// Resume is set while a policy is suspended after cluster.restore.
 	Resume *Schedules `json:"resume,omitempty"`
@@ -82,6 +84,22 @@ type BackupPolicySetArgs struct {
 	CopyBandwidth *int64    `json:"copy_bandwidth,omitempty"` // MiB/s for each upload; 0 for the policy's bandwidth
 	ChainDays     *int      `json:"chain_days,omitempty"`     // the age at which a remote chain ends; 30 by default
 	Resume        bool      `json:"resume,omitempty"`         // give a restored policy its schedules back
+	Compress      *bool     `json:"compress,omitempty"`       // for a new policy, true by default if all hosts support it
+}
+
+// BackupPolicyRunArgs makes a policy due at once. The command ends when that is stored. It requires root.
+type BackupPolicyRunArgs struct {
+	Name   string   `json:"name"`
+	Guests []string `json:"guests,omitempty"` // names; all of the policy by default
+}
+
+// BackupPolicyRunResult is the result of backup.policy-run. A guest's run has ended when its BackupStatus has no request any more.
+type BackupPolicyRunResult struct {
+	Name      string    `json:"name"`
+	Requested time.Time `json:"requested"`
+	Guests    []string  `json:"guests"`
+	// Unavailable lists those of the guests that are backed up only when their host is back.
+	Unavailable []string `json:"unavailable,omitempty"`
 }
 
 // BackupPolicyDeleteArgs deletes a policy, but not its backups. It requires root.
@@ -133,4 +151,6 @@ type BackupStatus struct {
 	// LastTested is the time of the last backup.test that did not fail, and LastBooted that of the last confirmed one.
 	LastTested time.Time `json:"last_tested,omitzero"`
 	LastBooted time.Time `json:"last_booted,omitzero"`
+	// Requested is set while a run outside of the schedule is waiting or in progress.
+	Requested time.Time `json:"requested,omitzero"`
 }

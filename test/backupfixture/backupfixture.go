@@ -4,6 +4,7 @@ package backupfixture
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
@@ -34,6 +35,8 @@ type Series struct {
 	Later time.Duration
 	// Options are further creation options of new images, each with a leading comma.
 	Options string
+	// Compress makes virtlvm write the new images, compressed.
+	Compress bool
 	// Writes, if set, replace the block that a backup changes.
 	Writes []Write
 	// Content is that of the disk, by backup.
@@ -109,6 +112,11 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 		argv = append(argv, "-c", strings.Replace(fmt.Sprintf("write -P %d %d %d", w.Pattern, w.Block*block, w.Blocks*block), "-P 0", "-z", 1))
 		copy(content[w.Block*block:], bytes.Repeat([]byte{w.Pattern}, w.Blocks*block))
 	}
+	s.Content[id] = content
+	if s.Compress {
+		s.writeCompressed(t, id, &m.Disks[0], writes)
+		return m
+	}
 	run(t, argv...)
 	image, err := os.ReadFile(path) // QEMU wrote the images of earlier releases
 	require.NoError(t, err)
@@ -117,8 +125,40 @@ func (s *Series) Begin(t *testing.T, full bool) backupdir.Manifest {
 		return err
 	})
 	require.NoError(t, err)
-	s.Content[id] = content
 	return m
+}
+
+func (s *Series) writeCompressed(t *testing.T, id string, d *backupdir.Disk, writes []Write) {
+	t.Helper()
+	spec := qcow2.Spec{Size: d.VirtualSize, Compressed: true}
+	if d.Parent != "" {
+		spec.Backing = backupdir.ImageName(d.Parent, d.Target)
+	}
+	var err error
+	d.Checksum, err = s.WriteImage(t.Context(), id, d.Target, func(out qcow2.Output) error {
+		image := qcow2.NewWriter(out, spec)
+		for i := range int(d.VirtualSize / block) {
+			if !slices.ContainsFunc(writes, func(w Write) bool { return w.Block <= i && i < w.Block+w.Blocks }) {
+				continue
+			}
+			data := s.Content[id][i*block:][:block]
+			rand.Read(data[:block/3]) // so that it compresses like real data
+			require.NoError(t, image.Data(int64(i*block), data))
+		}
+		d.Compression = backupdir.Compression{Type: backupdir.Zstd, Data: image.Stored()}
+		return image.Close()
+	})
+	require.NoError(t, err)
+}
+
+// BadSector returns a hostfile.FS.Fault that fails each read of one byte of a file.
+func BadSector(file string, at int64) func(path string, offset, length int64) error {
+	return func(path string, offset, length int64) error {
+		if path == file && offset <= at && at < offset+length {
+			return syscall.EIO
+		}
+		return nil
+	}
 }
 
 // Add commits n backups, which are increments where possible, and returns their IDs.

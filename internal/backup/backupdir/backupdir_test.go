@@ -45,6 +45,9 @@ func intact(t *testing.T, s *backupfixture.Series) []string {
 	ids, err := s.IDs(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, s.Checker(backupdir.Contents).Verify(t.Context(), ids))
+	lost, err := s.Vanished(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, lost)
 	for _, id := range ids {
 		s.Matches(t, id, "driver=qcow2,file.filename="+s.Image(id, "vda").Path)
 	}
@@ -72,7 +75,7 @@ func TestDamageIsNamedAndSurvivesPrune(t *testing.T) {
 		}},
 		{".manifest.json", " is missing", remove},
 		{".manifest.json", ": it is damaged", edit("vm1", "vm2")},
-		{".manifest.json", ": it has version 3", edit(`"version": 2`, `"version": 3`)},
+		{".manifest.json", ": it has version 4", edit(`"version": 2`, `"version": 4`)},
 	} {
 		t.Run(tt.suffix+tt.message, func(t *testing.T) {
 			s := newSeries(t)
@@ -140,13 +143,31 @@ type observer struct {
 func (o observer) Deadline() (time.Time, bool) { o.observe(); return o.Context.Deadline() }
 
 func TestPruneCanStopAtAnyStep(t *testing.T) {
+	const filesOfABackup = 4 // a manifest, a definition, an image and its sums
+	t.Run("plain", func(t *testing.T) { stopPruneAtEachStep(t, [4]bool{}, 2*filesOfABackup) })
+	t.Run("mixed", func(t *testing.T) { stopPruneAtEachStep(t, [4]bool{1: true}, 2*filesOfABackup) })
+	t.Run("compressed", func(t *testing.T) { stopPruneAtEachStep(t, [4]bool{true, true, true, true}, 3*filesOfABackup) })
+}
+
+// stopPruneAtEachStep gives a compressed base so much data that it is only retired.
+func stopPruneAtEachStep(t *testing.T, compressed [4]bool, filesLeft int) {
 	s := newSeries(t)
-	ids := s.Add(t, 1)
-	require.NoError(t, s.Downgrade(t.Context(), ids[0]))
-	s.Disk.VirtualSize *= 2
-	ids = append(ids, s.Add(t, 1)...)
+	var ids []string
+	add := func() {
+		s.Compress = compressed[len(ids)]
+		ids = append(ids, s.Add(t, 1)...)
+	}
+	if compressed[0] {
+		ids = []string{addLargeBase(t, s)}
+	} else {
+		add()
+		require.NoError(t, s.Downgrade(t.Context(), ids[0]))
+	}
+	s.Disk.VirtualSize += 1 << 20
+	add()
 	s.Later = 48 * time.Hour
-	ids = append(ids, s.Add(t, 2)...)
+	add()
+	add()
 	keep, kept := api.Retention{Daily: 2}, []string{ids[1], ids[3]} // at the base and in mid-chain
 	var states []string
 	var last string
@@ -159,14 +180,14 @@ func TestPruneCanStopAtAnyStep(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, 2, result.Removed)
 	assert.Positive(t, result.Freed)
-	require.Greater(t, len(states), 20)
+	require.Greater(t, len(states), 12)
 	for _, s.Path = range states {
 		assert.Subset(t, intact(t, s), kept)
 		_, err := pruneBy(t.Context(), s, keep)
 		require.NoError(t, err)
 		assert.Equal(t, kept, intact(t, s))
 		files, _ := filepath.Glob(s.Path + "/2*")
-		assert.Len(t, files, 8, "each has a manifest, a definition, an image and its sums")
+		assert.Len(t, files, filesLeft)
 	}
 }
 

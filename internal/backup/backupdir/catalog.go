@@ -23,6 +23,8 @@ type Entry struct {
 	Problem error
 	// Suspect means that the Problem is only a mark in a remote, which a restore can disprove.
 	Suspect bool
+	// RetiredSize is that of the images directly below it whose backups a prune has retired, in bytes.
+	RetiredSize int64
 }
 
 // Unknown reports whether the Problem says nothing about the backup, as in an outage.
@@ -44,6 +46,7 @@ func (e Entry) View(guest string) api.Backup {
 	b := api.Backup{ID: e.ID, Guest: guest}
 	if e.Readable() {
 		b = e.Manifest.View(e.Dir)
+		b.RetiredSize = e.RetiredSize
 	}
 	if e.Problem != nil {
 		b.Problem = e.Problem.Error()
@@ -61,13 +64,22 @@ func (r Repo) Catalog(ctx context.Context, ids []string) (all Catalog, _ error) 
 	for _, id := range ids {
 		b, err := checker.Open(ctx, id)
 		b.ID = id
-		e := Entry{Manifest: b.Manifest, Dir: r.Path, Problem: err}
+		e := Entry{Manifest: b.Manifest, Dir: r.Path, Problem: err, RetiredSize: b.retiredSize()}
 		if e.Unknown() {
 			return nil, err
 		}
 		all = append(all, e)
 	}
 	return all, ctx.Err()
+}
+
+func (b Backup) retiredSize() (total int64) {
+	for _, c := range b.Chains {
+		for i := 1; i < len(c.Images) && c.Images[i].retired; i++ {
+			total += c.Images[i].Size
+		}
+	}
+	return total
 }
 
 // Where returns the backups that pass a test.

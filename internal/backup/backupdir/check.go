@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/disk/hostfile"
@@ -45,12 +46,17 @@ type Chain struct {
 	Images []Link
 }
 
+// HasCompressed reports whether any of the images is compressed.
+func (c Chain) HasCompressed() bool { return slices.ContainsFunc(c.Images, Link.Compressed) }
+
 // Link is the image of a disk in one backup.
 type Link struct {
 	ID string // of the backup
 	Disk
 	File   hostfile.File
 	Header storage.Header
+
+	retired bool // as in Manifest
 }
 
 func (l Link) name() string { return ImageName(l.ID, l.Target) }
@@ -143,6 +149,26 @@ func (c Checker) Verify(ctx context.Context, ids []string) error {
 	return refuse("%s", strings.Join(lines, "; "))
 }
 
+// KnownDamage is Verify without reading the images. A running prune can look like damage, so that is confirmed under the
+// directory's lock. If the lock is not free soon, the error has api.KindUnknown.
+func (r Repo) KnownDamage(ctx context.Context, ids []string) error {
+	const patience = 15 * time.Second
+	if err := r.Checker(Headers).Verify(ctx, ids); err == nil || isUnknown(ctx, err) {
+		return err
+	}
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	unlock, err := r.Share(waiting)
+	if err != nil {
+		return api.WrapError(api.KindUnknown, err.Error(), err)
+	}
+	defer unlock()
+	if ids, err = r.IDs(ctx); err != nil {
+		return api.WrapError(api.KindUnknown, err.Error(), err)
+	}
+	return r.Checker(Headers).Verify(ctx, ids)
+}
+
 func (c Checker) load(ctx context.Context, id string) (Manifest, error) {
 	return c.manifests.get(id, func() (Manifest, error) { return c.repo.loadAny(ctx, id) })
 }
@@ -156,6 +182,9 @@ func (c Checker) check(ctx context.Context, id string) (Backup, []error) {
 		return Backup{}, []error{err}
 	}
 	chains, problems := c.chains(ctx, m)
+	if c.repo.Salvage {
+		return Backup{m, chains}, problems
+	}
 	return Backup{m, chains}, append(problems, c.attachments(ctx, m)...)
 }
 
@@ -178,6 +207,13 @@ func (c Checker) chains(ctx context.Context, m Manifest) (chains []Chain, proble
 }
 
 func (c Checker) chain(ctx context.Context, m Manifest, d Disk) (images []Link, problems []error) {
+	if c.repo.Salvage {
+		images, err := c.repo.salvageChain(ctx, m.ID, d)
+		if err != nil {
+			return nil, []error{err}
+		}
+		return images, nil
+	}
 	load := func(id string) (Manifest, error) { return c.load(ctx, id) }
 	broken := Walk(m, d, load, func(m Manifest, d Disk) {
 		name := ImageName(m.ID, d.Target)
@@ -206,14 +242,16 @@ func (c Checker) content(ctx context.Context, name string, verify func() error) 
 			c.repo.removeMark(ctx, name+damagedSuffix)
 		}
 	case c.level == Headers && marked:
-		return mismatch(c.repo.path(name))
+		return Damaged(name, c.repo.path(name), WrongChecksum+", or a block is unreadable")
 	}
 	return err
 }
 
 // mark returns the result of a file's verification. It records damage, unless the directory is read-only.
 func (r Repo) mark(ctx context.Context, name string, result error) error {
-	if errors.Is(result, ErrDamaged) {
+	damage, isDamage := errors.AsType[DamageError](result)
+	isReadEachTime := idOf(name) == "" || strings.HasSuffix(name, ".json")
+	if isDamage && damage.Name == name && !isReadEachTime {
 		if _, err := r.create(ctx, name+damagedSuffix, nil, false); err != nil {
 			api.Warn(ctx, api.WarnOther, "", "the damage is not recorded: %v", err)
 		}
@@ -247,7 +285,12 @@ func (c Checker) file(ctx context.Context, name string, want Checksum) error {
 }
 
 func (r Repo) verifyFile(ctx context.Context, f hostfile.File, want Checksum) error {
-	if sum, _, err := r.FS.Checksum(ctx, f); err != nil || sum != want.SHA256 {
+	var sum string
+	err := r.access(ctx, filepath.Base(f.Path), func() (err error) {
+		sum, _, err = r.FS.Checksum(ctx, f)
+		return err
+	})
+	if err != nil || sum != want.SHA256 {
 		return cmp.Or(err, mismatch(f.Path))
 	}
 	return nil
@@ -259,14 +302,17 @@ func (r Repo) verifyImage(ctx context.Context, l Link) error {
 		return r.verifyFile(ctx, l.File, l.Checksum)
 	}
 	return r.eachSums(ctx, l, l.Size, func(image *hostfile.Handle, s sums) error {
-		return s.compare(image, l.File.Path, func(int) bool { return true })
+		return r.compare(ctx, s, image, l, func(int) bool { return true })
 	})
 }
 
 // image checks the size and the header of an image.
 func (c Checker) image(ctx context.Context, m Manifest, d Disk) (Link, error) {
 	l, err := c.repo.inspect(ctx, ImageName(m.ID, d.Target))
-	if l.ID, l.Disk = m.ID, d; m.retired { // a merge may have enlarged it
+	l.ID = m.ID
+	l.Disk = d
+	l.retired = m.retired
+	if m.retired { // a merge may have enlarged it
 		d.Size, d.VirtualSize = max(d.Size, l.File.Size), max(d.VirtualSize, l.Header.Size)
 	}
 	if l.File.Inode != 0 {
@@ -293,7 +339,11 @@ func (r Repo) inspect(ctx context.Context, name string) (l Link, err error) {
 	if l.File, err = r.stat(ctx, name); err != nil {
 		return Link{}, err
 	}
-	start, err := r.FS.Read(ctx, l.File, 0, blockSize) // no backup has larger clusters
+	length := int64(blockSize) // no backup has larger clusters
+	if r.Salvage {
+		length = pageSize
+	}
+	start, err := r.readStart(ctx, l.File, length)
 	if err != nil {
 		return l, err
 	}

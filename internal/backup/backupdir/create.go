@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/libvirt/gueststate"
 )
@@ -81,7 +83,7 @@ func (r Repo) Begin(ctx context.Context, m *Manifest, definition []byte, state g
 
 // create writes a file in place of that of an earlier attempt.
 func (r Repo) create(ctx context.Context, name string, content []byte, forQEMU bool) (hostfile.File, error) {
-	if idOf(name) == "" {
+	if idOf(name) == "" && name != indexName+tempSuffix {
 		return hostfile.File{}, refuse("a backup cannot contain a file named %q", name)
 	}
 	if err := r.remove(ctx, name); err != nil {
@@ -112,11 +114,41 @@ func (r Repo) Commit(ctx context.Context, m Manifest) error {
 	if _, err := r.Load(ctx, m.ID); !notFound(err) {
 		return err
 	}
-	_, problems := r.Checker(Headers).chains(ctx, m)
+	chains, problems := r.Checker(Headers).chains(ctx, m)
 	if err := cmp.Or(append(problems, r.Checker(Contents).attachments(ctx, m)...)...); err != nil {
 		return err
 	}
-	return r.store(ctx, m)
+	if slices.ContainsFunc(chains, Chain.HasCompressed) {
+		m.Version = Version
+		if err := r.raiseVersions(ctx, chains); err != nil {
+			return err
+		}
+	}
+	if err := r.store(ctx, m); err != nil {
+		return err
+	}
+	tolerate.Warn(ctx, "record the list of backups", r.renewIndex(ctx))
+	return nil
+}
+
+// raiseVersions keeps earlier releases from merging or removing the parents of a backup that they cannot read.
+func (r Repo) raiseVersions(ctx context.Context, chains []Chain) error {
+	for _, chain := range chains {
+		for _, l := range chain.Images[1:] {
+			parent, err := r.loadAny(ctx, l.ID)
+			if err != nil {
+				return err
+			}
+			if parent.Version == Version {
+				continue
+			}
+			parent.Version = Version
+			if err := r.store(ctx, parent); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (r Repo) store(ctx context.Context, m Manifest) error {

@@ -110,7 +110,7 @@ func (r Reader) CopyToDevice(ctx context.Context, from Source, device, format st
 		return r.run(ctx, c, r.Progress, qemuimg.Copy{
 			From:  qemuimg.Image{Name: name, Format: storage.Qcow2},
 			To:    qemuimg.Image{Name: qemuimg.JSONName(to), Format: format},
-			Empty: format == storage.Qcow2, Unordered: true,
+			Empty: format == storage.Qcow2, Unordered: true, Salvage: from.Salvage,
 		}.Convert())
 	})
 }

@@ -17,6 +17,10 @@ func (r Repo) WriteImage(ctx context.Context, id, target string, write func(qcow
 	if err != nil {
 		return Checksum{}, err
 	}
+	return r.fillImage(ctx, file, id, target, write)
+}
+
+func (r Repo) fillImage(ctx context.Context, file hostfile.File, id, target string, write func(qcow2.Output) error) (Checksum, error) {
 	return r.storeSums(ctx, id, target, func(sums *hostfile.Handle) (size int64, _ error) {
 		err := r.FS.Use(ctx, file, func(image *hostfile.Handle) (err error) {
 			if size, err = writeWithSums(image, sums, write); err != nil {

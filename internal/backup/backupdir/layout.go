@@ -20,7 +20,7 @@ func (r Repo) WithLayout(ctx context.Context, c Chain, use func(Layout) error) e
 			return err
 		}
 		defer image.Close()
-		clusters, err := storage.ReadClusters(tableReader(image))
+		clusters, err := storage.ReadClusters(r.tableReader(ctx, l, image))
 		if err != nil {
 			return fmt.Errorf("cannot read the tables of %s: %w", l.File.Path, err)
 		}

@@ -13,8 +13,22 @@ import (
 	"virtlvm/internal/disk/storage"
 )
 
-// Version is the format of the manifests that this release writes. It reads all earlier ones.
-const Version = 2
+const (
+	// Version is the latest format of manifests. It is written only for chains with a compressed image, which the prune of an
+	// earlier release would destroy. All earlier versions are read.
+	Version = 3
+	// plainVersion is written for all other backups.
+	plainVersion = 2
+)
+
+// Zstd is the only Compression.Type.
+const Zstd = "zstd"
+
+// Compression describes a compressed image.
+type Compression struct {
+	Type string `json:"type"`
+	Data int64  `json:"data"` // bytes before compression
+}
 
 const maxVirtualSize = 1 << 61
 
@@ -50,7 +64,7 @@ type Manifest struct {
 	// SHA256 is the checksum of the manifest's file with this value empty.
 	SHA256 string `json:"manifest_sha256"`
 
-	// retired is set once a merge may have written to its images. They then serve only as backing images.
+	// retired is set once a prune has given the backup up, and a merge may have written to its images. They then serve only as backing images.
 	retired bool
 }
 
@@ -119,6 +133,7 @@ type Disk struct {
 	Identities []Identity `json:"identities,omitempty"`
 	Comparison Comparison `json:"comparison,omitzero"`
 	Checksum
+	Compression Compression `json:"compression,omitzero"`
 	// Tag is the model.TagDisk of the source. It is absent for a file, and before release 0.4.0.
 	Tag string `json:"tag,omitempty"`
 	// Merged is the image that is about to replace the increment. The image's header shows whether it has.
@@ -128,11 +143,16 @@ type Disk struct {
 // Merged describes the image of a parent into which an increment was merged.
 type Merged struct {
 	Checksum
-	Parent string `json:"parent,omitempty"`
+	Compression Compression `json:"compression,omitzero"`
+	Parent      string      `json:"parent,omitempty"`
 }
 
 func (d Disk) afterMerge() Disk {
-	if d.Checksum, d.Parent, d.Merged = d.Merged.Checksum, d.Merged.Parent, (Merged{}); d.Parent == "" {
+	d.Checksum = d.Merged.Checksum
+	d.Compression = d.Merged.Compression
+	d.Parent = d.Merged.Parent
+	d.Merged = Merged{}
+	if d.Parent == "" {
 		d.Reason = "earlier backups were merged into it"
 	}
 	return d
@@ -146,6 +166,12 @@ type State struct {
 
 // Encrypted reports whether the image is encrypted.
 func (d Disk) Encrypted() bool { return d.Encryption != api.Encryption{} }
+
+// Compressed reports whether the image may have compressed clusters.
+func (d Disk) Compressed() bool { return d.Compression.Type != "" }
+
+// DataSize returns an upper bound for the guest data in the image, in bytes.
+func (d Disk) DataSize() int64 { return max(d.Size, d.Compression.Data) }
 
 // Disk finds a disk by its target.
 func (m Manifest) Disk(target string) (Disk, bool) {
@@ -199,6 +225,8 @@ func (m Manifest) validate() error {
 			return fmt.Errorf("invalid checksum of disk %s", d.Target)
 		case d.VirtualSize <= 0 || d.VirtualSize > maxVirtualSize || d.Format != storage.Raw && d.Format != storage.Qcow2:
 			return fmt.Errorf("invalid size or format of disk %s", d.Target)
+		case d.Compressed() && (d.Compression.Type != Zstd || d.Encrypted()):
+			return fmt.Errorf("invalid compression of disk %s", d.Target)
 		}
 		seen[d.Target] = true
 	}
@@ -207,7 +235,11 @@ func (m Manifest) validate() error {
 
 // Encode returns the content of the manifest's file.
 func (m Manifest) Encode() ([]byte, error) {
-	m.Version, m.SHA256 = Version, ""
+	m.SHA256 = ""
+	m.Version = max(m.Version, plainVersion)
+	if slices.ContainsFunc(m.Disks, Disk.Compressed) {
+		m.Version = Version
+	}
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {
 		return nil, err

@@ -45,10 +45,15 @@ func (r Repo) merge(ctx context.Context, reader Reader, id, target string) error
 	if d.Merged.Checksum, err = r.seal(ctx, base, id); err != nil {
 		return err
 	}
+	return r.install(ctx, m, d, base.File)
+}
+
+// install replaces the image of a disk with the file that its field Merged describes.
+func (r Repo) install(ctx context.Context, m Manifest, d Disk, merged hostfile.File) error {
 	if err := r.store(ctx, m.with(d)); err != nil { // it accepts either image
 		return err
 	}
-	if err := r.FS.Replace(ctx, base.File.Path, top.File.Path); err != nil {
+	if err := r.FS.Replace(ctx, merged.Path, r.path(ImageName(m.ID, d.Target))); err != nil {
 		return err
 	}
 	return r.store(ctx, m.with(d.afterMerge()))
@@ -82,7 +87,7 @@ func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (stable 
 	changed := changedBlocks(footprint, blocksIn(base.Size))
 	stable, err = r.editSums(ctx, base, base.Size, base.ID, func(image *hostfile.Handle, s sums) error {
 		// A block gets a new sum, so damage in a part of it that remains must be found now.
-		err := s.compare(image, base.File.Path, func(i int) bool { replaced, ok := changed[i]; return ok && replaced < blockSize })
+		err := r.compare(ctx, s, image, base, func(i int) bool { replaced, ok := changed[i]; return ok && replaced < blockSize })
 		for i := range s.values {
 			if _, ok := changed[s.first+i]; ok {
 				s.values[i] = unknown
@@ -102,15 +107,16 @@ func (r Repo) prepareMerge(ctx context.Context, reader Reader, c Chain) (stable 
 func (r Repo) footprint(ctx context.Context, top, base Link) (f storage.Footprint, err error) {
 	err = r.FS.Use(ctx, top.File, func(from *hostfile.Handle) error {
 		return r.FS.Use(ctx, base.File, func(to *hostfile.Handle) (err error) {
-			f, err = storage.CommitFootprint(tableReader(from), tableReader(to), base.File.Size)
+			f, err = storage.CommitFootprint(r.tableReader(ctx, top, from), r.tableReader(ctx, base, to), base.File.Size)
 			return err
 		})
 	})
 	return f, err
 }
 
-func tableReader(f *hostfile.Handle) storage.Reader {
-	f.Advise(unix.FADV_RANDOM)
+func (r Repo) tableReader(ctx context.Context, l Link, open *hostfile.Handle) storage.Reader {
+	open.Advise(unix.FADV_RANDOM)
+	f := r.reader(ctx, l.name(), open)
 	return func(r storage.Range) ([]byte, error) {
 		data := make([]byte, r.Length)
 		n, err := f.ReadAt(data, r.Offset)
@@ -139,6 +145,9 @@ func changedBlocks(f storage.Footprint, n int) map[int]int64 {
 // retire ends a backup's existence as a restore point, and records which blocks of one of its images remain valid.
 func (r Repo) retire(ctx context.Context, m Manifest, l Link) error {
 	if !m.retired {
+		if err := r.unlist(ctx, m.ID); err != nil {
+			return err
+		}
 		if err := r.FS.Replace(ctx, r.path(m.fileName()), r.path(m.ID+retiredSuffix)); err != nil {
 			return err
 		}

@@ -23,7 +23,8 @@ import (
 // Verification fails if QEMU has written a block that the merge did not expect.
 func TestRandomMerges(t *testing.T) {
 	s, random := newSeries(t), rand.New(rand.NewPCG(1, 2))
-	for range 30 {
+	for i := range 45 {
+		s.Compress = i >= 30 && random.IntN(2) == 0
 		s.Later += time.Duration(random.IntN(100)) * time.Hour
 		s.Disk.VirtualSize += int64(random.IntN(8)/7) << 21
 		s.Options, s.Writes = fmt.Sprint(",cluster_size=", 1024<<(2*random.IntN(4))), nil

@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -41,7 +39,8 @@ func (r Repo) Prune(ctx context.Context, policy Retention, reader Reader, now ti
 		err = r.sweep(ctx, s, now)
 	}
 	if err == nil && len(s.merges()) > 0 { // the sweep frees space for the merges
-		err = errors.Join(r.mergeAll(ctx, reader, s.merges()), r.sweep(ctx, s, now))
+		err = r.mergeAll(ctx, reader, &s, policy)
+		err = errors.Join(err, r.sweep(ctx, s, now))
 	}
 	left, listErr := r.IDs(ctx)
 	result, unusable := s.result(left)
@@ -98,82 +97,31 @@ func (s selection) result(left []string) (result api.BackupPruneResult, unusable
 	return result, unusable
 }
 
-func (r Repo) mergeAll(ctx context.Context, reader Reader, increments []Link) error {
-	for _, l := range increments {
-		if err := r.merge(ctx, reader, l.ID, l.Target); err != nil {
-			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; correct that, or start a new chain with 'virtlvm backup create --full'", l.ID, err)
-		}
-	}
-	return nil
-}
-
-// sweep removes what the backups that stay do not need. It removes increments before their parents.
-func (r Repo) sweep(ctx context.Context, s selection, now time.Time) error {
-	names, err := r.files(ctx)
-	if err != nil {
-		return err
-	}
-	files := map[string][]string{}
-	for _, name := range names {
-		files[idOf(name)] = append(files[idOf(name)], name)
-	}
-	needed, overtaken := map[string]bool{}, false
-	for _, id := range slices.Backward(slices.Sorted(maps.Keys(files))) {
-		m, unreadable := r.loadAny(ctx, id)
-		damage, selected := s.damage[id]
-		switch kept := needed[id] || s.stays[id] != "" || unreadable == nil && !selected && !m.retired; {
-		case notFound(unreadable) && !kept:
-			if overtaken || r.idle(ctx, files[id], now) {
-				err = r.Abort(ctx, id)
-			}
-		case unreadable != nil && (needed[id] || damage == nil && !notFound(unreadable) && kept): // it may depend on any earlier backup
-			return ctx.Err()
-		case unreadable != nil:
-		case kept:
-			overtaken, err = true, r.removeObsolete(ctx, m, files[id])
-			for _, d := range m.Disks {
-				needed[d.Parent] = true
-			}
-		default:
-			err = r.discard(ctx, m)
-		}
+func (r Repo) mergeAll(ctx context.Context, reader Reader, s *selection, policy Retention) error {
+	for _, images := range s.stretches() {
+		isDeleted := slices.ContainsFunc(images, func(l Link) bool { return slices.Contains(policy.Delete, l.ID) })
+		note, err := r.mergeStretch(ctx, reader, images, isDeleted)
 		if err != nil {
-			return err
+			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; "+
+				"correct that, or start a new chain with 'virtlvm backup create --full'", images[0].ID, err)
+		}
+		if note != "" {
+			s.notes = append(s.notes, note)
 		}
 	}
 	return nil
 }
 
-func (r Repo) discard(ctx context.Context, m Manifest) error {
-	// The first flush covers the rename of a merge that was interrupted.
-	if err := r.FS.SyncDirectory(ctx, r.Path); err != nil {
-		return err
+func (r Repo) mergeStretch(ctx context.Context, reader Reader, images stretch, isDeleted bool) (note string, _ error) {
+	if images.compressed() {
+		return r.shorten(ctx, reader.Progress, images, isDeleted)
 	}
-	if err := r.remove(ctx, m.fileName()); err != nil {
-		return err
-	}
-	if err := r.FS.SyncDirectory(ctx, r.Path); err != nil {
-		return err
-	}
-	return r.Abort(ctx, m.ID)
-}
-
-// removeObsolete removes the temporary files of a backup, and the sums of its earlier images.
-func (r Repo) removeObsolete(ctx context.Context, m Manifest, names []string) (err error) {
-	for _, name := range names {
-		current := slices.ContainsFunc(m.Disks, func(d Disk) bool { return name == sumsName(m.ID, d.Target, d.Checksum) })
-		if strings.HasSuffix(name, tempSuffix) || strings.HasSuffix(name, sumsSuffix) && !current {
-			err = errors.Join(err, r.remove(ctx, name))
+	for _, l := range slices.Backward(images.increments()) {
+		if err := r.merge(ctx, reader, l.ID, l.Target); err != nil {
+			return "", err
 		}
 	}
-	return err
-}
-
-func (r Repo) idle(ctx context.Context, names []string, now time.Time) bool {
-	return !slices.ContainsFunc(names, func(name string) bool {
-		f, err := r.stat(ctx, name)
-		return err != nil || now.Sub(time.Unix(0, f.Modified)) < abandonedAfter
-	})
+	return "", nil
 }
 
 // usage returns the total size of the files that can be read.

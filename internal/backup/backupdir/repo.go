@@ -27,6 +27,8 @@ const (
 type Repo struct {
 	FS   *hostfile.FS
 	Path string // without symbolic links
+	// Salvage makes reads replace or leave out what is damaged, with warnings, instead of failing.
+	Salvage bool
 }
 
 func refuse(format string, args ...any) error { return api.Errorf(api.KindBadRequest, format, args...) }
@@ -37,7 +39,11 @@ func (r Repo) path(name string) string { return filepath.Join(r.Path, name) }
 
 // stat returns an existing file for reading.
 func (r Repo) stat(ctx context.Context, name string) (hostfile.File, error) {
-	f, err := r.FS.StatResolved(ctx, r.path(name))
+	var f hostfile.File
+	err := r.access(ctx, name, func() (err error) {
+		f, err = r.FS.StatResolved(ctx, r.path(name))
+		return err
+	})
 	switch {
 	case notFound(err):
 		return f, api.NewError(api.KindNotFound, r.path(name)+" is missing")
@@ -53,7 +59,7 @@ func (r Repo) read(ctx context.Context, name string, limit int64) ([]byte, error
 	if err != nil {
 		return nil, err
 	}
-	return r.FS.Read(ctx, f, 0, limit)
+	return r.readStart(ctx, f, limit)
 }
 
 // files returns the sorted names of the files of all backups, including incomplete ones. With an error it returns none,
@@ -94,6 +100,9 @@ func (r Repo) IDs(ctx context.Context) ([]string, error) {
 
 // Load reads a manifest. The error has api.KindNotFound if the backup does not exist.
 func (r Repo) Load(ctx context.Context, id string) (Manifest, error) {
+	if r.Salvage {
+		return r.strict().salvageManifest(ctx, id)
+	}
 	return r.load(ctx, id, manifestSuffix)
 }
 
@@ -118,7 +127,8 @@ func (r Repo) load(ctx context.Context, id, suffix string) (Manifest, error) {
 	}
 	m, err := Decode(id, data)
 	if err == nil {
-		m.retired, err = suffix == retiredSuffix, r.resolveMerges(ctx, m)
+		m.retired = suffix == retiredSuffix
+		err = r.resolveMerges(ctx, m)
 	}
 	if api.KindOf(err) == api.KindUnknown {
 		return Manifest{}, err
@@ -135,6 +145,9 @@ func (r Repo) resolveMerges(ctx context.Context, m Manifest) error {
 			continue
 		}
 		image, err := r.inspect(ctx, ImageName(m.ID, d.Target))
+		if m.retired && notFound(err) { // nothing has needed it
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -168,7 +181,7 @@ func (r Repo) ReadAttachments(ctx context.Context, m Manifest) (content map[stri
 			return nil, err
 		}
 		if checksumOf(content[name]) != want {
-			return nil, mismatch(r.path(name))
+			return nil, r.mark(ctx, name, mismatch(r.path(name)))
 		}
 	}
 	return content, nil
@@ -176,6 +189,9 @@ func (r Repo) ReadAttachments(ctx context.Context, m Manifest) (content map[stri
 
 // Guest returns the verified definition and state of a backup.
 func (r Repo) Guest(ctx context.Context, m Manifest) (definition []byte, state gueststate.Bundle, err error) {
+	if r.Salvage {
+		return r.strict().salvageGuest(ctx, m)
+	}
 	content, err := r.ReadAttachments(ctx, m)
 	if err != nil {
 		return nil, nil, err
@@ -201,6 +217,7 @@ func (m Manifest) View(dir string) api.Backup {
 		b.Disks = append(b.Disks, api.BackupDisk{
 			Target: d.Target, File: filepath.Join(dir, ImageName(m.ID, d.Target)), Size: d.Size, VirtualSize: d.VirtualSize,
 			Parent: d.Parent, Reason: d.Reason, Encrypted: d.Encrypted(), Compared: d.Compared(), Missed: d.Comparison.Missed,
+			Compressed: d.Compressed(),
 		})
 	}
 	if len(m.Disks) == 0 {

@@ -182,24 +182,40 @@ func (s selection) freezeBranches(ctx context.Context) {
 	}
 }
 
-// merges returns the increments to merge with their parents, in order.
-func (s selection) merges() (all []Link) {
+// stretches returns the parts of the chains that become one image each, oldest first.
+func (s selection) stretches() (all []stretch) {
 	for _, b := range s.wanted {
 		for _, c := range b.Chains {
-			n := slices.IndexFunc(c.Images, func(l Link) bool { return l.Parent == "" || s.stays[l.Parent] != "" })
-			all = append(all, c.Images[:n]...)
+			if n := slices.IndexFunc(c.Images, func(l Link) bool { return l.Parent == "" || s.stays[l.Parent] != "" }); n > 0 {
+				all = append(all, c.Images[:n+1])
+			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Link) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(all, func(a, b stretch) int { return cmp.Compare(a[0].ID, b[0].ID) })
+	return all
+}
+
+// merges returns the increments to merge with their parents.
+func (s selection) merges() (all []Link) {
+	for _, images := range s.stretches() {
+		all = append(all, images.increments()...)
+	}
 	return all
 }
 
 // toVerify names the files that must be intact before anything is removed: the increments to merge, modified images, and
 // the chains that take the place of an independent one.
 func (s selection) toVerify(ctx context.Context) (names []string) {
-	links, merged := s.merges(), map[string]bool{}
-	for _, l := range links {
-		merged[ImageName(l.Parent, l.Target)] = true
+	var links []Link
+	merged := map[string]bool{}
+	for _, images := range s.stretches() {
+		for i, parent := range images[1:] {
+			merged[parent.name()] = true
+			awaitsRewrite := parent.retired && images.compressed() // which verifies what it copies
+			if !awaitsRewrite {
+				links = append(links, images[i])
+			}
+		}
 	}
 	if len(links) == 0 && !slices.ContainsFunc(s.all, func(b Backup) bool { return s.stays[b.ID] == "" }) {
 		return nil

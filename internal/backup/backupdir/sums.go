@@ -52,11 +52,12 @@ func (s sums) scan(f io.ReaderAt, selected func(i int) bool, visit func(i int, b
 }
 
 // compare reads the selected blocks of an image from the storage, and fails unless they have their sums.
-func (s sums) compare(f *hostfile.Handle, path string, selected func(block int) bool) (damage error) {
+func (r Repo) compare(ctx context.Context, s sums, f *hostfile.Handle, l Link, selected func(block int) bool) (damage error) {
 	f.Advise(unix.FADV_DONTNEED)
-	err := s.scan(f, func(i int) bool { return damage == nil && s.values[i] != unknown && selected(s.first+i) }, func(i int, block []byte) {
+	isWanted := func(i int) bool { return damage == nil && s.values[i] != unknown && selected(s.first+i) }
+	err := s.scan(r.reader(ctx, l.name(), f), isWanted, func(i int, block []byte) {
 		if sumOf(block) != s.values[i] {
-			damage = mismatch(path)
+			damage = mismatch(l.File.Path)
 		}
 	})
 	return cmp.Or(err, damage)
@@ -129,7 +130,8 @@ func (r Repo) seal(ctx context.Context, l Link, id string) (_ Checksum, err erro
 			return err
 		}
 		image.Advise(unix.FADV_RANDOM)
-		return s.scan(image, func(i int) bool { return s.values[i] == unknown }, func(i int, block []byte) { s.values[i] = sumOf(block) })
+		lacksSum := func(i int) bool { return s.values[i] == unknown }
+		return s.scan(r.reader(ctx, l.name(), image), lacksSum, func(i int, block []byte) { s.values[i] = sumOf(block) })
 	})
 }
 

@@ -67,9 +67,12 @@ func (j Job) writeImage(ctx context.Context, d *disk, from source) error {
 
 // copyTo calls store with the function that writes the image.
 func (j Job) copyTo(ctx context.Context, d *disk, from source, store func(context.Context, func(qcow2.Output) error) error) error {
-	spec := qcow2.Spec{Size: d.VirtualSize, Keys: d.keys}
+	spec := qcow2.Spec{Size: d.VirtualSize, Keys: d.keys, Compressed: j.Compress && d.keys == nil}
 	if d.Parent != "" {
-		spec.Backing, spec.Cluster = backupdir.ImageName(d.Parent, d.Target), incrementCluster(d.VirtualSize)
+		spec.Backing = backupdir.ImageName(d.Parent, d.Target)
+	}
+	if d.Parent != "" && !spec.Compressed { // small clusters compress badly
+		spec.Cluster = incrementCluster(d.VirtualSize)
 	}
 	phase := "copying "
 	if d.Compared() {
@@ -93,7 +96,12 @@ func (j Job) copyTo(ctx context.Context, d *disk, from source, store func(contex
 		return j.withCipher(copying, d, func(encrypt func(int64, []byte) error) error {
 			spec.Encrypt = encrypt
 			return store(copying, func(out qcow2.Output) error {
-				return j.write(copying, qcow2.NewWriter(out, spec), d.VirtualSize, batches)
+				image := qcow2.NewWriter(out, spec)
+				err := j.write(copying, image, d.VirtualSize, batches)
+				if spec.Compressed {
+					d.Compression = backupdir.Compression{Type: backupdir.Zstd, Data: image.Stored()}
+				}
+				return err
 			})
 		})
 	})

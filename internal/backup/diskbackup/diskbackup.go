@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -26,6 +27,10 @@ type Request struct {
 	Full     bool               `json:"full,omitempty"`
 	// Compare makes each increment compare the whole disk with its parent.
 	Compare bool `json:"compare,omitempty"`
+	// Suspect is when a comparison last found writes to the guest that no bitmap had marked. An earlier parent is compared too.
+	Suspect time.Time `json:"suspect,omitzero"`
+	// Compress applies to the disks that are not encrypted.
+	Compress bool `json:"compress,omitempty"`
 	// Ledger is a local directory for the names of the guest's bitmaps.
 	Ledger string `json:"ledger"`
 	// Scratch contains the device of each running disk's scratch volume, by target.

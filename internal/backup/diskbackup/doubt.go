@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -15,6 +16,7 @@ import (
 // Reasons for which a disk is compared with its parent, although it has a valid bitmap.
 const (
 	requested     = "that was requested"
+	Suspected     = "a comparison in another directory has found missed changes"
 	unidentified  = "an earlier release wrote the previous backup"
 	replacedImage = "one of its images was moved, merged, flattened or replaced"
 	changedEnd    = "its data has changed without a write, as when a disk is shrunk and grown again"
@@ -36,9 +38,12 @@ func (l Layer) identity(backing bool) backupdir.Identity {
 
 // doubt returns why the disk must be compared with its parent, or "". A bitmap records only the writes to its own layers.
 // So the lowest of them, and all images below it, must be the very ones that the parent has seen.
-func (j Job) doubt(d *disk, parent backupdir.Disk) string {
+func (j Job) doubt(d *disk, parent backupdir.Disk, created time.Time) string {
 	if j.Compare {
 		return requested
+	}
+	if created.Before(j.Suspect) {
+		return Suspected
 	}
 	if len(parent.Identities) == 0 {
 		return unidentified

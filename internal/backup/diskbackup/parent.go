@@ -63,7 +63,7 @@ func (j Job) selectParent(ctx context.Context, c Checkpoints, d *disk, parent *b
 	}
 	if d.Reason == "" {
 		d.Parent, d.since = parent.ID, name
-		d.Comparison.Reason = j.doubt(d, base.Disk)
+		d.Comparison.Reason = j.doubt(d, base.Disk, parent.Created)
 	}
 	return nil
 }

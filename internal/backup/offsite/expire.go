@@ -121,6 +121,11 @@ func (u *Upload) retained(backups backupdir.Catalog) (backupdir.Catalog, error) 
 		u.note("a chain cannot expire while it is unreadable: %v", kept[0].Problem)
 	}
 
+	if archive := backups.Where(u.isArchived); len(archive) > 0 {
+		u.note("copies of policy %s, which no longer uses the remote, do not expire", archive[0].Policy)
+		kept = append(kept, archive...)
+	}
+
 	others := backups.Where(func(entry backupdir.Entry) bool { return entry.Readable() && !u.coveredByPolicy(entry) })
 	stillLocal := others.Where(func(entry backupdir.Entry) bool { return slices.Contains(u.local, entry.ID) })
 	kept = append(kept, stillLocal...)
@@ -133,6 +138,11 @@ func (u *Upload) retained(backups backupdir.Catalog) (backupdir.Catalog, error) 
 		kept = append(kept, byRules...)
 	}
 	return kept, nil
+}
+
+func (u *Upload) isArchived(entry backupdir.Entry) bool {
+	ofAnotherPolicy := entry.Policy != "" && len(u.Copying) > 0 && !slices.Contains(u.Copying, entry.Policy)
+	return ofAnotherPolicy && entry.Created.Before(u.Since)
 }
 
 func (u *Upload) coveredByPolicy(entry backupdir.Entry) bool {

@@ -156,7 +156,8 @@ func (s *site) compare(g offsite.Guest, e backupdir.Entry, unverified bool) {
 	require.NoError(s.t, r.Outline(s.t.Context(), outline.Path, e.ID, ""))
 	b, err := outline.Checker(backupdir.Headers).Open(s.t.Context(), e.ID)
 	require.NoError(s.t, err)
-	from := backupdir.Source{Repo: outline, Chain: b.Chains[0], Unverified: unverified}
+	outline.Salvage = unverified
+	from := backupdir.Source{Repo: outline, Chain: b.Chains[0], Lost: func(text string) { s.t.Log(text) }}
 	require.NoError(s.t, r.Complete(s.t.Context(), &from))
 	require.NoError(s.t, from.Serve(s.t.Context(), func(_ context.Context, socket string) error {
 		var options []string

@@ -95,7 +95,8 @@ func (w *world) step() {
 	actions := map[string]func(*quickSite){
 		"backup": w.backUp, "upload": w.upload, "outage": w.interrupt, "verify": w.verify, "damage": w.damage, "prune": w.prune,
 		"rename": w.rename, "policy": w.changePolicy, "clock": w.stepClock, "takeover": w.takeOver, "new share": w.loseShare,
-		"night": func(s *quickSite) { w.backUp(s); w.upload(s) },
+		"bad sector": w.badSector,
+		"night":      func(s *quickSite) { w.backUp(s); w.upload(s) },
 	}
 	frequent := slices.Repeat([]string{"night", "night", "night", "damage", "damage", "verify"}, 2)
 	name := pick(w, append(slices.Sorted(maps.Keys(actions)), frequent...)...)
@@ -173,6 +174,7 @@ func (w *world) restorableDisks() map[string]bool {
 func (w *world) backUp(s *quickSite) {
 	s.policy = pick(w, "nightly", "nightly", "nightly", "nightly", "weekly", "")
 	s.disks = []string{"vda", "vdb"}[:pick(w, 1, 1, 1, 1, 1, 1, 2)]
+	s.Compress = pick(w, true, false)
 	s.backUp(pick(w, true, false, false))
 }
 
@@ -255,6 +257,23 @@ func (w *world) damage(*quickSite) {
 	default:
 		rot(w.t, stored, w.random.IntN(1<<20))
 	}
+}
+
+// badSector makes a new image unreadable before its upload. The remote must not get it, and the next backup heals both sides.
+func (w *world) badSector(s *quickSite) {
+	w.backUp(s)
+	ids, err := s.IDs(w.t.Context())
+	require.NoError(w.t, err)
+	id := ids[len(ids)-1]
+	s.FS.Fault = backupfixture.BadSector(s.Image(id, "vda").Path, int64(s.block))
+	_, err = s.tryUpload()
+	require.ErrorContains(w.t, err, "it cannot be read")
+	for _, m := range w.manifests {
+		require.NotEqual(w.t, id, m.ID)
+	}
+	s.FS.Fault = nil
+	w.backUp(s)
+	w.upload(s)
 }
 
 func (w *world) prune(s *quickSite) { s.prune() }

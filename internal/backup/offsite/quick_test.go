@@ -40,7 +40,7 @@ func newQuickSite(t *testing.T, far *farSide, keep int) *quickSite {
 }
 
 func (s *quickSite) writeImage(out qcow2.Output, backing string, offset int, data []byte) error {
-	w := qcow2.NewWriter(out, qcow2.Spec{Size: int64(blocks * s.block), Cluster: int64(s.block), Backing: backing})
+	w := qcow2.NewWriter(out, qcow2.Spec{Size: int64(blocks * s.block), Cluster: int64(s.block), Backing: backing, Compressed: s.Compress})
 	return errors.Join(w.Data(int64(offset), data), w.Close())
 }
 
@@ -61,6 +61,9 @@ func (s *quickSite) backUp(full bool) {
 	full = full || parent == nil || len(parent.Disks) < len(s.disks)
 	for _, target := range s.disks {
 		d := backupdir.Disk{Target: target, Format: "raw", VirtualSize: int64(len(content))}
+		if s.Compress {
+			d.Compression = backupdir.Compression{Type: backupdir.Zstd, Data: int64(s.block)}
+		}
 		backing := ""
 		if !full {
 			d.Parent = parent.ID
@@ -78,6 +81,7 @@ func (s *quickSite) backUp(full bool) {
 
 func (s *quickSite) tryUpload() (api.BackupCopyResult, error) {
 	flatten := func(_ context.Context, from backupdir.Source, out qcow2.Output) error {
+		s.Compress = false
 		return s.writeImage(out, "", 0, s.Content[from.Chain.Images[0].ID])
 	}
 	u := offsite.Upload{Settings: s.settings, Repo: s.Repo, To: s.remote, Flatten: flatten, Progress: io.Discard}

@@ -234,6 +234,9 @@ func (read readerAt) ReadAt(data []byte, offset int64) (int, error) { return rea
 func (r *Reader) readParts(ctx context.Context, parts []rclone.File, size int64, data []byte, offset int64) (int, error) {
 	start := offset - offset%chunkSize
 	end := min(size, offset+int64(len(data)))
+	if offset >= size {
+		return 0, io.EOF
+	}
 
 	var chunks []func() ([]byte, error)
 	var fetching errgroup.Group
@@ -287,15 +290,15 @@ func (r *Reader) chunk(ctx context.Context, wanted extent) func() ([]byte, error
 	return fetch
 }
 
-// complete downloads the sums of a source in an outline, and makes it read its images from the remote. An unverified source
+// complete downloads the sums of a source in an outline, and makes it read its images from the remote. A salvage
 // can do without its sums.
 func (r *Reader) complete(ctx context.Context, source *backupdir.Source) error {
-	r.salvage = source.Unverified
+	r.salvage = source.Salvage
 	source.Images = func(name string, size int64) (io.ReaderAt, error) { return r.file(ctx, name, size) }
 
 	for _, image := range source.Chain.Images {
 		err := r.download(ctx, source.Path, backupdir.SumsName(image.ID, image.Disk), backupdir.SumsSize(image.Disk))
-		if err != nil && !source.Unverified {
+		if err != nil && (!source.Salvage || !errors.Is(err, backupdir.ErrDamaged)) {
 			return err
 		}
 	}

@@ -107,7 +107,13 @@ func (t *transfer) addStored(ctx context.Context, disk backupdir.Disk, source ba
 
 // addFlattened appends the sums and a full image that are generated from the chain of a disk, and makes disk describe them.
 func (t *transfer) addFlattened(ctx context.Context, disk *backupdir.Disk, source backupdir.Source) error {
-	image, err := backupdir.Generate(func(out qcow2.Output) error { return t.Flatten(ctx, source, out) })
+	image, err := backupdir.Generate(func(out qcow2.Output) (err error) {
+		if !source.Chain.HasCompressed() {
+			return t.Flatten(ctx, source, out)
+		}
+		disk.Compression, err = source.Merge(ctx, len(source.Chain.Images), out, t.Progress)
+		return err
+	})
 	if err != nil {
 		return err
 	}

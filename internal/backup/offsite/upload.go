@@ -31,6 +31,8 @@ type Settings struct {
 	NewChain bool `json:"new_chain,omitempty"`
 	// Keep has the rules of the policies whose backups are copied. Without any, no chain expires.
 	Keep []backupdir.Rules `json:"keep,omitempty"`
+	// Copying names the policies that copy to the remote. What any other policy has left there before Since never expires.
+	Copying []string `json:"copying,omitempty"`
 	// Disks contains the targets and sources of the guest's disks, each of which keeps its last intact backup. If it is nil,
 	// they are unknown, and all do.
 	Disks []string `json:"disks"`
@@ -62,7 +64,7 @@ type Upload struct {
 	Settings
 	Repo backupdir.Repo
 	To   Remote
-	// Flatten writes a full image with the content of a chain of backups. The same content must always give the same bytes,
+	// Flatten writes a full image with the content of an uncompressed chain. The same content must always give the same bytes,
 	// as it does with diskbackup.Job.Flatten.
 	Flatten  func(context.Context, backupdir.Source, qcow2.Output) error
 	Progress io.Writer

@@ -154,6 +154,9 @@ func (h *FS) withOpen(f File, flags int, do func(*os.File) error) error {
 // Read returns up to length bytes, fewer at the end of the file.
 func (h *FS) Read(ctx context.Context, f File, offset, length int64) ([]byte, error) {
 	return bounded(ctx, h, "read", f.Path, func() (data []byte, err error) {
+		if err := h.fault(f.Path, offset, length); err != nil {
+			return nil, err
+		}
 		err = h.withOpen(f, os.O_RDONLY, func(open *os.File) (err error) {
 			data, err = io.ReadAll(f.content(open, offset, length))
 			return err

@@ -120,6 +120,9 @@ func (f *Handle) Direct() {
 // ReadAt implements io.ReaderAt.
 func (f *Handle) ReadAt(data []byte, offset int64) (int, error) {
 	return f.transfer("read", data, func(part []byte, done int64) (int, error) {
+		if err := f.fs.fault(f.path, offset+done, int64(len(part))); err != nil {
+			return 0, err
+		}
 		n, err := f.file.ReadAt(part, offset+done)
 		if errors.Is(err, unix.EINVAL) && f.direct { // it was not aligned
 			_, _ = unix.FcntlInt(f.file.Fd(), unix.F_SETFL, 0) //nolint:errcheck // the repetition reports a failure

@@ -39,6 +39,8 @@ type FS struct {
 	Stalled func(path string)
 	// Bandwidth limits the transfers of all Handles together, in bytes per second; 0 for no limit.
 	Bandwidth int64
+	// Fault, if set, is asked before each read whether it fails, so that tests can have bad sectors.
+	Fault func(path string, offset, length int64) error
 	// Link replaces os.Link, if set.
 	Link func(from, to string) error
 	// Exec replaces the execution of programs, if set. It receives plain paths and returns the exit code.
@@ -92,6 +94,13 @@ func (h *FS) await(ctx context.Context, done <-chan struct{}, path string) bool 
 			h.Stalled(path)
 		}
 	}
+}
+
+func (h *FS) fault(path string, offset, length int64) error {
+	if h.Fault == nil {
+		return nil
+	}
+	return h.Fault(path, offset, length)
 }
 
 func (h *FS) do(ctx context.Context, verb, path string, do func() error) error {

@@ -71,7 +71,7 @@ func (h *FS) Plan(ctx context.Context, path string, need int64, forQEMU bool) (T
 			return err
 		}
 		if free := int64(st.Bavail) * st.Bsize; st.Blocks > 0 && need > free { //nolint:gosec // below 8 EiB
-			return fmt.Errorf("not enough free space in %s: %s required, %s free", filepath.Dir(path), api.FormatSize(need), api.FormatSize(free))
+			return fmt.Errorf("%w in %s: %s required, %s free", ErrNoSpace, filepath.Dir(path), api.FormatSize(need), api.FormatSize(free))
 		}
 		_, err := try(h.users(dir), func() error { return unix.Faccessat(dir.fd(), ".", unix.W_OK, unix.AT_EACCESS) })
 		return err
@@ -226,3 +226,6 @@ func (h *FS) Protected(ctx context.Context, top, dir string) error {
 		}
 	})
 }
+
+// ErrNoSpace is the cause of an error of Plan if the file would not fit.
+var ErrNoSpace = errors.New("not enough free space")

@@ -32,6 +32,8 @@ type Copy struct {
 	// Backing is the backing image of both sides; only the top layer is copied.
 	Backing string
 	Bitmaps bool // copy the consistent dirty bitmaps too
+	// Salvage copies zeros in place of what cannot be read. It reports no progress, to avoid a warning for each sector.
+	Salvage bool
 }
 
 // Format returns the command line that writes an empty qcow2 image of a virtual size to To.
@@ -54,6 +56,7 @@ func (c Copy) Convert() []string {
 	add(true, "-f", c.From.Format, "-O", c.To.Format)
 	add(c.Unordered || !c.Create && c.To.Format == storage.Raw, "-W") // parallel writes cannot fragment a raw volume
 	add(c.Unordered, "-m", "16")
+	add(c.Salvage, "--salvage", "-q")
 	add(c.Empty, "--target-is-zero")
 	add(c.Backing != "", "-B", c.Backing)
 	add(c.Bitmaps, "--bitmaps", "--skip-broken-bitmaps")
