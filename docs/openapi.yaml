@@ -1205,6 +1205,9 @@ components:
         created:
           type: string
           format: date-time
+        dir:
+          description: the backup directory, in a listing of directories
+          type: string
         disks:
           type: array
           items: {$ref: '#/components/schemas/BackupDisk'}
@@ -1229,6 +1232,10 @@ components:
         problem:
           description: why it cannot be restored
           type: string
+        retired_size:
+          description: RetiredSize is the number of bytes in the images of pruned backups that it still depends on.
+          type: integer
+          format: int64
         running:
           description: the guest was running
           type: boolean
@@ -1362,6 +1369,9 @@ components:
         compare:
           description: Compare compares each whole disk with the previous backup, stores what its dirty bitmap has missed, and then raises an alarm.
           type: boolean
+        compress:
+          description: Compress writes zstd clusters, except for encrypted disks. No host may have a release before 0.5.0.
+          type: boolean
         dir:
           description: absolute path of the backup directory on the guest's host
           type: string
@@ -1465,6 +1475,8 @@ components:
         compared:
           description: the whole disk was compared with the parent
           type: boolean
+        compressed:
+          type: boolean
         encrypted:
           type: boolean
         file:
@@ -1556,7 +1568,7 @@ components:
       additionalProperties: false
       properties:
         dir:
-          description: absolute path of the backup directory; empty with a remote
+          description: absolute path of the backup directory; if empty, all known ones or the remote
           type: string
         guest:
           description: all guests by default
@@ -1600,6 +1612,8 @@ components:
           description: the age at which a remote chain ends; 30 by default
           type: integer
           format: int64
+        compress:
+          type: boolean
         copy_bandwidth:
           description: MiB/s for each upload; by default the policy's bandwidth
           type: integer
@@ -1709,6 +1723,58 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    BackupPolicyRunArgs:
+      description: BackupPolicyRunArgs makes a policy due at once. The command ends when that is stored. It requires root.
+      type: object
+      required: [name]
+      additionalProperties: false
+      properties:
+        guests:
+          description: names; all of the policy by default
+          type: array
+          items: {type: string}
+        name:
+          type: string
+    BackupPolicyRunRequest:
+      description: Submits backup.policy-run. The type of the result is BackupPolicyRunResult.
+      x-result: BackupPolicyRunResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupPolicyRunArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.policy-run]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupPolicyRunResult:
+      description: BackupPolicyRunResult is the result of backup.policy-run. A guest's run has ended when its BackupStatus has no request any more.
+      type: object
+      required: [name, requested, guests]
+      properties:
+        guests:
+          type: array
+          items: {type: string}
+        name:
+          type: string
+        requested:
+          type: string
+          format: date-time
+        unavailable:
+          description: Unavailable lists those of the guests that are backed up only when their host is back.
+          type: array
+          items: {type: string}
     BackupPolicySetArgs:
       description: BackupPolicySetArgs creates a policy, or changes the given settings of one. It requires root.
       type: object
@@ -1723,6 +1789,9 @@ components:
           description: the age at which a remote chain ends; 30 by default
           type: integer
           format: int64
+        compress:
+          description: for a new policy, true by default if all hosts support it
+          type: boolean
         copy_bandwidth:
           description: MiB/s for each upload; 0 for the policy's bandwidth
           type: integer
@@ -1982,17 +2051,17 @@ components:
       additionalProperties: false
       properties:
         allow_damaged:
-          description: AllowDamaged restores a backup regardless of its checksums.
+          description: AllowDamaged restores all that is readable of a backup. The warnings list the rest.
           type: boolean
         backup:
-          description: ID; the latest by default
+          description: ID or date; the latest by default
           type: string
         bandwidth:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
         dir:
-          description: absolute path of the backup directory
+          description: absolute path of the backup directory; if empty, a known one or the remote
           type: string
         disk:
           description: Disk is the target of one disk to restore to a new volume. No guest is changed or defined.
@@ -2125,6 +2194,10 @@ components:
         problem:
           description: why the state is "failed" or "overdue"
           type: string
+        requested:
+          description: Requested is set while a run outside of the schedule is waiting or in progress.
+          type: string
+          format: date-time
         state:
           description: One of "no policy", "pending", "ok", "due", "overdue", "failed", "suspended".
           type: string
@@ -2195,14 +2268,14 @@ components:
       additionalProperties: false
       properties:
         backup:
-          description: ID; all backups by default
+          description: ID or date; all backups by default
           type: string
         bandwidth:
           description: MiB/s to and from the directory; 0 for no limit
           type: integer
           format: int64
         dir:
-          description: absolute path of the backup directory
+          description: absolute path of the backup directory; if empty, all known ones or the remote
           type: string
         guest:
           description: all guests by default
@@ -2638,6 +2711,7 @@ components:
             - $ref: '#/components/schemas/BackupExcludeResult'
             - $ref: '#/components/schemas/BackupList'
             - $ref: '#/components/schemas/BackupPolicy'
+            - $ref: '#/components/schemas/BackupPolicyRunResult'
             - $ref: '#/components/schemas/BackupRemoteAcceptResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
             - $ref: '#/components/schemas/BackupTestResult'
@@ -2825,6 +2899,7 @@ components:
         - $ref: '#/components/schemas/BackupExcludeRequest'
         - $ref: '#/components/schemas/BackupListRequest'
         - $ref: '#/components/schemas/BackupPolicyDeleteRequest'
+        - $ref: '#/components/schemas/BackupPolicyRunRequest'
         - $ref: '#/components/schemas/BackupPolicySetRequest'
         - $ref: '#/components/schemas/BackupPruneRequest'
         - $ref: '#/components/schemas/BackupRemoteAcceptRequest'
@@ -2893,6 +2968,7 @@ components:
           backup.exclude: '#/components/schemas/BackupExcludeRequest'
           backup.list: '#/components/schemas/BackupListRequest'
           backup.policy-delete: '#/components/schemas/BackupPolicyDeleteRequest'
+          backup.policy-run: '#/components/schemas/BackupPolicyRunRequest'
           backup.policy-set: '#/components/schemas/BackupPolicySetRequest'
           backup.prune: '#/components/schemas/BackupPruneRequest'
           backup.remote-accept: '#/components/schemas/BackupRemoteAcceptRequest'

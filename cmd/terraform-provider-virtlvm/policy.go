@@ -38,6 +38,7 @@ type policy struct {
 	KeepYearly    types.Int64  `tfsdk:"keep_yearly"`
 	Parallel      types.Int64  `tfsdk:"parallel"`
 	Bandwidth     types.Int64  `tfsdk:"bandwidth"`
+	Compress      types.Bool   `tfsdk:"compress"`
 	CopyTo        types.String `tfsdk:"copy_to"`
 	CopyBandwidth types.Int64  `tfsdk:"copy_bandwidth"`
 	ChainDays     types.Int64  `tfsdk:"chain_days"`
@@ -71,6 +72,7 @@ func (policies) schema() schema.Schema {
 		"time_zone":    schema.StringAttribute{Optional: true, Computed: true, Description: "By default that of the host."},
 		"parallel":     numberAttribute(2, 1, most, "Backups at a time on each host."),
 		"bandwidth":    numberAttribute(0, 0, most, "MiB/s for each run; 0 for no limit."),
+		"compress":     schema.BoolAttribute{Optional: true, Description: "By default, a new policy compresses if all hosts can."},
 		"copy_to": schema.StringAttribute{
 			Optional: true, Validators: matching(`[^/]$`, "a remote without a final slash"), Description: "The remote.",
 		},
@@ -100,7 +102,7 @@ func (m policy) args() api.BackupPolicySetArgs {
 		Schedule: m.Schedule.ValueString(), Verify: m.Verify.ValueString(), Test: m.Test.ValueString(), TimeZone: m.TimeZone.ValueString(),
 		Last: new(intOf(m.KeepLast)), Daily: new(intOf(m.KeepDaily)), Weekly: new(intOf(m.KeepWeekly)),
 		Monthly: new(intOf(m.KeepMonthly)), Yearly: new(intOf(m.KeepYearly)), Parallel: new(intOf(m.Parallel)),
-		Bandwidth: new(m.Bandwidth.ValueInt64()), CopyTo: new(m.CopyTo.ValueString()),
+		Bandwidth: new(m.Bandwidth.ValueInt64()), CopyTo: new(m.CopyTo.ValueString()), Compress: m.Compress.ValueBoolPointer(),
 	}
 	if m.Guests.IsNull() && m.Tags.IsNull() {
 		a.Guests = []string{"*"}
@@ -237,6 +239,9 @@ func (k policies) read(ctx context.Context, c *cluster, m *policy) error {
 	}
 	if !m.ChainDays.IsNull() || p.ChainDays != api.DefaultChainDays {
 		m.ChainDays = number(m.ChainDays, p.ChainDays)
+	}
+	if !m.Compress.IsNull() {
+		m.Compress = types.BoolValue(p.Compress)
 	}
 	count := func(n int) types.Int64 { return types.Int64Value(int64(n)) }
 	m.Name, m.TimeZone = types.StringValue(p.Name), types.StringValue(p.TimeZone)

@@ -70,6 +70,7 @@ func (p *program) backupCreateCommand() *cli.Command {
 			valueFlag("to-dir", "Backup directory `DIR`", "", "dir"),
 			boolFlag("full", "Create a full backup even if an increment is possible"),
 			boolFlag("compare", "Compare each whole disk with the previous backup; store missed changes and raise an alarm"),
+			boolFlag("compress", "Compress the disks that are not encrypted"),
 			&cli.StringSliceFlag{Name: "exclude-disk", Usage: "Leave out the disk `TARGET`, such as vdb; can be repeated"},
 			bandwidthFlag("writing"),
 		),
@@ -77,7 +78,7 @@ func (p *program) backupCreateCommand() *cli.Command {
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{
 				Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"), Bandwidth: c.Int64("bandwidth"),
-				Compare: c.Bool("compare"),
+				Compare: c.Bool("compare"), Compress: c.Bool("compress"),
 			})
 		},
 	}.command()
@@ -89,8 +90,8 @@ func (p *program) backupVerifyCommand() *cli.Command {
 		args:    "[GUEST] [BACKUP]",
 		summary: "Compare backups with their checksums",
 		text: "Reads every file that the backups depend on. The command fails if one is missing or damaged, and names the " +
-			"file and the backups that it affects. Encrypted images need no key.",
-		example: "virtlvm backup verify vm1 --dir /srv/backup",
+			"file and the backups that it affects. Encrypted images need no key. " + backupOrDate,
+		example: "virtlvm backup verify vm1",
 		flags:   backgroundFlags(knownDirFlag(), remoteFlag(), bandwidthFlag("reading")),
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {

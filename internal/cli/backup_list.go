@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,15 +18,16 @@ func (p *program) backupListCommand() *cli.Command {
 	return spec{
 		name:    "backup list",
 		args:    "[GUEST]",
-		summary: "List the backups in a directory",
+		summary: "List backups",
 		text: "Lists backups, oldest first, with the results of `virtlvm backup verify` and `virtlvm backup test`. NOTE shows known " +
 			"damage, why a backup is full, and the disks that it lacks.",
-		example: "virtlvm backup list vm1 --dir /srv/backup",
+		example: "virtlvm backup list vm1",
 		flags:   []cli.Flag{knownDirFlag(), remoteFlag()},
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
-			list, err := p.fetchBackups(c, api.BackupListArgs{Guest: optional(args), Dir: c.String("dir"), FromRemote: fromRemote(c)})
-			if err != nil {
+			var list api.BackupList
+			selected := api.BackupListArgs{Guest: optional(args), Dir: c.String("dir"), FromRemote: fromRemote(c)}
+			if err := p.runQuietly(c, api.KindBackupList, selected, &list); err != nil {
 				return err
 			}
 			return show(p, c, list, p.backups)
@@ -32,45 +35,69 @@ func (p *program) backupListCommand() *cli.Command {
 	}.command()
 }
 
-func (p *program) fetchBackups(c *cli.Context, args api.BackupListArgs) (list api.BackupList, err error) {
-	encoded, _ := json.Marshal(args) // strings only
+// runQuietly waits for a short command, and decodes its result. It prints only the warnings, to standard error.
+func (p *program) runQuietly(c *cli.Context, kind string, args, result any) error {
+	encoded, err := json.Marshal(args)
+	if err != nil {
+		return err
+	}
 	conn, executor, done, err := connectOrigin(c)
 	if err != nil {
-		return list, err
+		return err
 	}
 	defer done()
 	command, err := limited(c, slow, func(ctx context.Context) (api.Command, error) {
-		command, err := conn.Run(ctx, api.CommandRequest{Kind: api.KindBackupList, Args: encoded, Executor: executor})
+		command, err := conn.Run(ctx, api.CommandRequest{Kind: kind, Args: encoded, Executor: executor})
 		for pause := time.Duration(0); err == nil && command.Finished.IsZero(); pause = p.pause {
 			time.Sleep(pause)
 			command, err = conn.AwaitCommand(ctx, command.ID)
 		}
 		return command, err
 	})
-	if err == nil {
-		err = verdict(command)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = json.Unmarshal(command.Answer, &list)
+	for _, w := range command.Warnings {
+		fmt.Fprintln(c.App.ErrWriter, "warning:", cell(w.Message))
 	}
-	return list, err
+	if err := verdict(command); err != nil {
+		return err
+	}
+	return json.Unmarshal(command.Answer, result)
 }
 
 func (p *program) backups(list api.BackupList) error {
-	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|VERIFIED|BOOT TEST|NOTE", collect(list.Backups, func(b api.Backup) []string {
-		var note string
-		if b.Problem != "" {
-			note = "unusable: " + b.Problem
-		}
-		for _, d := range b.Disks {
-			if note == "" && d.Reason != "" {
-				note = d.Target + ": " + d.Reason
-			}
-		}
-		if len(b.Omitted) > 0 {
-			note = strings.TrimPrefix(note+"; without "+api.ListOmitted(b.Omitted), "; ")
-		}
+	return p.table("GUEST|BACKUP|CREATED|TYPE|SIZE|VERIFIED|BOOT TEST|POLICY|NOTE", collect(list.Backups, func(b api.Backup) []string {
 		test := cmp.Or(b.Test, &api.BootTest{}).Result
-		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, api.FormatSize(b.Size), backupTime(b.Verified), test, note}
+		size := api.FormatSize(b.Size + b.RetiredSize)
+		notes := strings.Join(backupNotes(b, list.Backups), "; ")
+		return []string{b.Guest, b.ID, backupTime(b.Created), b.Type, size, backupTime(b.Verified), test, b.Policy, notes}
 	}))
+}
+
+// backupNotes also tells a backup from the others in a list, where the columns do not.
+func backupNotes(b api.Backup, all []api.Backup) (notes []string) {
+	const seedSize = 4 << 20 // it is not worth a note that a disk like a cloud-init seed is copied each time
+	isFull := func(d api.BackupDisk) bool {
+		return d.Reason != "" && (b.Type == api.BackupFull || d.VirtualSize > seedSize)
+	}
+	if b.Problem != "" {
+		notes = append(notes, "unusable: "+b.Problem)
+	} else if i := slices.IndexFunc(b.Disks, isFull); i >= 0 {
+		notes = append(notes, b.Disks[i].Target+": "+b.Disks[i].Reason)
+	}
+	if b.RetiredSize > 0 {
+		notes = append(notes, "with the data of pruned backups")
+	}
+	if len(b.Omitted) > 0 {
+		notes = append(notes, "without "+api.ListOmitted(b.Omitted))
+	}
+	if slices.ContainsFunc(all, func(other api.Backup) bool { return other.Dir != b.Dir }) {
+		notes = append(notes, "in "+b.Dir)
+	}
+	isNamesake := func(other api.Backup) bool { return other.Guest == b.Guest && other.UUID != b.UUID && other.UUID != "" }
+	if b.UUID != "" && slices.ContainsFunc(all, isNamesake) {
+		notes = append(notes, "UUID "+b.UUID)
+	}
+	return notes
 }

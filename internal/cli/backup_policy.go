@@ -15,7 +15,8 @@ import (
 )
 
 func (p *program) backupPolicyCommand() *cli.Command {
-	return noun("backup policy", "Back up guests on a schedule", p.policySetCommand(), p.policyListCommand(), p.policyShowCommand(), p.policyDeleteCommand())
+	return noun("backup policy", "Back up guests on a schedule",
+		p.policySetCommand(), p.policyListCommand(), p.policyShowCommand(), p.policyRunCommand(), p.policyDeleteCommand())
 }
 
 func (p *program) policySetCommand() *cli.Command {
@@ -38,6 +39,8 @@ func (p *program) policySetCommand() *cli.Command {
 			valueFlag("schedule", "Create backups at `CALENDAR`", "daily"),
 			valueFlag("verify", "Verify all backups at `CALENDAR`, and compare the disks in the next backup", "monthly"),
 			valueFlag("test", "Boot the latest backup of each guest at `CALENDAR`", api.Never),
+			boolFlag("compress", "Compress the disks that are not encrypted, as a new policy does if all hosts can"),
+			boolFlag("no-compress", "Write uncompressed backups"),
 			bandwidthFlag("each run"),
 			valueFlag("copy-to", "Upload each backup to `REMOTE`; an empty one ends that", ""),
 			valueFlag("copy-bandwidth", "Limit each upload to `RATE`", "as for --bandwidth"),
@@ -69,6 +72,14 @@ func (p *program) setPolicy(c *cli.Context, args []string) error {
 	}
 	if c.IsSet("bandwidth") {
 		a.Bandwidth = new(c.Int64("bandwidth"))
+	}
+	switch {
+	case c.IsSet("compress") && c.IsSet("no-compress"):
+		return misuse(c, "specify either --compress or --no-compress")
+	case c.IsSet("compress"):
+		a.Compress = new(c.Bool("compress"))
+	case c.IsSet("no-compress"):
+		a.Compress = new(!c.Bool("no-compress"))
 	}
 	if c.IsSet("copy-to") {
 		a.CopyTo = new(c.String("copy-to"))
@@ -154,6 +165,10 @@ func (p *program) policyShowCommand() *cli.Command {
 }
 
 func (p *program) policy(b api.BackupPolicy) error {
+	compression := "none"
+	if b.Compress {
+		compression = "zstd"
+	}
 	bandwidth := unlimited
 	if b.Bandwidth > 0 {
 		bandwidth = fmt.Sprint(b.Bandwidth, " MiB/s")
@@ -167,6 +182,7 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"verify", b.Verify},
 		{"test", cmp.Or(b.Test, api.Never)},
 		{"bandwidth", bandwidth},
+		{"compression", compression},
 		{"time zone", b.TimeZone},
 		{"keep", retentionText(b.Retention)},
 		{"parallel", strconv.Itoa(b.Parallel)},

@@ -31,7 +31,7 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			boolFlag("start", "Start the guest on thin overlays, and copy the data while it runs"),
 			valueFlag("disk", "Restore only the disk `TARGET` to a new volume, and change no guest", ""),
 			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
-			boolFlag("allow-damaged", "Ignore the checksums of the disks"),
+			boolFlag("allow-damaged", "Restore all that is readable, and list the rest"),
 			bandwidthFlag("reading"),
 		),
 		prepare: prepareDirOrRemote,

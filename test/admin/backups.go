@@ -22,6 +22,7 @@ func backupActions() map[string]action {
 		api.KindBackupRestore:      {2, withBackup((*administrator).restoreAny)},
 		api.KindBackupExclude:      {1, (*administrator).backUpWithoutDisk},
 		api.KindBackupPolicySet:    {1, (*administrator).setPolicy},
+		api.KindBackupPolicyRun:    {1, (*administrator).runPolicy},
 		api.KindBackupPolicyDelete: {1, (*administrator).deletePolicy},
 	}
 }
@@ -54,6 +55,32 @@ func (a *administrator) deletePolicy() {
 	a.neutral(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: policyName})
 }
 
+// runPolicy runs a policy of its own for one guest, and adds the backup to the model.
+func (a *administrator) runPolicy() {
+	const name = policyName + "-now"
+	g := a.anyGuest()
+	if !a.neutral(api.KindBackupPolicySet, api.BackupPolicySetArgs{Name: name, Dir: a.Dir, Schedule: api.Never, Guests: []string{g.name}}) {
+		return
+	}
+	if a.neutral(api.KindBackupPolicyRun, api.BackupPolicyRunArgs{Name: name}) {
+		a.awaitScheduler()
+	}
+	a.neutral(api.KindBackupPolicyDelete, api.BackupPolicyDeleteArgs{Name: name})
+	command(a, api.KindBackupList, api.BackupListArgs{Dir: a.Dir}, func(r api.BackupList, _ api.Command) {
+		for _, made := range r.Backups {
+			if made.Policy != name || made.UUID != g.uuid || slices.Contains(a.backupIDs(g), made.ID) {
+				continue
+			}
+			b := &backup{id: made.ID, of: g, contents: g.contents(), partial: len(made.Excluded) > 0}
+			if g.home == a.failed || len(made.Omitted) > 0 { // the model cannot tell what it has
+				b.contents = nil
+				b.restored = true
+			}
+			a.backups = append(a.backups, b)
+		}
+	})
+}
+
 // backUpWithoutDisk excludes a disk for one backup.
 func (a *administrator) backUpWithoutDisk() {
 	g := a.anyGuest()
@@ -75,6 +102,7 @@ func (a *administrator) createBackup() { a.backUp(a.anyGuest()) }
 // backUp accepts a missing disk only if the result names it, or the host that could not be asked.
 func (a *administrator) backUp(g *guest) {
 	args := api.BackupCreateArgs{Guest: g.name, Dir: a.Dir, Full: a.chance(10)}
+	args.Compress = len(a.backups)%3 != 1
 	args.Compare = !args.Full && a.chance(30)
 	command(a, api.KindBackupCreate, args, func(r api.Backup, c api.Command) {
 		for _, d := range r.Disks {

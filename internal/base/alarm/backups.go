@@ -14,6 +14,11 @@ var (
 		Key: "backup/{name}", Cause: "backup-damaged", Severity: critical, Shared: true,
 		Title: "backup policy {name} cannot verify the backups of {objects}", Remedy: "see 'virtlvm backup status'",
 	})
+	BackupVanished = declare(Type{
+		Key: "backup/{name}", Cause: "backup-vanished", Severity: critical, Shared: true,
+		Title:  "backups of {objects} have vanished from the directory of policy {name}",
+		Remedy: "find out what has removed them, and run 'virtlvm backup policy run {name}'; the second new backup ends this alarm",
+	})
 	BackupTestFailed = declare(Type{
 		Key: "backup/{name}", Cause: "backup-test-failed", Severity: critical, Shared: true,
 		Title: "backup policy {name} has failed to test the backups of {objects}", Remedy: "see 'virtlvm backup status'",

@@ -25,9 +25,12 @@ func (f Finding) Describe(dir string) string {
 		api.FormatSize(f.Bytes), strings.Join(f.Disks, ", "), f.Backup, dir)
 }
 
-func (g Guest) missedIn(dir string) string {
-	if f, found := g.Missed[dir]; found {
-		return f.Describe(dir)
+func (g Guest) missedIn(p api.BackupPolicy) string {
+	if f, found := g.Missed[p.Dir]; found {
+		return f.Describe(p.Dir)
+	}
+	if last := g.Runs[p.Name].Backup.Succeeded; !last.IsZero() && last.Before(g.Suspect) && len(g.Missed) > 0 {
+		return "its chain may lack the changes that a comparison in another directory has found; its next backup stores them"
 	}
 	return ""
 }
@@ -36,6 +39,9 @@ func (g Guest) missedIn(dir string) string {
 type Comparison struct {
 	Finding
 	Guest, UUID, Host, Dir string
+	Created                time.Time // of the backup
+	// Consequent means that it followed a finding in another directory, whose policies need not run again for it.
+	Consequent bool
 }
 
 // SetComparison records a comparison, unless a later one has a finding. It reports whether that is news.
@@ -52,9 +58,24 @@ func (d Document) SetComparison(c Comparison) (changed bool) {
 	default:
 		g.Missed[c.Dir] = c.Finding
 	}
+	if c.Bytes > 0 {
+		g.Suspect = c.Created
+		d.requestRepairs(g, c)
+	}
 	g.Host = cmp.Or(g.Host, c.Host)
 	d.Put(c.UUID, g)
 	return true
+}
+
+// requestRepairs runs the guest's other policies, which then compare.
+func (d Document) requestRepairs(g Guest, c Comparison) {
+	for name, runs := range g.Runs {
+		p := d.Policies[name]
+		hasOtherChain := p.Dir != c.Dir && !runs.Backup.Succeeded.IsZero()
+		if hasOtherChain && p.Schedule != api.Never && !c.Consequent {
+			g.Request(name, c.Created)
+		}
+	}
 }
 
 // comparisonDue reports whether a time of the policy's verification has passed since the disks were last read completely.

@@ -42,6 +42,8 @@ type Run struct {
 	At, Overdue time.Time
 	// Compare means that a backup also compares the disks with their chains.
 	Compare bool
+	// Requested is that of Runs, for a backup.
+	Requested time.Time
 }
 
 // Ready reports whether the run should be attempted.
@@ -62,6 +64,8 @@ func (d Document) Runs(ctx context.Context, c Calendar, now time.Time) (all []Ru
 				}
 				scheduled := r.schedule(ctx, c, now)
 				if scheduled == nil && kind == api.KindBackupCreate {
+					r.Requested = runs.Requested
+					r.applyRequest(now)
 					r.Compare, scheduled = runs.comparisonDue(ctx, c, r.Policy, now)
 				}
 				failed = cmp.Or(failed, scheduled)
@@ -124,7 +128,8 @@ type Result struct {
 	Excluded    []string          // from the backup
 	Omitted     []api.OmittedDisk // from the backup, for other reasons
 	Copied      string            // ID of the remote's latest backup
-	Exact       bool              // each disk of the backup was compared or copied in full
+	Backup      Latest
+	Exact       bool // each disk of the backup was compared or copied in full
 }
 
 // Record stores the result of an attempt, unless the run has succeeded elsewhere or its policy no longer applies.
@@ -152,6 +157,8 @@ func (d Document) Record(run Run, result Result) {
 		}
 		if g := d.Guests[run.UUID]; run.Kind == api.KindBackupCreate {
 			runs.Omitted = result.Omitted
+			runs.Latest = result.Backup
+			runs.Loss = runs.Loss.afterBackup()
 			if result.Exact {
 				runs.Compared = task.Covered
 			}
@@ -160,6 +167,9 @@ func (d Document) Record(run Run, result Result) {
 				d.Guests[run.UUID] = g
 			}
 		}
+	}
+	if !result.Interrupted && run.Requested.Equal(runs.Requested) {
+		runs.Requested = time.Time{}
 	}
 	d.Guests[run.UUID].Runs[run.Policy.Name] = runs
 }
@@ -187,6 +197,7 @@ func (d Document) SetDamage(uuid, guest, dir, damage string, deleted []string) (
 	g := d.Tracked(uuid, guest)
 	for name, before := range g.Runs {
 		runs := before
+		runs.Verify.Cause = ""
 		if runs.Verify.Error = damage; damage == "" && runs.flawIsDamage() {
 			runs.setFlaw("")
 		}
@@ -264,13 +275,14 @@ func (d Document) Status(all []Run, now time.Time) (list []api.BackupStatus) {
 			s.Copy = copyStatus(upload, runs, now)
 		}
 		s.Overdue, s.Problem = !r.Due.IsZero() && now.After(r.Overdue), cmp.Or(r.Error, runs.Verify.Error, runs.Test.Error, runs.Flaw)
-		s.Problem = cmp.Or(s.Problem, d.Guests[r.UUID].missedIn(r.Policy.Dir))
+		s.Problem = cmp.Or(s.Problem, runs.Loss.Text, d.Guests[r.UUID].missedIn(r.Policy))
+		s.Requested = runs.Requested
 		switch {
 		case s.Problem != "":
 			s.State = api.BackupFailed
 		case s.Overdue:
 			s.State, s.Problem = api.BackupOverdue, fmt.Sprintf("the backup that was due at %s UTC has not finished; check the guest's host and its 'virtlvm command list'", r.Due.Format(time.DateTime))
-		case r.Policy.Schedule == api.Never:
+		case r.Policy.Schedule == api.Never && r.Requested.IsZero():
 			s.State = api.BackupSuspended
 		case r.Ready(now), r.Failures > 0:
 			s.State = api.BackupDue

@@ -36,6 +36,8 @@ type Guest struct {
 	GuestAdditions `json:"-"`
 	// Missed has the findings of comparisons, by backup directory; see comparisons.
 	Missed map[string]Finding `json:"-"`
+	// Suspect is the time of the last backup with such a finding. Every chain that ends before it may lack the same writes.
+	Suspect time.Time `json:"suspect,omitzero"`
 }
 
 // Runs are the results of one policy for one guest.
@@ -52,6 +54,10 @@ type Runs struct {
 	CopyRuns  `json:"-"` // see copies
 	// Compared is the time of the last backup that relied on no dirty bitmap; see comparisons.
 	Compared time.Time `json:"-"`
+	// Requested is set from the request for a backup outside of the schedule until an attempt has ended.
+	Requested time.Time `json:"requested,omitzero"`
+	Latest    Latest    `json:"latest,omitzero"`
+	Loss      Loss      `json:"loss,omitzero"`
 }
 
 // Cause classifies a failure.
@@ -134,7 +140,9 @@ func (d Document) Tracked(uuid, name string) Guest {
 
 // Put stores a guest, or forgets one about which there is nothing to remember.
 func (d Document) Put(uuid string, g Guest) {
-	if d.Guests[uuid] = g; len(g.Runs)+len(g.Excluded)+len(g.Missed) == 0 && g.Tested.IsZero() && !g.ByDisk {
+	d.Guests[uuid] = g
+	hasHistory := !g.Tested.IsZero() || !g.Suspect.IsZero()
+	if len(g.Runs)+len(g.Excluded)+len(g.Missed) == 0 && !hasHistory && !g.ByDisk {
 		delete(d.Guests, uuid)
 	}
 }

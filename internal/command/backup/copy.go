@@ -94,6 +94,7 @@ func applyPolicies(settings *offsite.Settings, stored policy.Document, repo back
 		}
 
 		usesRemote = true
+		settings.Copying = append(settings.Copying, name)
 		keep = append(keep, rulesOf(p))
 		settings.ChainDays = max(settings.ChainDays, p.ChainDays)
 		if p.CopySince.Before(settings.Since) {
@@ -147,6 +148,7 @@ func (k copier) respectAliases(ctx context.Context, settings *offsite.Settings) 
 		if sameRemote && p.CopyTo != settings.Remote.Path {
 			api.Warn(ctx, api.WarnOther, "", "policy %s copies the guest to the same remote as %s, which costs full uploads; "+
 				"give one policy another path in the remote", name, p.CopyTo)
+			settings.Copying = append(settings.Copying, name)
 			settings.Keep = append(settings.Keep, rulesOf(p))
 		}
 	}
@@ -166,8 +168,8 @@ func (k copier) Finish(ctx context.Context, c command.Command, p directoryPlan, 
 		damage := policy.CopyDamage{Text: result.Damage, Found: k.Now().UTC(), Replaced: failure == ""}
 		backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { d.SetCopyDamage(p.UUID, p.Remote, damage) })
 	}
+	k.reportDamage(ctx, p, true) // an upload skips the damaged backups before the latest
 	if failure != "" || err != nil {
-		k.reportDamage(ctx, c, p, true)
 		return deps.NotDone("the copy is incomplete: %s", failure), err
 	}
 

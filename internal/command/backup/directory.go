@@ -3,11 +3,9 @@ package backup
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
-	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
@@ -35,7 +33,7 @@ func (p directoryPlan) hasJob() bool { return p.Step != nil || p.Copy != nil }
 
 // encode uses a shared target, because the directory has its own lock.
 func (p directoryPlan) encode(dir, guest string) (command.Plan, error) {
-	target := deps.GuestTarget("backups "+guest, cmp.Or(guest, dir))
+	target := deps.GuestTarget("backups "+guest, cmp.Or(guest, dir, "all guests"))
 	target.Shared = true
 	return command.Plan{Targets: []command.Target{target}, Record: p, Backend: p.hasJob()}, nil
 }
@@ -45,6 +43,9 @@ func (directoryCommand[A]) Place(context.Context, A) (string, error) { return ""
 func (k directoryCommand[A]) Start(ctx context.Context, c command.Command, p directoryPlan) error {
 	if p.Step == nil {
 		return nil
+	}
+	if len(p.Deleted) > 0 {
+		backups.ExpectDeletion(ctx, k.Deps, backupdir.Repo{FS: k.Files, Path: p.Dirs[0]}, p.UUID, p.Deleted)
 	}
 	return deps.StartJob(ctx, k.Jobs, c.Key, c.Kind, job.Steps("reading the backups", p.Step))
 }
@@ -66,30 +67,8 @@ func (directoryCommand[A]) Result(context.Context, command.Command, directoryPla
 
 // reportDamage makes the status of the policies agree with what a command has found out or removed.
 // One that has failed does not clear an error.
-func (k directoryCommand[A]) reportDamage(ctx context.Context, c command.Command, p directoryPlan, failed bool) {
-	known, err := k.Policies().ReadIfListed(ctx)
-	if err != nil {
-		backups.WarnStatus(ctx, err)
-		return
-	}
-	for i := 0; i < len(p.Dirs) && len(known.Policies) > 0; i++ {
-		r := backupdir.Repo{FS: k.Files, Path: p.Dirs[i]}
-		owner, err := r.Owner(ctx)
-		ids, unlisted := r.IDs(ctx)
-		found, damage := cmp.Or(err, unlisted), ""
-		if found == nil {
-			found = r.Checker(backupdir.Headers).Verify(ctx, ids)
-		}
-		if deps.OutcomeUnknown(ctx, found) || found == nil && failed {
-			continue
-		} else if found != nil {
-			damage = found.Error() + "; see 'virtlvm backup delete'"
-		}
-		set := func(d policy.Document) bool {
-			return d.SetDamage(cmp.Or(p.UUID, owner.UUID), owner.Guest, filepath.Dir(r.Path), damage, p.Deleted)
-		}
-		if set(known) {
-			backups.UpdateStatus(ctx, k.Deps, c, func(d policy.Document) { set(d) })
-		}
+func (k directoryCommand[A]) reportDamage(ctx context.Context, p directoryPlan, failed bool) {
+	for _, dir := range p.Dirs {
+		backups.Finding{Path: dir, UUID: p.UUID, Resolves: !failed, Deleted: p.Deleted}.Report(ctx, k.Deps)
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
@@ -27,13 +29,18 @@ func (k lister) Plan(ctx context.Context, a api.BackupListArgs) (command.Plan, e
 		}
 		return directoryPlan{Remote: remote.Path, Selected: backups.Selection(ctx, k.Deps, a.Guest)}.encode(remote.Path, a.Guest)
 	}
-	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
-	if err != nil {
+	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest)
+	if err != nil && len(searched) == 0 {
 		return command.Plan{}, err
 	}
+	if err != nil {
+		api.Warn(ctx, api.WarnNotChecked, "", "the list is incomplete: %v", err)
+	}
 	var p directoryPlan
-	for _, r := range repos.Preferred() {
-		p.Dirs = append(p.Dirs, r.Path)
+	for _, found := range searched {
+		for _, r := range found.Preferred() {
+			p.Dirs = append(p.Dirs, r.Path)
+		}
 	}
 	return p.encode(a.Dir, a.Guest)
 }
@@ -60,6 +67,14 @@ func (k lister) Finish(ctx context.Context, _ command.Command, p directoryPlan, 
 			return deps.NotDone("%v", err), ctx.Err()
 		}
 		list.Backups = append(list.Backups, found...)
+		lost, err := r.Vanished(ctx)
+		tolerate.Warn(ctx, "check for vanished backups", err)
+		if len(lost) > 0 {
+			api.Warn(ctx, api.WarnProtection, "", "%s", backupdir.DescribeLoss(dir, lost))
+		}
+		if len(lost) > 0 || slices.ContainsFunc(found, func(b api.Backup) bool { return b.Problem != "" }) {
+			backups.Review(ctx, k.Deps, dir)
+		}
 	}
 	return deps.WithResult(deps.Done("backups found: %d", len(list.Backups)), list)
 }
@@ -69,6 +84,7 @@ func describe(ctx context.Context, r backupdir.Repo, ids []string) (all []api.Ba
 	catalog, err := r.Catalog(ctx, ids)
 	for _, e := range catalog {
 		view := e.View(filepath.Base(r.Path))
+		view.Dir = filepath.Dir(r.Path)
 		if e.Readable() {
 			view.Verified, view.Test = r.Verified(ctx, e.ID), r.Test(ctx, e.ID)
 		}

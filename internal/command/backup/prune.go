@@ -107,7 +107,7 @@ func (k directoryCommand[A]) finishRemoval(
 ) (command.Verdict, error) {
 	var result api.BackupPruneResult
 	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
-	if k.reportDamage(ctx, c, p, result.Removed == 0); failure != "" || err != nil {
+	if k.reportDamage(ctx, p, result.Removed == 0); failure != "" || err != nil {
 		return deps.NotDone("%s is incomplete: %s", action, failure), err
 	}
 	v := deps.Done("backups removed: %d, kept: %d; %s freed", result.Removed, result.Kept, api.FormatSize(result.Freed))

@@ -19,33 +19,47 @@ type verifier struct {
 }
 
 func (k verifier) Plan(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
+	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+		return command.Plan{}, err
+	}
 	if a.Remote != "" {
 		return k.planRemote(ctx, a)
 	}
-	repos, err := k.BackupRoots().BackupDirs(ctx, a.Dir, a.Guest)
-	if err := cmp.Or(deps.CheckBandwidth(a.Bandwidth), err); err != nil {
-		return command.Plan{}, err
+	if a.Backup != "" && a.Guest != "" {
+		resolved, err := backups.Resolve(ctx, k.Deps, backups.Request{Guest: a.Guest, Dir: a.Dir, Backup: a.Backup})
+		if err != nil {
+			return command.Plan{}, deps.Refusal(err)
+		}
+		a.Dir = resolved.Dir
+		a.Backup = resolved.Backup
 	}
-	found, err := backups.Containing(ctx, repos, a.Backup)
+	searched, err := backups.Search(ctx, k.Deps, a.Dir, a.Guest)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	var dirs []string
-	for _, r := range found {
-		dirs = append(dirs, r.Path)
+	for _, found := range searched {
+		repos, err := backups.Containing(ctx, found.Backups, a.Backup)
+		if err != nil {
+			return command.Plan{}, err
+		}
+		for _, r := range repos {
+			dirs = append(dirs, r.Path)
+		}
 	}
 	if len(dirs) == 0 {
-		return command.Plan{}, backups.NoBackup(k.Deps, a.Dir, a.Guest, a.Backup)
+		return command.Plan{}, backups.NoBackup(k.Deps, backups.Describe(searched), a.Guest, a.Backup)
 	}
 	return directoryPlan{Dirs: dirs, Step: step.VerifyBackupsStep(dirs, a.Backup, a.Bandwidth)}.encode(a.Dir, a.Guest)
 }
 
 // planRemote selects the current files, so that it also finds those that were hidden in a versioned bucket.
 func (k verifier) planRemote(ctx context.Context, a api.BackupVerifyArgs) (command.Plan, error) {
-	if err := deps.CheckBandwidth(a.Bandwidth); err != nil {
+	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+	if err != nil {
 		return command.Plan{}, err
 	}
-	remote, err := backups.OpenRemote(ctx, k.Deps, a.Dir, a.FromRemote)
+	a.Backup, err = backups.RemoteID(ctx, k.Deps, remote, backups.Request{Guest: a.Guest, Backup: a.Backup})
 	if err != nil {
 		return command.Plan{}, err
 	}
@@ -71,7 +85,7 @@ func (k verifier) Finish(ctx context.Context, c command.Command, p directoryPlan
 	var result step.CopyReport
 	failure, err := backups.JobResult(ctx, k.Deps, c, s, &result)
 	k.reportCopies(ctx, c, p.Remote, result)
-	k.reportDamage(ctx, c, p, failure != "")
+	k.reportDamage(ctx, p, failure != "")
 
 	if failure != "" || err != nil {
 		return deps.NotDone("verification failed: %s", failure), err

@@ -75,7 +75,12 @@ func problemsOf(g api.BackupStatus, runs policy.Runs, slow func(uuid string) boo
 	default:
 		add(alarm.BackupOverdue, "its backup has not finished; check the guest's host and its 'virtlvm command list'")
 	}
-	add(alarm.BackupDamaged, runs.Verify.Error)
+	if runs.Verify.Cause != policy.CauseDirectory {
+		add(alarm.BackupDamaged, runs.Verify.Error)
+	} else if runs.Backup.Cause != policy.CauseDirectory {
+		add(alarm.BackupDirectory, runs.Verify.Error)
+	}
+	add(alarm.BackupVanished, runs.Loss.Text)
 	add(alarm.BackupTestFailed, runs.Test.Error)
 	add(alarm.BackupFlawed, runs.Flaw)
 	switch c := g.Copy; {

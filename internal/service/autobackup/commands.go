@@ -106,6 +106,7 @@ func (s *Scheduler) backUp(ctx context.Context, r policy.Run) (result policy.Res
 		return result, fmt.Errorf("command %d on %s has not reported its backup", c.ID, s.Host)
 	}
 	result.Flaw = flaw
+	result.Backup = policy.Latest{ID: b.ID, Host: b.Host}
 	result.Exact = !slices.ContainsFunc(b.Disks, func(d api.BackupDisk) bool { return d.Parent != "" && !d.Compared })
 	result.Omitted = slices.DeleteFunc(b.Omitted, func(d api.OmittedDisk) bool { return d.Reason == api.OmittedExcluded })
 	if result.At, result.Excluded = b.Created, b.Excluded; b.Problem != "" {

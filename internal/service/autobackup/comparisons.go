@@ -18,7 +18,7 @@ import (
 func (s *Scheduler) create(ctx context.Context, r policy.Run) (c command.Child, flaw string, err error) {
 	p := r.Policy
 	args := api.BackupCreateArgs{
-		Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Compare: r.Compare,
+		Guest: r.Guest, Dir: p.Dir, Bandwidth: p.Bandwidth, Compare: r.Compare, Compress: p.Compress,
 		Scheduled: &api.ScheduledBackup{Policy: p.Name, Due: r.Due, UUID: r.UUID, Mount: p.Mount},
 	}
 	c, err = s.submit(ctx, r, r.Kind, r.Kind, args)

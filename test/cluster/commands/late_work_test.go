@@ -109,6 +109,10 @@ func directCases(t *testing.T) map[string]directCase {
 			kind: api.KindBackupPolicyDelete, args: rig.DeleteNightly, effect: policies,
 			prepare: func(r *rig.Rig) { r.Completes(setPolicy.Kind, setPolicy.Args) },
 		},
+		"policy run": {
+			kind: api.KindBackupPolicyRun, args: rig.RunNightly, effect: policies,
+			prepare: func(r *rig.Rig) { r.Completes(setPolicy.Kind, setPolicy.Args) },
+		},
 		"exclude": {kind: api.KindBackupExclude, args: api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}}, effect: tags},
 		"exclude, only the tag": {
 			kind: api.KindBackupExclude, args: api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}}, effect: tags,

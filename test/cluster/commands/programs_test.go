@@ -40,6 +40,7 @@ var budgets = map[string]cost{
 	"backup.create":           {3, 2, 13, 0},
 	"backup.delete":           {3, 0, 2, 0},
 	"backup.exclude":          {2, 2, 9, 1},
+	"backup.policy-run":       {3, 2, 13, 1},
 	"backup.policy-delete":    {3, 2, 13, 1},
 	"backup.policy-set":       {3, 2, 8, 1},
 	"backup.prune":            {0, 0, 2, 0},
@@ -258,6 +259,7 @@ func (r *programRig) programStory() {
 	r.count("backup.restore", api.BackupRestoreArgs{Guest: "vm1", Dir: dir, Name: "restored"})
 	r.count("backup.policy-set", api.BackupPolicySetArgs{Name: "nightly", Dir: dir})
 	r.count("backup.exclude", api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}, Undo: true})
+	r.count("backup.policy-run", rig.RunNightly)
 	r.count("backup.policy-delete", rig.DeleteNightly)
 	r.count("backup.test", api.BackupTestArgs{Guest: "vm1", Dir: dir})
 	manifests, _ := filepath.Glob(dir + "/vm1/*.manifest.json")

@@ -92,6 +92,7 @@ func (w *diskWalk) step() {
 		{"backup", 4, true, w.backUp},
 		{"prune", 1, backups > 1, w.prune},
 		{"restore", 1, backups > 0, func() { w.restore(w.backups[w.random.IntN(backups)]) }},
+		{"bad sector", 1, backups > 0, w.badSector},
 		{"change host", 1, true, func() { w.A, w.B = w.B, w.A; w.SetPower(true); w.SetPower(false) }},
 	} {
 		if !slices.Contains(w.done, op.name) { // a short run should include every operation
@@ -119,7 +120,7 @@ func (w *diskWalk) anySnapshot() string {
 }
 
 func (w *diskWalk) backUp() {
-	c := w.MustAsk(w.A, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir})
+	c := w.MustAsk(w.A, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir, Compress: w.random == nil || w.random.IntN(3) > 0})
 	v := c.End()
 	require.Equal(w.T, command.Done, v.Outcome, v.Reason)
 	var b api.Backup
@@ -129,6 +130,22 @@ func (w *diskWalk) backUp() {
 	}
 	w.tracked = w.LayerFiles("vm1")[0].Format == storage.Qcow2
 	w.backups = append(w.backups, modelBackup{b.ID, slices.Clone(w.Want)})
+}
+
+// badSector lets a verification meet an unreadable block. The next backup begins a chain, and the old one works again once the
+// block does.
+func (w *diskWalk) badSector() {
+	repo := backupdir.Repo{Path: w.dir + "/vm1"}
+	id := w.backups[len(w.backups)-1].id
+	repo.FS = &hostfile.FS{Timeout: time.Hour, Fault: backupfixture.BadSector(repo.Image(id, "vda").Path, 2*rig.ClusterBytes)}
+	require.ErrorContains(w.T, repo.Checker(backupdir.Contents).Verify(ctx, []string{id}), "it cannot be read")
+
+	w.tracked = false
+	w.backUp()
+	healed, err := repo.Load(ctx, w.backups[len(w.backups)-1].id)
+	require.NoError(w.T, err)
+	require.Empty(w.T, healed.Disks[0].Parent)
+	w.Completes(api.KindBackupVerify, api.BackupVerifyArgs{Guest: "vm1", Dir: w.dir})
 }
 
 func (w *diskWalk) prune() {

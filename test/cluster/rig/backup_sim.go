@@ -20,8 +20,9 @@ import (
 	"virtlvm/test/cluster"
 )
 
-// Arguments that delete the policy nightly, and that exclude the first disk of vm1.
+// Arguments that run and delete the policy nightly, and that exclude the first disk of vm1.
 var (
+	RunNightly    = api.BackupPolicyRunArgs{Name: "nightly"}
 	DeleteNightly = api.BackupPolicyDeleteArgs{Name: "nightly"}
 	excludeVDA    = api.BackupExcludeArgs{Guest: "vm1", Disks: []string{"vda"}}
 )

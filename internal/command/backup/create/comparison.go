@@ -8,6 +8,8 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/diskbackup"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
@@ -26,7 +28,9 @@ func describeComparison(d backupdir.Disk) string {
 // disks on request, and found none, ends that alarm. An error means that the call must be repeated.
 func (k backupCreate) reportMissed(ctx context.Context, c command.Command, p createPlan, m backupdir.Manifest) error {
 	found := policy.Comparison{Finding: policy.Finding{Backup: m.ID}, Guest: m.Guest, UUID: m.UUID, Host: k.Host, Dir: filepath.Dir(p.Path)}
+	found.Created = m.Created
 	for _, d := range m.Disks {
+		found.Consequent = found.Consequent || d.Comparison.Reason == diskbackup.Suspected
 		if d.Comparison.Missed > 0 {
 			found.Disks = append(found.Disks, d.Target)
 			found.Bytes += d.Comparison.Missed
@@ -66,4 +70,15 @@ func (k backupCreate) storeComparison(ctx context.Context, c command.Command, fo
 	})
 	k.BackupsChanged()
 	return err
+}
+
+// suspicion returns diskbackup.Request.Suspect. A time from a wrong clock would make every backup a comparison.
+func (k backupCreate) suspicion(ctx context.Context, uuid string) time.Time {
+	stored, err := k.Policies().ReadIfListed(ctx)
+	tolerate.Warn(ctx, "determine whether another chain has missed changes", err)
+	since := stored.Guests[uuid].Suspect
+	if since.After(k.Now().AddDate(0, 0, 1)) {
+		return time.Time{}
+	}
+	return since
 }

@@ -15,6 +15,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -47,8 +48,14 @@ func (k backupCreate) repo(p createPlan) backupdir.Repo {
 
 func (k backupCreate) Place(ctx context.Context, a api.BackupCreateArgs) (string, error) {
 	host, err := k.HostOf(ctx, a.Guest)
-	if err != nil || !a.Compare {
-		return host, err
+	if err != nil {
+		return "", err
+	}
+	if a.Compress && a.Scheduled == nil { // a policy was checked when it was set
+		return host, backups.CheckCompression(ctx, k.Deps)
+	}
+	if !a.Compare {
+		return host, nil
 	}
 	return host, k.Require(ctx, api.FeatureComparisons, host)
 }
@@ -171,8 +178,10 @@ func (k backupCreate) Start(ctx context.Context, c command.Command, p createPlan
 	if _, err := k.manifest(ctx, p); api.KindOf(err) != api.KindNotFound {
 		return err
 	}
+	backups.ReviewHistory(ctx, k.Deps, k.repo(p), p.UUID) // the new backup would hide a loss
 	r := diskbackup.Request{
 		Dir: p.Path, Root: k.Resolver.Root, Full: p.Full, Compare: p.Compare, Push: p.Push,
+		Compress: p.Compress, Suspect: k.suspicion(ctx, p.UUID),
 		Chains: map[string][]diskbackup.Layer{}, Ledger: filepath.Join(model.DirBitmaps.Path(k.Dirs.State), p.UUID),
 		Manifest: k.newManifest(ctx, c.Key, p, src),
 	}

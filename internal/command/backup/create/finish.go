@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
@@ -56,6 +57,7 @@ func (k backupCreate) Finish(ctx context.Context, c command.Command, p createPla
 	switch {
 	case err == nil:
 		k.remember(ctx, p)
+		backups.Review(ctx, k.Deps, p.Path)
 		if err := k.reportMissed(ctx, c, p, m); err != nil {
 			return command.Verdict{}, err
 		}
@@ -111,6 +113,9 @@ func (k backupCreate) done(p createPlan, m backupdir.Manifest, note string) (com
 	for _, d := range m.Disks {
 		if d.Parent == "" {
 			parts = append(parts, fmt.Sprintf("%s was copied in full because %s", d.Target, d.Reason))
+		}
+		if p.Compress && d.Encrypted() {
+			parts = append(parts, d.Target+" is encrypted, and therefore not compressed")
 		}
 		if d.Compared() {
 			parts = append(parts, describeComparison(d))

@@ -38,6 +38,7 @@ func (k deleter) Plan(ctx context.Context, a api.BackupPolicyDeleteArgs) (comman
 	if !found {
 		return command.Plan{}, cmp.Or(err, api.NoBackupPolicy(a.Name))
 	}
+	warnCopiesEnd(ctx, d, p)
 	k.WarnUnprotected(ctx, d, deletePlan{p})
 	return policyedit.Encode(deletePlan{p}, a.Name)
 }

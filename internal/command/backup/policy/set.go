@@ -16,6 +16,7 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/policyedit"
 )
@@ -91,6 +92,9 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	if err != nil {
 		return command.Plan{}, err
 	}
+	if err := k.planCompression(ctx, &p, a.Compress); err != nil {
+		return command.Plan{}, err
+	}
 	if p.New.Retention == (api.Retention{}) {
 		api.Warn(ctx, api.WarnOther, "", "it has no retention rule, so it never removes a backup")
 	}
@@ -102,6 +106,27 @@ func (k setter) Plan(ctx context.Context, a api.BackupPolicySetArgs) (command.Pl
 	}
 	k.WarnUnprotected(ctx, d, p)
 	return policyedit.Encode(p, a.Name)
+}
+
+// planCompression turns compression on for a new policy if every host is known to support it.
+func (k setter) planCompression(ctx context.Context, p *setPlan, wanted *bool) error {
+	if wanted != nil {
+		p.New.Compress = *wanted
+		if *wanted && !p.Old.Compress {
+			return backups.CheckCompression(ctx, k.Deps)
+		}
+		return nil
+	}
+	if p.Old.Name != "" {
+		return nil
+	}
+	doubtful := slices.Sorted(maps.Keys(backups.WithoutCompression(ctx, k.Deps)))
+	p.New.Compress = len(doubtful) == 0
+	if !p.New.Compress {
+		api.Warn(ctx, api.WarnOther, "", "it does not compress, because %s may have an older release; once all hosts have this one, run "+
+			"'virtlvm backup policy set %s --compress'", strings.Join(doubtful, " or "), p.New.Name)
+	}
+	return nil
 }
 
 // timing is what decides when a guest is due.

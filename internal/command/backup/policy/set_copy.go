@@ -2,6 +2,8 @@ package policy
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
@@ -34,9 +36,7 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 		}
 	case *a.CopyTo == "":
 		p.New.PolicyCopy = api.PolicyCopy{}
-		if p.Old.CopyTo != "" {
-			api.Warn(ctx, api.WarnProtection, "", "its backups are no longer copied to %s, and the copies there no longer expire", p.Old.CopyTo)
-		}
+		warnCopiesEnd(ctx, stored, p.Old)
 	default:
 		if err := k.planRemote(ctx, p, *a.CopyTo, stored); err != nil {
 			return err
@@ -47,6 +47,22 @@ func (k setter) planCopy(ctx context.Context, p *setPlan, a api.BackupPolicySetA
 		return err
 	}
 	return deps.CheckBandwidth(p.New.CopyBandwidth)
+}
+
+// warnCopiesEnd says what becomes of the off-site copies of a policy that stops making them.
+func warnCopiesEnd(ctx context.Context, stored policy.Document, old api.BackupPolicy) {
+	if old.CopyTo == "" {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(stored.Policies)) {
+		if name != old.Name && stored.Policies[name].CopyTo == old.CopyTo {
+			api.Warn(ctx, api.WarnProtection, "", "it no longer copies to %s; for the guests of policy %s, the copies there still expire",
+				old.CopyTo, name)
+			return
+		}
+	}
+	api.Warn(ctx, api.WarnProtection, "", "its backups are no longer copied to %s, and their copies there no longer expire, "+
+		"unless a policy named %s uses that remote again", old.CopyTo, old.Name)
 }
 
 // checkRemoteNotShared fails if another policy than the named one copies another directory to the path of the wanted policy.

@@ -1,4 +1,5 @@
-// Package policy implements backup.policy-set and backup.policy-delete. The list of policies is a query in service/autobackup.
+// Package policy implements backup.policy-set, backup.policy-run and backup.policy-delete. The list of policies is a query
+// in service/autobackup.
 package policy
 
 import (
@@ -13,6 +14,11 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name: api.KindBackupPolicySet, Access: deps.Root("set a backup policy, because it runs as root"),
 			Kind:     deps.Direct(setter{policyedit.Editor[api.BackupPolicySetArgs, setPlan]{Deps: d}}),
+			Recovery: deps.OnlyMetadata,
+		},
+		{
+			Name: api.KindBackupPolicyRun, Access: deps.Root("run a backup policy, because it also prunes as root"),
+			Kind:     deps.Direct(runner{policyedit.Editor[api.BackupPolicyRunArgs, runPlan]{Deps: d}}),
 			Recovery: deps.OnlyMetadata,
 		},
 		{

@@ -126,19 +126,21 @@ func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.
 func (k restorer) mostData(ctx context.Context, c backupdir.Chain) (int64, error) {
 	var files int64
 	for _, image := range c.Images {
-		files += image.Size
+		files += image.DataSize()
 	}
 	return k.Sizer().ImageSize(ctx, c.VirtualSize, files, nil)
 }
 
 // measure returns the size of an image with the content of a chain, or an upper bound.
 func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64, error) {
-	if p.Origin == nil {
+	if p.Origin == nil && !p.AllowDamaged {
 		limited, cancel := context.WithTimeout(ctx, measureTimeout)
 		defer cancel()
-		if data, err := k.reader().Measure(limited, c); limited.Err() == nil {
-			return data, err
+		data, err := k.reader().Measure(limited, c)
+		if err == nil {
+			return data, nil
 		}
+		tolerate.Log(ctx, "measure a backup", err) // the job meets the same fault, and can tell damage
 	}
 	return k.mostData(ctx, c)
 }

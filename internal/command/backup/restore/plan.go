@@ -75,7 +75,9 @@ type plan struct {
 	Test bool `json:"test,omitempty"`
 }
 
-func (k restorer) repo(p plan) backupdir.Repo { return backupdir.Repo{FS: k.Files, Path: p.Dir} }
+func (k restorer) repo(p plan) backupdir.Repo {
+	return backupdir.Repo{FS: k.Files, Path: p.Dir, Salvage: p.AllowDamaged && !p.Start}
+}
 
 func (k restorer) reader() backupdir.Reader { return backupdir.Reader{FS: k.Files, Secrets: k.Virt} }
 
@@ -112,7 +114,7 @@ func (k restorer) Plan(ctx context.Context, a api.BackupRestoreArgs) (command.Pl
 	}
 	opened, err := backups.Open(ctx, k.Deps, backups.Request{
 		Guest: a.Guest, Dir: a.Dir, Backup: a.Backup, FromRemote: a.FromRemote,
-		Disk: a.Disk, AllowDamaged: a.AllowDamaged, Bandwidth: a.Bandwidth,
+		Disk: a.Disk, AllowDamaged: a.AllowDamaged, Salvage: a.AllowDamaged && !a.Start, Bandwidth: a.Bandwidth,
 	})
 	if err != nil {
 		return command.Plan{}, err
@@ -141,7 +143,7 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	p.Bandwidth = a.Bandwidth
 	p.AllowDamaged = a.AllowDamaged
 
-	if a.AllowDamaged {
+	if a.AllowDamaged && a.Start {
 		api.Warn(ctx, api.WarnOther, "", "the checksums of backup %s are ignored, so its disks may contain damaged data", b.ID)
 	}
 	if test := k.repo(p).Test(ctx, b.ID); test != nil && test.Result == api.TestFailed {

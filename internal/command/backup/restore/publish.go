@@ -78,6 +78,8 @@ func (k restorer) defineUnchecked(ctx context.Context, p plan) error {
 func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (string, error) {
 	if p.Origin != nil {
 		backups.ReportOrigin(ctx, k.Deps, w.Key, *p.Origin)
+	} else {
+		backups.Review(ctx, k.Deps, p.Dir)
 	}
 	return "", nil
 }
@@ -85,6 +87,10 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
 // other hosts.
 func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note string, _ error) {
+	if p.AllowDamaged {
+		backups.WarnSalvaged(ctx, k.Deps, w.Key)
+		backups.Review(ctx, k.Deps, p.Dir)
+	}
 	if !p.restoresGuest() {
 		return "", nil
 	}

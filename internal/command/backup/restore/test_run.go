@@ -51,6 +51,7 @@ func (k tester) Start(ctx context.Context, c command.Command, p testPlan) error 
 		ID:         p.Backup,
 		Definition: k.definitionFile(p),
 		Timeout:    p.Timeout,
+		Agent:      p.Agent,
 		Turn:       model.FileBackupTestLock.Path(k.Dirs.State),
 		Memory:     p.Memory,
 		Root:       k.Resolver.Root,
@@ -109,6 +110,7 @@ func (k tester) Finish(ctx context.Context, c command.Command, p testPlan, s com
 		return command.Verdict{}, err
 	}
 	if failure != "" {
+		backups.Review(ctx, k.Deps, p.Dir)
 		return deps.NotDone("cannot test %s: %s", p.subject(), failure), nil
 	}
 

@@ -21,7 +21,7 @@ func (g saved) mostData(d backupdir.Disk) (total int64) {
 		e, _ := g.recent.Find(id)
 		return e.Manifest, e.Problem
 	}
-	if err := backupdir.Walk(g.Manifest, d, load, func(_ backupdir.Manifest, d backupdir.Disk) { total += d.Size }); err != nil {
+	if err := backupdir.Walk(g.Manifest, d, load, func(_ backupdir.Manifest, d backupdir.Disk) { total += d.DataSize() }); err != nil {
 		return d.VirtualSize
 	}
 	return min(total, d.VirtualSize)

@@ -74,6 +74,7 @@ func Locate(ctx context.Context, d deps.Deps, dir, guest, id string) (all deps.B
 	if all, err = d.BackupRoots().BackupDirs(ctx, dir, guest); err != nil {
 		return all, r, err
 	}
+	reviewAbsent(ctx, d, Found{dir, all}, guest)
 	found, err := Containing(ctx, all, id)
 	if err == nil {
 		r, err = Only(d, found, dir, guest, id)

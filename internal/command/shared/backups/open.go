@@ -3,7 +3,6 @@ package backups
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
@@ -18,9 +17,10 @@ type Request struct {
 	Backup string // an ID or a date; the latest by default
 	api.FromRemote
 	// Disk, if set, is the target of the only disk to open.
-	Disk         string
-	AllowDamaged bool
-	Bandwidth    int64 // MiB/s from a remote
+	Disk string
+	// AllowDamaged ignores the damage that a verification has found. Salvage is that of backupdir.Repo.
+	AllowDamaged, Salvage bool
+	Bandwidth             int64 // MiB/s from a remote
 }
 
 // Opened is a backup whose structure has been checked.
@@ -61,11 +61,16 @@ func openDirectory(ctx context.Context, d deps.Deps, a Request) (Opened, error) 
 	if a.AllowDamaged {
 		level = backupdir.Structure
 	}
+	Review(ctx, d, repo.Path)
+	repo.Salvage = a.Salvage
 	b, err := repo.Checker(level).OpenDisk(ctx, id, a.Disk)
+	if api.KindOf(err) == api.KindUnknown {
+		return Opened{}, err
+	}
 	if err != nil {
 		remedy := "select another one from 'virtlvm backup list'"
-		if errors.Is(err, backupdir.ErrDamaged) {
-			remedy += ", or restore it with --allow-damaged"
+		if isOtherDisk := a.Disk != "" && b.ID == ""; !a.Salvage && !isOtherDisk {
+			remedy += ", or restore what is readable with --allow-damaged and without --start"
 		}
 		return Opened{}, deps.BadRequest("cannot read backup %s: %v; %s", id, err, remedy)
 	}

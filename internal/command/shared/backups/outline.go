@@ -55,7 +55,7 @@ func openOutline(ctx context.Context, d deps.Deps, a Request, remote rclone.Remo
 		return Opened{}, deps.Refusal(err)
 	}
 
-	repo := backupdir.Repo{FS: d.Files, Path: dir}
+	repo := backupdir.Repo{FS: d.Files, Path: dir, Salvage: a.Salvage}
 	backup, err := repo.Checker(backupdir.Structure).OpenDisk(ctx, entry.ID, a.Disk)
 	if err != nil {
 		withRemotePaths := strings.ReplaceAll(err.Error(), dir, entry.Dir)
@@ -105,14 +105,19 @@ func outline(ctx context.Context, d deps.Deps, r offsite.Remote, a Request, dir 
 	}
 
 	entry := r.Backup(ctx, guest, a.Backup)
-	if !entry.Readable() {
+	canSalvage := a.Salvage && !entry.Unknown()
+	if !entry.Readable() && !canSalvage {
 		return entry, "", unusableCopy(entry, r.Path, entry.Problem)
 	}
 	if a.Backup == "" {
 		guest.WarnRivals(ctx, entry)
 	}
 
-	if err := r.Reader(guest.Chain(entry)).Outline(ctx, dir, entry.ID, a.Disk); err != nil {
+	err = r.Reader(guest.Chain(entry)).Outline(ctx, dir, entry.ID, a.Disk)
+	if canSalvage && errors.Is(err, backupdir.ErrDamaged) {
+		err = r.Reader(guest.Chain(entry)).OutlineRemains(ctx, dir, entry.ID)
+	}
+	if err != nil {
 		return entry, "", unusableCopy(entry, r.Path, err)
 	}
 	if entry.Suspect && a.Disk == "" {

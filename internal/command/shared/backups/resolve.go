@@ -29,6 +29,7 @@ func Search(ctx context.Context, d deps.Deps, dir, guest string) (all []Found, f
 		if err != nil {
 			return nil, err
 		}
+		reviewAbsent(ctx, d, Found{dir, found}, guest)
 		return []Found{{dir, found}}, nil
 	}
 
@@ -40,6 +41,7 @@ func Search(ctx context.Context, d deps.Deps, dir, guest string) (all []Found, f
 		found, err := searchMounted(ctx, d, dir, known[dir].mount, guest)
 		switch {
 		case err == nil:
+			reviewAbsent(ctx, d, Found{dir, found}, guest)
 			all = append(all, Found{dir, found})
 		case known[dir].expected:
 			failed = api.WrapError(api.KindOf(err), err.Error()+", or select another directory with --dir", err)

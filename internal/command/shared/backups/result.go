@@ -3,12 +3,14 @@ package backups
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/job/step"
 )
 
 // JobResult decodes the last line of the job's output, if that is a result, and returns why the job failed.
@@ -41,4 +43,17 @@ func UpdateStatus(ctx context.Context, k deps.Deps, c command.Command, change fu
 // WarnStatus warns that 'backup status' lacks the result of the command.
 func WarnStatus(ctx context.Context, err error) {
 	api.Warn(ctx, api.WarnOther, "", "'virtlvm backup status' does not show the result: %v", err)
+}
+
+// WarnSalvaged lists what the job of a restore with --allow-damaged could not read intact.
+func WarnSalvaged(ctx context.Context, d deps.Deps, key string) {
+	var salvaged step.Salvaged
+	output, _, unread := d.Jobs.Output(key)
+	if err := errors.Join(unread, DecodeLastLine(output, &salvaged)); err != nil {
+		api.Warn(ctx, api.WarnOther, "", "it is unknown which parts of the disks are damaged: %v", err)
+	}
+	api.WarnAll(ctx, api.WarnOther, salvaged.Lost)
+	if salvaged.More > 0 {
+		api.Warn(ctx, api.WarnOther, "", "further images that are damaged or not verified: %d", salvaged.More)
+	}
 }

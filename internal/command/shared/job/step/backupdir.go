@@ -54,20 +54,26 @@ func (s *verifyBackups) run(ctx context.Context, h Host) error {
 	h.useShare(s.Bandwidth)
 	var result api.BackupVerifyResult
 	var problems []string
+	var remedy string
 	for _, dir := range s.Dirs {
 		n, err := s.verify(ctx, h, backupdir.Repo{FS: h.Files, Path: dir})
 		if api.KindOf(err) == api.KindUnknown {
 			return err
 		}
-		if result.Verified += n; err != nil {
-			problems = append(problems, err.Error())
+		result.Verified += n
+		if err == nil {
+			continue
+		}
+		problems = append(problems, err.Error())
+		if !errors.As(err, new(vanishedError)) {
+			remedy = "; replace the files from a copy, or remove those backups with 'virtlvm backup delete'"
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case len(problems) > 0:
-		return errors.New(strings.Join(problems, "; ") + "; replace the files from a copy, or remove those backups with 'virtlvm backup delete'")
+		return errors.New(strings.Join(problems, "; ") + remedy)
 	}
 	return json.NewEncoder(h.Stdout).Encode(result)
 }
@@ -93,7 +99,20 @@ func (s *verifyBackups) verify(ctx context.Context, h Host, r backupdir.Repo) (n
 			}
 		}
 	}
+	if err != nil || s.ID != "" {
+		return len(ids), err
+	}
+	lost, err := r.Vanished(ctx)
+	if len(lost) > 0 {
+		return len(ids), vanishedError(backupdir.DescribeLoss(r.Path, lost))
+	}
 	return len(ids), err
+}
+
+type vanishedError string
+
+func (e vanishedError) Error() string {
+	return string(e) + "; copy them back, or accept the loss with the next backup or by removing the file .index there"
 }
 
 type pruneBackups struct {
@@ -127,7 +146,7 @@ type RestoreBackup struct {
 	// Pins are the volumes that have the backup as their backing chain instead.
 	Pins      []model.VolumeID `json:"pins,omitempty"`
 	Bandwidth int64            `json:"bandwidth,omitempty"` // MiB/s
-	// Unverified skips the checksums.
+	// Unverified selects backupdir.Repo.Salvage. The last line of output is then a Salvaged.
 	Unverified bool `json:"unverified,omitempty"`
 	// Origin, if set, has the images. Dir is then their outline.
 	Origin *offsite.Origin `json:"origin,omitempty"`
@@ -149,7 +168,8 @@ func (s *RestoreBackup) Step() []string { return commandLine("restore-backup", s
 
 func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 	h.useShare(s.Bandwidth)
-	r := backupdir.Repo{FS: h.Files, Path: s.Dir}
+	r := backupdir.Repo{FS: h.Files, Path: s.Dir, Salvage: s.Unverified}
+	var salvaged Salvaged
 	unlock, err := h.share(ctx, r)
 	if err != nil {
 		return err
@@ -168,7 +188,7 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 		if err != nil {
 			return err
 		}
-		from := backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Unverified: s.Unverified}
+		from := backupdir.Source{Repo: r, Chain: b.Chain(d.Target), Lost: salvaged.add}
 		write := func(from backupdir.Source) error { return h.backupReader().CopyToDevice(ctx, from, d.Path, d.Format) }
 		if s.Origin != nil {
 			err = s.Origin.Read(ctx, from, write)
@@ -183,5 +203,24 @@ func (s *RestoreBackup) run(ctx context.Context, h Host) error {
 			return err
 		}
 	}
-	return nil
+	if !s.Unverified {
+		return nil
+	}
+	fmt.Fprintln(h.Stdout)
+	return json.NewEncoder(h.Stdout).Encode(salvaged)
+}
+
+// Salvaged describes what a restore could not read intact. Only the end of a job's output is kept, so the rest is only counted.
+type Salvaged struct {
+	Lost []string `json:"lost"`
+	More int      `json:"more,omitempty"`
+}
+
+func (s *Salvaged) add(text string) {
+	const mostText = 12 << 10
+	if len(strings.Join(s.Lost, ""))+len(text) > mostText {
+		s.More++
+		return
+	}
+	s.Lost = append(s.Lost, text)
 }

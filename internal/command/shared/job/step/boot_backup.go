@@ -3,6 +3,7 @@ package step
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -21,6 +22,7 @@ type BootBackup struct {
 	// Definition is the path of the test guest's XML.
 	Definition string        `json:"definition"`
 	Timeout    time.Duration `json:"timeout"`
+	Agent      bool          `json:"agent,omitempty"` // is expected
 	// Turn is the path of a lock that the tests of a host take one after the other. A guest takes its memory only as it
 	// uses it, so what is available says nothing while another test runs.
 	Turn   string `json:"turn,omitempty"`
@@ -65,6 +67,11 @@ func (s *BootBackup) run(ctx context.Context, h Host) error {
 	}
 	qemuimg.Announce(h.Stdout, "booting", 0)
 	boot, err := h.Libvirt.TryBoot(ctx, string(doc), s.Timeout)
+	hasFailed := boot.Stopped || (s.Agent && !boot.Agent)
+	if err != nil || hasFailed { // QEMU has read the files without their checksums
+		qemuimg.Announce(h.Stdout, "verifying checksums", 0)
+		err = errors.Join(err, r.Checker(backupdir.Contents).Verify(ctx, []string{s.ID}))
+	}
 	if err != nil {
 		return err
 	}

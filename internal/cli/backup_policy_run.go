@@ -1,0 +1,106 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/alarm"
+	"virtlvm/internal/client"
+)
+
+func (p *program) policyRunCommand() *cli.Command {
+	return spec{
+		name:    "backup policy run",
+		args:    "NAME",
+		summary: "Run a backup policy now",
+		text: "Backs up and prunes as at a scheduled time, waits for that, and shows the status of each guest. The command fails unless " +
+			"each has a new backup. Uploads follow in the background, and the schedule stays as it is. If you interrupt the " +
+			"command, the backups continue. Only root can run a policy.",
+		example: "virtlvm backup policy run nightly",
+		flags: []cli.Flag{
+			&cli.StringSliceFlag{Name: "guests", Aliases: []string{"guest"}, Usage: "Back up only the guests in `LIST`", DefaultText: "all"},
+			planFlag(),
+			boolFlag("detach", "Print the command ID and return without waiting"),
+		},
+		run: p.runPolicy,
+	}.command()
+}
+
+func (p *program) runPolicy(c *cli.Context, args []string) error {
+	a := api.BackupPolicyRunArgs{Name: args[0], Guests: listOption(c, "guests")}
+	if c.IsSet("guests") && len(a.Guests) == 0 {
+		return misuse(c, "--guests needs at least one name")
+	}
+	if c.Bool("plan") || c.Bool("detach") {
+		return p.submit(c, api.KindBackupPolicyRun, a)
+	}
+	conn, _, done, err := connectOrigin(c)
+	if err != nil {
+		return err
+	}
+	defer done()
+	before, err := limited(c, slow, conn.BackupStatus)
+	if err != nil {
+		return err
+	}
+
+	var run api.BackupPolicyRunResult
+	if err := p.runQuietly(c, api.KindBackupPolicyRun, a, &run); err != nil {
+		return err
+	}
+	after, err := p.awaitPolicyRun(c, conn, run)
+	if err != nil {
+		return err
+	}
+	if err := show(p, c, after, p.backupStatus); err != nil {
+		return err
+	}
+	failed := slices.DeleteFunc(run.Guests, func(guest string) bool {
+		latest := lastSuccess(after, run.Name, guest)
+		return !latest.IsZero() && !latest.Equal(lastSuccess(before, run.Name, guest))
+	})
+	if len(failed) > 0 {
+		return api.Errorf(api.KindInternal, "policy %s has not backed up %s; see `virtlvm backup status`", run.Name, strings.Join(failed, ", "))
+	}
+	return nil
+}
+
+func lastSuccess(all []api.BackupStatus, policy, guest string) time.Time {
+	for _, s := range all {
+		if s.Policy == policy && s.Guest == guest {
+			return s.LastSuccess
+		}
+	}
+	return time.Time{}
+}
+
+// awaitPolicyRun asks less often as time passes, because each query reaches all hosts.
+func (p *program) awaitPolicyRun(c *cli.Context, conn *client.Client, run api.BackupPolicyRunResult) ([]api.BackupStatus, error) {
+	const longestPause = 30 * time.Second
+	var reported []string
+	for began := time.Now(); ; time.Sleep(min(p.pause+time.Since(began)/10, longestPause)) {
+		all, err := limited(c, slow, conn.BackupStatus)
+		if err != nil {
+			return nil, err
+		}
+		all = slices.DeleteFunc(all, func(s api.BackupStatus) bool { return s.Policy != run.Name || !slices.Contains(run.Guests, s.Guest) })
+		var waiting []string
+		for _, s := range all {
+			if !s.Requested.IsZero() && !slices.Contains(run.Unavailable, s.Guest) {
+				waiting = append(waiting, s.Guest)
+			}
+		}
+		if len(waiting) == 0 {
+			return all, nil
+		}
+		if !slices.Equal(waiting, reported) {
+			fmt.Fprintln(c.App.ErrWriter, "waiting for", cell(alarm.List(waiting)))
+			reported = waiting
+		}
+	}
+}
