@@ -1,5 +1,27 @@
 package backupdir_test
 
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/hostfile"
+	"virtlvm/test/backupfixture"
+)
+
 func whyFull(t *testing.T, s *backupfixture.Series) string {
 	_, why, err := s.Parent(t.Context(), s.UUID)
 	require.NoError(t, err)

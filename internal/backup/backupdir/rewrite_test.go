@@ -1,5 +1,21 @@
 package backupdir_test
 
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/disk/qcow2"
+	"virtlvm/test/backupfixture"
+)
+
 // addLargeBase begins a compressed chain whose first increment is too small for a rewrite.
 func addLargeBase(t *testing.T, s *backupfixture.Series) string {
 	s.Compress = true

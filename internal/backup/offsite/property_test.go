@@ -19,6 +19,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
+	"virtlvm/test/backupfixture"
 )
 
 var (

@@ -1,5 +1,22 @@
 package backup
 
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
+	"virtlvm/test/backupfixture"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
+)
+
 // withNightly runs a test after the policy has backed up vm1 on 2 and 3 January.
 func withNightly(t *testing.T, a api.BackupPolicySetArgs, test func(*testing.T, *rig.BackupSim)) {
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

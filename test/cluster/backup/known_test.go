@@ -1,7 +1,19 @@
 package backup
 
 import (
+	"encoding/json"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"virtlvm/internal/api"
 	"virtlvm/test/cluster"
+	"virtlvm/test/cluster/rig"
+	"virtlvm/test/cluster/suite"
 )
 
 func TestCommandsFindTheDirectoryAndTakeADate(t *testing.T) {

@@ -9,12 +9,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/command"
+	"virtlvm/internal/disk/hostfile"
 	"virtlvm/internal/disk/storage"
+	"virtlvm/test/backupfixture"
 	"virtlvm/test/cluster/rig"
 	"virtlvm/test/cluster/suite"
 )
