@@ -182,7 +182,7 @@ func (p *program) policy(b api.BackupPolicy) error {
 		{"verify", b.Verify},
 		{"test", cmp.Or(b.Test, api.Never)},
 		{"bandwidth", bandwidth},
-		{"compression", compression},
+		{"compress", compression},
 		{"time zone", b.TimeZone},
 		{"keep", retentionText(b.Retention)},
 		{"parallel", strconv.Itoa(b.Parallel)},

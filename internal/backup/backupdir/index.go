@@ -58,14 +58,14 @@ func (r Repo) renewIndex(ctx context.Context) error {
 	return r.writeIndex(ctx, ids)
 }
 
-// unlist precedes the removal of a backup's manifest. On a full share, it gives up the index instead.
+// unlist precedes the removal of a backup's manifest. It gives up an index that it cannot read or, as on a full share, write.
 func (r Repo) unlist(ctx context.Context, id string) error {
 	ids, err := r.readIndex(ctx)
-	at := slices.Index(ids, id)
-	if at < 0 {
+	if err != nil {
 		return err
 	}
-	if r.writeIndex(ctx, slices.Delete(ids, at, at+1)) != nil {
+	rest := slices.DeleteFunc(ids, func(other string) bool { return other == id })
+	if len(rest) == 0 || r.writeIndex(ctx, rest) != nil {
 		return r.remove(ctx, indexName)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -69,8 +70,14 @@ func BenchmarkGuestWrites(b *testing.B) {
 // BenchmarkMemory reports the peak resident memory of two backups, a verification and a prune, for a disk with one
 // cluster of data per GiB. The programs that they run are sampled.
 func BenchmarkMemory(b *testing.B) {
+	b.Run("plain", func(b *testing.B) { benchmarkMemory(b, false) })
+	b.Run("compressed", func(b *testing.B) { benchmarkMemory(b, true) })
+}
+
+func benchmarkMemory(b *testing.B, compress bool) {
 	for _, gib := range []int64{400, 4096} {
 		g := newGuest(b, storage.Qcow2, fmt.Sprint(gib<<30))
+		g.adjust = func(j *Job) { j.Compress = compress }
 		var writes []string
 		for i := range gib {
 			writes = append(writes, fmt.Sprintf("write %dG 64k", i))
@@ -86,7 +93,7 @@ func BenchmarkMemory(b *testing.B) {
 		ids, _ := g.repo.IDs(b.Context())
 		measure("verify", func() error { return g.repo.Checker(backupdir.Contents).Verify(b.Context(), ids) })
 		measure("prune", func() error {
-			_, err := g.repo.Prune(b.Context(), backupdir.Retention{Keep: 1}, backupdir.Reader{FS: g.repo.FS}, time.Now())
+			_, err := g.repo.Prune(b.Context(), backupdir.Retention{Delete: ids[:1]}, backupdir.Reader{FS: g.repo.FS, Progress: io.Discard}, time.Now())
 			return err
 		})
 	}

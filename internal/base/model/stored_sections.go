@@ -44,7 +44,7 @@ var (
 	SectionBackup = declare(Document{
 		Name: "backup", In: OnClusterRecord, Since: dev1070, Version: 1,
 		Meaning: "The [backup `policies`](records.md#backup-policies) by name, and the `guests` by UUID, with their `excluded` disks and " +
-			"the results of their `runs`.",
+			"the results of their `runs`. Releases before 0.4.0 drop `compress`, `suspect`, `requested`, `latest` and `loss`.",
 	})
 	SectionBackupAdditions = declare(Document{
 		Name: "backup-additions", In: OnClusterRecord, Since: release0_2, Version: 1,

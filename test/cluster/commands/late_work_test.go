@@ -68,7 +68,7 @@ func directCases(t *testing.T) map[string]directCase {
 	policies := func(r *rig.Rig) any {
 		document, err := r.B.Node().Deps().Policies().Read(ctx)
 		require.NoError(r.T, err)
-		return len(document.Policies)
+		return fmt.Sprint(len(document.Policies), document.Guests[cluster.UUID(1)].Runs["nightly"].Requested)
 	}
 	setPolicy := rig.LostKinds(t.TempDir())["policy set"]
 

@@ -165,7 +165,13 @@ func (s *AdminSim) point(h *cluster.Host, what string, do func()) {
 }
 
 // RunPolicies implements admin.HostileDriver.
-func (s *AdminSim) RunPolicies() { close(s.scheduling) }
+func (s *AdminSim) RunPolicies() {
+	select {
+	case <-s.scheduling:
+	default:
+		close(s.scheduling)
+	}
+}
 
 // Wait implements admin.HostileDriver.
 func (*AdminSim) Wait(d time.Duration) { time.Sleep(d) }

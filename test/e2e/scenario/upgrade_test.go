@@ -72,7 +72,7 @@ func upgradeCommands(e *env) {
 func upgradeGuests(e *env) {
 	const dir, backups = "/srv/up", "ls /srv/up/up-linked/*.manifest.json"
 	defer e.removeGuests("up-")
-	defer e.must(e.a, "rm -rf /root/up.raw "+dir)
+	defer e.must(e.a, "rm -rf /root/up.raw /root/up.old "+dir)
 	upgrade := e.installOld()
 	defer upgrade()
 	if !strings.Contains(e.must(e.a, "virtlvm backup --help || true"), "policy") {
@@ -86,14 +86,25 @@ virtlvm backup policy set up --dir `+dir+` --guests up-linked --schedule minutel
 	defer e.must(e.a, "virtlvm backup policy delete up || true")
 	first := strings.TrimSuffix(path.Base(strings.Fields(e.await(e.a, "sleep 5; "+backups))[0]), ".manifest.json")
 	require.NotContains(e, e.step(e.b, "virtlvm alarm list || true"), "host/kvm-a", "an older peer is not a failed one")
+	require.Contains(e, e.step(e.b, "! virtlvm backup policy set up --compress 2>&1"), "too old")
+	e.must(e.a, "cp /proc/$(systemctl show -P MainPID virtlvmd)/exe /root/up.old")
 
 	upgrade()
-	require.Contains(e, e.step(e.a, "virtlvm backup policy show up"), dir)
+	require.Regexp(e, `(?s)`+dir+`.*compress: +none`, e.step(e.a, "virtlvm backup policy show up"))
 	before := len(strings.Fields(e.must(e.a, backups)))
 	e.await(e.a, fmt.Sprintf("sleep 5; test $(%s | wc -l) -gt %d", backups, before))
 	e.step(e.a, "virtlvm backup policy delete up && virtlvm guest start up-linked --on kvm-a && virtlvm guest migrate up-linked kvm-b && virtlvm guest stop up-linked --force")
+
+	// The chain continues with a compressed increment, and the old release's prune then leaves all of it alone.
+	e.must(e.a, "virtlvm guest start up-linked --on kvm-a && virtlvm guest stop up-linked --force")
+	require.Contains(e, e.step(e.a, "virtlvm backup create up-linked --compress --to-dir "+dir), "incremental")
+	latest := e.must(e.a, "virtlvm backup create up-linked --full --to-dir "+dir+" >/dev/null && "+backups+" | tail -n 1")
+	e.step(e.a, `/root/up.old -job-step prune-backups '{"dir": "`+dir+`/up-linked", "keep": 1}'`)
+	e.must(e.a, "virtlvm backup delete up-linked --dir "+dir+" "+strings.TrimSuffix(path.Base(latest), ".manifest.json"))
+
 	e.step(e.a, "virtlvm backup verify --dir "+dir+" && virtlvm backup restore up-linked "+first+" --dir "+dir+" --name up-restored")
-	for _, guest := range []string{"up-linked", "up-restored"} {
+	e.step(e.a, "virtlvm backup prune up-linked --keep-last 1 --dir "+dir+" && virtlvm backup restore up-linked --name up-merged")
+	for _, guest := range []string{"up-linked", "up-restored", "up-merged"} {
 		e.await(e.a, fmt.Sprintf("virtlvm run --guest %s -- qemu-io -r -f qcow2 -c 'read -P 7 8M 1M' %s", guest, topLayer(guest)))
 	}
 }

@@ -131,9 +131,3 @@ func (k runner) selectGuests(ctx context.Context, p *runPlan, stored policy.Docu
 	slices.Sort(p.Unavailable)
 	return nil
 }
-
-// Finish also wakes the scheduler of this host.
-func (k runner) Finish(ctx context.Context, c command.Command, p runPlan, s command.Status) (command.Verdict, error) {
-	defer k.BackupsChanged()
-	return k.Editor.Finish(ctx, c, p, s)
-}

@@ -46,7 +46,7 @@ func Search(ctx context.Context, d deps.Deps, dir, guest string) (all []Found, f
 		case known[dir].expected:
 			failed = api.WrapError(api.KindOf(err), err.Error()+", or select another directory with --dir", err)
 		default:
-			api.Warn(ctx, api.WarnNotChecked, "", "%s was not searched: %v", dir, err)
+			api.Warn(ctx, api.WarnNotChecked, "", "cannot search %s: %v", dir, err)
 		}
 	}
 	// The backups of an earlier guest with the name must not compete with those of the present one.

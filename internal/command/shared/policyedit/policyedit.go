@@ -74,6 +74,7 @@ func (k Editor[A, P]) Finish(ctx context.Context, c command.Command, p P, _ comm
 	case err != nil:
 		return k.Conclude(ctx, c.Key, deps.NotDone("cannot update the backup policies: %v", err))
 	}
+	k.BackupsChanged()
 	k.announce(ctx)
 	return k.Conclude(ctx, c.Key, deps.Done("%s", p.Summary()))
 }
