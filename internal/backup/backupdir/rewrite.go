@@ -73,11 +73,6 @@ func (r Repo) checkRoom(ctx context.Context, s stretch, size int64) error {
 
 // postpone retires the backups below the top of a stretch.
 func (r Repo) postpone(ctx context.Context, progress io.Writer, s stretch, joinIncrements bool) error {
-	if joinIncrements {
-		if err := r.rewrite(ctx, progress, s.increments()); err != nil {
-			return err
-		}
-	}
 	for _, l := range slices.Backward(s[1:]) {
 		m, err := r.loadAny(ctx, l.ID)
 		if err != nil {
@@ -90,7 +85,10 @@ func (r Repo) postpone(ctx context.Context, progress io.Writer, s stretch, joinI
 			return err
 		}
 	}
-	return nil
+	if !joinIncrements {
+		return nil
+	}
+	return r.rewrite(ctx, progress, s.increments())
 }
 
 func (r Repo) rewrite(ctx context.Context, progress io.Writer, s stretch) error {

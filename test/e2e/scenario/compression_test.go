@@ -15,10 +15,9 @@ func TestThinCompression(t *testing.T) { run(t, scenario{"compressed_backups", c
 func compressedBackups(e *env) {
 	const dir, remote = "/srv/packed", "/srv/packed-far"
 	defer e.must(e.a, "rm -rf "+dir+" "+remote)
-	defer e.startJobs()()
-	e.must(e.a, "mkdir -m 755 "+dir+" "+remote+" && virtlvm guest stop jobs --force")
-	e.must(e.a, "seq 9000000 >"+jobFiles+".text && "+
-		"virtlvm run --guest jobs -- qemu-io -f qcow2 -c 'write -q -s "+jobFiles+".text 2M 60M' /dev/vg_san/jobs-vda")
+	defer e.removeGuests("jobs")
+	e.must(e.a, "mkdir -m 755 "+dir+" "+remote+" && seq 9000000 >/srv/jobs.raw && truncate -s 64M /srv/jobs.raw && "+
+		"virtlvm guest create jobs --image /srv/jobs.raw --vg vg_san --memory 48M --network none && rm /srv/jobs.raw")
 	e.start(e.a, "jobs")
 	e.must(e.a, "virtlvm backup policy set packed --dir "+dir+" --guests jobs --schedule never --keep-last 1 --bandwidth 50")
 	defer e.must(e.a, "virtlvm backup policy delete packed")
