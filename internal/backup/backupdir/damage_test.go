@@ -108,6 +108,7 @@ func TestSalvageRestoresWhatIsReadableAndListsTheRest(t *testing.T) {
 	const block = 64 << 10
 	remove := func(t *testing.T, _ *backupfixture.Series, path string) { require.NoError(t, os.Remove(path)) }
 	flip := func(t *testing.T, _ *backupfixture.Series, path string) { backupfixture.Flip(t, path) }
+	truncate := func(t *testing.T, _ *backupfixture.Series, path string) { require.NoError(t, os.Truncate(path, block)) }
 	badSector := func(at int64) func(*testing.T, *backupfixture.Series, string) {
 		return func(_ *testing.T, s *backupfixture.Series, path string) {
 			s.FS.Fault = backupfixture.BadSector(path, at)
@@ -124,7 +125,7 @@ func TestSalvageRestoresWhatIsReadableAndListsTheRest(t *testing.T) {
 		{1, ".vda.qcow2", badSector(0), "lacks the data that backup", 1},
 		{1, ".vda.qcow2", remove, "lacks the data that backup", 1},
 		{2, ".vda.qcow2", remove, "lacks the data that backup", 1},
-		{1, ".vda.qcow2", func(t *testing.T, _ *backupfixture.Series, path string) { require.NoError(t, os.Truncate(path, block)) }, "(bytes 0-", 1},
+		{1, ".vda.qcow2", truncate, "(bytes 0-", 1},
 		{1, ".vda.*.sums", remove, "is not verified", 0},
 		{1, ".manifest.json", flip, "is not verified", 0},
 		{1, ".manifest.json", remove, "is not verified", 0},

@@ -93,7 +93,8 @@ func benchmarkMemory(b *testing.B, compress bool) {
 		ids, _ := g.repo.IDs(b.Context())
 		measure("verify", func() error { return g.repo.Checker(backupdir.Contents).Verify(b.Context(), ids) })
 		measure("prune", func() error {
-			_, err := g.repo.Prune(b.Context(), backupdir.Retention{Delete: ids[:1]}, backupdir.Reader{FS: g.repo.FS, Progress: io.Discard}, time.Now())
+			reader := backupdir.Reader{FS: g.repo.FS, Progress: io.Discard}
+			_, err := g.repo.Prune(b.Context(), backupdir.Retention{Delete: ids[:1]}, reader, time.Now())
 			return err
 		})
 	}

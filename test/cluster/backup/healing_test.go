@@ -93,7 +93,8 @@ func TestMissedChangesAreRepairedInEveryChain(t *testing.T) {
 	withNightly(t, api.BackupPolicySetArgs{}, func(t *testing.T, s *rig.BackupSim) {
 		backUpTo := func(dir string, compare bool) (b api.Backup) {
 			s.After(time.Minute)
-			require.NoError(t, json.Unmarshal(s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir, Compare: compare}).Answer, &b))
+			c := s.Must(api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: dir, Compare: compare})
+			require.NoError(t, json.Unmarshal(c.Answer, &b))
 			return b
 		}
 		compared, manual := t.TempDir(), t.TempDir()
@@ -131,7 +132,8 @@ func TestCopiesThatWerePromisedToStayOutliveTheNextPolicy(t *testing.T) {
 		assert.Len(t, after, 3)
 
 		removeFiles(t, strings.Replace(after[2], "manifest.json", "*.sums", 1))
-		restore := api.BackupRestoreArgs{Guest: "vm1", Backup: s.Now().Format(time.DateOnly), Name: "new", FromRemote: api.FromRemote{Remote: remote}}
+		restore := api.BackupRestoreArgs{Guest: "vm1", Backup: s.Now().Format(time.DateOnly), Name: "new"}
+		restore.Remote = remote
 		require.Contains(t, s.Submit("kvm-a", api.KindBackupRestore, restore).Error, "damaged")
 		backupfixture.Flip(t, strings.Replace(after[2], "manifest.json", "xml", 1))
 		restore.AllowDamaged = true

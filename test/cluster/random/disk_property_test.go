@@ -124,7 +124,8 @@ func (w *diskWalk) anySnapshot() string {
 }
 
 func (w *diskWalk) backUp() {
-	c := w.MustAsk(w.A, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir, Compress: w.random == nil || w.random.IntN(3) > 0})
+	compress := w.random == nil || w.random.IntN(3) > 0
+	c := w.MustAsk(w.A, api.KindBackupCreate, api.BackupCreateArgs{Guest: "vm1", Dir: w.dir, Compress: compress})
 	v := c.End()
 	require.Equal(w.T, command.Done, v.Outcome, v.Reason)
 	var b api.Backup

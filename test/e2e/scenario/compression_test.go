@@ -9,7 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestThinCompression(t *testing.T) { run(t, scenario{"compressed_backups", compressedBackups, true}) }
+func TestThinCompression(t *testing.T) {
+	run(t, scenario{"compressed_backups", compressedBackups, true})
+}
 
 // compressedBackups takes a policy's compressed chain, with a retired base, through each way of reading it.
 func compressedBackups(e *env) {
