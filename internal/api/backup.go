@@ -75,6 +75,7 @@ const (
 	OmittedExcluded  = "excluded"
 	OmittedShareable = "shareable"
 	OmittedReadOnly  = "read-only"
+	OmittedTransient = "transient"
 	OmittedLUN       = "passthrough LUN"
 )
 

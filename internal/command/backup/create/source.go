@@ -81,6 +81,8 @@ func (k backupCreate) readSource(ctx context.Context, guest string, exclude []st
 		case slices.Contains(s.excluded, from.Target), from.Device == "cdrom" || !from.Drive() && (from.Device != gueststate.NVRAM || inFile):
 		case from.Device == "lun":
 			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedLUN})
+		case from.Transient && from.Role == model.RoleWritable: // libvirt discards its writes
+			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedTransient})
 		case from.Role == model.RoleShareable:
 			s.omitted = append(s.omitted, api.OmittedDisk{Target: from.Target, Reason: api.OmittedShareable})
 		case from.Role != model.RoleWritable:

@@ -121,6 +121,10 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 			})
 			continue
 		}
+		if from.Transient {
+			return nil, deps.Unsupported("cannot clone disk %s of guest %s: libvirt supports <transient/> only for files; "+
+				"detach the disk, or remove that element with 'virsh edit'", from.Target, src.Name)
+		}
 		d, needed, err := k.planDisk(ctx, p.CloneArgs, src, from)
 		if err != nil {
 			return nil, api.Errorf(api.KindOf(err), "cannot clone disk %s of guest %s: %v", from.Target, src.Name, err)
