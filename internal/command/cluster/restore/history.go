@@ -82,6 +82,14 @@ func (h history) deleted(g saved) bool {
 	return i >= 0 && !lists(h.lists[i].Entry, g.UUID)
 }
 
+// tookName reports whether the backup of a later guest shows its cluster without an earlier guest of that name. The later one
+// may have still older backups, because a restore can bring back a deleted guest.
+func (h history) tookName(later, earlier saved) bool {
+	otherWriter := earlier.Writer != "" && later.Writer != "" && earlier.Writer != later.Writer
+	sameCluster := slices.Contains(later.Cluster.Hosts, earlier.Host) && !otherWriter
+	return sameCluster && !h.misdated(earlier.Entry) && !lists(later.Entry, earlier.UUID)
+}
+
 // final returns the lists that no other supersedes.
 func (h history) final() (all []census) {
 	for _, c := range h.lists {

@@ -34,7 +34,7 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 			if other.name != g.name || g.hasUnreadableBackupAfter(other.Created) {
 				return false
 			}
-			return p.exists(g) || !h.existed(g.UUID) || h.deleted(g)
+			return p.exists(g) || !h.existed(g.UUID) || h.deleted(g) || h.tookName(other, g)
 		}
 		switch {
 		case strings.HasPrefix(g.name, api.SelftestGuestPrefix), strings.HasPrefix(g.name, api.TestGuestPrefix):
