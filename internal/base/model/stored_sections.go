@@ -33,6 +33,15 @@ var (
 		Name: "protection", In: OnRecord, Since: release0_2, Version: 1,
 		Meaning: "`delete` is true after `guest set --protect`. Otherwise it is absent.",
 	})
+	SectionPrevious = declare(Document{
+		Name: "previous", In: OnRecord, Since: release0_5, Version: 1,
+		Meaning: "For `backup restore --undo`: the definition, state and volumes that the `last` restore has replaced, and those of a " +
+			"`pending` one.",
+	})
+	SectionRenewal = declare(Document{
+		Name: "renewal", In: OnRecord, Since: release0_5, Version: 1,
+		Meaning: "The `command` that has [replaced a lost record](records.md#renewal) with this one. The cluster's record can have it too.",
+	})
 	SectionFreezing = declare(Document{
 		Name: "freezing", In: OnRecord, Since: release0_3, Version: 1,
 		Meaning: "`off` is true after `guest set --freeze=false`. Otherwise it is absent.",

@@ -218,6 +218,11 @@ var (
 		Meaning: "The guest is registered. It is set last and removed first.",
 		AtStart: "The record is locked with the disks",
 	})
+	TagRenewed = declareTag(Tag{
+		Name: "virtlvm.renewed=", Value: "TIME", On: OnRecord, Since: release0_5,
+		Meaning: "The record has [replaced a lost one](records.md#renewal), at `TIME` in Unix nanoseconds.",
+		AtStart: "A record of the same guest with an earlier time, or with none, is ignored",
+	})
 	TagEdited = declareTag(Tag{
 		Name: "virtlvm.edited=", Value: "HOST", On: OnRecord, Since: dev921,
 		Meaning: "That host has an edit of the definition that it could neither store nor hand to the guest's host.",

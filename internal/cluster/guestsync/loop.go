@@ -241,7 +241,7 @@ func (r *Registry) report(uuid string, err error) error {
 	var problem *alarm.Problem
 	switch {
 	case isListed(entry) && entry.Err != nil:
-		problem = alarm.RecordLost.If(err, about)
+		problem = r.recordLost(uuid, err)
 	case isListed(entry) && err != nil:
 		problem = alarm.Unreconciled.If(err, about)
 	case entry.Guest != nil && len(entry.Guest.Conflicts) > 0:

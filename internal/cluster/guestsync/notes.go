@@ -24,6 +24,8 @@ type note struct {
 	Generation uint64 `json:"generation"` // of the record; older reads are ignored
 	// Protected is set if the guest is restarted automatically.
 	Protected bool `json:"protected,omitempty"`
+	// HA is its policy, which outlives a lost record here.
+	HA *registration.Policy `json:"ha,omitempty"`
 
 	// Definition and State are the bases of this host's copy. State is keyed by gueststate.Location.Name.
 	Definition registration.Base            `json:"definition"`
@@ -183,6 +185,7 @@ func (n *note) referTo(entry registration.Entry) {
 	n.VG = entry.Volume.VG
 	n.Generation = max(n.Generation, entry.Generation)
 	n.Protected = entry.Guest.HA != nil
+	n.HA = entry.Guest.HA
 	if n.State == nil {
 		n.State = map[string]registration.Base{}
 	}

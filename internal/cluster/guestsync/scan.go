@@ -28,6 +28,7 @@ func (r *Registry) Scan(ctx context.Context, vgs ...string) (complete bool) {
 		r.engine.Health.Set(topicScan+vg, alarm.Records.If(err, alarm.About{VG: vg}))
 	}
 
+	r.forgetDisplaced()
 	r.scans.Add(1)
 	r.kicked.Set()
 	return complete
@@ -57,6 +58,9 @@ func (r *Registry) scan(ctx context.Context, vg string, known []string) error {
 	if err != nil {
 		return err
 	}
+
+	r.lookForRenewals(ctx, vg, known)
+	r.retireDisplaced(ctx, listing)
 
 	// While a move is incomplete, a missing record proves nothing, so no guest is followed or forgotten. The records that
 	// were found are read in spite of followErr.
@@ -107,7 +111,7 @@ func (r *Registry) findRecords(ctx context.Context, listing *inventory.Listing) 
 	found = map[string]model.Volume{}
 	for _, volume := range listing.ByName {
 		uuid, tagged := volume.HasTagOf(model.TagRecord)
-		isRecord := tagged && volume.LV == model.RecordLV(uuid)
+		isRecord := tagged && volume.LV == model.RecordLV(uuid) && !r.engine.Catalog.Displaced(volume)
 		deletedHere := volume.HasTag(model.TagDeleted + r.engine.Host)
 		if !isRecord || !volume.HasTag(model.TagRegistered) || deletedHere {
 			continue
@@ -214,6 +218,7 @@ func (r *Registry) reread(ctx context.Context, uuid string) {
 		generation = 0
 	}
 	rec, err := r.records.ReadChanged(ctx, known.entry.Volume, known.segments, generation)
+	err = r.explainUnread(ctx, uuid, err)
 	hasChanged := err == nil && rec.Sections != nil
 	if hasChanged {
 		err = r.adopt(uuid, rec)

@@ -106,6 +106,7 @@ func (r *Registry) followEndings(ctx context.Context) {
 	}
 	for _, uuid := range slices.Sorted(maps.Keys(r.former.all())) {
 		r.followFormer(ctx, uuid)
+		r.followVanished(ctx, uuid)
 	}
 }
 
@@ -121,10 +122,10 @@ func (r *Registry) followStranded(ctx context.Context, uuid, vg string) {
 		return
 	}
 
-	err := undetermined("its record is in volume group %s, which was not found on this host; "+
-		"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest", vg)
+	err := strandedError(vg)
 	r.withGuest(uuid, func(g *guestMemory) { g.entry.Err = err })
-	r.engine.Health.Set(topicGuest+uuid, alarm.RecordLost.If(err, alarm.About{Guest: r.nameOf(uuid), UUID: uuid}))
+	r.engine.Health.Set(topicGuest+uuid, r.recordLost(uuid, err))
+	r.engine.Health.Set(topicScan+vg, nil) // it is no longer scanned
 }
 
 // followFormer withdraws the copy of a formerly registered guest if that is due, and raises an alarm if it fails.

@@ -128,7 +128,8 @@ func (s Store) locate(ctx context.Context, uuid, vg string) (v model.Volume, err
 	case len(found) > 1:
 		return v, api.Errorf(api.KindInUse, "guest %s has several records (%s); %s", uuid, strings.Join(model.Names(found), ", "), seeManual)
 	case len(layers) > 0:
-		return v, api.Errorf(api.KindLocking, "%s is a snapshot layer of guest %s, whose record is in no volume group of this host; %s", layers[0].Name(), uuid, seeManual)
+		text := fmt.Sprintf("%s is a snapshot layer of guest %s, whose record is in no volume group of this host", layers[0].Name(), uuid)
+		return v, api.WrapError(api.KindLocking, text+"; "+seeManual, errOnlyLayers)
 	}
 	return v, ErrNone
 }

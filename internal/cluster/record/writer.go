@@ -87,13 +87,14 @@ func (s Store) load(ctx context.Context, w activation.Work, v model.Volume) (Wri
 	})
 }
 
-func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string) (model.Volume, error) {
+func (s Store) create(ctx context.Context, w activation.Work, uuid, vg string, more ...string) (model.Volume, error) {
 	extent, _, err := s.Engine.ExtentSize(ctx, vg)
 	if err != nil {
 		return model.Volume{}, err
 	}
 	// TagShared prevents older releases from changing or deleting the volume.
-	return s.Engine.CreateComplete(ctx, w, VolumeName(vg, uuid), roundUp(InitialSize, extent), model.TagRecord+uuid, model.TagShared)
+	tags := append([]string{model.TagRecord + uuid, model.TagShared}, more...)
+	return s.Engine.CreateComplete(ctx, w, VolumeName(vg, uuid), roundUp(InitialSize, extent), tags...)
 }
 
 func (s Store) path(v model.Volume) string { return s.Root + "/dev/" + v.Name() }

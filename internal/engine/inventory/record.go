@@ -15,11 +15,33 @@ func (ct *Catalog) CachedRecord(uuid string) (record model.Volume, found bool) {
 	ct.mu.Lock()
 	defer ct.mu.Unlock()
 	for _, inv := range ct.listed {
-		if v := inv.ByName[model.RecordLV(uuid)]; v.HasTag(model.TagRegistered) && (!found || record.Retired() || v.CopyOf(record)) {
+		v := inv.ByName[model.RecordLV(uuid)]
+		if v.HasTag(model.TagRegistered) && !ct.displaced(v) && (!found || record.Retired() || v.CopyOf(record)) {
 			record, found = v, true
 		}
 	}
 	return record, found
+}
+
+// Displaced reports whether a volume is a lost record that another has replaced, according to the latest listings.
+func (ct *Catalog) Displaced(v model.Volume) bool {
+	ct.mu.Lock()
+	defer ct.mu.Unlock()
+	return ct.displaced(v)
+}
+
+func (ct *Catalog) displaced(v model.Volume) bool {
+	for vg, inv := range ct.listed {
+		if vg != v.VG && inv.ByName[v.LV].Displaces(v) {
+			return true
+		}
+	}
+	return false
+}
+
+// CachedRenewals returns the records that have replaced lost ones, according to the latest listings.
+func (ct *Catalog) CachedRenewals() []model.Volume {
+	return slices.DeleteFunc(ct.CachedTagged(model.TagShared), func(v model.Volume) bool { return v.Renewal() == 0 || v.Retired() })
 }
 
 // MovedRecord looks for the record of a registered guest that is no longer in a VG.
@@ -39,7 +61,7 @@ func (ct *Catalog) CachedTagged(tag string) (all []model.Volume) {
 	defer ct.mu.Unlock()
 	for _, inv := range ct.listed {
 		for _, v := range inv.ByName {
-			if v.HasTag(tag) {
+			if v.HasTag(tag) && !ct.displaced(v) {
 				all = append(all, v)
 			}
 		}
@@ -92,7 +114,7 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 			return nil, err
 		}
 	}
-	if v = (model.Volume{}); inv != nil {
+	if v = (model.Volume{}); inv != nil && !rs.Catalog.Displaced(inv.ByName[im.Ref.LV]) {
 		v = inv.ByName[im.Ref.LV]
 	}
 	if !v.HasTag(model.TagRegistered) || v.Retired() {
@@ -104,7 +126,7 @@ func (rs *Resolver) Record(ctx context.Context, uuid string, located []Image) ([
 	}
 	if inv == nil && v.VG == "" {
 		return nil, api.Errorf(api.KindLocking, "the guest is registered in volume group %s, which was not found on this host; "+
-			"check its storage paths or, if the volume group was removed, run 'virtlvm guest unregister' for the guest on this host", vg)
+			"check its storage paths or, if it is lost, see 'virtlvm backup restore' and 'virtlvm guest unregister'", vg)
 	}
 	if !v.HasTag(model.TagRegistered) {
 		return nil, nil

@@ -95,7 +95,7 @@ func (ct *Catalog) ManagedVolumes(ctx context.Context) ([]model.Volume, error) {
 			all = append(all, inv.volumes()...)
 		}
 	}
-	return all, nil
+	return model.WithoutDisplaced(all), nil
 }
 
 // layout locates the volumes of a VG on its physical volumes.

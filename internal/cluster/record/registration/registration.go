@@ -80,6 +80,16 @@ type Entry struct {
 	Err error
 }
 
+// Remembered is what a host knows of a registration without its record. It is zero if the host knows nothing, or the
+// administrator has given up a lost record.
+type Remembered struct {
+	// Registered means that no command has ended the registration, and Unregistered that one has while the record was intact.
+	Registered, Unregistered bool
+	// Protected is set if the guest was restarted automatically. HA is then its policy, unless an earlier release has written the note.
+	Protected bool
+	HA        *Policy
+}
+
 // Policy returns the restart policy, which is zero if there is none.
 func (e Entry) Policy() Policy {
 	if e.Guest == nil || e.Guest.HA == nil {
