@@ -82,9 +82,9 @@ type CommandPlan struct {
 	Host    string          `json:"host"` // host that would run the command
 	Targets []string        `json:"targets"`
 	Volumes []PlannedVolume `json:"volumes"` // empty if the command type has no per-volume plan
-	// Guests is present for the command types that start, stop, distribute, delete or rename guests.
+	// Guests is present for the command types that start, stop, distribute, delete, rename or replace guests.
 	Guests []PlannedGuest `json:"guests,omitempty"`
-	// Backups is present for backup.prune, oldest first.
+	// Backups is present for backup.prune, oldest first. For backup.restore, it has the backup to restore.
 	Backups []PlannedBackup `json:"backups,omitempty"`
 	// Definition is the libvirt XML of the guest, for the command types that create one.
 	Definition string `json:"definition,omitempty"`

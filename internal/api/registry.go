@@ -15,6 +15,8 @@ const (
 // RegisterArgs selects a guest.
 type RegisterArgs struct {
 	Guest string `json:"guest"`
+	// Renew lets guest.register replace a record that no host can read. The other command types ignore it.
+	Renew bool `json:"renew,omitempty"`
 }
 
 // KeepStored is the value of ResolveEditArgs.Keep that selects the stored definition.

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -16,6 +18,10 @@ func (p *program) backupRestoreCommand() *cli.Command {
 		text: "Copies a backup, by default the latest, to new volumes while verifying it, and restores the definition, NVRAM " +
 			"and TPM state. If GUEST still exists, it must be shut off. Its previous volumes are kept, but no guest can " +
 			"start from them. " + backupOrDate + "\n\n" +
+			"In a terminal, the command shows its plan and asks before it replaces a guest. With --undo, a guest that is shut off gets " +
+			"back the volumes, definition, NVRAM and TPM state that it had before its last restore; nothing is copied or deleted.\n\n" +
+			"A guest whose volume group, LUN or record no host has any more is restored in the same way, and keeps its registration, " +
+			"automatic restart and tags.\n\n" +
 			"With --name, a new guest with its own UUID and MAC addresses is defined, and GUEST is not affected. " +
 			"With --start, the guest runs from the backup at once, and the directory must remain available until `virtlvm volume list` " +
 			"no longer shows its volumes as restoring. " +
@@ -33,17 +39,78 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			valueFlag("network", "Connect all interfaces to `NETWORK`, or remove them with none", "as in the backup"),
 			boolFlag("allow-damaged", "Restore all that is readable, and list the rest"),
 			bandwidthFlag("reading"),
+			boolFlag("undo", "Reverse the last restore of GUEST"),
+			yesFlag(),
 		),
 		prepare: prepareDirOrRemote,
 		run: func(c *cli.Context, args []string) error {
+			if c.Bool("undo") {
+				return p.undoRestore(c, args)
+			}
 			if slices.ContainsFunc([]string{"name", "disk", "network"}, func(name string) bool { return c.IsSet(name) && c.String(name) == "" }) || len(args) > 1 && args[1] == "" {
 				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
 			}
-			return p.submit(c, api.KindBackupRestore, api.BackupRestoreArgs{
+			return p.restoreBackup(c, api.BackupRestoreArgs{
 				Guest: args[0], Dir: c.String("dir"), Backup: optional(args[1:]), Name: c.String("name"), ToVG: c.String("to-vg"),
 				Thin: c.Bool("thin"), Thick: c.Bool("thick"), Start: c.Bool("start"), Disk: c.String("disk"),
 				Network: c.String("network"), AllowDamaged: c.Bool("allow-damaged"), Bandwidth: c.Int64("bandwidth"), FromRemote: fromRemote(c),
 			})
 		},
 	}.command()
+}
+
+// restoreBackup asks before it replaces a guest, and then submits the backup that it has named, even if there is a later one by then.
+func (p *program) restoreBackup(c *cli.Context, a api.BackupRestoreArgs) error {
+	if !p.mayAsk(c) || a.Name != "" || a.Disk != "" {
+		return p.submit(c, api.KindBackupRestore, a)
+	}
+	plan, err := requestPlan(c, api.KindBackupRestore, a)
+	if err != nil {
+		return err
+	}
+
+	question := fmt.Sprintf("Replace guest %s with this backup?", a.Guest) // the plan of an earlier release says no more
+	if len(plan.Backups) > 0 {
+		backup := plan.Backups[0]
+		a.Backup = backup.ID
+		if len(plan.Guests) == 0 {
+			return p.submit(c, api.KindBackupRestore, a)
+		}
+		question = fmt.Sprintf("Replace guest %s with backup %s of %s UTC?",
+			plan.Guests[0].Guest, backup.ID, backup.Created.UTC().Format(time.DateTime))
+	}
+	if err := p.confirmPlan(c, plan, a.Guest, question); err != nil {
+		return err
+	}
+	return p.submit(c, api.KindBackupRestore, a)
+}
+
+func (p *program) undoRestore(c *cli.Context, args []string) error {
+	ofRestore := []string{"dir", "remote", "name", "to-vg", "thin", "thick", "start", "disk", "network", "allow-damaged", "bandwidth"}
+	if len(args) > 1 || slices.ContainsFunc(ofRestore, c.IsSet) {
+		return misuse(c, "--undo takes only a GUEST, without a backup or the options of a restore")
+	}
+	a := api.BackupUndoArgs{Guest: args[0]}
+	if p.mayAsk(c) {
+		plan, err := requestPlan(c, api.KindBackupUndo, a)
+		if err != nil {
+			return err
+		}
+		if err := p.confirmPlan(c, plan, a.Guest, fmt.Sprintf("Undo the restore of guest %s?", a.Guest)); err != nil {
+			return err
+		}
+	}
+	return p.submit(c, api.KindBackupUndo, a)
+}
+
+// confirmPlan shows a plan, and returns an error unless the user agrees.
+func (p *program) confirmPlan(c *cli.Context, plan api.CommandPlan, guest, question string) error {
+	if err := p.plan(plan); err != nil {
+		return err
+	}
+	p.printf("\n")
+	if !p.confirm(c, question) {
+		return fmt.Errorf("cancelled; %s was not changed", guest)
+	}
+	return nil
 }

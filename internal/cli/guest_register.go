@@ -17,10 +17,14 @@ func (p *program) guestRegisterCommand() *cli.Command {
 		summary: "Keep a guest's definition and state on the shared storage",
 		text: "Stores the definition, NVRAM, TPM state and wanted run state in the guest's record, and defines the guest on every " +
 			"host. From then on, an edit on any host reaches the others, and no host starts the guest with an outdated " +
-			"definition or state. libvirt's secrets are not stored.",
+			"definition or state. libvirt's secrets are not stored.\n\n" +
+			"With --renew, a guest that is shut off and has lost only its record gets a new one. It keeps its disks and automatic restart.",
 		example: "virtlvm guest register web1",
-		flags:   backgroundFlags(boolFlag("all", "Register the guests of all hosts")),
-		run:     p.submitForGuests(api.KindGuestRegister, false),
+		flags: backgroundFlags(
+			boolFlag("all", "Register the guests of all hosts"),
+			boolFlag("renew", "Replace a record that no host can read"),
+		),
+		run: p.submitForGuests(api.KindGuestRegister, false),
 	}.command()
 }
 
@@ -45,8 +49,10 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 		switch {
 		case c.Bool("all") == (len(args) > 0):
 			return misuse(c, "specify either GUEST or --all")
+		case c.Bool("all") && c.Bool("renew"):
+			return misuse(c, "--renew needs a GUEST")
 		case len(args) > 0:
-			return p.submit(c, kind, api.RegisterArgs{Guest: args[0]})
+			return p.submit(c, kind, api.RegisterArgs{Guest: args[0], Renew: c.Bool("renew")})
 		}
 		conn, _, done, err := connectOrigin(c)
 		if err != nil {

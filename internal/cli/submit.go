@@ -60,19 +60,24 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	return p.watch(c, conn, command.ID, c.String("host"))
 }
 
-// showPlan prints what a command would do.
-func (p *program) showPlan(c *cli.Context, kind string, arguments any) error {
+// requestPlan asks what a command would do.
+func requestPlan(c *cli.Context, kind string, arguments any) (api.CommandPlan, error) {
 	encoded, err := json.Marshal(arguments)
 	if err != nil {
-		return err
+		return api.CommandPlan{}, err
 	}
 	conn, executor, done, err := connectOrigin(c)
 	if err != nil {
-		return err
+		return api.CommandPlan{}, err
 	}
 	defer done()
 	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
-	plan, err := limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
+	return limited(c, slow, func(ctx context.Context) (api.CommandPlan, error) { return conn.Plan(ctx, req) })
+}
+
+// showPlan prints what a command would do.
+func (p *program) showPlan(c *cli.Context, kind string, arguments any) error {
+	plan, err := requestPlan(c, kind, arguments)
 	if err != nil {
 		return err
 	}
@@ -94,7 +99,7 @@ func (p *program) plan(plan api.CommandPlan) error {
 	batches := []string{
 		api.KindHostDrain, api.KindHostRestore, api.KindClusterBalance, api.KindClusterShutdown, api.KindClusterStart, api.KindClusterRestore,
 	}
-	if len(plan.Guests) > 0 || slices.Contains(batches, plan.Kind) {
+	if (len(plan.Guests) > 0 && plan.Kind != api.KindBackupRestore) || slices.Contains(batches, plan.Kind) {
 		return p.guestPlan(plan)
 	}
 	rows, total := [][]string{}, int64(0)

@@ -20,6 +20,7 @@ func backupActions() map[string]action {
 		api.KindBackupDelete:       {1, withBackup((*administrator).deleteBackup)},
 		api.KindBackupTest:         {1, withBackup((*administrator).testBackup)},
 		api.KindBackupRestore:      {2, withBackup((*administrator).restoreAny)},
+		api.KindBackupUndo:         {1, withBackup((*administrator).undoRestore)},
 		api.KindBackupExclude:      {1, (*administrator).backUpWithoutDisk},
 		api.KindBackupPolicySet:    {1, (*administrator).setPolicy},
 		api.KindBackupPolicyRun:    {1, (*administrator).runPolicy},

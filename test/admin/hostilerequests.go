@@ -138,7 +138,7 @@ func destroys(r Request) bool {
 
 // rewrites reports whether a command may change the data of a stopped guest.
 func rewrites(r Request) bool {
-	return destroys(r) || r.Kind == api.KindSnapshotRevert || r.Kind == api.KindBackupRestore
+	return destroys(r) || r.Kind == api.KindSnapshotRevert || r.Kind == api.KindBackupRestore || r.Kind == api.KindBackupUndo
 }
 
 var volumeName = regexp.MustCompile(`\w+/` + Prefix + `-[\w-]+`)

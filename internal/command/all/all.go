@@ -22,6 +22,7 @@ import (
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/provision"
 	"virtlvm/internal/command/vg"
 	"virtlvm/internal/command/volume/move"
@@ -105,7 +106,7 @@ func PeerRoutes(d deps.Deps) []api.PeerRoute {
 		locate.PeerRoutes(d), host.PeerRoutes(d), provision.PeerRoutes(d), guest.PeerRoutes(d),
 		migrate.PeerRoutes(d), withvolumes.PeerRoutes(d), move.PeerRoutes(d),
 		[]api.PeerRoute{backupcreate.PeerRoute(d), backuppolicy.PeerRoute(d), backups.PeerRoute(d), restore.PeerRoute(d)},
-		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d)},
+		[]api.PeerRoute{d.Lookup().PeerRoute(), guestset.PeerRoute(d), vg.PeerRoute(d), loss.PeerRoute(d), restore.CopyRoute(d)},
 	)
 	for i, route := range routes {
 		routes[i].Handle = func(ctx context.Context, peer string, decode func(any) error) (any, error) {

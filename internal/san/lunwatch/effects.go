@@ -130,5 +130,6 @@ func (l LUN) remedy() string {
 	if l.Condition == ReadOnly {
 		return "give this host write access to it on the array, and rescan it"
 	}
-	return "restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf"
+	return "restore the path to it, and check 'pvs' and the devices file or filter in lvm.conf; " +
+		"if it is lost, see /usr/share/doc/virtlvm/how-to/recover-lost-storage.md"
 }

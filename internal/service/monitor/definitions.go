@@ -10,6 +10,8 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/engine/message"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -45,7 +47,7 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 	possible := d.possibleElsewhere(ctx, obstacles, copies)
 	raised := map[string]*alarm.Problem{}
 	for _, o := range obstacles {
-		problem := alarm.CannotStart.Raise(alarm.About{Guest: o.dom.Name, Detail: "on " + d.Host + ", " + o.why})
+		problem := alarm.CannotStart.Raise(alarm.About{Guest: o.dom.Name, Detail: "on " + d.Host + ", " + o.why, Remedy: d.remedy(ctx, o.dom)})
 		if o.local && !d.runsHere(o.dom, copies) && (possible[o.dom.Name] || copies.Err() != nil && d.raised[o.dom.Name] == nil) {
 			continue
 		}
@@ -53,6 +55,15 @@ func (d *definitions) find(ctx context.Context) (all []*alarm.Problem, _ error) 
 	}
 	d.raised = raised
 	return all, nil
+}
+
+// remedy leads to the restore of a guest if this host lacks one of its volumes.
+func (d *definitions) remedy(ctx context.Context, dom *domain.Domain) string {
+	lacks, err := loss.Observe(ctx, d.Deps, dom.UUID, loss.VolumesOf(d.Local().Disks(dom)))
+	if err != nil || len(lacks.Volumes) == 0 {
+		return ""
+	}
+	return "check the storage paths; if the guest's disks are lost, run 'virtlvm backup restore " + message.Quote(dom.Name) + "'"
 }
 
 func (d *definitions) obstacles(ctx context.Context) (all []obstacle, err error) {

@@ -138,6 +138,7 @@ func LostKinds(dir string) map[string]LostKind {
 		"policy run": {api.KindBackupPolicyRun, RunNightly, func(r *Rig) {
 			r.Completes(api.KindBackupPolicySet, nightly)
 		}, command.Done, command.NotDone, blind},
+		"backup undo":    {api.KindBackupUndo, api.BackupUndoArgs{Guest: "vm1"}, WithRestore, command.Done, command.NotDone, blind},
 		"backup exclude": {api.KindBackupExclude, excludeVDA, none, command.Done, command.NotDone, blind},
 		"template": {
 			api.KindVolumeTemplate, api.TemplateArgs{Volume: "vg_two/old", Format: "raw"}, full, command.Done, command.NotDone, nil,

@@ -77,6 +77,10 @@ func Operations() []Operation {
 		{Name: "stopped_backup", kind: api.KindBackupCreate, create: qcow2, run: "backup", stopped: true},
 		{Name: "stopped_move", kind: api.KindVolumeMove, create: raw, run: moveVolume, stopped: true},
 		{Name: "stopped_restore", kind: api.KindBackupRestore, create: raw, run: restore, stopped: true},
+		{
+			Name: "stopped_undo", kind: api.KindBackupUndo, create: raw, prepare: restore,
+			run: "virtlvm backup restore $g --undo", stopped: true,
+		},
 
 		{
 			Name: "virsh_snapshot", create: qcow2, prepare: "spare", switchesTo: "new",

@@ -16,8 +16,10 @@ import (
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/dest"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/libvirt/gueststate"
+	"virtlvm/internal/san/lvm"
 )
 
 // measureTimeout bounds reading the allocation tables of a chain. After it, an estimate is used.
@@ -55,6 +57,15 @@ func (k restorer) planDisks(ctx context.Context, a api.BackupRestoreArgs, p plan
 	needed := map[string]int64{} // bytes by VG
 	for _, c := range b.Chains {
 		vg := cmp.Or(a.VGs[deps.VGOf(c.Source)], a.ToVG, PresentVG(ctx, k.Deps, present.Disks, b.Manifest, c.Target))
+		if vg == "" && p.Lost.Any() {
+			var err error
+			if vg, err = loss.Refuge(ctx, k.Deps); err != nil {
+				return nil, err
+			}
+		}
+		if slices.Contains(p.Lost.VGs, vg) {
+			return nil, deps.BadRequest("volume group %s is missing or lacks a LUN; select another one, or %s", vg, loss.Manual)
+		}
 		if vg == "" {
 			return nil, deps.BadRequest("disk %s was not in a volume group that takes new volumes; specify a volume group with --to-vg", c.Target)
 		}
@@ -109,7 +120,12 @@ func PresentVG(ctx context.Context, k deps.Deps, now []lookup.Disk, b backupdir.
 
 	managed, err := k.Engine.ManagedVGs(ctx, "")
 	tolerate.Log(ctx, "list the volume groups", err) // without any, the caller asks for one
-	usable := slices.DeleteFunc(slices.Clone(managed), func(vg string) bool { return k.Engine.Evacuating(ctx, vg) })
+	groups, err := k.Engine.Groups(ctx)
+	tolerate.Log(ctx, "find the volume groups that lack a LUN", err) // LVM creates nothing in those
+	usable := slices.DeleteFunc(slices.Clone(managed), func(vg string) bool {
+		lacksLUN := slices.ContainsFunc(groups, func(g lvm.VG) bool { return g.Name == vg && g.MissingPVs > 0 })
+		return lacksLUN || k.Engine.Evacuating(ctx, vg)
+	})
 	hadVolumes := cmp.Or(atBackup...) != ""
 	if len(usable) == 1 && hadVolumes {
 		return usable[0]
@@ -143,6 +159,23 @@ func (k restorer) measure(ctx context.Context, p plan, c backupdir.Chain) (int64
 		tolerate.Log(ctx, "measure a backup", err) // the job meets the same fault, and can tell damage
 	}
 	return k.mostData(ctx, c)
+}
+
+// amountToCopy returns the bytes of data in a chain. If a few seconds do not suffice to measure it, data that an increment has
+// overwritten counts too.
+func (k restorer) amountToCopy(ctx context.Context, p plan, c backupdir.Chain) int64 {
+	var amount int64
+	for _, image := range c.Images {
+		amount += image.DataSize()
+	}
+	if len(c.Images) > 1 && p.Origin == nil && !p.Start {
+		limited, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		if measured, err := k.reader().Measure(limited, c); err == nil {
+			amount = min(amount, measured)
+		}
+	}
+	return min(amount, c.VirtualSize)
 }
 
 // replaced returns the volume of a disk in the guest's definition, or else the one that was backed up. It is zero if

@@ -64,6 +64,12 @@ func (k restorer) definition(ctx context.Context, p plan, source []byte, m backu
 	if err != nil {
 		return nil, err
 	}
+	if p.GuestTags != nil {
+		doc, err = (&derive.Edit{Tags: p.GuestTags}).Apply(doc)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if p.Port != nil {
 		doc, err = p.Port.Apply(doc)
 		if err != nil {
@@ -119,7 +125,7 @@ func (k restorer) withoutExcluded(p plan, source []byte) ([]byte, error) {
 	return derive.WithBootOrder(doc, source)
 }
 
-// presentDrives returns the <disk> elements of the plan's guest by target, or none if this host does not define it.
+// presentDrives returns the <disk> elements of the plan's guest that are not lost, by target, or none if this host does not define it.
 func (k restorer) presentDrives(p plan) (map[string]string, error) {
 	dom, err := k.defined(p)
 	if err != nil || dom == nil {
@@ -129,7 +135,13 @@ func (k restorer) presentDrives(p plan) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return derive.PortableDrives(doc)
+	drives, err := derive.PortableDrives(doc)
+	for _, d := range k.Local().Disks(dom) {
+		if p.Lost.Breaks(d) {
+			delete(drives, d.Target)
+		}
+	}
+	return drives, err
 }
 
 // withNewDisks gives a definition the new volumes, and the name and identity of the plan's guest.
@@ -178,7 +190,7 @@ func (k restorer) checkHosts(ctx context.Context, p plan) (elsewhere []string, e
 		return nil, deps.InUse("guest %s has a managed-save image on %s, which would corrupt the restored disks; "+
 			"discard it with 'virsh managedsave-remove'", p.Name, g.SavedOn)
 	}
-	if err := g.CheckRefreshed(); err != nil {
+	if err := g.CheckRefreshed(); err != nil && !p.Lost.Record {
 		return nil, err
 	}
 

@@ -51,11 +51,17 @@ func (k restorer) planIdentities(ctx context.Context, p *plan, b backupdir.Backu
 // succeed returns the identity of a restored disk, and adds its present volume to p.Old. If the guest no longer has
 // that volume, it stays as it is and the restored copy is a new disk.
 func (k restorer) succeed(ctx context.Context, p *plan, disks model.Disks, saved model.Disk, d disk) (model.Disk, error) {
-	for _, v := range disks.Current(saved.ID) {
+	current := disks.Current(saved.ID)
+	isReplaced := slices.ContainsFunc(current, func(v model.Volume) bool { return slices.Contains(p.oldNames(), v.Name()) })
+	for _, v := range current {
 		saved = disks.Of(v) // it may have been assigned since
 		uses := k.Engine.Describe(ctx, v, "").Uses
 		attached := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.UUID == p.UUID })
 		isOwn := attached || !saved.Foreign(p.UUID)
+		hasReturned := isOwn && isReplaced && len(uses) == 0 // it was lost during an earlier restore
+		if hasReturned || p.Lost.Strands(v.Name()) {
+			continue
+		}
 		if isOwn && slices.Contains(p.oldNames(), v.Name()) {
 			continue
 		}

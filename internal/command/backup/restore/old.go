@@ -9,6 +9,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/engine/activation"
@@ -19,16 +20,20 @@ func (p plan) restores(target string) bool {
 	return slices.ContainsFunc(p.Disks, func(d disk) bool { return d.Target == target })
 }
 
-// oldVolumes finds the volumes from which a host could start the original guest with its data from before the restore. own
+// planOld finds the volumes from which a host could start the original guest with its data from before the restore. p.Own
 // names those that a definition or a tag, rather than only their name, connects with the guest. present is this host's definition,
 // or nil.
-func (k restorer) oldVolumes(ctx context.Context, p plan, present *domain.Domain) (old []command.Target, own []string, _ error) {
-	candidates, err := k.candidates(ctx, p, present)
+func (k restorer) planOld(ctx context.Context, p *plan, present *domain.Domain, original lookup.Guest) error {
+	candidates, err := k.candidates(ctx, *p, present)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 
-	unaccounted := slices.Clone(p.Elsewhere) // the hosts whose definition has none of the candidates
+	// These are the hosts whose definition has neither a lost disk nor one of the candidates.
+	unaccounted := slices.DeleteFunc(slices.Clone(p.Elsewhere), func(host string) bool {
+		there, _ := original.On(host)
+		return slices.ContainsFunc(there.Disks, p.Lost.Breaks)
+	})
 	for _, v := range candidates {
 		uses := k.Engine.Describe(ctx, v, "").Uses
 		for _, u := range uses {
@@ -40,28 +45,35 @@ func (k restorer) oldVolumes(ctx context.Context, p plan, present *domain.Domain
 		usedByOther := slices.ContainsFunc(uses, func(u api.VolumeUse) bool { return u.Guest != p.Name })
 		owner, owned := v.OwningGuest()
 		ownedByOther := owned && owner != p.UUID
-		if usedByOther || ownedByOther || !startable(v) {
+		if usedByOther || ownedByOther || !startable(v) || p.Lost.Has(v.Name()) {
 			continue
 		}
-		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
-			return nil, nil, err
+		if p.Lost.Strands(v.Name()) {
+			p.Stranded = append(p.Stranded, v.Name())
+			continue
 		}
-		old = append(old, deps.VolumeTarget(v, false))
+		if err := k.CheckAllLUNs(ctx, v.VG); err != nil {
+			return err
+		}
+		if err := k.UnlessRetained(ctx, v, k.Readable(ctx, v, false)); err != nil {
+			return err
+		}
+		p.Old = append(p.Old, deps.VolumeTarget(v, false))
 		if len(uses) > 0 || v.HasTag(model.TagLayer+p.UUID) {
-			own = append(own, v.Name())
+			p.Own = append(p.Own, v.Name())
 		}
 	}
 
 	if present == nil && len(unaccounted) > 0 {
-		return nil, nil, deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; "+
+		return deps.InUse("guest %s is defined on %s with disks that are missing or not in its backups; "+
 			"restore it with --host %[2]s, or undefine it there", p.Name, unaccounted[0])
 	}
-	return old, own, nil
+	return nil
 }
 
 // oldBases returns plan.Bases, as far as the chains can be read. No later command connects them with the guest.
 func (k restorer) oldBases(ctx context.Context, p plan, present *domain.Domain) (names []string) {
-	if present == nil {
+	if present == nil || len(p.Lost.Volumes) > 0 {
 		return nil
 	}
 	for _, d := range present.Disks {
@@ -91,7 +103,7 @@ func (k restorer) oldBases(ctx context.Context, p plan, present *domain.Domain) 
 func (k restorer) droppedVolumes(ctx context.Context, p plan, present, restored *domain.Domain) (dropped []command.Target) {
 	volumes := deps.DroppedVolumes(ctx, k.Deps, present, restored)
 	for _, target := range slices.Sorted(maps.Keys(volumes)) {
-		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) {
+		if v := volumes[target]; !slices.Contains(p.oldNames(), v.Name()) && !p.Lost.Strands(v.Name()) {
 			dropped = append(dropped, deps.VolumeTarget(v, true))
 		}
 	}
@@ -179,7 +191,7 @@ func (k restorer) definedVolumes(ctx context.Context, p plan, dom *domain.Domain
 			continue
 		}
 		v, managed, err := k.VolumeOf(ctx, dom, d)
-		isGone := deps.IsNotFound(err)
+		isGone := deps.IsNotFound(err) || p.Lost.Has(k.Local().ImageName(d.Source))
 		if err != nil && !isGone {
 			return nil, false, err
 		}
@@ -229,8 +241,10 @@ func (k restorer) acquireOld(ctx context.Context, w activation.Work, p plan) ([]
 	return held, nil
 }
 
-func (p plan) oldNames() (names []string) {
-	for _, t := range p.Old {
+func (p plan) oldNames() []string { return namesOf(p.Old) }
+
+func namesOf(targets []command.Target) (names []string) {
+	for _, t := range targets {
 		names = append(names, t.Name)
 	}
 	return names

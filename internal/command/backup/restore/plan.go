@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/google/uuid"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
 	"virtlvm/internal/backup/offsite"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/produce"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -20,12 +23,15 @@ import (
 // restorer implements backup.restore. It writes only new volumes. Package produce drives the steps:
 //  1. Prepare locks the guest's record and previous volumes, and creates the new volumes, tagged as incomplete.
 //  2. A job copies the backup into them and verifies it. With --start, they are overlays on the backup instead.
-//  3. Publish stores the intent in the guest's record, and defines the guest with the new volumes.
+//  3. Publish renews a lost record, stores the intent and the previous guest in the record, and defines the guest with the new volumes.
 //  4. Install tags the previous volumes as superseded, restores the NVRAM and TPM state, and updates the other hosts.
 //  5. The new volumes lose their incomplete tag, so that the guest can start.
 //
 // Commit point: the definition in step 3. An earlier failure removes the new volumes, and changes nothing else. With --name, there is
 // no previous guest, and so no record and no intent. With --disk, no guest is defined either, and step 5 commits.
+//
+// A lost record or volume is neither locked nor tagged; all hosts have confirmed its loss instead. Sub-commands give the guest the
+// settings of a lost record, and a repetition of the restore does so if the executor fails before them.
 //
 // After a crash: the executor continues when it returns. Meanwhile, 'guest start' or an automatic restart on another host finds the
 // intent. If step 4 had begun, Recover completes the restore there. Otherwise the guest keeps its previous disks, and the executor
@@ -55,6 +61,14 @@ type plan struct {
 	Dropped []command.Target `json:"dropped,omitempty"`
 	// Elsewhere lists the other hosts that define the guest.
 	Elsewhere []string `json:"elsewhere,omitempty"`
+	// Current is the host with the definition and state that the restore replaces, if the guest exists.
+	Current string `json:"current,omitempty"`
+	// Lost is the storage of the guest that no host has.
+	Lost loss.Loss `json:"lost,omitzero"`
+	// Stranded are the intact previous volumes that cannot be tagged, because their VG lacks a LUN.
+	Stranded []string `json:"stranded,omitempty"`
+	// GuestTags, if set, replace those in the backup's definition.
+	GuestTags *[]string `json:"guest_tags,omitempty"`
 	// Only is the target of the one disk to restore. New is then set, but no guest is defined.
 	Only  string `json:"only,omitempty"`
 	Start bool   `json:"start,omitempty"`
@@ -150,13 +164,16 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 		api.Warn(ctx, api.WarnOther, "", "backup %s did not boot in its test; 'virtlvm backup list' shows the results of the others", b.ID)
 	}
 
-	out := command.Plan{Once: true, Backend: true}
+	out := command.Plan{Once: true, Backend: true, Backups: []api.PlannedBackup{{ID: b.ID, Created: b.Created, Keep: true}}}
 	if p.restoresGuest() {
 		if err := k.planGuest(ctx, a, &p, b); err != nil {
 			return command.Plan{}, err
 		}
 		out.Targets = p.guestTargets()
-		out.Notes = omissions(ctx, p, b)
+		out.Notes = append(p.replacements(), omissions(ctx, p, b)...)
+		if p.Current != "" {
+			out.Guests = []api.PlannedGuest{{Guest: p.Name, Reason: "replaced with backup " + p.Backup}}
+		}
 	} else {
 		disks, err := k.planDisks(ctx, a, p, b)
 		if err != nil {
@@ -168,11 +185,30 @@ func (k restorer) plan(ctx context.Context, a api.BackupRestoreArgs, p plan, b b
 	for _, d := range p.Disks {
 		out.Targets = append(out.Targets, deps.PlannedTarget(d.To))
 		out.Volumes = append(out.Volumes, api.PlannedVolume{
-			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: d.To, Bytes: d.Virtual, Reason: "backup " + p.Backup,
+			Volume: d.From, Guest: p.Name, Disk: d.Target, Tier: api.TierFull, To: d.To, Reason: "backup " + p.Backup,
+			Bytes: k.amountToCopy(ctx, p, b.Chain(d.Target)),
 		})
 	}
 	out.Record = p
 	return out, nil
+}
+
+// replacements describes what an existing guest gives up.
+func (p plan) replacements() (notes []string) {
+	if p.Current == "" {
+		return nil
+	}
+	notes = append(notes, fmt.Sprintf("this replaces the disks, definition, NVRAM and TPM state of the existing guest %s", p.Name))
+	if kept := append(p.oldNames(), p.Stranded...); len(kept) > 0 {
+		notes = append(notes, "its previous volumes are kept: "+strings.Join(kept, ", "))
+	}
+	if p.Lost.Any() {
+		notes = append(notes, "it has lost "+p.Lost.String())
+	}
+	if p.Lost.Record && len(p.Lost.Volumes) == 0 {
+		notes = append(notes, fmt.Sprintf("its disks are intact, and 'virtlvm guest register %s --renew' would keep their data", p.Name))
+	}
+	return notes
 }
 
 // omissions lists what the guest does not get back. It also warns of a shareable disk, which stays in the definition.
@@ -192,8 +228,14 @@ func omissions(ctx context.Context, p plan, b backupdir.Backup) (notes []string)
 // planGuest completes the plan for a whole guest.
 func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *plan, b backupdir.Backup) (err error) {
 	p.Excluded = b.Excluded
+	var original lookup.Guest
 	if p.New {
 		p.UUID = uuid.NewString()
+	} else {
+		original, err = k.planLoss(ctx, p)
+		if err != nil {
+			return err
+		}
 	}
 	p.Elsewhere, err = k.checkHosts(ctx, *p)
 	if err != nil {
@@ -215,6 +257,8 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	wasDeleted := !p.New && !isDefined && !k.Registered(p.UUID)
 	if wasDeleted {
 		p.Settings = SettingsOf(ctx, k.Deps, b.Manifest)
+	} else if !p.New {
+		p.Settings = LostSettings(ctx, k.Deps, b.Manifest, p.Lost)
 	}
 	restored, err := k.readGuest(ctx, *p)
 	if err != nil {
@@ -222,8 +266,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	}
 
 	if !p.New {
-		p.Old, p.Own, err = k.oldVolumes(ctx, *p, present)
-		if err != nil {
+		if err := k.planOld(ctx, p, present, original); err != nil {
 			return err
 		}
 	}

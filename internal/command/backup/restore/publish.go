@@ -34,11 +34,21 @@ func (k restorer) Publish(ctx context.Context, w activation.Work, p plan) (strin
 		return "", nil
 	}
 	if !p.New {
+		if err := k.replaceLost(ctx, w, p); err != nil {
+			return "", err
+		}
 		for _, t := range slices.Concat(p.Old, p.Dropped) {
 			deps.RecordFormat(ctx, k.Deps, w, t.Name)
 		}
+		beside := p.oldNames()
+		if p.Current != "" { // the undo needs a record
+			beside = append(p.newNames(), beside...)
+		}
 		user := deps.User{Guest: p.Name, UUID: p.UUID}
-		if _, err := k.Intents().Intend(ctx, w, user, api.KindBackupRestore, p, p.oldNames()); err != nil {
+		if _, err := k.Intents().Intend(ctx, w, user, api.KindBackupRestore, p, beside); err != nil {
+			return "", err
+		}
+		if err := k.savePrevious(ctx, w, p); err != nil {
 			return "", err
 		}
 	}
@@ -81,7 +91,7 @@ func (k restorer) Withdraw(ctx context.Context, w activation.Work, p plan) (stri
 	} else {
 		backups.Review(ctx, k.Deps, p.Dir)
 	}
-	return "", nil
+	return "", k.dropPrevious(ctx, w, p)
 }
 
 // Install implements produce.Publisher. It supersedes the old volumes, writes the NVRAM and TPM state, and updates the
@@ -97,6 +107,9 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 	if err := k.checkNotOvertaken(ctx, w, p); err != nil {
 		return "", err
 	}
+	if err := k.checkStillIntended(ctx, w, p); err != nil {
+		return "", err
+	}
 	if err := k.supersedeOld(ctx, w, p); err != nil {
 		return "", err
 	}
@@ -106,7 +119,11 @@ func (k restorer) Install(ctx context.Context, w activation.Work, p plan) (note 
 	if err := k.restoreState(ctx, w.Key, p); err != nil {
 		return "", err
 	}
-	note = k.notes(ctx, p, w.Key)
+	undo, err := k.commitPrevious(ctx, w, p)
+	if err != nil {
+		return "", err
+	}
+	note = k.notes(ctx, p, w.Key) + undo
 	return note, k.spread(ctx, w.Key, p)
 }
 

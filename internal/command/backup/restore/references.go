@@ -11,8 +11,10 @@ import (
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/engine/inventory"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
+	"virtlvm/internal/san/lvm"
 )
 
 // planReferences checks what the definition in a backup refers to besides its own disks. That may be gone, or belong to
@@ -185,6 +187,9 @@ func (k restorer) unusable(ctx context.Context, dom *domain.Domain, d domain.Dis
 	}
 	if deps.IsNotFound(err) {
 		return "no longer exists"
+	}
+	if _, onMissingLUN := lvm.OffsetOn(v, ""); onMissingLUN || inventory.IsMissingVG(err) {
+		return "is on storage that this host lacks"
 	}
 	if !managed {
 		return ""

@@ -68,6 +68,12 @@ func (k restorer) Product(c command.Command, p plan) produce.Product {
 	if len(p.Old) > 0 {
 		out.Success += fmt.Sprintf("; previous volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(p.oldNames(), ", "))
 	}
+	if p.Lost.Any() {
+		out.Success += "; it had lost " + p.Lost.String()
+	}
+	if len(p.Stranded) > 0 {
+		out.Success += "; previous volumes, kept as they are: " + strings.Join(p.Stranded, ", ")
+	}
 	for _, name := range p.Bases {
 		out.Success += "; the guest no longer uses the backing image " + name + deps.KeptBase
 	}

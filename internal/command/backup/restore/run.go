@@ -51,7 +51,10 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 	if p.New {
 		return nil
 	}
-	if err := k.lockRecord(ctx, w, p.UUID); err != nil {
+	if err := k.lockRecord(ctx, w, p); err != nil {
+		return err
+	}
+	if err := k.lockStranded(ctx, w, p); err != nil {
 		return err
 	}
 	old, err := k.acquireOld(ctx, w, p)
@@ -67,8 +70,11 @@ func (k restorer) lockGuest(ctx context.Context, w activation.Work, p plan) erro
 }
 
 // lockRecord locks the record of a guest, if it has one. It refuses an unfinished snapshot command, whose repair would redefine the guest.
-func (k restorer) lockRecord(ctx context.Context, w activation.Work, uuid string) error {
-	writer, err := k.Records().Open(ctx, w, uuid, "", "")
+func (k restorer) lockRecord(ctx context.Context, w activation.Work, p plan) error {
+	if p.Lost.Record {
+		return nil
+	}
+	writer, err := k.Records().Open(ctx, w, p.UUID, "", "")
 	if errors.Is(err, record.ErrNone) {
 		return nil
 	}
@@ -79,7 +85,7 @@ func (k restorer) lockRecord(ctx context.Context, w activation.Work, uuid string
 	if err != nil {
 		return err
 	}
-	if tree.Pending != nil {
+	if tree.Pending != nil && !p.losesSnapshots(tree) {
 		return deps.InUse("'virtlvm snapshot %s' of %q was interrupted; repeat it first, or restore to a new guest with --name",
 			tree.Pending.Op, tree.Pending.Snapshot)
 	}

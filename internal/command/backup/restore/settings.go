@@ -12,7 +12,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 )
 
-// Settings are what a deleted guest gets back besides its definition.
+// Settings are what a guest gets back besides its definition, if it was deleted or has lost its record.
 type Settings struct {
 	Register bool        `json:"register,omitempty"`
 	HA       *api.HAArgs `json:"ha,omitempty"`

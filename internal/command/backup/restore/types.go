@@ -1,5 +1,5 @@
-// Package restore implements backup.restore, and backup.test, which restores a backup to a transient guest. A restore runs on the
-// host that the user selects, because only that host is known to have the directory.
+// Package restore implements backup.restore, backup.undo, and backup.test, which restores a backup to a transient guest. A restore
+// runs on the host that the user selects, because only that host is known to have the directory.
 package restore
 
 import (
@@ -21,6 +21,12 @@ func Types(d deps.Deps) []deps.Type {
 			Access:   deps.Root("restore a backup, because its guest definition can grant access to any file on the host"),
 			Kind:     produce.Kind(d, restorer{d}),
 			Recovery: deps.Recovery{Intent: Recover, As: []string{api.KindVolumeFlatten}},
+		},
+		{
+			Name:     api.KindBackupUndo,
+			Access:   deps.Root("undo a restore, because the previous guest definition can grant access to any file on the host"),
+			Kind:     deps.Stepwise(undoer{d}),
+			Recovery: deps.Recovery{Intent: recoverUndo},
 		},
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // leaveOut accounts for a guest that is not restored, and reports whether the cluster lacks it.
 func (p *planner) leaveOut(g saved, state, reason string) (absent bool) {
-	if p.exists(g) {
+	if p.exists(g) && !g.damage.needsBackup {
 		p.accountPresent(g)
 		return false
 	}

@@ -101,6 +101,9 @@ func (h *hosts) choose(ctx context.Context, g saved, mapped map[string]string) (
 		if g.HA != nil && g.HA.Hosts != nil && !slices.Contains(*g.HA.Hosts, r.Host) {
 			rank[1] = 1
 		}
+		if current := g.damage.current; current.Defined && !current.Registered && current.Host == r.Host {
+			rank[0] = -1 // only that host may know the disks that the backup lacks
+		}
 		if bestRank == nil || slices.Compare(rank, bestRank) < 0 {
 			best, bestRank = r, rank
 		}

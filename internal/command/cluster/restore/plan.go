@@ -18,6 +18,7 @@ import (
 	backuprestore "virtlvm/internal/command/backup/restore"
 	"virtlvm/internal/command/shared/backups"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -33,6 +34,7 @@ type planner struct {
 	stored  policy.Document
 	space   map[string]int64          // the most that the guests so far need in each VG, in bytes
 	origins map[string]backups.Origin // of the present guests, by UUID
+	lostVG  bool                      // a guest is restored because a VG is missing or lacks a LUN
 	plan    plan
 	out     command.Plan
 }
@@ -86,6 +88,7 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 	if len(a.Guests) == 0 {
 		p.plan.Policies = missingPolicies(h.policies(all), p.stored, k.Now())
 	}
+	p.planClusterRecord(ctx)
 	for _, policy := range p.plan.Policies {
 		p.out.Notes = append(p.out.Notes, "backup policy "+policy.Name+" is added, suspended")
 	}
@@ -98,17 +101,16 @@ func (k restorer) Plan(ctx context.Context, a api.ClusterRestoreArgs) (_ command
 func (p *planner) addGuest(ctx context.Context, g saved) {
 	row := api.PlannedGuest{Guest: g.name}
 	defer func() { p.out.Guests = append(p.out.Guests, row) }()
-	if p.exists(g) {
-		row.Reason = p.addPresent(ctx, g)
+	if p.exists(g) && p.addDamaged(ctx, &g, &row) {
 		return
 	}
-	if g.problem == "" && slices.ContainsFunc(p.present.Copies, func(c lookup.Copy) bool { return c.Name == g.name }) {
+	if g.problem == "" && slices.ContainsFunc(p.present.Copies, func(c lookup.Copy) bool { return c.Name == g.name && c.UUID != g.UUID }) {
 		g.problem = "another guest has that name; rename that one"
 	}
-	if g.problem == "" && g.namesake {
+	if g.problem == "" && g.namesake && !g.damage.needsBackup {
 		g.problem = fmt.Sprintf("guest %s had the same name in its last backup as another; rename that one after its restore", g.UUID)
 	}
-	if g.problem == "" {
+	if g.problem == "" && !g.damage.needsBackup {
 		g.problem = p.checkSurvivors(ctx, g)
 	}
 	if g.problem == "" {
@@ -125,6 +127,9 @@ func (p *planner) addGuest(ctx context.Context, g saved) {
 	account := api.GuestAccount{Guest: g.name, UUID: g.UUID, State: api.AccountRestored, Backup: g.ID, Time: g.Created}
 	p.plan.Guests = append(p.plan.Guests, account)
 	row.Reason = fmt.Sprintf("%s, priority %d", describeData(account), g.priority())
+	if g.damage.needsBackup {
+		row.Reason += ", replacing all its disks because it has lost " + g.damage.String()
+	}
 	if p.args.Start && g.Running {
 		row.Reason += ", then started"
 	}
@@ -157,7 +162,14 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 	}
 	t, vg, need := task{Guest: g.name, UUID: g.UUID}, "", []volume{}
 	for _, d := range g.Disks {
-		if vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, nil, g.Manifest, d.Target)); vg == "" {
+		vg = cmp.Or(a.VGs[deps.VGOf(d.Source)], a.ToVG, backuprestore.PresentVG(ctx, p.Deps, g.damage.current.Disks, g.Manifest, d.Target))
+		if vg == "" && g.damage.needsBackup {
+			var err error
+			if vg, err = loss.Refuge(ctx, p.Deps); err != nil {
+				return "", err.Error()
+			}
+		}
+		if vg == "" {
 			return "", fmt.Sprintf("no volume group is known for its disk %s, which was %s; specify --map-vg or --to-vg", d.Target, d.Source)
 		}
 		t.Bytes += d.VirtualSize
@@ -173,7 +185,7 @@ func (p *planner) addRestore(ctx context.Context, g saved) (host, problem string
 	backuprestore.SettingsOf(ctx, p.Deps, g.Manifest) // for its warnings
 	t.Request = command.NewRequest(api.KindBackupRestore, host, a)
 	p.plan.Tasks = append(p.plan.Tasks, t)
-	p.addExcluded(ctx, g, vg, nil)
+	p.addExcluded(ctx, g, vg, g.damage.intactDisks())
 	p.addStart(g)
 	return host, ""
 }

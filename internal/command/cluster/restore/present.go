@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/engine/inventory"
 )
 
 // observe reads what the cluster has.
@@ -29,12 +30,12 @@ func (p *planner) observe(ctx context.Context) (err error) {
 	}
 	p.origins = map[string]backups.Origin{}
 	for uuid := range images {
-		if p.origins[uuid], err = backups.OriginOf(ctx, p.Deps, api.SortedSet(images[uuid])); err != nil {
+		p.origins[uuid], err = backups.OriginOf(ctx, p.Deps, api.SortedSet(images[uuid]))
+		if err != nil && !inventory.IsMissingVG(err) {
 			api.Warn(ctx, api.WarnNotChecked, "", "it is unknown from which backup guest %s was restored: %v", uuid, err)
 		}
 	}
-	p.stored, err = p.Policies().Read(ctx)
-	return err
+	return p.readPolicies(ctx)
 }
 
 // recoveries returns those of history.

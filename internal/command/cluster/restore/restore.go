@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/policy"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/command/shared/schedule"
 	"virtlvm/internal/engine/activation"
 )
@@ -39,6 +40,8 @@ type plan struct {
 	Impossible map[string]string  `json:"impossible,omitempty"`
 	Existing   []string           `json:"existing,omitempty"`
 	Policies   []api.BackupPolicy `json:"policies,omitempty"`
+	// Lost is set if the cluster gets a new record.
+	Lost loss.Loss `json:"lost,omitzero"`
 	// Guests is the account if all restores succeed.
 	Guests []api.GuestAccount `json:"guests,omitempty"`
 }
@@ -60,7 +63,10 @@ type task struct {
 
 func (restorer) Place(context.Context, api.ClusterRestoreArgs) (string, error) { return "", nil }
 
-func (k restorer) Finish(ctx context.Context, c command.Command, p plan, _ command.Status) (command.Verdict, error) {
+func (k restorer) Finish(ctx context.Context, c command.Command, p plan, s command.Status) (command.Verdict, error) {
+	if s.Began != nil && p.Lost.Record {
+		return k.Conclude(ctx, c.Key, deps.NotDone("cannot replace the record of the cluster: %v", s.Began))
+	}
 	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
 	if err != nil {
 		return command.Verdict{}, err

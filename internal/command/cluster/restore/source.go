@@ -34,6 +34,8 @@ type saved struct {
 	problem string
 	// namesake means that a guest with a later backup gets its name.
 	namesake bool
+	// damage is set if the guest exists, and is restored because it has lost a disk.
+	damage damage
 	// warnings apply if it is restored.
 	warnings []api.Warning
 	// recent are the last of its backups, and inTime those of them that the request allows.

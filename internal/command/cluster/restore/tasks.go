@@ -91,9 +91,6 @@ func (p plan) linkToGuest(task *schedule.Task, index int) {
 	}
 }
 
-// Start implements deps.Command. Tend submits the commands.
-func (restorer) Start(context.Context, command.Command, plan) error { return nil }
-
 func (k restorer) Status(ctx context.Context, c command.Command, p plan) (command.Status, error) {
 	report, err := k.scheduler.Observe(ctx, c, p.scheduled(c))
 	if err != nil {

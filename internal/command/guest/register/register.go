@@ -19,7 +19,7 @@ import (
 //
 // Steps:
 //  1. Acquire the exclusive disks of a guest that does not run here. A running guest holds them itself.
-//  2. Create the record, unless it exists, and store this host's copy of the guest in it.
+//  2. Create the record, unless it exists, or renew a lost one, and store this host's copy of the guest in it.
 //  3. Tag the record as registered.
 //  4. Tell the other hosts, which then read the record. One that is not reached causes a warning.
 //
@@ -32,6 +32,9 @@ type register struct{ membership.Base }
 
 // Place implements deps.Command. The current copy of the guest is the one to register.
 func (k register) Place(ctx context.Context, args api.RegisterArgs) (string, error) {
+	if args.Renew {
+		return k.lastHost(ctx, args.Guest), nil
+	}
 	if k.Registered(args.Guest) {
 		return "", nil
 	}
@@ -39,6 +42,9 @@ func (k register) Place(ctx context.Context, args api.RegisterArgs) (string, err
 }
 
 func (k register) Plan(ctx context.Context, args api.RegisterArgs) (command.Plan, error) {
+	if args.Renew {
+		return k.planRenewal(ctx, args.Guest)
+	}
 	entry, err := k.FindRegistered(ctx, args.Guest)
 	if api.KindOf(err) == api.KindNotFound {
 		return k.planNew(ctx, args.Guest)
@@ -208,7 +214,13 @@ func (k register) apply(ctx context.Context, cmd command.Command, plan membershi
 			}
 		}
 	}
-	return k.Registry.Register(ctx, work, plan.UUID, plan.Guest, plan.RecordVG())
+	if err := plan.Lost.Renew(ctx, k.Deps, work, plan.UUID, plan.Guest, plan.RecordVG()); err != nil {
+		return err
+	}
+	if err := k.Registry.Register(ctx, work, plan.UUID, plan.Guest, plan.RecordVG()); err != nil {
+		return err
+	}
+	return k.restorePolicy(ctx, plan)
 }
 
 func (k register) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {

@@ -7,6 +7,7 @@ import (
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/cluster/placement"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command/shared/definition"
 	"virtlvm/internal/engine/activation"
@@ -42,6 +43,8 @@ type Registry interface {
 	RenameCopies(ctx context.Context, w activation.Work, uuid, from, to, vg string) (missed map[string]error, err error)
 	DropNotices(ctx context.Context, host string) error
 	Stranded(ctx context.Context, uuid string) (vg string)
+	Renew(ctx context.Context, w activation.Work, replacement record.Replacement) error
+	LostRegistration(ctx context.Context, uuid string) registration.Remembered
 	Abandon(ctx context.Context, uuid, vg string) error
 	Watchdogs(ctx context.Context, vg string) map[string]error
 	LocalDisk(dom *domain.Domain) string

@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/cluster/record/registration"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/libvirt/domain"
 )
 
@@ -26,11 +27,13 @@ type Plan struct {
 	Disks []string `json:"disks,omitempty"`
 	// Stranded is set by guest.unregister if the record's VG was not found.
 	Stranded bool `json:"stranded,omitempty"`
+	// Lost is set if guest.register replaces a lost record.
+	Lost loss.Loss `json:"lost,omitzero"`
 	// Switches is set by guest.resolve if the chosen definition decides between the images of a disk.
 	Switches bool `json:"switches,omitempty"`
 	// Keep is the host whose definition guest.resolve keeps, or "" for the stored definition.
 	Keep string `json:"keep,omitempty"`
-	// Policy is the policy that ha.enable stores.
+	// Policy is the policy that ha.enable stores, or that guest.register gives back.
 	Policy *registration.Policy `json:"policy,omitempty"`
 	// State lists what guest.reset-state discards, by gueststate.Location.Name.
 	State []string `json:"state,omitempty"`

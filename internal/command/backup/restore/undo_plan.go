@@ -1,0 +1,263 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/cluster/record"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/loss"
+	"virtlvm/internal/libvirt/domain"
+	"virtlvm/internal/libvirt/domain/derive"
+)
+
+// undoPlan is the stored plan of backup.undo.
+type undoPlan struct {
+	Name    string `json:"name"`
+	UUID    string `json:"uuid"`
+	Restore string `json:"restore"` // the key of that command
+	Backup  string `json:"backup"`
+	// Previous are the volumes that the guest gets back, and Restored those that they supersede.
+	Previous []command.Target `json:"previous,omitempty"`
+	Restored []command.Target `json:"restored,omitempty"`
+	// Dropped are the other volumes that the guest has got since the restore.
+	Dropped []command.Target `json:"dropped,omitempty"`
+	// Drives replaces <disk> elements of the previous definition, by target. An empty one is removed.
+	Drives map[string]string `json:"drives,omitempty"`
+}
+
+// asRestore returns the plan for the steps that an undo shares with a restore.
+func (p undoPlan) asRestore() plan {
+	return plan{Name: p.Name, UUID: p.UUID, Old: p.Restored, Own: namesOf(p.Restored), Dropped: p.Dropped}
+}
+
+// definition adapts the previous one to the present name and drives.
+func (p undoPlan) definition(last *previous) ([]byte, error) {
+	doc, err := derive.WithDrives([]byte(last.Definition), p.Drives, true)
+	if err != nil {
+		return nil, err
+	}
+	outline, err := domain.ReadOutline(doc)
+	if err != nil || outline.Name == p.Name {
+		return doc, err
+	}
+	return derive.Renamed(doc, p.Name)
+}
+
+func (k undoer) Place(ctx context.Context, a api.BackupUndoArgs) (string, error) {
+	return k.HostOf(ctx, a.Guest)
+}
+
+func (k undoer) Plan(ctx context.Context, a api.BackupUndoArgs) (command.Plan, error) {
+	present, err := k.stoppedGuest(ctx, a.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	rec, err := k.Records().Read(ctx, present.UUID, "")
+	if err != nil && !errors.Is(err, record.ErrNone) {
+		return command.Plan{}, err
+	}
+	if err := deps.CheckFinished(rec); err != nil {
+		return command.Plan{}, err
+	}
+	h, err := histories.Read(rec)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if h.Last == nil {
+		return command.Plan{}, api.Errorf(api.KindNotFound,
+			"guest %s has no restore to undo; 'virtlvm guest show %[1]s' lists the volumes that it has left", a.Guest)
+	}
+	p, err := k.planUndo(ctx, present, h.Last)
+	if err != nil {
+		return command.Plan{}, api.Errorf(api.KindOf(err), "cannot undo the restore of guest %s: %v", a.Guest, err)
+	}
+
+	notes := []string{fmt.Sprintf("guest %s gets back the disks, definition, NVRAM and TPM state that backup %s replaced on %s UTC",
+		p.Name, p.Backup, h.Last.Time.Format(time.DateTime))}
+	targets := slices.Concat([]command.Target{deps.GuestTarget(p.UUID, p.Name)}, p.Previous, p.Restored)
+	return command.Plan{Once: true, Record: p, Targets: targets, Notes: append(notes, p.changes()...)}, nil
+}
+
+// changes describes what happens to the volumes.
+func (p undoPlan) changes() (all []string) {
+	if len(p.Previous) > 0 {
+		all = append(all, "its volumes are "+strings.Join(namesOf(p.Previous), ", "))
+	}
+	if len(p.Restored) > 0 {
+		all = append(all, fmt.Sprintf("restored volumes, kept and tagged %s: %s", model.TagSuperseded, strings.Join(namesOf(p.Restored), ", ")))
+	}
+	for _, t := range p.Dropped {
+		all = append(all, t.Name+" is kept as an unattached volume")
+	}
+	return all
+}
+
+// stoppedGuest returns this host's definition of a guest, if that is certainly current and the guest is shut off.
+func (k undoer) stoppedGuest(ctx context.Context, name string) (*domain.Domain, error) {
+	g, err := k.Lookup().Resolve(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if g.Running() {
+		return nil, deps.InUse("guest %s is running on %s; shut it down first", name, g.Host)
+	}
+	for _, check := range []func() error{g.CheckCurrent, g.CheckCertain, g.CheckNotSaved, g.CheckLocated} {
+		if err := check(); err != nil {
+			return nil, err
+		}
+	}
+	dom, _, err := k.Local().Find(name)
+	return dom, err
+}
+
+func (k undoer) planUndo(ctx context.Context, present *domain.Domain, last *previous) (undoPlan, error) {
+	p := undoPlan{Name: present.Name, UUID: present.UUID, Restore: last.Command, Backup: last.Backup}
+	then, err := domain.Parse([]byte(last.Definition))
+	if err != nil {
+		return p, err
+	}
+	switched := plan{Name: p.Name, UUID: p.UUID, Excluded: last.Excluded} // its disks are those that get their volumes back
+	for _, d := range then.Disks {
+		_, wasSuperseded := last.Superseded[k.Local().ImageName(d.Source)]
+		_, wasRestored := last.Disks[d.Target]
+		if d.Role != model.RoleWritable || (!wasSuperseded && !wasRestored) {
+			continue
+		}
+		if err := k.planPrevious(ctx, &p, then, d, last); err != nil {
+			return p, err
+		}
+		switched.Disks = append(switched.Disks, disk{ClonedDisk: api.ClonedDisk{Target: d.Target}})
+	}
+
+	p.Drives, err = k.otherDrives(ctx, switched, last)
+	if err != nil {
+		return p, err
+	}
+	doc, err := p.definition(last)
+	if err != nil {
+		return p, err
+	}
+	undone, err := domain.Parse(doc)
+	if err != nil {
+		return p, err
+	}
+	p.Restored, err = k.restoredVolumes(ctx, present, undone, last)
+	if err != nil {
+		return p, err
+	}
+	p.Dropped = restorer(k).droppedVolumes(ctx, p.asRestore(), present, undone)
+	return p, nil
+}
+
+// otherDrives returns undoPlan.Drives. Excluded disks stay as they are now, and unusable drives are treated as in a restore.
+func (k undoer) otherDrives(ctx context.Context, switched plan, last *previous) (map[string]string, error) {
+	if err := restorer(k).planDrives(ctx, &switched, []byte(last.Definition)); err != nil {
+		return nil, err
+	}
+	present, err := restorer(k).presentDrives(switched)
+	for _, target := range last.Excluded {
+		if !switched.restores(target) {
+			switched.Drives[target] = present[target]
+		}
+	}
+	return switched.Drives, err
+}
+
+// planPrevious verifies that a disk is as the restore has left it, and adds its volume to the plan.
+func (k undoer) planPrevious(ctx context.Context, p *undoPlan, then *domain.Domain, d domain.Disk, last *previous) error {
+	v, managed, err := k.VolumeOf(ctx, then, d)
+	if err != nil {
+		return err
+	}
+	if !managed {
+		if why := restorer(k).unusable(ctx, then, d); why != "" {
+			return deps.InUse("%s %s", d.Source, why)
+		}
+		return nil
+	}
+	if err := k.checkUnchanged(ctx, p.UUID, v, d.Target, last); err != nil {
+		return err
+	}
+	if err := k.CheckAllLUNs(ctx, v.VG); err != nil {
+		return err
+	}
+	for _, source := range d.Backing {
+		if _, _, err := k.VolumeOf(ctx, then, domain.Disk{Target: d.Target, Source: source}); err != nil {
+			return deps.InUse("the backing chain of %s has changed: %v; see 'virtlvm volume show %[1]s'", v.Name(), err)
+		}
+	}
+
+	content := k.Engine.Describe(ctx, v, d.Source.Format)
+	if len(content.Overlays) > 0 {
+		return deps.InUse("%s has become a backing image of %s; delete or flatten that volume first", v.Name(), content.Overlays[0])
+	}
+	for _, use := range content.Uses {
+		if use.UUID != p.UUID {
+			return deps.InUse("guest %s uses %s; detach it first", use.Guest, v.Name())
+		}
+	}
+	p.Previous = append(p.Previous, deps.VolumeTarget(v, false))
+	return nil
+}
+
+// checkUnchanged verifies that a volume is the one that the guest had, and that nothing has overwritten it.
+func (k undoer) checkUnchanged(ctx context.Context, uuid string, v model.Volume, target string, last *previous) error {
+	if err := deps.CheckComplete(v); err != nil {
+		return err
+	}
+	changed := deps.InUse("%s has been replaced or changed since the restore", v.Name())
+	if v.HasTag(model.TagShared) {
+		return changed
+	}
+	if id, wasSuperseded := last.Superseded[v.Name()]; wasSuperseded {
+		if v.ID != id || !v.HasTag(model.TagSuperseded) {
+			return changed
+		}
+		return nil
+	}
+
+	// The restore could not tag a lost volume, and has left alone one that was assigned to the guest as another disk.
+	identity, err := deps.DiskOf(ctx, k.Deps, v)
+	if err != nil {
+		return err
+	}
+	isOwn := identity.ID == last.Disks[target] || identity.Owner == uuid || v.HasTag(model.TagGuest+uuid)
+	isOutdated := v.Retired() && !v.HasTag(model.TagReplaced+uuid)
+	if !isOwn || isOutdated {
+		return changed
+	}
+	return nil
+}
+
+// restoredVolumes returns the volumes that continue the restored disks now.
+func (k undoer) restoredVolumes(ctx context.Context, present, undone *domain.Domain, last *previous) (all []command.Target, _ error) {
+	stays := loss.VolumesOf(k.Local().Disks(undone))
+	for _, d := range present.Disks {
+		v, managed, err := k.VolumeOf(ctx, present, d)
+		if err != nil && !deps.IsNotFound(err) {
+			return nil, err
+		}
+		if !managed || d.Role != model.RoleWritable || !startable(v) || slices.Contains(stays, v.Name()) {
+			continue
+		}
+		identity, err := deps.DiskOf(ctx, k.Deps, v)
+		if err != nil {
+			return nil, err
+		}
+		for target, id := range last.Disks {
+			if id == identity.ID || (target == d.Target && identity.Owner == "") {
+				all = append(all, deps.VolumeTarget(v, false))
+				break
+			}
+		}
+	}
+	return all, nil
+}
