@@ -2261,6 +2261,60 @@ components:
         screenshot:
           description: absolute path
           type: string
+    BackupUndoArgs:
+      description: BackupUndoArgs gives a guest the volumes, definition and state that it had before its last restore. It copies and deletes nothing.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        guest:
+          type: string
+    BackupUndoRequest:
+      description: Submits backup.undo. The type of the result is BackupUndoResult.
+      x-result: BackupUndoResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/BackupUndoArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [backup.undo]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    BackupUndoResult:
+      description: BackupUndoResult is the result of backup.undo.
+      type: object
+      required: [guest, uuid, host, backup]
+      properties:
+        backup:
+          description: ID of the backup that had been restored
+          type: string
+        guest:
+          type: string
+        host:
+          description: host on which the guest is defined
+          type: string
+        replaced:
+          description: Replaced lists the restored volumes, which are kept.
+          type: array
+          items: {type: string}
+        uuid:
+          type: string
+        volumes:
+          description: Volumes lists those that the guest has again.
+          type: array
+          items: {type: string}
     BackupVerifyArgs:
       description: BackupVerifyArgs compares the files of backups with their checksums.
       type: object
@@ -2715,6 +2769,7 @@ components:
             - $ref: '#/components/schemas/BackupRemoteAcceptResult'
             - $ref: '#/components/schemas/BackupRestoreResult'
             - $ref: '#/components/schemas/BackupTestResult'
+            - $ref: '#/components/schemas/BackupUndoResult'
             - $ref: '#/components/schemas/BackupVerifyResult'
             - $ref: '#/components/schemas/HostResult'
             - $ref: '#/components/schemas/ClusterRestoreResult'
@@ -2858,7 +2913,7 @@ components:
       required: [kind, host, targets, volumes]
       properties:
         backups:
-          description: Backups is present for backup.prune, oldest first.
+          description: Backups is present for backup.prune, oldest first. For backup.restore, it has the backup to restore.
           type: array
           items: {$ref: '#/components/schemas/PlannedBackup'}
         definition:
@@ -2868,7 +2923,7 @@ components:
           description: Digest identifies the guest and the volumes of a deletion. Pass it as the argument "confirmed".
           type: string
         guests:
-          description: Guests is present for the command types that start, stop, distribute, delete or rename guests.
+          description: Guests is present for the command types that start, stop, distribute, delete, rename or replace guests.
           type: array
           items: {$ref: '#/components/schemas/PlannedGuest'}
         host:
@@ -2905,6 +2960,7 @@ components:
         - $ref: '#/components/schemas/BackupRemoteAcceptRequest'
         - $ref: '#/components/schemas/BackupRestoreRequest'
         - $ref: '#/components/schemas/BackupTestRequest'
+        - $ref: '#/components/schemas/BackupUndoRequest'
         - $ref: '#/components/schemas/BackupVerifyRequest'
         - $ref: '#/components/schemas/ClusterBalanceRequest'
         - $ref: '#/components/schemas/ClusterRestoreRequest'
@@ -2974,6 +3030,7 @@ components:
           backup.remote-accept: '#/components/schemas/BackupRemoteAcceptRequest'
           backup.restore: '#/components/schemas/BackupRestoreRequest'
           backup.test: '#/components/schemas/BackupTestRequest'
+          backup.undo: '#/components/schemas/BackupUndoRequest'
           backup.verify: '#/components/schemas/BackupVerifyRequest'
           cluster.balance: '#/components/schemas/ClusterBalanceRequest'
           cluster.restore: '#/components/schemas/ClusterRestoreRequest'
@@ -5861,6 +5918,9 @@ components:
       properties:
         guest:
           type: string
+        renew:
+          description: Renew lets guest.register replace a record that no host can read. The other command types ignore it.
+          type: boolean
     RegisterResult:
       description: RegisterResult is the result of the commands that change a registration.
       type: object
