@@ -5684,9 +5684,9 @@ components:
       required: [target, reason]
       properties:
         reason:
-          description: one of "excluded", "shareable", "read-only", "passthrough LUN"
+          description: one of "excluded", "shareable", "read-only", "transient", "passthrough LUN"
           type: string
-          enum: [excluded, shareable, read-only, passthrough LUN]
+          enum: [excluded, shareable, read-only, transient, passthrough LUN]
         target:
           type: string
     PVMoveArgs:

@@ -82,7 +82,7 @@ const (
 // OmittedDisk is a disk of a guest that a backup does not contain.
 type OmittedDisk struct {
 	Target string `json:"target"`
-	Reason string `json:"reason"` // one of "excluded", "shareable", "read-only", "passthrough LUN"
+	Reason string `json:"reason"` // one of "excluded", "shareable", "read-only", "transient", "passthrough LUN"
 }
 
 func (d OmittedDisk) String() string { return d.Target + " (" + d.Reason + ")" }

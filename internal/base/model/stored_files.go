@@ -69,6 +69,10 @@ var (
 		Name: "backup-dirs.json", In: InStateDir, Since: dev1070, Version: 1,
 		Meaning: "The directories of the latest manual backups.",
 	})
+	FilePolicyDirs = declare(Document{
+		Name: "policy-dirs.json", In: InStateDir, Since: release0_5, Version: 1,
+		Meaning: "The directories of the last known backup policies, for a restore after the record of the cluster is lost.",
+	})
 	FileRclone = declare(Document{
 		Name: "rclone.conf", In: InStateDir, Since: release0_3, Format: "That of rclone",
 		Meaning: "The remotes for off-site copies.",

@@ -54,7 +54,7 @@ func (cl *Cluster) LastHolder(ctx context.Context, v model.Volume) (string, erro
 // were removed.
 func (cl *Cluster) Membership(ctx context.Context, vgs ...string) (live, down []string, err error) {
 	byVG, failed := cl.lockspaces(ctx)
-	if len(vgs) > 0 {
+	if len(vgs) > 0 || cl.onlyLUNsAreMissing(byVG) {
 		failed = nil
 	}
 	for _, vg := range vgs {
@@ -83,6 +83,18 @@ func (cl *Cluster) Membership(ctx context.Context, vgs ...string) (live, down []
 		}
 	}
 	return live, down, failed
+}
+
+// onlyLUNsAreMissing reports whether some lockspaces were read, and the VGs of all others lack a LUN, which may have had their
+// leases. Such a VG contributes no hosts, like one that lacks all its LUNs.
+func (cl *Cluster) onlyLUNsAreMissing(read map[string]map[int]lease.Host) bool {
+	known := cl.Scope.KnownVGs()
+	for _, vg := range cl.Scope.VGs() {
+		if slices.Contains(known, vg.Name) && read[vg.Name] == nil && vg.MissingPVs == 0 {
+			return false
+		}
+	}
+	return len(read) > 0
 }
 
 // Off reports whether a host is certainly down: dead in every lockspace that lists it, or in none and fenced.

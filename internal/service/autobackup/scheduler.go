@@ -18,6 +18,7 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/task"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
@@ -44,6 +45,8 @@ type Options struct {
 	Lookup   lookup.Lookup
 	// CheckDirectory returns why this host cannot use the directory of a policy.
 	CheckDirectory func(context.Context, api.BackupPolicy) error
+	// Remember keeps the directories of the policies on this host.
+	Remember func(policy.Document) error
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
 }
@@ -109,6 +112,7 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 	if err != nil {
 		return interval, err
 	}
+	tolerate.Log(ctx, "note the directories of the policies", s.Remember(d))
 	next := interval
 	d, unstored := s.store(ctx, d, cluster)
 	if unstored == nil {

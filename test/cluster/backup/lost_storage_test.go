@@ -100,10 +100,17 @@ func TestGuestComesBackAfterALossOfStorage(t *testing.T) {
 		"LUN with a layer":       func(s *rig.BackupSim) { loseLUN(s, "vm1") },
 		"LUN with the records":   func(s *rig.BackupSim) { loseLUN(s, "vm1", recordOfVM1, model.RecordLV(model.ClusterRecord)) },
 		"overwritten record":     overwriteRecord,
-		"VG and a reboot": func(s *rig.BackupSim) {
+		"LUN with the leases": func(s *rig.BackupSim) {
+			for _, h := range s.Live() {
+				require.NoError(s.T, h.LVM.LockStop("vg_san"))
+			}
+			loseLUN(s, "vm1")
+		},
+		"VG and a new daemon": func(s *rig.BackupSim) {
 			loseVG(s, "vg_san")
-			s.Fail("kvm-a")
-			s.RecoverHost(s.A)
+			s.StopLoops[s.A]()
+			s.A.StopDaemon()
+			s.Launch(s.A)
 		},
 	} {
 		for _, kind := range []string{api.KindBackupRestore, api.KindClusterRestore} {

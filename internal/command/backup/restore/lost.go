@@ -18,10 +18,13 @@ import (
 )
 
 // planLoss finds the original guest, which may be deleted, and determines which of its storage is lost.
-func (k restorer) planLoss(ctx context.Context, p *plan) (lookup.Guest, error) {
+func (k restorer) planLoss(ctx context.Context, a api.BackupRestoreArgs, p *plan) (lookup.Guest, error) {
 	g, err := k.Lookup().Identify(ctx, lookup.Query{Name: p.Name, UUID: p.UUID})
 	if tolerate.Failed(err) {
 		return g, deps.Refusal(err)
+	}
+	if a.Guest == p.UUID && g.Defined {
+		p.Name = g.Name
 	}
 	if g.Running() { // checkHosts refuses it
 		return g, nil

@@ -232,7 +232,7 @@ func (k restorer) planGuest(ctx context.Context, a api.BackupRestoreArgs, p *pla
 	if p.New {
 		p.UUID = uuid.NewString()
 	} else {
-		original, err = k.planLoss(ctx, p)
+		original, err = k.planLoss(ctx, a, p)
 		if err != nil {
 			return err
 		}

@@ -31,10 +31,10 @@ func (p *planner) selectGuests(ctx context.Context, all []saved, h history) (sel
 			if g.UUID != "" && other.UUID == g.UUID {
 				return true
 			}
-			if other.name != g.name || g.hasUnreadableBackupAfter(other.Created) {
+			if other.name != g.name || p.exists(g) || g.hasUnreadableBackupAfter(other.Created) {
 				return false
 			}
-			return p.exists(g) || !h.existed(g.UUID) || h.deleted(g) || h.tookName(other, g)
+			return !h.existed(g.UUID) || h.deleted(g) || h.tookName(other, g)
 		}
 		switch {
 		case strings.HasPrefix(g.name, api.SelftestGuestPrefix), strings.HasPrefix(g.name, api.TestGuestPrefix):

@@ -71,9 +71,11 @@ type knownDir struct {
 }
 
 func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]knownDir, error) {
-	stored, err := d.Policies().Read(ctx)
-	if err != nil {
-		return nil, api.WrapError(api.KindOf(err), err.Error()+"; specify the backup directory with --dir", err)
+	remembered, err := deps.PolicyDirsIn(d.Dirs).Read()
+	tolerate.Log(ctx, "read the last known directories of the policies", err)
+	stored, unread := d.Policies().Read(ctx)
+	if unread != nil && len(remembered) == 0 {
+		return nil, api.WrapError(api.KindOf(unread), unread.Error()+"; specify the backup directory with --dir", unread)
 	}
 	recent, err := d.RecentBackupDirs().List()
 	tolerate.Warn(ctx, "search the directories of manual backups", err)
@@ -81,6 +83,11 @@ func knownDirs(ctx context.Context, d deps.Deps, guest string) (map[string]known
 	known := map[string]knownDir{}
 	for _, dir := range recent {
 		known[dir] = knownDir{}
+	}
+	if len(stored.Policies) == 0 { // they may be lost
+		for dir, mount := range remembered {
+			known[dir] = knownDir{mount: mount, expected: unread != nil}
+		}
 	}
 	for _, p := range stored.Policies {
 		expected := guest == "" || known[p.Dir].expected || stored.Selects(p.Name, guest)
