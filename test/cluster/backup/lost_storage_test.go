@@ -201,6 +201,11 @@ func TestClusterRestoreKeepsIntactDisks(t *testing.T) {
 		overwriteRecord(s)
 		s.Must(api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir})
 		assert.Equal(t, before, s.Declared(s.A))
+
+		s.Must(api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"})
+		s.AddVolume("vg_san", "unrelated", 4<<20)
+		loseLUN(s, "unrelated")
+		assert.Contains(t, s.Must(api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir}).Outcome, "already present: 1")
 	})
 }
 

@@ -38,6 +38,9 @@ func (p *planner) assess(ctx context.Context, g saved) (d damage, _ error) {
 	if err != nil || !suspected.Any() {
 		return d, err
 	}
+	if len(suspected.Volumes) == 0 && !p.lacksRegistration(ctx, g, suspected) { // it is intact, even if its VG is not
+		return d, nil
+	}
 
 	guest, err := p.Lookup().Identify(ctx, lookup.Query{UUID: g.UUID}) // another copy may merely be outdated
 	if err != nil {
@@ -75,7 +78,8 @@ func (p *planner) addDamaged(ctx context.Context, g *saved, row *api.PlannedGues
 	switch {
 	case len(d.Volumes) > 0:
 		p.plan.Impossible[g.name] = "it has lost " + d.String() + ", but no disk that its backup has; see 'virtlvm backup restore'"
-	case d.Record && g.problem == "" && p.addRenewal(ctx, *g, d):
+	case g.problem == "" && p.lacksRegistration(ctx, *g, d.Loss):
+		p.addRenewal(ctx, *g, d)
 		row.Reason = "it has lost only its record, so it keeps its disks and is registered again"
 		return true
 	}
@@ -83,15 +87,18 @@ func (p *planner) addDamaged(ctx context.Context, g *saved, row *api.PlannedGues
 	return true
 }
 
-// addRenewal registers a guest again whose disks are intact. It leaves one alone that was not registered, or can still use its record.
-func (p *planner) addRenewal(ctx context.Context, g saved, d damage) bool {
-	if _, err := p.Records().Read(ctx, g.UUID, ""); err == nil {
+// lacksRegistration reports whether a guest was registered, and can no longer use its record.
+func (p *planner) lacksRegistration(ctx context.Context, g saved, lost loss.Loss) bool {
+	if !lost.Record {
 		return false
 	}
+	_, unread := p.Records().Read(ctx, g.UUID, "")
+	return unread != nil && backuprestore.LostSettings(ctx, p.Deps, g.Manifest, lost).Register
+}
+
+// addRenewal registers a guest again whose disks are intact.
+func (p *planner) addRenewal(ctx context.Context, g saved, d damage) {
 	settings := backuprestore.LostSettings(ctx, p.Deps, g.Manifest, d.Loss)
-	if !settings.Register {
-		return false
-	}
 	g.name = d.current.Name
 	p.plan.Existing = append(p.plan.Existing, g.name)
 	account := p.accountPresent(g)
@@ -105,7 +112,6 @@ func (p *planner) addRenewal(ctx context.Context, g saved, d damage) bool {
 	if p.tooRecent(g, account) == "" {
 		p.addStart(g)
 	}
-	return true
 }
 
 // readPolicies reads the record of the cluster. A lost one has no policies.
