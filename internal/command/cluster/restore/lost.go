@@ -117,7 +117,7 @@ func (p *planner) addRenewal(ctx context.Context, g saved, d damage) {
 // readPolicies reads the record of the cluster. A lost one has no policies.
 func (p *planner) readPolicies(ctx context.Context) error {
 	stored, unread := p.Policies().Read(ctx)
-	if unread == nil {
+	if unread == nil && !p.clusterRecordLacksLease(ctx) {
 		p.stored = stored
 		return nil
 	}
@@ -130,6 +130,16 @@ func (p *planner) readPolicies(ctx context.Context) error {
 	}
 	p.plan.Lost = lost
 	return nil
+}
+
+// clusterRecordLacksLease reports whether the record is in a VG that lacks both a LUN and its lockspace, so that it cannot be written.
+func (p *planner) clusterRecordLacksLease(ctx context.Context) bool {
+	lacks, err := loss.Observe(ctx, p.Deps, model.ClusterRecord, nil)
+	if err != nil || len(lacks.VGs) == 0 {
+		return false
+	}
+	_, _, err = p.Engine.Membership(ctx, lacks.VGs...)
+	return err != nil
 }
 
 // planClusterRecord decides whether the cluster gets a new record. Only a restore of all guests brings the policies back.
