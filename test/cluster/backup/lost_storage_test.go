@@ -153,6 +153,16 @@ func TestAlarmOfALostVGLeadsToTheRestore(t *testing.T) {
 	})
 }
 
+func TestRestoreBeforeTheLossIsNoticed(t *testing.T) {
+	suite.Ordinary(t)
+	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+		guestInTwoVGs(s)
+		loseVG(s, "vg_san")
+		s.Must(api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir})
+		requireGuestIsBack(s)
+	})
+}
+
 func TestStorageThatAnotherHostMayHaveIsNotLost(t *testing.T) {
 	suite.Ordinary(t)
 	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {

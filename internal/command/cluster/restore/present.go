@@ -10,11 +10,13 @@ import (
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/backups"
+	"virtlvm/internal/command/shared/loss"
 	"virtlvm/internal/engine/inventory"
 )
 
 // observe reads what the cluster has.
 func (p *planner) observe(ctx context.Context) (err error) {
+	loss.CatchUp(ctx, p.Deps)
 	view.Refresh(ctx)
 	p.present, err = p.Lookup().Everywhere(ctx, lookup.Query{})
 	if err := cmp.Or(err, p.present.Err()); err != nil {

@@ -74,10 +74,18 @@ func Assess(ctx context.Context, d deps.Deps, uuid string, volumes []string) (Lo
 	if err != nil || !lost.Any() {
 		return Loss{}, err
 	}
+	CatchUp(ctx, d)
 	if err := lost.askHosts(ctx, d, uuid); err != nil {
 		return Loss{}, err
 	}
 	return lost, nil
+}
+
+// CatchUp surveys the VGs if the hosts cannot be listed, because the last survey may include a VG that has been lost since.
+func CatchUp(ctx context.Context, d deps.Deps) {
+	if _, _, err := d.Engine.Membership(ctx); err != nil {
+		d.Lockspaces.Survey(ctx)
+	}
 }
 
 // Renew replaces the record if it is lost. A new one is created in vg.
