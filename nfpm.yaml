@@ -46,6 +46,7 @@ overrides:
       - openssh-server
     suggests:
       - virt-v2v
+      - libguestfs-xfs
     scripts:
       postinstall: packaging/deb/postinst
       preremove: packaging/deb/prerm
@@ -75,6 +76,8 @@ overrides:
       - openssh-server
     suggests:
       - virt-v2v
+      - libguestfs
+      - libguestfs-xfs
     scripts:
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun

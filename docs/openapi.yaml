@@ -632,6 +632,87 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/BackupDirectory"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/files/open:
+    post:
+      operationId: openBackupFiles
+      tags: [guest]
+      summary: Open a backup to read its files
+      description: >-
+        Needs libguestfs on this host, which keeps at most four sessions. A session answers one request at a time, and delays the
+        prunes of its guest. It ends after two idle minutes, when a client abandons a request, at any damage, and with the daemon.
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FilesOpenRequest"}}}
+      responses:
+        "200":
+          description: The session, with the file systems.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FilesSession"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/files/list:
+    post:
+      operationId: listBackupFiles
+      tags: [guest]
+      summary: List a directory of an open backup
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FilesListRequest"}}}
+      responses:
+        "200":
+          description: The entries.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FileListing"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/files/extract:
+    post:
+      operationId: extractBackupFiles
+      tags: [guest]
+      summary: Download files of an open backup
+      description: >-
+        A failure after the first byte breaks the connection before the last chunk, and ends the session. Discard what has arrived;
+        checkBackupFiles returns the reason.
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FilesExtractRequest"}}}
+      responses:
+        "200":
+          description: A tar archive in the POSIX format, or the content of the file.
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/files/check:
+    post:
+      operationId: checkBackupFiles
+      tags: [guest]
+      summary: Keep a backup open, or find out why its session has ended
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FilesSessionRequest"}}}
+      responses:
+        "200":
+          description: The session continues, so none of its downloads has broken off.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FilesSession"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/backup/files/close:
+    post:
+      operationId: closeBackupFiles
+      tags: [guest]
+      summary: Close a backup
+      x-access: root
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/FilesSessionRequest"}}}
+      responses:
+        "200":
+          description: The session that has ended.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/FilesSession"}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/backup/policies:
     get:
       operationId: listBackupPolicies

@@ -16,6 +16,8 @@ func (p *program) backupCommand() *cli.Command {
 		p.backupVerifyCommand(),
 		p.backupTestCommand(),
 		p.backupRestoreCommand(),
+		p.backupFilesCommand(),
+		p.backupExtractCommand(),
 		p.backupPruneCommand(),
 		p.backupDeleteCommand(),
 		p.backupCopyCommand(),

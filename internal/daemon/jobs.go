@@ -9,7 +9,7 @@ import (
 	"virtlvm/internal/command/shared/job"
 )
 
-// sweepJobs removes the jobs of commands that have reached a final state, and the runs of removed guests.
+// sweepJobs removes the jobs of commands that have reached a final state, those of closed backups, and the runs of removed guests.
 func (d *Daemon) sweepJobs(ctx context.Context) time.Duration {
 	if err := d.collectJobs(ctx, d.jobs); err != nil && ctx.Err() == nil {
 		d.Log.Warn("cannot clean up finished jobs; will retry", "err", err)
@@ -23,6 +23,10 @@ func (d *Daemon) sweepJobs(ctx context.Context) time.Duration {
 func (d *Daemon) collectJobs(ctx context.Context, jobs *job.Jobs) error {
 	ids, err := jobs.List()
 	for _, id := range ids {
+		if d.Browsing.Abandoned(id) {
+			err = errors.Join(err, jobs.Collect(ctx, id))
+			continue
+		}
 		origin, sequence, ours := command.ParseKey(command.KeyOfJob(id))
 		if !ours {
 			continue

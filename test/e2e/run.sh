@@ -198,7 +198,10 @@ E2E_OLD_DEB=
 if [[ $tests == *Package* ]]; then
     E2E_OLD_DEB=$("$here/old-package.sh")
 fi
-E2E_IMAGE=$("$here/image/build.sh")
+image_profile=${PROFILE:-}
+# The image of User-Mode Linux hosts has the same packages, which saves a build.
+[[ $image_profile != container || -z ${LINUX_GUESTS:-} || ${SUITE:-trixie} != trixie ]] || image_profile=uml
+E2E_IMAGE=$(PROFILE=$image_profile "$here/image/build.sh")
 export E2E_IMAGE E2E_EMULATOR=$E2E_IMAGE
 # Debian 12's QEMU is much slower, and does not run without its modules.
 [[ ${SUITE:-} != bookworm || ${PROFILE:-} == container ]] || E2E_EMULATOR=$(SUITE=trixie PROFILE='' "$here/image/build.sh")

@@ -115,8 +115,8 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 		requests.Go(func() error {
 			if err := file.Read(q.Offset, int(q.Length), func(data []byte) { reply(0, data) }); err != nil {
 				s.once.Do(func() { s.failed = err })
+				s.stop() // first, so that use can discard whatever its client makes of the error
 				reply(unix.EIO, nil)
-				s.stop()
 			}
 			return nil
 		})

@@ -36,6 +36,7 @@ import (
 	"virtlvm/internal/service/alarms"
 	"virtlvm/internal/service/audit"
 	"virtlvm/internal/service/autobackup"
+	"virtlvm/internal/service/browse"
 	"virtlvm/internal/service/failover"
 	"virtlvm/internal/service/monitor"
 	"virtlvm/internal/service/notify"
@@ -122,6 +123,7 @@ type Node struct {
 	Monitor    *monitor.Monitor
 	Mishaps    *monitor.Mishaps
 	Audit      *audit.Libvirt
+	Browsing   *browse.Sessions
 	Background task.Group
 
 	commands atomic.Pointer[command.Manager]
@@ -158,6 +160,7 @@ func New(s System) (*Node, error) {
 	n.Supervisor = n.newSupervisor()
 	n.Failover = n.newFailover()
 	n.Audit = n.newAudit()
+	n.Browsing = &browse.Sessions{Deps: n.Deps, RunDir: paths.RunDir}
 	n.RenewCommands(func(*command.Options) {})
 	n.RenewBackups()
 	return n, nil

@@ -28,7 +28,7 @@ func (n *Node) ServerOptions() server.Options {
 		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
-		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover,
+		Audit: n.Audit.Log, Heard: n.heard, PeerRoutes: n.PeerRoutes(), VGRecovery: n.VGRecovery().Recover, BackupFiles: n.Browsing,
 	}
 }
 

@@ -27,6 +27,12 @@ func TestAccessTable(t *testing.T) {
 
 		"GET /v1/backup/remotes":      AccessWrite,
 		"POST /v1/backup/remotes/set": AccessRoot, // rclone can run programs
+
+		"POST /v1/backup/files/open":    AccessRoot, // they reveal the files of any guest
+		"POST /v1/backup/files/list":    AccessRoot,
+		"POST /v1/backup/files/extract": AccessRoot,
+		"POST /v1/backup/files/check":   AccessRoot,
+		"POST /v1/backup/files/close":   AccessRoot,
 	}
 	s := New(Options{PeerRoutes: new(echoPeer).options().PeerRoutes, Locks: &fakeLocks{}, Commands: &fakeCommands{}, Checker: &fakeChecker{}})
 	routes := s.routes()

@@ -27,6 +27,13 @@ var auditedRoutes = map[string]auditedRoute{
 	api.RouteHook:           {},
 	api.RouteProcessRelease: {},
 
+	// A session has one entry.
+	api.RouteFilesOpen:    {command: "backup.files"},
+	api.RouteFilesList:    {},
+	api.RouteFilesExtract: {},
+	api.RouteFilesCheck:   {},
+	api.RouteFilesClose:   {},
+
 	api.RouteCommands:         {command: "command.submit"}, // until the type is known
 	api.RouteCommandPlan:      {command: "command.submit"},
 	api.RouteCommandCancel:    {command: "command.cancel"},

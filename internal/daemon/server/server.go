@@ -53,6 +53,8 @@ type Options struct {
 		Policies(context.Context) ([]api.BackupPolicy, error)
 		Status(context.Context) ([]api.BackupStatus, error)
 	}
+	// BackupFiles reads the files in backups.
+	BackupFiles BackupFiles
 	// VolumeGroups lists the VGs with their LUNs.
 	VolumeGroups func(context.Context) ([]api.VolumeGroup, error)
 	// VGRecovery answers api.RouteVGRecovery.
@@ -173,7 +175,7 @@ func (s *Server) routes() []route {
 		{"POST " + api.RouteProcessHold, AccessWrite, s.holdForProcess},
 		{"POST " + api.RouteProcessRelease, AccessWrite, s.releaseProcess},
 		{"POST " + api.RouteFenced, AccessRoot, s.fenced},
-	}, s.lockRoutes(), s.checkRoutes(), s.overviewRoutes(), s.notifyRoutes(), s.peerRoutes())
+	}, s.lockRoutes(), s.checkRoutes(), s.overviewRoutes(), s.notifyRoutes(), s.backupFileRoutes(), s.peerRoutes())
 }
 
 // may returns an error unless the caller has the required access.

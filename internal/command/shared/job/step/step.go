@@ -66,7 +66,7 @@ func parse(args []string) (step, error) {
 		"backup": &backup{}, "zero": &zero{}, "key": &withKey{}, "same": &same{}, "files": &withFiles{}, "check": &checkImages{}, "unchanged": &unchanged{},
 		"guest-backup": &GuestBackup{}, "verify-backups": &verifyBackups{}, "prune-backups": &pruneBackups{}, "restore-backup": &RestoreBackup{},
 		"test-backup": &BootBackup{}, "manifest": &checkManifest{}, "v2v": &convertGuest{}, "flatten": &flatten{}, "unpack": &Unpack{},
-		"copy-backups": &CopyBackups{}, "verify-copies": &VerifyCopies{},
+		"copy-backups": &CopyBackups{}, "verify-copies": &VerifyCopies{}, "browse-backup": &BrowseBackup{}, "read-files": &readFiles{},
 	}[args[0]]
 	if !ok {
 		return nil, fmt.Errorf("unknown name %q", args[0])

@@ -1,0 +1,109 @@
+package guestfs
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+)
+
+// Drive is an NBD export on a Unix socket.
+type Drive struct {
+	Socket string `json:"socket"`
+	Export string `json:"export"`
+}
+
+// Stat is a result of lstat(2).
+type Stat struct {
+	Device, Inode, Links int64
+	Mode, UID, GID, Size int64
+	Represents           uint64 // the number of a device file
+	Seconds, Nanoseconds int64  // of the last modification
+}
+
+// Launch boots the appliance. memory is in MiB.
+func (a *Appliance) Launch(drives []Drive, memory int) error {
+	for _, d := range drives {
+		if err := a.addDrive(d); err != nil {
+			return err
+		}
+	}
+	if err := a.doWithNumber("set_memsize", memory); err != nil {
+		return err
+	}
+	return a.do("launch")
+}
+
+// Devices lists the disks, partitions, RAID arrays and logical volumes.
+func (a *Appliance) Devices() ([]string, error) {
+	var all []string
+	for _, function := range []string{"list_devices", "list_partitions", "list_md_devices", "lvs"} {
+		devices, err := a.list(function)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, devices...)
+	}
+	return all, nil
+}
+
+// Type returns blkid's name for the content of a device.
+func (a *Appliance) Type(device string) (string, error) { return a.text("vfs_type", device) }
+
+// UUID returns that of a file system or LUKS device.
+func (a *Appliance) UUID(device string) (string, error) { return a.text("vfs_uuid", device) }
+
+// Label returns that of a file system.
+func (a *Appliance) Label(device string) (string, error) { return a.text("vfs_label", device) }
+
+// Unlock opens a LUKS device as /dev/mapper/NAME.
+func (a *Appliance) Unlock(device, key, name string) error {
+	return a.do(newestFunction, device, key, name)
+}
+
+// ScanLVM activates the logical volumes that have become visible.
+func (a *Appliance) ScanLVM() error { return a.doWithNumber("lvm_scan", 1) }
+
+// Filesystems returns the types of the file systems by their devices. It includes the types "swap" and "unknown".
+func (a *Appliance) Filesystems() (map[string]string, error) { return a.table("list_filesystems") }
+
+// Systems returns the root device of each operating system. It unmounts everything.
+func (a *Appliance) Systems() ([]string, error) { return a.list("inspect_os") }
+
+// Mountpoints returns the devices of one of the Systems by their directories. It can omit those that are absent.
+func (a *Appliance) Mountpoints(root string) (map[string]string, error) {
+	return a.table("inspect_get_mountpoints", root)
+}
+
+// Mount mounts a file system read-only.
+func (a *Appliance) Mount(device, dir string) error { return a.do("mount_ro", device, dir) }
+
+// UnmountAll undoes all calls of Mount.
+func (a *Appliance) UnmountAll() error { return a.do("umount_all") }
+
+// Resolve follows all links in a path, within the mounted file systems.
+func (a *Appliance) Resolve(path string) (string, error) { return a.text("realpath", path) }
+
+// Target returns that of a symbolic link.
+func (a *Appliance) Target(path string) (string, error) { return a.text("readlink", path) }
+
+// Names lists a directory, without "." and "..".
+func (a *Appliance) Names(dir string) ([]string, error) { return a.list("ls", dir) }
+
+// Download writes the content of a regular file.
+func (a *Appliance) Download(path string, to io.Writer) error {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	copied := make(chan error)
+	go func() {
+		_, err := io.Copy(to, reader)
+		_, drainErr := io.Copy(io.Discard, reader) // the library would wait for a reader
+		copied <- cmp.Or(err, drainErr, reader.Close())
+	}()
+	// Without the dot, a path below /dev would name a device of the appliance.
+	err = a.do("download", "/."+path, fmt.Sprintf("/dev/fd/%d", writer.Fd()))
+	closeErr := writer.Close()
+	return cmp.Or(err, closeErr, <-copied)
+}
