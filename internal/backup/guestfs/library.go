@@ -37,10 +37,16 @@ func (e Error) Error() string { return e.Message }
 // Unwrap returns the Errno.
 func (e Error) Unwrap() error { return e.Errno }
 
-// Installed returns an error with the remedy if the library cannot be loaded.
-func Installed() error {
+// Installed reports whether the library can be loaded.
+func Installed() bool {
 	_, err := load()
-	return err
+	return err == nil
+}
+
+// NotInstalled returns the error for a host without the library.
+func NotInstalled() error {
+	return api.NewError(api.KindUnsupported, "libguestfs 1.44 or later is not installed on this host; "+
+		"run 'apt install libguestfs-xfs' or 'dnf install libguestfs libguestfs-xfs'")
 }
 
 func load() (*Appliance, error) {
@@ -48,8 +54,7 @@ func load() (*Appliance, error) {
 	defer C.free(unsafe.Pointer(name))
 	a := &Appliance{library: C.dlopen(name, C.RTLD_NOW)}
 	if a.library == nil || a.function(newestFunction) == nil {
-		return nil, api.NewError(api.KindUnsupported, "libguestfs 1.44 or later is not installed on this host; "+
-			"run 'apt install --no-install-recommends libguestfs-xfs' or 'dnf install libguestfs libguestfs-xfs'")
+		return nil, NotInstalled()
 	}
 	return a, nil
 }

@@ -67,7 +67,7 @@ func (s *session) start(ctx context.Context, runDir, disk string) error {
 }
 
 func (s *session) accept(ctx context.Context, listener *net.UnixListener) error {
-	for ctx.Err() == nil {
+	for wait.Sleep(ctx, jobPoll) {
 		report, err := s.deps.Jobs.Status(ctx, s.jobID()) // first, because a job can connect, send an error and exit
 		if err != nil {
 			return err

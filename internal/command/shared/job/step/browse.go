@@ -66,8 +66,8 @@ func (s *BrowseBackup) run(ctx context.Context, h Host) error {
 }
 
 func (s *BrowseBackup) serve(ctx context.Context, h Host, sandbox guestfiles.Sandbox) error {
-	if err := guestfs.Installed(); err != nil {
-		return err
+	if h.HasLibguestfs == nil || !h.HasLibguestfs() {
+		return guestfs.NotInstalled()
 	}
 	h.useShare(0)
 	repo := backupdir.Repo{FS: h.Files, Path: s.Dir}

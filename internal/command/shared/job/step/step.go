@@ -20,6 +20,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/backupdir"
+	"virtlvm/internal/backup/guestfs"
 	"virtlvm/internal/base/wait"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/disk/hostfile"
@@ -47,6 +48,8 @@ type Host struct {
 	// Sleep returns early if the context is cancelled.
 	Sleep          func(context.Context, time.Duration) bool
 	Stdout, Stderr io.Writer
+	// HasLibguestfs is nil on a simulated host.
+	HasLibguestfs func() bool
 }
 
 type step interface {
@@ -85,6 +88,7 @@ func Main(args []string) int {
 		Libvirt: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: math.MaxInt64, Profiles: profiles}),
 		Secrets: rpc.New(rpc.Options{Dir: "/run/libvirt", Timeout: time.Minute}),
 		Devices: blockDevices{sysfs: "/sys"}, Files: files, Sleep: wait.Sleep, Stdout: os.Stdout, Stderr: os.Stderr,
+		HasLibguestfs: guestfs.Installed,
 	}.Run(untilSignal(), args)
 }
 
