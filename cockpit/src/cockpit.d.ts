@@ -6,17 +6,17 @@ interface CockpitHttpError {
   message: string;
 }
 
-interface CockpitHttpRequest {
-  done(callback: (body: string) => void): this;
-  fail(callback: (error: CockpitHttpError, body?: string) => void): this;
-  stream(callback: (chunk: string) => void): this;
+interface CockpitHttpRequest<Data = string> {
+  done(callback: (body: Data) => void): this;
+  fail(callback: (error: CockpitHttpError, body?: Data) => void): this;
+  stream(callback: (chunk: Data) => void): this;
   close(): void;
 }
 
-interface CockpitHttpOptions {
+interface CockpitHttpOptions<Data = string> {
   method: string;
   path: string;
-  body: string;
+  body: Data;
   headers?: Record<string, string>;
 }
 
@@ -32,6 +32,7 @@ declare const cockpit: {
   channel(options: { payload: "stream"; unix: string; binary: true; superuser: "try" }): CockpitChannel;
   hidden: boolean;
   manifests: { virtlvm?: { config?: { run_dir?: string; hosts?: Record<string, string> } } };
+  http(socket: string, options: { superuser: "try"; binary: true }): { request(options: CockpitHttpOptions<Uint8Array>): CockpitHttpRequest<Uint8Array<ArrayBuffer>> };
   http(socket: string, options: { superuser?: "try" }): { request(options: CockpitHttpOptions): CockpitHttpRequest };
   addEventListener(event: "visibilitychange", listener: () => void): void;
 };

@@ -180,7 +180,7 @@ test("a guest is created from an image, changed, backed up, deleted and restored
   await act(row(page, "vg_san/new-vdb"), "Detach");
   await row(page, "vg_san/new-vdb").waitFor({ state: "detached" });
   await act(page, "Rename", { "New name": "app" });
-  await act(section(page, "Backups of app"), "Back up", {});
+  await act(section(page, "Backups of app"), "Back up", { Compress: true });
   await act(page, "Verify");
   await act(section(page, "app"), "Delete", {}, "app");
   assert.doesNotMatch(await on("kvm-a", "virtlvm", "volume", "list"), /new-vda/);
@@ -274,6 +274,9 @@ test("a policy is created for the guests without one, edited and deleted", async
   await uncovered.waitFor({ state: "detached" });
   await act(row(page, "rest"), "Edit", { "Keep daily": "", "Keep yearly": "unlimited" });
   await cell("rest", "4 weekly, unlimited yearly").waitFor();
+  await button(row(page, "rest"), "Edit").click();
+  assert.ok(await page.getByLabel("Compress").isChecked());
+  await page.keyboard.press("Escape");
   await act(row(page, "rest"), "Delete", undefined, "rest");
   await uncovered.waitFor();
   await visit(page, "Guests", "db");

@@ -144,6 +144,16 @@ export async function act(parent: Page | Locator, verb: string, values?: Record<
   await confirm(opener.page(), verb, name);
 }
 
+/** Downloads the file in a row. Fails with the page's message. */
+export async function download(file: Locator) {
+  const failure = file.page().getByRole("dialog").locator(".pf-m-danger");
+  const [earlier] = await failure.allTextContents();
+  const refused = failure.filter({ hasNotText: earlier }).innerText();
+  const [outcome] = await Promise.all([Promise.race([file.page().waitForEvent("download"), refused]), button(file, "Download").click()]);
+  if (typeof outcome === "string") throw new Error(outcome);
+  return outcome;
+}
+
 /** Requires that axe-core finds nothing serious in either theme. Saves pictures if SCREENSHOTS names a directory. */
 export async function inspect(page: Page, name: string) {
   const directory = process.env.SCREENSHOTS;

@@ -452,3 +452,18 @@ test("the console shows the display, and reconnects when the guest migrates", as
   await button(page, "Close").click();
   (await destination).destroy();
 });
+
+test("a policy runs now, and keeps its compression unless that is changed", async () => {
+  const policy = { name: "old", dir: "/mnt", guests: ["*"], schedule: "daily", verify: "never", time_zone: "UTC" };
+  const compress = () => (submitted() as { args: { compress?: boolean } }).args.compress;
+  daemon.respond({ "/v1/backup/policies": [policy, { ...policy, name: "new", compress: true }] });
+  await visit(page, "Backups");
+  await act(row(page, "old"), "Run now");
+  assert.deepEqual(submitted(), { kind: "backup.policy-run", args: { name: "old" } });
+  await act(row(page, "old"), "Edit", {});
+  assert.equal(compress(), undefined);
+  await act(row(page, "old"), "Edit", { Compress: true });
+  assert.equal(compress(), true);
+  await act(row(page, "new"), "Edit", { Compress: false });
+  assert.equal(compress(), false);
+});

@@ -60,6 +60,8 @@ export class StubDaemon {
   /** The number of submissions whose response is lost. */
   lose = 0;
   hangs = false;
+  /** Answers to POST requests, by their paths. */
+  handlers: Record<string, (body: unknown, response: ServerResponse) => unknown> = {};
   private responses: Responses = {};
   private readonly streams = new Set<ServerResponse>();
   private readonly server = createServer((request, response) => {
@@ -68,6 +70,7 @@ export class StubDaemon {
     if (this.hangs && path === "/v1/version") return;
     if (request.method === "POST") {
       void json(request).then((body) => {
+        if (this.handlers[path]) return this.handlers[path](body, response);
         if (path.endsWith("/plan")) return send({ host: "kvm-a", kind: "", targets: [], volumes: [] });
         this.posted.push({ path: request.url ?? "", body, key: request.headers["idempotency-key"] });
         if (path === "/v1/notify/test") return send([{ host: "kvm-a" }, { host: "kvm-b", problem: "connection refused" }]);

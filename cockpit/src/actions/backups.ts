@@ -4,15 +4,18 @@ import { formatTime, parseInteger } from "../format";
 import { href } from "../route";
 import { checkbox, ifSet, lines, subject, words, type Action, type Field } from "./action";
 
+const compressHelp = "Encrypted disks are not compressed. All hosts need virtlvm 0.5.0 or later.";
+
 export const backUp = (...guests: { name: string }[]): Action => ({
   verb: "Back up",
   title: `Back up ${subject(guests)}`,
   fields: [
     { name: "dir", label: "Directory", type: "directory", help: "An absolute path on the guest's host." },
     checkbox("full", "Full backup", { help: "Even if an incremental one is possible." }),
+checkbox("compress", "Compress", { help: compressHelp }),
   ],
   request: (value) =>
-    guests.map(({ name }) => ({ kind: "backup.create", args: { guest: name, dir: value("dir"), full: Boolean(value("full")) } })),
+    guests.map(({ name }) => ({ kind: "backup.create", args: { guest: name, dir: value("dir"), full: Boolean(value("full")), compress: ifSet(value("compress"), Boolean) } })),
 });
 
 /** `current` is the name of the guest, unless it has been deleted. */
@@ -122,6 +125,7 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
       { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
       { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
       ...keep,
+checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
       { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
       { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
       { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
@@ -130,6 +134,7 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
     request: (value) => {
       if (taken.includes(value("name")))
         throw new Error(`policy ${value("name")} already exists; edit it, or choose another name`);
+const compress = Boolean(value("compress"));
       return {
         kind: "backup.policy-set",
         args: {
@@ -141,6 +146,8 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
           schedule: value("schedule"),
           verify: value("verify"),
           test: value("test"),
+// Without it, a policy keeps its value, and a new one compresses if all hosts can.
+compress: compress === Boolean(policy.compress) ? undefined : compress,
           bandwidth: parseInteger(value("bandwidth") || "0", 0),
           time_zone: value("time-zone") || undefined,
           ...Object.fromEntries(periods.map((period) => [`keep_${period}`, parseKeep(value(`keep-${period}`))])),
@@ -154,7 +161,7 @@ export const createPolicy = (existing: Policy[], guests?: string[]): Action => (
   verb: guests ? "Create policy for them" : "Create policy",
   title: "Create a backup policy",
   ...policyAction(
-    { guests: guests ?? ["*"], schedule: "02:00", verify: "monthly", keep_daily: 7, keep_weekly: 4 },
+    { guests: guests ?? ["*"], schedule: "02:00", verify: "monthly", keep_daily: 7, keep_weekly: 4, compress: true },
     existing.map(({ name }) => name),
   ),
 });
@@ -164,6 +171,13 @@ export const editPolicy = (policy: Policy): Action => ({
   title: `Edit backup policy ${policy.name}`,
   explanation: "If it keeps fewer backups, its next run removes the others.",
   ...policyAction(policy),
+});
+
+export const runPolicy = ({ name }: Policy): Action => ({
+  verb: "Run now",
+  title: `Run backup policy ${name} now`,
+  explanation: "The hosts back up its guests in the background, and prune as after a scheduled run.",
+  request: () => ({ kind: "backup.policy-run", args: { name } }),
 });
 
 export const deletePolicy = ({ name }: Policy): Action => ({

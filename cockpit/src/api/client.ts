@@ -30,6 +30,8 @@ function pathOf(route: string, { id, ...parameters }: { id?: number }): string {
   return route.replace("{id}", String(id)) + (query && `?${query}`);
 }
 
+const blobSize = 1 << 20;
+
 /** The HTTP API on one of virtlvmd's sockets. */
 export class Client {
   readonly socket: string;
@@ -53,6 +55,36 @@ export class Client {
   ): Promise<Result<Route, "post">> {
     const headers = { "Content-Type": "application/json", ...(key && { "Idempotency-Key": key }) };
     return this.send({ method: "POST", path: pathOf(route, parameters), body: JSON.stringify(body), headers });
+  }
+
+  /** Posts a request whose response is a file. It is collected in blobs, which the browser can move out of its memory. */
+  download<Route extends PostRoute>(route: Route, body: Body<Route>, progress: (bytes: number) => void, signal: AbortSignal): Promise<Blob> {
+    signal.throwIfAborted();
+    const request = cockpit.http(this.socket, { superuser: "try", binary: true }).request({
+      method: "POST",
+      path: route,
+      body: new TextEncoder().encode(JSON.stringify(body)),
+      headers: { "Content-Type": "application/json" },
+    });
+    const blobs: Blob[] = [];
+    const chunks: Uint8Array<ArrayBuffer>[] = [];
+    let received = 0;
+    return new Promise((resolve, reject) => {
+      signal.addEventListener("abort", () => {
+        reject(new ApiError("the download was cancelled"));
+        request.close();
+      });
+      request
+        .stream((chunk) => {
+          chunks.push(chunk);
+          received += chunk.length;
+          if (received < (blobs.length + 1) * blobSize) return;
+          blobs.push(new Blob(chunks.splice(0)));
+          progress(received);
+        })
+        .done(() => resolve(new Blob([...blobs, ...chunks], { type: "application/octet-stream" })))
+        .fail((error, text) => reject(toError(this.socket, error, new TextDecoder().decode(text))));
+    });
   }
 
   /** Calls `changed` for events and `ended` when the stream breaks. Returns a function that closes the stream. */

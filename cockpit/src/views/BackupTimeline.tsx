@@ -1,3 +1,5 @@
+import { Button } from "@patternfly/react-core";
+import { useState } from "react";
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
 import { backUp, deleteBackup, restoreBackup, testBackup, verify } from "../actions/backups";
 import { listOmitted, newestFirst, type FoundBackup } from "../api/backups";
@@ -9,6 +11,7 @@ import { Loaded } from "../widgets/Loaded";
 import { Section } from "../widgets/Section";
 import { State } from "../widgets/State";
 import { Warning } from "../widgets/Warning";
+import { BackupFiles } from "./BackupFiles";
 
 export function DirectoryProblems({ directories = [] }: { directories?: Schemas["BackupDirectory"][] }) {
   return directories.map(({ host, dir, problem }, i) => (
@@ -16,8 +19,8 @@ export function DirectoryProblems({ directories = [] }: { directories?: Schemas[
   ));
 }
 
-function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
-  const { created, type, size, policy, dir, reader, omitted, test, problem } = backup;
+function Entry({ backup, current, browse }: { backup: FoundBackup; current?: string; browse: () => void }) {
+  const { created, type, size, retired_size: retired, policy, dir, reader, omitted, test, problem } = backup;
   const origin = policy ? `policy ${policy} in ${dir}` : `manual in ${dir} on ${reader}`;
   return (
     <li className={type}>
@@ -28,9 +31,10 @@ function Entry({ backup, current }: { backup: FoundBackup; current?: string }) {
         <strong>{created ? formatTime(created) : backup.id}</strong>
         {created && <Age time={created} />}
         <State state={problem ? "unusable" : (type ?? "unknown")} />
+{!problem && <Button variant="link" isInline onClick={browse}>Files</Button>}
       </ActionButtons>
       <div className="subtle">
-        {formatSize(size)}, {origin}
+        {formatSize(size)}{retired ? ` on top of ${formatSize(retired)} from pruned backups` : ""}, {origin}
         {omitted && `, without ${listOmitted(omitted)}`}
         {test?.result === "booted" && ", has booted"}
       </div>
@@ -52,6 +56,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
   const query = useLive("/v1/backups", { uuid, dir });
   const backups = newestFirst(query.data);
   const { writable } = useClient();
+  const [browsed, setBrowsed] = useState<FoundBackup>();
   return (
     <Section
       title={`Backups of ${current ?? backups[0]?.guest ?? uuid}`}
@@ -67,7 +72,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
               ) : (
                 <ol className="backups">
                   {backups.map((backup) => (
-                    <Entry key={backup.dir + backup.id} backup={backup} current={current} />
+                    <Entry key={backup.dir + backup.id} backup={backup} current={current} browse={() => setBrowsed(backup)} />
                   ))}
                 </ol>
               )}
@@ -77,6 +82,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
       ) : (
         <p className="subtle">Reading the backup directories needs administrative access.</p>
       )}
+{browsed && <BackupFiles backup={browsed} close={() => setBrowsed(undefined)} />}
     </Section>
   );
 }

@@ -1,7 +1,7 @@
 import { SearchInput } from "@patternfly/react-core";
 import { useState } from "react";
 import { ActionButton, ActionButtons } from "../actions/ActionButton";
-import { createPolicy, deletePolicy, editPolicy, formatKeep, periods } from "../actions/backups";
+import { createPolicy, deletePolicy, editPolicy, formatKeep, periods, runPolicy } from "../actions/backups";
 import { listOmitted, newestFirst, useLastBackups } from "../api/backups";
 import { useClient, useLive } from "../api/session";
 import type { Policy, Schemas } from "../api/types";
@@ -35,7 +35,7 @@ function Policies({ policies }: { policies: Policy[] }) {
         Keeps: retentionOf,
         Directory: (policy) => <span className="message">{policy.dir}</span>,
         "Copy to": (policy) => <span className="message">{policy.copy_to}</span>,
-        Actions: (policy) => <ActionButtons inline of={[editPolicy(policy), deletePolicy(policy)]} />,
+        Actions: (policy) => <ActionButtons inline of={[runPolicy(policy), editPolicy(policy), deletePolicy(policy)]} />,
       }}
     />
   );

@@ -1,0 +1,66 @@
+import type { Client } from "./client";
+import type { Schemas } from "./types";
+
+export type GuestFile = Schemas["GuestFile"];
+
+/** Shows a GuestPath, or a part of one. Invalid bytes and invisible characters appear as escapes. */
+export function displayPath(path: string): string {
+  return path
+    .replaceAll("\\", "\\\\")
+    .replace(/%([0-9A-F]{2})/g, (_, hex: string) => (hex === "25" ? "%" : `\\x${hex.toLowerCase()}`))
+    .replaceAll("\n", "\\n")
+    .replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`);
+}
+
+export const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);
+
+/** The files of one backup. The daemon ends a session that is idle, so this opens another when necessary. */
+export class BackupReader {
+  private session?: Schemas["FilesSession"];
+  private queue: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    private readonly client: Client,
+    private readonly request: Schemas["FilesOpenRequest"],
+  ) {}
+
+  /** They are known after the first request, even if that has failed for lack of an operating system. */
+  get filesystems() {
+    return this.session?.filesystems ?? [];
+  }
+
+  list(filesystem: string, path: string) {
+    return this.inSession((session) => this.client.post("/v1/backup/files/list", { session, filesystem, path }));
+  }
+
+  /** Returns nothing that is incomplete. */
+  extract(what: Omit<Schemas["FilesExtractRequest"], "session">, progress: (bytes: number) => void, signal: AbortSignal) {
+    return this.inSession(async (session) => {
+      try {
+        return await this.client.download("/v1/backup/files/extract", { session, ...what }, progress, signal);
+      } finally {
+        // Cockpit need not report a response that has broken off, and cannot say why.
+        await this.client.post("/v1/backup/files/check", { session });
+      }
+    });
+  }
+
+  close() {
+    void this.inTurn(async () => this.session && this.client.post("/v1/backup/files/close", { session: this.session.session }));
+  }
+
+  private inSession<T>(use: (session: string) => Promise<T>): Promise<T> {
+    return this.inTurn(async () => {
+      const open = () => this.client.post("/v1/backup/files/open", this.request);
+      const session = this.session?.session;
+      this.session = await (session ? this.client.post("/v1/backup/files/check", { session }).catch(open) : open());
+      return use(this.session.session);
+    });
+  }
+
+  private inTurn<T>(run: () => Promise<T>): Promise<T> {
+    const result = this.queue.then(run);
+    this.queue = result.catch(() => undefined);
+    return result;
+  }
+}
