@@ -25,6 +25,7 @@ func backupActions() map[string]action {
 		api.KindBackupPolicySet:    {1, (*administrator).setPolicy},
 		api.KindBackupPolicyRun:    {1, (*administrator).runPolicy},
 		api.KindBackupPolicyDelete: {1, (*administrator).deletePolicy},
+		browseAction:               {1, withBackup((*administrator).browseBackup)},
 	}
 }
 

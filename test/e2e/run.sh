@@ -3,7 +3,7 @@
 # A NAME is a test, such as TestLossGate, or a scenario, such as TestLossGate/lost_reply. One that matches nothing fails the run.
 #
 # Suites: smoke, regression, sweep, platform, shapes, migrate, locks, commands, volumes, adopt, thin, guests, package, reboot, times, handoff,
-# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential;
+# conformance, provider, storage, stock, scale, many, livedin, soak, loss, phases, releases, differential, files;
 # paths, hardware, dlm, rhel and selinux, which need their profiles; and setup, readme, ha, san and linux, which must each run alone.
 # ha boots three hosts with watchdogs, san and linux two User-Mode Linux hosts with watchdogs, and
 # the others two. Run as root on a Debian machine with Go. The script builds the host
@@ -95,6 +95,10 @@ for suite; do
         tests='Linux.*' minutes=120
         export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1
         ;;
+    files)
+        tests+=${tests:+|}Files
+        export PROFILE=${PROFILE:-container} LINUX_GUESTS=1
+        ;;
     Test?*)
         name=${suite%%/*}
         tests+=${tests:+|}${name#Test} minutes=$((minutes + 60))
@@ -102,6 +106,7 @@ for suite; do
         case $name in
         TestHA*) export E2E_HA=1 ;;
         TestLinux*) export PROFILE=${PROFILE:-uml} LINUX_GUESTS=1 ;;
+        TestFiles) export PROFILE=${PROFILE:-container} LINUX_GUESTS=1 ;;
         TestSAN) export PROFILE=${PROFILE:-uml} ;;
         TestSetup | TestReadme) export E2E_STOCK=1 ;;
         esac
@@ -236,6 +241,12 @@ if [[ $tests == Linux* ]]; then
     export E2E_CLOUD_IMAGE
     [[ $PROFILE != container || ! site_loss =~ ${E2E_RUN:-.} ]] || E2E_WEED=$("$here/conda.sh" seaweedfs weed)
     export E2E_WEED
+fi
+if [[ LinuxFiles =~ ^($tests)$ ]] && selected TestLinuxFiles single_files; then
+    "$repo/tools/need.sh" "${CHROMIUM:-chromium}:chromium" cockpit-bridge:cockpit-bridge
+    make -s -C "$repo" web
+    COCKPIT_WS=$("$repo/tools/unpack.sh" "$repo/build/unpacked" cockpit-ws cockpit-ws)
+    export COCKPIT_WS
 fi
 if [[ $tests == *Provider* || $tests == Linux* && $PROFILE == container && as_code =~ ${E2E_RUN:-.} ]]; then
     E2E_TOFU=$("$here/conda.sh" opentofu tofu)

@@ -17,7 +17,7 @@ e2e-tools: setup
 
 # The clusters run at once, because their scenarios mostly wait. Everything that they share is built first.
 CORE_PACKAGES := $(abspath $(BUILD))/e2e-core
-CORE_CLUSTERS := $(addprefix e2e-core-,trixie bookworm ha)
+CORE_CLUSTERS := $(addprefix e2e-core-,trixie bookworm ha files)
 CORE_CELLS    := ,backups,running
 core_names     = $(shell awk '$$1 ~ /^($(1))$$/ { print $$2 }' test/e2e/core.txt)
 .PHONY: e2e-core e2e-core-names $(CORE_CLUSTERS)
@@ -25,11 +25,11 @@ e2e-core: e2e-tools e2e-core-names
 	test/e2e/new-package.sh $(CORE_PACKAGES)
 	@$(MAKE) --no-print-directory -j3 --output-sync $(CORE_CLUSTERS)
 e2e-core-names: setup
-	@! grep -vE '^(#.*|(trixie|bookworm|ha) +Test[^ ]+|)$$' test/e2e/core.txt || { echo "test/e2e/core.txt has invalid lines" >&2; exit 1; }
+	@! grep -vE '^(#.*|(trixie|bookworm|ha|files) +Test[^ ]+|)$$' test/e2e/core.txt || { echo "test/e2e/core.txt has invalid lines" >&2; exit 1; }
 	@PROFILE=container E2E_LIST=1 test/e2e/run.sh $(call core_names,[a-z]+)
 $(CORE_CLUSTERS): e2e-core-%:
 	@rm -rf test/e2e/logs/core-$*
-	PROFILE=container SUITE=$(subst ha,trixie,$*) SHAPES='$(CORE_CELLS)' E2E_PACKAGES=$(CORE_PACKAGES) \
+	PROFILE=container SUITE=$(or $(filter bookworm,$*),trixie) SHAPES='$(CORE_CELLS)' E2E_PACKAGES=$(CORE_PACKAGES) \
 		E2E_LOGS=$(CURDIR)/test/e2e/logs/core-$* test/e2e/run.sh $(call core_names,$*)
 
 # The part of the smoke suite that CI runs on emulated hosts. It needs no second boot.

@@ -160,6 +160,10 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 		result = s.Cluster.Hosts[host].Node().Audit.Log.Query(ctx, api.AuditFilter{Limit: 100})
 	case api.RouteVGRecovery:
 		result, err = s.Cluster.Hosts[host].Node().VGRecovery().Recover(ctx, body.(api.VGRecoveryRequest))
+	case api.RouteFilesOpen:
+		sessions := s.Cluster.Hosts[host].Node().Browsing
+		sessions.RunDir = os.TempDir() // the host's own is too long for a socket
+		result, err = sessions.Open(ctx, body.(api.FilesOpenRequest))
 	case api.RouteSilences:
 		result, err = n.Silences()
 	case api.RouteSilence:

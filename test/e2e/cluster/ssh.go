@@ -159,3 +159,12 @@ func Quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + 
 func (h *Host) SSH() string {
 	return "ssh " + strings.Join(h.sshArgs("root@127.0.0.1"), " ")
 }
+
+// Forward makes a Unix socket of the host available on this machine, for as long as the kept connection lasts.
+func (h *Host) Forward(ctx context.Context, local, remote string) error {
+	args := h.sshArgs("-O", "forward", "-L", local+":"+remote, "root@127.0.0.1")
+	if output, err := exec.CommandContext(ctx, "ssh", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("cannot forward %s of %s: %w: %s", remote, h.Name, err, output)
+	}
+	return nil
+}

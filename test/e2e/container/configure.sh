@@ -31,6 +31,10 @@ printf '[Journal]\nReadKMsg=no\nAudit=\n' >etc/systemd/journald.conf.d/e2e.conf
 mkdir "$units/virtlvmd.service.d"
 printf '[Service]\nBindReadOnlyPaths=/proc/sys\n' >"$units/virtlvmd.service.d/e2e.conf"
 
+# libguestfs builds its appliance from the host's files, and needs the real programs there. It follows dpkg's diversions.
+if [ -e usr/bin/supermin ]; then
+    grep -hE '/sbin/(lvm|dmsetup)$' var/lib/dpkg/info/{lvm2,dmsetup}.list | xargs -n 1 chroot . dpkg-divert --quiet --package sanfake --rename
+fi
 # LVM's other commands are links to lvm, so they fail instead of scanning the machine's disks.
 install "$dir/sanfake" usr/sbin/sanfake
 for tool in lvm lvmlockctl sanlock dmsetup wdmd; do
