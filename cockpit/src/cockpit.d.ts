@@ -32,7 +32,10 @@ declare const cockpit: {
   channel(options: { payload: "stream"; unix: string; binary: true; superuser: "try" }): CockpitChannel;
   hidden: boolean;
   manifests: { virtlvm?: { config?: { run_dir?: string; hosts?: Record<string, string> } } };
-  http(socket: string, options: { superuser: "try"; binary: true }): { request(options: CockpitHttpOptions<Uint8Array>): CockpitHttpRequest<Uint8Array<ArrayBuffer>> };
+  http(
+    socket: string,
+    options: { superuser: "try"; binary: true },
+  ): { request(options: CockpitHttpOptions<Uint8Array>): CockpitHttpRequest<Uint8Array<ArrayBuffer>> };
   http(socket: string, options: { superuser?: "try" }): { request(options: CockpitHttpOptions): CockpitHttpRequest };
   addEventListener(event: "visibilitychange", listener: () => void): void;
 };

@@ -149,7 +149,10 @@ export async function download(file: Locator) {
   const failure = file.page().getByRole("dialog").locator(".pf-m-danger");
   const [earlier] = await failure.allTextContents();
   const refused = failure.filter({ hasNotText: earlier }).innerText();
-  const [outcome] = await Promise.all([Promise.race([file.page().waitForEvent("download"), refused]), button(file, "Download").click()]);
+  const [outcome] = await Promise.all([
+    Promise.race([file.page().waitForEvent("download"), refused]),
+    button(file, "Download").click(),
+  ]);
   if (typeof outcome === "string") throw new Error(outcome);
   return outcome;
 }

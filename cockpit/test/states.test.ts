@@ -454,7 +454,16 @@ test("the console shows the display, and reconnects when the guest migrates", as
 });
 
 test("a policy runs now, and keeps its compression unless that is changed", async () => {
-  const policy = { name: "old", dir: "/mnt", guests: ["*"], schedule: "daily", verify: "never", time_zone: "UTC" };
+  const policy = {
+    name: "old",
+    dir: "/mnt",
+    guests: ["*"],
+    schedule: "daily",
+    verify: "never",
+    time_zone: "UTC",
+    parallel: 1,
+    since: "",
+  };
   const compress = () => (submitted() as { args: { compress?: boolean } }).args.compress;
   daemon.respond({ "/v1/backup/policies": [policy, { ...policy, name: "new", compress: true }] });
   await visit(page, "Backups");

@@ -12,10 +12,13 @@ export const backUp = (...guests: { name: string }[]): Action => ({
   fields: [
     { name: "dir", label: "Directory", type: "directory", help: "An absolute path on the guest's host." },
     checkbox("full", "Full backup", { help: "Even if an incremental one is possible." }),
-checkbox("compress", "Compress", { help: compressHelp }),
+    checkbox("compress", "Compress", { help: compressHelp }),
   ],
   request: (value) =>
-    guests.map(({ name }) => ({ kind: "backup.create", args: { guest: name, dir: value("dir"), full: Boolean(value("full")), compress: ifSet(value("compress"), Boolean) } })),
+    guests.map(({ name }) => ({
+      kind: "backup.create",
+      args: { guest: name, dir: value("dir"), full: Boolean(value("full")), compress: ifSet(value("compress"), Boolean) },
+    })),
 });
 
 /** `current` is the name of the guest, unless it has been deleted. */
@@ -125,7 +128,7 @@ function policyAction(policy: Partial<Policy>, taken: string[] = []): Pick<Actio
       { name: "except", label: "Except", type: "lines", initial: policy.except?.join("\n"), optional: true },
       { name: "schedule", label: "Schedule", initial: policy.schedule, help: "Such as daily, 02:00, Sat 22:00 or never." },
       ...keep,
-checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
+      checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: compressHelp }),
       { name: "verify", label: "Verification", initial: policy.verify, advanced: true, help: "A schedule as well." },
       { name: "test", label: "Boot test", initial: policy.test ?? "never", advanced: true, help: "Likewise." },
       { name: "bandwidth", label: "Bandwidth in MiB/s", initial: policy.bandwidth?.toString(), optional: true, advanced: true },
@@ -134,7 +137,7 @@ checkbox("compress", "Compress", { initial: policy.compress ? "on" : "", help: c
     request: (value) => {
       if (taken.includes(value("name")))
         throw new Error(`policy ${value("name")} already exists; edit it, or choose another name`);
-const compress = Boolean(value("compress"));
+      const compress = Boolean(value("compress"));
       return {
         kind: "backup.policy-set",
         args: {
@@ -146,8 +149,8 @@ const compress = Boolean(value("compress"));
           schedule: value("schedule"),
           verify: value("verify"),
           test: value("test"),
-// Without it, a policy keeps its value, and a new one compresses if all hosts can.
-compress: compress === Boolean(policy.compress) ? undefined : compress,
+          // Without it, a policy keeps its value, and a new one compresses if all hosts can.
+          compress: compress === Boolean(policy.compress) ? undefined : compress,
           bandwidth: parseInteger(value("bandwidth") || "0", 0),
           time_zone: value("time-zone") || undefined,
           ...Object.fromEntries(periods.map((period) => [`keep_${period}`, parseKeep(value(`keep-${period}`))])),

@@ -58,8 +58,13 @@ export class Client {
   }
 
   /** Posts a request whose response is a file. It is collected in blobs, which the browser can move out of its memory. */
-  download<Route extends PostRoute>(route: Route, body: Body<Route>, progress: (bytes: number) => void, signal: AbortSignal): Promise<Blob> {
-    signal.throwIfAborted();
+  download<Route extends PostRoute>(
+    route: Route,
+    body: Body<Route>,
+    progress: (bytes: number) => void,
+    signals: AbortSignal[],
+  ): Promise<Blob> {
+    for (const signal of signals) signal.throwIfAborted();
     const request = cockpit.http(this.socket, { superuser: "try", binary: true }).request({
       method: "POST",
       path: route,
@@ -70,15 +75,16 @@ export class Client {
     const chunks: Uint8Array<ArrayBuffer>[] = [];
     let received = 0;
     return new Promise((resolve, reject) => {
-      signal.addEventListener("abort", () => {
+      function cancel() {
         reject(new ApiError("the download was cancelled"));
         request.close();
-      });
+      }
+      for (const signal of signals) signal.addEventListener("abort", cancel);
       request
         .stream((chunk) => {
           chunks.push(chunk);
           received += chunk.length;
-          if (received < (blobs.length + 1) * blobSize) return;
+          if (received < blobs.length * blobSize) return; // never for the first chunk
           blobs.push(new Blob(chunks.splice(0)));
           progress(received);
         })

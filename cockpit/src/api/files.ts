@@ -1,4 +1,4 @@
-import type { Client } from "./client";
+import { ApiError, type Client } from "./client";
 import type { Schemas } from "./types";
 
 export type GuestFile = Schemas["GuestFile"];
@@ -36,17 +36,34 @@ export class BackupReader {
   /** Returns nothing that is incomplete. */
   extract(what: Omit<Schemas["FilesExtractRequest"], "session">, progress: (bytes: number) => void, signal: AbortSignal) {
     return this.inSession(async (session) => {
+      // Cockpit 287 waits forever for the rest of a response that has broken off, and no version can say why it did.
+      const broken = new AbortController();
+      let verdict: Promise<void> | undefined;
+      const received = (bytes: number) => {
+        verdict ??= this.awaitTransfer(session).catch((error: unknown) => broken.abort(error));
+        progress(bytes);
+      };
       try {
-        return await this.client.download("/v1/backup/files/extract", { session, ...what }, progress, signal);
+        return await this.client.download("/v1/backup/files/extract", { session, ...what }, received, [signal, broken.signal]);
       } finally {
-        // Cockpit need not report a response that has broken off, and cannot say why.
-        await this.client.post("/v1/backup/files/check", { session });
+        await verdict;
+        broken.signal.throwIfAborted();
       }
     });
   }
 
   close() {
     void this.inTurn(async () => this.session && this.client.post("/v1/backup/files/close", { session: this.session.session }));
+  }
+
+  /** A session answers one request at a time, so this ends with the transfer that has begun, and fails if that does. */
+  private async awaitTransfer(session: string): Promise<void> {
+    try {
+      await this.client.post("/v1/backup/files/check", { session });
+    } catch (error) {
+      if (error instanceof ApiError && error.kind === "timeout") return this.awaitTransfer(session);
+      throw error;
+    }
   }
 
   private inSession<T>(use: (session: string) => Promise<T>): Promise<T> {

@@ -154,8 +154,16 @@ function Browser({ backup }: { backup: FoundBackup }) {
   const connected = useConnection().data?.version.host;
   const [keys, setKeys] = useState<string[]>([]);
   const [{ filesystem, path }, setPlace] = useState({ filesystem: "", path: "/" });
+  // The intact files of a damaged backup stay available. Reading any other is an error.
   const reader = useMemo(
-    () => new BackupReader(client, { guest: backup.uuid ?? backup.guest, dir: backup.dir, backup: backup.id, keys }),
+    () =>
+      new BackupReader(client, {
+        guest: backup.uuid ?? backup.guest,
+        dir: backup.dir,
+        backup: backup.id,
+        keys,
+        allow_damaged: true,
+      }),
     [client, backup, keys],
   );
   useEffect(() => () => reader.close(), [reader]);
@@ -176,6 +184,7 @@ function Browser({ backup }: { backup: FoundBackup }) {
   const isOpen = reader.filesystems.length > 0;
   return (
     <div className="stack">
+      <Warning text={backup.problem} />
       {locked.length > 0 && <Unlock locked={locked} unlock={(key) => setKeys([...keys, key])} />}
       <Warning text={locked.length > 0 && keys.length > 0 && "The passphrase does not open every device."} />
       <Flex alignItems={{ default: "alignItemsCenter" }}>

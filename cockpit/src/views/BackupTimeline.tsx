@@ -31,10 +31,14 @@ function Entry({ backup, current, browse }: { backup: FoundBackup; current?: str
         <strong>{created ? formatTime(created) : backup.id}</strong>
         {created && <Age time={created} />}
         <State state={problem ? "unusable" : (type ?? "unknown")} />
-{!problem && <Button variant="link" isInline onClick={browse}>Files</Button>}
+
+        <Button variant="link" isInline onClick={browse}>
+          Files
+        </Button>
       </ActionButtons>
       <div className="subtle">
-        {formatSize(size)}{retired ? ` on top of ${formatSize(retired)} from pruned backups` : ""}, {origin}
+        {formatSize(size)}
+        {retired ? ` on top of ${formatSize(retired)} from pruned backups` : ""}, {origin}
         {omitted && `, without ${listOmitted(omitted)}`}
         {test?.result === "booted" && ", has booted"}
       </div>
@@ -82,7 +86,7 @@ export function BackupTimeline({ uuid, current, dir }: Props) {
       ) : (
         <p className="subtle">Reading the backup directories needs administrative access.</p>
       )}
-{browsed && <BackupFiles backup={browsed} close={() => setBrowsed(undefined)} />}
+      {browsed && <BackupFiles backup={browsed} close={() => setBrowsed(undefined)} />}
     </Section>
   );
 }
