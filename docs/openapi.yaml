@@ -3560,6 +3560,107 @@ components:
           type: string
         withdraw:
           type: boolean
+    FileListing:
+      description: FileListing has the entries of a directory in the order of their names.
+      type: object
+      required: [backup, path, files]
+      properties:
+        backup:
+          description: its ID
+          type: string
+        files:
+          type: array
+          items: {$ref: '#/components/schemas/GuestFile'}
+        path:
+          description: without symbolic links
+          allOf: [{$ref: '#/components/schemas/GuestPath'}]
+    FilesExtractRequest:
+      description: FilesExtractRequest asks for a tar archive of files and directories.
+      type: object
+      required: [session, paths]
+      additionalProperties: false
+      properties:
+        content:
+          description: sends the content of one regular file instead of an archive
+          type: boolean
+        filesystem:
+          description: as for a listing
+          type: string
+        paths:
+          type: array
+          items: {$ref: '#/components/schemas/GuestPath'}
+        session:
+          type: string
+    FilesListRequest:
+      description: FilesListRequest asks for the entries of a directory, or for that of another file.
+      type: object
+      required: [session, path]
+      additionalProperties: false
+      properties:
+        filesystem:
+          description: Filesystem is the device whose top directory is "/". By default, paths are those of the guest's operating system.
+          type: string
+        path:
+          $ref: '#/components/schemas/GuestPath'
+        session:
+          type: string
+    FilesOpenRequest:
+      description: FilesOpenRequest selects the backup whose files are to be read.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        allow_damaged:
+          description: AllowDamaged opens a backup that is known to be damaged. Reading a damaged block is still an error.
+          type: boolean
+        backup:
+          description: an ID or a date; the latest by default
+          type: string
+        dir:
+          description: by default, the known one that has the backup
+          type: string
+        disk:
+          description: the target of the only disk to read, such as vdb
+          type: string
+        guest:
+          description: name or UUID
+          type: string
+        keys:
+          description: Keys are passphrases for the LUKS devices inside the guest. Each is tried on each device, and none is stored.
+          type: array
+          items: {type: string}
+        remote:
+          description: '"NAME:PATH" in the rclone configuration, or an absolute path'
+          type: string
+    FilesSession:
+      description: FilesSession is an open backup.
+      type: object
+      required: [session, guest, backup, created, filesystems]
+      properties:
+        backup:
+          description: its ID
+          type: string
+        created:
+          type: string
+          format: date-time
+        filesystems:
+          type: array
+          items: {$ref: '#/components/schemas/GuestFilesystem'}
+        guest:
+          type: string
+        session:
+          type: string
+        warnings:
+          type: array
+          items: {type: string}
+    FilesSessionRequest:
+      description: FilesSessionRequest names a session.
+      type: object
+      required: [session]
+      additionalProperties: false
+      properties:
+        session:
+          type: string
     FlattenArgs:
       description: FlattenArgs copies the backing chain of an overlay into it. A running guest may be using the volume.
       type: object
@@ -4001,6 +4102,58 @@ components:
         uuid:
           description: empty if the definition cannot be read
           type: string
+    GuestFile:
+      description: GuestFile is an entry of a directory in a backup.
+      type: object
+      required: [name, path, type, size, mode, uid, gid]
+      properties:
+        gid:
+          description: the number of its group
+          type: integer
+          format: int64
+        mode:
+          description: the permissions in octal, such as 0644
+          type: string
+        modified:
+          type: string
+          format: date-time
+        name:
+          description: for display; it has U+FFFD for each byte that is not valid UTF-8
+          type: string
+        path:
+          $ref: '#/components/schemas/GuestPath'
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        target:
+          description: of a symbolic link
+          allOf: [{$ref: '#/components/schemas/GuestPath'}]
+        type:
+          $ref: '#/components/schemas/GuestFileType'
+        uid:
+          description: the number of its owner
+          type: integer
+          format: int64
+    GuestFileType:
+      description: GuestFileType is the type of a file. Devices, pipes and sockets are special.
+      type: string
+      enum: [file, directory, link, special]
+    GuestFilesystem:
+      description: GuestFilesystem is a file system in a backup, or an encrypted device that can contain some.
+      type: object
+      required: [device, type]
+      properties:
+        device:
+          description: Device is a name such as /dev/sda2 or /dev/VG/LV. The disks are /dev/sda, /dev/sdb and so on, in the order of the backup.
+          type: string
+        label:
+          type: string
+        locked:
+          description: none of the keys opens it
+          type: boolean
+        type:
+          type: string
     GuestHA:
       description: GuestHA is the restart policy and status of a guest.
       type: object
@@ -4241,6 +4394,9 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    GuestPath:
+      description: GuestPath is a path in a guest, which can contain any byte but NUL. In JSON, a percent sign and each byte that is not valid UTF-8 are written as %XX.
+      type: string
     GuestRebootRequest:
       description: Submits guest.reboot. The type of the result is StartResult.
       x-result: StartResult

@@ -62,6 +62,8 @@ type FilesOpenRequest struct {
 	Dir    string `json:"dir,omitempty"`    // by default, the known one that has the backup
 	FromRemote
 	Disk string `json:"disk,omitempty"` // the target of the only disk to read, such as vdb
+	// AllowDamaged opens a backup that is known to be damaged. Reading a damaged block is still an error.
+	AllowDamaged bool `json:"allow_damaged,omitempty"`
 	// Keys are passphrases for the LUKS devices inside the guest. Each is tried on each device, and none is stored.
 	Keys []string `json:"keys,omitempty"`
 }
@@ -112,8 +114,8 @@ type GuestFile struct {
 	Type     GuestFileType `json:"type"`
 	Size     int64         `json:"size"` // bytes
 	Mode     string        `json:"mode"` // the permissions in octal, such as 0644
-	UID      int64         `json:"uid"`
-	GID      int64         `json:"gid"`
+	UID      int64         `json:"uid"`  // the number of its owner
+	GID      int64         `json:"gid"`  // the number of its group
 	Modified time.Time     `json:"modified,omitzero"`
 	Target   GuestPath     `json:"target,omitempty"` // of a symbolic link
 }

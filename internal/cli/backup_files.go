@@ -31,6 +31,7 @@ func guestFileFlags() []cli.Flag {
 		valueFlag("filesystem", "Read only the file system on `DEVICE`, such as /dev/sdb1", "those that the guest mounts"),
 		valueFlag("disk", "Read only the disk `TARGET`, such as vdb", "all"),
 		valueFlag("key-file", "Open LUKS devices inside the guest with the passphrases in `FILE`, one per line; - is standard input", ""),
+		boolFlag("allow-damaged", "Read the intact files of a backup that is known to be damaged"),
 	}
 }
 
@@ -96,8 +97,10 @@ func (p *program) withBackupFiles(c *cli.Context, guest, backup string, use sess
 	if err != nil {
 		return err
 	}
-	q := api.FilesOpenRequest{Guest: guest, Backup: backup, Dir: c.String("dir"), Disk: c.String("disk"), Keys: keys}
-	q.FromRemote = fromRemote(c)
+	q := api.FilesOpenRequest{
+		Guest: guest, Backup: backup, Dir: c.String("dir"), FromRemote: fromRemote(c), Disk: c.String("disk"),
+		AllowDamaged: c.Bool("allow-damaged"), Keys: keys,
+	}
 	_, err = ask(c, math.MaxInt64, func(conn *client.Client, ctx context.Context) (api.FilesSession, error) {
 		session, err := conn.OpenFiles(ctx, q)
 		if err != nil {

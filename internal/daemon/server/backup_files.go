@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/command"
 )
 
 // downloadTimeout is how long a client may pause a download, as a pager does.
@@ -39,7 +40,7 @@ func filesHandler[Q, A any](s *Server, method func(BackupFiles, context.Context,
 		}
 		ctx, cancel := s.untilShutdown(r.Context())
 		defer cancel()
-		return method(s.BackupFiles, ctx, q)
+		return method(s.BackupFiles, command.WithCause(ctx, callerOf(ctx).String()), q)
 	}
 }
 

@@ -54,9 +54,14 @@ func (all *Sessions) Open(ctx context.Context, q api.FilesOpenRequest) (api.File
 		all.remove(ctx, s)
 		return api.FilesSession{}, err
 	}
+	all.offer(ctx, s)
+	return s.info, nil
+}
+
+// offer lets a new session take requests.
+func (all *Sessions) offer(ctx context.Context, s *session) {
 	s.idle = time.AfterFunc(idleLimit, func() { all.expire(context.WithoutCancel(ctx), s) })
 	s.release()
-	return s.info, nil
 }
 
 func (all *Sessions) open(ctx context.Context, s *session, q api.FilesOpenRequest) (err error) {
@@ -66,7 +71,9 @@ func (all *Sessions) open(ctx context.Context, s *session, q api.FilesOpenReques
 		defer warning.Unlock()
 		s.info.Warnings = append(s.info.Warnings, w.Message)
 	})
-	selection := backups.Request{Guest: q.Guest, Dir: q.Dir, Backup: q.Backup, FromRemote: q.FromRemote, Disk: q.Disk}
+	selection := backups.Request{
+		Guest: q.Guest, Dir: q.Dir, Backup: q.Backup, FromRemote: q.FromRemote, Disk: q.Disk, AllowDamaged: q.AllowDamaged,
+	}
 	if s.opened, err = backups.Open(selecting, s.deps, selection); err != nil {
 		return err
 	}

@@ -145,9 +145,14 @@ func (s *session) awaitExit(ctx context.Context) error {
 // reportDamage brings what the job has marked, if anything, to the status and the alarms.
 func (s *session) reportDamage(ctx context.Context) {
 	ctx = api.WithWarnings(ctx, func(w api.Warning) { s.deps.Log.Warn(w.Message, "backup", s.info.Backup) })
-	if s.opened.Origin != nil {
-		backups.ReportOrigin(ctx, s.deps, s.jobID(), *s.opened.Origin)
+	if s.opened.Origin == nil {
+		backups.Review(ctx, s.deps, s.opened.Repo.Path)
 		return
 	}
-	// REVIEW
+	// No command has this key, so its hold on the record of the policies would count as abandoned.
+	if leave, alone := s.deps.Commands().Adopt(ctx, s.jobID()); alone {
+		defer leave()
+	}
+	backups.ReportOrigin(ctx, s.deps, s.jobID(), *s.opened.Origin)
+	s.deps.BackupsChanged()
 }

@@ -20,6 +20,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job/jobtest"
 	"virtlvm/internal/command/snapshot"
@@ -163,7 +164,7 @@ func (s *AdminSim) Request(host, route string, body, answer any) (err error) {
 	case api.RouteFilesOpen:
 		sessions := s.Cluster.Hosts[host].Node().Browsing
 		sessions.RunDir = os.TempDir() // the host's own is too long for a socket
-		result, err = sessions.Open(ctx, body.(api.FilesOpenRequest))
+		result, err = sessions.Open(command.WithCause(ctx, "operator uid 0"), body.(api.FilesOpenRequest))
 	case api.RouteSilences:
 		result, err = n.Silences()
 	case api.RouteSilence:

@@ -33,7 +33,8 @@ printf '[Service]\nBindReadOnlyPaths=/proc/sys\n' >"$units/virtlvmd.service.d/e2
 
 # libguestfs builds its appliance from the host's files, and needs the real programs there. It follows dpkg's diversions.
 if [ -e usr/bin/supermin ]; then
-    grep -hE '/sbin/(lvm|dmsetup)$' var/lib/dpkg/info/{lvm2,dmsetup}.list | xargs -n 1 chroot . dpkg-divert --quiet --package sanfake --rename
+    grep -hE '/sbin/(lvm|dmsetup)$' var/lib/dpkg/info/{lvm2,dmsetup}.list |
+        xargs -n 1 chroot . dpkg-divert --quiet --package sanfake --rename
 fi
 # LVM's other commands are links to lvm, so they fail instead of scanning the machine's disks.
 install "$dir/sanfake" usr/sbin/sanfake

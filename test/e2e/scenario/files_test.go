@@ -87,7 +87,7 @@ func damageMiddle(file string) string {
 	return "f=$(ls " + file + "); printf damage | dd of=$f bs=1 seek=$(($(stat -c %s $f) / 2)) conv=notrunc status=none"
 }
 
-// filesOfDataDisk runs in CI, so it boots the appliance only twice.
+// filesOfDataDisk runs in CI, so it boots the appliance only three times.
 func filesOfDataDisk(e *env) {
 	defer e.prepareFiles()()
 	e.backUpDataDisk()
@@ -96,9 +96,14 @@ func filesOfDataDisk(e *env) {
 		test out/dev/sda -ef out/dev/second; grep -aq user.note=kept out.tar; test $(stat -c %a out.tar) = 600`)
 	e.failsInFilesDir("virtlvm backup extract files /z --to-file out.tar", "already exists")
 
+	e.step(e.a, "virtlvm backup policy set files --schedule never --dir "+filesDir+"/share")
+	defer e.must(e.a, "virtlvm backup policy delete files")
 	e.must(e.a, inFilesDir+damageMiddle("share/files/*.vda.qcow2"))
 	e.failsInFilesDir("virtlvm backup extract files / --to-file - >broken.tar", "checksum")
 	e.failsInFilesDir("tar -tf broken.tar >/dev/null", "Unexpected EOF")
+	assert.Contains(e, e.step(e.a, "virtlvm backup status || true"), "checksum")
+	e.failsInFilesDir("virtlvm backup extract files /dev/sda", "--allow-damaged")
+	assert.Equal(e, "plain", e.step(e.a, "virtlvm backup extract files /dev/sda --allow-damaged"))
 	assert.Contains(e, e.step(e.a, inFilesDir+filesBackup), "created full")
 	e.awaitNoSession()
 }
@@ -120,7 +125,9 @@ lvcreate root inner 48
 mkfs ext4 /dev/inner/root
 mkfs ext4 /dev/mapper/b
 mount /dev/inner/root /
-mkdir /etc : mkdir /bin : mkdir /srv
+mkdir /etc
+mkdir /bin
+mkdir /srv
 mount /dev/mapper/b /srv
 write /etc/fstab "/dev/mapper/inner-root / ext4 defaults\n/dev/mapper/vdb_crypt /srv ext4 defaults\n"
 write /etc/crypttab "vdb_crypt UUID=$(cryptsetup luksUUID vdb) none\n"

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -58,6 +59,8 @@ func (s *BrowseBackup) run(ctx context.Context, h Host) error {
 	err = s.serve(connected, h, guestfiles.Sandbox{Argv: readFilesStep, Requests: requests, Client: client, Stderr: h.Stderr})
 	if damage, found := errors.AsType[offsite.OriginError](err); found {
 		err = errors.Join(err, json.NewEncoder(h.Stdout).Encode(damage))
+	} else if errors.Is(err, backupdir.ErrDamaged) {
+		err = fmt.Errorf("%w; select another backup, or read other files with --allow-damaged", err)
 	}
 	if err == nil || connected.Err() != nil {
 		return ctx.Err()
