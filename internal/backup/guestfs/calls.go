@@ -1,12 +1,5 @@
 package guestfs
 
-import (
-	"cmp"
-	"fmt"
-	"io"
-	"os"
-)
-
 // Drive is an NBD export on a Unix socket.
 type Drive struct {
 	Socket string `json:"socket"`
@@ -89,21 +82,3 @@ func (a *Appliance) Target(path string) (string, error) { return a.text("readlin
 
 // Names lists a directory, without "." and "..".
 func (a *Appliance) Names(dir string) ([]string, error) { return a.list("ls", dir) }
-
-// Download writes the content of a regular file.
-func (a *Appliance) Download(path string, to io.Writer) error {
-	reader, writer, err := os.Pipe()
-	if err != nil {
-		return err
-	}
-	copied := make(chan error)
-	go func() {
-		_, err := io.Copy(to, reader)
-		_, drainErr := io.Copy(io.Discard, reader) // the library would wait for a reader
-		copied <- cmp.Or(err, drainErr, reader.Close())
-	}()
-	// Without the dot, a path below /dev would name a device of the appliance.
-	err = a.do("download", "/."+path, fmt.Sprintf("/dev/fd/%d", writer.Fd()))
-	closeErr := writer.Close()
-	return cmp.Or(err, closeErr, <-copied)
-}

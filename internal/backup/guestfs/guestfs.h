@@ -38,6 +38,10 @@ static inline int add_nbd_drive(void *function, void *g, char *export, char *ser
 	return ((int (*)(void *, const char *, const struct drive_options *))function)(g, export, &options);
 }
 
+static inline void *read_at(void *function, void *g, char *path, int count, int64_t offset, size_t *size) {
+	return ((char *(*)(void *, const char *, int, int64_t, size_t *))function)(g, path, count, offset, size);
+}
+
 static inline int call_with_number(void *function, void *g, int number) { return ((int (*)(void *, int))function)(g, number); }
 
 // These call a function with up to four pointers after the handle. In Linux's calling conventions, it ignores those that it lacks.

@@ -9,6 +9,7 @@ import "C"
 import (
 	"errors"
 	"fmt"
+	"io"
 	"runtime"
 	"syscall"
 	"unsafe"
@@ -242,4 +243,28 @@ func (a *Appliance) Attributes(path string) (map[string]string, error) {
 		attributes[C.GoString(item.name)] = C.GoStringN(item.value, C.int(item.length))
 	}
 	return attributes, nil
+}
+
+// Download writes the content of a regular file, up to the first short read. The caller compares its size.
+// The library's own download takes far longer for a small file.
+func (a *Appliance) Download(path string, to io.Writer) error {
+	const chunk = 2 << 20 // the most that its protocol guarantees
+	name := C.CString(path)
+	defer C.free(unsafe.Pointer(name))
+	for offset := int64(0); ; offset += chunk {
+		var data unsafe.Pointer
+		var size C.size_t
+		err := a.try(func() bool {
+			data = C.read_at(a.function("pread"), a.handle, name, chunk, C.int64_t(offset), &size)
+			return data != nil
+		})
+		if err != nil {
+			return err
+		}
+		_, err = to.Write(unsafe.Slice((*byte)(data), size))
+		C.free(data)
+		if err != nil || size < chunk {
+			return err
+		}
+	}
 }

@@ -59,6 +59,7 @@ func (e *env) backUpDataDisk() {
 	e.must(e.a, inFilesDir+`mkdir -p tree/{z,dev,$'odd\ndir',odddir}; (cd tree/$'odd\ndir'; `+createAwkwardFiles()+`)
 		head -c 24M /dev/urandom >tree/z/big; echo plain >tree/dev/sda; mknod tree/dev/null c 1 3; mkfifo tree/dev/pipe
 		install -o 1234 -g 5678 -m 4750 /dev/null tree/dev/empty; ln tree/dev/{sda,second}; ln -s ../../../etc/shadow tree/dev/link
+		mkdir tree/many; seq 500 | split -l 1 - tree/many/
 		find tree -exec touch -h -d 2026-03-01 {} +
 		mke2fs -q -t ext4 -b 4096 -d tree raw 64M; debugfs -w -R 'ea_set /dev/sda user.note kept' raw
 		qemu-img convert -f raw -O qcow2 raw vda`)
@@ -91,8 +92,8 @@ func damageMiddle(file string) string {
 func filesOfDataDisk(e *env) {
 	defer e.prepareFiles()()
 	e.backUpDataDisk()
-	e.step(e.a, inFilesDir+`virtlvm backup extract files $'/odd\ndir' /dev/sda /odddir/../dev /z/big --to-file out.tar`)
-	e.step(e.a, inFilesDir+`tar -tvf out.tar; tar -C tree -df out.tar; tar -C out -xf out.tar; diff -r {tree,out}/$'odd\ndir'
+	e.step(e.a, inFilesDir+`virtlvm backup extract files $'/odd\ndir' /dev/sda /odddir/../dev /z/big /many --to-file out.tar`)
+	e.step(e.a, inFilesDir+`tar -C tree -df out.tar; tar -C out -xf out.tar; diff -r {tree,out}/$'odd\ndir'; diff -r {tree,out}/many
 		test out/dev/sda -ef out/dev/second; grep -aq user.note=kept out.tar; test $(stat -c %a out.tar) = 600`)
 	e.failsInFilesDir("virtlvm backup extract files /z --to-file out.tar", "already exists")
 

@@ -33,7 +33,7 @@ func singleFiles(e *env) {
 	e.step(e.a, backup)
 	first := e.must(e.a, inFilesDir+"basename share/*/*.manifest.json .manifest.json")
 	g.must("cd /srv && printf '" + content + "' >report.txt && " + createAwkwardFiles() + " && sync")
-	e.must(e.a, "virsh destroy "+name) // so the second backup needs the replay of its journal
+	e.must(e.a, "virsh destroy --graceful "+name) // so the second backup needs the replay of its journal
 	assert.Contains(e, e.step(e.a, backup), "created incremental")
 
 	assert.Equal(e, content, e.step(e.b, "virtlvm --host kvm-a backup extract "+name+" /srv/report.txt"))
