@@ -25,7 +25,7 @@ const entry = (path: string, type: Schemas["GuestFileType"] = "file") => ({ path
 const names = [markup, "two\nlines", "..%FF 100%25", "damaged", "unreadable", "endless"];
 
 function refuse(response: ServerResponse, message: string) {
-  response.writeHead(400).end(JSON.stringify({ kind: "bad_request", message }));
+  return response.writeHead(400).end(JSON.stringify({ kind: "bad_request", message }));
 }
 
 function extract(request: Schemas["FilesExtractRequest"], response: ServerResponse) {
