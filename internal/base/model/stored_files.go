@@ -71,7 +71,7 @@ var (
 	})
 	FilePolicyDirs = declare(Document{
 		Name: "policy-dirs.json", In: InStateDir, Since: release0_5, Version: 1,
-		Meaning: "The directories of the last known backup policies, for a restore after the record of the cluster is lost.",
+		Meaning: "The directories and VG of the last known backup policies, for an alarm and a restore after the record of the cluster is lost.",
 	})
 	FileRclone = declare(Document{
 		Name: "rclone.conf", In: InStateDir, Since: release0_3, Format: "That of rclone",

@@ -23,6 +23,8 @@ type Document struct {
 	Guests   map[string]Guest            `json:"guests"`   // by UUID
 	// Remotes has what the cluster expects at each path; see remotes.
 	Remotes map[string]Remote `json:"-"`
+	// Volume is the record that the document was read from.
+	Volume model.Volume `json:"-"`
 }
 
 // Guest is a guest that has a policy, excluded disks, a tested backup or a Finding.

@@ -52,7 +52,9 @@ func (s Store) Read(ctx context.Context) (Document, error) {
 	if errors.Is(err, record.ErrNone) && r.Volume.VG == "" {
 		if known := s.listed(); len(known) > 0 {
 			if all, err := s.Records.Engine.Inventory(ctx, known[0].VG); all == nil {
-				return Document{}, cmp.Or(err, error(api.NewError(api.KindLocking, "cannot read the backup policies: volume group "+known[0].VG+" was not found; check its storage paths")))
+				missing := api.Errorf(api.KindLocking, "cannot read the backup policies: volume group %s was not found; "+
+					"check its storage paths or, if it is lost, see /usr/share/doc/virtlvm/how-to/recover-lost-storage.md", known[0].VG)
+				return Document{}, cmp.Or[error](err, missing)
 			}
 		}
 	}
@@ -81,6 +83,7 @@ func decode(r record.Record) (Document, error) {
 	compared.addTo(*d)
 	known, remotesErr := remotesSection.Read(r)
 	known.addTo(d)
+	d.Volume = r.Volume
 	return *d, cmp.Or(err, unread, alsoUnread, comparisonsErr, remotesErr)
 }
 

@@ -125,6 +125,9 @@ func (s Store) locate(ctx context.Context, uuid, vg string) (v model.Volume, err
 		return s.Successor(ctx, found[slices.IndexFunc(found, model.Volume.Retired)])
 	case len(found) == 1:
 		return found[0], nil
+	case len(found) > 1 && uuid == model.ClusterRecord:
+		return v, api.Errorf(api.KindInUse, "the cluster has several records (%s), as after the return of a lost volume group; "+
+			"remove the unwanted one with 'lvremove'; %s", strings.Join(model.Names(found), ", "), seeManual)
 	case len(found) > 1:
 		return v, api.Errorf(api.KindInUse, "guest %s has several records (%s); %s", uuid, strings.Join(model.Names(found), ", "), seeManual)
 	case len(layers) > 0:

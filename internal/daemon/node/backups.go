@@ -5,7 +5,6 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/backup/calendar"
-	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/service/autobackup"
 )
 
@@ -18,7 +17,7 @@ func (n *Node) RenewBackups() {
 	clock.Now = d.Now // that of the backups
 	n.backups.Store(autobackup.New(autobackup.Options{
 		Env: &clock, Health: n.Engine.Health, Store: d.Policies(), Calendar: &calendar.Calendar{Runner: d.Files.Runner()},
-		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Remember: deps.PolicyDirsIn(d.Dirs).Remember,
+		Commands: n.Commands(), Lookup: d.Lookup(), Guests: n.ClusterGuests, Track: d.TrackPolicies,
 		CheckDirectory: func(ctx context.Context, p api.BackupPolicy) error {
 			_, _, err := d.BackupRoots().BackupMount(ctx, p.Dir, p.Mount)
 			return err

@@ -18,7 +18,6 @@ import (
 	"virtlvm/internal/base/alarm"
 	"virtlvm/internal/base/lazy"
 	"virtlvm/internal/base/task"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/base/view"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/cluster/policy"
@@ -45,8 +44,8 @@ type Options struct {
 	Lookup   lookup.Lookup
 	// CheckDirectory returns why this host cannot use the directory of a policy.
 	CheckDirectory func(context.Context, api.BackupPolicy) error
-	// Remember keeps the directories of the policies on this host.
-	Remember func(policy.Document) error
+	// Track notes the policies on this host, and fails if they have disappeared with their VG.
+	Track func(context.Context, policy.Document) error
 	// Guests lists the guests of the cluster.
 	Guests func(context.Context) (api.ClusterGuests, error)
 }
@@ -112,7 +111,7 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 	if err != nil {
 		return interval, err
 	}
-	tolerate.Log(ctx, "note the directories of the policies", s.Remember(d))
+	lost := s.Track(ctx, d)
 	next := interval
 	d, unstored := s.store(ctx, d, cluster)
 	if unstored == nil {
@@ -131,7 +130,7 @@ func (s *Scheduler) pass(background context.Context) (time.Duration, error) {
 		}
 	}
 	dispatched := s.dispatch(background, ready, cluster)
-	return next, cmp.Or(err, unstored, dispatched)
+	return next, cmp.Or(lost, err, unstored, dispatched)
 }
 
 // store writes the results of this host, and the guests that are new, renamed or deleted. If that fails, it returns

@@ -250,3 +250,31 @@ func TestClusterRestoreOfAGuestThatTookItsNameBack(t *testing.T) {
 		assert.Equal(t, map[string]string{cluster.UUID(1): "restored " + latest, cluster.UUID(2): "deleted"}, got)
 	})
 }
+
+func TestNewDaemonReportsPoliciesThatWereLostWithTheirVG(t *testing.T) {
+	suite.Ordinary(t)
+	for _, deleted := range []bool{false, true} {
+		rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+			problems := func() string {
+				notice(s)
+				s.A.Node().Backups().Pass(ctx)
+				return rig.ProblemsOf(s.A)
+			}
+			guestInTwoVGs(s)
+			assert.NotContains(t, problems(), "backup policies")
+			if deleted {
+				s.Must(api.KindBackupPolicyDelete, rig.DeleteNightly)
+				assert.NotContains(t, problems(), "backup policies")
+			}
+			loseVG(s, "vg_san")
+			s.StopLoops[s.A]()
+			s.A.StopDaemon()
+			s.Launch(s.A)
+			if !deleted {
+				assert.Contains(t, problems(), "the backup policies were in volume group vg_san")
+				s.Must(api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir})
+			}
+			assert.NotContains(t, problems(), "backup policies")
+		})
+	}
+}
