@@ -3,6 +3,7 @@ package backupdir_test
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"math"
@@ -114,6 +115,18 @@ func TestSalvageRestoresWhatIsReadableAndListsTheRest(t *testing.T) {
 			s.FS.Fault = backupfixture.BadSector(path, at)
 		}
 	}
+	garbageInTable := func(level int, pattern byte) func(*testing.T, *backupfixture.Series, string) {
+		return func(t *testing.T, _ *backupfixture.Series, path string) {
+			image, err := os.ReadFile(path)
+			require.NoError(t, err)
+			offset := uint32(40) // of the header's pointer to the L1 table
+			for range level {
+				offset = binary.BigEndian.Uint32(image[offset+4:])
+			}
+			copy(image[offset:], bytes.Repeat([]byte{pattern}, 512))
+			require.NoError(t, os.WriteFile(path, image, 0o600))
+		}
+	}
 	for _, tt := range []struct {
 		backup int
 		suffix string
@@ -126,6 +139,9 @@ func TestSalvageRestoresWhatIsReadableAndListsTheRest(t *testing.T) {
 		{1, ".vda.qcow2", remove, "lacks the data that backup", 1},
 		{2, ".vda.qcow2", remove, "lacks the data that backup", 1},
 		{1, ".vda.qcow2", truncate, "(bytes 0-", 1},
+		{1, ".vda.qcow2", garbageInTable(1, 0x55), "(bytes 0-", 1},
+		{1, ".vda.qcow2", garbageInTable(2, 0x55), "(bytes 0-", 1},
+		{1, ".vda.qcow2", garbageInTable(2, 0x81), "(bytes 0-", 1},
 		{1, ".vda.*.sums", remove, "is not verified", 0},
 		{1, ".manifest.json", flip, "is not verified", 0},
 		{1, ".manifest.json", remove, "is not verified", 0},

@@ -240,6 +240,18 @@ func (r Repo) salvageImage(ctx context.Context, id string, top Disk) (Link, erro
 	return l, nil
 }
 
+// filterTables lets the earlier images show through the garbage in a table, as they do through an unreadable one.
+func (images openImages) filterTables() error {
+	chain, err := images.tables()
+	if err != nil {
+		return err
+	}
+	for i, image := range images {
+		image.mend = chain[i].TableFilter(image.size).Apply
+	}
+	return nil
+}
+
 // reportLost describes the ranges of the disk that depend on the damaged blocks which were read.
 func (s Source) reportLost(images openImages) error {
 	chain, err := images.tables()

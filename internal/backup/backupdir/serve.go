@@ -35,6 +35,11 @@ func (s Source) Serve(ctx context.Context, use func(ctx context.Context, socket 
 		return err
 	}
 	defer images.close()
+	if s.Salvage {
+		if err := images.filterTables(); err != nil {
+			return err
+		}
+	}
 	var files []nbdserver.File
 	for _, image := range images {
 		files = append(files, withoutBacking{image})

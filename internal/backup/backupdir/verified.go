@@ -18,8 +18,10 @@ type verifiedImage struct {
 	size       int64
 	seen       blockBits // the verified blocks
 	lost       blockBits // if set, it collects the damaged blocks, which are then no error
-	damaged    func() error
-	handles    []*hostfile.Handle
+	// mend, if set, edits each of the lost blocks that is read.
+	mend    func(offset int64, block []byte)
+	damaged func() error
+	handles []*hostfile.Handle
 }
 
 // blockBits is a set of block numbers.
@@ -89,6 +91,9 @@ func (v *verifiedImage) Read(offset int64, length int, use func([]byte)) error {
 				return err
 			}
 			v.lost.add(first + i)
+			if v.mend != nil {
+				v.mend(int64(first+i)*blockSize, data[i*blockSize:][:blockSize])
+			}
 		}
 		v.seen.add(first + i)
 	}
