@@ -83,15 +83,21 @@ func lastSuccess(all []api.BackupStatus, policy, guest string) time.Time {
 func (p *program) awaitPolicyRun(c *cli.Context, conn *client.Client, run api.BackupPolicyRunResult) ([]api.BackupStatus, error) {
 	const longestPause = 30 * time.Second
 	var reported []string
+	absent := absences{}
 	for began := time.Now(); ; time.Sleep(min(p.pause+time.Since(began)/10, longestPause)) {
 		all, err := limited(c, slow, conn.BackupStatus)
 		if err != nil {
 			return nil, err
 		}
 		all = slices.DeleteFunc(all, func(s api.BackupStatus) bool { return s.Policy != run.Name || !slices.Contains(run.Guests, s.Guest) })
+		guests, err := limited(c, slow, conn.ClusterGuests)
+		if err != nil {
+			return nil, err
+		}
 		var waiting []string
 		for _, s := range all {
-			if !s.Requested.IsZero() && !slices.Contains(run.Unavailable, s.Guest) {
+			isUnavailable := slices.Contains(run.Unavailable, s.Guest) || absent.observe(guests, s.Guest, time.Now())
+			if !s.Requested.IsZero() && !isUnavailable {
 				waiting = append(waiting, s.Guest)
 			}
 		}
@@ -103,4 +109,33 @@ func (p *program) awaitPolicyRun(c *cli.Context, conn *client.Client, run api.Ba
 			reported = waiting
 		}
 	}
+}
+
+// absences has the time since which no host could begin the backup of a guest, by name.
+type absences map[string]time.Time
+
+// observe reports whether a guest has been out of reach for longer than the restart of a daemon takes.
+func (a absences) observe(cluster api.ClusterGuests, guest string, now time.Time) bool {
+	const patience = 2 * time.Minute
+	if canBeBackedUp(cluster, guest) {
+		delete(a, guest)
+		return false
+	}
+	if a[guest].IsZero() {
+		a[guest] = now
+	}
+	return now.Sub(a[guest]) >= patience
+}
+
+func canBeBackedUp(cluster api.ClusterGuests, guest string) bool {
+	i := slices.IndexFunc(cluster.Guests, func(g api.ClusterGuest) bool { return g.Name == guest })
+	if i < 0 {
+		return false
+	}
+	g := cluster.Guests[i]
+	if g.Host != "" {
+		return !slices.Contains(cluster.Unreachable, g.Host)
+	}
+	awaitsRestart := g.HA != nil && g.Wanted == "running" && g.HA.State != "failed"
+	return !awaitsRestart
 }
