@@ -208,3 +208,23 @@ func TestRelayWithholdsAnswersAfterAFailedRead(t *testing.T) {
 	require.ErrorIs(t, Relay(t.Context(), &answers, &passed, func() error { return syscall.ECONNREFUSED }), syscall.ECONNREFUSED)
 	assert.Zero(t, passed.Len())
 }
+
+func TestNoDiskIsMountedInPlaceOfAnother(t *testing.T) {
+	_, d := openFiles(t, map[string]string{"/etc/fstab": "/dev/sda /data ext4", "/data/x": ""})
+	for target, isRefused := range map[string]bool{"sda": false, "sdb": true, "vda": true} {
+		r := Reader{Appliance: d, Drives: []guestfs.Drive{{Position: Position(target, []string{"vda", "sda", "sdb"})}}}
+		err := r.extract(api.FilesExtractRequest{Paths: []api.GuestPath{"/data"}}, io.Discard)
+		assert.Equal(t, isRefused, err != nil, "%s: %v", target, err)
+	}
+}
+
+func TestSharedDrivesKeepTheirPositions(t *testing.T) {
+	drive := guestfs.Drive{Socket: t.TempDir() + "/socket", Position: guestfs.Position{Virtio: true, Index: 1}}
+	require.NoError(t, os.WriteFile(drive.Socket, nil, 0o600))
+	var self account
+	self.Uid = uint32(os.Getuid())
+	self.Gid = uint32(os.Getgid())
+	shared, err := self.share([]guestfs.Drive{drive}, t.TempDir())
+	require.NoError(t, err)
+	assert.Equal(t, drive.Position, shared[0].Position)
+}

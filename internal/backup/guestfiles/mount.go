@@ -101,7 +101,7 @@ func (r *Reader) mountOthers(t *tree, root string) error {
 	if err != nil {
 		return err
 	}
-	required, err := t.requiredMounts()
+	sources, required, err := t.storedMounts()
 	if err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (r *Reader) mountOthers(t *tree, root string) error {
 		if err != nil {
 			resolved = dir // the mount fails too
 		}
-		err = t.Mount(cmp.Or(aliases[devices[dir]], devices[dir]), resolved)
-		if err != nil && required[dir] != "" {
+		isMounted := !r.mistakes(sources[dir]) && t.Mount(cmp.Or(aliases[devices[dir]], devices[dir]), resolved) == nil
+		if !isMounted && required[dir] != "" {
 			t.gaps[resolved] = api.Errorf(api.KindBadRequest, "the guest mounts %q from %q, which is absent, locked or unreadable; %s",
 				dir, required[dir], r.remedy())
 		}
@@ -129,18 +129,24 @@ func (r *Reader) mountOthers(t *tree, root string) error {
 	return nil
 }
 
-// requiredMounts returns the sources of stored data that the guest mounts at boot, by their directories. See fstab(5).
-func (t *tree) requiredMounts() (map[string]string, error) {
+// storedMounts returns the sources of stored data by their directories, and those that the guest mounts at boot. See fstab(5).
+func (t *tree) storedMounts() (sources, required map[string]string, _ error) {
 	rows, err := t.readTable("/etc/fstab")
-	sources := map[string]string{}
+	sources = map[string]string{}
+	required = map[string]string{}
 	for _, row := range rows {
 		isStored := strings.ContainsAny(row[0], "/=") // unlike proc and tmpfs
 		isManual := len(row) > 3 && slices.Contains(strings.Split(row[3], ","), "noauto")
-		if isStored && !isManual && path.IsAbs(row[1]) {
-			sources[path.Clean(strings.ReplaceAll(row[1], `\040`, " "))] = row[0]
+		if !isStored || !path.IsAbs(row[1]) {
+			continue
+		}
+		dir := path.Clean(strings.ReplaceAll(row[1], `\040`, " "))
+		sources[dir] = row[0]
+		if !isManual {
+			required[dir] = row[0]
 		}
 	}
-	return sources, err
+	return sources, required, err
 }
 
 // mapperAliases returns the appliance's names of open LUKS devices by the guest's names. See crypttab(5).

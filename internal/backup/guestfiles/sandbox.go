@@ -133,7 +133,8 @@ func (a account) share(drives []guestfs.Drive, dir string) ([]guestfs.Drive, err
 		if err := a.give(link); err != nil {
 			return nil, err
 		}
-		shared = append(shared, guestfs.Drive{Socket: link, Export: d.Export})
+		d.Socket = link
+		shared = append(shared, d)
 	}
 	return shared, nil
 }

@@ -4,6 +4,14 @@ package guestfs
 type Drive struct {
 	Socket string `json:"socket"`
 	Export string `json:"export"`
+	// Position is that of the disk in its guest.
+	Position Position `json:"position"`
+}
+
+// Position determines the name that Linux gives to a disk. For /dev/vdb, Virtio is set and Index is 1.
+type Position struct {
+	Virtio bool `json:"virtio"`
+	Index  int  `json:"index"`
 }
 
 // Stat is a result of lstat(2).

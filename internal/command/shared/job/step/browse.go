@@ -84,6 +84,11 @@ func (s *BrowseBackup) serve(ctx context.Context, h Host, sandbox guestfiles.San
 		return err
 	}
 
+	targets, err := s.guestDisks(ctx, repo)
+	if err != nil {
+		return err
+	}
+
 	// Each export lasts for a call, so they are nested.
 	var exportRest func(context.Context, []guestfs.Drive) error
 	exportRest = func(ctx context.Context, drives []guestfs.Drive) error {
@@ -93,12 +98,28 @@ func (s *BrowseBackup) serve(ctx context.Context, h Host, sandbox guestfiles.San
 		var inner error // kept apart, so that the damage of a later disk is not marked again
 		from := backupdir.Source{Repo: repo, Chain: b.Chains[len(drives)], Partial: true}
 		err := s.export(ctx, h, from, func(ctx context.Context, export nbd.Export) error {
-			inner = exportRest(ctx, append(drives, guestfs.Drive{Socket: export.Socket, Export: export.Name}))
+			drive := guestfs.Drive{Socket: export.Socket, Export: export.Name, Position: guestfiles.Position(from.Chain.Target, targets)}
+			inner = exportRest(ctx, append(drives, drive))
 			return nil
 		})
 		return cmp.Or(err, inner)
 	}
 	return exportRest(ctx, nil)
+}
+
+// guestDisks returns the targets of all disks that the guest had, whether or not they are in the backup.
+func (s *BrowseBackup) guestDisks(ctx context.Context, repo backupdir.Repo) (targets []string, _ error) {
+	m, err := repo.Load(ctx, s.ID)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range m.Disks {
+		targets = append(targets, d.Target)
+	}
+	for _, d := range m.Lacks() {
+		targets = append(targets, d.Target)
+	}
+	return targets, nil
 }
 
 func (s *BrowseBackup) export(ctx context.Context, h Host, from backupdir.Source, use func(context.Context, nbd.Export) error) error {
