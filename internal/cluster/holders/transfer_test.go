@@ -3,6 +3,7 @@ package holders
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -61,7 +62,9 @@ func (w *world) state(id int, s model.HostState) {
 }
 
 // Waiting stops at the caller's deadline.
-func TestTransferWaitEnds(t *testing.T) {
+func TestTransferWaitEnds(t *testing.T) { synctest.Test(t, transferWaitEnds) }
+
+func transferWaitEnds(t *testing.T) {
 	w := newWorld(1, 3)
 	w.held(0, 2, ex)
 	w.holders["lv0"][0].State = model.HostFail

@@ -225,6 +225,7 @@ func TestBackupsFollowTheGuest(t *testing.T) {
 
 	// Earlier releases put the backups of both guests in one subdirectory.
 	require.NoError(t, os.RemoveAll(dir+"/archive/.lock"))
+	require.NoError(t, os.RemoveAll(dir+"/archive/.index"))
 	require.NoError(t, os.CopyFS(dir+"/vm1."+cluster.UUID(2), os.DirFS(dir+"/archive")))
 	latest = backUp("vm1")
 	r.Completes(api.KindBackupPrune, api.BackupPruneArgs{Guest: "vm1", Dir: dir, Keep: 1})
