@@ -101,6 +101,10 @@ func (r Repo) mergeAll(ctx context.Context, reader Reader, s *selection, policy 
 	for _, images := range s.stretches() {
 		isDeleted := slices.ContainsFunc(images, func(l Link) bool { return slices.Contains(policy.Delete, l.ID) })
 		note, err := r.mergeStretch(ctx, reader, images, isDeleted)
+		if isFull(err) {
+			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; "+
+				"enlarge the share or free some of its space, and repeat the command", images[0].ID, err)
+		}
 		if err != nil {
 			return fmt.Errorf("cannot merge earlier backups into %s, so their files were kept: %w; "+
 				"correct that, or start a new chain with 'virtlvm backup create --full'", images[0].ID, err)

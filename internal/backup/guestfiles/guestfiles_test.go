@@ -36,6 +36,7 @@ func (*directory) UnmountAll() error                 { return nil }
 func (*directory) Mountpoints(string) (map[string]string, error) {
 	return map[string]string{"/": "/dev/sda"}, nil
 }
+
 func (*directory) Attributes(string) (map[string]string, error) {
 	return map[string]string{"user.a=b": "\x00\xff"}, nil
 }

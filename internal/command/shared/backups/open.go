@@ -69,8 +69,13 @@ func openDirectory(ctx context.Context, d deps.Deps, a Request) (Opened, error) 
 	}
 	if err != nil {
 		remedy := "select another one from 'virtlvm backup list'"
-		if isOtherDisk := a.Disk != "" && b.ID == ""; !a.Salvage && !isOtherDisk {
-			remedy += ", or restore what is readable with --allow-damaged and without --start"
+		lacksDisk := a.Disk != "" && b.ID == ""
+		switch {
+		case lacksDisk, a.Salvage:
+		case a.AllowDamaged:
+			remedy += ", or copy what is readable with 'virtlvm backup restore --allow-damaged', without --start"
+		default:
+			remedy += ", or get what is readable with --allow-damaged"
 		}
 		return Opened{}, deps.BadRequest("cannot read backup %s: %v; %s", id, err, remedy)
 	}
