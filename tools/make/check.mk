@@ -3,6 +3,9 @@
 # The linter caches its findings with absolute paths, and reads their nolint comments from there. A cache that is shared
 # with another checkout would report that one's files, even after its removal.
 export GOLANGCI_LINT_CACHE := $(abspath $(BUILD))/lint-cache
+# Go's shared cache likewise has the output of cgo with absolute paths. A flag without effect keeps it apart for each checkout.
+CGO_PACKAGES := $(addprefix virtlvm/internal/backup/,nbd guestfs)
+check-lines check-lint: export GOFLAGS += $(CGO_PACKAGES:%=-gcflags=%=-D=$(firstword $(shell pwd | cksum)))
 
 .PHONY: check
 check: check-format check-lines check-lint check-driver check-scripts check-modules check-units check-docs check-man check-alerts check-vulnerabilities
