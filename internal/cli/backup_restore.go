@@ -47,7 +47,8 @@ func (p *program) backupRestoreCommand() *cli.Command {
 			if c.Bool("undo") {
 				return p.undoRestore(c, args)
 			}
-			if slices.ContainsFunc([]string{"name", "disk", "network"}, func(name string) bool { return c.IsSet(name) && c.String(name) == "" }) || len(args) > 1 && args[1] == "" {
+			isEmpty := func(name string) bool { return c.IsSet(name) && c.String(name) == "" }
+			if slices.ContainsFunc([]string{"name", "disk", "network"}, isEmpty) || slices.Contains(args[1:], "") {
 				return misuse(c, "NETWORK, TARGET, NAME and BACKUP must not be empty")
 			}
 			return p.restoreBackup(c, api.BackupRestoreArgs{

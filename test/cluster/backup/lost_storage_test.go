@@ -155,7 +155,7 @@ func TestAlarmOfALostVGLeadsToTheRestore(t *testing.T) {
 
 func TestRestoreBeforeTheLossIsNoticed(t *testing.T) {
 	suite.Ordinary(t)
-	rig.WithBackupSim(t, func(t *testing.T, s *rig.BackupSim) {
+	rig.WithBackupSim(t, func(_ *testing.T, s *rig.BackupSim) {
 		guestInTwoVGs(s)
 		loseVG(s, "vg_san")
 		s.Must(api.KindClusterRestore, api.ClusterRestoreArgs{From: s.Dir})
