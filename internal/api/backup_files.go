@@ -2,7 +2,7 @@ package api
 
 import (
 	"fmt"
-	"net/url"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -37,11 +37,17 @@ func (p GuestPath) MarshalText() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
+// UnmarshalText implements encoding.TextUnmarshaler. It avoids net/url, which would slow the start of the hook.
 func (p *GuestPath) UnmarshalText(text []byte) error {
-	path, err := url.PathUnescape(string(text))
-	if err != nil {
-		return fmt.Errorf("invalid path %q: write a percent sign as %%25", text)
+	parts := strings.Split(string(text), "%")
+	path := []byte(parts[0])
+	for _, part := range parts[1:] {
+		value, err := strconv.ParseUint(part[:min(len(part), 2)], 16, 8)
+		if err != nil || len(part) < 2 {
+			return fmt.Errorf("invalid path %q: write a percent sign as %%25", text)
+		}
+		path = append(path, byte(value))
+		path = append(path, part[2:]...)
 	}
 	*p = GuestPath(path)
 	return nil
