@@ -50,6 +50,13 @@ func TestCopyIsNotExemptFromLabelling(t *testing.T) {
 	assert.Contains(t, string(ReplaceSources(dom, "vda", from, DiskSource{Pool: "vg", Volume: "a"})), "relabel", "it is the same volume")
 }
 
+func TestOverlayKeepsTheLabelButNotTheExemption(t *testing.T) {
+	dom := strings.Replace("<domain>"+devicesWith("")+"</domain>", "</source>", "<seclabel model='selinux' relabel='no'/></source>", 1)
+	labels := labelsOf([]byte(dom), "vda")
+	require.Len(t, labels, 1)
+	assert.Equal(t, "+1:+1", labels[0].Label)
+}
+
 func TestReplaceSourcesInSnapshot(t *testing.T) {
 	doc := "<domainsnapshot><disks><disk name='vda'/></disks><domain>" + devicesWith("") + "</domain><inactiveDomain>" + devicesWith("") + "</inactiveDomain></domainsnapshot>"
 	got := ReplaceSources([]byte(doc), "vda", DiskSource{Path: "/dev/vg/a"}, DiskSource{Path: "/dev/second/a"})

@@ -7,7 +7,6 @@ import (
 	"libvirt.org/go/libvirtxml"
 
 	"virtlvm/internal/api"
-	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/libvirt/domain/derive"
 )
 
@@ -29,10 +28,13 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 	}
 	return tell(ctx, v.patient(), "switch the disks to their overlays", uuid, func(l *libvirt.Libvirt, dom libvirt.Domain) error {
 		live, unread := l.DomainGetXMLDesc(dom, 0)
-		tolerate.Log(ctx, "read the metadata cache of the disks", unread) // only the cache depends on it
+		if unread != nil {
+			return unread
+		}
 		for _, disk := range snapshot.Disks.Disks {
 			if disk.Driver != nil {
 				disk.Driver.MetadataCache = cacheFor(l, dom, []byte(live), disk.Name)
+				disk.Source.Block.SecLabel = labelsOf([]byte(live), disk.Name)
 			}
 		}
 		doc, err := snapshot.Marshal()
@@ -41,6 +43,15 @@ func (v *Virt) SwitchToOverlays(ctx context.Context, uuid string, targets []stri
 		}
 		return err
 	})
+}
+
+// labelsOf returns the security labels for an image that becomes the top of a disk. libvirt passes none on.
+func labelsOf(live []byte, target string) []libvirtxml.DomainDeviceSecLabel {
+	disk, err := diskOf(live, target)
+	if err != nil || disk.Source == nil {
+		return nil
+	}
+	return relocated(*disk.Source, "/dev/new").Block.SecLabel
 }
 
 // cacheFor returns the metadata cache for a qcow2 image that becomes the top of a disk, or nil. libvirt passes none on.
