@@ -175,6 +175,10 @@ paths:
       x-access: read
       parameters:
         - $ref: "#/components/parameters/VGFilter"
+        - name: purposes
+          in: query
+          description: Also ask all hosts for the purpose, guest and target of each volume.
+          schema: {type: boolean}
       responses:
         "200":
           description: The volumes.
@@ -515,6 +519,42 @@ paths:
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/GuestResources"}}}
         default: {$ref: "#/components/responses/Failure"}
+  /v1/cluster/disk:
+    get:
+      operationId: getGuestDisk
+      tags: [guest]
+      summary: Show the current volume of a guest's disk
+      description: It fails unless the guest's current definition is known.
+      x-access: read
+      parameters:
+        - name: guest
+          in: query
+          required: true
+          description: Name of the guest.
+          schema: {type: string}
+        - name: target
+          in: query
+          required: true
+          description: Target of the disk, such as `vda`.
+          schema: {type: string}
+      responses:
+        "200":
+          description: The drive.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/GuestDrive"}}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/space:
+    get:
+      operationId: listSpace
+      tags: [volume]
+      summary: Show what each managed VG holds, and what can be freed
+      x-access: read
+      responses:
+        "200":
+          description: The VGs, by name.
+          content:
+            application/json: {schema: {type: array, items: {$ref: "#/components/schemas/VGSpace"}}}
+        default: {$ref: "#/components/responses/Failure"}
   /v1/cluster/capacity:
     get:
       operationId: listCapacity
@@ -777,13 +817,12 @@ paths:
     get:
       operationId: listSnapshots
       tags: [guest]
-      summary: List the snapshots of a guest
+      summary: List the snapshots of a guest, or of all guests
       x-access: read
       parameters:
         - name: guest
           in: query
-          required: true
-          description: Name or UUID.
+          description: Name or UUID; all guests by default.
           schema: {type: string}
       responses:
         "200":
@@ -1107,6 +1146,31 @@ components:
         application/json: {schema: {$ref: "#/components/schemas/Error"}}
   # Generated from internal/api by `UPDATE=1 go test ./test/openapi`. Do not edit below this line.
   schemas:
+    AddDiskArgs:
+      description: AddDiskArgs creates a thin volume, and adds it to the definition of a guest and to the running guest.
+      type: object
+      required: [guest, size]
+      additionalProperties: false
+      properties:
+        bus:
+          description: as in AttachArgs
+          type: string
+        config:
+          description: change only the definition
+          type: boolean
+        guest:
+          description: name
+          type: string
+        size:
+          description: virtual size in bytes
+          type: integer
+          format: int64
+        target:
+          description: as in AttachArgs
+          type: string
+        vg:
+          description: by default that of the guest's first disk
+          type: string
     Alarm:
       description: Alarm is a condition that needs attention.
       type: object
@@ -2537,7 +2601,7 @@ components:
           description: what was checked
           type: string
     CloneArgs:
-      description: CloneArgs defines a new guest with copies of the writable disks of a guest that is shut off.
+      description: CloneArgs defines a new guest with copies of the writable disks of a guest that is shut off, or of a snapshot.
       type: object
       required: [guest, name]
       additionalProperties: false
@@ -2554,6 +2618,9 @@ components:
           type: boolean
         name:
           description: name of the new guest
+          type: string
+        snapshot:
+          description: clone this snapshot of the source, which may then be running
           type: string
         thin:
           description: create thin volumes; by default only for thin sources
@@ -2656,6 +2723,10 @@ components:
       type: object
       required: [host, guests]
       properties:
+        down:
+          description: Hosts whose leases have expired. The unregistered guests that only they define are missing.
+          type: array
+          items: {type: string}
         guests:
           description: sorted by name
           type: array
@@ -2874,6 +2945,7 @@ components:
             - $ref: '#/components/schemas/EraseResult'
             - $ref: '#/components/schemas/SnapshotResult'
             - $ref: '#/components/schemas/FlattenResult'
+            - $ref: '#/components/schemas/PruneResult'
             - $ref: '#/components/schemas/TemplateResult'
         args:
           description: arguments as submitted, with confidential values redacted
@@ -3048,6 +3120,7 @@ components:
         - $ref: '#/components/schemas/ClusterSelftestRequest'
         - $ref: '#/components/schemas/ClusterShutdownRequest'
         - $ref: '#/components/schemas/ClusterStartRequest'
+        - $ref: '#/components/schemas/GuestAddDiskRequest'
         - $ref: '#/components/schemas/GuestAttachRequest'
         - $ref: '#/components/schemas/GuestCloneRequest'
         - $ref: '#/components/schemas/GuestCreateRequest'
@@ -3076,6 +3149,7 @@ components:
         - $ref: '#/components/schemas/SnapshotDeleteRequest'
         - $ref: '#/components/schemas/SnapshotRepairRequest'
         - $ref: '#/components/schemas/SnapshotRevertRequest'
+        - $ref: '#/components/schemas/SnapshotRollbackRequest'
         - $ref: '#/components/schemas/VGCreateRequest'
         - $ref: '#/components/schemas/VGEvacuateRequest'
         - $ref: '#/components/schemas/VGExtendRequest'
@@ -3092,6 +3166,7 @@ components:
         - $ref: '#/components/schemas/VolumeFlattenRequest'
         - $ref: '#/components/schemas/VolumeImportRequest'
         - $ref: '#/components/schemas/VolumeMoveRequest'
+        - $ref: '#/components/schemas/VolumePruneRequest'
         - $ref: '#/components/schemas/VolumePVMoveRequest'
         - $ref: '#/components/schemas/VolumeRelocateRequest'
         - $ref: '#/components/schemas/VolumeResizeRequest'
@@ -3118,6 +3193,7 @@ components:
           cluster.selftest: '#/components/schemas/ClusterSelftestRequest'
           cluster.shutdown: '#/components/schemas/ClusterShutdownRequest'
           cluster.start: '#/components/schemas/ClusterStartRequest'
+          guest.add-disk: '#/components/schemas/GuestAddDiskRequest'
           guest.attach: '#/components/schemas/GuestAttachRequest'
           guest.clone: '#/components/schemas/GuestCloneRequest'
           guest.create: '#/components/schemas/GuestCreateRequest'
@@ -3146,6 +3222,7 @@ components:
           snapshot.delete: '#/components/schemas/SnapshotDeleteRequest'
           snapshot.repair: '#/components/schemas/SnapshotRepairRequest'
           snapshot.revert: '#/components/schemas/SnapshotRevertRequest'
+          snapshot.rollback: '#/components/schemas/SnapshotRollbackRequest'
           vg.create: '#/components/schemas/VGCreateRequest'
           vg.evacuate: '#/components/schemas/VGEvacuateRequest'
           vg.extend: '#/components/schemas/VGExtendRequest'
@@ -3162,6 +3239,7 @@ components:
           volume.flatten: '#/components/schemas/VolumeFlattenRequest'
           volume.import: '#/components/schemas/VolumeImportRequest'
           volume.move: '#/components/schemas/VolumeMoveRequest'
+          volume.prune: '#/components/schemas/VolumePruneRequest'
           volume.pvmove: '#/components/schemas/VolumePVMoveRequest'
           volume.relocate: '#/components/schemas/VolumeRelocateRequest'
           volume.resize: '#/components/schemas/VolumeResizeRequest'
@@ -3316,6 +3394,9 @@ components:
         discard:
           description: discard the blocks after erasing
           type: boolean
+        leftover:
+          description: An LV UUID. The command is refused unless the volume has it, and is a leftover.
+          type: string
         throttle:
           description: erase rate in MiB/s; unlimited by default
           type: integer
@@ -3749,6 +3830,29 @@ components:
           format: date-time
         uuid:
           type: string
+    GuestAddDiskRequest:
+      description: Submits guest.add-disk. The type of the result is DiskResult.
+      x-result: DiskResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/AddDiskArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [guest.add-disk]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
     GuestAddress:
       description: GuestAddress is an IP address of a running guest.
       type: object
@@ -4009,6 +4113,10 @@ components:
       type: object
       required: [host, guests]
       properties:
+        down:
+          description: Down lists the hosts whose leases have expired. They run no guest, but their definitions are missing.
+          type: array
+          items: {type: string}
         guests:
           description: sorted by name and host
           type: array
@@ -4341,6 +4449,9 @@ components:
           description: MiB/s for each migration and each disk; unlimited by default.
           type: integer
           format: int64
+        delete_source:
+          description: Delete the volumes that the move has superseded, unless something needs them.
+          type: boolean
         disks:
           description: '"vda", "vg/lv" or a path; by default the writable disks outside the destination'
           type: array
@@ -4743,6 +4854,9 @@ components:
         disks:
           type: array
           items: {$ref: '#/components/schemas/SnapshotDisk'}
+        guest:
+          description: absent before 0.5.0
+          type: string
         name:
           type: string
         parent:
@@ -5121,6 +5235,9 @@ components:
         daemon:
           description: absent if the daemon was not queried or did not respond
           allOf: [{$ref: '#/components/schemas/HostDaemon'}]
+        drained:
+          description: it is out of placement, or was when it last answered
+          type: boolean
         exclusive:
           description: number of exclusive locks; -1 if unknown
           type: integer
@@ -6119,6 +6236,41 @@ components:
           description: bytes; absent if unknown
           type: integer
           format: int64
+    PruneArgs:
+      description: PruneArgs deletes the leftovers of moves, restores and commits that nothing needs.
+      type: object
+      additionalProperties: false
+      properties:
+        confirmed:
+          description: The digest of a plan. The command is refused if it would now delete other volumes.
+          type: string
+        guest:
+          description: only those of the guest with this name
+          type: string
+        vg:
+          description: only those in this VG
+          type: string
+        volumes:
+          description: Only those among these volumes, "vg/lv". They are deleted even if no other volume has their disk.
+          type: array
+          items: {type: string}
+    PruneResult:
+      description: PruneResult is the result of volume.prune.
+      type: object
+      required: [freed]
+      properties:
+        deleted:
+          description: '"vg/lv"'
+          type: array
+          items: {type: string}
+        freed:
+          description: bytes
+          type: integer
+          format: int64
+        kept:
+          description: the leftovers that may still be needed
+          type: array
+          items: {$ref: '#/components/schemas/KeptImage'}
     RecordedHost:
       description: RecordedHost is the last observed holder of a volume.
       type: object
@@ -6335,6 +6487,30 @@ components:
         why:
           description: reason, recorded in the journal
           type: string
+    RollbackArgs:
+      description: RollbackArgs reverts a guest as snapshot.revert does. It can also stop the guest, keep its present state, and start it.
+      type: object
+      required: [guest]
+      additionalProperties: false
+      properties:
+        force:
+          description: power off a running guest first
+          type: boolean
+        guest:
+          type: string
+        keep_as:
+          description: first take a snapshot with this name
+          type: string
+        name:
+          description: by default the current snapshot
+          type: string
+        start:
+          description: shut down a running guest first, and start the guest afterwards
+          type: boolean
+        timeout:
+          description: seconds to wait for the shutdown; 300 by default
+          type: integer
+          format: int64
     ScheduledBackup:
       description: ScheduledBackup identifies a run of a policy. If the directory has its backup already, that is the result.
       type: object
@@ -6614,6 +6790,53 @@ components:
           description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
           type: integer
           format: int64
+    SnapshotRollbackRequest:
+      description: Submits snapshot.rollback. The type of the result is GuestSnapshotResult.
+      x-result: GuestSnapshotResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/RollbackArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [snapshot.rollback]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    SpaceGain:
+      description: SpaceGain is one way to free space.
+      type: object
+      required: [kind, bytes, what, command]
+      properties:
+        bytes:
+          description: bytes, estimated; for snapshots, an upper bound
+          type: integer
+          format: int64
+        command:
+          description: the command line that frees the space, or lists the snapshots
+          type: string
+        guest:
+          type: string
+        kind:
+          description: One of "prune", "compact", "snapshots", "delete". The first two lose no current data.
+          type: string
+          enum: [prune, compact, snapshots, delete]
+        volume:
+          description: '"vg/lv", for "compact" and "delete"'
+          type: string
+        what:
+          description: in words
+          type: string
     SpoolSummary:
       description: SpoolSummary counts hook events waiting on disk.
       type: object
@@ -7210,6 +7433,56 @@ components:
           format: int64
         vg:
           type: string
+    VGSpace:
+      description: VGSpace divides the space of a managed VG by the purposes of its volumes.
+      type: object
+      required: [vg, size, free, reserve, disks, snapshots, templates, leftovers, unattached, other, gains]
+      properties:
+        disks:
+          description: 'bytes: the current volumes of guests'
+          type: integer
+          format: int64
+        free:
+          description: bytes, including the reserve
+          type: integer
+          format: int64
+        gains:
+          description: Gains are the ways to free space, the largest first.
+          type: array
+          items: {$ref: '#/components/schemas/SpaceGain'}
+        leftovers:
+          description: 'bytes: what moves, restores and commits have left'
+          type: integer
+          format: int64
+        other:
+          description: 'bytes: leases, records, and volumes that are incomplete or of unknown purpose'
+          type: integer
+          format: int64
+        problem:
+          description: why the purpose of some volumes is unknown
+          type: string
+        reserve:
+          description: 'bytes: what only existing thin volumes may take'
+          type: integer
+          format: int64
+        size:
+          description: bytes
+          type: integer
+          format: int64
+        snapshots:
+          description: 'bytes: frozen layers'
+          type: integer
+          format: int64
+        templates:
+          description: 'bytes: also other backing images and installation media'
+          type: integer
+          format: int64
+        unattached:
+          description: 'bytes: volumes that no guest has'
+          type: integer
+          format: int64
+        vg:
+          type: string
     Version:
       description: Version identifies a build and its protocol.
       type: object
@@ -7269,6 +7542,9 @@ components:
         format:
           description: Image format, absent for raw. Listings use only LVM tags for the format, backing image and overlays; a single volume is also resolved from definitions and image headers.
           type: string
+        guest:
+          description: name of the guest that has or had the volume, on any host
+          type: string
         guests:
           type: array
           items: {type: string}
@@ -7287,6 +7563,13 @@ components:
         open:
           description: open on this host
           type: boolean
+        outdated:
+          description: For an old layer or a leftover, a sentence that names the current disk. It is omitted from listings.
+          type: string
+        purpose:
+          description: One of "disk", "snapshot", "backing", "template", "leftover", "unattached", "incomplete", "internal", "unknown". Only a listing with purposes=true has this field and the next two.
+          type: string
+          enum: [disk, snapshot, backing, template, leftover, unattached, incomplete, internal, unknown]
         reclaimable:
           description: estimated bytes that volume.compact would return; only for thin volumes
           type: integer
@@ -7299,6 +7582,9 @@ components:
           description: LVM tags
           type: array
           items: {type: string}
+        target:
+          description: of that guest's disk, such as "vda"
+          type: string
         template:
           description: no guest can write to it
           type: boolean
@@ -7607,6 +7893,29 @@ components:
         kind:
           type: string
           enum: [volume.pvmove]
+        on_disconnect:
+          description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
+          type: string
+          enum: [continue, cancel]
+        timeout:
+          description: Seconds until the command is reported as overdue, at most 30 days. Expiry does not stop the command.
+          type: integer
+          format: int64
+    VolumePruneRequest:
+      description: Submits volume.prune. The type of the result is PruneResult.
+      x-result: PruneResult
+      type: object
+      required: [kind, args]
+      additionalProperties: false
+      properties:
+        args:
+          $ref: '#/components/schemas/PruneArgs'
+        executor:
+          description: Host that runs the command. By default the command type selects a suitable host, or else this one.
+          type: string
+        kind:
+          type: string
+          enum: [volume.prune]
         on_disconnect:
           description: Action when the executor loses its connection to the origin or its daemon stops, one of "continue", "cancel". The default is to continue. The client's own connection has no effect.
           type: string

@@ -112,7 +112,7 @@ func guestDataSchema() schema.Schema {
 func readGuestData(ctx context.Context, c *cluster, m *guestData) error {
 	o, err := c.observe(ctx, m.Name)
 	if err != nil {
-		return cmp.Or(unlessGone(err), fmt.Errorf("guest %s does not exist; see 'virtlvm guest list --all'", m.Name))
+		return cmp.Or(unlessGone(err), fmt.Errorf("guest %s does not exist; see 'virtlvm list'", m.Name))
 	}
 	*m = guestData{
 		Name: m.Name, ID: &o.UUID, Host: &o.Host, Running: new(o.running()), CPUs: &o.settings.CPUs,

@@ -27,7 +27,7 @@ const (
 	RouteOpenAPI    = "/v1/openapi.yaml"       // GET -> the specification
 	RouteHook       = "/v1/hook"               // POST HookCall -> HookVerdict; root only
 	RouteStatus     = "/v1/status"             // GET -> Status
-	RouteVolumes    = "/v1/volumes"            // GET ?vg=NAME -> []Volume
+	RouteVolumes    = "/v1/volumes"            // GET ?vg=NAME&purposes=true -> []Volume
 	RouteGuests     = "/v1/guests"             // GET -> []Guest
 	RouteCommands   = "/v1/commands"           // GET -> []Command; POST CommandRequest -> Command
 	RouteCommand    = "/v1/commands/{id}"      // GET -> Command

@@ -19,7 +19,7 @@ type TemplateResult struct {
 	Template bool   `json:"template"`
 }
 
-// CloneArgs defines a new guest with copies of the writable disks of a guest that is shut off.
+// CloneArgs defines a new guest with copies of the writable disks of a guest that is shut off, or of a snapshot.
 type CloneArgs struct {
 	Guest     string `json:"guest"`               // name of the source
 	Name      string `json:"name"`                // name of the new guest
@@ -27,6 +27,7 @@ type CloneArgs struct {
 	ToVG      string `json:"to_vg,omitempty"`     // volume group of the new disks; by default that of each source
 	Bandwidth int64  `json:"bandwidth,omitempty"` // MiB/s; unlimited by default
 	Thin      bool   `json:"thin,omitempty"`      // create thin volumes; by default only for thin sources
+	Snapshot  string `json:"snapshot,omitempty"`  // clone this snapshot of the source, which may then be running
 }
 
 // CloneResult is the result of guest.clone.

@@ -9,6 +9,8 @@ type GuestDirectory struct {
 	Guests []GuestEntry `json:"guests"` // sorted by name and host
 	// Unreachable lists the hosts whose guests are missing: they did not answer, or run an older release.
 	Unreachable []string `json:"unreachable,omitempty"`
+	// Down lists the hosts whose leases have expired. They run no guest, but their definitions are missing.
+	Down []string `json:"down,omitempty"`
 }
 
 // GuestEntry identifies a guest on one host.

@@ -19,4 +19,6 @@ type DeleteArgs struct {
 	Zero     bool   `json:"zero,omitempty"`     // erase the volume first; implied by zero_on_delete on the executor
 	Throttle int64  `json:"throttle,omitempty"` // erase rate in MiB/s; unlimited by default
 	Discard  bool   `json:"discard,omitempty"`  // discard the blocks after erasing
+	// An LV UUID. The command is refused unless the volume has it, and is a leftover.
+	Leftover string `json:"leftover,omitempty"`
 }

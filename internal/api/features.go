@@ -34,6 +34,7 @@ const (
 	FeatureStorageFaults = "storage-faults"     // copies of VG metadata, and hosts that miss a LUN
 	FeatureRetraction    = "retraction"         // the destination of a failed migration retracts its takeover
 	FeatureCompression   = "compressed-backups" // also backup policy run, single files, and the undoing of a restore
+	FeatureEveryday      = "everyday-commands"  // volume prune, new disks, clones of snapshots, and the options of a revert
 )
 
 // Features returns those of this release, oldest first.
@@ -42,7 +43,7 @@ func Features() []string {
 		FeatureThin, FeatureRegistry, FeaturePolicies, FeatureLifecycle, FeatureRecovery, FeatureNames, FeaturePersistent, FeatureWarnings,
 		FeatureBackupTests, FeatureConvergence, FeatureSettings, FeatureNotifications, FeatureBuses, FeatureSelftest, FeatureAlarmCauses,
 		FeatureFailover, FeatureOffsite, FeatureTags, FeatureSavedMemory, FeatureGate, FeatureComparisons, FeatureDisks,
-		FeatureStorageFaults, FeatureRetraction, FeatureCompression,
+		FeatureStorageFaults, FeatureRetraction, FeatureCompression, FeatureEveryday,
 	}
 }
 

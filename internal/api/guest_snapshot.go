@@ -2,15 +2,16 @@ package api
 
 import "time"
 
-// RouteSnapshots lists the snapshots of a guest.
+// RouteSnapshots lists the snapshots of a guest, or of all guests.
 const RouteSnapshots = "/v1/snapshots" // GET ?guest=NAME -> []GuestSnapshot
 
 // Command types for the snapshots of guests.
 const (
-	KindSnapshotCreate = "snapshot.create" // SnapshotCreateArgs -> GuestSnapshotResult
-	KindSnapshotRevert = "snapshot.revert" // GuestSnapshotArgs -> GuestSnapshotResult
-	KindSnapshotDelete = "snapshot.delete" // GuestSnapshotArgs -> GuestSnapshotResult
-	KindSnapshotRepair = "snapshot.repair" // SnapshotRepairArgs -> GuestSnapshotResult
+	KindSnapshotCreate   = "snapshot.create"   // SnapshotCreateArgs -> GuestSnapshotResult
+	KindSnapshotRevert   = "snapshot.revert"   // GuestSnapshotArgs -> GuestSnapshotResult
+	KindSnapshotDelete   = "snapshot.delete"   // GuestSnapshotArgs -> GuestSnapshotResult
+	KindSnapshotRepair   = "snapshot.repair"   // SnapshotRepairArgs -> GuestSnapshotResult
+	KindSnapshotRollback = "snapshot.rollback" // RollbackArgs -> GuestSnapshotResult
 )
 
 // SnapshotCreateArgs captures the disks, definition, NVRAM and TPM state of a guest.
@@ -26,6 +27,16 @@ type GuestSnapshotArgs struct {
 	Name  string `json:"name,omitempty"` // required to delete; a revert defaults to the current snapshot
 }
 
+// RollbackArgs reverts a guest as snapshot.revert does. It can also stop the guest, keep its present state, and start it.
+type RollbackArgs struct {
+	Guest   string `json:"guest"`
+	Name    string `json:"name,omitempty"`    // by default the current snapshot
+	KeepAs  string `json:"keep_as,omitempty"` // first take a snapshot with this name
+	Start   bool   `json:"start,omitempty"`   // shut down a running guest first, and start the guest afterwards
+	Force   bool   `json:"force,omitempty"`   // power off a running guest first
+	Timeout int64  `json:"timeout,omitempty"` // seconds to wait for the shutdown; 300 by default
+}
+
 // SnapshotRepairArgs settles an interrupted snapshot command, and points a guest's definitions at its current layers.
 type SnapshotRepairArgs struct {
 	Guest string `json:"guest"`
@@ -39,6 +50,7 @@ type GuestSnapshotResult struct {
 
 // GuestSnapshot describes a snapshot of a guest.
 type GuestSnapshot struct {
+	Guest       string         `json:"guest,omitempty"` // absent before 0.5.0
 	Name        string         `json:"name"`
 	Description string         `json:"description,omitempty"`
 	Parent      string         `json:"parent,omitempty"`

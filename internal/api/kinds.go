@@ -64,6 +64,8 @@ type GuestMoveArgs struct {
 	Format  string   `json:"format,omitempty"`  // new format, one of "raw", "qcow2"; unchanged by default
 	Thin    bool     `json:"thin,omitempty"`    // create thin volumes; by default only for thin sources
 	Backing bool     `json:"backing,omitempty"` // with to_vg, also copy the templates and other backing images
+	// Delete the volumes that the move has superseded, unless something needs them.
+	DeleteSource bool `json:"delete_source,omitempty"`
 	MigrationOptions
 }
 

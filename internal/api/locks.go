@@ -144,6 +144,7 @@ type Host struct {
 	Shared    int         `json:"shared"`            // number of shared locks; -1 if unknown
 	Daemon    *HostDaemon `json:"daemon,omitempty"`  // absent if the daemon was not queried or did not respond
 	Problem   string      `json:"problem,omitempty"`
+	Drained   bool        `json:"drained,omitempty"` // it is out of placement, or was when it last answered
 }
 
 // HostDaemon describes the daemon of a host.

@@ -5,6 +5,7 @@ const (
 	RouteAlarms          = "/v1/alarms"            // GET -> []Alarm
 	RouteCheckAlarms     = "/v1/check/alarms"      // GET -> []Alarm
 	RouteGuestResources  = "/v1/cluster/resources" // GET ?guest=NAME -> []GuestResources
+	RouteGuestDisk       = "/v1/cluster/disk"      // GET ?guest=NAME&target=TARGET -> GuestDrive
 	RouteCapacity        = "/v1/cluster/capacity"  // GET -> []HostCapacity
 	RouteNetworks        = "/v1/cluster/networks"  // GET -> []string
 	RouteClusterCommands = "/v1/cluster/commands"  // GET -> []HostCommands

@@ -51,6 +51,8 @@ type ClusterGuests struct {
 	Guests []ClusterGuest `json:"guests"` // sorted by name
 	// Hosts that did not answer. Their unregistered guests are missing.
 	Unreachable []string `json:"unreachable,omitempty"`
+	// Hosts whose leases have expired. The unregistered guests that only they define are missing.
+	Down []string `json:"down,omitempty"`
 }
 
 // ClusterGuest is a guest of the cluster.

@@ -102,6 +102,14 @@ type Volume struct {
 
 	Disk    DiskIdentity `json:"disk,omitzero"`
 	Writers []string     `json:"writers,omitempty"` // names of the guests that have it as a writable disk; omitted from listings
+	// For an old layer or a leftover, a sentence that names the current disk. It is omitted from listings.
+	Outdated string `json:"outdated,omitempty"`
+
+	// One of "disk", "snapshot", "backing", "template", "leftover", "unattached", "incomplete", "internal", "unknown".
+	// Only a listing with purposes=true has this field and the next two.
+	Purpose string `json:"purpose,omitempty"`
+	Guest   string `json:"guest,omitempty"`  // name of the guest that has or had the volume, on any host
+	Target  string `json:"target,omitempty"` // of that guest's disk, such as "vda"
 }
 
 // Holder is a host that holds a volume's lock.

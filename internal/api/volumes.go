@@ -11,6 +11,7 @@ const (
 	KindVolumeFlatten = "volume.flatten" // FlattenArgs -> FlattenResult
 	KindGuestAttach   = "guest.attach"   // AttachArgs -> DiskResult
 	KindGuestDetach   = "guest.detach"   // DetachArgs -> DiskResult
+	KindGuestAddDisk  = "guest.add-disk" // AddDiskArgs -> DiskResult
 )
 
 // CreateArgs creates a volume.
@@ -81,6 +82,16 @@ type AttachArgs struct {
 	CDROM bool `json:"cdrom,omitempty"`
 	// Persistent changes the definition, and also the guest if it is running.
 	Persistent bool `json:"persistent,omitempty"`
+}
+
+// AddDiskArgs creates a thin volume, and adds it to the definition of a guest and to the running guest.
+type AddDiskArgs struct {
+	Guest  string `json:"guest"`            // name
+	Size   int64  `json:"size"`             // virtual size in bytes
+	VG     string `json:"vg,omitempty"`     // by default that of the guest's first disk
+	Target string `json:"target,omitempty"` // as in AttachArgs
+	Bus    string `json:"bus,omitempty"`    // as in AttachArgs
+	Config bool   `json:"config,omitempty"` // change only the definition
 }
 
 // DetachArgs detaches a disk from a guest.

@@ -59,11 +59,17 @@ func prepareBackupDir(option string) func(*cli.Context) error {
 }
 
 func (p *program) backupCreateCommand() *cli.Command {
-	return spec{
+	job := guestJob{kind: api.KindBackupCreate, parallel: parallelCopies}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+		return api.BackupCreateArgs{
+			Guest: guest, Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"),
+			Bandwidth: c.Int64("bandwidth"), Compare: c.Bool("compare"), Compress: c.Bool("compress"),
+		}, nil
+	}
+	return p.forGuests(spec{
 		name:        "backup create",
-		args:        "GUEST",
 		destination: "to-dir",
-		summary:     "Back up a guest to a directory",
+		summary:     "Back up guests to a directory",
 		text: "Saves the disks, definition, NVRAM and TPM state in DIR/GUEST. The first backup is full, and later ones " +
 			"contain only the changed blocks. If a disk needs another full backup, the result states why.\n\n" +
 			"DIR must exist on the guest's host. " + filePolicy,
@@ -77,13 +83,7 @@ func (p *program) backupCreateCommand() *cli.Command {
 			bandwidthFlag("writing"),
 		),
 		prepare: prepareBackupDir("to-dir"),
-		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindBackupCreate, api.BackupCreateArgs{
-				Guest: args[0], Dir: c.String("to-dir"), Full: c.Bool("full"), ExcludeDisks: listOption(c, "exclude-disk"), Bandwidth: c.Int64("bandwidth"),
-				Compare: c.Bool("compare"), Compress: c.Bool("compress"),
-			})
-		},
-	}.command()
+	}, job)
 }
 
 func (p *program) backupVerifyCommand() *cli.Command {

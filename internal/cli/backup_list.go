@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +57,7 @@ func (p *program) runQuietly(c *cli.Context, kind string, args, result any) erro
 		return err
 	}
 	for _, w := range command.Warnings {
-		fmt.Fprintln(c.App.ErrWriter, "warning:", cell(w.Message))
+		warn(c, w.Message)
 	}
 	if err := verdict(command); err != nil {
 		return err

@@ -22,7 +22,7 @@ func (p *program) backupPolicyCommand() *cli.Command {
 func (p *program) policySetCommand() *cli.Command {
 	return spec{
 		name:    "backup policy set",
-		args:    "NAME",
+		args:    "POLICY",
 		summary: "Create or change a backup policy",
 		text: "The policy is stored on the shared storage. At each scheduled time, every selected guest is backed up on its " +
 			"host, and the policy's own backups are pruned. A new policy needs --dir, which must be mounted at the same path on all hosts. " +
@@ -148,7 +148,7 @@ func retentionText(r api.Retention) string {
 func (p *program) policyShowCommand() *cli.Command {
 	return spec{
 		name:    "backup policy show",
-		args:    "NAME",
+		args:    "POLICY",
 		summary: "Show the settings of a backup policy",
 		text:    "A backup fails unless the directory is on the file system that is shown as its mount.",
 		example: "virtlvm backup policy show nightly",
@@ -205,7 +205,7 @@ func (p *program) policy(b api.BackupPolicy) error {
 func (p *program) policyDeleteCommand() *cli.Command {
 	return spec{
 		name:    "backup policy delete",
-		args:    "NAME",
+		args:    "POLICY",
 		summary: "Delete a backup policy",
 		text:    "Its backups remain, and one that is in progress is completed. Only root can delete a policy.",
 		example: "virtlvm backup policy delete nightly",

@@ -16,7 +16,7 @@ import (
 func (p *program) policyRunCommand() *cli.Command {
 	return spec{
 		name:    "backup policy run",
-		args:    "NAME",
+		args:    "POLICY",
 		summary: "Run a backup policy now",
 		text: "Backs up and prunes as at a scheduled time, waits for that, and shows the status of each guest. The command fails unless " +
 			"each has a new backup. Uploads follow in the background, and the schedule stays as it is. If you interrupt the " +

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
@@ -39,7 +38,7 @@ func retentionOptions(c *cli.Context) (counts []*int, err error) {
 
 func (p *program) backupPruneCommand() *cli.Command {
 	question := func(_ *cli.Context, args []string) string {
-		return fmt.Sprintf("Delete the backups of guest %s that the rules do not keep? --plan lists them.", args[0])
+		return fmt.Sprintf("Delete the backups of guest %s that the rules do not keep?", args[0])
 	}
 	return p.destructive(question, spec{
 		name:    "backup prune",
@@ -53,7 +52,7 @@ func (p *program) backupPruneCommand() *cli.Command {
 		flags: backgroundFlags(append(retentionFlags(),
 			backupDirFlag(),
 			boolFlag("no-merge", "Modify no image; also keep the backups that the selected ones depend on"),
-			valueFlag("policy", "Consider only the backups of the policy `NAME`, which may be deleted", "all backups"),
+			valueFlag("policy", "Consider only the backups of `POLICY`, which may be deleted", "all backups"),
 			bandwidthFlag("reading and writing"),
 		)...),
 		prepare: prepareBackupDir("dir"),
@@ -96,10 +95,7 @@ func (p *program) backupDeleteCommand() *cli.Command {
 			if a.Dependents {
 				what += " with all increments that are based on it"
 			}
-			if p.mayAsk(c) && !p.confirm(c, "Delete "+what+"?") {
-				return errors.New("cancelled; no backup was deleted")
-			}
-			return p.submit(c, api.KindBackupDelete, a)
+			return p.submitLoss(c, api.KindBackupDelete, a, "backup "+a.Backup, "Delete "+what+"?")
 		},
 	}.command()
 }

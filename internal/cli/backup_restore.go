@@ -103,15 +103,3 @@ func (p *program) undoRestore(c *cli.Context, args []string) error {
 	}
 	return p.submit(c, api.KindBackupUndo, a)
 }
-
-// confirmPlan shows a plan, and returns an error unless the user agrees.
-func (p *program) confirmPlan(c *cli.Context, plan api.CommandPlan, guest, question string) error {
-	if err := p.plan(plan); err != nil {
-		return err
-	}
-	p.printf("\n")
-	if !p.confirm(c, question) {
-		return fmt.Errorf("cancelled; %s was not changed", guest)
-	}
-	return nil
-}

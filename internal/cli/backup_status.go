@@ -25,7 +25,7 @@ func (p *program) backupStatusCommand() *cli.Command {
 				all, err := conn.BackupStatus(ctx)
 				all = slices.DeleteFunc(all, func(s api.BackupStatus) bool { return len(args) > 0 && s.Guest != args[0] })
 				if err == nil && len(args) > 0 && len(all) == 0 {
-					err = api.Errorf(api.KindNotFound, "guest %s was not found; see `virtlvm guest list --cluster`", args[0])
+					err = api.Errorf(api.KindNotFound, "guest %s was not found; see `virtlvm list`", args[0])
 				}
 				return all, err
 			}, p.backupStatus)

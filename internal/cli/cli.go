@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"slices"
@@ -29,12 +30,20 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return p.main(ctx, args[1:], stderr)
 }
 
+// Run is Main for a caller that provides the connections to the daemon. The words follow the program name.
+func Run(ctx context.Context, words []string, out io.Writer, dial func(context.Context) (net.Conn, error)) int {
+	p := &program{in: os.Stdin, out: bufio.NewWriter(out), pause: time.Second}
+	return p.main(context.WithValue(ctx, dialKey{}, dial), words, out)
+}
+
 // program is the state of one invocation.
 type program struct {
 	in    *os.File
 	out   *bufio.Writer
 	width int           // of the terminal; 0 if out is not a terminal
 	pause time.Duration // between polls of a watched command
+	// question is what submit asks in a terminal, once the plan has passed; see destructive.
+	question question
 }
 
 func (p *program) main(ctx context.Context, words []string, stderr io.Writer) int {
@@ -44,7 +53,7 @@ func (p *program) main(ctx context.Context, words []string, stderr io.Writer) in
 	switch {
 	case len(words) > 1 && words[0] == completeCommand:
 		p.complete(ctx, app, words[1:])
-	case typed.enabled("help"):
+	case typed.enabled("help"), typed.isUnknown():
 		err = p.help(typed)
 	default:
 		err = app.RunContext(ctx, append([]string{app.Name}, typed.ordered()...))
@@ -85,18 +94,21 @@ func (p *program) app(stderr io.Writer) *cli.App {
 	return app
 }
 
+// subjectPrograms heads the commands that the overview omits.
+const subjectPrograms = "Used by other programs"
+
 // commands lists the top-level commands in the order of the help.
 func (p *program) commands() []*cli.Command {
 	return slices.Concat(
-		subject("Monitoring", p.statusCommand(), p.alarmCommand(), p.notifyCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand(),
-			p.auditCommand()),
-		subject("Guests", p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
+		subject("Guests", p.listCommand(), p.guestCommand(), p.snapshotCommand(), p.backupCommand(), p.haCommand()),
 		subject("Volumes", p.volumeCommand(), p.vgCommand(), p.runCommand()),
 		subject("Locks", p.lockCommand()),
 		subject("Hosts", p.hostCommand(), p.clusterCommand(), p.peerCommand()),
-		subject("Journal and background commands", p.commandCommand()),
+		subject("Monitoring", p.statusCommand(), p.alarmCommand(), p.notifyCommand(), p.checkCommand(), p.eventsCommand(), p.hooksCommand(),
+			p.auditCommand()),
+		subject("Journal", p.commandCommand()),
 		subject("Installation", p.setupCommand(p.localHost), p.selftestCommand(), p.configCommand(), p.reportCommand(), p.versionCommand()),
-		subject("Used by other programs", p.inventoryCommand(), p.relayCommand(), p.leaseLostCommand()),
+		subject(subjectPrograms, p.inventoryCommand(), p.relayCommand(), p.leaseLostCommand()),
 		[]*cli.Command{
 			alias("guests", p.guestListCommand()),
 			alias("volumes", p.volumeListCommand(true)),

@@ -29,21 +29,28 @@ func (p *program) guestCloneCommand() *cli.Command {
 	return spec{
 		name:    "guest clone",
 		args:    "GUEST NAME",
-		summary: "Clone a guest that is shut off",
+		summary: "Clone a guest that is shut off, or a snapshot",
 		text: "Defines the guest NAME on the host of GUEST, with a new UUID, new MAC addresses, an empty TPM and a copy of " +
 			"the UEFI variables. Each writable disk is copied to a new volume, such as `NAME-vda`, and verified. Both guests " +
 			"use the same read-only and shareable disks. A cloud-init seed gets a new instance ID and host name. If the command fails, the new volumes are removed.\n\n" +
-			"With --linked, a disk that is a template gets a qcow2 overlay instead of a copy; see `virtlvm volume template`.",
+			"With --linked, a disk that is a template gets a qcow2 overlay instead of a copy; see `virtlvm volume template`.\n\n" +
+			"With --snapshot, the clone gets the definition, disks and UEFI variables of that snapshot, and GUEST can keep running. " +
+			"Writable disks that are not in the snapshot are left out, except for the seed.",
 		example: "virtlvm guest clone debian web1 --linked",
 		flags: backgroundFlags(
+			valueFlag("snapshot", "Clone `SNAPSHOT` instead of the present state", ""),
 			boolFlag("linked", "Use templates as backing images instead of copying them"),
 			thinFlag(),
 			valueFlag("to-vg", "Create the volumes in the volume group `VG`", "that of each disk", "vg"),
 			bandwidthFlag("the copy"),
 		),
 		run: func(c *cli.Context, args []string) error {
+			if c.IsSet("snapshot") && c.String("snapshot") == "" {
+				return misuse(c, "the snapshot name is empty")
+			}
 			return p.submit(c, api.KindGuestClone, api.CloneArgs{
 				Guest: args[0], Name: args[1], Linked: c.Bool("linked"), Thin: c.Bool("thin"), ToVG: c.String("to-vg"), Bandwidth: c.Int64("bandwidth"),
+				Snapshot: c.String("snapshot"),
 			})
 		},
 	}.command()

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"github.com/urfave/cli/v2"
@@ -33,13 +32,11 @@ func (p *program) clusterShutdownCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if p.mayAsk(c) && !p.confirm(c, "Shut down all guests on all hosts?") {
-				return errors.New("cancelled; no guest was stopped")
-			}
 			if c.Bool("force") && p.width > 0 && !c.Bool("json") {
 				p.paragraph("", fmt.Sprintf("Each guest first has %d s to shut down; --force powers it off only then.", cmp.Or(timeout, api.DefaultShutdownTimeout)))
 			}
-			return p.submit(c, api.KindClusterShutdown, api.ShutdownArgs{Timeout: timeout, Force: c.Bool("force")})
+			request := api.ShutdownArgs{Timeout: timeout, Force: c.Bool("force")}
+			return p.submitLoss(c, api.KindClusterShutdown, request, "the cluster", "Shut down all guests on all hosts?")
 		},
 	}.command()
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -27,6 +28,7 @@ func (p *program) commandListCommand() *cli.Command {
 			boolFlag("all", "Also show the steps"),
 			&cli.StringSliceFlag{Name: "state", Usage: "Show only commands in `STATE`, such as failed, or open for all unfinished ones; can be repeated"},
 			valueFlag("since", "Show only commands since `TIME`: a duration such as 7d, a date, or a date and time", ""),
+			verboseFlag(),
 		},
 		run: func(c *cli.Context, _ []string) error {
 			filter, err := commandFilter(c)
@@ -40,7 +42,12 @@ func (p *program) commandListCommand() *cli.Command {
 					return d.Commands(ctx, filter)
 				}
 				return all, err
-			}, p.commandList)
+			}, func(commands []api.Command) error {
+				if p.concise(c) && !c.Bool("all") {
+					return p.table("ID|CREATED|STATE|KIND|TARGETS|RESULT", collect(commands, conciseCommandRow))
+				}
+				return p.commandList(commands)
+			})
 		},
 	}.command()
 }
@@ -74,6 +81,26 @@ func (p *program) commandList(commands []api.Command) error {
 		})
 	}
 	return p.table("ID|CREATED|STATE|KIND|TARGETS|CAUSE|DURATION|EXIT|RESULT", rows)
+}
+
+// conciseCommandRow has no states of the journal.
+func conciseCommandRow(c api.Command) []string {
+	text := cmp.Or(c.Error, c.Outcome, activity(c), progress(c.Progress, time.Now()), c.Why)
+	return []string{number(c.ID), stamp(c.Created), plainState(c), c.Kind, list(c.Targets), text}
+}
+
+func plainState(c api.Command) string {
+	switch state := model.CommandState(c.State); {
+	case state == model.StateReconcileSkip:
+		return "unresolved"
+	case slices.Contains(unknownStates, state):
+		return api.Unknown
+	case !state.Final():
+		return "running"
+	case c.Error != "" || state == model.StateFailed:
+		return "failed"
+	}
+	return "done"
 }
 
 func elapsed(c api.Command) string {

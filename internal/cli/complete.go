@@ -10,10 +10,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"virtlvm/internal/api"
-	"virtlvm/internal/base/model"
 	"virtlvm/internal/client"
-	"virtlvm/internal/config/parse"
 )
 
 // completeCommand is called by the scripts in packaging/completion with the words up to the cursor. It prints
@@ -32,69 +29,70 @@ func (p *program) complete(ctx context.Context, app *cli.App, words []string) {
 		words = words[1:]
 	}
 	typed := scan(app, words)
-	placeholder, found := expected(app, typed, current)
-	if slices.Contains([]string{"FILE", "PATH", "DEVICE", "DIR"}, placeholder) {
-		p.printf("files\n")
-		return
-	}
+	placeholders, found := expected(app, typed, current)
 	// The local daemon knows the whole cluster, so completion never logs in to another host.
 	daemon := client.New(client.Options{Socket: cmp.Or(typed.values["socket"], os.Getenv(socketVariable))})
 	defer daemon.Close()
 	ctx, cancel := context.WithTimeout(ctx, completeTimeout)
 	defer cancel()
-	found = append(found, candidates(ctx, daemon, placeholder, current)...)
+
+	isUnsuitable := func(word string) bool { return !strings.HasPrefix(word, current) || word != cell(word) }
+	found = slices.DeleteFunc(found, isUnsuitable)
+	for _, placeholder := range placeholders {
+		if slices.Contains([]string{"FILE", "PATH", "DEVICE", "DIR", "SOURCE"}, placeholder) {
+			p.printf("files\n")
+			return
+		}
+		found = slices.DeleteFunc(completer{daemon, typed, current}.values(ctx, placeholder), isUnsuitable)
+		if len(found) > 0 {
+			break
+		}
+	}
 	slices.Sort(found)
 	p.printf("words\n")
 	for _, word := range slices.Compact(found) {
-		if strings.HasPrefix(word, current) && word == cell(word) {
-			p.printf("%s\n", word)
-		}
+		p.printf("%s\n", word)
 	}
 }
 
-// expected returns the placeholder of the current word, or the options or commands that it can be.
-func expected(app *cli.App, typed commandLine, current string) (placeholder string, words []string) {
+// expected returns the options or commands that the current word can be, or else its placeholders. A later placeholder
+// applies only if no value of an earlier one fits.
+func expected(app *cli.App, typed commandLine, current string) (placeholders, words []string) {
 	switch {
 	case typed.incomplete != nil:
-		return describeFlag(typed.incomplete).Placeholder, nil
+		return optionPlaceholders(describeFlag(typed.incomplete).Placeholder, current), nil
 	case strings.HasPrefix(current, "-") && !typed.terminated:
-		return "", collect(describeFlags(slices.Concat(typed.command.Flags, app.Flags)), func(o Option) string { return o.Names[0] })
+		return nil, collect(describeFlags(slices.Concat(typed.command.Flags, app.Flags)), func(o Option) string { return o.Names[0] })
 	case len(typed.command.Subcommands) > 0 && len(typed.args) == 0:
-		return "", commandNames(typed.command)
+		return nil, commandNames(typed.command)
 	}
-	return placeholderAt(typed.command.ArgsUsage, len(typed.args)), nil
+	usage := typed.command.ArgsUsage
+	placeholder := placeholderAt(usage, len(typed.args))
+	if !strings.HasPrefix(usage, "GUEST...") {
+		return []string{placeholder}, nil
+	}
+
+	// The last argument is a destination, unless an option has that.
+	isGiven := func(option string) bool { return typed.values[option] != "" }
+	if slices.ContainsFunc([]string{"to-host", "to-dir", "name"}, isGiven) {
+		return []string{"GUEST"}, nil
+	}
+	if isGiven("tag") || isGiven("all") {
+		return []string{placeholderAt(usage, 1)}, nil
+	}
+	if placeholder == "NAME" { // a new name, which a guest's must not be mistaken for
+		return nil, nil
+	}
+	return []string{placeholder, "GUEST"}, nil
 }
 
-// candidates lists the values of a placeholder. Errors are ignored: they only leave the list empty.
-func candidates(ctx context.Context, daemon *client.Client, placeholder, current string) []string {
-	switch placeholder {
-	case "VOLUME", "DISK":
-		prefix := ""
-		if strings.HasPrefix(current, "/") {
-			prefix = "/dev/"
-		}
-		volumes, _ := daemon.Volumes(ctx, "") //nolint:errcheck // completion is optional
-		return collect(volumes, func(v api.Volume) string { return prefix + v.Name })
-	case "VG":
-		status, _ := daemon.Status(ctx) //nolint:errcheck // completion is optional
-		return collect(slices.DeleteFunc(status.VGs, func(vg api.VG) bool { return !vg.InScope }), func(vg api.VG) string { return vg.Name })
-	case "GUEST":
-		directory, _ := guestDirectory(ctx, daemon) //nolint:errcheck // completion is optional
-		return collect(directory.Guests, func(g api.GuestEntry) string { return g.Name })
-	case "HOST":
-		peers, _ := daemon.Peers(ctx) //nolint:errcheck // completion is optional
-		return collect(peerMembers(peers), func(m parse.Member) string { return m.Name })
-	case "ID":
-		commands, _ := daemon.Commands(ctx, api.CommandFilter{States: []string{api.StateOpen}}) //nolint:errcheck // completion is optional
-		return collect(commands, func(c api.Command) string { return number(c.ID) })
-	case "STATE":
-		return stateNames()
+// optionPlaceholders lets an image be a file or, once a part of its name has been typed, a template.
+func optionPlaceholders(placeholder, current string) []string {
+	if placeholder != "IMAGE" && placeholder != "ISO" {
+		return []string{placeholder}
 	}
-	return map[string][]string{
-		"FORMAT":    {"raw", "qcow2"},
-		"ACTION":    {string(model.DisconnectContinue), string(model.DisconnectCancel)},
-		"SWITCH":    {"on", "off"},
-		"RESULT":    {"completed", "failed"},
-		"OPERATION": {api.OpRead, api.OpWrite, api.OpResize, api.OpSnapshot, api.OpDelete},
-	}[placeholder]
+	if current == "" || strings.ContainsAny(current[:1], "/.~") {
+		return []string{"FILE"}
+	}
+	return []string{placeholder, "FILE"}
 }

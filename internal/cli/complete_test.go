@@ -53,6 +53,10 @@ func TestBashCompletion(t *testing.T) {
 		"config check a":                "a.toml",
 		"--socket = a":                  "a.toml",
 		"--socket missing host show ":   "",
+		"volume resize vm1 : v":         "vda",
+		"snapshot revert vm1 b":         "before",
+		"guest stop --tag w":            "web",
+		"guest create new --image a":    "a.toml",
 		"bogus ":                        "",
 	} {
 		assert.Equal(t, want, inShell(t, "bash", append([]string{"--norc", "-uc", script, "bash"}, strings.Split(typed, " ")...)...), typed)

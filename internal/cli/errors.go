@@ -60,6 +60,9 @@ func onUsageError(c *cli.Context, err error, _ bool) error {
 	message := strings.NewReplacer("for flag -", "for --", ": parse error", "").Replace(err.Error())
 	if name, ok := strings.CutPrefix(message, "flag provided but not defined: -"); ok {
 		message = "unknown option " + dashed(name)
+		if meant := guess(strings.TrimPrefix(c.Command.HelpName, "virtlvm ") + " " + dashed(name)); meant != "" {
+			return usageError("%s; use `%s`", message, meant)
+		}
 	} else if name, ok := strings.CutPrefix(message, "flag needs an argument: -"); ok {
 		message = dashed(name) + " requires a value"
 	}

@@ -35,6 +35,8 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	t.Helper()
 	long := strings.Repeat("a long explanation ", 9) + "END"
 	volume := api.Volume{Name: "vg/my-disk", UUID: lvUUID, Size: 3 << 30, VirtualSize: 3 << 30, Note: long}
+	volume.Purpose, volume.Guest, volume.Target = api.PurposeDisk, "vm1", "vda"
+	drive := api.GuestDrive{Target: "vda", Device: "disk", Source: volume.Name, Size: volume.Size}
 	done := api.Command{ID: 7, State: "COMPLETED", Created: noon, Finished: noon, Outcome: long}
 	f := &fakeCluster{responses: map[string]any{
 		api.RouteStatus:  api.Status{VGs: []api.VG{{Name: "vg", UUID: vgUUID, InScope: true}, {Name: "root"}}, Problems: []string{long}},
@@ -45,12 +47,23 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 		api.RouteLocks:   []api.Lock{{Volume: volume.Name, Problem: long}},
 		api.RouteGuests:  []api.Guest{{Name: "vm1", State: "running", CannotMigrate: []string{long}, Volumes: []api.GuestDisk{{Volume: volume.Name}}}},
 		api.RouteGuestDirectory: api.GuestDirectory{Host: "kvm-a", Guests: []api.GuestEntry{
-			{Name: "vm1", UUID: vm1UUID, Host: "kvm-a", ID: 3, State: "running"},
+			{Name: "vm1", UUID: vm1UUID, Host: "kvm-a", ID: 3, State: "running", Tags: []string{"web"}},
 			{Name: "web", UUID: webUUID, Host: "kvm-b", ID: 3, State: "running"},
 			{Name: "$(touch file) x", Host: "kvm-a", ID: 100, State: "running"},
 			{Name: "100", Host: "kvm-b", State: api.GuestShutOff},
 		}},
-		api.RouteCheck:             []api.CheckReport{{Results: []api.CheckResult{{Group: "LVM", Title: "locking", State: api.CheckFail, Detail: long, Fix: long}}}},
+		api.RouteCheck: []api.CheckReport{{Results: []api.CheckResult{
+			{Group: "LVM", Title: "locking", State: api.CheckFail, Detail: long, Fix: long},
+		}}},
+		api.RouteClusterGuests: api.ClusterGuests{Host: "kvm-a", Guests: []api.ClusterGuest{
+			{Name: "vm1", UUID: vm1UUID, Host: "kvm-a", State: "running", Tags: []string{"web"}},
+			{Name: "web", UUID: webUUID, State: api.GuestShutOff, Tags: []string{"web", "old"}},
+		}},
+		api.RouteGuestResources: []api.GuestResources{
+			{Name: "vm1", UUID: vm1UUID, CPUs: 2, Memory: 2 << 30, Drives: []api.GuestDrive{drive}},
+		},
+		api.RouteGuestDisk:         drive,
+		api.RouteSnapshots:         []api.GuestSnapshot{{Guest: "vm1", Name: "before", Created: noon}},
 		api.RouteCommands:          []api.Command{done},
 		api.RouteCommands + "/run": done,
 		api.RouteCommands + "/7":   done,

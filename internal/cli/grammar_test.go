@@ -132,7 +132,7 @@ func TestHostOptionKeepsAddresses(t *testing.T) {
 }
 
 func TestEveryCommandIsDocumented(t *testing.T) {
-	overview := succeed(t, "--help")
+	overview := succeed(t, "help all")
 	for _, m := range Describe().Commands {
 		assert.Contains(t, overview, " "+m.Subject+":\n")
 		assert.Contains(t, overview, helpIndent+m.Name+"  ")

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -36,9 +37,9 @@ func (p *program) guestCommand() *cli.Command {
 func (p *program) guestListCommand() *cli.Command {
 	return spec{
 		name:    "guest list",
-		summary: "List guests and their volumes",
+		summary: "List the guests of this host with their locks",
 		text: "Lists the guests that run or hold volumes on this host, with one row per volume. CAN MIGRATE shows whether a " +
-			"live migration is currently possible and, if not, why.",
+			"live migration is currently possible and, if not, why. For all guests of the cluster, see `virtlvm list`.",
 		example: "virtlvm guest list",
 		flags: []cli.Flag{
 			boolFlag("cluster", "List each guest of the cluster once, with its state and host"),
@@ -60,13 +61,31 @@ func (p *program) guestListCommand() *cli.Command {
 					return all, err
 				}, p.directory)
 			}
-			err := requestList(p, c, quick, "guests", (*client.Client).Guests, p.guests)
-			if err == nil && p.width > 0 && !c.Bool("json") {
-				p.paragraph("", "Add --cluster for stopped guests and those of other hosts.")
-			}
-			return err
+			return p.localGuests(c)
 		},
 	}.command()
+}
+
+// localGuests points to the list of the cluster in a terminal, and wherever its own list is empty.
+func (p *program) localGuests(c *cli.Context) error {
+	const hint = "Only the guests that run on this host are listed. For all guests, run `virtlvm list`, or add --cluster."
+	guests, err := ask(c, quick, (*client.Client).Guests)
+	if err != nil {
+		return err
+	}
+	return show(p, c, append([]api.Guest{}, guests...), func(guests []api.Guest) error {
+		if len(guests) == 0 {
+			p.printf("no guests\n")
+		} else if err := p.guests(guests); err != nil {
+			return err
+		}
+		if p.width > 0 {
+			p.paragraph("", hint)
+		} else if len(guests) == 0 {
+			fmt.Fprintln(c.App.ErrWriter, hint)
+		}
+		return nil
+	})
 }
 
 // lacksTag reports whether a guest lacks any of the tags of --tag.

@@ -127,6 +127,11 @@ func fileOrVolume(c *cli.Context, text string) (string, error) {
 	if text == "" {
 		return "", nil
 	}
+	if guest, target, ok := splitDiskName(text); ok {
+		if _, missing := os.Stat(text); missing != nil {
+			return volumeOfDisk(c, guest, target)
+		}
+	}
 	if name, ok := parse.Volume(text); ok && !strings.HasPrefix(text, ".") {
 		_, err := askCluster(c, getVolume(name))
 		switch _, missing := os.Stat(text); {

@@ -58,7 +58,7 @@ func findGuest(ctx context.Context, d *client.Client, name string) (guestDetails
 		return g, nil
 	}
 	if len(g.Hosts) == 0 {
-		return g, notFound("guest %q not found%s; see `virtlvm guest list --all`", name, after("; cannot list the guests of ", list(g.Unreachable)))
+		return g, notFound("guest %q not found%s; see `virtlvm list`", name, after("; cannot list the guests of ", list(g.Unreachable)))
 	}
 	g.Guest = api.Guest{Name: name, UUID: g.Hosts[0].UUID, State: api.GuestShutOff, Volumes: []api.GuestDisk{}}
 	if len(g.Unreachable) > 0 {

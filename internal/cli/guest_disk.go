@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -20,14 +21,17 @@ func diskFlags(flags ...cli.Flag) []cli.Flag {
 func (p *program) guestAttachCommand() *cli.Command {
 	return spec{
 		name:    "guest attach",
-		args:    "GUEST VOLUME",
-		summary: "Attach a volume to a guest as a disk or CD medium",
-		text: "Locks and activates the volume on the guest's host, then attaches it through libvirt. If a step fails, all " +
+		args:    "GUEST [VOLUME]",
+		summary: "Add a new disk to a guest, or attach a volume as a disk or CD medium",
+		text: "With --size, creates a thin volume such as `GUEST-vdc`, and adds it to the guest for good. It is deleted with the guest.\n\n" +
+			"With a VOLUME, locks and activates the volume on the guest's host, then attaches it through libvirt. If a step fails, all " +
 			"changes are reverted. Use this command instead of `virsh attach-disk`, which does not activate volumes.\n\n" +
 			"Unless --host is specified, the command runs on the host where the guest is running or defined. If --target " +
 			"is a CD drive, the volume replaces its medium and is read-only. IDE and SATA cannot hot-plug, so a running guest needs --config.",
-		example: "virtlvm guest attach vm1 vg_san/data --persistent",
+		example: "virtlvm guest attach vm1 --size 100G",
 		flags: diskFlags(
+			valueFlag("size", "Create a new disk of `SIZE`, such as 100G", ""),
+			valueFlag("vg", "With --size, create it in the volume group `VG`", "that of the guest's first disk", "to-vg"),
 			valueFlag("target", "`NAME` of the disk in the guest, such as vdb", "the first unused name"),
 			valueFlag("bus", "`BUS` of the disk: virtio, scsi, sata, ide or usb", "that of the guest's other disks"),
 			boolFlag("cdrom", "Insert the volume into the first empty CD drive, or into --target"),
@@ -36,6 +40,12 @@ func (p *program) guestAttachCommand() *cli.Command {
 			boolFlag("read-only", "Attach the volume read-only, with a shared lock"),
 		),
 		run: func(c *cli.Context, args []string) error {
+			if c.IsSet("size") {
+				return p.addDisk(c, args)
+			}
+			if len(args) < 2 || c.IsSet("vg") {
+				return misuse(c, "specify either a VOLUME, or --size for a new disk")
+			}
 			return p.submit(c, api.KindGuestAttach, api.AttachArgs{
 				Guest: args[0], Volume: args[1], Target: strings.TrimPrefix(c.String("target"), "/dev/"), Live: c.Bool("live"), Config: c.Bool("config"), Persistent: c.Bool("persistent"),
 				Format: c.String("format"), ReadOnly: c.Bool("read-only"), CDROM: c.Bool("cdrom"), Secret: c.String("secret"),
@@ -43,6 +53,23 @@ func (p *program) guestAttachCommand() *cli.Command {
 			})
 		},
 	}.command()
+}
+
+func (p *program) addDisk(c *cli.Context, args []string) error {
+	if len(args) > 1 || slices.ContainsFunc([]string{"live", "cdrom", "format", "secret", "read-only"}, c.IsSet) {
+		return misuse(c, "--size creates a new disk, so it takes no VOLUME, --live, --cdrom, --format, --secret or --read-only")
+	}
+	size, err := sizeOption(c)
+	if err != nil {
+		return err
+	}
+	if size.Sign != 0 || (size.Unitless && size.Bytes < 1<<20) {
+		return usageError("invalid size %q; specify one without a sign and with a unit, such as 100G", c.String("size"))
+	}
+	return p.submit(c, api.KindGuestAddDisk, api.AddDiskArgs{
+		Guest: args[0], Size: size.Bytes, VG: c.String("vg"), Target: strings.TrimPrefix(c.String("target"), "/dev/"),
+		Bus: strings.ToLower(c.String("bus")), Config: c.Bool("config") && !c.Bool("persistent"),
+	})
 }
 
 func (p *program) guestDetachCommand() *cli.Command {

@@ -13,10 +13,26 @@ import (
 )
 
 func (p *program) guestMigrateCommand() *cli.Command {
-	return spec{
+	job := guestJob{kind: api.KindGuestMigrate, parallel: parallelCopies}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+		return api.MigrateArgs{
+			Guest: guest, To: c.String("to-host"), URI: c.String("uri"),
+			Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
+			Offline: c.Bool("offline"), MigrationOptions: migrationOptions(c),
+		}, nil
+	}
+	job.needless = func(c *cli.Context, g api.ClusterGuest, named bool) string {
+		switch {
+		case g.State != api.Unknown && g.Host == c.String("to-host"):
+			return "it is already on " + g.Host
+		case c.Bool("offline"):
+			return ""
+		}
+		return unlessShutOff(c, g, named)
+	}
+	return p.forGuests(spec{
 		name:    "guest migrate",
-		args:    "GUEST",
-		summary: "Migrate a guest to another host",
+		summary: "Migrate guests to another host",
 		text: "Runs `virsh migrate --live` in the background and verifies where the guest runs afterwards, even if virsh, a " +
 			"connection or a daemon fails. You can submit the command on any host. libvirt on the source must be able to " +
 			"log in to the destination as root over SSH without a password. The migration is refused if the destination " +
@@ -41,14 +57,7 @@ func (p *program) guestMigrateCommand() *cli.Command {
 			}
 			return nil
 		},
-		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindGuestMigrate, api.MigrateArgs{
-				Guest: args[0], To: c.String("to-host"), URI: c.String("uri"),
-				Persistent: c.Bool("persistent"), UndefineSource: c.Bool("undefine-source"),
-				Offline: c.Bool("offline"), MigrationOptions: migrationOptions(c),
-			})
-		},
-	}.command()
+	}, job)
 }
 
 func (p *program) guestMoveCommand() *cli.Command {
@@ -58,7 +67,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 		summary: "Move a guest to a volume group, a directory or another host",
 		text: "With --to-vg or --to-dir, copies the guest's disks to new volumes or files that are named after their sources. " +
 			"The guest switches to them only after all disks have been copied. --to-vg takes the snapshots along and, without --disk, " +
-			"the guest's record. See also `virtlvm volume move`.\n\n" +
+			"the guest's record. The old volumes remain until `virtlvm volume prune`, unless you specify --delete-source.\n\n" +
 			"--to-vg moves a disk in a file, or on a block device such as a LUN, only if you select it with --disk. A file is then " +
 			"renamed. A block device stays unchanged, and nothing marks it as outdated.\n\n" +
 			"With --to-host alone, no disk data is copied. A running guest is migrated live; for a guest that is shut off, the " +
@@ -77,6 +86,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			},
 			thinFlag(),
 			boolFlag("with-backing", "With --to-vg, also copy templates and other backing images, and link the disks to the copies"),
+			boolFlag("delete-source", "After the move has succeeded, delete the volumes that it has superseded"),
 			valueFlag("name", "`NAME` of the new volume or file, with a single --disk", "derived from the source"),
 			valueFlag("to-format", "`FORMAT` of the new disks: raw or qcow2", "unchanged", "format"),
 		),
@@ -93,6 +103,7 @@ func (p *program) guestMoveCommand() *cli.Command {
 			move := api.GuestMoveArgs{
 				Guest: args[0], Thin: c.Bool("thin"), ToVG: c.String("to-vg"), ToDir: c.String("to-dir"), ToHost: c.String("to-host"),
 				Name: c.String("name"), Format: c.String("to-format"), Backing: c.Bool("with-backing"), MigrationOptions: migrationOptions(c),
+				DeleteSource: c.Bool("delete-source"),
 			}
 			for _, disk := range c.StringSlice("disk") {
 				if !filepath.IsAbs(disk) || strings.HasPrefix(disk, "/dev/") {

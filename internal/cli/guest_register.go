@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"context"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -54,31 +52,19 @@ func (p *program) submitForGuests(kind string, registered bool) func(*cli.Contex
 		case len(args) > 0:
 			return p.submit(c, kind, api.RegisterArgs{Guest: args[0], Renew: c.Bool("renew")})
 		}
-		conn, _, done, err := connectOrigin(c)
-		if err != nil {
-			return err
-		}
-		defer done()
-		all, err := limited(c, slow, func(ctx context.Context) (api.ClusterGuests, error) { return conn.ClusterGuests(ctx) })
-		if err != nil {
-			return err
-		}
-		if !c.Bool("json") {
-			p.warnUnreachable(all.Unreachable)
-		}
-		guests := slices.DeleteFunc(all.Guests, func(g api.ClusterGuest) bool { return g.Registered != registered })
-		var failed []string
-		for _, g := range guests {
-			if err := p.submit(c, kind, api.RegisterArgs{Guest: g.Name}); c.Err() != nil {
-				return err
-			} else if err != nil {
-				failed = append(failed, err.Error())
+		job := guestJob{kind: kind, parallel: parallelCommands}
+		job.arguments = func(_ *cli.Context, guest, _ string) (any, error) { return api.RegisterArgs{Guest: guest}, nil }
+		return p.runForSelection(c, job, func(all api.ClusterGuests) (runs []*guestRun, _ error) {
+			if !c.Bool("json") {
+				p.warnUnreachable(all.Unreachable)
 			}
-		}
-		if len(failed) > 0 {
-			return api.Errorf(api.KindInternal, "the command failed for %d of %d guests: %s", len(failed), len(guests), strings.Join(failed, "; also, "))
-		}
-		return nil
+			for _, g := range all.Guests {
+				if g.Registered == registered {
+					runs = append(runs, &guestRun{name: g.Name})
+				}
+			}
+			return runs, nil
+		})
 	}
 }
 

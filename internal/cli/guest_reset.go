@@ -33,10 +33,7 @@ func (p *program) guestResetStateCommand() *cli.Command {
 				return misuse(c, "specify --nvram, --tpm or both")
 			}
 			question := fmt.Sprintf("Delete the %s of guest %s? The stored keys will be lost.", strings.Join(what, " and "), a.Guest)
-			if p.mayAsk(c) && !p.confirm(c, question) {
-				return fmt.Errorf("cancelled; %s was not changed", a.Guest)
-			}
-			return p.submit(c, api.KindGuestResetState, a)
+			return p.submitLoss(c, api.KindGuestResetState, a, a.Guest, question)
 		},
 	}.command()
 }

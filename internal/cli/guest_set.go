@@ -132,7 +132,7 @@ func networkOption(c *cli.Context, name string) (all []string) {
 func (p *program) guestRebootCommand() *cli.Command {
 	return p.stopCommand(api.KindGuestReboot, spec{
 		name:    "guest reboot",
-		summary: "Shut down a guest and start it again",
+		summary: "Shut down guests and start them again",
 		text: "Unlike `virsh reboot`, this applies pending changes. The guest stays on its host, and is refused if it could not " +
 			"start there. If it shuts down only after the timeout, it boots again without the pending changes. " +
 			"Automatic restart stays in force, but counts no failure. You can submit the command on any host.",

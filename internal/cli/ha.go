@@ -26,7 +26,8 @@ func (p *program) haEnableCommand() *cli.Command {
 		args:    "GUEST",
 		summary: "Restart a registered guest automatically",
 		text: "When the guest's host or QEMU fails, a surviving host starts the guest as soon as its locks are free. A guest that " +
-			"was shut down on purpose stays down. Every host involved needs a watchdog, and all disks must be on shared " +
+			"was shut down on purpose stays down, and one that has already failed is restarted at once. Every host involved " +
+			"needs a watchdog, and all disks must be on shared " +
 			"storage. Repeat the command to change a setting or to reset the count of restarts.",
 		example: "virtlvm ha enable db1 --priority 10 --delay 30s --apart databases",
 		flags: backgroundFlags(
@@ -100,12 +101,12 @@ func (p *program) haDisableCommand() *cli.Command {
 func (p *program) haSetCommand() *cli.Command {
 	return spec{
 		name:    "ha set",
-		needs:   "--network-failover STATE",
+		needs:   "--network-failover SWITCH",
 		summary: "Change the settings of the cluster for automatic restarts",
 		text: "With network failover, a protected guest whose network has had no uplink for a minute moves to a host that confirms " +
 			"through the shared storage that the network works there. It is migrated if possible, and otherwise restarted.",
 		example: "virtlvm ha set --network-failover on",
-		flags:   backgroundFlags(valueFlag("network-failover", "`STATE` of network failover: on or off", "")),
+		flags:   backgroundFlags(valueFlag("network-failover", "Turn network failover on or off, as `SWITCH` says", "")),
 		run: func(c *cli.Context, _ []string) error {
 			on, valid := map[string]bool{"on": true, "off": false}[strings.ToLower(c.String("network-failover"))]
 			if !valid {
@@ -138,7 +139,7 @@ func (p *program) haStatusCommand() *cli.Command {
 					return len(args) == 0 && g.HA == nil || len(args) > 0 && g.Name != args[0]
 				})
 				if err == nil && len(args) > 0 && len(selected) == 0 {
-					err = api.Errorf(api.KindNotFound, "guest %s was not found; see `virtlvm guest list --cluster`", args[0])
+					err = api.Errorf(api.KindNotFound, "guest %s was not found; see `virtlvm list`", args[0])
 				}
 				return selected, err
 			}, p.haGuests)

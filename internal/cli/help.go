@@ -30,20 +30,22 @@ func (p *program) noCommand(c *cli.Context) error {
 	words := c.Args().Slice()
 	switch {
 	case len(words) == 0:
-		p.printHelp(Describe())
+		p.printOverview(c.App.Commands)
 		return usageError("no command specified")
 	case words[0] == "help":
 		return p.help(scan(c.App, words[1:]))
 	}
-	return unknownCommand(c.App.Commands, words[0])
+	return unknownCommand(c.App.Commands, words)
 }
 
 func (p *program) help(typed commandLine) error {
 	switch word := optional(typed.args); {
 	case len(typed.path) == 0 && (word == "" || word == "help"):
+		p.printOverview(typed.command.Subcommands)
+	case len(typed.path) == 0 && word == "all":
 		p.printHelp(Describe())
 	case len(typed.path) == 0:
-		return unknownCommand(typed.command.Subcommands, word)
+		return unknownCommand(typed.command.Subcommands, typed.args)
 	case word != "" && len(typed.command.Subcommands) > 0:
 		return unknownVerb(typed.command, word)
 	default:
@@ -91,11 +93,15 @@ func (p *program) printHelp(m Manual) {
 		entry(o.String(), column, o.Text)
 	}
 	if m.Name != "" {
-		entry("", 0, "For --json, --host, --socket and --timeout, see `virtlvm --help`.")
+		entry("", 0, "For --json, --host, --socket and --timeout, see `virtlvm help all`.")
 	}
 }
 
-func unknownCommand(commands []*cli.Command, name string) error {
+func unknownCommand(commands []*cli.Command, words []string) error {
+	name := words[0]
+	if meant := guessWithVerb(commands, words); meant != "" {
+		return usageError("unknown command %q; use `%s`", name, meant)
+	}
 	var verbs []string
 	for _, c := range commands {
 		if c.Command(name) != nil {
@@ -113,10 +119,34 @@ func unknownCommand(commands []*cli.Command, name string) error {
 	return usageError("unknown command %q; see `virtlvm --help`", name)
 }
 
+// guessWithVerb is guess for an unknown first word. For another name of a noun, it also considers the verb.
+func guessWithVerb(commands []*cli.Command, words []string) string {
+	meant := guess(words[0])
+	prefix, isNoun := strings.CutSuffix(meant, " COMMAND")
+	if !isNoun || len(words) < 2 {
+		return meant
+	}
+	noun := strings.TrimPrefix(prefix, "virtlvm ")
+	if noun == "guest" && words[1] == "list" {
+		return "virtlvm list"
+	}
+	if slices.ContainsFunc(commands, func(c *cli.Command) bool { return c.Name == noun && c.Command(words[1]) != nil }) {
+		return prefix + " " + words[1]
+	}
+	return cmp.Or(guess(noun+" "+words[1]), meant)
+}
+
 func unknownVerb(noun *cli.Command, verb string) error {
 	verbs := strings.Join(commandNames(noun), ", ")
 	if verb == "" {
 		return usageError("`virtlvm %s` requires a command: %s", noun.Name, verbs)
+	}
+	meant := guess(noun.Name + " " + verb)
+	if same := noun.Command(synonym(verb)); meant == "" && same != nil {
+		meant = same.UsageText
+	}
+	if meant != "" {
+		return usageError("unknown command %q; use `%s`", noun.Name+" "+verb, meant)
 	}
 	return usageError("unknown command %q; specify one of: %s", noun.Name+" "+verb, verbs)
 }

@@ -25,16 +25,44 @@ func (p *program) hostListCommand() *cli.Command {
 		name:    "host list",
 		summary: "List cluster hosts",
 		text: "Lists the members of all lockspaces and the configured peers. STATE is reported by sanlock: live, fail (not " +
-			"renewing its leases), dead (failed or left) or unknown; `drained` is added for a host that is out of placement. RENEWED is the time since the last observed lease " +
-			"renewal. LATENCY is the response time of the host's daemon, and CLOCK the offset of its clock. EX and SH " +
-			"count its exclusive and shared locks; `?` means that the leases cannot be read.",
+			"renewing its leases), dead (failed or left) or unknown; `drained` is added for a host that is out of placement. " +
+			"GUESTS counts the running guests, ASSIGNED is their memory, and FREE what a new guest can use.\n\n" +
+			"With --verbose, RENEWED is the time since the last observed lease renewal. LATENCY is the response time of the host's " +
+			"daemon, and CLOCK the offset of its clock. EX and SH count its exclusive and shared locks; `?` means that the leases " +
+			"cannot be read.",
 		example: "virtlvm host list",
+		flags:   []cli.Flag{verboseFlag()},
 		run: func(c *cli.Context, _ []string) error {
-			return requestList(p, c, slow, "hosts", (*client.Client).Hosts, func(hosts []api.Host) error {
+			return requestList(p, c, slow, "hosts", listHosts, func(hosts []listedHost) error {
+				if p.concise(c) {
+					return p.table("HOST|STATE|GUESTS|MEMORY|ASSIGNED|FREE|VERSION|PROBLEM", collect(hosts, conciseHostRow))
+				}
 				return p.table(hostHeadings, collect(hosts, hostRow))
 			})
 		},
 	}.command()
+}
+
+// listedHost is the JSON of `host list` and `host show`.
+type listedHost struct {
+	api.Host
+	Capacity *api.HostCapacity `json:"capacity,omitempty"` // absent unless the host has answered
+}
+
+//nolint:revive // it has the signature of a method expression
+func listHosts(conn *client.Client, ctx context.Context) ([]listedHost, error) {
+	hosts, err := conn.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	capacities, _ := briefly(ctx, conn.Capacity)
+	return collect(hosts, func(h api.Host) listedHost {
+		listed := listedHost{Host: h}
+		if i := slices.IndexFunc(capacities, func(c api.HostCapacity) bool { return c.Host == h.Name && c.Problem == "" }); i >= 0 {
+			listed.Capacity = &capacities[i]
+		}
+		return listed
+	}), nil
 }
 
 func (p *program) hostShowCommand() *cli.Command {
@@ -45,13 +73,13 @@ func (p *program) hostShowCommand() *cli.Command {
 		text:    "Shows the state of HOST, or of this host. See `virtlvm host list` for the meaning of the fields.",
 		example: "virtlvm host show kvm-b",
 		run: func(c *cli.Context, args []string) error {
-			hosts, err := ask(c, slow, (*client.Client).Hosts)
+			hosts, err := ask(c, slow, listHosts)
 			if err != nil {
 				return err
 			}
-			i := slices.IndexFunc(hosts, func(h api.Host) bool { return h.Name == optional(args) || h.Self && len(args) == 0 })
+			i := slices.IndexFunc(hosts, func(h listedHost) bool { return h.Name == optional(args) || (h.Self && len(args) == 0) })
 			if i < 0 {
-				names := collect(hosts, func(h api.Host) string { return h.Name })
+				names := collect(hosts, func(h listedHost) string { return h.Name })
 				return notFound("host %q not found; known hosts: %s", cmp.Or(optional(args), parse.Localhost), cmp.Or(list(names), "none"))
 			}
 			return show(p, c, hosts[i], p.host)
@@ -59,9 +87,9 @@ func (p *program) hostShowCommand() *cli.Command {
 	}.command()
 }
 
-const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|PROBLEM"
+const hostHeadings = "HOST|ID|VGS|STATE|RENEWED|LATENCY|CLOCK|VERSION|EX|SH|GUESTS|MEMORY|ASSIGNED|FREE|PROBLEM"
 
-func (p *program) host(h api.Host) error {
+func (p *program) host(h listedHost) error {
 	values := hostRow(h)
 	for i, name := range strings.Split(strings.ToLower(hostHeadings), "|") {
 		p.field(name, values[i])
@@ -69,25 +97,46 @@ func (p *program) host(h api.Host) error {
 	return nil
 }
 
-func hostRow(h api.Host) []string {
-	var age, latency, clock, version string
-	state := hostState(h.State, h.FreeIn)
+func hostRow(h listedHost) []string {
+	var age, latency, clock string
 	if h.Age >= 0 {
 		age = fmt.Sprintf("%ds ago", h.Age)
 	}
-	if h.Daemon != nil {
-		version, h.Problem = h.Daemon.Version, cmp.Or(h.Problem, after("lacks ", strings.Join(h.Daemon.Lacks, ", ")))
-		if h.Daemon.Drained {
-			state = strings.TrimPrefix(state+", drained", ", ")
-		}
-		if !h.Self {
-			latency, clock = duration(h.Daemon.Latency), clockOffset(h.Daemon.Clock)
-		}
+	if h.Daemon != nil && !h.Self {
+		latency = duration(h.Daemon.Latency)
+		clock = clockOffset(h.Daemon.Clock)
 	}
-	return []string{
-		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), state,
-		age, latency, clock, version, lockCount(h.Exclusive), lockCount(h.Shared), h.Problem,
+	return slices.Concat([]string{
+		hostLabel(h.Name, h.Self), identifier(h.HostID), strings.Join(h.VGs, " "), h.state(),
+		age, latency, clock, h.daemon().Version, lockCount(h.Exclusive), lockCount(h.Shared),
+	}, h.load(), []string{h.problem()})
+}
+
+func conciseHostRow(h listedHost) []string {
+	return slices.Concat([]string{hostLabel(h.Name, h.Self), h.state()}, h.load(), []string{h.daemon().Version, h.problem()})
+}
+
+func (h listedHost) daemon() *api.HostDaemon { return cmp.Or(h.Daemon, &api.HostDaemon{}) }
+
+func (h listedHost) problem() string {
+	return cmp.Or(h.Problem, after("lacks ", strings.Join(h.daemon().Lacks, ", ")))
+}
+
+func (h listedHost) state() string {
+	state := hostState(h.State, h.FreeIn)
+	if h.Drained || h.daemon().Drained {
+		return strings.TrimPrefix(state+", drained", ", ")
 	}
+	return state
+}
+
+// load returns the cells GUESTS, MEMORY, ASSIGNED and FREE.
+func (h listedHost) load() []string {
+	c := h.Capacity
+	if c == nil {
+		return make([]string, 4)
+	}
+	return []string{number(c.Guests), shortSize(c.Memory), shortSize(c.Assigned), shortSize(c.Free)}
 }
 
 func hostLabel(name string, self bool) string {

@@ -11,16 +11,25 @@ import (
 )
 
 func (p *program) guestStartCommand() *cli.Command {
-	question := func(c *cli.Context, args []string) string {
+	job := guestJob{kind: api.KindGuestStart, parallel: parallelCommands, inTurn: true}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+		return api.StartArgs{Guest: guest, On: c.String("on"), DiscardSaved: c.Bool("discard-saved")}, nil
+	}
+	job.needless = func(c *cli.Context, g api.ClusterGuest, _ bool) string {
+		if g.State == "running" && cmp.Or(c.String("on"), g.Host) == g.Host {
+			return "it is already running on " + g.Host
+		}
+		return ""
+	}
+	job.question = func(c *cli.Context, guests string) string {
 		if !c.Bool("discard-saved") {
 			return ""
 		}
-		return fmt.Sprintf("Discard the saved memory of guest %s? Its unsaved data will be lost.", args[0])
+		return fmt.Sprintf("Discard the saved memory of %s? Unsaved data will be lost.", guests)
 	}
-	return p.destructive(question, spec{
+	return p.forGuests(spec{
 		name:    "guest start",
-		args:    "GUEST",
-		summary: "Start a guest on a suitable host",
+		summary: "Start guests on suitable hosts",
 		text: "Starts the guest on the host with the most available memory, among those that define it, are not drained, " +
 			"and have its hardware, volume groups, networks and secrets. Hosts without other members of its keep-apart group come first. The result gives the verdict on each host. A guest that " +
 			"is already running on any host is refused. A guest with a managed-save image resumes on the host that has it. You can submit the command on any host.",
@@ -29,16 +38,13 @@ func (p *program) guestStartCommand() *cli.Command {
 			valueFlag("on", "Start the guest on `HOST`", "chosen by placement"),
 			boolFlag("discard-saved", "Boot the guest instead of resuming it; the memory in its managed-save image is lost"),
 		),
-		run: func(c *cli.Context, args []string) error {
-			return p.submit(c, api.KindGuestStart, api.StartArgs{Guest: args[0], On: c.String("on"), DiscardSaved: c.Bool("discard-saved")})
-		},
-	})
+	}, job)
 }
 
 func (p *program) guestStopCommand() *cli.Command {
 	return p.stopCommand(api.KindGuestStop, spec{
 		name:    "guest stop",
-		summary: "Shut down a guest, wherever it runs",
+		summary: "Shut down guests, wherever they run",
 		text: "Asks the guest to shut down and waits until it has stopped. If it does not stop in time, the command fails " +
 			"and the guest keeps running. Stopping a guest that is not running succeeds, and keeps its managed-save image. You can submit the command on any host.",
 		example: "virtlvm guest stop vm1 --shutdown-timeout 10m",
@@ -46,18 +52,23 @@ func (p *program) guestStopCommand() *cli.Command {
 }
 
 func (p *program) stopCommand(kind string, s spec) *cli.Command {
-	s.args, s.flags = "GUEST", backgroundFlags(
+	s.flags = backgroundFlags(
 		boolFlag("force", "Power the guest off immediately; it loses unsaved data"),
-		valueFlag("shutdown-timeout", "Wait at most `DURATION` for the shutdown", "5m"),
+		shutdownTimeoutFlag(),
 	)
-	s.run = func(c *cli.Context, args []string) error {
+	job := guestJob{kind: kind, parallel: parallelCommands}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
 		timeout, err := shutdownTimeout(c)
-		if err != nil {
-			return err
-		}
-		return p.submit(c, kind, api.StopArgs{Guest: args[0], Force: c.Bool("force"), Timeout: timeout})
+		return api.StopArgs{Guest: guest, Force: c.Bool("force"), Timeout: timeout}, err
 	}
-	return s.command()
+	if kind == api.KindGuestReboot {
+		job.needless = unlessShutOff
+	}
+	return p.forGuests(s, job)
+}
+
+func shutdownTimeoutFlag() cli.Flag {
+	return valueFlag("shutdown-timeout", "Wait at most `DURATION` for the shutdown", "5m")
 }
 
 func shutdownTimeout(c *cli.Context) (seconds int64, _ error) {
@@ -70,12 +81,7 @@ func shutdownTimeout(c *cli.Context) (seconds int64, _ error) {
 
 // batchFlags adds the options of the commands that migrate several guests.
 func batchFlags(flags ...cli.Flag) []cli.Flag {
-	parallel := &cli.IntFlag{Name: "parallel", Usage: "Migrate at most `N` guests at a time", Value: api.DefaultParallelMigrations, Action: func(_ *cli.Context, n int) error {
-		if n < 1 {
-			return usageError("--parallel must be at least 1")
-		}
-		return nil
-	}}
+	parallel := parallelFlag("Migrate at most `N` guests at a time", api.DefaultParallelMigrations)
 	return migrationFlags("each migration", append(flags, parallel)...)
 }
 

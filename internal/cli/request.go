@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"net"
 	"slices"
 	"time"
 
@@ -24,11 +25,19 @@ const (
 	socketVariable = "VIRTLVM_SOCKET"
 )
 
+// dialKey is the key of the function that Run has got.
+type dialKey struct{}
+
+func localClient(c *cli.Context) *client.Client {
+	dial, _ := c.Context.Value(dialKey{}).(func(context.Context) (net.Conn, error))
+	return client.New(client.Options{Socket: c.String("socket"), Dial: dial})
+}
+
 // connect returns a client of the local daemon, or of the one that --host selects. done closes it.
 func connect(c *cli.Context) (conn *client.Client, done func(), err error) {
 	host, socket := c.String("host"), c.String("socket")
 	if host == "" {
-		conn = client.New(client.Options{Socket: socket})
+		conn = localClient(c)
 		return conn, conn.Close, nil
 	}
 	if socket != "" {
@@ -45,7 +54,7 @@ func connectOrigin(c *cli.Context) (conn *client.Client, executor string, done f
 		conn, done, err = connect(c)
 		return conn, "", done, err
 	}
-	local := client.New(client.Options{Socket: socket})
+	local := localClient(c)
 	known, err := limited(c, quick, local.Peers)
 	// A daemon that cannot list all hosts may still know this one.
 	if err == nil && (known.Problem != "" || slices.ContainsFunc(peerMembers(known), func(m parse.Member) bool { return m.Name == host })) {

@@ -52,7 +52,7 @@ func peerMembers(peers api.Peers) []parse.Member {
 
 // localMemberName is memberName on the local daemon, regardless of --host.
 func localMemberName(c *cli.Context, ref parse.HostRef) (string, error) {
-	local := client.New(client.Options{Socket: c.String("socket")})
+	local := localClient(c)
 	defer local.Close()
 	return limited(c, quick, func(ctx context.Context) (string, error) { return memberName(ctx, local, ref) })
 }

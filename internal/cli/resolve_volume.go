@@ -23,6 +23,9 @@ func resolveVolume(c *cli.Context, text string) (string, error) {
 	if name, ok := parse.Volume(text); ok {
 		return name, nil
 	}
+	if guest, target, ok := splitDiskName(text); ok {
+		return volumeOfDisk(c, guest, target)
+	}
 	word := strings.TrimPrefix(strings.TrimSpace(text), "/dev/disk/by-id/dm-uuid-")
 	if filepath.IsAbs(word) && c.String("host") == "" { // device numbers differ between hosts
 		word = cmp.Or(deviceUUID(word), word)
@@ -36,8 +39,40 @@ func resolveVolume(c *cli.Context, text string) (string, error) {
 	return volumeByWord(c, word)
 }
 
+// splitDiskName splits GUEST:TARGET. No name of a volume has a colon, and no name of a guest has a slash.
+func splitDiskName(text string) (guest, target string, ok bool) {
+	i := strings.LastIndexByte(text, ':')
+	if i < 0 || strings.Contains(text, "/") {
+		return "", "", false
+	}
+	return text[:i], strings.TrimSpace(text[i+1:]), true
+}
+
+// volumeOfDisk returns the volume that a disk has now.
+func volumeOfDisk(c *cli.Context, guest, target string) (string, error) {
+	if guest == "" || target == "" {
+		return "", usageError("invalid disk %q; specify GUEST:TARGET, such as vm1:vda", guest+":"+target)
+	}
+	guest, err := resolveGuest(c, guest)
+	if err != nil {
+		return "", err
+	}
+	drive, err := askCluster(c, func(d *client.Client, ctx context.Context) (api.GuestDrive, error) {
+		return d.GuestDisk(ctx, guest, target)
+	})
+	if err != nil {
+		return "", err
+	}
+	if drive.Source == "" || filepath.IsAbs(drive.Source) {
+		where := cmp.Or(after("on ", drive.Source), "is empty or remote")
+		return "", usageError("disk %s of guest %s is not on a volume, but %s", target, guest, where)
+	}
+	return drive.Source, nil
+}
+
 func invalidVolume(text string, similar []string) error {
-	return usageError("invalid volume %q; specify VG/LV or a device path, such as %s", text, cmp.Or(strings.Join(similar, " or "), "vg_san/vm1"))
+	return usageError("invalid volume %q; specify GUEST:TARGET, VG/LV or a device path, such as %s",
+		text, cmp.Or(strings.Join(similar, " or "), "vm1:vda"))
 }
 
 // deviceUUID returns the device-mapper UUID of a block device such as /dev/dm-3, or "".
@@ -97,7 +132,7 @@ func volumeByWord(c *cli.Context, word string) (string, error) {
 
 // resolveDisk returns a target name such as vdb, or VG/LV.
 func resolveDisk(c *cli.Context, text string) (string, error) {
-	if target := strings.TrimPrefix(strings.TrimSpace(text), "/dev/"); !strings.ContainsAny(target, "/-") {
+	if target := strings.TrimPrefix(strings.TrimSpace(text), "/dev/"); !strings.ContainsAny(target, "/-:") {
 		return target, nil
 	}
 	return resolveVolume(c, text)

@@ -82,6 +82,13 @@ func (l *commandLine) ordered() []string {
 	return append(options, l.args...)
 }
 
+// isUnknown reports whether options follow a word that is no command. That word is the mistake to report.
+func (l *commandLine) isUnknown() bool {
+	word := optional(l.args)
+	isAlias := word == "help" || word == "all" || slices.Equal(l.path, []string{"command"})
+	return len(l.command.Subcommands) > 0 && len(l.local) > 0 && word != "" && !isAlias
+}
+
 func (l *commandLine) enabled(option string) bool {
 	on, err := strconv.ParseBool(l.values[option])
 	return err == nil && on

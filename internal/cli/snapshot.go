@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,49 +25,73 @@ func snapshotName(c *cli.Context, args []string) (string, error) {
 }
 
 func (p *program) snapshotCreateCommand() *cli.Command {
-	return spec{
-		name:    "snapshot create",
-		args:    "GUEST [NAME]",
-		summary: "Take a snapshot of a running or stopped guest",
+	job := guestJob{kind: api.KindSnapshotCreate, parallel: parallelCommands}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+		return api.SnapshotCreateArgs{Guest: guest, Name: c.String("name"), Description: c.String("description")}, nil
+	}
+	return p.forGuests(spec{
+		name:        "snapshot create",
+		destination: "name",
+		trailing:    "[NAME]",
+		summary:     "Take snapshots of running or stopped guests",
 		text: "Captures all writable disks at one instant, with the definition, NVRAM and TPM state, but not the memory. No data " +
 			"is copied: each disk gets a thin qcow2 overlay. If the guest agent is connected, the file systems are frozen for " +
-			"that moment. NAME defaults to the time in UTC. For a full copy of one volume, see `virtlvm volume snapshot`.",
+			"that moment. For a full copy of one volume, see `virtlvm volume snapshot`.\n\n" +
+			"Of several arguments, the last is the NAME, unless you specify --name. Each guest is captured at an instant of its own.",
 		example: "virtlvm snapshot create web1 before-upgrade",
-		flags:   backgroundFlags(valueFlag("description", "Store `TEXT` with the snapshot", "")),
-		run: func(c *cli.Context, args []string) error {
-			name, err := snapshotName(c, args)
-			if err != nil {
-				return err
-			}
-			return p.submit(c, api.KindSnapshotCreate, api.SnapshotCreateArgs{Guest: args[0], Name: name, Description: c.String("description")})
-		},
-	}.command()
+		flags: backgroundFlags(
+			valueFlag("name", "`NAME` of the snapshot", "the time in UTC"),
+			valueFlag("description", "Store `TEXT` with the snapshot", ""),
+		),
+		prepare: warnOfGuestAsName,
+	}, job)
+}
+
+// warnOfGuestAsName points out that `snapshot create web1 web2` takes one snapshot, as it always has.
+func warnOfGuestAsName(c *cli.Context) error {
+	name := c.String("name")
+	if c.NArg() != 2 || c.Args().Get(1) != name {
+		return nil
+	}
+	directory, _ := askCluster(c, (*client.Client).GuestDirectory) //nolint:errcheck // it only serves the warning
+	if slices.ContainsFunc(directory.Guests, func(g api.GuestEntry) bool { return g.Name == name }) {
+		warn(c, name+" is taken as the name of the snapshot; for a snapshot of both guests, add --name")
+	}
+	return nil
 }
 
 func (p *program) snapshotListCommand() *cli.Command {
 	return spec{
 		name:    "snapshot list",
-		args:    "GUEST [NAME]",
-		summary: "List the snapshots of a guest",
-		text:    "Lists all snapshots, oldest first, or only NAME. The list is read from the shared storage, so the guest need not be defined on any host.",
+		args:    "[GUEST] [SNAPSHOT]",
+		summary: "List the snapshots of all guests, or of one",
+		text: "Lists the snapshots, oldest first, or only SNAPSHOT. The list is read from the shared storage, so a guest need not be " +
+			"defined on any host.",
 		example: "virtlvm snapshot list web1",
 		run: func(c *cli.Context, args []string) error {
+			if slices.Contains(args, "") {
+				return misuse(c, "GUEST and SNAPSHOT must not be empty")
+			}
 			return requestList(p, c, slow, "snapshots", func(conn *client.Client, ctx context.Context) ([]api.GuestSnapshot, error) {
-				all, err := conn.Snapshots(ctx, args[0])
-				if err != nil || len(args) == 1 {
+				all, err := conn.Snapshots(ctx, optional(args))
+				if err != nil || len(args) < 2 {
 					return all, err
 				}
 				if all = slices.DeleteFunc(all, func(s api.GuestSnapshot) bool { return s.Name != args[1] }); len(all) == 0 {
 					err = api.Errorf(api.KindNotFound, "guest %s has no snapshot %q", args[0], args[1])
 				}
 				return all, err
-			}, p.snapshots)
+			}, func(all []api.GuestSnapshot) error { return p.snapshots(all, len(args) == 0) })
 		},
 	}.command()
 }
 
-func (p *program) snapshots(all []api.GuestSnapshot) error {
-	return p.table("NAME|CREATED|STATE|PARENT|CURRENT|DISKS|DESCRIPTION|PROBLEM", collect(all, func(s api.GuestSnapshot) []string {
+func (p *program) snapshots(all []api.GuestSnapshot, withGuests bool) error {
+	headings := "NAME|CREATED|STATE|PARENT|CURRENT|DISKS|DESCRIPTION|PROBLEM"
+	if withGuests {
+		headings = "GUEST|" + headings
+	}
+	return p.table(headings, collect(all, func(s api.GuestSnapshot) []string {
 		state := "shut off"
 		if s.Quiesced {
 			state = "quiesced"
@@ -76,50 +99,78 @@ func (p *program) snapshots(all []api.GuestSnapshot) error {
 			state = "running"
 		}
 		disks := collect(s.Disks, func(d api.SnapshotDisk) string { return d.Target })
-		return []string{s.Name, stamp(s.Created), state, s.Parent, api.YesNo(s.Current), list(disks), s.Description, s.Problem}
+		row := []string{s.Name, stamp(s.Created), state, s.Parent, api.YesNo(s.Current), list(disks), s.Description, s.Problem}
+		if withGuests {
+			return append([]string{s.Guest}, row...)
+		}
+		return row
 	}))
 }
 
-func (p *program) submitForSnapshot(kind string) func(*cli.Context, []string) error {
-	return func(c *cli.Context, args []string) error {
-		name, err := snapshotName(c, args)
-		if err != nil {
-			return err
-		}
-		return p.submit(c, kind, api.GuestSnapshotArgs{Guest: args[0], Name: name})
-	}
-}
-
 func (p *program) snapshotRevertCommand() *cli.Command {
-	question := func(_ *cli.Context, args []string) string {
-		return fmt.Sprintf("Revert guest %s to %s? Changes that are in no snapshot will be lost.", args[0], cmp.Or(after("snapshot ", optional(args[1:])), "its current snapshot"))
+	question := func(c *cli.Context, args []string) string {
+		if c.String("keep-as") != "" {
+			return fmt.Sprintf("Revert guest %s?", args[0])
+		}
+		return fmt.Sprintf("Revert guest %s? Changes that are in no snapshot will be lost, unless you add --keep-as NAME.", args[0])
 	}
 	return p.destructive(question, spec{
 		name:    "snapshot revert",
-		args:    "GUEST [NAME]",
-		summary: "Revert a stopped guest to a snapshot",
-		text: "Restores the disks, definition, NVRAM and TPM state of NAME, by default the current snapshot. Changes that are in " +
+		args:    "GUEST [SNAPSHOT]",
+		summary: "Revert a guest to a snapshot",
+		text: "Restores the disks, definition, NVRAM and TPM state of SNAPSHOT, by default the current one. Changes that are in " +
 			"no snapshot are discarded. All snapshots are kept, including newer ones. If no reachable host defines the guest, " +
-			"it is defined on this one.",
-		example: "virtlvm snapshot revert web1 before-upgrade",
-		flags:   backgroundFlags(),
-		run:     p.submitForSnapshot(api.KindSnapshotRevert),
+			"it is defined on this one.\n\n" +
+			"A running guest is refused without --start or --force. With --start, it is also started again if the revert fails.",
+		example: "virtlvm snapshot revert web1 before-upgrade --start",
+		flags: backgroundFlags(
+			valueFlag("keep-as", "First keep the present state as the snapshot `NAME`", ""),
+			boolFlag("start", "Shut down a running guest first, and start the guest afterwards"),
+			boolFlag("force", "Power off a running guest first"),
+			shutdownTimeoutFlag(),
+		),
+		run: p.revert,
 	})
 }
 
-func (p *program) snapshotDeleteCommand() *cli.Command {
-	question := func(_ *cli.Context, args []string) string {
-		return fmt.Sprintf("Delete snapshot %s of guest %s? It can then no longer be reverted to.", args[1], args[0])
+func (p *program) revert(c *cli.Context, args []string) error {
+	name, err := snapshotName(c, args)
+	if err != nil {
+		return err
 	}
-	return p.destructive(question, spec{
-		name:    "snapshot delete",
-		args:    "GUEST NAME",
-		summary: "Delete a snapshot and merge its layers",
-		text:    "The guest can be running. Its disks and its other snapshots keep their content. Repeat the command to finish an interrupted deletion.",
+	timeout, err := shutdownTimeout(c)
+	if err != nil {
+		return err
+	}
+	a := api.RollbackArgs{Guest: args[0], Name: name, KeepAs: c.String("keep-as"), Start: c.Bool("start"), Force: c.Bool("force")}
+	if c.IsSet("keep-as") && a.KeepAs == "" {
+		return misuse(c, "--keep-as must not be empty")
+	}
+	if a == (api.RollbackArgs{Guest: a.Guest, Name: name}) {
+		return p.submit(c, api.KindSnapshotRevert, api.GuestSnapshotArgs{Guest: a.Guest, Name: name})
+	}
+	a.Timeout = timeout
+	return p.submit(c, api.KindSnapshotRollback, a)
+}
+
+func (p *program) snapshotDeleteCommand() *cli.Command {
+	job := guestJob{kind: api.KindSnapshotDelete, parallel: parallelCopies}
+	job.arguments = func(c *cli.Context, guest, _ string) (any, error) {
+		return api.GuestSnapshotArgs{Guest: guest, Name: c.String("name")}, nil
+	}
+	job.question = func(c *cli.Context, guests string) string {
+		return fmt.Sprintf("Delete snapshot %s of %s? It can then no longer be reverted to.", c.String("name"), guests)
+	}
+	return p.forGuests(spec{
+		name:        "snapshot delete",
+		destination: "name",
+		trailing:    "SNAPSHOT",
+		summary:     "Delete a snapshot and merge its layers",
+		text: "The guest can be running. Its disks and its other snapshots keep their content. Repeat the command to finish an " +
+			"interrupted deletion.",
 		example: "virtlvm snapshot delete web1 before-upgrade",
-		flags:   backgroundFlags(),
-		run:     p.submitForSnapshot(api.KindSnapshotDelete),
-	})
+		flags:   backgroundFlags(valueFlag("name", "The `SNAPSHOT`, in place of the last argument", "")),
+	}, job)
 }
 
 func (p *program) snapshotRepairCommand() *cli.Command {

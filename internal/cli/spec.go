@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"math"
 	"os"
 	"strings"
@@ -22,8 +23,11 @@ type spec struct {
 	flags   []cli.Flag
 	// destination names a required option whose value can also be given as an additional argument.
 	destination string
-	local       bool // the command refuses --host
-	verbatim    bool // run receives the arguments as typed
+	// trailing, if set, is how the synopsis shows the destination as an argument. In brackets, it is optional.
+	trailing string
+	several  bool // see forGuests
+	local    bool // the command refuses --host
+	verbatim bool // run receives the arguments as typed
 	// prepare, if set, runs while the options are still as typed.
 	prepare func(*cli.Context) error
 	// run receives arguments and single-valued options in canonical form.
@@ -34,7 +38,7 @@ func (s spec) command() *cli.Command {
 	synopsis := []string{"virtlvm", s.name, s.args, s.needs}
 	if s.destination != "" {
 		placeholder := describeFlag(findFlag(s.flags, s.destination)).Placeholder
-		synopsis = append(synopsis, dashed(s.destination), placeholder)
+		synopsis = append(synopsis, cmp.Or(s.trailing, dashed(s.destination)+" "+placeholder))
 		s.args += " [" + placeholder + "]"
 	}
 	if len(s.flags) > 0 {
@@ -65,7 +69,11 @@ func (s spec) action(c *cli.Context) error {
 		return err
 	}
 	for i := 0; i < len(values) && !s.verbatim; i++ {
-		if values[i], err = resolve(c, placeholderAt(s.args, i), values[i]); err != nil {
+		placeholder := placeholderAt(s.args, i)
+		if s.several {
+			placeholder = "GUEST"
+		}
+		if values[i], err = resolve(c, placeholder, values[i]); err != nil {
 			return err
 		}
 	}
@@ -81,6 +89,9 @@ func (s spec) action(c *cli.Context) error {
 
 // arguments checks the number of arguments and moves a trailing destination to its option.
 func (s spec) arguments(c *cli.Context) ([]string, error) {
+	if s.several {
+		return s.severalArguments(c)
+	}
 	high := len(strings.Fields(s.args))
 	low := high - strings.Count(s.args, "[")
 	if strings.Contains(s.args, "...") {

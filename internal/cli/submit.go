@@ -30,21 +30,19 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 	if c.Bool("plan") || c.Bool("print-xml") {
 		return p.showPlan(c, kind, arguments)
 	}
-	encoded, err := json.Marshal(arguments)
-	if err != nil {
+	if err := p.askFirst(c, kind, arguments); err != nil {
 		return err
 	}
-	deadline := c.Duration("deadline")
-	if c.IsSet("deadline") && deadline < time.Second {
-		return usageError("--deadline must be at least 1s")
+	req, err := newRequest(c, kind, arguments, "")
+	if err != nil {
+		return err
 	}
 	conn, executor, done, err := connectOrigin(c)
 	if err != nil {
 		return err
 	}
 	defer done()
-	req := api.CommandRequest{Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect")}
-	req.Timeout = int64(deadline.Seconds())
+	req.Executor = executor
 	command, err := limited(c, slow, func(ctx context.Context) (api.Command, error) { return conn.Run(ctx, req) })
 	switch {
 	case err != nil:
@@ -58,6 +56,18 @@ func (p *program) submit(c *cli.Context, kind string, arguments any) error {
 		return p.watch(c, conn, command.ID, "")
 	}
 	return p.watch(c, conn, command.ID, c.String("host"))
+}
+
+// newRequest adds the options that all background commands have.
+func newRequest(c *cli.Context, kind string, arguments any, executor string) (api.CommandRequest, error) {
+	deadline := c.Duration("deadline")
+	if c.IsSet("deadline") && deadline < time.Second {
+		return api.CommandRequest{}, usageError("--deadline must be at least 1s")
+	}
+	encoded, err := json.Marshal(arguments)
+	return api.CommandRequest{
+		Kind: kind, Args: encoded, Executor: executor, OnDisconnect: c.String("on-disconnect"), Timeout: int64(deadline.Seconds()),
+	}, err
 }
 
 // requestPlan asks what a command would do.
@@ -89,6 +99,9 @@ func (p *program) showPlan(c *cli.Context, kind string, arguments any) error {
 
 func (p *program) plan(plan api.CommandPlan) error {
 	defer p.warnings(slices.DeleteFunc(plan.Warnings, func(w api.Warning) bool { return slices.Contains(plan.Notes, w.Message) }))
+	if plan.Kind == api.KindVolumePrune {
+		return p.leftoverPlan(plan)
+	}
 	p.field("runs on", plan.Host)
 	if plan.Kind == api.KindBackupPrune || plan.Kind == api.KindBackupDelete {
 		return p.prunePlan(plan)

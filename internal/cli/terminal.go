@@ -68,30 +68,59 @@ func (p *program) mayAsk(c *cli.Context) bool {
 	return !c.Bool("yes") && !c.Bool("plan") && p.width > 0 && terminal(p.in)
 }
 
-// confirmLoss asks before data on a volume is destroyed. question contains one %s for the volume.
-func (p *program) confirmLoss(c *cli.Context, volume, question string) error {
-	if !p.mayAsk(c) {
+// question is asked before something is lost.
+type question struct {
+	text    string
+	subject string // what stays unchanged if the user declines
+}
+
+// askFirst shows the plan of a command and asks the program's question, if it has one. A command that is refused asks nothing.
+func (p *program) askFirst(c *cli.Context, kind string, arguments any) error {
+	if p.question.text == "" || !p.mayAsk(c) {
 		return nil
 	}
-	label := volume
-	if v, err := askCluster(c, getVolume(volume)); err == nil { // otherwise the command reports the problem
-		label += " (" + api.FormatSize(cmp.Or(v.VirtualSize, v.Size)) + ")"
+	plan, err := requestPlan(c, kind, arguments)
+	if err != nil {
+		return err
 	}
-	if !p.confirm(c, fmt.Sprintf(question, label)) {
-		return fmt.Errorf("cancelled; %s was not changed", volume)
+	return p.confirmPlan(c, plan, p.question.subject, p.question.text)
+}
+
+// confirmPlan shows a plan, and returns an error unless the user agrees.
+func (p *program) confirmPlan(c *cli.Context, plan api.CommandPlan, subject, question string) error {
+	if err := p.plan(plan); err != nil {
+		return err
+	}
+	p.printf("\n")
+	if !p.confirm(c, question) {
+		return fmt.Errorf("cancelled; %s was not changed", subject)
 	}
 	return nil
 }
 
+// submitLoss is submit for a command that destroys data of a subject. In a terminal, it asks first.
+func (p *program) submitLoss(c *cli.Context, kind string, arguments any, subject, text string) error {
+	p.question = question{text, subject}
+	return p.submit(c, kind, arguments)
+}
+
 // destructive declares a command that discards data. On a terminal it first asks the question, unless that is empty.
-func (p *program) destructive(question func(c *cli.Context, args []string) string, s spec) *cli.Command {
+func (p *program) destructive(text func(c *cli.Context, args []string) string, s spec) *cli.Command {
 	run := s.run
 	s.flags = slices.Insert(s.flags, len(s.flags)-len(backgroundFlags()), yesFlag())
 	s.run = func(c *cli.Context, args []string) error {
-		if text := question(c, args); text != "" && p.mayAsk(c) && !p.confirm(c, text) {
-			return fmt.Errorf("cancelled; %s was not changed", args[0])
-		}
+		p.question = question{text(c, args), optional(args)}
 		return run(c, args)
 	}
 	return s.command()
 }
+
+// concise reports whether a view omits what only programs and troubleshooting need.
+func (p *program) concise(c *cli.Context) bool { return p.width > 0 && !c.Bool("verbose") }
+
+func verboseFlag() cli.Flag {
+	return boolFlag("verbose", "Also show internal details, as when the output is redirected")
+}
+
+// warn prints a warning to standard error, so that it does not mix with a list.
+func warn(c *cli.Context, text string) { fmt.Fprintln(c.App.ErrWriter, "warning:", cell(text)) }

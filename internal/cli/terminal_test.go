@@ -70,6 +70,10 @@ func (s session) wait() (int, string) {
 	return s.cmd.ProcessState.ExitCode(), string(out)
 }
 
+func isSubmission(request string) bool {
+	return strings.HasPrefix(request, "POST") && !strings.Contains(request, api.RouteCommandPlan)
+}
+
 func TestDestructiveCommandsAsk(t *testing.T) {
 	f := newFakeCluster(t)
 	ends := func(s session, submitted bool) {
@@ -77,13 +81,13 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 		code, out := s.wait()
 		assert.Equal(t, submitted, code == api.ExitOK, "%v: %s", s.cmd.Args, out)
 		assert.Equal(t, !submitted, strings.Contains(out, "was not changed"), out)
-		assert.Equal(t, submitted, strings.HasPrefix(f.lastRequest(), "POST"), s.cmd.Args)
+		assert.Equal(t, submitted, isSubmission(f.lastRequest()), s.cmd.Args)
 	}
 	for command, question := range map[string]string{
-		"volume delete /dev/mapper/vg-a":        "Delete volume vg/a (3.00 GiB)?",
+		"volume delete /dev/mapper/vg-a":        "Delete volume vg/a?",
 		"volume erase vg/a":                     "Erase volume vg/a",
 		"guest reset-state vm1 --tpm":           "Delete the TPM state of guest vm1",
-		"volume resize vg/a --size 1g --shrink": "Shrink volume vg/a (3.00 GiB) to 1.00 GiB?",
+		"volume resize vg/a --size 1g --shrink": "Shrink volume vg/a to 1.00 GiB?",
 		"volume copy vg/a vg/b --overwrite":     "Overwrite volume vg/b",
 	} {
 		command += " --detach"
@@ -104,9 +108,24 @@ func TestDestructiveCommandsAsk(t *testing.T) {
 	ends(onTerminal(t, 80, "volume resize vg/a --size +1G --shrink --detach"), true)
 }
 
+func TestRefusedCommandAsksNothing(t *testing.T) {
+	f := newFakeCluster(t)
+	f.respond(api.RouteCommandPlan, api.NewError(api.KindNotFound, "there is no such thing"))
+	for _, command := range []string{"volume delete vg/a", "snapshot revert vm1 one", "snapshot delete vm1 one", "guest delete vm1"} {
+		code, out := onTerminal(t, 80, command).wait()
+		assert.Equal(t, api.ExitNotFound, code, command)
+		assert.NotContains(t, out, "[y/N]", command)
+	}
+}
+
+func TestOverviewFitsOnOneScreen(t *testing.T) {
+	_, out := onTerminal(t, 80, "--help").wait()
+	assert.LessOrEqual(t, strings.Count(out, "\n"), 24, out)
+}
+
 func TestGuestDeleteSubmitsWhatWasConfirmed(t *testing.T) {
 	f := newFakeCluster(t)
-	f.respond(api.RouteCommandPlan, api.CommandPlan{Digest: "abc", Volumes: []api.PlannedVolume{
+	f.respond(api.RouteCommandPlan, api.CommandPlan{Kind: api.KindGuestDelete, Digest: "abc", Volumes: []api.PlannedVolume{
 		{Volume: "vg/a", Disk: "vda", Tier: api.TierDelete, Reason: "disk"},
 		{Volume: "vg/iso", Disk: "sda", Tier: api.TierStays, Reason: "it is a template"},
 	}})
@@ -115,7 +134,7 @@ func TestGuestDeleteSubmitsWhatWasConfirmed(t *testing.T) {
 	assert.Regexp(t, `(?s)vg/a +vda +delete.*vg/iso +sda +keep +it is a template.*Delete guest vm1\?`, s.answer(t, "n\n"))
 	_, out := s.wait()
 	assert.Contains(t, out, "was not changed")
-	assert.Contains(t, f.lastRequest(), api.RouteCommandPlan)
+	assert.False(t, isSubmission(f.lastRequest()))
 
 	s = onTerminal(t, 80, remove)
 	s.answer(t, "y\n")

@@ -13,7 +13,7 @@ const (
 )
 
 func (p *program) vgCommand() *cli.Command {
-	return noun("vg", "Add, grow and replace shared storage", p.vgListCommand(), p.vgShowCommand(),
+	return noun("vg", "Add, grow and replace shared storage", p.vgListCommand(), p.vgShowCommand(), p.vgSpaceCommand(),
 		p.vgChangeCommand(api.KindVGCreate, spec{
 			name:    "vg create",
 			args:    "VG DEVICE",

@@ -31,6 +31,7 @@ func (p *program) volumeCommand() *cli.Command {
 		p.volumeExportCommand(),
 		p.volumeEraseCommand(),
 		p.volumeDeleteCommand(),
+		p.volumePruneCommand(),
 		p.volumeActivateCommand(),
 		p.volumeDeactivateCommand(),
 	)
@@ -41,38 +42,100 @@ func (p *program) volumeListCommand(local bool) *cli.Command {
 		name:    "volume list",
 		args:    "[VG]",
 		summary: "List volumes",
-		text: "Lists the volumes of all managed volume groups, or of VG. HOLDERS shows each host that holds the lock, its " +
-			"mode (ex or sh) and, for a failed host, when its lease expires. It is `-` for a free volume and `unknown` if " +
-			"the lease cannot be read. STATE marks templates and incomplete or superseded volumes. SIZE is the " +
-			"allocated size; thin volumes also have a VIRTUAL and a USED size.",
+		text: "Lists the volumes of all managed volume groups, or of VG, with their guests. SIZE is the allocated size; thin volumes " +
+			"also have a VIRTUAL and a USED size. In a terminal, PURPOSE says what each is for, and records are omitted.\n\n" +
+			"With --verbose, HOLDERS shows each host that holds the lock, its mode (ex or sh) and, for a failed host, when its lease " +
+			"expires. It is `-` for a free volume and `unknown` if the lease cannot be read. STATE marks templates and incomplete or " +
+			"superseded volumes.",
 		example: "virtlvm volume list vg_san",
-		flags:   []cli.Flag{&cli.BoolFlag{Name: "local", Usage: "Show the wanted and actual state of each volume on this host", Value: local}},
+		flags: []cli.Flag{
+			valueFlag("guest", "List only the volumes of `GUEST`", ""),
+			boolFlag("unattached", "List only the volumes that no guest has"),
+			&cli.BoolFlag{Name: "local", Usage: "Show the wanted and actual state of each volume on this host", Value: local},
+			verboseFlag(),
+		},
 		run: func(c *cli.Context, args []string) error {
 			table := p.volumeList
 			if c.Bool("local") {
 				table = p.localVolumes
+			} else if p.concise(c) {
+				table = p.volumePurposes
 			}
 			return requestList(p, c, slow, "volumes", func(d *client.Client, ctx context.Context) ([]api.Volume, error) {
-				return d.Volumes(ctx, optional(args))
+				return p.selectVolumes(ctx, c, d, optional(args))
 			}, table)
 		},
 	}.command()
 }
 
-func (p *program) volumeList(volumes []api.Volume) error {
-	sizes, thin := "SIZE", slices.ContainsFunc(volumes, func(v api.Volume) bool { return v.Thin })
-	if thin {
-		sizes += "|VIRTUAL|USED|RECLAIMABLE"
+func (p *program) selectVolumes(ctx context.Context, c *cli.Context, d *client.Client, vg string) ([]api.Volume, error) {
+	guest := c.String("guest")
+	filters := guest != "" || c.Bool("unattached")
+	if c.Bool("local") && !filters {
+		return d.Volumes(ctx, vg)
 	}
-	rows := make([][]string, 0, len(volumes))
-	for _, v := range volumes {
+	all, err := d.VolumesWithPurposes(ctx, vg)
+	if err != nil {
+		return nil, err
+	}
+	if filters && len(all) > 0 && all[0].Purpose == "" {
+		return nil, api.NewError(api.KindUnsupported, "virtlvmd on that host is too old for --guest and --unattached; upgrade it")
+	}
+	if filters && slices.ContainsFunc(all, func(v api.Volume) bool { return v.Purpose == api.Unknown }) {
+		warn(c, "the guests of some volumes are unknown, so the list may be incomplete; see `virtlvm host list`")
+	}
+	hidesInternal := p.concise(c) && !c.Bool("json")
+	return slices.DeleteFunc(all, func(v api.Volume) bool {
+		ofOtherGuest := guest != "" && v.Guest != guest
+		isAttached := c.Bool("unattached") && v.Purpose != api.PurposeUnattached
+		return ofOtherGuest || isAttached || (hidesInternal && isInternal(v))
+	}), nil
+}
+
+func isInternal(v api.Volume) bool {
+	_, isRecord := model.Volume{Tags: v.Tags}.HasTagOf(model.TagRecord)
+	return isRecord || v.Purpose == api.PurposeInternal
+}
+
+// diskOf returns GUEST:TARGET for a current disk, and otherwise the guest alone.
+func diskOf(v api.Volume) string {
+	if v.Purpose == api.PurposeDisk {
+		return v.Guest + ":" + v.Target
+	}
+	return v.Guest
+}
+
+func (p *program) volumePurposes(volumes []api.Volume) error {
+	if volumes[0].Purpose == "" { // an older daemon
+		return p.volumeList(volumes)
+	}
+	return p.table("VOLUME|GUEST|PURPOSE|SIZE|VIRTUAL|USED|FORMAT|HOLDERS", collect(volumes, func(v api.Volume) []string {
+		return []string{v.Name, diskOf(v), v.Purpose, shortSize(v.Size), shortSize(v.VirtualSize), shortSize(v.Used), format(v), holders(v)}
+	}))
+}
+
+func (p *program) volumeList(volumes []api.Volume) error {
+	headings := "VOLUME|SIZE"
+	thin := slices.ContainsFunc(volumes, func(v api.Volume) bool { return v.Thin })
+	if thin {
+		headings += "|VIRTUAL|USED|RECLAIMABLE"
+	}
+	headings += "|FORMAT|BACKING|HOLDERS|STATE"
+	hasPurposes := volumes[0].Purpose != ""
+	if hasPurposes {
+		headings += "|GUEST|PURPOSE"
+	}
+	return p.table(headings, collect(volumes, func(v api.Volume) []string {
 		row := []string{v.Name, api.FormatSize(v.Size)}
 		if thin {
 			row = append(row, knownSize(v.VirtualSize), knownSize(v.Used), knownSize(v.Reclaimable))
 		}
-		rows = append(rows, append(row, format(v), v.Backing, holders(v), volumeState(v)))
-	}
-	return p.table("VOLUME|"+sizes+"|FORMAT|BACKING|HOLDERS|STATE", rows)
+		row = append(row, format(v), v.Backing, holders(v), volumeState(v))
+		if hasPurposes {
+			row = append(row, diskOf(v), v.Purpose)
+		}
+		return row
+	}))
 }
 
 func (p *program) localVolumes(volumes []api.Volume) error {
@@ -91,9 +154,13 @@ func (p *program) volumeShowCommand() *cli.Command {
 		args:    "VOLUME",
 		summary: "Show details of a volume",
 		text:    "Shows the size, format, backing image, overlays and lock holders of a volume, and its state on this host.",
-		example: "virtlvm volume show vg_san/vm1",
+		example: "virtlvm volume show vm1:vda",
+		flags:   []cli.Flag{verboseFlag()},
 		run: func(c *cli.Context, args []string) error {
-			return request(p, c, slow, getVolume(args[0]), p.showVolume)
+			return request(p, c, slow, getVolume(args[0]), func(v api.Volume) error {
+				p.showVolume(v, p.concise(c))
+				return nil
+			})
 		},
 	}.command()
 }
@@ -102,11 +169,18 @@ func getVolume(name string) call[api.Volume] {
 	return func(d *client.Client, ctx context.Context) (api.Volume, error) { return d.Volume(ctx, name) }
 }
 
-func (p *program) showVolume(v api.Volume) error {
+func (p *program) showVolume(v api.Volume, concise bool) {
 	p.field("volume", v.Name)
-	p.field("uuid", v.UUID)
-	p.diskIdentity(v.Disk)
-	p.field("type", v.Type)
+	if v.Outdated != "" {
+		p.field("warning", v.Outdated)
+	}
+	if !concise {
+		p.field("uuid", v.UUID)
+		p.diskIdentity(v.Disk)
+		p.field("type", v.Type)
+	} else if v.Disk.Owner == model.DiskIndependent {
+		p.field("owner", "none; the disk outlives every guest")
+	}
 	p.field("size", exactSize(v.Size))
 	p.field("format", format(v))
 	if v.VirtualSize > 0 && v.VirtualSize != v.Size {
@@ -124,6 +198,11 @@ func (p *program) showVolume(v api.Volume) error {
 	p.field("state", volumeState(v))
 	p.field("backing", v.Backing)
 	p.field("overlays", strings.Join(v.Children, " "))
+	if concise {
+		p.field("holders", holders(v))
+		p.field("note", v.Note)
+		return
+	}
 	p.field("creator", tagged(v, model.TagCommand))
 	p.field("tags", strings.Join(v.Tags, " "))
 	p.field("holders", holders(v))
@@ -132,7 +211,6 @@ func (p *program) showVolume(v api.Volume) error {
 	p.field("open", api.YesNo(v.Open))
 	p.field("guests", strings.Join(v.Guests, " "))
 	p.field("note", v.Note)
-	return nil
 }
 
 func format(v api.Volume) string { return cmp.Or(v.Format, "raw") }

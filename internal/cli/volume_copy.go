@@ -23,14 +23,12 @@ func (p *program) volumeCopyCommand() *cli.Command {
 			formatFlag("to-format", "the copy", "the source format"),
 			boolFlag("overwrite", "Overwrite an existing destination"),
 			yesFlag(),
-			boolFlag("shared", "Lock the source in shared mode, as for a template that other hosts use"),
+			boolFlag("shared", "Lock the source in shared mode, as is done for a template"),
 			bandwidthFlag("the copy"),
 		),
 		run: func(c *cli.Context, args []string) error {
-			if c.Bool("overwrite") {
-				if err := p.confirmLoss(c, c.String("to-volume"), "Overwrite volume %s? All its data will be lost."); err != nil {
-					return err
-				}
+			if to := c.String("to-volume"); c.Bool("overwrite") {
+				p.question = question{"Overwrite volume " + to + "? All its data will be lost.", to}
 			}
 			return p.submit(c, api.KindVolumeCopy, api.CopyArgs{
 				Source: args[0], Destination: c.String("to-volume"), Format: c.String("from-format"), ToFormat: c.String("to-format"),
@@ -49,7 +47,7 @@ func (p *program) volumeFlattenCommand() *cli.Command {
 			"from the guest's definition on all hosts. The guest may be running. A thin volume is extended and stays thin.\n\n" +
 			"The former backing images are kept and named in the result. If interrupted, repeat the command. " +
 			"To merge snapshots, use `virtlvm snapshot delete`.",
-		example: "virtlvm volume flatten vg_san/web1-vda",
+		example: "virtlvm volume flatten web1:vda",
 		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), bandwidthFlag("the copy")),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindVolumeFlatten, api.FlattenArgs{Volume: args[0], Format: c.String("format"), Bandwidth: c.Int64("bandwidth")})

@@ -27,10 +27,8 @@ func (p *program) volumeEraseCommand() *cli.Command {
 		example: "virtlvm volume erase vg_san/vm1 --bandwidth 200M",
 		flags:   eraseFlags(),
 		run: func(c *cli.Context, args []string) error {
-			if err := p.confirmLoss(c, args[0], "Erase volume %s? All its data will be lost."); err != nil {
-				return err
-			}
-			return p.submit(c, api.KindVolumeErase, api.EraseArgs{Volume: args[0], Throttle: c.Int64("bandwidth"), Discard: c.Bool("discard")})
+			a := api.EraseArgs{Volume: args[0], Throttle: c.Int64("bandwidth"), Discard: c.Bool("discard")}
+			return p.submitLoss(c, api.KindVolumeErase, a, a.Volume, "Erase volume "+a.Volume+"? All its data will be lost.")
 		},
 	}.command()
 }
@@ -47,10 +45,8 @@ func (p *program) volumeDeleteCommand() *cli.Command {
 		example: "virtlvm volume delete vg_san/vm1 --zero",
 		flags:   eraseFlags(boolFlag("zero", "Overwrite the volume with zeros first")),
 		run: func(c *cli.Context, args []string) error {
-			if err := p.confirmLoss(c, args[0], "Delete volume %s? All its data will be lost."); err != nil {
-				return err
-			}
-			return p.submit(c, api.KindVolumeDelete, api.DeleteArgs{Volume: args[0], Zero: c.Bool("zero"), Throttle: c.Int64("bandwidth"), Discard: c.Bool("discard")})
+			a := api.DeleteArgs{Volume: args[0], Zero: c.Bool("zero"), Throttle: c.Int64("bandwidth"), Discard: c.Bool("discard")}
+			return p.submitLoss(c, api.KindVolumeDelete, a, a.Volume, "Delete volume "+a.Volume+"? All its data will be lost.")
 		},
 	}.command()
 }

@@ -48,7 +48,7 @@ func (p *program) volumeExportCommand() *cli.Command {
 		text: "Creates a sparse file on the selected host, which must be the guest's host if the volume is in use. An unused " +
 			"volume is copied and verified. For a running guest, the file contains the disk as it was when the command " +
 			"started. The file appears only when it is complete, and never replaces another file.\n\n" + filePolicy,
-		example: "virtlvm volume export vg_san/vm1 /srv/vm1.qcow2",
+		example: "virtlvm volume export vm1:vda /srv/vm1.qcow2",
 		flags: backgroundFlags(
 			valueFlag("from-format", "`FORMAT` of the volume: raw or qcow2", declaredFormat),
 			valueFlag("to-format", "`FORMAT` of the file: raw or qcow2", "from the extension, or else the volume's", "format"),

@@ -79,7 +79,7 @@ func (p *program) volumeResizeCommand() *cli.Command {
 			"systems are not resized. Unless --host is specified, the command runs on the host that holds the volume.\n\n" +
 			"Shrinking requires --shrink and a guest that is shut off. Data beyond the new size is lost. For qcow2, the " +
 			"image shrinks but the logical volume does not.",
-		example: "virtlvm volume resize vg_san/vm1 --size +10G",
+		example: "virtlvm volume resize vm1:vda --size +10G",
 		needs:   "--size [+|-]SIZE",
 		flags: allocationFlags(
 			valueFlag("size", "New virtual `SIZE`, or with a sign the amount to add or remove", ""),
@@ -96,9 +96,8 @@ func (p *program) volumeResizeCommand() *cli.Command {
 				if size.Bytes, err = shrunkSize(c, args[0], size); err != nil {
 					return err
 				}
-				if err := p.confirmLoss(c, args[0], "Shrink volume %s to "+api.FormatSize(size.Bytes)+"? Data beyond that size will be lost."); err != nil {
-					return err
-				}
+				text := "Shrink volume " + args[0] + " to " + api.FormatSize(size.Bytes) + "? Data beyond that size will be lost."
+				p.question = question{text, args[0]}
 			}
 			return p.submit(c, api.KindVolumeResize, api.ResizeArgs{
 				Volume: args[0], Size: size.Bytes, Add: size.Sign > 0, Shrink: c.Bool("shrink"), Format: c.String("format"), Zeroing: zeroing(c),

@@ -28,7 +28,7 @@ func (p *program) volumeCompactCommand() *cli.Command {
 			"Rewriting temporarily needs free space for the data. The disk of a running guest is copied twice, and keeps its name " +
 			"but not its UUID. For an idle volume without that space, or with encryption or internal " +
 			"snapshots, only the space behind the image is returned. If the host fails, repeat the command on any host.",
-		example: "virtlvm volume compact vg_san/vm1",
+		example: "virtlvm volume compact vm1:vda",
 		flags:   backgroundFlags(formatFlag("format", "the volume", declaredFormat), bandwidthFlag("the copy")),
 		run: func(c *cli.Context, args []string) error {
 			return p.submit(c, api.KindVolumeCompact, api.CompactArgs{Volume: args[0], Format: c.String("format"), Bandwidth: c.Int64("bandwidth")})

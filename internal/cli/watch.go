@@ -18,41 +18,52 @@ const (
 	lineInterval     = time.Minute     // longest time between progress lines if the output is redirected
 )
 
-// watch follows a command until it finishes or must be resolved. host owns the ID; "" is this host.
+// watch shows the progress of a command until it finishes or must be resolved. host owns the ID; "" is this host.
 func (p *program) watch(c *cli.Context, conn *client.Client, id int64, host string) error {
-	w := watcher{p: p, json: c.Bool("json"), host: host}
+	w := watcher{p: p, json: c.Bool("json")}
+	defer w.clear()
+	return p.followCommand(c, conn, id, host, func(command api.Command) (bool, error) {
+		ended, err := w.show(command)
+		if ended || err != nil {
+			return true, err
+		}
+		return false, p.out.Flush()
+	})
+}
+
+// followCommand polls a command, and passes each state to seen until that reports the end or fails. It prints nothing.
+func (p *program) followCommand(c *cli.Context, conn *client.Client, id int64, host string, seen func(api.Command) (bool, error)) error {
 	lastResponse := time.Now()
 	for poll, pause := conn.FreshCommand, time.Duration(0); ; poll, pause = conn.AwaitCommand, p.pause {
 		next := time.After(pause)
 		command, err := limited(c, quick, func(ctx context.Context) (api.Command, error) { return poll(ctx, id) })
 		switch {
 		case c.Err() != nil:
-			return w.leave(id)
+			return leftRunning(id, host)
 		case err == nil:
 			lastResponse = time.Now()
-			if ended, err := w.show(command); ended || err != nil {
+			if ended, err := seen(command); ended || err != nil {
 				return err
 			}
 		case api.KindOf(err) != api.KindUnreachable || time.Since(lastResponse) > reconnectTimeout:
-			w.clear()
-			return err
-		}
-		if err := p.out.Flush(); err != nil {
 			return err
 		}
 		select {
 		case <-next:
 		case <-c.Done():
-			return w.leave(id)
+			return leftRunning(id, host)
 		}
 	}
+}
+
+func hasEnded(c api.Command) bool {
+	return !c.Finished.IsZero() || c.State == string(model.StateReconcileSkip)
 }
 
 // watcher prints the changes of a command.
 type watcher struct {
 	p       *program
 	json    bool
-	host    string // see watch
 	last    api.Command
 	percent int64
 	printed time.Time
@@ -64,7 +75,7 @@ func (w *watcher) show(c api.Command) (ended bool, err error) {
 	now := time.Now()
 	first := w.last.ID == 0
 	moved := first || c.State != w.last.State || c.PeerState != w.last.PeerState
-	ended = !c.Finished.IsZero() || c.State == string(model.StateReconcileSkip)
+	ended = hasEnded(c)
 	w.last = c
 	switch {
 	case w.json:
@@ -108,12 +119,8 @@ func (w *watcher) clear() {
 	w.bar = false
 }
 
-// leave ends the watch without affecting the command.
-func (w *watcher) leave(id int64) error {
-	w.clear()
-	again := fmt.Sprintf("virtlvm command watch %d", id)
-	if w.host != "" {
-		again += " --host " + w.host
-	}
+// leftRunning is the result of a watch that was interrupted, which does not affect the command.
+func leftRunning(id int64, host string) error {
+	again := fmt.Sprintf("virtlvm command watch %d%s", id, after(" --host ", host))
 	return api.Errorf(api.KindUnknown, "command %d continues in the background; follow it with `%s`", id, again)
 }

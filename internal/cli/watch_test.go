@@ -141,5 +141,5 @@ func TestWatchIsLeft(t *testing.T) {
 	assert.Equal(t, api.ExitUnknown, <-done)
 	assert.Contains(t, out.String(), "command 7 continues in the background; follow it with `virtlvm command watch 7`")
 	// Command IDs are specific to a host.
-	require.ErrorContains(t, (&watcher{p: p, host: "kvm-b"}).leave(7), "`virtlvm command watch 7 --host kvm-b`")
+	require.ErrorContains(t, leftRunning(7, "kvm-b"), "`virtlvm command watch 7 --host kvm-b`")
 }

@@ -19,7 +19,16 @@ func (c *Client) BackupStatus(ctx context.Context) ([]api.BackupStatus, error) {
 
 // Backups lists the backups of a guest in the directories that the hosts know.
 func (c *Client) Backups(ctx context.Context, uuid string) ([]api.BackupDirectory, error) {
-	return get[[]api.BackupDirectory](ctx, c, api.RouteBackups, url.Values{"uuid": {uuid}})
+	return c.BackupsIn(ctx, uuid, "")
+}
+
+// BackupsIn is Backups with a further directory, unless that is empty. Without a UUID, it lists the backups of all guests.
+func (c *Client) BackupsIn(ctx context.Context, uuid, dir string) ([]api.BackupDirectory, error) {
+	query := url.Values{"uuid": {uuid}}
+	if dir != "" {
+		query.Set("dir", dir)
+	}
+	return get[[]api.BackupDirectory](ctx, c, api.RouteBackups, query)
 }
 
 // BackupRemotes lists the remotes of the rclone configuration.

@@ -220,7 +220,7 @@ func TestUnreachable(t *testing.T) {
 func TestPermissionDeniedIsForbidden(t *testing.T) {
 	err := (&dialError{"/run/x.sock", &net.OpError{Op: "dial", Err: os.NewSyscallError("connect", os.ErrPermission)}}).explain()
 	assert.Equal(t, api.KindForbidden, api.KindOf(err))
-	assert.EqualError(t, err, "permission denied on /run/x.sock: run as root or as a member of its group")
+	assert.EqualError(t, err, "permission denied on /run/x.sock: run as root or as a member of the group virtlvm")
 }
 
 func TestSilentDaemon(t *testing.T) {

@@ -26,3 +26,18 @@ func (c *Client) GuestAddresses(ctx context.Context, guest string) ([]api.GuestA
 func (c *Client) GuestResources(ctx context.Context, guest string) ([]api.GuestResources, error) {
 	return get[[]api.GuestResources](ctx, c, api.RouteGuestResources, url.Values{"guest": {guest}})
 }
+
+// GuestDisk returns the current drive of a guest with a target.
+func (c *Client) GuestDisk(ctx context.Context, guest, target string) (api.GuestDrive, error) {
+	return get[api.GuestDrive](ctx, c, api.RouteGuestDisk, url.Values{"guest": {guest}, "target": {target}})
+}
+
+// Capacity describes the memory of the live hosts.
+func (c *Client) Capacity(ctx context.Context) ([]api.HostCapacity, error) {
+	return get[[]api.HostCapacity](ctx, c, api.RouteCapacity, nil)
+}
+
+// Networks lists the networks to which a guest can be connected.
+func (c *Client) Networks(ctx context.Context) ([]string, error) {
+	return get[[]string](ctx, c, api.RouteNetworks, nil)
+}

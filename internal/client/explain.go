@@ -39,7 +39,7 @@ func (e *dialError) explain() error {
 	case errors.As(e.err, &typed):
 		return typed
 	case errors.Is(e.err, fs.ErrPermission):
-		return api.Errorf(api.KindForbidden, "permission denied on %s: run as root or as a member of its group", e.socket)
+		return api.Errorf(api.KindForbidden, "permission denied on %s: run as root or as a member of the group virtlvm", e.socket)
 	case errors.Is(e.err, fs.ErrNotExist):
 		return api.Errorf(api.KindUnreachable, "virtlvmd cannot be reached: %s does not exist; run `systemctl start virtlvmd.socket virtlvmd.service`", e.socket)
 	case errors.Is(e.err, syscall.ECONNREFUSED):

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/url"
 
 	"virtlvm/internal/api"
 )
@@ -14,4 +15,22 @@ func (c *Client) VolumeGroups(ctx context.Context) ([]api.VolumeGroup, error) {
 // VGRecovery examines a VG whose metadata may have been overwritten.
 func (c *Client) VGRecovery(ctx context.Context, q api.VGRecoveryRequest) (api.VGRecovery, error) {
 	return post[api.VGRecovery](ctx, c, api.RouteVGRecovery, q)
+}
+
+// Space shows what the managed VGs hold, and what can be freed.
+func (c *Client) Space(ctx context.Context) ([]api.VGSpace, error) {
+	return get[[]api.VGSpace](ctx, c, api.RouteSpace, nil)
+}
+
+// VolumesWithPurposes is Volumes with the purpose and the guest of each. An older daemon omits those.
+func (c *Client) VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error) {
+	query := url.Values{"purposes": {"true"}}
+	if vg != "" {
+		query.Set("vg", vg)
+	}
+	all, err := get[[]api.Volume](ctx, c, api.RouteVolumes, query)
+	if api.KindOf(err) == api.KindBadRequest { // an older daemon refuses the parameter
+		return c.Volumes(ctx, vg)
+	}
+	return all, err
 }

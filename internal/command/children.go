@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"virtlvm/internal/api"
@@ -33,6 +34,9 @@ type Children struct {
 func (m *Manager) Children(parent Command) Children {
 	return Children{m, fmt.Sprintf("%s, %s %d", parent.Cause, parent.Kind, parent.ID)}
 }
+
+// IsChild reports whether another command has submitted this one.
+func (c Command) IsChild() bool { return strings.Contains(c.Cause, ", ") }
 
 // ChildState summarizes the state of a sub-command.
 type ChildState int

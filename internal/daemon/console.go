@@ -35,7 +35,7 @@ func (d *Daemon) console(ctx context.Context, q api.ConsoleRequest) (io.ReadWrit
 	case tolerate.Failed(err):
 		return nil, err
 	case !runs:
-		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start'")
+		return nil, api.NewError(api.KindInUse, "guest "+q.Guest+" is not running; start it with 'virtlvm guest start "+api.Quote(q.Guest)+"'")
 	case q.VNC:
 		return d.virt.Display(ctx, dom.UUID)
 	default:

@@ -364,6 +364,7 @@ func (e *Engine) wireVolumes(d Deps) {
 		Inspector: e.Inspector,
 	}
 	e.Operator.CheckLockable, e.Transfers.CheckLockable = e.Inspector.CheckLockable, e.Inspector.CheckLockable
+	e.Operator.Outdated = e.Inspector.Outdated
 	e.Layers.Sources, e.Layers.Retag = e.Inspector.PassiveSources, e.Editor.ChangeAllTags
 	e.Layers.Blank = e.Inspector.Blank
 	e.Monitor.SetTags = e.Editor.ChangeTags

@@ -22,6 +22,10 @@ _virtlvm() {
 	fi
 	# Not compgen -W, which would evaluate a guest name such as $(command).
 	for word in "${found[@]:1}"; do
+		# bash replaces only what follows the colon of GUEST:TARGET.
+		if [[ ${words[-1]} == *:* && ${COMP_WORDBREAKS-:} == *:* ]]; then
+			word=${word##*:}
+		fi
 		printf -v word %q "$word"
 		COMPREPLY+=("$word")
 	done

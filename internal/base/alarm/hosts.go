@@ -12,7 +12,7 @@ var (
 	HostDown = declare(Type{
 		Key: "host/{host}", Cause: "host-down", Severity: critical, Kind: "host", Shared: true, Reboot: true,
 		Title:  "{host} is down",
-		Remedy: "restart it or run 'virtlvm host remove {host}'; 'virtlvm guest list --cluster' shows whether any guest needs a start",
+		Remedy: "restart it or run 'virtlvm host remove {host}'; 'virtlvm list' shows whether any guest needs a start",
 	})
 	HostFailing = declare(Type{
 		Key: "host/{host}", Cause: "host-down", Severity: critical, Kind: "host", Shared: true, Reboot: true,

@@ -2,7 +2,7 @@ package alarm
 
 // Remedies that refusals and checks share with the alarms.
 const (
-	SpaceRemedy    = "extend the volume group, delete volumes or snapshots, or run 'virtlvm volume compact'"
+	SpaceRemedy    = "see what can be freed with 'virtlvm vg space {vg}', or add a LUN with 'virtlvm vg extend {vg} DEVICE'"
 	MetadataRemedy = "delete volumes or snapshots, or see 'Enlarge the metadata area' in /usr/share/doc/virtlvm/how-to/change-storage.md"
 )
 

@@ -65,7 +65,7 @@ func Overview(ctx context.Context, r Registry, directory api.GuestDirectory) api
 			describe(g, e, tables[e.Volume.VG], order[e.UUID])
 		}
 	}
-	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable}
+	all := api.ClusterGuests{Host: directory.Host, Guests: []api.ClusterGuest{}, Unreachable: directory.Unreachable, Down: directory.Down}
 	for _, key := range slices.Sorted(maps.Keys(guests)) {
 		all.Guests = append(all.Guests, *guests[key])
 	}

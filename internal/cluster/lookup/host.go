@@ -42,7 +42,7 @@ func (h Host) Find(name string) (dom *domain.Domain, running bool, err error) {
 	if dom, err = h.Defined(name); dom != nil || err != nil {
 		return dom, false, err
 	}
-	return nil, false, notFound("guest %s is neither running nor defined on %s; check the name with 'virtlvm guest list --all'", name, h.Name)
+	return nil, false, notFound("guest %s is neither running nor defined on %s; check the name with 'virtlvm list'", name, h.Name)
 }
 
 // process returns the guest with a name, unless its QEMU is gone.
@@ -70,7 +70,7 @@ func (h Host) Running(name string) (running.Guest, error) {
 	switch {
 	case err != nil:
 	case !present:
-		err = notFound("guest %s is not running on %s; see 'virtlvm guest list', or select its host with --host", name, h.Name)
+		err = notFound("guest %s is not running on %s; see 'virtlvm list'", name, h.Name)
 	case g.Alive == running.Unknown:
 		err = undetermined("cannot determine whether guest %s is running on %s: %s", name, h.Name, g.Note)
 	case g.Job.Async != "" && g.Job.Async != "none":

@@ -155,7 +155,7 @@ func (l Lookup) collect(ctx context.Context, q Query, vgs []string) (Guest, erro
 	if err := all.Err(); err != nil {
 		where = fmt.Sprintf("on any host that answers (%v)", err)
 	}
-	return g, notFound("guest %s is neither running nor defined %s; check the name with 'virtlvm guest list --all'", q.Name, where)
+	return g, notFound("guest %s is neither running nor defined %s; check the name with 'virtlvm list'", q.Name, where)
 }
 
 // vgsOf lists the VGs of the disks of some copies.

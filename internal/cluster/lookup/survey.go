@@ -43,8 +43,13 @@ func (l Lookup) Survey(ctx context.Context) (problems []*alarm.Problem, err erro
 
 // CurrentCopies returns the current copy of each guest with a name, or of all guests, sorted by name. It is for display:
 // unlike Resolve, it does not wait until a host has installed the latest record.
-func (l Lookup) CurrentCopies(ctx context.Context, name string) (current []Copy, _ error) {
+func (l Lookup) CurrentCopies(ctx context.Context, name string) ([]Copy, error) {
 	all, err := l.Everywhere(ctx, Query{Name: name, Brief: name == ""})
+	return l.Current(ctx, all), err
+}
+
+// Current is CurrentCopies for the answers of the hosts.
+func (l Lookup) Current(ctx context.Context, all Answers) (current []Copy) {
 	for uuid, copies := range all.byGuest() {
 		g := Guest{Copies: copies}
 		if l.isRegistered(uuid) {
@@ -55,5 +60,5 @@ func (l Lookup) CurrentCopies(ctx context.Context, name string) (current []Copy,
 		current = append(current, g.Copy)
 	}
 	slices.SortFunc(current, func(a, b Copy) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UUID, b.UUID)) })
-	return current, err
+	return current
 }

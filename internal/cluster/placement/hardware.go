@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -30,8 +31,8 @@ func (l Local) hardwareCheck(ctx context.Context) func(platform.Needs) []string 
 		if err := asked[n.Virtual]; err != nil {
 			problems = append(problems, err.Error())
 		}
-		if n.TrialCPU != "" {
-			n.CPU = n.TrialCPU
+		if n.TrialCPU != "" || (n.Trial && !l.Offline) {
+			n.CPU = cmp.Or(n.TrialCPU, n.CPU)
 			if err := l.Hypervisor.TryStart(ctx, n.Virtual); err != nil {
 				problems = append(problems, err.Error())
 			}

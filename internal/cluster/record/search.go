@@ -129,6 +129,9 @@ func searchSnapshots(ctx context.Context, s *storage.Scanner, r Record, definiti
 		}
 	}
 	for _, snapshot := range tree.Snapshots {
+		if out.Layer == r.Name && v.HasTag(model.TagLayer+r.UUID) {
+			out.Snapshots = append(out.Snapshots, snapshot.Name)
+		}
 		for _, top := range snapshot.Disks {
 			out.InSnapshot = out.InSnapshot || slices.ContainsFunc(tree.Chain(top), func(l chain.Layer) bool { return l.ID == v.ID })
 		}

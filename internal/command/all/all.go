@@ -33,6 +33,9 @@ func All(d deps.Deps) map[string]command.Kind {
 	all := map[string]command.Kind{}
 	for _, t := range Types(d) {
 		var kind typed = returning{t.Kind.(typed), d}
+		if t.Outdated != 0 {
+			kind = naming{kind, d, t.Outdated}
+		}
 		if !t.Access.Members {
 			kind = rootOnly{kind, cmp.Or(t.Access.Action, "run "+t.Name)}
 		}

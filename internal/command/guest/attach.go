@@ -100,10 +100,11 @@ func (p attachPlan) fit(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) && !p.ReadOnly {
-		return deps.InUse("%s is tagged %s: its data was moved to another volume, or restored; specify --read-only, or attach a copy ('virtlvm volume copy')", v.Name(), model.TagSuperseded)
+		return deps.InUse("%s is superseded, so no guest may write it; specify --read-only, or attach a copy "+
+			"('virtlvm volume copy %[1]s VG/LV')", v.Name())
 	}
 	if v.Template() && !p.ReadOnly {
-		return deps.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only", v.Name(), model.TagShared)
+		return deps.Unsupported("%s is a template or cluster disk and cannot be attached as a writable disk; specify --read-only", v.Name())
 	}
 	return nil
 }
@@ -160,7 +161,8 @@ func (k guestAttach) attachable(ctx context.Context, p attachPlan, v model.Volum
 		if !content.InSnapshots() {
 			return content, deps.InUse("%s is still tagged as a snapshot layer of guest %s; run 'virtlvm volume flatten %[1]s' first", v.Name(), guest)
 		}
-		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy ('virtlvm volume snapshot') instead", v.Name(), guest)
+		return content, deps.InUse("%s belongs to the snapshots of guest %s; attach a copy instead "+
+			"('virtlvm volume snapshot %[1]s --to-volume VG/LV')", v.Name(), guest)
 	}
 	return content, err
 }

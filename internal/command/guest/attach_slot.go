@@ -17,6 +17,9 @@ var target = regexp.MustCompile(`^(vd|sd|hd|xvd)[a-z]{1,2}$`)
 
 // diskWith returns the disk of a configuration, which can be nil, that is the volume of a plan, or the zero value.
 func (k guestAttach) diskWith(doc *domain.Domain, p *attachPlan) (domain.Disk, error) {
+	if p.ID == (model.VolumeID{}) { // it is still to be created
+		return domain.Disk{}, nil
+	}
 	for _, disk := range cmp.Or(doc, &domain.Domain{}).Disks {
 		if at, err := k.IsAt(disk.Source, p.Volume, p.ID); at || err != nil {
 			return disk, err

@@ -151,7 +151,7 @@ func (k guestDetach) checkHardware(ctx context.Context, p detachPlan, s subject)
 	}
 	if h.BootsFrom(p.Target) {
 		api.Warn(ctx, api.WarnOther, "", "%s is the boot disk; after attaching another one, check the boot order with "+
-			"'virtlvm guest show %s', and change it with 'virtlvm guest set --boot'", p.Target, message.Quote(p.Guest))
+			"'virtlvm guest show %s', and change it with 'virtlvm guest set %[2]s --boot DEVICES'", p.Target, message.Quote(p.Guest))
 	}
 	if !p.Live {
 		return nil

@@ -33,7 +33,7 @@ func (k guestAttach) planMedium(ctx context.Context, p *attachPlan, s subject) (
 	if p.CDROM && p.Target == "" {
 		if p.Target = emptyCDDrive(docs); p.Target == "" {
 			return deps.InUse("guest %s has no empty CD drive; specify a drive with --target to replace its medium, "+
-				"or add a drive with 'virtlvm guest set --add-cdrom'", p.Guest)
+				"or add a drive with 'virtlvm guest set %s --add-cdrom'", p.Guest, api.Quote(p.Guest))
 		}
 	}
 	drives := 0

@@ -95,7 +95,7 @@ func (k reboot) Plan(ctx context.Context, a api.StopArgs) (command.Plan, error) 
 // check refuses a guest that would not stop, or not start again.
 func (k reboot) check(ctx context.Context, g lookup.Guest, a api.StopArgs) error {
 	if !g.Running() {
-		return deps.InUse("guest %s is not running; use 'virtlvm guest start'", a.Guest)
+		return deps.InUse("guest %s is not running; use 'virtlvm guest start %s'", a.Guest, api.Quote(a.Guest))
 	}
 	now, busy := k.Local().Running(g.Name)
 	dom, unreadable := k.Local().Definition(g.Name, g.UUID)
@@ -126,7 +126,8 @@ func (k reboot) checkStart(ctx context.Context, g lookup.Guest, dom *domain.Doma
 	}
 	if e, _ := k.Registry.Lookup(g.UUID); e.Guest != nil && len(e.Guest.Conflicts) > 0 {
 		hosts := strings.Join(e.Guest.ConflictHosts(), " and ")
-		return deps.InUse("its definition has conflicting edits from %s; see 'virtlvm guest resolve'", hosts)
+		return deps.InUse("its definition has conflicting edits from %s; choose with 'virtlvm guest resolve %s --keep HOST'",
+			hosts, api.Quote(g.Name))
 	}
 	needs, err := k.Engine.StartNeeds(ctx, dom)
 	for _, n := range needs {
@@ -154,7 +155,7 @@ func (k reboot) Cancel(ctx context.Context, c command.Command) error {
 }
 
 func (k reboot) Finish(ctx context.Context, c command.Command, p rebootPlan, _ command.Status) (command.Verdict, error) {
-	v := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show'", k.Host, p.Guest)
+	v := deps.NotDone("%s was restarted during the reboot of guest %s; see 'virtlvm guest show %s'", k.Host, p.Guest, api.Quote(p.Guest))
 	end := registration.EndRebootFailed
 	if !c.Rebooted {
 		v = k.advance(ctx, c, p)
@@ -228,7 +229,8 @@ func (k reboot) coverLateShutdown(ctx context.Context, guest instance) string {
 	}
 	for _, argv := range lines {
 		if _, err := k.Virsh.Run(ctx, run.Cmd{Name: argv[0], Args: argv[1:]}); err != nil {
-			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start' (%s)", api.OneLine(err.Error()))
+			return fmt.Sprintf("; if it still shuts down, start it with 'virtlvm guest start %s' (%s)",
+				api.Quote(guest.Guest), api.OneLine(err.Error()))
 		}
 	}
 	return "; if it still shuts down, it boots again, but without its pending changes"

@@ -30,7 +30,7 @@ type startPlan struct {
 
 func (k start) Place(ctx context.Context, a api.StartArgs) (string, error) {
 	if a.On == "" {
-		p, err := k.choose(ctx, a, nil)
+		p, err := k.choose(ctx, a, nil, k.startsUnderWay(ctx, a.Guest)...)
 		return p.Host, err
 	}
 	if err := k.LiveHosts(ctx).Check(a.On); err != nil || k.Outdated(ctx, a.On) {
@@ -91,7 +91,8 @@ func (p startPlan) plan(reason string) (command.Plan, error) {
 }
 
 // choose selects a host for a guest that runs nowhere. Before a reboot, present is the XML of the guest, which still runs on a.On.
-func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p startPlan, err error) {
+// The guests in starting count as running on their hosts.
+func (k start) choose(ctx context.Context, a api.StartArgs, present []byte, starting ...instance) (p startPlan, err error) {
 	p.Guest = a.Guest
 	if a.Guest == "" {
 		return p, deps.BadRequest("no guest is specified")
@@ -122,7 +123,11 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 			return p, err
 		}
 	}
-	survey := k.Placement().Survey(ctx, k.Peers, hosts, placement.Guest{Name: a.Guest})
+	guests := []placement.Guest{{Name: a.Guest}}
+	for _, other := range starting {
+		guests = append(guests, placement.Guest{Name: other.Guest})
+	}
+	survey := k.Placement().Survey(ctx, k.Peers, hosts, guests...)
 	if present != nil {
 		survey[0].Fits[0] = survey[0].Fits[0].Replacing(present)
 	}
@@ -139,7 +144,7 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 	if err != nil {
 		return p, err
 	}
-	choice := survey.ChooseOrTry(0, rules)
+	choice := k.chooseBeside(survey, rules, starting)
 	if p.Host, p.Hosts = choice.Host, choice.Hosts; p.Host == "" {
 		if len(saved) > 0 {
 			return p, deps.Unsupported("cannot resume guest %s on %s; %s", a.Guest, choice, discardAdvice)
@@ -150,6 +155,36 @@ func (k start) choose(ctx context.Context, a api.StartArgs, present []byte) (p s
 		return p, nil // the executor has the definition that checkStopped needs
 	}
 	return p, k.CheckStopped(ctx, a.Guest, w)
+}
+
+// startsUnderWay returns the other guests that this host has submitted or accepted an unfinished start for. Without them, guests
+// that are started together would all choose the same host.
+func (k start) startsUnderWay(ctx context.Context, except string) (starting []instance) {
+	open, err := k.Commands().List(ctx, api.CommandFilter{States: []string{api.StateOpen}, Submitted: true, Limit: 200})
+	tolerate.Log(ctx, "list the unfinished starts", err) // placement is only advice
+	for _, c := range open {
+		if guest := (command.Child{Command: c}).Subject(); c.Kind == api.KindGuestStart && guest != except {
+			starting = append(starting, instance{Guest: guest, Host: c.Executor})
+		}
+	}
+	return starting
+}
+
+// chooseBeside selects the host for the first guest of a survey, whose other guests are those in starting. They only influence
+// the choice, because their memory may be counted twice.
+func (k start) chooseBeside(survey placement.Survey, rules placement.Rules, starting []instance) placement.Choice {
+	groups := rules.Groups.Clone()
+	for i, other := range starting {
+		survey.Promise(i+1, other.Host)
+		entry, _ := k.Registry.Lookup(other.Guest)
+		groups.Put(entry.Policy().Apart, other.Guest, other.Host)
+	}
+	rules.Groups = groups
+	if choice := survey.Choose(0, rules); choice.Host != "" {
+		return choice
+	}
+	survey.Reset()
+	return survey.ChooseOrTry(0, rules)
 }
 
 // rules returns the guest's placement rules. An outdated host reports no UUID, so the local definition supplies it.

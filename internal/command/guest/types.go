@@ -5,6 +5,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/locate"
+	"virtlvm/internal/command/shared/sequence"
 )
 
 // Types declares the command types of this package.
@@ -14,7 +15,14 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindGuestStart, Access: deps.Members, Preempts: true, Kind: deps.Typed(start{c}), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestStop, Access: deps.Members, Kind: deps.Typed(stop{c}), Recovery: deps.OnlyRunState},
 		{Name: api.KindGuestReboot, Access: deps.Members, Preempts: true, Kind: deps.Typed(reboot{c}), Recovery: deps.OnlyRunState},
-		{Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Stepwise(guestAttach{d}), Recovery: deps.OnlyMetadata},
+		{
+			Name: api.KindGuestAttach, Access: deps.Members, Kind: deps.Stepwise(guestAttach{d}), Recovery: deps.OnlyMetadata,
+			Outdated: deps.WarnsOfOutdated,
+		},
+		{
+			Name: api.KindGuestAddDisk, Access: deps.Members, Kind: deps.Typed(addDisk{sequence.New[addDiskPlan](d)}),
+			Recovery: deps.OnlyCreates,
+		},
 		{Name: api.KindGuestDetach, Access: deps.Members, Kind: deps.Stepwise(guestDetach{d}), Recovery: deps.OnlyMetadata},
 	}
 }

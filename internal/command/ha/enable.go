@@ -164,10 +164,12 @@ func (k enable) checkDisks(ctx context.Context, entry registration.Entry) error 
 		return err
 	}
 	if len(disks) == 0 {
-		return deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move --to-vg'")
+		return deps.Unsupported("it has no exclusively locked volume; see 'virtlvm guest move %s --disk TARGET --to-vg VG'",
+			message.Quote(entry.Name))
 	}
 	if local := k.Registry.LocalDisk(dom); local != "" {
-		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move --to-vg', or detach it", local)
+		return deps.Unsupported("%s, which other hosts cannot access; move it with 'virtlvm guest move %s --disk TARGET --to-vg VG', "+
+			"or detach it", local, message.Quote(entry.Name))
 	}
 	return nil
 }
@@ -210,9 +212,10 @@ func (k enable) warnIfNotApart(ctx context.Context, entry registration.Entry, gr
 }
 
 func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership.Plan, _ command.Status) (command.Verdict, error) {
-	done := k.successVerdict(ctx, plan)
+	done := k.successVerdict(ctx, cmd, plan)
 	err := k.Registry.Change(ctx, plan.UUID, func(guest *registration.Guest) error {
-		if guest.HA == nil && !guest.Run.Open { // a failure from before is not a reason to start it now
+		// A guest that has failed is restarted, because its alarm ends. Any other one that is shut off stays so.
+		if guest.HA == nil && !guest.Run.Open && !guest.Run.HasFailed() {
 			guest.Run.Wanted = false
 		}
 		guest.HA = plan.Policy
@@ -223,13 +226,20 @@ func (k enable) Finish(ctx context.Context, cmd command.Command, plan membership
 }
 
 // successVerdict returns the verdict on a success. It names the outages that the guest is still exposed to.
-func (k enable) successVerdict(ctx context.Context, plan membership.Plan) command.Verdict {
-	verdict := deps.Done("guest %s is restarted automatically", plan.Guest)
+func (k enable) successVerdict(ctx context.Context, cmd command.Command, plan membership.Plan) command.Verdict {
+	verdict := deps.Done("automatic restart is enabled for guest %s", plan.Guest)
 	entry, _ := k.Registry.Lookup(plan.UUID)
 	if entry.Guest == nil {
 		return verdict
 	}
 
+	switch run := entry.Guest.Run; {
+	case run.HasFailed():
+		verdict.Reason += "; it has failed, so it is restarted now"
+	case cmd.IsChild(): // its parent may start the guest next
+	case !run.Open && (entry.Guest.HA == nil || !run.Wanted):
+		verdict.Reason += "; it is shut off, and stays so until you run 'virtlvm guest start " + message.Quote(plan.Guest) + "'"
+	}
 	if board, err := departure.Read(ctx, k.Records()); err == nil && !board.Network {
 		verdict.Reason += "; to move it when its host loses the network, run 'virtlvm ha set --network-failover on'"
 	}

@@ -37,7 +37,7 @@ func (k drain) Plan(ctx context.Context, a api.DrainArgs) (command.Plan, error) 
 		p.Boot = k.BootID
 		p.Deadline = k.MigrationSettings().ShutdownDeadline - time.Duration(max(a.Elapsed, 0))*time.Second
 		if !k.GoingDown() {
-			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain'", k.Host)
+			return command.Plan{}, deps.BadRequest("%s is not shutting down, so its guests stay; use 'virtlvm host drain %[1]s'", k.Host)
 		}
 	}
 	live := k.LiveHosts(ctx)
@@ -211,6 +211,7 @@ func (k drain) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ com
 		return leftAtShutdown(p, t), nil
 	}
 	k.warnSaved(ctx)
+	k.DrainChanged(ctx)
 	if len(t.Failed) > 0 {
 		return deps.NotDone("%s is out of placement, but these guests were not migrated: %s%s; "+
 			"stop them, or correct the cause and repeat the command, or undo it with 'virtlvm host restore %[1]s'",
@@ -238,8 +239,8 @@ func (k drain) warnSaved(ctx context.Context) {
 		}
 	}
 	if len(names) > 0 {
-		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore': %s",
-			strings.Join(names, ", "))
+		api.Warn(ctx, api.WarnPlacement, k.Host, "these guests are saved here, and can resume only after 'virtlvm host restore %s': %s",
+			k.Host, strings.Join(names, ", "))
 	}
 }
 

@@ -230,7 +230,7 @@ func (k evacuate) failure(ctx context.Context, c command.Command, g evacuee, d *
 }
 
 func (k evacuate) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
-	return deps.NotDone("%s failed during the drain; see 'virtlvm guest list --cluster', and repeat the command", c.Executor), ctx.Err()
+	return deps.NotDone("%s failed during the drain; see 'virtlvm list', and repeat the command", c.Executor), ctx.Err()
 }
 
 func (k evacuate) Result(ctx context.Context, _ command.Command, p evacuatePlan) any {

@@ -53,7 +53,7 @@ func (k remove) Plan(ctx context.Context, a api.HostRemoveArgs) (command.Plan, e
 		hosts := without(e.Policy().Hosts, a.Host)
 		if notes = append(notes, fmt.Sprintf("guest %s may then run on %s", e.Name, strings.Join(hosts, ", "))); len(hosts) == 1 {
 			api.Warn(ctx, api.WarnProtection, "", "guest %s may run only on %s, and stays down if that host fails; "+
-				"see 'virtlvm ha enable --hosts'", e.Name, hosts[0])
+				"see 'virtlvm ha enable %s --hosts LIST'", e.Name, hosts[0], api.Quote(e.Name))
 		}
 	}
 	k.warnStranded(ctx, a.Host)

@@ -120,6 +120,7 @@ func (k restore) Finish(ctx context.Context, c command.Command, p bulk.Plan, _ c
 		return command.Verdict{}, err
 	}
 	k.Forget(c)
+	defer k.DrainChanged(ctx)
 	var moved []string
 	excused := map[string][]string{}
 	for _, m := range t.Moved {

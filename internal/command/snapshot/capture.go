@@ -42,7 +42,8 @@ func (k base) captureDisks(ctx context.Context, guest *subject) (disks map[strin
 	for _, target := range required {
 		if disks[target] == "" && !slices.Contains(excluded, target) {
 			return nil, nil, deps.Unsupported("disk %s of guest %s is not on a managed volume; "+
-				"move it to one with 'virtlvm guest move %[2]s --to-vg VG', detach it, or mark it snapshot='no'", target, guest.Guest)
+				"move it to one with 'virtlvm guest move %[3]s --disk %[1]s --to-vg VG', detach it, or mark it snapshot='no'",
+				target, guest.Guest, api.Quote(guest.Guest))
 		}
 	}
 	if len(disks) == 0 {
@@ -76,7 +77,7 @@ func (k base) captureDisk(ctx context.Context, guest *subject, disk domain.Disk)
 	}
 	if len(images) >= chain.MaxDepth {
 		return deps.BadRequest("disk %s of guest %s has reached the maximum chain depth of %d images; "+
-			"delete a snapshot with 'virtlvm snapshot delete'", disk.Target, guest.Guest, chain.MaxDepth)
+			"delete one of those that 'virtlvm snapshot list %s' shows", disk.Target, guest.Guest, chain.MaxDepth, api.Quote(guest.Guest))
 	}
 
 	layers, err := k.layersOf(ctx, disk)
@@ -99,7 +100,7 @@ func obstacle(uuid string, disk domain.Disk, content storage.Volume) string {
 	case len(disk.Unknown) > 0:
 		return "has " + strings.Join(disk.Unknown, ", ") + ", which virtlvm does not recognise; remove that from the definition"
 	case content.Template():
-		return "is a template; use 'virtlvm guest clone --linked' instead"
+		return "is a template; clone the guest with --linked instead"
 	case owned && owner != uuid:
 		return "belongs to the snapshots of guest " + owner + "; delete those first"
 	case !isPlainVolume || content.Origin != "":

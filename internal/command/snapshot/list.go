@@ -1,13 +1,17 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/record"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/chain"
 )
@@ -17,29 +21,63 @@ func Lister(d deps.Deps) func(ctx context.Context, guest string) ([]api.GuestSna
 	return base{d}.list
 }
 
-// list describes the snapshots of a guest, including one that is being created.
+// list describes the snapshots of a guest, or without a name those of all guests.
 func (k base) list(ctx context.Context, name string) ([]api.GuestSnapshot, error) {
-	if name == "" {
-		return nil, deps.BadRequest("no guest was specified")
-	}
 	ctx = view.New(ctx)
+	if name == "" {
+		return k.listAll(ctx)
+	}
 	guest, err := k.loadFromAnyHost(ctx, name)
 	if err != nil {
 		return nil, err
 	}
+	return k.listOf(ctx, guest), nil
+}
 
+// listAll reads every record. One that is unreadable is listed as a snapshot without a name, so that it hides no other.
+func (k base) listAll(ctx context.Context) ([]api.GuestSnapshot, error) {
+	volumes, err := k.Engine.ManagedVolumes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := []api.GuestSnapshot{}
+	seen := map[string]bool{model.ClusterRecord: true}
+	for _, v := range volumes {
+		uuid, isRecord := v.HasTagOf(model.TagRecord)
+		if !isRecord || seen[uuid] {
+			continue
+		}
+		seen[uuid] = true
+		guest := &subject{}
+		guest.dom, _ = k.Local().Definition("", uuid) //nolint:errcheck // the record has a name too
+		stored, err := k.Records().Read(ctx, uuid, v.VG)
+		if err == nil {
+			err = guest.adopt(stored)
+		}
+		if err == nil {
+			all = append(all, k.listOf(ctx, guest)...)
+		} else if !errors.Is(err, record.ErrNone) {
+			all = append(all, api.GuestSnapshot{Guest: uuid, Disks: []api.SnapshotDisk{}, Problem: api.OneLine(err.Error())})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b api.GuestSnapshot) int { return cmp.Compare(a.Guest, b.Guest) })
+	return all, nil
+}
+
+// listOf includes a snapshot that is being created.
+func (k base) listOf(ctx context.Context, guest *subject) []api.GuestSnapshot {
 	pending := guest.Pending
 	if pending != nil && pending.Op == chain.Create && pending.New != nil {
 		guest.Snapshots = append(guest.Snapshots, *pending.New)
 	}
-
 	all := []api.GuestSnapshot{}
 	for _, snap := range guest.Snapshots {
 		listed := describe(guest.Tree, snap)
+		listed.Guest = guest.Guest
 		listed.Problem = k.problemOf(ctx, guest.Tree, &snap)
 		all = append(all, listed)
 	}
-	return all, nil
+	return all
 }
 
 // loadFromAnyHost reads a guest without a lock, even if only other hosts know its name. Without a record, its tree is empty.
@@ -73,7 +111,7 @@ func (k base) problemOf(ctx context.Context, tree *chain.Tree, snap *chain.Snaps
 		return snap.Damage
 	}
 
-	damage, err := k.damage(ctx, tree, snap)
+	damage, err := deps.SnapshotDamage(ctx, k.Engine, tree, snap)
 	if err != nil {
 		return err.Error()
 	}

@@ -240,7 +240,7 @@ func (m *merger) disown(ctx context.Context) error {
 		}
 
 		if overlays := m.guest.Children(path); len(overlays) > 1 {
-			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; make them independent with 'virtlvm volume flatten'",
+			m.note(fmt.Sprintf("; %s remains the backing image of %s and %s; 'virtlvm volume flatten %[2]s' makes one independent",
 				layer.Volume, overlays[0].Volume, overlays[1].Volume))
 		}
 		if err := m.retag(ctx, layer, nil, []string{model.TagLayer + m.guest.UUID, model.TagModified}); err != nil {

@@ -43,7 +43,7 @@ func (k base) loadUndefined(ctx context.Context, name string) (*subject, error) 
 	stored, err := k.Records().Find(ctx, name)
 	if errors.Is(err, record.ErrNone) {
 		return nil, api.Errorf(api.KindNotFound,
-			"guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm guest list --all'", name, k.Host)
+			"guest %s is not defined on %s and has no snapshots; check the name with 'virtlvm list'", name, k.Host)
 	}
 	if err != nil {
 		return nil, err

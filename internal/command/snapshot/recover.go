@@ -82,7 +82,8 @@ func (m *merger) recoverDeletion(ctx context.Context) error {
 		return err
 	}
 
-	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat 'virtlvm snapshot delete'", m.plan.Name, m.guest.Guest)
+	api.Warn(ctx, api.WarnRecovered, "", "snapshot %q of guest %s still exists; repeat 'virtlvm snapshot delete %s %s'",
+		m.plan.Name, m.guest.Guest, api.Quote(m.guest.Guest), api.Quote(m.plan.Name))
 	m.guest.Pending = nil
 	return m.save(ctx, m.guest)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
@@ -49,16 +50,15 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	if err != nil {
 		return command.Plan{}, err
 	}
-	currentIsKnown := guest.Current != "" && guest.Pending == nil
-	if args.Name == "" && !currentIsKnown {
-		return command.Plan{}, api.Errorf(api.KindNotFound,
-			"guest %s has no current snapshot; specify one from 'virtlvm snapshot list %[1]s'", guest.Guest)
-	}
-
 	plan := switchPlan{Op: chain.Revert}
-	plan.Name = cmp.Or(args.Name, guest.Current)
+	plan.Name, err = guest.revertTarget(args.Name)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	snap := &chain.Snapshot{Name: plan.Name}
 	if guest.Pending == nil { // otherwise Start checks the settled state
-		if _, err := k.check(ctx, guest, plan.Name); err != nil {
+		snap, err = k.check(ctx, guest, plan.Name)
+		if err != nil {
 			return command.Plan{}, err
 		}
 	}
@@ -70,10 +70,38 @@ func (k reversion) Plan(ctx context.Context, args api.GuestSnapshotArgs) (comman
 	if err != nil {
 		return command.Plan{}, err
 	}
-	accepted.Notes = []string{
-		fmt.Sprintf("guest %s returns to snapshot %q, and loses the changes that are in no snapshot%s", guest.Guest, plan.Name, plan.Note),
-	}
+	accepted.Notes = []string{k.describe(guest, snap, "") + plan.Note}
 	return accepted, nil
+}
+
+// revertTarget returns the name of the requested snapshot, or else that of the current one.
+func (s *subject) revertTarget(requested string) (string, error) {
+	currentIsKnown := s.Current != "" && s.Pending == nil
+	if requested == "" && !currentIsKnown {
+		return "", api.Errorf(api.KindNotFound,
+			"guest %s has no current snapshot; specify one from 'virtlvm snapshot list %s'", s.Guest, api.Quote(s.Guest))
+	}
+	return cmp.Or(requested, s.Current), nil
+}
+
+// describe says what a revert does. keepAs is the name of the snapshot that keeps the present state, if any.
+func (k reversion) describe(guest *subject, snap *chain.Snapshot, keepAs string) string {
+	text := fmt.Sprintf("guest %s returns to snapshot %q", guest.Guest, snap.Name)
+	if !snap.Created.IsZero() {
+		text += " of " + k.dated(snap.Created)
+	}
+	if keepAs != "" {
+		return fmt.Sprintf("%s, and its present state becomes snapshot %q", text, keepAs)
+	}
+	text += ", and loses the changes that are in no snapshot"
+	if current := guest.Find(guest.Current); current != nil && current.Name != snap.Name {
+		text += fmt.Sprintf(", which are those since snapshot %q of %s", current.Name, k.dated(current.Created))
+	}
+	return text
+}
+
+func (k reversion) dated(t time.Time) string {
+	return fmt.Sprintf("%s UTC (%s ago)", t.UTC().Format(time.DateTime), api.FormatAge(k.Now().Sub(t)))
 }
 
 // check returns a snapshot if the guest can be reverted to it.
@@ -83,7 +111,7 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 		return nil, err
 	}
 	if guest.running {
-		return nil, deps.InUse("guest %s is running on %s; shut it down before you revert it", guest.Guest, k.Host)
+		return nil, deps.InUse("guest %s is running on %s; shut it down before you revert it, or add --start", guest.Guest, k.Host)
 	}
 	if err := guest.checkDestroyable(); err != nil {
 		return nil, err
@@ -93,7 +121,7 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 			"remove that attribute with 'virsh edit' to revert them", name, guest.Guest)
 	}
 
-	damage, err := k.damage(ctx, guest.Tree, snap)
+	damage, err := deps.SnapshotDamage(ctx, k.Engine, guest.Tree, snap)
 	if err != nil {
 		return nil, err
 	}
@@ -102,30 +130,6 @@ func (k reversion) check(ctx context.Context, guest *subject, name string) (*cha
 			name, guest.Guest, damage)
 	}
 	return snap, nil
-}
-
-// damage says why the layers of a snapshot cannot be trusted, or returns "".
-func (k base) damage(ctx context.Context, tree *chain.Tree, snap *chain.Snapshot) (string, error) {
-	for _, top := range snap.Disks {
-		for _, layer := range tree.Chain(top) {
-			if layer.Volume == "" {
-				continue
-			}
-			volume, found, err := k.volumeOf(ctx, layer)
-			if err != nil {
-				return "", err
-			}
-			if !found {
-				return layer.Volume + " was removed, renamed or replaced", nil
-			}
-
-			thawed := tree.Frozen(layer.Path) && !volume.Frozen()
-			if thawed || volume.HasTag(model.TagModified) || volume.HasTag(model.TagSuperseded) {
-				return layer.Volume + " was modified outside virtlvm, for example by 'virsh blockcommit'", nil
-			}
-		}
-	}
-	return snap.Damage, nil
 }
 
 func (k reversion) Start(ctx context.Context, cmd command.Command, plan switchPlan) error {
@@ -196,9 +200,11 @@ func (k reversion) checkDiscardable(ctx context.Context, guest *subject, layer c
 		return err
 	}
 
-	refusal := k.Engine.Free(ctx, activation.Work{Key: guest.work.Key}, volume, model.RoleWritable)
-	if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
-		return err
+	if !guest.running { // a rollback asks before it stops the guest
+		refusal := k.Engine.Free(ctx, activation.Work{Key: guest.work.Key}, volume, model.RoleWritable)
+		if err := k.UnlessRetained(ctx, volume, refusal); err != nil {
+			return err
+		}
 	}
 
 	content := k.Engine.Describe(ctx, volume, "")

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 )
 
 // base is what the command types share.
@@ -22,6 +23,10 @@ func Types(d deps.Deps) []deps.Type {
 		{
 			Name: api.KindSnapshotRevert, Access: deps.Members, Kind: deps.Typed(reversion{switcher{base{d}}}),
 			Recovery: deps.Recovery{Intent: Recover},
+		},
+		{
+			Name: api.KindSnapshotRollback, Access: deps.Members, Kind: deps.Typed(rollback{sequence.New[rollbackPlan](d)}),
+			Recovery: deps.RecoveredAs(api.KindSnapshotCreate, api.KindSnapshotRevert),
 		},
 		{
 			Name: api.KindSnapshotDelete, Access: deps.Members, Kind: deps.Typed(deletion{base{d}}),

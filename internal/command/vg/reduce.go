@@ -39,7 +39,7 @@ func (k reducer) Plan(ctx context.Context, a api.VGDeviceArgs) (command.Plan, er
 	volumes, _ := now.Describe(ctx)
 	if need := pv.Used + now.Detour(ctx) + space.Reserve(); need > free {
 		return command.Plan{}, deps.BadRequest("the other LUNs of %s have %s free, but need %s, including temporary copies and the reserve for thin volumes; "+
-			"add a LUN with 'virtlvm vg extend'", p.VG, api.FormatSize(free), api.FormatSize(need))
+			"add a LUN with 'virtlvm vg extend %[1]s DEVICE'", p.VG, api.FormatSize(free), api.FormatSize(need))
 	}
 	out, err := p.encode(targetVolumes, label(p.LUN)+" is removed from "+p.VG)
 	out.Volumes, out.Backend = volumes, true

@@ -57,7 +57,8 @@ func (k remover) checkEmpty(ctx context.Context, vg string) error {
 	}
 	all, unread := k.Engine.Inventory(ctx, vg)
 	tolerate.Log(ctx, "list the volumes", unread) // only examples
-	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with 'virtlvm vg evacuate'",
+	return deps.InUse("volume group %s still has volumes (%d, such as %s); delete them, or move them with "+
+		"'virtlvm vg evacuate %[1]s --to-vg VG'",
 		vg, g.Volumes, strings.Join(model.Names(all[:min(len(all), 3)]), ", "))
 }
 

@@ -55,7 +55,7 @@ func Types(d deps.Deps) []deps.Type {
 // san is the shared storage, seen from this host.
 type san struct{ vacate.Sequence }
 
-func newSAN(d deps.Deps) san { return san{vacate.Sequence{Deps: d}} }
+func newSAN(d deps.Deps) san { return san{vacate.New(d)} }
 
 // plan is the stored plan of all commands for a VG.
 type plan struct {

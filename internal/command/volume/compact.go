@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/job"
 	"virtlvm/internal/command/shared/job/step"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/qemuimg"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -110,11 +111,10 @@ func checkMayBeThin(volume model.Volume, content storage.Volume) error {
 	case volume.Frozen():
 		return deps.Unsupported("%s is a layer that a snapshot has frozen; compact the guest's current volume instead", name)
 	case volume.HasTag(model.TagShared):
-		return deps.Unsupported("%s is tagged %s and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first",
-			name, model.TagShared)
+		return deps.Unsupported("%s is a template and may be active on several hosts; run 'virtlvm volume template --undo %[1]s' first", name)
 	case content.Image.Format != deps.FormatQcow2:
 		return deps.Unsupported("%s is raw, and only qcow2 volumes can be compacted; "+
-			"convert it by moving it to another volume group with 'virtlvm volume move --thin'", name)
+			"convert it by moving it to another volume group with 'virtlvm volume move %[1]s --to-vg VG --thin'", name)
 	case volume.Format() == deps.FormatRaw:
 		return deps.Unsupported("%s is tagged as raw; correct its tag %s first", name, model.TagFormat)
 	case isNotDisk:
@@ -149,7 +149,7 @@ func (k volumeCompact) planRewrite(ctx context.Context, plan *compactPlan, volum
 	if err != nil {
 		return err
 	}
-	extent, free, err := k.Engine.ExtentSize(ctx, volume.VG)
+	extent, free, err := k.Engine.ExtentSize(capacity.Compacting(ctx), volume.VG)
 	if err != nil {
 		return err
 	}
@@ -215,7 +215,7 @@ func (k volumeCompact) Start(ctx context.Context, cmd command.Command, plan comp
 		return err
 	}
 
-	scratch, err := k.Engine.Create(ctx, work, scratchName(volume), plan.Scratch, model.TagCompacts+volume.LV)
+	scratch, err := k.Engine.Create(capacity.Compacting(ctx), work, scratchName(volume), plan.Scratch, model.TagCompacts+volume.LV)
 	if err != nil {
 		return err
 	}

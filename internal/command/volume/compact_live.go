@@ -30,7 +30,7 @@ import (
 // from the volumes as they are then, and so does a repetition of the command on any host, even if only the interim volume exists.
 type compactor struct{ volumeCompact }
 
-func (k compactor) sequence() vacate.Sequence { return vacate.Sequence{Deps: k.Deps} }
+func (k compactor) sequence() vacate.Sequence { return vacate.New(k.Deps) }
 
 func (k compactor) Plan(ctx context.Context, args api.CompactArgs) (command.Plan, error) {
 	if err := deps.CheckBandwidth(args.Bandwidth); err != nil {

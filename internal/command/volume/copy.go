@@ -52,6 +52,7 @@ func (k volumeCopy) Plan(ctx context.Context, args api.CopyArgs) (command.Plan, 
 	if err != nil {
 		return command.Plan{}, err
 	}
+	args.Shared = args.Shared || source.HasTag(model.TagShared) // nothing can write a template or a frozen layer
 	if err := k.Readable(ctx, source, args.Shared); err != nil {
 		return command.Plan{}, err
 	}

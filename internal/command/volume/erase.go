@@ -64,6 +64,8 @@ type erasePlan struct {
 	// Was is set if the volume was already incomplete at planning; From bytes had been zeroed by then.
 	Was  bool  `json:"was"`
 	From int64 `json:"from"`
+	// Leftover is that of api.DeleteArgs.
+	Leftover string `json:"leftover,omitempty"`
 }
 
 // steps returns the steps of the job. A fully zeroed volume also gets one, so that it needs no special case.
@@ -71,9 +73,10 @@ func (p erasePlan) steps() []job.Step {
 	return step.EraseSteps(deps.Device(p.Volume), p.ID.DMUUID(), p.From, p.Size, p.Throttle, p.Discard)
 }
 
-// matches reports whether a volume has the planned identity and size.
+// matches reports whether a volume has the planned identity and size, and is still a leftover if it must be.
 func (p erasePlan) matches(volume model.Volume) bool {
-	return volume.ID == p.ID && volume.Size == p.Size
+	isRequested := p.Leftover == "" || (volume.ID.LV == p.Leftover && volume.LeftoverKind() != "")
+	return isRequested && volume.ID == p.ID && volume.Size == p.Size
 }
 
 func (k volumeErase) Place(ctx context.Context, args json.RawMessage) (string, error) {
@@ -97,6 +100,9 @@ func (k volumeErase) Plan(ctx context.Context, args json.RawMessage) (command.Pl
 	plan.Volume = volume.Name()
 	plan.ID = volume.ID
 	plan.Size = volume.Size
+	if !plan.matches(volume) {
+		return command.Plan{}, deps.InUse("%s is no longer the leftover that was to be deleted, so it is kept", plan.Volume)
+	}
 	plan.From, plan.Was = zeroedTo(volume)
 	plan.Zero = plan.Zero || !k.remove || k.ZeroFirst(volume.VG)
 	if plan.Discard && !plan.Zero {
@@ -123,7 +129,7 @@ func (k volumeErase) parseArgs(encoded json.RawMessage) (erasePlan, error) {
 		if err := deps.DecodeArgs(encoded, &args); err != nil {
 			return erasePlan{}, err
 		}
-		plan = erasePlan{Volume: args.Volume, Zero: args.Zero, Throttle: args.Throttle, Discard: args.Discard}
+		plan = erasePlan{Volume: args.Volume, Zero: args.Zero, Throttle: args.Throttle, Discard: args.Discard, Leftover: args.Leftover}
 	} else {
 		var args api.EraseArgs
 		if err := deps.DecodeArgs(encoded, &args); err != nil {
@@ -150,8 +156,8 @@ func (k volumeErase) checkExpendable(ctx context.Context, volume model.Volume) e
 func (k volumeErase) checkIdle(ctx context.Context, volume model.Volume) error {
 	for _, hold := range k.Engine.HoldsOf(volume.ID) {
 		if model.IsGuest(hold.Owner) {
-			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest first",
-				volume.Name(), k.Host, hold.Subject(), hold.Role)
+			return deps.InUse("%s is in use on this host (%s) by %s as a %s disk; first stop it with 'virtlvm guest stop %s'",
+				volume.Name(), k.Host, hold.Subject(), hold.Role, api.Quote(hold.Guest))
 		}
 	}
 	return k.Engine.Free(ctx, activation.Work{}, volume, model.RoleWritable)
@@ -198,6 +204,9 @@ func (k volumeErase) checkUnderLock(ctx context.Context, key string, plan eraseP
 		}
 	}
 
+	if volume.HasTag(model.TagIncomplete + key) { // the command has marked it already, so it has been checked as a leftover
+		plan.Leftover = ""
+	}
 	zeroed, _ := zeroedTo(volume)
 	progressLost := zeroed < plan.From && !volume.HasTag(model.TagIncomplete+key)
 	if !plan.matches(volume) || progressLost {

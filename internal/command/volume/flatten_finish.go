@@ -164,7 +164,6 @@ func (k volumeFlatten) completeIfStillFlat(
 
 // complete ends a command that has passed its commit point.
 func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan flattenPlan, volume model.Volume) (command.Verdict, error) {
-	advice := k.templateAdvice(ctx, plan)
 	err := k.unlink(ctx, activation.Work{Key: cmd.Key}, plan, volume)
 	if deps.Retryable(ctx, err) {
 		return command.Verdict{}, err
@@ -174,21 +173,27 @@ func (k volumeFlatten) complete(ctx context.Context, cmd command.Command, plan f
 			"correct the cause, then repeat the command", err)
 		return k.Conclude(ctx, cmd.Key, plan.failed(reason))
 	}
-	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(), advice))
+	return k.Conclude(ctx, cmd.Key, deps.Done("%s%s", plan.summary(), k.deletionAdvice(ctx, plan)))
 }
 
-// templateAdvice says how to delete the former backing images that are templates, which volume.delete refuses.
-func (k volumeFlatten) templateAdvice(ctx context.Context, plan flattenPlan) string {
-	var advice strings.Builder
-	for _, name := range plan.formerBacking() {
-		if filepath.IsAbs(name) { // a file has no tags
-			continue
-		}
-		if image, err := k.Engine.Lookup(ctx, name); err == nil && image.Template() { // volume.delete gives the same advice
-			fmt.Fprintf(&advice, "; to delete the template %s, first run 'virtlvm volume template --undo %[1]s'", name)
-		}
+// deletionAdvice says how to delete the nearest of the former backing images, if nothing needs it any more.
+func (k volumeFlatten) deletionAdvice(ctx context.Context, plan flattenPlan) string {
+	name := cmp.Or(plan.formerBacking()...)
+	if name == "" || filepath.IsAbs(name) {
+		return ""
 	}
-	return advice.String()
+	image, err := k.Engine.Lookup(ctx, name)
+	if err != nil {
+		return ""
+	}
+	content := k.Engine.Describe(ctx, image, "")
+	if len(content.Uses) > 0 || content.Check(storage.Delete) != nil {
+		return ""
+	}
+	if image.Template() {
+		return fmt.Sprintf("; to delete the template %s, first run 'virtlvm volume template --undo %[1]s'", name)
+	}
+	return fmt.Sprintf("; nothing else needs %s, so 'virtlvm volume delete %[1]s' can free its space", name)
 }
 
 // unlink removes what still ties a flat volume to its former chain. The backing tag goes last, because it protects
@@ -269,8 +274,7 @@ func (p flattenPlan) summary() string {
 	if id := backupdir.IDOf(former[0]); id != "" {
 		return fmt.Sprintf("%s is completely restored, and no longer depends on backup %s", p.Volume, id)
 	}
-	return fmt.Sprintf("flattened %s; it no longer depends on %s, which you can delete unless something else does",
-		p.Volume, strings.Join(former, ", "))
+	return fmt.Sprintf("flattened %s; it no longer depends on %s", p.Volume, strings.Join(former, ", "))
 }
 
 // Investigate implements deps.Command. It uses the header and the tags, which are the same on every host.

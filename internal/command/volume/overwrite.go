@@ -140,7 +140,7 @@ func unmetExpectation(disk api.VolumeUse, plan deps.CopyPlan, source storage.Vol
 }
 
 func sharedDestination(destination model.Volume) error {
-	return deps.Unsupported("%s is tagged %s (a template or cluster disk) and cannot be overwritten", destination.Name(), model.TagShared)
+	return deps.Unsupported("%s is a template or cluster disk and cannot be overwritten", destination.Name())
 }
 
 func tooSmall(destination model.Volume, need int64) error {

@@ -7,6 +7,7 @@ import (
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
+	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/disk/qemuimg"
@@ -93,9 +94,25 @@ func (k volumeResize) Plan(ctx context.Context, args api.ResizeArgs) (command.Pl
 
 	note := fmt.Sprintf("the disk on %s gets a size of %s", plan.Volume, api.FormatSize(plan.Size))
 	if plan.Shrink {
-		note += ", and any data beyond that is lost"
+		note += ", and any data beyond that is lost" + k.describeLoss(ctx, plan, content)
 	}
 	return command.Plan{Targets: targets, Record: plan, Once: true, Notes: []string{note}}, nil
+}
+
+// describeLoss names the guest of a disk that shrinks, and says how much data its qcow2 image has beyond the new size.
+func (k volumeResize) describeLoss(ctx context.Context, plan resizePlan, content storage.Volume) (text string) {
+	if use, found := content.Use(api.PartDisk); found {
+		text = fmt.Sprintf("; it is disk %s of guest %s", use.Target, use.Guest)
+	}
+	if content.Image.Format != deps.FormatQcow2 {
+		return text
+	}
+	beyond, err := storage.MappedBeyond(k.Sizer().Reader(ctx, content.Volume), plan.Size)
+	tolerate.Warn(ctx, "determine the data beyond the new size", err)
+	if beyond > 0 {
+		text += "; at least " + api.FormatSize(beyond) + " of data is allocated beyond the new size"
+	}
+	return text
 }
 
 // withoutTags returns a copy of a volume that lacks some tags.
@@ -118,8 +135,8 @@ func (k volumeResize) resizable(ctx context.Context, volume model.Volume, format
 		return storage.Volume{}, err
 	}
 	if volume.HasTag(model.TagShared) {
-		return storage.Volume{}, deps.Unsupported("%s is tagged %s and may be active on several hosts, but resizing requires an "+
-			"exclusive lock; run 'virtlvm volume template --undo %[1]s' first", volume.Name(), model.TagShared)
+		return storage.Volume{}, deps.Unsupported("%s is a template and may be active on several hosts, but resizing requires an "+
+			"exclusive lock; run 'virtlvm volume template --undo %[1]s' first", volume.Name())
 	}
 	return content, nil
 }

@@ -1,10 +1,11 @@
-// Package volume implements the commands that create, resize, compact, flatten, copy, erase and delete volumes.
+// Package volume implements the commands that create, resize, compact, flatten, copy, erase, delete and prune volumes.
 package volume
 
 import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/produce"
+	"virtlvm/internal/command/shared/sequence"
 )
 
 // Types declares the command types of this package.
@@ -14,23 +15,41 @@ func Types(d deps.Deps) []deps.Type {
 		{Name: api.KindVolumeCreate, Access: deps.Members, Kind: deps.Typed(volumeCreate{d}), Recovery: deps.OnlyCreates},
 		{
 			Name: api.KindVolumeResize, Access: deps.Members, Kind: deps.Typed(volumeResize{d}),
-			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover},
+			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover}, Outdated: deps.RefusesOutdated,
 		},
 		{
 			Name: api.KindVolumeCompact, Access: deps.Members, Kind: deps.Typed(compactor{volumeCompact{d}}),
 			Recovery: deps.Recovery{Interrupted: Interrupted, Volume: Recover, As: []string{api.KindVolumeRelocate}},
+			Outdated: deps.RefusesOutdated,
 		},
 		{
 			Name: api.KindVolumeFlatten, Access: deps.Members, Kind: deps.Typed(volumeFlatten{d}),
-			Recovery: deps.Recovery{Chain: RecoverPull},
+			Recovery: deps.Recovery{Chain: RecoverPull}, Outdated: deps.WarnsOfOutdated,
 		},
 		{
 			Name: api.KindVolumeCopy, Access: deps.Members, Kind: produce.Kind(d, volumeCopy{d}),
 			Recovery: deps.NoRecovery("its destination is new or given up, and is tagged as incomplete until the end"),
+			Outdated: deps.WarnsOfOutdated,
 		},
-		{Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindVolumeAssign, Access: deps.Members, Kind: deps.Direct(volumeAssign{d}), Recovery: deps.OnlyMetadata},
-		{Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(newErase(d, marks)), Recovery: deps.OnlyDestroys},
-		{Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(newDelete(d, marks)), Recovery: deps.OnlyDestroys},
+		{
+			Name: api.KindVolumeTemplate, Access: deps.Members, Kind: deps.Direct(volumeTemplate{d}), Recovery: deps.OnlyMetadata,
+			Outdated: deps.WarnsOfOutdated,
+		},
+		{
+			Name: api.KindVolumeAssign, Access: deps.Members, Kind: deps.Direct(volumeAssign{d}), Recovery: deps.OnlyMetadata,
+			Outdated: deps.WarnsOfOutdated,
+		},
+		{
+			Name: api.KindVolumeErase, Access: deps.Members, Kind: deps.Typed(newErase(d, marks)), Recovery: deps.OnlyDestroys,
+			Outdated: deps.WarnsOfOutdated,
+		},
+		{
+			Name: api.KindVolumeDelete, Access: deps.Members, Kind: deps.Typed(newDelete(d, marks)), Recovery: deps.OnlyDestroys,
+			Outdated: deps.DisposesOfOutdated,
+		},
+		{
+			Name: api.KindVolumePrune, Access: deps.Members, Kind: deps.Typed(volumePrune{sequence.New[prunePlan](d)}),
+			Recovery: deps.OnlyDestroys,
+		},
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/tolerate"
+	"virtlvm/internal/base/view"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 	"virtlvm/internal/libvirt/running"
@@ -20,6 +22,7 @@ const directoryTimeout = 3 * time.Second
 
 // guestDirectory answers api.RouteGuestDirectory.
 func (n *Node) guestDirectory(ctx context.Context) (api.GuestDirectory, error) {
+	ctx = view.Ensure(ctx)
 	local, err := n.localGuests(ctx, n.Host, struct{}{})
 	if err != nil {
 		return api.GuestDirectory{}, err
@@ -43,6 +46,9 @@ func (n *Node) guestDirectory(ctx context.Context) (api.GuestDirectory, error) {
 		return nil
 	})
 	directory.Unreachable = slices.DeleteFunc(names, func(name string) bool { return failed[name] == nil })
+	_, down, unread := n.Engine.Cluster.Membership(ctx)
+	tolerate.Log(ctx, "read the lockspaces", unread) // the peer list has the same problem
+	directory.Down = slices.DeleteFunc(down, func(name string) bool { return slices.Contains(directory.Unreachable, name) })
 	slices.SortFunc(directory.Guests, func(a, b api.GuestEntry) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Host, b.Host))
 	})

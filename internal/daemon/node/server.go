@@ -24,7 +24,8 @@ func (n *Node) ServerOptions() server.Options {
 	d := n.Deps()
 	return server.Options{
 		Version: n.version(), Log: n.Log, Journal: n.Store, Spool: n.CountSpool, Drained: n.drained,
-		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: n.Locks, Notifier: checkingNotifier{n.Alarms, n},
+		Engine: surveyingEngine{serverAPI(n.Engine), n}, Commands: n.Commands(), Locks: drainedHosts{n.Locks, n},
+		Notifier:  checkingNotifier{n.Alarms, n},
 		Directory: n.guestDirectory, Cluster: n.ClusterGuests, Overview: n.Overview(), Backups: n.Backups(),
 		Snapshots: snapshot.Lister(d), Settings: guestset.Settings(d), Addresses: guest.Addresses(d), VolumeGroups: vg.Lister(d),
 		Selftest: func() (api.SelftestResult, error) { return selftest.Last(d) }, Report: n.reportPart, HA: n.Failover.Status,
@@ -43,7 +44,7 @@ func (n *Node) version() api.Version {
 func (n *Node) Overview() *overview.Cluster {
 	return &overview.Cluster{
 		Deps: n.Deps(), Registry: n.Registry, Guests: n.ClusterGuests, Volumes: n.Engine.Reporter.Volumes,
-		Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
+		Groups: n.Engine.Reporter.Spaces, Meters: overview.Meters{Hosts: n.LiveHosts, Guests: n.GuestLoad},
 	}
 }
 
@@ -67,4 +68,22 @@ func (n *Node) CountSpool() api.SpoolSummary {
 		n.Log.Warn("cannot list the spool", "err", err)
 	}
 	return api.SpoolSummary{Waiting: len(l.Waiting), Broken: len(l.Broken)}
+}
+
+// drainedHosts adds to the list of hosts that one which does not answer was drained.
+type drainedHosts struct {
+	server.Locks
+	n *Node
+}
+
+func (l drainedHosts) HostList(ctx context.Context) ([]api.Host, error) {
+	hosts, err := l.Locks.HostList(ctx)
+	for i, h := range hosts {
+		if h.Daemon != nil {
+			hosts[i].Drained = h.Daemon.Drained
+		} else {
+			hosts[i].Drained = l.n.Alarms.WasDrained(h.Name)
+		}
+	}
+	return hosts, err
 }

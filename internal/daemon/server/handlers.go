@@ -38,6 +38,13 @@ func (s *Server) CompleteStatus(ctx context.Context, st api.Status) api.Status {
 func (s *Server) drained() bool { return s.Drained != nil && s.Drained() }
 
 func (s *Server) volumes(r *http.Request) (any, error) {
+	purposes, err := boolean(r, "purposes")
+	if err != nil {
+		return nil, err
+	}
+	if purposes {
+		return s.Overview.VolumesWithPurposes(r.Context(), r.URL.Query().Get("vg"))
+	}
 	return s.Engine.Volumes(r.Context(), r.URL.Query().Get("vg"))
 }
 

@@ -10,6 +10,9 @@ import (
 // Overview combines the answers of all hosts. by is the caller, as the cause of a command names it.
 type Overview interface {
 	Resources(ctx context.Context, guest string) ([]api.GuestResources, error)
+	Disk(ctx context.Context, guest, target string) (api.GuestDrive, error)
+	VolumesWithPurposes(ctx context.Context, vg string) ([]api.Volume, error)
+	Space(context.Context) ([]api.VGSpace, error)
 	Capacity(context.Context) []api.HostCapacity
 	Load(context.Context) []api.HostLoad
 	Networks(context.Context) ([]string, error)
@@ -31,6 +34,10 @@ func (s *Server) overviewRoutes() []route {
 		{"GET " + api.RouteGuestResources, AccessRead, func(r *http.Request) (any, error) {
 			return o.Resources(r.Context(), r.URL.Query().Get("guest"))
 		}},
+		{"GET " + api.RouteGuestDisk, AccessRead, func(r *http.Request) (any, error) {
+			return o.Disk(r.Context(), r.URL.Query().Get("guest"), r.URL.Query().Get("target"))
+		}},
+		{"GET " + api.RouteSpace, AccessRead, func(r *http.Request) (any, error) { return o.Space(r.Context()) }},
 		{"GET " + api.RouteBackups, AccessWrite, func(r *http.Request) (any, error) {
 			return o.Backups(r.Context(), r.URL.Query().Get("uuid"), r.URL.Query().Get("dir"), callerOf(r.Context()).String()), nil
 		}},

@@ -18,12 +18,13 @@ type parameters struct{ required, optional []string }
 
 // queryParameters lists the routes that accept any. A test compares it with docs/openapi.yaml.
 var queryParameters = map[string]parameters{
-	"GET " + api.RouteVolumes:         {optional: []string{"vg"}},
+	"GET " + api.RouteVolumes:         {optional: []string{"vg", "purposes"}},
 	"GET " + api.RouteVolume:          {required: []string{"volume"}},
 	"GET " + api.RouteHandoff:         {required: []string{"guest"}},
 	"GET " + api.RouteGuestAddresses:  {required: []string{"guest"}},
 	"GET " + api.RouteGuestSettings:   {required: []string{"guest"}},
-	"GET " + api.RouteSnapshots:       {required: []string{"guest"}},
+	"GET " + api.RouteSnapshots:       {optional: []string{"guest"}},
+	"GET " + api.RouteGuestDisk:       {required: []string{"guest", "target"}},
 	"GET " + api.RouteCommands:        {optional: []string{"limit", "before", "state", "since", "submitted"}},
 	"GET " + api.RouteCommand:         {optional: []string{"wait", "fresh", "host"}},
 	"POST " + api.RouteCommandCancel:  {optional: []string{"host"}},

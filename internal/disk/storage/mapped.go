@@ -146,3 +146,18 @@ func MappedSize(read Reader, unit int64) (size int64, _ error) {
 	})
 	return size, err
 }
+
+// MappedBeyond returns how much guest data a qcow2 image stores from an offset of its disk on.
+func MappedBeyond(read Reader, offset int64) (size int64, _ error) {
+	m, err := readMapping(read)
+	if err != nil {
+		return 0, err
+	}
+	clear(m.l1[:min(offset/m.span()*8, int64(len(m.l1)))]) // the tables before it are not read
+	err = m.each(func(guest, entry int64) {
+		if guest >= offset && hasData(entry) {
+			size += m.cluster
+		}
+	})
+	return size, err
+}

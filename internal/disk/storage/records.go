@@ -14,6 +14,8 @@ type Records struct {
 	Registered []api.VolumeUse
 	// Layer is the guest whose snapshots consist of the volume, if any.
 	Layer string
+	// Snapshots are the names of the snapshots of that guest, if its record is readable.
+	Snapshots []string
 	// InSnapshot is set if a snapshot reads the volume, or if the record that could tell is unreadable.
 	InSnapshot bool
 	// Snapshot and SnapshotGuest identify a snapshot whose definition names the volume without containing its data.

@@ -44,52 +44,83 @@ type rule struct {
 	kind    api.Kind
 	// has completes the sentence "VOLUME ...", or returns "" if the volume lacks the property.
 	has    func(Volume) string
-	remedy string
+	remedy remedy
 }
 
 // rules is the table in docs/reference/storage.md. The first refusal is reported.
 func rules() []rule {
 	const inUse, unsupported = api.KindInUse, api.KindUnsupported
-	const flattenFirst = "flatten that disk ('virtlvm volume flatten', or 'virsh blockpull' for a file) or remove it from the guest first"
-	const snapshotsFirst = "delete them with 'virtlvm snapshot delete' first"
+	detach := sayFor(isDisk, "first detach it with 'virtlvm guest detach {guest} {target} --persistent', or delete the whole guest")
+	resume := sayFor(isSaved, "start the guest with 'virtlvm guest start {guest}', and add --discard-saved to give up its saved memory")
+	unprotect := sayFor(isProtected, "first turn that off with 'virtlvm guest set {guest} --unprotect'")
 	return []rule{
-		{^Operation(0), inUse, clusterRecord, "it is removed with the last policy ('virtlvm backup policy delete') and excluded disk ('virtlvm backup exclude --undo'), once 'virtlvm cluster start' has run"},
-		{(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring, "wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten'"},
-		{^Operation(0), inUse, guestRecord, "it is removed once the guest has no snapshots ('virtlvm snapshot delete') and is not registered ('virtlvm guest unregister'); if that is so already, run 'virtlvm snapshot repair' with the UUID"},
-		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, "turn that off with 'virtlvm guest set GUEST --unprotect' first"},
-		{Delete, inUse, unlessReplaced(snapshotLayer), snapshotsFirst},
-		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, snapshotsFirst},
-		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, "delete or flatten that volume first"},
-		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenFirst},
-		{invalidate | MoveLive | Protect, inUse, unlessReplaced(leftoverLayer), "to make it an ordinary volume, run 'virtlvm volume flatten'"},
-		{invalidate | Grow | MoveLive | Write | SnapshotLive | Protect | Flatten, inUse, usedAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
-		{Grow | Shrink | Move | MoveLive | Overwrite | Write, inUse, frozen, "use the guest's current volume or, if nothing depends on this one, run 'virtlvm volume template --undo' on it"},
-		{invalidate | Grow | Protect | Flatten | Write, inUse, saved, "start the guest, or discard its saved state"},
-		{invalidate | Grow | Protect | Flatten | Write, inUse, savedAccordingToRecord, "start the guest, if necessary with 'virtlvm guest start --discard-saved'"},
-		{Clone, inUse, shareable, "its writes would corrupt an overlay; detach that disk first"},
-		{Delete, inUse, usedAs(api.PartDisk), "detach the disk or undefine the guest first"},
-		{Delete, inUse, registeredAs(api.PartDisk), "detach the disk or unregister the guest first"},
-		{invalidate, inUse, registeredAs(api.PartBacking), flattenFirst},
-		{invalidate, inUse, registeredAs(api.PartData, api.PartDevice), "remove that device from the guest first"},
-		{Delete, inUse, inSnapshot, "delete that snapshot with 'virtlvm snapshot delete' first"},
-		{invalidate, api.KindUnknown, unreadableRecord, "make that record readable first"},
-		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), "repair or remove that definition"},
-		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), "make that image readable, or remove it from the guest"},
-		{interpret | Overwrite, unsupported, unrecognisedXML, "remove that from the definition, or use the tools of libvirt and LVM"},
-		{interpret | Overwrite, unsupported, unrecognisedImage, "'virtlvm volume copy --from-format raw' copies it byte for byte, and 'virtlvm volume delete --zero' erases it"},
-		{interpret | Overwrite, unsupported, external, "convert it to a self-contained image with 'qemu-img convert' first"},
-		{Convert, unsupported, encrypted, "changing its format would write clear text; keep the format"},
-		{Clone, unsupported, encrypted, "an overlay would store clear text; use 'virtlvm volume copy' instead"},
-		{Clone | Attach, unsupported, encryptedBacking, "declare the disk with its <backingStore> and secrets in the guest's XML instead"},
-		{SnapshotLive | Convert, unsupported, plainAboveEncrypted, "a flattened copy would be clear text; copy it while the guest is shut off, and keep the format"},
-		{Flatten, unsupported, plainAboveEncrypted, "flattening it would store that data as clear text; keep the backing image"},
-		{Flatten, unsupported, overlaySnapshots, "they would lose the data of the backing image; delete them with 'virsh snapshot-delete' first"},
-		{MoveLive, unsupported, snapshots, "a block copy would drop them; shut down the guest, or delete them with 'virsh snapshot-delete'"},
-		{Convert, unsupported, snapshots, "changing its format would drop them; keep the format, or delete them with 'virsh snapshot-delete'"},
-		{Shrink, unsupported, snapshots, "delete them with 'virsh snapshot-delete' first"},
-		{Grow, unsupported, v2Snapshots, "upgrade the image with 'qemu-img amend -o compat=1.1' first"},
-		{Convert, unsupported, bitmaps, "changing its format would drop them; keep the format, or delete them with 'virsh checkpoint-delete'"},
-		{Relocate, unsupported, relativeBacking, "store the absolute path with 'qemu-img rebase -u' first"},
+		{
+			^Operation(0), inUse, clusterRecord,
+			say("it is removed by itself with the last backup policy and excluded disk, once the guests of a cluster shutdown have been started"),
+		},
+		{
+			(interpret | Overwrite) &^ (Grow | Flatten), inUse, restoring,
+			say("wait until the data has been copied or, if the guest is shut off, copy it with 'virtlvm volume flatten {volume}'"),
+		},
+		{^Operation(0), inUse, guestRecord, removeRecord},
+		{Delete | Overwrite | Shrink, inUse, ofProtectedGuest, unprotect},
+		{Delete, inUse, unlessReplaced(snapshotLayer), deleteSnapshots},
+		{invalidate&^Delete | MoveLive | Protect | Flatten, inUse, snapshotLayer, deleteSnapshots},
+		{invalidate | Grow | MoveLive | Write | Flatten, inUse, overlaid, flattenDependents},
+		{invalidate | Grow | MoveLive | Write | Flatten, inUse, usedAs(api.PartBacking), flattenDependents},
+		{
+			invalidate | MoveLive | Protect, inUse, unlessReplaced(leftoverLayer),
+			say("to make it an ordinary volume, run 'virtlvm volume flatten {volume}'"),
+		},
+		{
+			invalidate | Grow | MoveLive | Write | SnapshotLive | Protect | Flatten, inUse, usedAs(api.PartData, api.PartDevice),
+			say("remove that device from the guest first"),
+		},
+		{
+			Grow | Shrink | Move | MoveLive | Overwrite | Write, inUse, frozen,
+			say("use the guest's current volume or, if nothing depends on this one, run 'virtlvm volume template --undo {volume}'"),
+		},
+		{invalidate | Grow | Protect | Flatten | Write, inUse, saved, resume},
+		{invalidate | Grow | Protect | Flatten | Write, inUse, savedAccordingToRecord, resume},
+		{Clone, inUse, shareable, say("its writes would corrupt an overlay; detach that disk first")},
+		{Delete, inUse, usedAs(api.PartDisk), detach},
+		{Delete, inUse, registeredAs(api.PartDisk), detach},
+		{invalidate, inUse, registeredAs(api.PartBacking), flattenDependents},
+		{invalidate, inUse, registeredAs(api.PartData, api.PartDevice), say("remove that device from the guest first")},
+		{Delete, inUse, inSnapshot, deleteNamingSnapshot},
+		{invalidate, api.KindUnknown, unreadableRecord, say("make that record readable first")},
+		{invalidate | MoveLive, api.KindUnknown, usedAs(api.PartUnreadableDefinition), say("repair or remove that definition")},
+		{invalidate, api.KindUnknown, usedAs(api.PartUnreadableChain), say("make that image readable, or remove it from the guest")},
+		{interpret | Overwrite, unsupported, unrecognisedXML, say("remove that from the definition, or use the tools of libvirt and LVM")},
+		{
+			interpret | Overwrite, unsupported, unrecognisedImage,
+			say("'virtlvm volume copy {volume} VG/LV --from-format raw' copies it byte for byte, and deleting it with --zero erases it"),
+		},
+		{interpret | Overwrite, unsupported, external, say("convert it to a self-contained image with 'qemu-img convert' first")},
+		{Convert, unsupported, encrypted, say("changing its format would write clear text; keep the format")},
+		{Clone, unsupported, encrypted, say("an overlay would store clear text; use 'virtlvm volume copy {volume} VG/LV' instead")},
+		{Clone | Attach, unsupported, encryptedBacking, say("declare the disk with its <backingStore> and secrets in the guest's XML instead")},
+		{
+			SnapshotLive | Convert, unsupported, plainAboveEncrypted,
+			say("a flattened copy would be clear text; copy it while the guest is shut off, and keep the format"),
+		},
+		{Flatten, unsupported, plainAboveEncrypted, say("flattening it would store that data as clear text; keep the backing image")},
+		{
+			Flatten, unsupported, overlaySnapshots,
+			say("they would lose the data of the backing image; delete them with 'virsh snapshot-delete' first"),
+		},
+		{MoveLive, unsupported, snapshots, say("a block copy would drop them; shut down the guest, or delete them with 'virsh snapshot-delete'")},
+		{
+			Convert, unsupported, snapshots,
+			say("changing its format would drop them; keep the format, or delete them with 'virsh snapshot-delete'"),
+		},
+		{Shrink, unsupported, snapshots, say("delete them with 'virsh snapshot-delete' first")},
+		{Grow, unsupported, v2Snapshots, say("upgrade the image with 'qemu-img amend -o compat=1.1' first")},
+		{
+			Convert, unsupported, bitmaps,
+			say("changing its format would drop them; keep the format, or delete them with 'virsh checkpoint-delete'"),
+		},
+		{Relocate, unsupported, relativeBacking, say("store the absolute path with 'qemu-img rebase -u' first")},
 	}
 }
 
@@ -114,7 +145,7 @@ func (v Volume) Check(op Operation) error {
 			continue
 		}
 		if property := r.has(v); property != "" {
-			return api.Errorf(r.kind, "%s %s; %s", v.Name(), property, r.remedy)
+			return api.Errorf(r.kind, "%s %s; %s", v.Name(), property, r.remedy(v))
 		}
 	}
 	running := slices.ContainsFunc(v.Uses, func(u api.VolumeUse) bool { return u.Running })

@@ -22,6 +22,8 @@ type Volume struct {
 	model.Volume
 	Uses     []api.VolumeUse
 	Overlays []string // volumes whose image depends on this one
+	// LeftoverOverlays are those of the Overlays that a move or restore has left.
+	LeftoverOverlays []string
 	// Incomplete says why Uses or Overlays may lack entries, for example because a host is unreachable.
 	Incomplete error
 	// Records reads the guest records when it is first called. It may be nil.

@@ -1,6 +1,7 @@
 package activation
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -32,6 +33,8 @@ type Operator struct {
 	Journal    env.Journal
 	// CheckLockable refuses a volume that a guest which is saved on another host depends on.
 	CheckLockable func(context.Context, model.Volume) error
+	// Outdated describes an old layer or a leftover, and returns "" for any other volume.
+	Outdated func(context.Context, model.Volume) string
 }
 
 // Activate holds and activates a volume for an operator and returns the journal row of the request. It is idempotent.
@@ -50,8 +53,13 @@ func (op *Operator) Activate(ctx context.Context, req api.VolumeRequest, by stri
 		argv, role = append(argv, "--shared"), model.RoleShareable
 	}
 	return op.operate(ctx, req.Volume, by, argv, func(ctx context.Context, v model.Volume) (string, error) {
+		outdated := op.Outdated(ctx, v)
 		if mode == model.ModeEX && v.HasTag(model.TagShared) {
-			return "", api.Errorf(api.KindUnsupported, "%s is tagged %s: activate it with --shared", v.Name(), model.TagShared)
+			return "", api.Errorf(api.KindUnsupported, "%s; to read this volume, activate it with --shared",
+				cmp.Or(outdated, v.Name()+" is a template or cluster disk"))
+		}
+		if outdated != "" {
+			api.Warn(ctx, api.WarnLeftover, "", "%s", outdated)
 		}
 		if mode == model.ModeSH && v.Alone() {
 			return "", cannotShare(v.Name(), v.SegType)

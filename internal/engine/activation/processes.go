@@ -44,6 +44,7 @@ type Processes struct {
 type DiskSelector interface {
 	SelectDisks(context.Context, api.ProcessHoldRequest) ([]domain.Disk, error)
 	Sources(context.Context, domain.Disk) ([]domain.Source, error)
+	Outdated(context.Context, model.Volume) string
 }
 
 // HoldForPID is HoldForProcess for the process that now has a PID.
@@ -95,6 +96,11 @@ func (ps *Processes) HoldForProcess(ctx context.Context, caller run.Process, req
 			return "", err
 		}
 		ps.Layers.Watch(ctx, p.Owner())
+		for _, v := range vols {
+			if slices.Contains(req.Volumes, v.Name()) && v.Outdated() != "" {
+				api.Warn(ctx, api.WarnLeftover, "", "%s", ps.Selector.Outdated(ctx, v))
+			}
+		}
 		return fmt.Sprintf("the volumes are held until %s exits", p), nil
 	})
 }

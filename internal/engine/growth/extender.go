@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/run"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/env"
 	"virtlvm/internal/engine/executor"
 	"virtlvm/internal/engine/hold"
@@ -154,7 +155,7 @@ func (x *Extender) extendHere(ctx context.Context, v model.Volume, size int64) (
 		return x.run(ctx, "refresh", lvm.RefreshCmd(v.Name()), v, now.Size)
 	case now.Pool != "": // allocated from a thin pool
 	case now.VGFree == 0:
-		return 0, fmt.Errorf("volume group %s is full; delete volumes or add storage with 'virtlvm vg extend'", v.VG)
+		return 0, fmt.Errorf("volume group %s is full; %s", v.VG, capacity.Remedy(v.VG))
 	default:
 		size = min(size, now.Size+now.VGFree)
 	}

@@ -4,20 +4,13 @@ package message
 import (
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"virtlvm/internal/api"
 )
 
-// Quote quotes a guest name unless it reads as a single word.
-func Quote(name string) string {
-	special := func(r rune) bool { return !unicode.IsPrint(r) || unicode.IsSpace(r) || r == '"' || r == '\'' }
-	if name == "" || !utf8.ValidString(name) || strings.ContainsFunc(name, special) {
-		return strconv.Quote(name)
-	}
-	return name
-}
+// Quote is api.Quote.
+func Quote(name string) string { return api.Quote(name) }
 
 // Clip sanitizes program output and truncates it to keep the journal small.
 func Clip(s string) string {

@@ -47,7 +47,8 @@ type Reporter struct {
 	Disks      *domain.Walker
 	Unopened   func(ctx context.Context, since time.Time) ([]Unopened, error)
 
-	used sync.Map // by VG name: the used bytes of its thin volumes, by ID
+	used      sync.Map // by VG name: the used bytes of its thin volumes, by ID
+	estimates sync.Map // by VG name: the last result of reclaimable
 }
 
 // Status returns an overview of this host. It runs only lvmlockctl and, if guests are running, journalctl.

@@ -25,9 +25,26 @@ func (rp *Reporter) Spaces() (all []capacity.Group) {
 // SpaceAlarms reports the VGs that are low on space, without any I/O.
 func (rp *Reporter) SpaceAlarms() (all []api.Alarm) {
 	for _, g := range rp.Spaces() {
-		all = append(all, alarm.Render(rp.Host, g.Problem(), g.Metadata.Problem(g.Name))...)
+		problem := g.Problem()
+		if problem != nil {
+			problem = g.Problem(rp.gains(g)...)
+		}
+		all = append(all, alarm.Render(rp.Host, problem, g.Metadata.Problem(g.Name))...)
 	}
 	return all
+}
+
+// gains returns the ways to free space in a VG, according to the last listings and estimates.
+func (rp *Reporter) gains(g capacity.Group) []api.SpaceGain {
+	disks := model.Disks{}
+	for _, other := range rp.Spaces() {
+		for _, v := range rp.Catalog.LastListing(other.Name).ByName {
+			disks[v.ID.LV] = v
+		}
+	}
+	value, _ := rp.estimates.Load(g.Name)
+	reclaimable, _ := value.(map[string]int64)
+	return g.Gains(disks, reclaimable)
 }
 
 // ThinVolumes returns the names and sizes of the thin volumes of a VG without any I/O.
@@ -43,8 +60,13 @@ func (rp *Reporter) ThinVolumes(vg string) (all []api.Volume) {
 // SurveySpace rereads what Spaces and ThinVolumes report, which other hosts change too.
 func (rp *Reporter) SurveySpace(ctx context.Context) {
 	for _, g := range rp.Spaces() {
-		if inv, err := rp.Catalog.List(ctx, g.Name); err == nil && inv != nil { // reconciliation reports an unreadable VG
-			rp.measure(ctx, inv)
+		inv, err := rp.Catalog.List(ctx, g.Name)
+		if err != nil || inv == nil { // reconciliation reports an unreadable VG
+			continue
+		}
+		rp.measure(ctx, inv)
+		if rp.Catalog.KnownSpace(lvm.VG{Name: g.Name}).Problem() != nil { // only its alarm needs the estimates
+			rp.reclaimable(ctx, inv)
 		}
 	}
 }
@@ -73,7 +95,8 @@ func (rp *Reporter) usedBy(v model.Volume) int64 {
 	return used[v.ID]
 }
 
-// reclaimable estimates the space that compacting each writable thin volume of a VG would return, by LV name.
+// reclaimable estimates the space that compacting each writable thin volume of a VG would return, by LV name. It also
+// keeps the result for the alarm.
 func (rp *Reporter) reclaimable(ctx context.Context, inv *inventory.Listing) map[string]int64 {
 	all, open := map[string]int64{}, rp.Catalog.Readers(ctx, rp.Disks.Resolver.Root, inv.VG)
 	space := rp.Catalog.KnownSpace(lvm.VG{Name: inv.VG})
@@ -88,5 +111,6 @@ func (rp *Reporter) reclaimable(ctx context.Context, inv *inventory.Listing) map
 			all[v.LV] = max(0, v.Size-g.ThinSize(v.TaggedSize(), size+otherMetadata))
 		}
 	}
+	rp.estimates.Store(inv.VG, all)
 	return all
 }

@@ -141,6 +141,7 @@ func (rp *Reporter) ShowVolume(ctx context.Context, name string) (api.Volume, er
 		view.Backing = cmp.Or(content.Backing[0].Volume, content.Backing[0].Path)
 	}
 	addWriters(&view, content.Uses)
+	view.Outdated = rp.Inspector.Outdated(ctx, v)
 	for _, u := range content.Uses {
 		view.UsedBy = append(view.UsedBy, storage.Describe(u))
 	}

@@ -97,7 +97,8 @@ func (ed *Editor) lvcreate(ctx context.Context, want model.Volume, tags []string
 		return model.Volume{}, api.Errorf(api.KindInUse,
 			"volume group %s is being evacuated and takes no new volumes; use another one, or run 'virtlvm vg evacuate %[1]s --reopen'", want.VG)
 	}
-	if err := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG}).CheckReserve(want.Size); err != nil {
+	space := ed.Catalog.KnownSpace(lvm.VG{Name: want.VG})
+	if err := space.CheckReserve(want.Size); err != nil && want.Size > space.Room(ctx) {
 		return model.Volume{}, err
 	}
 	if err := ed.Catalog.CheckMetadata(ctx, want.VG); err != nil {

@@ -57,6 +57,7 @@ func (ins *Inspector) checkDownHosts(ctx context.Context, v model.Volume) error 
 	if err != nil || why == "" {
 		return err
 	}
-	return api.Errorf(api.KindInUse, "%s %s; wait for that host, or remove it with 'virtlvm host remove'; if you know that the volume is "+
+	return api.Errorf(api.KindInUse, "%s %s; wait for that host, or remove it with 'virtlvm host remove HOST'; if you "+
+		"know that the volume is "+
 		"unused, first run 'virtlvm volume activate %[1]s' and 'virtlvm volume deactivate %[1]s'", v.Name(), why)
 }

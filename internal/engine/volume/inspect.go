@@ -80,6 +80,11 @@ func (ins *Inspector) inspect(ctx context.Context, format string, passive bool, 
 		} else if out.Incomplete == nil {
 			out.Incomplete = api.Errorf(api.KindOf(err), "cannot determine which volumes depend on %s: %v", v.Name(), err)
 		}
+		for _, other := range all {
+			if slices.Contains(out.Overlays, other.Name()) && other.LeftoverKind() != "" {
+				out.LeftoverOverlays = append(out.LeftoverOverlays, other.Name())
+			}
+		}
 		described = append(described, out)
 	}
 	return described
@@ -352,7 +357,8 @@ func (ins *Inspector) onceExpendable(ctx context.Context, v model.Volume, check 
 // protected completes the sentence "VOLUME ..." if its LVM metadata rules out its removal.
 func (ins *Inspector) protected(ctx context.Context, v model.Volume) (why string, _ error) {
 	if v.Template() {
-		return fmt.Sprintf("is tagged %s (a template or cluster disk) and may be in use on another host; if it is unused, run 'virtlvm volume template --undo %s'", model.TagShared, v.Name()), nil
+		return fmt.Sprintf("is a template or cluster disk and may be in use on another host; if it is unused, run "+
+			"'virtlvm volume template --undo %s'", v.Name()), nil
 	}
 	inv, err := ins.Catalog.List(ctx, v.VG)
 	switch {

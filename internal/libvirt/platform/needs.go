@@ -19,6 +19,8 @@ type Needs struct {
 	Devices     []Device `json:"devices,omitempty"`
 	// TrialCPU is a <cpu> element that the host tests by starting a guest with it.
 	TrialCPU string `json:"trial_cpu,omitempty"`
+	// Trial is set if only a start shows whether QEMU provides so many CPUs. The capabilities state the limit with an IOMMU.
+	Trial bool `json:"trial,omitempty"`
 }
 
 // Virtual is the part of Needs that QEMU provides.
@@ -44,6 +46,7 @@ func NeedsOf(definition []byte) Needs {
 		Emulator   string               `xml:"devices>emulator"`
 		Hostdevs   []hostdev            `xml:"devices>hostdev"`
 		Interfaces []hostdev            `xml:"devices>interface"`
+		IOMMUs     []struct{}           `xml:"devices>iommu"`
 	}
 	_ = xml.Unmarshal(definition, &doc) //nolint:errcheck // an invalid definition needs nothing
 	system, cpu := cmp.Or(doc.OS.Type, &libvirtxml.DomainOSType{}), doc.CPU
@@ -51,6 +54,8 @@ func NeedsOf(definition []byte) Needs {
 		Virtual:     Virtual{Type: doc.Type, Emulator: doc.Emulator, Arch: system.Arch, Machine: system.Machine, CPUs: doc.CPUs, UEFI: doc.OS.Firmware == "efi"},
 		Passthrough: cpu.Mode == "host-passthrough" || cpu.Mode == "maximum", HostModel: cpu.Mode == "host-model",
 	}
+	const mostAPICs = 255 // without x2APIC
+	n.Trial = n.CPUs > mostAPICs && n.Arch == "x86_64" && len(doc.IOMMUs) == 0
 	// With check='none', QEMU drops the features that the host lacks. A KVM guest is still better off where it has them.
 	if !n.Passthrough && !n.HostModel && cpu.Model != nil && (cpu.Check != "none" || n.Type == "kvm") {
 		n.Lenient = n.Type == "kvm" && cpu.Check != "full"

@@ -27,13 +27,14 @@ var errOlder = errors.New("its virtlvm is too old; upgrade it")
 
 // request is the body of callAlarms.
 type request struct {
-	Version  int       `json:"version"`
-	Digest   string    `json:"digest,omitempty"`   // of the caller's document; absent if it wants none
-	Document *document `json:"document,omitempty"` // to be merged
-	Standing *standing `json:"standing,omitempty"`
-	Report   bool      `json:"report,omitempty"`
-	Fresh    bool      `json:"fresh,omitempty"` // the report must not come from an earlier observation
-	Test     string    `json:"test,omitempty"`  // the target to which to send a test message
+	Version  int         `json:"version"`
+	Digest   string      `json:"digest,omitempty"`   // of the caller's document; absent if it wants none
+	Document *document   `json:"document,omitempty"` // to be merged
+	Standing *standing   `json:"standing,omitempty"`
+	Report   bool        `json:"report,omitempty"`
+	Fresh    bool        `json:"fresh,omitempty"` // the report must not come from an earlier observation
+	Test     string      `json:"test,omitempty"`  // the target to which to send a test message
+	Drain    *drainState `json:"drain,omitempty"` // of the caller
 }
 
 // response answers a request.
@@ -50,11 +51,11 @@ type response struct {
 type report struct {
 	Alarms  []api.Alarm `json:"alarms,omitempty"`
 	Settled bool        `json:"settled,omitempty"` // an alarm that is missing has ended
-	Drained bool        `json:"drained,omitempty"`
+	drainState
 }
 
 func (s *Service) report(o Observation) report {
-	r := report{slices.Clone(o.Alarms), s.reporter.settled(o), o.Drained}
+	r := report{slices.Clone(o.Alarms), s.reporter.settled(o), o.drainState}
 	problems := []*alarm.Problem{alarm.Settings.If(s.store.problem(), alarm.About{})}
 	for queue := range s.courier.failures() { // the cause can contain addresses, and everybody can read alarms
 		if name, recipient := splitQueue(queue); recipient != "" {
@@ -85,6 +86,10 @@ func (s *Service) answer(ctx context.Context, caller string, q request) (respons
 		return a, nil
 	}
 	s.election.called(caller, q.Standing)
+	if q.Drain != nil {
+		s.Remember(caller)
+		s.store.apply(func(st *state) { st.Hosts[caller] = knownHost{drainState: *q.Drain} })
+	}
 	var err error
 	if q.Document != nil {
 		s.store.apply(func(st *state) { st.merge(*q.Document) })

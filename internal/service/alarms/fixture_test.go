@@ -111,7 +111,9 @@ func (w *world) observe(name string) Observation {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.observed++
-	o := Observation{Alarms: slices.Clone(w.hosts[name].alarms), Ready: true, Drained: w.hosts[name].drained, Complete: !w.noSAN, Hosts: map[string]Membership{}}
+	o := Observation{Alarms: slices.Clone(w.hosts[name].alarms), Ready: true, Complete: !w.noSAN, Hosts: map[string]Membership{}}
+	o.Drained = w.hosts[name].drained
+	o.Empty = o.Drained
 	for other := range w.hosts {
 		if other != name && !w.noSAN {
 			o.Hosts[other] = Membership{}

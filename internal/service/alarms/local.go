@@ -24,7 +24,7 @@ type Observation struct {
 	Alarms  []api.Alarm
 	Ready   bool // the daemon has finished its first pass
 	Partial bool // the monitor has not
-	Drained bool
+	drainState
 	// Hosts are the other hosts. Unless Complete is set, there may be more.
 	Hosts    map[string]Membership
 	Complete bool
@@ -54,7 +54,9 @@ type Local struct {
 func (l *Local) Observe(ctx context.Context) Observation {
 	ctx = view.New(ctx)
 	status := l.Status(ctx)
-	o := Observation{Ready: status.Ready, Drained: status.Drained, Hosts: map[string]Membership{}}
+	o := Observation{Ready: status.Ready, Hosts: map[string]Membership{}}
+	o.Drained = status.Drained
+	o.Empty = status.Drained && status.Guests == 0
 	peers, unread := l.Peers(ctx)
 	tolerate.Log(ctx, "list the hosts", unread) // it fails only if the lockspaces cannot be read
 	for _, name := range peers {

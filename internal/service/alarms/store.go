@@ -25,7 +25,9 @@ type state struct {
 }
 
 type knownHost struct {
-	Drained bool `json:"drained,omitempty"` // when it last answered
+	drainState // when it last answered
+	// Away is when a drained host was first found in trouble.
+	Away time.Time `json:"away,omitzero"`
 }
 
 // store keeps the state in memory and in a file that only root can read.

@@ -29,9 +29,11 @@ func (f findings) answered() []string { return slices.Sorted(maps.Keys(f.standin
 
 // Alarms answers api.RouteAlarms.
 func (s *Service) Alarms(ctx context.Context) []api.Alarm {
-	all := s.survey(ctx, true).alarms
+	found := s.survey(ctx, true)
+	all := found.alarms
 	st, _ := s.store.read() //nolint:errcheck // an unreadable file is an alarm
 	for i, a := range all {
+		all[i] = found.softened(a)
 		all[i].SilencedUntil = st.silencedUntil(a, s.Now())
 	}
 	return all
@@ -98,17 +100,23 @@ func (s *Service) survey(ctx context.Context, forUser bool) findings {
 		r.response, r.err = s.ask(ctx, host, q)
 		return r
 	})
-	f.reports[s.Host], f.hosts[s.Host], f.complete = s.report(o), knownHost{o.Drained}, o.Complete
+	f.reports[s.Host], f.hosts[s.Host], f.complete = s.report(o), knownHost{drainState: o.drainState}, o.Complete
 	for i, host := range names {
 		r := results[i]
-		if p := hostProblem(host, o.Hosts[host], r.err); p != nil && p.Type == alarm.Undetermined {
+		p := hostProblem(host, o.Hosts[host], r.err)
+		if p != nil && p.Type == alarm.Undetermined {
 			f.alarms = append(f.alarms, p.On(host)) // only that host can report the end
 		} else if p != nil {
 			f.alarms = append(f.alarms, p.On(""))
 		}
 		f.hosts[host] = st.Hosts[host]
 		if r.err == nil {
-			f.reports[host], f.hosts[host] = r.Report, knownHost{r.Report.Drained || st.Hosts[host].Drained && !r.Report.Settled}
+			f.reports[host] = r.Report
+		}
+		if p != nil {
+			f.hosts[host] = st.Hosts[host].afterAbsence(f.began)
+		} else if r.err == nil {
+			f.hosts[host] = st.Hosts[host].afterAnswer(r.Report)
 		}
 		if r.Standing != nil {
 			f.standings[host] = r.Standing

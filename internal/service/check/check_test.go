@@ -154,8 +154,8 @@ func rows() []row {
 		{"lvm.lease_area", "setting unknown", func(f *Facts) { f.LVMConfig.Value = nil }, s, "sanlock_lv_extend", ""},
 		{"lvm.lease_area", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 
-		{"lvm.capacity", "low", func(f *Facts) { f.san().Space = overcommitted(10 * mib) }, w, "vg_san is low on space", "compact"},
-		{"lvm.capacity", "full", func(f *Facts) { f.san().Space = overcommitted(0) }, f, "vg_san is full", "compact"},
+		{"lvm.capacity", "low", func(f *Facts) { f.san().Space = overcommitted(10 * mib) }, w, "vg_san is low on space", "vg space vg_san"},
+		{"lvm.capacity", "full", func(f *Facts) { f.san().Space = overcommitted(0) }, f, "vg_san is full", "vg space vg_san"},
 		{"lvm.capacity", "overcommitted", func(f *Facts) { f.san().Space = overcommitted(50 * mib) }, p, "overcommit 2.50", ""},
 		{"lvm.capacity", "unlisted", func(f *Facts) { f.VGs.Err = errBroken }, s, "", ""},
 

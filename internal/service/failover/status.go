@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/tolerate"
 	"virtlvm/internal/cluster/departure"
 	"virtlvm/internal/engine/env"
@@ -88,11 +89,24 @@ func (h Local) askHost(ctx context.Context, host string) api.HAHost {
 	case api.Outdated(err):
 		return api.HAHost{Host: host, State: api.HAHostOutdated, Detail: "its virtlvm lacks the feature " + api.FeatureFailover + "; upgrade it"}
 	case err != nil:
-		advice := "it renews its leases; to restart its guests elsewhere, run 'virtlvm host drain " + host + " --restart'"
-		return api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: advice}
+		return api.HAHost{Host: host, State: api.HAHostUnreachable, Detail: h.whySilent(ctx, host)}
 	default:
 		return s
 	}
+}
+
+// whySilent tells a host that has lost only the network from one that is failing.
+func (h Local) whySilent(ctx context.Context, host string) string {
+	hosts, err := h.Deps().Engine.Hosts(ctx)
+	if err != nil {
+		return "its leases cannot be read; see 'virtlvm host list'"
+	}
+	for _, member := range hosts[host] {
+		if member.State != model.HostLive {
+			return "it has stopped renewing its leases"
+		}
+	}
+	return "its leases are still valid; if it is up, restart its guests elsewhere with 'virtlvm host drain " + host + " --restart'"
 }
 
 func describeDeparture(s *api.HAHost, d *departure.Departure) {

@@ -39,7 +39,7 @@ func (g Guests) downRegistered(ctx context.Context) (all []*alarm.Problem) {
 		switch lost, _ := run.Host.Lost(tables[vg]); {
 		case run.Open && lost, run.End == registration.EndHostFailed:
 			return "its host " + run.Host.Name + " has failed"
-		case run.Open, slices.Contains([]string{registration.EndRebooting, registration.EndMigrated, registration.EndHostShutdown}, run.End):
+		case !run.HasFailed():
 			return ""
 		}
 		return cmp.Or(g.Local().Runs.Read(e.UUID).Failure, "it has ended on "+run.Host.Name+" ("+run.End+")")

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/cluster/ha"
 	"virtlvm/internal/command/shared/deps"
 	"virtlvm/internal/command/shared/provision"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/engine/env"
 )
 
@@ -34,6 +35,7 @@ type Cluster struct {
 	Registry ha.Registry
 	Guests   func(context.Context) (api.ClusterGuests, error)
 	Volumes  func(ctx context.Context, vg string) ([]api.Volume, error)
+	Groups   func() []capacity.Group // as of the last listings
 	Meters   Meters
 }
 

@@ -13,6 +13,7 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/base/view"
+	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/disk/seed"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/env"
@@ -28,6 +29,8 @@ const (
 
 type resourcesQuery struct {
 	Names []string `json:"names"`
+	// Brief omits the addresses, for which a host asks libvirt and the guest agents.
+	Brief bool `json:"brief,omitempty"`
 }
 
 // Resources answers api.RouteGuestResources. The host with the current copy of a guest describes it.
@@ -37,33 +40,46 @@ func (c *Cluster) Resources(ctx context.Context, guest string) ([]api.GuestResou
 	if err != nil {
 		return nil, err
 	}
-	names, replies := map[string][]string{}, map[string]reply[map[string]api.GuestResources]{}
-	for _, g := range current {
-		names[g.Host] = append(names[g.Host], g.Name)
-	}
-	for _, r := range env.Map(slices.Collect(maps.Keys(names)), func(host string) reply[map[string]api.GuestResources] {
-		return ask(ctx, c.Deps, host, callResources, c.localResources, resourcesQuery{names[host]})
-	}) {
-		replies[r.host] = r
-	}
+	all := c.describeAll(ctx, current, false)
 	listing, unlisted := c.Volumes(ctx, "")
-	all, volumes := []api.GuestResources{}, map[string]api.Volume{}
+	volumes := map[string]api.Volume{}
 	for _, v := range listing {
 		volumes[v.Name] = v
 	}
-	for _, g := range current {
+	for i, r := range all {
+		all[i].Problem = cmp.Or(r.Problem, problem(unlisted))
+		for j := range r.Drives {
+			measure(&r.Drives[j], r.UUID, volumes)
+			identify(&r.Drives[j], r.UUID, volumes)
+		}
+	}
+	return all, nil
+}
+
+// describeAll asks the host of each copy, with one request for all its guests. The drives have no sizes yet.
+func (c *Cluster) describeAll(ctx context.Context, copies []lookup.Copy, brief bool) []api.GuestResources {
+	names := map[string][]string{}
+	for _, g := range copies {
+		names[g.Host] = append(names[g.Host], g.Name)
+	}
+	replies := map[string]reply[map[string]api.GuestResources]{}
+	for _, r := range env.Map(slices.Collect(maps.Keys(names)), func(host string) reply[map[string]api.GuestResources] {
+		return ask(ctx, c.Deps, host, callResources, c.localResources, resourcesQuery{names[host], brief})
+	}) {
+		replies[r.host] = r
+	}
+
+	all := []api.GuestResources{}
+	for _, g := range copies {
 		r := replies[g.Host].answer[g.Name]
-		r.Name, r.UUID, r.Problem = g.Name, g.UUID, cmp.Or(r.Problem, problem(unlisted))
+		r.Name = g.Name
+		r.UUID = g.UUID
 		if err := replies[g.Host].err; err != nil {
 			r.Problem = fmt.Sprintf("cannot ask %s: %s", g.Host, problem(err))
 		}
-		for i := range r.Drives {
-			measure(&r.Drives[i], g.UUID, volumes)
-			identify(&r.Drives[i], g.UUID, volumes)
-		}
 		all = append(all, r)
 	}
-	return all, nil
+	return all
 }
 
 // identify adds the identity of a drive's disk. One that is not assigned belongs to the guest that writes to it.
@@ -104,7 +120,7 @@ func (c *Cluster) localResources(ctx context.Context, _ string, q resourcesQuery
 			described[i].Problem = problem(err)
 			continue
 		}
-		if described[i] = c.describe(dom); running {
+		if described[i] = c.describe(dom); running && !q.Brief {
 			described[i].MACs = c.macsOf(guests.ByUUID[dom.UUID].XML)
 			queries.Go(func() error {
 				described[i].Addresses, _ = c.Deps.Virt.Addresses(ctx, dom.UUID) //nolint:errcheck // the rest is known without libvirt

@@ -36,7 +36,7 @@ func (s *specServer) run(kind string, args any) string {
 // query calls every GET operation that needs no command ID or guest.
 func (s *specServer) query() {
 	for path, item := range s.spec.Paths.Map() {
-		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteSnapshots ||
+		if item.Get == nil || path == api.RouteCommand || path == api.RouteHandoff || path == api.RouteGuestDisk ||
 			path == api.RouteGuestSettings || path == api.RouteGuestAddresses {
 			continue
 		}
@@ -46,6 +46,7 @@ func (s *specServer) query() {
 		s.call(200, path, nil)
 	}
 	s.call(200, "/v1/locks?cluster=true&vg=vg_san", nil)
+	s.call(200, "/v1/volumes?purposes=true", nil)
 }
 
 func TestOpenAPIConformance(t *testing.T) {
@@ -62,6 +63,7 @@ func TestOpenAPIConformance(t *testing.T) {
 	s.useBackups(r)
 	s.run(api.KindSnapshotCreate, rig.SnapshotOfVM1("one"))
 	s.call(200, "/v1/snapshots?guest=vm1", nil)
+	s.call(200, api.RouteGuestDisk+"?guest=vm1&target=vda", nil)
 	s.run(api.KindSnapshotDelete, rig.SnapshotOfVM1("one"))
 	s.call(200, api.RouteGuestAddresses+"?guest=vm1", nil)
 	r.Images = nil

@@ -247,7 +247,7 @@ func TestGuestAttachRefuses(t *testing.T) {
 	}{
 		{
 			with(func(a *api.AttachArgs) { a.Guest = "vm9" }),
-			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'",
+			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm list'",
 		},
 		{
 			with(func(a *api.AttachArgs) { a.Guest, a.Live = "vm2", true }),
@@ -257,7 +257,7 @@ func TestGuestAttachRefuses(t *testing.T) {
 		{with(func(a *api.AttachArgs) { a.Volume = "vg_san/vm1" }), "guest vm1 already uses vg_san/vm1 as disk vda"},
 		{
 			with(func(a *api.AttachArgs) { a.Volume = "vg_san/base" }),
-			"vg_san/base is tagged virtlvm.shared (a template or cluster disk) and cannot be attached as a writable disk; specify --read-only",
+			"vg_san/base is a template or cluster disk and cannot be attached as a writable disk; specify --read-only",
 		},
 		{with(func(a *api.AttachArgs) { a.Target = "vda" }), "guest vm1 already has a disk vda; specify another --target"},
 		{with(func(a *api.AttachArgs) { a.Target = "../x" }), `invalid disk target "../x"; specify a name such as vdb or sdb`},

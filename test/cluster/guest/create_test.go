@@ -314,7 +314,7 @@ func TestUserDataReachesOnlyTheSeed(t *testing.T) {
 		m.AwaitEnd(ctx, c.ID)
 		c, err = m.View(ctx, c.ID, false)
 		require.NoError(t, err)
-		assert.Regexp(t, "was created and registered.*is restarted automatically.*was started on", c.Outcome, c.Error)
+		assert.Regexp(t, "was created and registered.*automatic restart is enabled.*was started on", c.Outcome, c.Error)
 		assert.Contains(t, string(c.Args), api.Redacted)
 
 		assert.True(t, bytes.Contains(r.Content("vg_san/web-vdb"), []byte(password)))

@@ -166,7 +166,7 @@ func TestGuestStartOfASavedGuest(t *testing.T) {
 		assert.Contains(t, r.Do(r.A, api.KindGuestStop, api.StopArgs{Guest: "vm1", Force: true}), "it keeps its managed-save image on kvm-c")
 		assert.Regexp(t, "^refused: .*image on kvm-c.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1", On: "kvm-b"}))
 		assert.Contains(t, r.Do(r.A, api.KindHostDrain, api.DrainArgs{Host: "kvm-c"}),
-			"saved here, and can resume only after 'virtlvm host restore': vm1")
+			"saved here, and can resume only after 'virtlvm host restore kvm-c': vm1")
 		assert.Regexp(t, "^refused: .*it is drained.*--discard-saved", r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}))
 		r.Do(r.A, api.KindHostRestore, api.HostRestoreArgs{Host: "kvm-c"})
 		assert.Contains(t, r.Do(r.A, api.KindGuestStart, api.StartArgs{Guest: "vm1"}), "guest vm1 was started on kvm-c")

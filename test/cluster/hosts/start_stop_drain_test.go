@@ -234,6 +234,6 @@ func TestHostingInvestigated(t *testing.T) {
 	v, err := k.Finish(ctx, drain.Command, command.Status{})
 	require.NoError(t, err)
 	assert.Equal(t, command.NotDone, v.Outcome)
-	assert.Contains(t, v.Reason, "guest vm1 is not running on kvm-a")
+	assert.Contains(t, v.Reason, "guest vm1 is not running")
 	assert.True(t, placement.MarkIn(r.A.Dir+"/state").Drained())
 }

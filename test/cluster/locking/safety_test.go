@@ -581,7 +581,8 @@ func TestSafetyRemoveAsksTheHostsOfTheVolume(t *testing.T) {
 	v, err := a.Engine().Lookup(ctx, "vg_san/disk")
 	require.NoError(t, err)
 	err = a.Engine().Remove(ctx, activation.Work{Key: "kvm-a-1"}, v)
-	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b; detach the disk or undefine the guest first")
+	require.EqualError(t, err, "vg_san/disk is a disk of guest vm1, which is defined on kvm-b; first detach it with "+
+		"'virtlvm guest detach vm1 vda --persistent', or delete the whole guest")
 	_, err = a.Engine().Lookup(ctx, "vg_san/disk")
 	assert.NoError(t, err)
 }

@@ -278,7 +278,7 @@ func TestGuestMoveRefuses(t *testing.T) {
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "a", ToDir: "/b"}, "--to-vg and --to-dir cannot be used together"},
 		{
 			api.GuestMoveArgs{Guest: "vm9", ToVG: "vg_two"},
-			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm guest list --all'",
+			"guest vm9 is neither running nor defined on any host; check the name with 'virtlvm list'",
 		},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_none"}, "volume group vg_none was not found on this host"},
 		{api.GuestMoveArgs{Guest: "vm1", ToVG: "vg_two", Disks: []string{"vdx"}}, "guest vm1 has no disk vdx"},
@@ -304,7 +304,7 @@ func TestGuestMoveOntoOneName(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.Ask(r.A, api.KindGuestMove, rig.GuestMoveArgs)
 	require.EqualError(t, err,
-		"vg_san/vm1 and vg_three/vm1 would both become vg_two/vm1; move one of them first, with 'virtlvm volume move --name'")
+		"vg_san/vm1 and vg_three/vm1 would both become vg_two/vm1; move one of them first, with another --name")
 }
 
 // The host dies when the first of two disks is given up for its copy, and another guest writes the second: nobody

@@ -93,8 +93,8 @@ func TestVolumeMoveMovedWhileRebooting(t *testing.T) {
 func TestGuestAttachMeanwhile(t *testing.T) {
 	suite.Ordinary(t)
 	for want, change := range map[string]func(r *rig.Rig){
-		"moved to another volume":        func(r *rig.Rig) { movesAway(r, "vg_san/data") },
-		"is tagged virtlvm.shared":       func(r *rig.Rig) { r.Tag("vg_san/data", model.TagShared) },
+		"is superseded":                  func(r *rig.Rig) { movesAway(r, "vg_san/data") },
+		"is a template":                  func(r *rig.Rig) { r.Tag("vg_san/data", model.TagShared) },
 		"is incomplete: command kvm-b-3": func(r *rig.Rig) { r.Tag("vg_san/data", model.TagIncomplete+"kvm-b-3") },
 	} {
 		t.Run(want, func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestMovedAwayWhileTaken(t *testing.T) {
 	w := r.MustAsk(r.A, api.KindGuestAttach, api.AttachArgs{Guest: "vm1", Volume: "vg_san/data", Live: true})
 	v := w.EndWhile(san.Fault{Tool: "lvchange", Match: "vg_san/data"}, func() { movesAway(r, "vg_san/data") })
 	assert.Equal(t, command.NotDone, v.Outcome, v.Reason)
-	assert.Contains(t, v.Reason, "moved to another volume")
+	assert.Contains(t, v.Reason, "is superseded")
 	assert.Equal(t, "off", r.State(r.A, "vg_san/data"))
 	r.Released(r.A)
 }

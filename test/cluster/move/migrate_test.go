@@ -380,7 +380,7 @@ func TestGuestMigrateRefuses(t *testing.T) {
 	}{
 		{
 			api.MigrateArgs{Guest: "vm1", To: "kvm-b"},
-			"guest vm1 is not running on kvm-a; see 'virtlvm guest list', or select its host with --host",
+			"guest vm1 is not running: it is shut off; run 'virtlvm guest start vm1 --on kvm-b'",
 		},
 		{api.MigrateArgs{Guest: "vm1", To: "kvm-a"}, "guest vm1 is already on kvm-a"},
 		{api.MigrateArgs{Guest: "vm1", To: "-x"}, `"-x" is not a valid host name`},

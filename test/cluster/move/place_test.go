@@ -198,7 +198,8 @@ func TestVolumeMoveIntoAFullGroup(t *testing.T) {
 			fill("most", 4<<20)
 			_, err := r.Ask(r.A, api.KindVolumeMove, rig.MoveArgs)
 			require.EqualError(t, err,
-				"not enough free space in volume group vg_two: 8.00 MiB required, 4.00 MiB free; delete volumes or extend the volume group")
+				"not enough free space in volume group vg_two: 8.00 MiB required, 4.00 MiB free; see what can be freed with "+
+					"'virtlvm vg space vg_two', or add a LUN with 'virtlvm vg extend vg_two DEVICE'")
 			_, err = r.B.Run("lvremove", "-y", "vg_two/most")
 			require.NoError(t, err)
 			fill("most", rig.Size)

@@ -360,7 +360,7 @@ func TestVolumeMoveRefuses(t *testing.T) {
 		{
 			r.A,
 			api.MoveArgs{Volume: "vg_san/vm1", ToVG: "vg_two", Name: "taken"},
-			"vg_two/taken already exists; specify another name with 'virtlvm volume move --name'",
+			"vg_two/taken already exists; specify another name with 'virtlvm volume move vg_san/vm1 --to-vg vg_two --name NAME'",
 		},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1", ToVG: "-f"}, `invalid logical volume "-f/vm1": the volume group name begins with a dash`},
 		{r.A, api.MoveArgs{Volume: "vg_san/vm1"}, "no destination for vg_san/vm1; specify --to-vg, --to-host or --to-pool"},

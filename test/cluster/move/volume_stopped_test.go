@@ -326,7 +326,8 @@ func TestVolumeMoveOfNobody(t *testing.T) {
 	}, v)
 	assert.Equal(t, rig.Pattern(), r.Content("vg_two/else"))
 	_, err := r.Ask(r.A, api.KindVolumeMove, api.MoveArgs{Volume: "vg_san/idle", ToVG: "vg_two"})
-	require.EqualError(t, err, "vg_san/idle is tagged virtlvm.superseded: it is outdated because its data was moved to another volume")
+	require.EqualError(t, err, "vg_san/idle is outdated: a move, restore or commit has superseded it; for the current "+
+		"disk, specify vg_two/else")
 }
 
 func TestVolumeMoveToHost(t *testing.T) {
@@ -374,8 +375,8 @@ func TestVolumeMoveRefusesContent(t *testing.T) {
 	suite.Ordinary(t)
 	r := rig.New(t)
 	for tag, want := range map[string]string{
-		model.TagShared: "vg_san/vm1 is tagged virtlvm.shared (a template or cluster disk) and cannot be moved; " +
-			"copy it with 'virtlvm volume copy'",
+		model.TagShared: "vg_san/vm1 is a template or cluster disk and cannot be moved; " +
+			"copy it with 'virtlvm volume copy vg_san/vm1 VG/LV'",
 		model.TagIncomplete +
 			"kvm-b-3": "vg_san/vm1 is incomplete: command kvm-b-3 is still writing it or has failed; see 'virtlvm command list'",
 	} {

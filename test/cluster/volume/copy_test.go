@@ -330,8 +330,8 @@ func TestVolumeCopyRefuses(t *testing.T) {
 
 	require.NoError(t, r.A.Virt.Start(ctx, "vm1"))
 	_, err = r.Ask(r.A, api.KindVolumeCopy, rig.CopyArgs)
-	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-a) by guest vm1 as a writable disk; stop the guest, "+
-		"or copy the disk with 'virtlvm volume snapshot'")
+	require.EqualError(t, err, "vg_san/vm1 is in use on kvm-a by guest vm1 as a writable disk; stop the guest, "+
+		"or copy the disk with 'virtlvm volume snapshot vg_san/vm1 --to-volume VG/LV'")
 	_, err = r.Ask(r.A, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm2", Destination: "vg_san/vm1", Overwrite: true})
 	require.ErrorContains(t, err, "vg_san/vm1 is used on this host (kvm-a) by guest vm1 as a writable disk")
 
@@ -364,7 +364,7 @@ func TestVolumeCopyShared(t *testing.T) {
 	cluster.Define(t, r.A, "vm2", 2, cluster.Disk{Path: "shared", Extra: "<shareable/>"})
 	require.NoError(t, r.A.Virt.Start(ctx, "vm2"))
 	_, err = r.Ask(r.A, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/shared", Destination: "vg_two/x", Shared: true})
-	require.ErrorContains(t, err, "vg_san/shared is in use on this host (kvm-a) by guest vm2 as a shareable disk")
+	require.ErrorContains(t, err, "vg_san/shared is in use on kvm-a by guest vm2 as a shareable disk")
 }
 
 // What was made is not removed where somebody else may need it.

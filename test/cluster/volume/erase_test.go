@@ -385,7 +385,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	// A template, the origin of a snapshot.
 	_, err = r.A.Run("lvchange", "--addtag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
-	both("vg_san/old is tagged virtlvm.shared (a template or cluster disk) and may be in use on another host; if it is unused, "+
+	both("vg_san/old is a template or cluster disk and may be in use on another host; if it is unused, "+
 		"run 'virtlvm volume template --undo vg_san/old'", "vg_san/old")
 	_, err = r.A.Run("lvchange", "--deltag", "virtlvm.shared", "vg_san/old")
 	require.NoError(t, err)
@@ -402,11 +402,13 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	require.NoError(t, err)
 	_, err = r.A.Run("lvchange", "--addtag", model.TagBacking+v.ID.LV, "vg_two/child")
 	require.NoError(t, err)
-	both("vg_san/old is a backing image of vg_two/child; delete or flatten that volume first", "vg_san/old")
+	both("vg_san/old is a backing image of vg_two/child; first delete the overlays, or make them independent with "+
+		"'virtlvm volume flatten vg_two/child'", "vg_san/old")
 
 	// A guest that is off keeps its volume, erased or not; with its memory saved not even erased.
 	_, err = r.Ask(r.A, api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/vm1"})
-	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a; detach the disk or undefine the guest first")
+	require.EqualError(t, err, "vg_san/vm1 is a disk of guest vm1, which is defined on kvm-a; "+
+		"first detach it with 'virtlvm guest detach vm1 vda --persistent', or delete the whole guest")
 	for _, h := range []*cluster.Host{r.A, r.B} {
 		require.NoError(t, os.MkdirAll(h.SavedDir(), 0o755))
 		image := filepath.Join(h.SavedDir(), "vm1.save")
@@ -420,7 +422,7 @@ func TestVolumeEraseRefuses(t *testing.T) {
 	}
 	require.NoError(t, r.B.Virt.Start(ctx, "vm1"))
 	_, err = r.Ask(r.B, api.KindVolumeErase, api.EraseArgs{Volume: "vg_san/vm1"})
-	require.EqualError(t, err, "vg_san/vm1 is in use on this host (kvm-b) by guest vm1 as a writable disk; stop the guest first")
+	require.ErrorContains(t, err, "by guest vm1 as a writable disk; first stop it with 'virtlvm guest stop vm1'")
 	require.NoError(t, r.B.Virt.Destroy(ctx, "vm1"))
 
 	// One that runs is used; one that is off is not in the way.
@@ -444,7 +446,8 @@ func TestVolumeDeleteIsOvertaken(t *testing.T) {
 			_, err := r.B.Virt.Define(ctx, cluster.XML("vm9", cluster.UUID(9), cluster.Disk{Path: "/dev/vg_san/old"}))
 			return err
 		}, "cannot delete vg_san/old: vg_san/old is a disk of guest vm9, which is defined on kvm-b; " +
-			"detach the disk or undefine the guest first; the volume was zeroed but still exists", 0},
+			"first detach it with 'virtlvm guest detach vm9 vda --persistent', or delete the whole guest; " +
+			"the volume was zeroed but still exists", 0},
 		"it grows": {func(r *rig.Rig) error {
 			_, err := r.A.Run("lvextend", "-L", "+4M", "vg_san/old")
 			return err

@@ -78,7 +78,7 @@ func TestFlattenLeftoverLayers(t *testing.T) {
 		stoppedAndRunning(t, kind, func(t *testing.T, live bool) {
 			m := twoSnapshots(rig.New(t), kind)
 			layers := m.LayerFiles("vm1")
-			m.Rejects(api.KindVolumeFlatten, api.FlattenArgs{Volume: layers[0].Volume}, "belongs to the snapshots of guest vm1; delete them")
+			m.Rejects(api.KindVolumeFlatten, api.FlattenArgs{Volume: layers[0].Volume}, "belongs to the snapshots of guest vm1; first delete them")
 			out, err := m.A.Run("lvremove", "-f", layers[2].Volume[:7]+model.RecordLV(cluster.UUID(1)))
 			require.NoError(t, err, out)
 			m.Rejects(api.KindVolumeFlatten, api.FlattenArgs{Volume: layers[1].Volume}, "is a backing image of "+layers[0].Volume)

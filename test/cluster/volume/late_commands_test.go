@@ -368,7 +368,7 @@ func TestIdleVolumeChangesBeforeItsRemoval(t *testing.T) {
 		meanwhile []string
 		refusal   string
 	}{
-		"it becomes a template":  {[]string{"lvchange", "--addtag", "virtlvm.shared", "vg_san/old"}, "is tagged virtlvm.shared"},
+		"it becomes a template":  {[]string{"lvchange", "--addtag", "virtlvm.shared", "vg_san/old"}, "is a template"},
 		"another host locks it":  {[]string{"lvchange", "-aey", "vg_san/old"}, "held exclusively by kvm-b"},
 		"another volume changes": {[]string{"lvchange", "--addtag", "x", "vg_san/vm1"}, ""},
 	} {

@@ -126,5 +126,6 @@ func TestVolumeCopyOverATemplate(t *testing.T) {
 	_, err = r.A.Run("lvchange", "--addtag", model.TagBacking+v.ID.LV, "vg_two/child")
 	require.NoError(t, err)
 	_, err = r.Ask(r.A, api.KindVolumeCopy, api.CopyArgs{Source: "vg_san/vm1", Destination: "vg_san/base", Overwrite: true})
-	require.EqualError(t, err, "vg_san/base is a backing image of vg_two/child; delete or flatten that volume first")
+	require.EqualError(t, err, "vg_san/base is a backing image of vg_two/child; first delete the overlays, or make them "+
+		"independent with 'virtlvm volume flatten vg_two/child'")
 }

@@ -229,7 +229,7 @@ func TestLeftoverLayerTagIsNoDeadEnd(t *testing.T) {
 	r := rig.New(t)
 	r.AddVolume("vg_san", "layer", rig.Size)
 	r.ChangeLV("--addtag", model.TagFrozen, "--addtag", model.TagShared, "--addtag", model.TagLayer+cluster.UUID(9), "vg_san/layer")
-	r.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"}, "run 'virtlvm volume flatten'")
+	r.Rejects(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"}, "run 'virtlvm volume flatten vg_san/layer'")
 	r.Completes(api.KindVolumeFlatten, api.FlattenArgs{Volume: "vg_san/layer"})
 	r.Completes(api.KindVolumeDelete, api.DeleteArgs{Volume: "vg_san/layer"})
 }

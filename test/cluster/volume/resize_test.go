@@ -251,7 +251,7 @@ func TestVolumeResizeRefuses(t *testing.T) {
 		},
 		{api.ResizeArgs{Volume: "vg_san/vm1", Size: 1 << 50}, "not enough free space in volume group vg_san"},
 		{api.ResizeArgs{Volume: "vg_san/base", Size: 2 * rig.Size}, "vg_san/base is a backing image of vg_two/child"},
-		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rig.Size}, "vg_san/old is tagged virtlvm.superseded"},
+		{api.ResizeArgs{Volume: "vg_san/old", Size: 2 * rig.Size}, "vg_san/old is outdated: a move"},
 		{api.ResizeArgs{Volume: "vg_two/child", Size: 2 * rig.Size, Format: "raw"}, "vg_two/child is qcow2, not raw"},
 	} {
 		_, err := r.Ask(r.A, api.KindVolumeResize, tt.args)

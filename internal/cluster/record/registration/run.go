@@ -189,3 +189,8 @@ func (g *Guest) Condition(table map[int]lease.Host) Condition {
 func (p *Policy) Allows(host string) bool {
 	return p == nil || len(p.Hosts) == 0 || slices.Contains(p.Hosts, host)
 }
+
+// HasFailed reports whether the run has ended although nobody asked for that.
+func (r Run) HasFailed() bool {
+	return r.Wanted && !r.Open && !slices.Contains([]string{EndRebooting, EndMigrated, EndHostShutdown}, r.End)
+}

@@ -26,8 +26,10 @@ type disk struct {
 	File    *hostfile.File `json:"file,omitempty"`
 	Overlay bool           `json:"overlay,omitempty"`
 	Seed    bool           `json:"seed,omitempty"` // of cloud-init
-	Virtual int64          `json:"virtual"`        // bytes to copy, or the virtual size of the overlay
-	Need    int64          `json:"need"`           // minimum size of the volume in bytes
+	// Reseed is set for the seed of a snapshot's guest. That may be running, so the seed is read without a lock and written anew.
+	Reseed  bool  `json:"reseed,omitempty"`
+	Virtual int64 `json:"virtual"` // bytes to copy, or the virtual size of the overlay
+	Need    int64 `json:"need"`    // minimum size of the volume in bytes
 	// Chain is the new volume with its backing images, unless the definition of the source already declares those.
 	Chain []api.Image `json:"chain,omitempty"`
 
@@ -35,6 +37,9 @@ type disk struct {
 	content storage.Volume // of the source; not stored
 	head    int64          // if set, only so many bytes are copied; not stored
 }
+
+// locksSource reports whether the command holds the source volume.
+func (d disk) locksSource() bool { return d.File == nil && !d.Reseed }
 
 func (d disk) planned(guest string) api.PlannedVolume {
 	v := api.PlannedVolume{Volume: d.From, Guest: guest, Disk: d.Target, Tier: api.TierFull, To: d.To, Bytes: d.Virtual, Reason: d.method()}
@@ -65,7 +70,7 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	}
 	var content storage.Volume
 	if managed {
-		content, err = k.describeVolume(ctx, &d, v, from)
+		content, err = k.describeVolume(ctx, &d, v, from, a.Snapshot != "")
 	} else {
 		content, err = k.describeFile(ctx, &d, from)
 	}
@@ -83,6 +88,12 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	}
 	d.Target, d.To, d.Format, d.content = from.Target, k.NewDiskName(ctx, vg, a.Name, from.Target), content.Image.Format, content
 	d.from, d.Seed = from, from.Serial == seed.Serial
+	d.Reseed = d.Seed && a.Snapshot != "" && managed && !v.Frozen()
+	if d.Reseed {
+		if _, err := k.readSeed(ctx, d.From); err != nil {
+			return d, false, err
+		}
+	}
 	thin := (a.Thin || content.Thin()) && from.Drive() && !d.Seed
 	d.Overlay = a.Linked && d.Copy.Shared && from.Drive() && !d.Seed
 	d.Copy.Source, d.Copy.Destination, d.Copy.Bandwidth, d.Copy.Flatten = d.From, d.To, a.Bandwidth, !a.Linked && d.File == nil
@@ -94,7 +105,24 @@ func (k guestClone) planDisk(ctx context.Context, a api.CloneArgs, src *domain.D
 	default:
 		err = k.planCopy(ctx, &d, content)
 	}
+	if err == nil && a.Snapshot != "" {
+		err = k.checkIndependent(ctx, d)
+	}
 	return d, true, err
+}
+
+// checkIndependent refuses a copy that would depend on a layer of the source's snapshots. The source could then not merge that
+// layer, and holds it exclusively if it took the snapshot while it ran.
+func (k guestClone) checkIndependent(ctx context.Context, d disk) error {
+	if d.Backing == "" || len(d.content.Backing) == 0 || d.content.Backing[0].Volume == "" {
+		return nil
+	}
+	below, err := k.Engine.Lookup(ctx, d.content.Backing[0].Volume)
+	if err != nil || !below.Frozen() {
+		return err
+	}
+	return deps.Unsupported("its layers cannot be flattened, as in an encrypted disk, so the copy would depend on %s; "+
+		"clone the oldest snapshot, or restore a backup with --name", below.Name())
 }
 
 // admit checks the backing images of a new volume, and sets its Chain.
@@ -113,9 +141,13 @@ func (k guestClone) admit(ctx context.Context, d *disk) (err error) {
 	return err
 }
 
-func (k guestClone) describeVolume(ctx context.Context, d *disk, v model.Volume, from domain.Disk) (storage.Volume, error) {
-	d.From, d.Copy.SourceID, d.Copy.Shared = v.Name(), v.ID, v.Template()
-	if v.Frozen() {
+func (k guestClone) describeVolume(
+	ctx context.Context, d *disk, v model.Volume, from domain.Disk, ofSnapshot bool,
+) (storage.Volume, error) {
+	d.From = v.Name()
+	d.Copy.SourceID = v.ID
+	d.Copy.Shared = v.Template() || v.Frozen()
+	if v.Frozen() && !ofSnapshot {
 		return storage.Volume{}, deps.InUse("%s is an outdated layer that a snapshot has frozen; update the guest's definition on this host", v.Name())
 	}
 	if err := deps.CheckCurrent(v); err != nil {

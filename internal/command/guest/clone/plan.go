@@ -46,28 +46,37 @@ type plan struct {
 
 // copies reports whether any disk needs a job.
 func (p plan) copies() bool {
-	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay })
+	return slices.ContainsFunc(p.Disks, func(d disk) bool { return !d.Overlay && !d.Reseed })
 }
 
 func (k guestClone) Place(ctx context.Context, a api.CloneArgs) (string, error) {
-	return k.HostOf(ctx, a.Guest)
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil || a.Snapshot == "" {
+		return host, err
+	}
+	return host, k.Require(ctx, api.FeatureEveryday, host)
 }
 
 func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, error) {
 	if err := cmp.Or(derive.CheckName(a.Name), deps.CheckBandwidth(a.Bandwidth)); err != nil {
 		return command.Plan{}, deps.BadRequest("%v", err)
 	}
+	if a.Linked && a.Snapshot != "" {
+		return command.Plan{}, deps.BadRequest("--linked and --snapshot cannot be used together")
+	}
 	p := plan{CloneArgs: a, UUID: uuid.NewString()}
 	g, err := k.checkHosts(ctx, p)
 	if err != nil {
 		return command.Plan{}, err
 	}
-	src, err := k.readSource(a.Guest)
+	src, err := k.readSource(ctx, a)
 	if err != nil {
 		return command.Plan{}, err
 	}
 	p.Digest = src.digest()
-	api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
+	if src.snapshot == nil {
+		api.WarnAll(ctx, api.WarnNotChecked, g.Caveats())
+	}
 	k.warn(ctx, src, a.Name)
 	kept, err := k.planDisks(ctx, &p, src.Domain)
 	for i := 0; err == nil && i < len(p.Disks); i++ {
@@ -77,16 +86,19 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 		p.State, err = k.planState(p, src)
 	}
 	if err == nil {
-		err = k.checkVolumes(ctx, p)
+		err = k.checkVolumes(ctx, p, src)
 	}
 	if err != nil {
 		return command.Plan{}, err
 	}
 	reader := deps.GuestTarget(src.UUID, src.Name)
+	if src.snapshot != nil { // the guest can be stopped, migrated and backed up meanwhile
+		reader = deps.GuestTarget("snapshot of "+src.UUID, src.Name)
+	}
 	reader.Shared = true
 	out := command.Plan{Targets: []command.Target{reader, deps.GuestTarget("name "+a.Name, a.Name)}, Once: true, Backend: p.copies()}
 	for _, d := range p.Disks {
-		if d.File == nil {
+		if d.locksSource() {
 			out.Targets = append(out.Targets, command.Target{Volume: d.Copy.SourceID, Name: d.From, Shared: d.Copy.Shared})
 		}
 		out.Targets, out.Volumes = append(out.Targets, deps.PlannedTarget(d.To)), append(out.Volumes, d.planned(a.Guest))
@@ -98,6 +110,9 @@ func (k guestClone) Plan(ctx context.Context, a api.CloneArgs) (command.Plan, er
 
 // warn names what the clone lacks, or shares with its source.
 func (k guestClone) warn(ctx context.Context, src source, name string) {
+	if len(src.omitted) > 0 {
+		api.Warn(ctx, api.WarnOther, "", "the clone lacks the disks that are not in the snapshot: %s", strings.Join(src.omitted, ", "))
+	}
 	if k.Registered(src.UUID) {
 		api.Warn(ctx, api.WarnProtection, "", "unlike %s, the clone is defined only on %s; run 'virtlvm guest register %s'",
 			src.Name, k.Host, message.Quote(name))
@@ -144,13 +159,11 @@ func (k guestClone) planDisks(ctx context.Context, p *plan, src *domain.Domain) 
 }
 
 // checkVolumes verifies that the sources are free, and that the new volumes fit.
-func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
+func (k guestClone) checkVolumes(ctx context.Context, p plan, src source) error {
 	need := map[string]int64{}
 	for _, d := range p.Disks {
-		if d.File == nil {
-			if err := k.UnlessRetained(ctx, d.content.Volume, k.Readable(ctx, d.content.Volume, d.Copy.Shared)); err != nil {
-				return err
-			}
+		if err := k.checkFree(ctx, d, src); err != nil {
+			return err
 		}
 		vg := deps.VGOf(d.To)
 		extent, free, err := k.Engine.ExtentSize(ctx, vg)
@@ -159,4 +172,16 @@ func (k guestClone) checkVolumes(ctx context.Context, p plan) error {
 		}
 	}
 	return nil
+}
+
+// checkFree verifies that the command can lock the source of a disk.
+func (k guestClone) checkFree(ctx context.Context, d disk, src source) error {
+	if !d.locksSource() {
+		return nil
+	}
+	v := d.content.Volume
+	if src.snapshot != nil {
+		return k.UnlessRetained(ctx, v, k.Engine.Free(ctx, src.work("planned"), v, d.Copy.Role()))
+	}
+	return k.UnlessRetained(ctx, v, k.Readable(ctx, v, d.Copy.Shared))
 }

@@ -34,7 +34,7 @@ func (k guestClone) Publish(ctx context.Context, w activation.Work, p plan) (not
 }
 
 func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error {
-	src, err := k.plannedSource(p)
+	src, err := k.plannedSource(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (k guestClone) define(ctx context.Context, w activation.Work, p plan) error
 		return err
 	}
 	for _, f := range p.State {
-		if err := k.copyState(f, w.Key); err != nil {
+		if err := k.copyState(src, f, w.Key); err != nil {
 			return err
 		}
 	}

@@ -24,6 +24,9 @@ func (k guestClone) Product(c command.Command, p plan) produce.Product {
 		Success: fmt.Sprintf("guest %s is defined on %s as a clone of %s", p.Name, c.Executor, p.Guest),
 		NoJob:   !p.copies(),
 	}
+	if p.Snapshot != "" {
+		out.Success += fmt.Sprintf(" at snapshot %q", p.Snapshot)
+	}
 	for _, d := range p.Disks {
 		tags := model.WithDisk(d.Copy.Tags, model.NewDisk(p.UUID, d.To))
 		out.Outputs = append(out.Outputs, dest.NewVolume(k.Deps, activation.Work{Key: c.Key}, d.To, tags...))
@@ -52,7 +55,7 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 		case d.File != nil:
 			steps = append(steps, job.Step{Argv: step.CheckStep(imagefile.Image{File: *d.File, Format: d.content.Image.Format})})
 			steps = append(steps, to.Fill(d.Copy.Copy(), d.Virtual, *d.File)...)
-		case !d.Overlay:
+		case !d.Overlay && !d.Reseed:
 			steps = append(steps, to.Fill(d.Copy.Copy(), cmp.Or(d.head, d.Virtual))...)
 		}
 	}
@@ -61,15 +64,22 @@ func (k guestClone) Prepare(ctx context.Context, w activation.Work, p plan, outp
 
 // acquireSources acquires the source volumes and their chains, and plans the disks again under these locks.
 func (k guestClone) acquireSources(ctx context.Context, w activation.Work, p plan) ([]disk, error) {
+	if p.Snapshot != "" {
+		src, err := k.plannedSource(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		w = src.work(w.Key)
+	}
 	for _, d := range p.Disks {
-		if d.File != nil {
+		if !d.locksSource() {
 			continue
 		}
 		if _, err := k.Engine.Acquire(ctx, w, d.From, d.Copy.Role()); err != nil {
 			return nil, err
 		}
 	}
-	src, err := k.plannedSource(p)
+	src, err := k.plannedSource(ctx, p)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"virtlvm/internal/api"
 	"virtlvm/internal/cluster/lookup"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/chain"
+	"virtlvm/internal/engine/activation"
 	"virtlvm/internal/libvirt/domain"
 	"virtlvm/internal/libvirt/domain/derive"
 )
@@ -17,12 +19,27 @@ import (
 type source struct {
 	*domain.Domain
 	xml []byte
+	// snapshot is set if the source is one. omitted are the targets of the writable disks that it lacks.
+	snapshot *chain.Snapshot
+	omitted  []string
+}
+
+// work returns the owner of the command's holds on the source. The guest of a snapshot may hold the same layers.
+func (s source) work(key string) activation.Work {
+	if s.snapshot == nil {
+		return activation.Work{Key: key}
+	}
+	return activation.Work{Key: key, Guest: s.UUID}
 }
 
 func (s source) digest() string { return fmt.Sprintf("%x", sha256.Sum256(s.xml)) }
 
-// readSource reads the definition of a guest that is shut off on this host.
-func (k guestClone) readSource(name string) (s source, err error) {
+// readSource reads the definition of a guest that is shut off on this host, or that of its snapshot.
+func (k guestClone) readSource(ctx context.Context, a api.CloneArgs) (s source, err error) {
+	name := a.Guest
+	if a.Snapshot != "" {
+		return k.readSnapshot(ctx, name, a.Snapshot)
+	}
 	dom, running, err := k.Local().Find(name)
 	if err != nil {
 		return s, err
@@ -40,8 +57,8 @@ func (k guestClone) readSource(name string) (s source, err error) {
 }
 
 // plannedSource is readSource for an accepted command.
-func (k guestClone) plannedSource(p plan) (source, error) {
-	s, err := k.readSource(p.Guest)
+func (k guestClone) plannedSource(ctx context.Context, p plan) (source, error) {
+	s, err := k.readSource(ctx, p.CloneArgs)
 	if err == nil && s.digest() != p.Digest {
 		err = changed("the definition of guest " + p.Guest)
 	}
@@ -55,7 +72,8 @@ func changed(what string) error {
 func checkShutOff(guest, host string, running, saved bool) error {
 	switch {
 	case running:
-		return deps.InUse("guest %s is running on %s; shut it down before you clone it", guest, host)
+		return deps.InUse("guest %s is running on %s; shut it down before you clone it, or take a snapshot with "+
+			"'virtlvm snapshot create %s NAME' and add --snapshot NAME", guest, host, api.Quote(guest))
 	case saved:
 		return deps.InUse("guest %s has a managed-save image on %s, so its disks are not consistent; start it and shut it down before you clone it", guest, host)
 	}
@@ -66,7 +84,7 @@ func checkShutOff(guest, host string, running, saved bool) error {
 // no guest has the new name. It reports an unreachable host, as api.KindUnknown, only if no other host objects.
 func (k guestClone) checkHosts(ctx context.Context, p plan) (lookup.Guest, error) {
 	g, err := k.Lookup().Resolve(ctx, p.Guest)
-	if err == nil {
+	if err == nil && p.Snapshot == "" { // a snapshot is the same on every host, and whatever its guest does
 		err = cmp.Or(checkShutOff(p.Guest, cmp.Or(g.SavedOn, g.Host), g.Running(), g.SavedOn != ""), g.CheckCurrent())
 	}
 	if err != nil {

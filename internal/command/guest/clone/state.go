@@ -13,6 +13,7 @@ import (
 
 // stateFile is a file with UEFI variables that is copied. The TPM state is not: it identifies the machine.
 type stateFile struct {
+	Name   string `json:"name,omitempty"` // of its gueststate.Location
 	From   string `json:"from"`
 	To     string `json:"to"`
 	Digest string `json:"digest"` // empty if the source has never been started
@@ -34,7 +35,8 @@ func (k guestClone) planState(p plan, src source) (files []stateFile, err error)
 		if i < 0 || to.Name == gueststate.TPM {
 			continue
 		}
-		item, err := gueststate.Capture(k.Resolver.Root + originals[i].Path)
+		file := stateFile{Name: to.Name, From: originals[i].Path, To: to.Path}
+		item, err := k.readState(src, file)
 		if err != nil {
 			return nil, err
 		}
@@ -44,7 +46,8 @@ func (k guestClone) planState(p plan, src source) (files []stateFile, err error)
 		if err := k.checkUnused(to.Path, ""); err != nil {
 			return nil, err
 		}
-		files = append(files, stateFile{From: originals[i].Path, To: to.Path, Digest: item.Digest})
+		file.Digest = item.Digest
+		files = append(files, file)
 	}
 	return files, nil
 }
@@ -65,8 +68,15 @@ func (k guestClone) checkUnused(path, digest string) error {
 	return err
 }
 
-func (k guestClone) copyState(f stateFile, key string) error {
-	item, err := gueststate.Capture(k.Resolver.Root + f.From)
+func (k guestClone) readState(src source, f stateFile) (gueststate.Item, error) {
+	if src.snapshot != nil {
+		return src.snapshot.State[f.Name], nil
+	}
+	return gueststate.Capture(k.Resolver.Root + f.From)
+}
+
+func (k guestClone) copyState(src source, f stateFile, key string) error {
+	item, err := k.readState(src, f)
 	if err == nil && item.Digest != f.Digest {
 		err = changed(f.From)
 	}

@@ -100,7 +100,7 @@ func checkCreateArgs(a api.GuestCreateArgs) error {
 	case !isVolume(a.Image) && strings.EqualFold(filepath.Ext(a.Image), ".iso"):
 		return deps.BadRequest("%s is an installation medium; specify it with --cdrom", a.Image)
 	case !isVolume(a.Image) && slices.Contains([]string{".ova", ".ovf", ".vmx"}, strings.ToLower(filepath.Ext(a.Image))):
-		return deps.BadRequest("%s describes a whole guest; use 'virtlvm guest import'", a.Image)
+		return deps.BadRequest("%s describes a whole guest; use 'virtlvm guest import %s'", a.Image, api.Quote(a.Image))
 	case a.Size != 0 && a.Size < deps.Mebibyte, a.Size > deps.MaxSize:
 		return deps.BadRequest("invalid disk size of %s; specify at least 1 MiB, with a unit such as 20G", api.FormatSize(a.Size))
 	case len(a.Networks) > 1 && slices.Contains(a.Networks, provision.NoNetwork):

@@ -228,7 +228,7 @@ func (k deleter) abort(ctx context.Context, w activation.Work, p plan, startErr 
 // Investigate implements deps.Command.
 func (k deleter) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm guest list --all'"), nil
+		return deps.NeverAcknowledged(c, "'virtlvm list'"), nil
 	}
 	var p plan
 	if err := deps.DecodePlan(c, &p); err != nil {

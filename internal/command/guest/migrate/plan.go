@@ -109,9 +109,26 @@ func CheckDeparture(ctx context.Context, d deps.Deps, name, to, advice string) e
 	return deps.BadRequest("guest %s is already on %s%s", name, to, advice)
 }
 
+// notRunning improves the refusal of a guest that does not run on this host, if it is shut off.
+func (k Migration) notRunning(ctx context.Context, plan MigrationPlan, refusal error) error {
+	guest, err := k.Lookup().Resolve(ctx, plan.Guest)
+	if err != nil || guest.Running() || guest.SavedOn != "" {
+		return refusal
+	}
+	command := "start %s --on %s"
+	if _, isDefined := guest.On(plan.To); !isDefined {
+		command = "move %s --to-host %s"
+	}
+	return api.Errorf(api.KindNotFound, "guest %s is not running: it is shut off; run 'virtlvm guest "+command+"'",
+		plan.Guest, api.Quote(plan.Guest), plan.To)
+}
+
 // planLive plans the migration of a running or paused guest.
 func (k Migration) planLive(ctx context.Context, plan MigrationPlan) (command.Plan, error) {
 	guest, err := k.Local().Running(plan.Guest)
+	if deps.IsNotFound(err) {
+		return command.Plan{}, k.notRunning(ctx, plan, err)
+	}
 	if err != nil {
 		return command.Plan{}, err
 	}

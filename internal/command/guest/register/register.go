@@ -133,8 +133,8 @@ func (k register) eligibleDisks(ctx context.Context, dom *domain.Domain, running
 		return nil, err
 	}
 	if len(disks) == 0 {
-		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; " +
-			"see 'virtlvm guest move --to-vg'")
+		return nil, deps.Unsupported("it has no writable disk on an exclusively locked volume of a sanlock volume group; "+
+			"see 'virtlvm guest move %s --disk TARGET --to-vg VG'", api.Quote(dom.Name))
 	}
 	for _, disk := range disks {
 		if err := checkLockable(ctx, k.Deps, dom.UUID, disk); err != nil {

@@ -37,7 +37,7 @@ func (k resolve) planCopies(ctx context.Context, args api.ResolveEditArgs) (comm
 	case args.Keep != k.Host:
 		return command.Plan{}, deps.BadRequest("the definition to keep is on %s, not on %s; omit --host", args.Keep, k.Host)
 	case !kept.Defined:
-		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm guest list --all'", args.Guest, k.Host)
+		return command.Plan{}, deps.BadRequest("guest %s is not defined on %s; see 'virtlvm list'", args.Guest, k.Host)
 	case guest.SavedOn != "" && guest.SavedOn != k.Host:
 		return command.Plan{}, guest.CheckNotSaved()
 	}

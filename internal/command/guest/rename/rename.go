@@ -107,7 +107,8 @@ func (k renamer) check(ctx context.Context, p plan) (lookup.Guest, error) {
 	case g.SavedOn != "":
 		return g, deps.InUse("cannot rename guest %s: it has a managed-save image on %s; start it and shut it down first", p.From, g.SavedOn)
 	case e.Guest != nil && len(e.Guest.Conflicts) > 0:
-		return g, deps.InUse("cannot rename guest %s: it has conflicting edits; see 'virtlvm guest resolve'", p.From)
+		return g, deps.InUse("cannot rename guest %s: it has conflicting edits; choose with 'virtlvm guest resolve %s --keep HOST'",
+			p.From, api.Quote(p.From))
 	case e.Guest != nil && e.Guest.Run.Open:
 		return g, deps.InUse("cannot rename guest %s: %s has not recorded the end of its last run; run 'virtlvm guest stop %[1]s' first", p.From, e.Guest.Run.Host.Name)
 	}
@@ -271,7 +272,7 @@ func (k renamer) install(ctx context.Context, p plan) (missed map[string]error, 
 func (k renamer) Investigate(ctx context.Context, c command.Command) (command.Verdict, error) {
 	var p plan
 	if len(c.Plan) == 0 {
-		return deps.NeverAcknowledged(c, "'virtlvm guest list --all'"), nil
+		return deps.NeverAcknowledged(c, "'virtlvm list'"), nil
 	}
 	if err := deps.DecodePlan(c, &p); err != nil {
 		return command.Verdict{}, err

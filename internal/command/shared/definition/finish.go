@@ -61,7 +61,8 @@ func (u Updater) Refinish(ctx context.Context, dom *domain.Domain, files ...stri
 	//nolint:errcheck // the XML is returned even with an active job, and a stopped guest has none
 	if g, _ := u.Lookup.Running(dom.Name); derive.Unfit(g.XML) {
 		api.Warn(ctx, api.WarnPending, "", "guest %s is running with a qcow2 setting on a raw disk; "+
-			"run 'virtlvm guest migrate' or 'virtlvm guest reboot' before you save it, or migrate it with virsh", dom.Name)
+			"run 'virtlvm guest migrate %[2]s HOST' or 'virtlvm guest reboot %[2]s' before you save it, or migrate it with virsh",
+			dom.Name, api.Quote(dom.Name))
 	}
 	return err
 }

@@ -67,7 +67,7 @@ func (d Deps) AdmitPortable(ctx context.Context, v storage.Volume) ([]api.Image,
 	for _, l := range v.Backing {
 		if !Openable([]storage.Layer{l}) {
 			return nil, Unsupported("%s has the backing image %q, which is not a plain image on a volume named /dev/VG/LV; "+
-				"if you trust it, run 'virtlvm volume flatten' first, or attach the disk with 'virsh attach-device'", v.Name(), l.Path)
+				"if you trust it, run 'virtlvm volume flatten %[1]s' first, or attach the disk with 'virsh attach-device'", v.Name(), l.Path)
 		}
 	}
 	return d.Admit(command.WithRoot(ctx, false), v.Layers(), 1)

@@ -75,7 +75,8 @@ func Convertible(src storage.Volume, flatten bool) error {
 		return err
 	}
 	if len(src.Backing) > 0 && (!flatten || !Openable(src.Backing)) {
-		return Unsupported("%s has the backing image %s; keep its format, or flatten it first with 'virtlvm volume flatten' (for a file, 'virsh blockpull')", src.Name(), src.Backing[0].Path)
+		return Unsupported("%s has the backing image %s; keep its format, or flatten it first with 'virtlvm volume flatten %[1]s' "+
+			"(for a file, 'virsh blockpull')", src.Name(), src.Backing[0].Path)
 	}
 	return nil
 }

@@ -55,9 +55,15 @@ func (d Deps) Readable(ctx context.Context, src model.Volume, shared bool) error
 		return err
 	}
 	for _, h := range d.Engine.HoldsOf(src.ID) {
-		if model.IsGuest(h.Owner) && (!shared || h.Role != model.RoleReadOnly && h.Role != model.RoleBacking) {
-			return InUse("%s is in use on this host (%s) by %s as a %s disk; stop the guest, or copy the disk with 'virtlvm volume snapshot'", src.Name(), d.Host, h.Subject(), h.Role)
+		onlyReads := h.Role == model.RoleReadOnly || h.Role == model.RoleBacking
+		if !model.IsGuest(h.Owner) || (shared && onlyReads) {
+			continue
 		}
+		remedy := "stop the guest, or copy the disk with 'virtlvm volume snapshot " + src.Name() + " --to-volume VG/LV'"
+		if onlyReads {
+			remedy = "stop the guest, or run 'virtlvm volume copy " + src.Name() + " VG/LV --shared'"
+		}
+		return InUse("%s is in use on %s by %s as a %s disk; %s", src.Name(), d.Host, h.Subject(), h.Role, remedy)
 	}
 	return d.Engine.Free(ctx, activation.Work{}, src, CopyPlan{CopyArgs: api.CopyArgs{Shared: shared}}.Role())
 }

@@ -61,6 +61,7 @@ type Engine interface {
 	Create(ctx context.Context, w activation.Work, name string, size int64, tags ...string) (model.Volume, error)
 	Resize(ctx context.Context, w activation.Work, v model.Volume, size int64) error
 	Describe(ctx context.Context, v model.Volume, format string) storage.Volume
+	Outdated(ctx context.Context, v model.Volume) string
 	DescribeAll(ctx context.Context, vols []model.Volume) []storage.Volume
 	Chain(ctx context.Context, disk domain.Disk) ([]storage.Layer, error)
 	RetainVolume(ctx context.Context, w activation.Work, v model.Volume)
@@ -196,6 +197,8 @@ type Deps struct {
 	TestPorts func(ctx context.Context, hosts []string) ports.Result
 	// BackupsChanged makes this host read the policies and their results again.
 	BackupsChanged func()
+	// DrainChanged tells the other hosts whether this one is drained.
+	DrainChanged func(context.Context)
 	// GoingDown reports whether this host is shutting down.
 	GoingDown func() bool
 	// ForgetPeer deletes the keys of a removed host.

@@ -54,13 +54,14 @@ type User struct {
 	Target string
 }
 
-// UserOf returns the running guest that writes a volume, or nil if no guest on this host holds it. It refuses any
-// other use, such as by a migrating guest or as a backing image.
+// UserOf returns the running guest that writes a volume, or nil if no guest on this host does. It refuses
+// most other uses, such as by a migrating guest. For a backing image or a template, stopping the guest would not help, so
+// it leaves the refusal to storage.Volume.Check.
 func (d Deps) UserOf(v model.Volume) (*User, error) {
 	var owner *model.Hold
 	for _, h := range d.Engine.HoldsOf(v.ID) {
 		switch {
-		case !model.IsGuest(h.Owner):
+		case !model.IsGuest(h.Owner), h.Role == model.RoleBacking && h.Phase == model.PhaseHeld:
 			continue
 		case owner != nil, h.Phase == model.PhaseLent, h.Phase == model.PhaseIncoming:
 			return nil, InUse("%s is held in shared mode on this host (%s) by %s; retry later", v.Name(), d.Host, h.Subject())
@@ -89,7 +90,11 @@ func (d Deps) UserOf(v model.Volume) (*User, error) {
 			return &User{g.Name, g.UUID, disk.Target}, nil
 		}
 	}
-	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; stop the guest first", v.Name(), g.Name, owner.Role)
+	if v.Template() || v.Retired() { // the rules for such volumes have the remedies
+		return nil, nil //nolint:nilnil // the guest only reads it, and its lock refuses whatever those rules allow
+	}
+	return nil, InUse("%s is in use by guest %s as a %s volume, not as the top image of a writable disk; "+
+		"first stop it with 'virtlvm guest stop %s'", v.Name(), g.Name, owner.Role, api.Quote(g.Name))
 }
 
 // FormatOf returns the format of a source. libvirt treats an undeclared format as raw.

@@ -94,6 +94,10 @@ var offset = regexp.MustCompile(`(?m)^[0-9]+$`)
 
 // lastMessage returns the last line of output other than progress, preferring standard error.
 func lastMessage(stdout, stderr string) string {
+	// The last error of virsh can continue on further lines, with those that QEMU has printed.
+	if i := strings.LastIndex("\n"+stderr, "\nerror: "); i >= 0 && strings.Contains(stderr[i:], "qemu-") {
+		return api.OneLine(message.Clip(stderr[i:]))
+	}
 	for _, text := range []string{stderr, offset.ReplaceAllString(qemuimg.WithoutProgress(stdout), "")} {
 		lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
 		for i := len(lines) - 1; i >= 0; i-- {

@@ -19,7 +19,19 @@ type Type struct {
 	Preempts bool
 	// Clear, if set with Preempts, then interrupts whatever else is in the way of a request.
 	Clear func(ctx context.Context, args json.RawMessage)
+	// Outdated is set by a type whose argument "volume" or "source" is an existing volume.
+	Outdated OutdatedRule
 }
+
+// OutdatedRule says how a type tells the user that its volume is an old layer or a leftover.
+type OutdatedRule int
+
+// The rules. Unless the type refuses such volumes, the sentence is also appended to a refusal.
+const (
+	WarnsOfOutdated    OutdatedRule = iota + 1 // in a warning
+	DisposesOfOutdated                         // in its plan, because that is what the type is for
+	RefusesOutdated                            // in place of its refusal, which no other remedy would end
+)
 
 // Access states who may submit a command type; the zero value admits only root. Rights to files and options depend on the
 // arguments, and are checked by each type.

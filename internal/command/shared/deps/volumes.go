@@ -99,7 +99,8 @@ func CheckCurrent(v model.Volume) error {
 		return err
 	}
 	if v.HasTag(model.TagSuperseded) {
-		return InUse("%s is tagged %s: it is outdated because its data was moved to another volume, or restored; to get at its content, use 'virtlvm volume copy' or 'virtlvm volume export'", v.Name(), model.TagSuperseded)
+		return InUse("%s is superseded: it is outdated because its data was moved to another volume, or restored; "+
+			"to get at its content, run 'virtlvm volume copy %[1]s VG/LV'", v.Name())
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (k Base) FindRegistered(ctx context.Context, guest string) (registration.En
 		}
 	}
 	return registration.Entry{}, api.Errorf(api.KindNotFound,
-		"guest %s is not registered; see 'virtlvm guest list --cluster' and 'virtlvm guest register'", guest)
+		"guest %s is not registered; check the name with 'virtlvm list', or run 'virtlvm guest register %s'", guest, api.Quote(guest))
 }
 
 // FindReadable returns a registered guest whose record has been read, so that the entry's Guest is not nil.
@@ -152,7 +152,7 @@ type Goal func(entry registration.Entry, plan Plan) bool
 // InvestigateRecord judges a command whose executor is lost by the record, which is the same on every host.
 func (k Base) InvestigateRecord(ctx context.Context, cmd command.Command, reached Goal) (command.Verdict, error) {
 	if len(cmd.Plan) == 0 {
-		return deps.NeverAcknowledged(cmd, "'virtlvm guest list --cluster'"), nil
+		return deps.NeverAcknowledged(cmd, "'virtlvm list'"), nil
 	}
 	var plan Plan
 	if err := deps.DecodePlan(cmd, &plan); err != nil {

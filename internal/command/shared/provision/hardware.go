@@ -59,6 +59,9 @@ func (d *Draft) warnIfDeprecated(what, name string) {
 // CheckHardware asks the libvirt of every host about the finished definition.
 func (k Base) CheckHardware(ctx context.Context, d *Draft) error {
 	needs := []platform.Needs{platform.NeedsOf([]byte(d.Definition))}
+	if needs[0].Trial {
+		needs[0].TrialCPU = needs[0].CPU
+	}
 	needs[0].CPU = "" // each host has listed the model as usable, which is more accurate than a comparison
 	for i, h := range k.Placement().AskHardware(ctx, k.Peers, d.Names, needs) {
 		if len(h.Lacks) > 0 && len(h.Lacks[0]) > 0 {

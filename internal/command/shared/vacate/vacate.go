@@ -5,17 +5,16 @@ package vacate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 )
 
 // Goal selects the volumes of a VG: all of them, those on one physical volume, or a single one.
@@ -30,51 +29,10 @@ type Goal struct {
 }
 
 // Sequence runs the steps of a command.
-type Sequence struct{ deps.Deps }
+type Sequence struct{ sequence.Runner }
 
-func stepKey(c command.Command, n int) string { return fmt.Sprintf("command %s step %d", c.Key, n) }
-
-// steps returns those that a command has submitted, and the last of them.
-func (s Sequence) steps(ctx context.Context, c command.Command) (all []command.Child, last command.Child, _ error) {
-	for {
-		step, err := s.Commands().Children(c).Find(ctx, stepKey(c, len(all)))
-		if step.Status == command.ChildAbsent {
-			return all, last, err
-		}
-		all, last = append(all, step), step
-	}
-}
-
-// Status is deps.Command.Status. It reports the progress of the current step.
-func (s Sequence) Status(ctx context.Context, c command.Command) (command.Status, error) {
-	all, open, err := s.steps(ctx, c)
-	if open.Status != command.ChildRunning || c.Cancelled != "" && open.State != string(model.StateBackend) && s.Engine.Off(ctx, open.Executor) {
-		return command.Status{Where: command.Ended, Busy: true}, err
-	}
-	progress := model.Progress{Phase: fmt.Sprintf("step %d: %s of %s on %s (command %d)", len(all), open.Kind, open.Subject(), open.Executor, open.ID)}
-	if open.Progress != nil {
-		progress.Done, progress.Total = open.Progress.Done, open.Progress.Total
-	}
-	return command.Status{Where: command.Running, Progress: progress, Busy: true}, nil
-}
-
-// Tend implements command.Tender. It waits for the current step, so that the next one follows without a pause.
-func (s Sequence) Tend(ctx context.Context, c command.Command, _ command.Status) error {
-	_, open, err := s.steps(ctx, c)
-	if err == nil {
-		_, err = s.Commands().Children(c).Await(ctx, open, 3*time.Second)
-	}
-	if err == nil && c.Cancelled != "" {
-		return s.Cancel(ctx, c)
-	}
-	return err
-}
-
-// Cancel is deps.Command.Cancel.
-func (s Sequence) Cancel(ctx context.Context, c command.Command) error {
-	_, open, err := s.steps(ctx, c)
-	return errors.Join(err, s.Commands().Children(c).Cancel(ctx, open))
-}
+// New returns a Sequence.
+func New(d deps.Deps) Sequence { return Sequence{sequence.Runner{Deps: d}} }
 
 // Advance submits the next step, and is NotYet if there was one. It is Done when the goal is reached, and otherwise names
 // what remains.
@@ -82,7 +40,7 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 	if c.Cancelled != "" {
 		return deps.NotDone("what has moved so far stays there; repeat the command to continue"), nil
 	}
-	done, _, err := s.steps(ctx, c)
+	done, _, err := s.Steps(ctx, c)
 	if err != nil {
 		return command.Verdict{}, err
 	}
@@ -101,12 +59,12 @@ func (s Sequence) Advance(ctx context.Context, c command.Command, goal Goal) (co
 			refused[id] = exhausted(done, req)
 		}
 		if refused[id] == "" {
-			_, err := s.Commands().Children(c).Ensure(ctx, stepKey(c, len(done)), req)
+			err := s.Submit(ctx, c, done, req)
 			if err == nil {
 				if req.Kind == api.KindVolumeDelete && !now.copiedBy(done, volume) {
 					api.Warn(ctx, api.WarnLeftover, "", "step %d deletes %s, which an earlier move had left", len(done)+1, volume)
 				}
-				return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
+				return sequence.Submitted(), nil
 			}
 			refused[id] = err.Error()
 		}

@@ -165,8 +165,14 @@ func (d moveDisk) leftoverNote(key, tagged string) string {
 	if d.fromFile() {
 		text = fmt.Sprintf("%s was renamed to %s", d.Volume, d.File.Path+suffixSuperseded+key)
 	}
-	return text + ": delete it when you no longer need it" + d.Note
+	return text + noteDeleteIt + d.Note
 }
+
+// What a result says about a source that remains.
+const (
+	noteDeleteIt = ": delete it when you no longer need it"
+	noteRemains  = ", which remains until you delete it"
+)
 
 // destState is the current state of a destination, from the point of view of one command.
 type destState struct {

@@ -102,7 +102,7 @@ func (k guestMove) planToStorage(ctx context.Context, args api.GuestMoveArgs) (c
 		}
 		if plan.running() != isRunning {
 			return command.Plan{}, deps.InUse("the disks of the running guest %s differ from its definition; "+
-				"move them individually with 'virtlvm volume move'", args.Guest)
+				"select those that both have with --disk, or apply the definition with 'virtlvm guest reboot %s'", args.Guest, api.Quote(args.Guest))
 		}
 	}
 

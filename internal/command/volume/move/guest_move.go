@@ -25,6 +25,8 @@ type guestMovePlan struct {
 	// Stages are run as sub-commands, followed by those of Flatten; see guest_stages.go.
 	Stages  []api.GuestMoveArgs `json:"stages,omitempty"`
 	Flatten []api.FlattenArgs   `json:"flatten,omitempty"`
+	// Prune lists the sources that are deleted after all other stages.
+	Prune []string `json:"prune,omitempty"`
 }
 
 // migration returns the migration that leaves the disks where they are.
@@ -37,6 +39,9 @@ func movesDisks(args api.GuestMoveArgs) bool { return args.ToVG != "" || args.To
 func (k guestMove) Plan(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
 	if err := checkGuestMoveArgs(args); err != nil {
 		return command.Plan{}, err
+	}
+	if args.DeleteSource {
+		return k.planWithDeletion(ctx, args)
 	}
 	if args.ToHost != "" && movesDisks(args) {
 		return k.planToHostWithDisks(ctx, args)
@@ -77,6 +82,8 @@ func checkGuestMoveArgs(args api.GuestMoveArgs) error {
 		return deps.BadRequest("--thin requires --to-vg")
 	case args.Backing && !onlyToVG:
 		return deps.BadRequest("--with-backing requires --to-vg, and cannot be used with --to-host")
+	case args.DeleteSource && !movesDisks(args):
+		return deps.BadRequest("--delete-source requires --to-vg or --to-dir")
 	case toHost && args.Name != "":
 		return deps.BadRequest("--name cannot be used with --to-host")
 	}
@@ -129,9 +136,11 @@ func (k guestMove) Start(ctx context.Context, cmd command.Command, plan guestMov
 	return k.mover.Start(ctx, cmd, plan.movePlan)
 }
 
-// Status implements deps.Command. A staged move has no tier, so mover reports it as ended, and Finish runs at once.
+// Status implements deps.Command.
 func (k guestMove) Status(ctx context.Context, cmd command.Command, plan guestMovePlan) (command.Status, error) {
 	switch {
+	case plan.Stages != nil:
+		return k.stages().Status(ctx, cmd)
 	case plan.WithVolumes != nil:
 		return k.withVolumes().Status(ctx, cmd, *plan.WithVolumes)
 	case plan.Migration != nil:
@@ -163,6 +172,9 @@ func (k guestMove) Cancel(ctx context.Context, cmd command.Command) error {
 	var plan guestMovePlan
 	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
 		return err
+	}
+	if plan.Stages != nil {
+		return k.stages().Cancel(ctx, cmd)
 	}
 	if plan.WithVolumes != nil || plan.Migration != nil {
 		return k.Jobs.Stop(ctx, cmd.Key)
@@ -216,7 +228,11 @@ func (k guestMove) investigateWithoutPlan(ctx context.Context, cmd command.Comma
 
 // Place implements deps.Command.
 func (k guestMove) Place(ctx context.Context, args api.GuestMoveArgs) (string, error) {
-	return k.HostOf(ctx, args.Guest)
+	host, err := k.HostOf(ctx, args.Guest)
+	if err != nil || !args.DeleteSource {
+		return host, err
+	}
+	return host, k.Require(ctx, api.FeatureEveryday, host)
 }
 
 // Result implements deps.Command.
@@ -230,14 +246,16 @@ func (k guestMove) Result(ctx context.Context, cmd command.Command, plan guestMo
 	return k.mover.Result(ctx, cmd, plan.movePlan)
 }
 
-// Tend implements command.Tender. Only a migration has work to do while its job runs.
-func (k guestMove) Tend(ctx context.Context, cmd command.Command, _ command.Status) error {
+// Tend implements command.Tender.
+func (k guestMove) Tend(ctx context.Context, cmd command.Command, status command.Status) error {
 	var plan guestMovePlan
 	if err := deps.DecodePlan(cmd, &plan); err != nil {
 		return err
 	}
 
 	switch {
+	case plan.Stages != nil:
+		return k.stages().Tend(ctx, cmd, status)
 	case plan.Migration != nil:
 		return k.migration().Converge(ctx, cmd, *plan.Migration)
 	case plan.WithVolumes != nil:

@@ -3,19 +3,21 @@ package move
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
 )
 
-// A staged move runs several commands in sequence, each of which any host can finish. There are two reasons for one.
+// A staged move runs several commands in sequence, each of which any host can finish. There are three reasons for one.
 //
 // A migration that copies disks switches them inside QEMU, where no record can follow. A guest with automatic restart is
-// therefore moved in two stages: first its disks, and then the guest. The other reason, a backing chain that includes a
-// file, is described in guest_flatten.go.
+// therefore moved in two stages: first its disks, and then the guest. The second reason, a backing chain that includes a
+// file, is described in guest_flatten.go. The third is --delete-source, which adds a volume.prune as the last stage.
 //
 // Steps:
 //  1. Store the arguments of all stages as the plan (stagedPlan).
@@ -53,6 +55,29 @@ func (k guestMove) planStages(ctx context.Context, args api.GuestMoveArgs) (plan
 	return command.Plan{}, false
 }
 
+// planWithDeletion plans a move, followed by the deletion of the volumes that it supersedes.
+func (k guestMove) planWithDeletion(ctx context.Context, args api.GuestMoveArgs) (command.Plan, error) {
+	args.DeleteSource = false
+	move, err := k.Plan(ctx, args)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan := guestMovePlan{Stages: []api.GuestMoveArgs{args}}
+	for _, v := range move.Volumes {
+		switch {
+		case v.Tier != api.TierFull:
+		case filepath.IsAbs(v.Volume):
+			api.Warn(ctx, api.WarnLeftover, "", "--delete-source keeps %s, because it is not a managed volume", v.Volume)
+		default:
+			plan.Prune = append(plan.Prune, v.Volume)
+		}
+	}
+	staged := stagedPlan(plan, move.Volumes)
+	staged.Targets = []command.Target{deps.GuestTarget("sources of "+args.Guest, args.Guest)} // the first stage can be staged itself
+	staged.Notes = append(move.Notes, "afterwards, the volumes that the move has superseded are deleted")
+	return staged, nil
+}
+
 // hasAutomaticRestart reports whether the guest with the given name or UUID is restarted after a failure.
 func (k mover) hasAutomaticRestart(guest string) bool {
 	entry, _ := k.Registry.Lookup(guest)
@@ -75,29 +100,62 @@ func (p guestMovePlan) stageRequests() []api.CommandRequest {
 	for _, args := range p.Flatten {
 		requests = append(requests, command.NewRequest(api.KindVolumeFlatten, "", args))
 	}
+	if len(p.Prune) > 0 {
+		requests = append(requests, command.NewRequest(api.KindVolumePrune, "", api.PruneArgs{Volumes: p.Prune}))
+	}
 	return requests
 }
 
+func (k guestMove) stages() sequence.Runner { return sequence.Runner{Deps: k.Deps} }
+
 // finishStages submits the next stage, or combines the results of all.
 func (k guestMove) finishStages(ctx context.Context, cmd command.Command, plan guestMovePlan) (command.Verdict, error) {
+	done, _, err := k.stages().Steps(ctx, cmd)
+	if err != nil {
+		return command.Verdict{}, err
+	}
 	var texts []string // of the stages that have succeeded
 	var result api.MoveResult
-	for i, request := range plan.stageRequests() {
-		child, err := k.Commands().Children(cmd).Follow(ctx, cmd, fmt.Sprintf("command %s step %d", cmd.Key, i), request)
-		if child.Status == command.ChildRunning || ctx.Err() != nil {
-			return command.Verdict{Outcome: command.NotYet, Reason: "a step is running", Running: true}, nil
+	for _, stage := range done {
+		if stage.Status != command.ChildDone {
+			return stageFailed(stage.Result(), texts), nil
 		}
-		if err != nil {
-			return stageFailed(err.Error(), texts), nil
-		}
-		if child.Status != command.ChildDone {
-			return stageFailed(child.Result(), texts), nil
-		}
-
-		texts = append(texts, child.Result())
-		result = withStageResult(result, child.Answer)
+		texts = append(texts, stage.Result())
+		result = withStageResult(result, stage.Answer)
 	}
-	return deps.WithResult(deps.Done("%s", strings.Join(texts, "; ")), result)
+
+	requests := plan.stageRequests()
+	if len(done) == len(requests) {
+		return deps.WithResult(deps.Done("%s", plan.withoutPruned(strings.Join(texts, "; "))), result)
+	}
+	next := requests[len(done)]
+	if cmd.Cancelled != "" {
+		return stageFailed("it was cancelled before "+next.Kind+" began", texts), nil
+	}
+	if cmd.Rebooted && next.Kind == api.KindVolumePrune { // somebody may have come to rely on the sources since
+		return stageFailed(k.Host+" was restarted, so the sources were kept; delete them with 'virtlvm volume prune'", texts), nil
+	}
+	if err := k.stages().Submit(ctx, cmd, done, next); err != nil {
+		return stageFailed(err.Error(), texts), ctx.Err()
+	}
+	return sequence.Submitted(), nil
+}
+
+// withoutPruned removes from a result what the move has said about its sources, because the prune reports on each.
+func (p guestMovePlan) withoutPruned(text string) string {
+	var clauses []string
+	for clause := range strings.SplitSeq(text, "; ") {
+		subject, _, _ := strings.Cut(clause, " ")
+		isPruned := slices.Contains(p.Prune, subject)
+		if isPruned && strings.HasSuffix(clause, noteDeleteIt) {
+			continue
+		}
+		if len(p.Prune) > 0 {
+			clause = strings.TrimSuffix(clause, noteRemains)
+		}
+		clauses = append(clauses, clause)
+	}
+	return strings.Join(clauses, "; ")
 }
 
 // stageFailed is the verdict after a failed stage. It also reports what the earlier stages have done.

@@ -3,10 +3,12 @@ package move
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"virtlvm/internal/api"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/capacity"
 )
 
 // mover is the common part of volume.move, volume.relocate and guest.move. A move has one of three tiers.
@@ -20,6 +22,9 @@ type mover struct{ deps.Deps }
 
 // Start implements deps.Command.
 func (k mover) Start(ctx context.Context, cmd command.Command, plan movePlan) error {
+	if slices.ContainsFunc(plan.Disks, func(disk moveDisk) bool { return disk.Sparse }) {
+		ctx = capacity.Compacting(ctx)
+	}
 	switch {
 	case plan.Tier == api.TierTransfer:
 		return k.TransferLock(ctx, cmd, plan.Disks[0].Volume, plan.ToHost)

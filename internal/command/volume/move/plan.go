@@ -61,7 +61,7 @@ func (k mover) planCopy(ctx context.Context, plan *movePlan, disk *moveDisk, con
 
 	for _, other := range plan.Disks {
 		if other.Dest == disk.Dest {
-			return deps.BadRequest("%s and %s would both become %s; move one of them first, with 'virtlvm volume move --name'",
+			return deps.BadRequest("%s and %s would both become %s; move one of them first, with another --name",
 				other.Volume, disk.Volume, disk.Dest)
 		}
 	}
@@ -112,7 +112,7 @@ func (p movePlan) thinNote(disk moveDisk, content storage.Volume) string {
 		return ""
 	}
 
-	const remedy = ": run 'virtlvm volume compact' when the guest is shut off"
+	remedy := ": run 'virtlvm volume compact " + disk.Dest + "' when the guest is shut off"
 	switch {
 	case disk.Format == deps.FormatRaw && disk.fromDevice():
 		return "; QEMU copies every block of a raw device" + remedy
@@ -255,7 +255,7 @@ func (k mover) planDestVolume(ctx context.Context, plan movePlan, disk *moveDisk
 	mustKeepSize := !disk.fromFile() && disk.staysRaw()
 	if mustKeepSize && !isWholeExtents(src.Size, extent) {
 		return deps.BadRequest("the size of %s (%d bytes) is not a multiple of the extent size of %s (%d bytes), so the move would change it; "+
-			"extend it first with 'virtlvm volume resize'", src.Name(), src.Size, vg, extent)
+			"extend it first with 'virtlvm volume resize %[1]s --size +%[4]dB'", src.Name(), src.Size, vg, extent)
 	}
 	if disk.fromDevice() && plan.running() {
 		if err := disk.checkDeviceFits(src, extent); err != nil {
@@ -278,8 +278,8 @@ func (k mover) checkNameIsFree(ctx context.Context, disk moveDisk) error {
 		return err
 	}
 
-	option := "'virtlvm volume move --name'"
-	if disk.fromFile() {
+	option := fmt.Sprintf("'virtlvm volume move %s --to-vg %s --name NAME'", disk.Volume, existing.VG)
+	if disk.fromFile() || disk.Root != "" { // a disk with snapshots moves only with its guest
 		option = "--disk and --name"
 	}
 	return deps.Taken(existing, "specify another name with "+option)
@@ -291,11 +291,11 @@ func checkMovable(volume model.Volume) error {
 		return err
 	}
 	if volume.HasTag(model.TagSuperseded) {
-		return deps.InUse("%s is tagged %s: it is outdated because its data was moved to another volume", volume.Name(), model.TagSuperseded)
+		return deps.InUse("%s is superseded: it is outdated because its data was moved to another volume", volume.Name())
 	}
 	if volume.Template() {
 		return api.Errorf(api.KindUnsupported,
-			"%s is tagged %s (a template or cluster disk) and cannot be moved; copy it with 'virtlvm volume copy'", volume.Name(), model.TagShared)
+			"%s is a template or cluster disk and cannot be moved; copy it with 'virtlvm volume copy %[1]s VG/LV'", volume.Name())
 	}
 	return nil
 }

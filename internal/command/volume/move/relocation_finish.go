@@ -354,7 +354,7 @@ func (r *relocation) copiesNote() string {
 		note += fmt.Sprintf("; %s is a verified copy of %s", img.Dest, img.Volume)
 		switch {
 		case img.isSnapshotLayer():
-			note += ", which remains until you delete it"
+			note += noteRemains
 		case r.hasGuest():
 			note += deps.KeptBase
 		}

@@ -49,8 +49,8 @@ func (k mover) newRelocationPlanner(ctx context.Context, dom *domain.Domain) (*r
 		return nil, model.Volume{}, err
 	}
 	if tree.Pending != nil || len(tree.Garbage) > 0 {
-		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run 'virtlvm snapshot repair'",
-			dom.Name)
+		return nil, model.Volume{}, deps.InUse("a snapshot command of guest %s is unfinished; wait for it, or run 'virtlvm snapshot repair %s'",
+			dom.Name, api.Quote(dom.Name))
 	}
 
 	planner := &relocationPlanner{
@@ -121,7 +121,8 @@ func (p *relocationPlanner) checkTree(disk guestDisk, layers []storage.Layer) er
 		return recorded.Volume == actual.Volume
 	})
 	if !sameTop || !sameChain {
-		return deps.InUse("disk %s of guest %s differs from its recorded snapshots; run 'virtlvm snapshot repair' first", disk.Target, p.Guest)
+		return deps.InUse("disk %s of guest %s differs from its recorded snapshots; run 'virtlvm snapshot repair %s' first",
+			disk.Target, p.Guest, api.Quote(p.Guest))
 	}
 	return nil
 }
@@ -220,7 +221,7 @@ func (p *relocationPlanner) hasCopy(ctx context.Context, original model.Volume, 
 		return false, ignoreNotFound(err)
 	}
 	if !existing.CopyOf(original) || deps.CheckComplete(existing) != nil {
-		return false, fmt.Errorf("cannot move %s: %w", original.Name(), deps.Taken(existing, "move that volume to another volume group first"))
+		return false, fmt.Errorf("cannot move %s: %w", original.Name(), deps.Taken(existing, "specify another volume group"))
 	}
 	return true, nil
 }

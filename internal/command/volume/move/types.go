@@ -25,7 +25,7 @@ func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
 		{
 			Name: api.KindVolumeMove, Access: deps.Members, Kind: deps.Typed(volumeMove{mover{d}}),
-			Recovery: deps.Recovery{Intent: Recover},
+			Recovery: deps.Recovery{Intent: Recover}, Outdated: deps.RefusesOutdated,
 		},
 		{
 			Name: api.KindVolumeRelocate, Access: deps.Members, Kind: deps.Typed(volumeRelocate{mover{d}}),

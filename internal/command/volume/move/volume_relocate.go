@@ -10,6 +10,7 @@ import (
 	"virtlvm/internal/base/model"
 	"virtlvm/internal/command"
 	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/disk/capacity"
 	"virtlvm/internal/disk/chain"
 	"virtlvm/internal/disk/storage"
 	"virtlvm/internal/engine/activation"
@@ -39,6 +40,9 @@ func (k volumeRelocate) Plan(ctx context.Context, args api.RelocateArgs) (comman
 			return cmp.Or(args.ToVG, volume.VG)
 		}
 		return ""
+	}
+	if args.Compact {
+		ctx = capacity.Compacting(ctx)
 	}
 	planSubject := k.planVolume
 	if args.Guest != "" {

@@ -10,7 +10,13 @@ import (
 // Types declares the command types of this package.
 func Types(d deps.Deps) []deps.Type {
 	return []deps.Type{
-		{Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: deps.Typed(volumeSnapshot{d}), Recovery: deps.OnlyCreates},
-		{Name: api.KindVolumeExport, Access: deps.Members, Kind: deps.Typed(volumeExport{volumeSnapshot{d}}), Recovery: deps.OnlyCreates},
+		{
+			Name: api.KindVolumeSnapshot, Access: deps.Members, Kind: deps.Typed(volumeSnapshot{d}), Recovery: deps.OnlyCreates,
+			Outdated: deps.WarnsOfOutdated,
+		},
+		{
+			Name: api.KindVolumeExport, Access: deps.Members, Kind: deps.Typed(volumeExport{volumeSnapshot{d}}), Recovery: deps.OnlyCreates,
+			Outdated: deps.WarnsOfOutdated,
+		},
 	}
 }

@@ -1,0 +1,287 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"golang.org/x/sync/errgroup"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/client"
+)
+
+// batch runs one background command for each of some guests, side by side.
+type batch struct {
+	p        *program
+	c        *cli.Context
+	job      guestJob
+	conn     *client.Client
+	executor string
+	runs     []*guestRun
+}
+
+// guestRun is the part of one guest in a batch.
+type guestRun struct {
+	name    string
+	skipped string // why there is nothing to do
+	plan    api.CommandPlan
+	command api.Command // zero unless it was submitted
+	err     error
+}
+
+func (r *guestRun) isPending() bool { return r.skipped == "" && r.err == nil }
+
+// Results of a guestRun.
+const (
+	resultOK      = "ok"
+	resultSkipped = "skipped"
+	resultFailed  = "failed"
+)
+
+func (r *guestRun) result() string {
+	switch {
+	case r.skipped != "":
+		return resultSkipped
+	case r.err == nil:
+		return resultOK
+	case api.KindOf(r.err) == api.KindUnknown, r.command.ID != 0 && r.command.Finished.IsZero():
+		return api.Unknown
+	}
+	return resultFailed
+}
+
+// guestResult is one line of the JSON output. It has the fields of the command, if that was submitted.
+type guestResult struct {
+	*api.Command
+	Guest   string           `json:"guest"`
+	Result  string           `json:"result"`
+	Message string           `json:"message,omitempty"`
+	Plan    *api.CommandPlan `json:"plan,omitempty"`
+}
+
+func (b batch) run() error {
+	if b.c.Bool("plan") {
+		b.planAll()
+		return errors.Join(b.printPlans(), b.report())
+	}
+	if b.job.deletes || (b.job.asks(b.c) && b.p.mayAsk(b.c)) {
+		if err := b.review(); err != nil {
+			return err
+		}
+	}
+	var turn sync.Mutex
+	b.each(func(r *guestRun) error {
+		if err := b.submit(r, &turn); err != nil || b.c.Bool("detach") {
+			return err
+		}
+		return b.await(r)
+	})
+	return b.report()
+}
+
+// each calls work for the pending runs, and shows on a terminal how many have ended.
+func (b batch) each(work func(*guestRun) error) {
+	pending := b.pending()
+	var ended atomic.Int64
+	finished := make(chan struct{})
+	go func() {
+		defer close(finished)
+		var workers errgroup.Group
+		workers.SetLimit(cmp.Or(b.c.Int("parallel"), b.job.parallel))
+		for _, r := range pending {
+			workers.Go(func() error {
+				r.err = errors.New("it was not begun, because the command was interrupted")
+				if b.c.Err() == nil {
+					r.err = work(r)
+				}
+				ended.Add(1)
+				return nil
+			})
+		}
+		_ = workers.Wait() //nolint:errcheck // the runs have the errors
+	}()
+	if b.p.width == 0 || b.c.Bool("json") || len(pending) < 2 {
+		<-finished
+		return
+	}
+	defer b.p.printf("\r\x1b[K")
+	for {
+		b.p.printf("\r%d of %d guests", ended.Load(), len(pending))
+		_ = b.p.out.Flush() // the last flush reports it
+		select {
+		case <-finished:
+			return
+		case <-time.After(b.p.pause / 4):
+		}
+	}
+}
+
+func (b batch) pending() (runs []*guestRun) {
+	for _, r := range b.runs {
+		if r.isPending() {
+			runs = append(runs, r)
+		}
+	}
+	return runs
+}
+
+func (b batch) request(r *guestRun) (api.CommandRequest, error) {
+	arguments, err := b.job.arguments(b.c, r.name, r.plan.Digest)
+	if err != nil {
+		return api.CommandRequest{}, err
+	}
+	return newRequest(b.c, b.job.kind, arguments, b.executor)
+}
+
+func (b batch) planAll() {
+	b.each(func(r *guestRun) error {
+		req, err := b.request(r)
+		if err != nil {
+			return err
+		}
+		r.plan, err = limited(b.c, slow, func(ctx context.Context) (api.CommandPlan, error) { return b.conn.Plan(ctx, req) })
+		return err
+	})
+}
+
+func (b batch) printPlans() error {
+	if b.c.Bool("json") && (b.c.Bool("plan") || !b.p.mayAsk(b.c)) {
+		return nil
+	}
+	for _, r := range b.pending() {
+		if len(b.runs) > 1 {
+			b.p.field("guest", r.name)
+		}
+		if err := b.p.plan(r.plan); err != nil {
+			return err
+		}
+		b.p.printf("\n")
+	}
+	return b.p.out.Flush()
+}
+
+// review shows the plans, and asks in a terminal. A guest whose plan is refused is left out.
+func (b batch) review() error {
+	b.planAll()
+	pending := b.pending()
+	if len(pending) == 0 {
+		return nil
+	}
+	asks := b.p.mayAsk(b.c)
+	if asks && b.job.annotate != nil {
+		b.job.annotate(b.c, b.conn, pending)
+	}
+	if err := b.printPlans(); err != nil || !asks {
+		return err
+	}
+
+	names := collect(pending, func(r *guestRun) string { return r.name })
+	guests := "guest " + names[0]
+	unchanged := names[0] + " was not changed"
+	if len(names) > 1 {
+		guests = fmt.Sprintf("these %d guests (%s)", len(names), strings.Join(names, ", "))
+		unchanged = "no guest was changed"
+	}
+	if !b.p.confirm(b.c, b.job.question(b.c, guests)) {
+		return errors.New("cancelled; " + unchanged)
+	}
+	return nil
+}
+
+func (b batch) submit(r *guestRun, turn *sync.Mutex) error {
+	req, err := b.request(r)
+	if err != nil {
+		return err
+	}
+	if b.job.inTurn {
+		turn.Lock()
+		defer turn.Unlock()
+	}
+	r.command, err = limited(b.c, slow, func(ctx context.Context) (api.Command, error) { return b.conn.Run(ctx, req) })
+	return err
+}
+
+func (b batch) await(r *guestRun) error {
+	host := b.c.String("host")
+	if b.executor != "" { // the ID belongs to the local journal
+		host = ""
+	}
+	return b.p.followCommand(b.c, b.conn, r.command.ID, host, func(command api.Command) (bool, error) {
+		r.command = command
+		if !hasEnded(command) {
+			return false, nil
+		}
+		return true, verdict(command)
+	})
+}
+
+// detail says in one line what has happened to a guest.
+func (b batch) detail(r *guestRun) string {
+	switch {
+	case r.skipped != "":
+		return r.skipped
+	case r.err != nil:
+		return r.err.Error()
+	case b.c.Bool("plan"):
+		return "the command would be accepted"
+	case b.c.Bool("detach"):
+		return fmt.Sprint("command ", r.command.ID)
+	}
+	return fmt.Sprintf("%s (command %d)", cmp.Or(optional(r.command.Summary), result(r.command)), r.command.ID)
+}
+
+// report prints a line for each guest, and returns an error unless all have succeeded or were skipped.
+func (b batch) report() error {
+	if err := b.printResults(); err != nil {
+		return err
+	}
+	byResult := map[string][]string{}
+	for _, r := range b.runs {
+		byResult[r.result()] = append(byResult[r.result()], r.name)
+	}
+	if failed := byResult[resultFailed]; len(failed) > 0 {
+		return api.Errorf(api.KindInternal, "the command failed for %d of %d guests: %s", len(failed), len(b.runs), list(failed))
+	}
+	if unknown := byResult[api.Unknown]; len(unknown) > 0 {
+		return api.Errorf(api.KindUnknown, "the result is unknown for %d of %d guests: %s", len(unknown), len(b.runs), list(unknown))
+	}
+	return nil
+}
+
+func (b batch) printResults() error {
+	if b.c.Bool("json") {
+		return b.printJSON()
+	}
+	if len(b.runs) == 0 {
+		return nil
+	}
+	for _, r := range b.runs {
+		for _, w := range r.command.Warnings {
+			b.p.paragraph("warning: ", r.name+": "+w.Message)
+		}
+	}
+	return b.p.table("GUEST|RESULT|DETAIL", collect(b.runs, func(r *guestRun) []string { return []string{r.name, r.result(), b.detail(r)} }))
+}
+
+func (b batch) printJSON() error {
+	for _, r := range b.runs {
+		line := guestResult{Guest: r.name, Result: r.result(), Message: b.detail(r)}
+		if r.command.ID != 0 {
+			line.Command = &r.command
+		}
+		if r.plan.Kind != "" {
+			line.Plan = &r.plan
+		}
+		if err := jsonEncoder(b.p.out).Encode(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}

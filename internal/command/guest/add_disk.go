@@ -1,0 +1,178 @@
+package guest
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/libvirt/domain"
+)
+
+// addDisk implements guest.add-disk.
+//
+// Steps:
+//  1. volume.create creates a thin volume that belongs to the guest.
+//  2. guest.attach adds it to the definition, and to the guest if that is running.
+//  3. If that has failed, volume.delete removes the volume, unless the guest has it after all.
+//
+// Commit point: that of step 2.
+//
+// After a crash: a restarted daemon continues. After a restart of the host no further step begins, so an empty, unattached
+// volume can remain, which the result names.
+type addDisk struct{ sequence.Of[addDiskPlan] }
+
+// addDiskPlan is the stored plan.
+type addDiskPlan struct {
+	Create api.CreateArgs `json:"create"`
+	Attach api.AttachArgs `json:"attach"`
+}
+
+func (k addDisk) Place(ctx context.Context, a api.AddDiskArgs) (string, error) {
+	host, err := k.HostOf(ctx, a.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, k.Require(ctx, api.FeatureEveryday, host)
+}
+
+func (k addDisk) Plan(ctx context.Context, a api.AddDiskArgs) (command.Plan, error) {
+	attach := attachPlan{AttachArgs: api.AttachArgs{Guest: a.Guest, Volume: "a new disk", Target: a.Target, Bus: a.Bus, Config: a.Config}}
+	s, err := subjectOf(ctx, k.Deps, a.Guest, !a.Config, &attach.Live, &attach.Config)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := (guestAttach{k.Deps}).checkResumable(attach); err != nil {
+		return command.Plan{}, err
+	}
+	if err := (guestAttach{k.Deps}).planSlot(&attach, s); err != nil {
+		return command.Plan{}, err
+	}
+	vg, err := k.vgFor(ctx, a, s.defined)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	volume := k.NewDiskName(ctx, vg, a.Guest, attach.Target)
+	plan := addDiskPlan{
+		Create: api.CreateArgs{Volume: volume, Size: a.Size, Thin: true, Owner: s.uuid},
+		Attach: api.AttachArgs{Guest: a.Guest, Volume: volume, Target: attach.Target, Bus: a.Bus, Config: a.Config, Persistent: !a.Config},
+	}
+	if _, err := k.Commands().Preview(ctx, command.NewRequest(api.KindVolumeCreate, k.Host, plan.Create)); err != nil {
+		return command.Plan{}, err
+	}
+	if slices.ContainsFunc(s.defined.Disks, func(d domain.Disk) bool { return d.Source.Encryption != nil }) {
+		api.Warn(ctx, api.WarnProtection, "", "unlike other disks of guest %s, the new one is not encrypted", a.Guest)
+	}
+
+	if g, err := k.Lookup().Resolve(ctx, a.Guest); err == nil && g.CheckNotSaved() != nil {
+		api.Warn(ctx, api.WarnState, "", "guest %s resumes from its saved memory without the disk, and gets it at the next boot", a.Guest)
+	}
+	// The guest itself is a target of step 2.
+	targets := []command.Target{deps.GuestTarget("new disk of "+s.uuid, a.Guest)}
+	note := "guest " + a.Guest + " gets the thin volume " + volume + " of " + api.FormatSize(a.Size) + " as disk " + attach.Target
+	return command.Plan{Targets: targets, Record: plan, Notes: []string{note}, Backend: true, Once: true}, nil
+}
+
+func (k addDisk) vgFor(ctx context.Context, a api.AddDiskArgs, dom *domain.Domain) (string, error) {
+	if a.VG != "" {
+		return a.VG, nil
+	}
+	vg, err := deps.FirstVG(ctx, k.Deps, dom, dom.Disks)
+	if err == nil && vg == "" {
+		return "", deps.BadRequest("guest %s has no disk in a volume group; specify one with --vg", a.Guest)
+	}
+	return vg, err
+}
+
+func (k addDisk) Finish(ctx context.Context, c command.Command, p addDiskPlan, _ command.Status) (command.Verdict, error) {
+	steps, last, err := k.Steps(ctx, c)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	succeeded := last.Status == command.ChildDone
+	switch last.Kind {
+	case "":
+		if why := k.submitUnlessHalted(ctx, c, steps, api.KindVolumeCreate, p.Create); why != "" {
+			return p.failed(why), ctx.Err()
+		}
+	case api.KindVolumeCreate:
+		if !succeeded {
+			return p.failed(last.Result()), nil
+		}
+		if why := k.submitUnlessHalted(ctx, c, steps, api.KindGuestAttach, p.Attach); why != "" {
+			return k.undo(ctx, c, steps, p, why)
+		}
+	case api.KindGuestAttach:
+		if !succeeded {
+			return k.undo(ctx, c, steps, p, last.Result())
+		}
+		return deps.WithResult(deps.Done("%s", last.Result()), last.Answer)
+	default:
+		return p.failed(k.whyUndone(c, steps) + p.remainder(succeeded)), nil
+	}
+	return sequence.Submitted(), nil
+}
+
+// submitUnlessHalted returns why a step was not submitted, or "".
+func (k addDisk) submitUnlessHalted(ctx context.Context, c command.Command, done []command.Child, kind string, args any) string {
+	if why := k.Halted(c); why != "" {
+		return why
+	}
+	if err := k.Submit(ctx, c, done, command.NewRequest(kind, k.Host, args)); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// undo deletes the new volume. It leaves it after a restart of the host, because somebody may have used it since.
+func (k addDisk) undo(ctx context.Context, c command.Command, done []command.Child, p addDiskPlan, why string) (command.Verdict, error) {
+	if c.Rebooted || ctx.Err() != nil {
+		return p.failed(why + p.remainder(false)), ctx.Err()
+	}
+	if done[len(done)-1].Kind != api.KindGuestAttach { // no step records the reason
+		api.Warn(ctx, api.WarnOther, "", "%s", why)
+	}
+	err := k.Submit(ctx, c, done, command.NewRequest(api.KindVolumeDelete, k.Host, api.DeleteArgs{Volume: p.Create.Volume}))
+	if err != nil {
+		return p.failed(why + p.remainder(false)), ctx.Err()
+	}
+	return sequence.Submitted(), nil
+}
+
+// whyUndone returns the reason for step 3.
+func (k addDisk) whyUndone(c command.Command, steps []command.Child) string {
+	if before := steps[len(steps)-2]; before.Kind == api.KindGuestAttach {
+		return before.Result()
+	}
+	return cmp.Or(k.Halted(c), "its attachment was refused")
+}
+
+func (p addDiskPlan) failed(why string) command.Verdict {
+	return deps.NotDone("cannot add a disk to guest %s: %s", p.Attach.Guest, why)
+}
+
+func (p addDiskPlan) remainder(deleted bool) string {
+	if deleted {
+		return ""
+	}
+	return "; its volume remains: see 'virtlvm volume show " + p.Create.Volume + "'"
+}
+
+// Investigate implements deps.Command. Only the executor's libvirt knows how far the attachment has come.
+func (addDisk) Investigate(_ context.Context, c command.Command) (command.Verdict, error) {
+	var a api.AddDiskArgs
+	if err := deps.DecodeArgs(c.Args, &a); err != nil {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("%s became unavailable; before you repeat the command, look for the disk with 'virtlvm volume list --guest %s'",
+		c.Executor, api.Quote(a.Guest)), nil
+}
+
+// Result implements deps.Command. Finish passes on the result of the attachment instead.
+func (addDisk) Result(_ context.Context, _ command.Command, p addDiskPlan) any {
+	return api.DiskResult{Guest: p.Attach.Guest, Volume: p.Attach.Volume, Target: p.Attach.Target, Config: true}
+}

@@ -1,0 +1,212 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/disk/chain"
+)
+
+// rollback is snapshot.rollback: a revert with the commands that usually surround it.
+//
+// Steps:
+//  1. guest.stop stops a running guest.
+//  2. snapshot.create keeps the present state, if that is requested.
+//  3. snapshot.revert reverts the guest.
+//  4. guest.start starts it, if that is requested. After a failure or a cancellation, it starts a guest that step 1 has stopped.
+//
+// Commit point: that of step 3.
+//
+// After a crash: each step has its own recovery. A restarted daemon continues. After a restart of the host no further step
+// begins, so the guest can remain shut off.
+type rollback struct {
+	sequence.Of[rollbackPlan]
+}
+
+// rollbackPlan is the stored plan. Its Name is never empty.
+type rollbackPlan struct {
+	api.RollbackArgs
+	Running bool `json:"running,omitempty"`
+}
+
+func (k rollback) Place(ctx context.Context, args api.RollbackArgs) (string, error) {
+	host, err := k.HostOf(ctx, args.Guest)
+	if err != nil {
+		return "", err
+	}
+	return host, k.Require(ctx, api.FeatureEveryday, host)
+}
+
+func (k rollback) Plan(ctx context.Context, args api.RollbackArgs) (command.Plan, error) {
+	revert := reversion{switcher{base{k.Deps}}}
+	guest, err := revert.find(ctx, args.Guest)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	plan := rollbackPlan{RollbackArgs: args, Running: guest.running}
+	plan.Name, err = guest.revertTarget(args.Name) // step 2 changes the current snapshot
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := guest.checkNoDeletion(); err != nil {
+		return command.Plan{}, err
+	}
+
+	// Whatever would refuse the revert must do so before the guest is stopped.
+	stopped := *guest
+	stopped.running = guest.running && !args.Start && !args.Force
+	snap, err := revert.check(ctx, &stopped, plan.Name)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	if err := k.checkKeepAs(guest, args.KeepAs); err != nil {
+		return command.Plan{}, err
+	}
+	notes := []string{revert.describe(guest, snap, args.KeepAs)}
+	if plan.Running {
+		if err := k.checkBeforeStop(ctx, guest, snap, plan); err != nil {
+			return command.Plan{}, err
+		}
+		notes = append(notes, "the guest is running, and is stopped first")
+	}
+
+	// The guest itself is the target of the steps.
+	targets := []command.Target{deps.GuestTarget("rollback of "+guest.UUID, guest.Guest)}
+	return command.Plan{Targets: targets, Record: plan, Notes: notes, Backend: true, Once: true}, nil
+}
+
+// checkBeforeStop returns the refusals of the steps that can be foreseen while the guest runs.
+func (k rollback) checkBeforeStop(ctx context.Context, guest *subject, snap *chain.Snapshot, plan rollbackPlan) error {
+	requests := plan.requests(k.Host)
+	for _, request := range requests[:len(requests)-1] {
+		if _, err := k.Commands().Preview(ctx, request); err != nil {
+			return err
+		}
+	}
+	if plan.KeepAs == "" {
+		_, err := reversion{switcher{base{k.Deps}}}.intend(ctx, guest, snap)
+		return err
+	}
+	defined, err := k.Local().Defined(guest.Guest)
+	if err == nil && defined == nil {
+		return deps.InUse("guest %s is transient, so its state cannot be kept once it is stopped; "+
+			"run 'virtlvm snapshot create %s %s', and revert it without --keep-as", guest.Guest, api.Quote(guest.Guest), api.Quote(plan.KeepAs))
+	}
+	return err
+}
+
+func (rollback) checkKeepAs(guest *subject, name string) error {
+	if name == "" {
+		return nil
+	}
+	if err := chain.CheckText(name, ""); err != nil {
+		return deps.BadRequest("%v", err)
+	}
+	if guest.Find(name) != nil {
+		return deps.InUse("guest %s already has a snapshot %q; specify another name for the present state", guest.Guest, name)
+	}
+	return nil
+}
+
+// requests returns steps 1 to 3, as far as they apply.
+func (p rollbackPlan) requests(host string) (all []api.CommandRequest) {
+	if p.Running {
+		all = append(all, command.NewRequest(api.KindGuestStop, host, api.StopArgs{Guest: p.Guest, Force: p.Force, Timeout: p.Timeout}))
+	}
+	if p.KeepAs != "" {
+		keep := api.SnapshotCreateArgs{Guest: p.Guest, Name: p.KeepAs, Description: "before the revert to " + p.Name}
+		all = append(all, command.NewRequest(api.KindSnapshotCreate, host, keep))
+	}
+	return append(all, command.NewRequest(api.KindSnapshotRevert, host, api.GuestSnapshotArgs{Guest: p.Guest, Name: p.Name}))
+}
+
+func (k rollback) Finish(ctx context.Context, cmd command.Command, plan rollbackPlan, _ command.Status) (command.Verdict, error) {
+	steps, last, err := k.Steps(ctx, cmd)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+	if last.Kind == api.KindGuestStart {
+		return plan.verdict(steps, k.Halted(cmd)), nil
+	}
+
+	requests := plan.requests(k.Host)
+	obstacle := k.Halted(cmd)
+	mayContinue := len(steps) == 0 || last.Status == command.ChildDone
+	if obstacle == "" && mayContinue && len(steps) < len(requests) {
+		err := k.Submit(ctx, cmd, steps, requests[len(steps)])
+		if err == nil {
+			return sequence.Submitted(), nil
+		}
+		obstacle = err.Error()
+	}
+	if ctx.Err() != nil {
+		return command.Verdict{}, ctx.Err()
+	}
+
+	wasStopped := hasSucceeded(steps, api.KindGuestStop)
+	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
+	needsStart := plan.Start && (wasStopped || isReverted)
+	if !needsStart || cmd.Rebooted {
+		return plan.verdict(steps, obstacle), nil
+	}
+	if obstacle != "" { // the verdict after the start cannot repeat a refusal
+		api.Warn(ctx, api.WarnOther, "", "%s", obstacle)
+	}
+	if err := k.start(ctx, cmd, steps, plan); err != nil {
+		return plan.verdict(steps, err.Error()), ctx.Err()
+	}
+	return sequence.Submitted(), nil
+}
+
+// start prefers the host on which the guest was running.
+func (k rollback) start(ctx context.Context, cmd command.Command, done []command.Child, plan rollbackPlan) error {
+	here := command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: plan.Guest, On: k.Host})
+	if plan.Running && k.Submit(ctx, cmd, done, here) == nil {
+		return nil
+	}
+	return k.Submit(ctx, cmd, done, command.NewRequest(api.KindGuestStart, "", api.StartArgs{Guest: plan.Guest}))
+}
+
+func hasSucceeded(steps []command.Child, kind string) bool {
+	return slices.ContainsFunc(steps, func(step command.Child) bool { return step.Kind == kind && step.Status == command.ChildDone })
+}
+
+// verdict reports all steps. obstacle is why no further one was submitted, if anything prevented that.
+func (p rollbackPlan) verdict(steps []command.Child, obstacle string) command.Verdict {
+	var results []string
+	for _, step := range steps {
+		results = append(results, step.Result())
+	}
+	isReverted := hasSucceeded(steps, api.KindSnapshotRevert)
+	if isReverted && p.Start == hasSucceeded(steps, api.KindGuestStart) {
+		return deps.Done("%s", strings.Join(results, "; "))
+	}
+	failure := "guest " + p.Guest + " was not reverted"
+	if isReverted {
+		failure = "guest " + p.Guest + " was reverted, but not started"
+	}
+	if obstacle != "" {
+		results = append(results, obstacle)
+	}
+	return deps.NotDone("%s: %s", failure, strings.Join(results, "; "))
+}
+
+// Investigate implements deps.Command.
+func (rollback) Investigate(_ context.Context, cmd command.Command) (command.Verdict, error) {
+	var args api.RollbackArgs
+	if err := deps.DecodeArgs(cmd.Args, &args); err != nil {
+		return command.Verdict{}, err
+	}
+	return deps.NotDone("%s became unavailable, so guest %s may be shut off, and may have been reverted; see 'virtlvm snapshot list %s'",
+		cmp.Or(cmd.Executor, "its host"), args.Guest, api.Quote(args.Guest)), nil
+}
+
+func (rollback) Result(_ context.Context, _ command.Command, plan rollbackPlan) any {
+	return api.GuestSnapshotResult{Guest: plan.Guest, Name: plan.Name}
+}

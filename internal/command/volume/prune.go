@@ -1,0 +1,269 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+	"virtlvm/internal/command"
+	"virtlvm/internal/command/shared/deps"
+	"virtlvm/internal/command/shared/sequence"
+	"virtlvm/internal/engine/activation"
+)
+
+// volumePrune implements volume.prune. It allocates nothing, so it works in a full VG.
+//
+// Steps:
+//  1. Plan selects the leftovers that nothing needs, overlays first.
+//  2. Finish submits a volume.delete for each. That repeats the checks, and refuses a volume that is no longer this leftover.
+//
+// Commit point: none of its own. Each deletion leaves everything else complete.
+//
+// After a crash: a restarted daemon continues. After a restart of the host, no further deletion begins, and the command
+// can be repeated on any host.
+type volumePrune struct{ sequence.Of[prunePlan] }
+
+// prunePlan is the stored plan.
+type prunePlan struct {
+	Doomed []leftover      `json:"doomed,omitempty"`
+	Kept   []api.KeptImage `json:"kept,omitempty"`
+}
+
+type leftover struct {
+	Name string         `json:"name"` // "vg/lv"
+	ID   model.VolumeID `json:"id"`
+	Size int64          `json:"size"`
+}
+
+// digest identifies what is destroyed.
+func (p prunePlan) digest() string {
+	return fmt.Sprintf("%.16x", sha256.Sum256(fmt.Append(nil, p.Doomed)))
+}
+
+// Place implements deps.Command. Each deletion selects its own host.
+func (volumePrune) Place(context.Context, api.PruneArgs) (string, error) { return "", nil }
+
+func (k volumePrune) Plan(ctx context.Context, args api.PruneArgs) (command.Plan, error) {
+	all, err := k.Engine.ManagedVolumes(ctx)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	disks := model.DisksOf(all)
+	selected, err := k.selectLeftovers(ctx, args, all, disks)
+	if err != nil {
+		return command.Plan{}, err
+	}
+	kept, err := k.reasonsToKeep(ctx, args, selected, disks)
+	if err != nil {
+		return command.Plan{}, err
+	}
+
+	var plan prunePlan
+	var rows []api.PlannedVolume
+	for _, v := range selected {
+		row := api.PlannedVolume{Volume: v.Name(), Guest: k.guestOf(v), Tier: api.TierStays, Reason: kept[v.Name()]}
+		if row.Reason != "" {
+			plan.Kept = append(plan.Kept, api.KeptImage{Volume: v.Name(), Reason: row.Reason})
+			rows = append(rows, row)
+			continue
+		}
+		plan.Doomed = append(plan.Doomed, leftover{v.Name(), v.ID, v.Size})
+		row.Tier = api.TierDelete
+		row.Reason = v.LeftoverKind() + ", " + api.FormatSize(v.Size)
+		rows = append(rows, row)
+		if _, isReplaced := v.HasTagOf(model.TagReplaced); isReplaced && args.Volumes == nil {
+			api.Warn(ctx, api.WarnProtection, "", "without %s, the restore that replaced it cannot be undone", v.Name())
+		}
+	}
+	if args.Confirmed != "" && args.Confirmed != plan.digest() {
+		return command.Plan{}, deps.InUse("the leftovers have changed since they were listed; repeat the command")
+	}
+
+	// The volumes themselves are the targets of the steps.
+	target := deps.GuestTarget("leftovers", cmp.Or(args.Guest, args.VG, "leftovers"))
+	target.Shared = true
+	return command.Plan{Targets: []command.Target{target}, Record: plan, Volumes: rows, Digest: plan.digest(), Backend: true, Once: true}, nil
+}
+
+// selectLeftovers returns those that the request selects, each before its backing image.
+func (k volumePrune) selectLeftovers(
+	ctx context.Context, args api.PruneArgs, all []model.Volume, disks model.Disks,
+) ([]model.Volume, error) {
+	if args.Volumes != nil && len(args.Volumes) == 0 {
+		return nil, deps.BadRequest("the list of volumes is empty; to prune all leftovers, omit it")
+	}
+	if args.VG != "" {
+		if _, err := k.Engine.Space(ctx, args.VG); err != nil { // an invisible VG is not one without leftovers
+			return nil, err
+		}
+	}
+	var uuid string
+	if args.Guest != "" {
+		guest, err := k.Lookup().Resolve(ctx, args.Guest)
+		if err != nil {
+			return nil, err
+		}
+		uuid = guest.UUID
+	}
+
+	var selected []model.Volume
+	for _, v := range all {
+		isInVG := args.VG == "" || v.VG == args.VG
+		isOfGuest := args.Guest == "" || v.Leftover(uuid) != ""
+		isNamed := args.Volumes == nil || slices.Contains(args.Volumes, v.Name())
+		isRequested := isInVG && isOfGuest && isNamed
+		isReported := args.Volumes != nil || v.LeftoverKind() != ""
+		if isRequested && isReported {
+			selected = append(selected, v)
+		}
+	}
+	slices.SortFunc(selected, func(a, b model.Volume) int {
+		return cmp.Or(cmp.Compare(disks.Depth(b), disks.Depth(a)), cmp.Compare(a.Name(), b.Name()))
+	})
+	return selected, nil
+}
+
+// reasonsToKeep returns why leftovers must stay, by name.
+func (k volumePrune) reasonsToKeep(
+	ctx context.Context, args api.PruneArgs, selected []model.Volume, disks model.Disks,
+) (map[string]string, error) {
+	kept := map[string]string{}
+	var candidates []model.Volume
+	for _, v := range selected {
+		why, err := k.reasonToKeep(ctx, args, v, disks)
+		if err != nil {
+			return nil, err
+		}
+		if why == "" {
+			candidates = append(candidates, v)
+			continue
+		}
+		kept[v.Name()] = why
+	}
+
+	const noGuest = "none" // every use counts
+	needed, err := k.Engine.Needed(ctx, noGuest, candidates, nil)
+	for name, why := range needed {
+		kept[name] = "it " + why
+	}
+	return kept, err
+}
+
+// reasonToKeep judges a leftover by its tags and its lock.
+func (k volumePrune) reasonToKeep(ctx context.Context, args api.PruneArgs, v model.Volume, disks model.Disks) (string, error) {
+	if v.LeftoverKind() == "" {
+		return "it is not a leftover, because something else has it", nil
+	}
+	if why := disks.Undecided(v); why != "" {
+		return why, nil
+	}
+	if args.Volumes != nil { // the caller knows where the data is, and wants to hear of a lock as a failure
+		return "", nil
+	}
+	if why := disks.Irreplaceable(v); why != "" {
+		return fmt.Sprintf("%s; to delete it anyway, run 'virtlvm volume delete %s'", why, v.Name()), nil
+	}
+	refusal := k.UnlessRetained(ctx, v, k.Engine.Free(ctx, activation.Work{}, v, model.RoleWritable))
+	if kind := api.KindOf(refusal); kind == api.KindHeld || kind == api.KindInUse {
+		return refusal.Error(), nil
+	}
+	return "", refusal
+}
+
+// guestOf returns the name of the guest that has left a volume, if this host knows it.
+func (k volumePrune) guestOf(v model.Volume) string {
+	uuid := v.FormerGuest()
+	if uuid == "" {
+		return ""
+	}
+	if dom, _ := k.Local().Definition("", uuid); dom != nil { //nolint:errcheck // it is only shown
+		return dom.Name
+	}
+	return ""
+}
+
+func (k volumePrune) Finish(ctx context.Context, cmd command.Command, plan prunePlan, _ command.Status) (command.Verdict, error) {
+	steps, _, err := k.Steps(ctx, cmd)
+	if err != nil {
+		return command.Verdict{}, err
+	}
+
+	// A refused deletion is tried again after each step, because only its header may show that a volume is an overlay.
+	var failures []string
+	for _, v := range plan.Doomed {
+		if i := slices.IndexFunc(steps, func(step command.Child) bool { return step.Subject() == v.Name }); i >= 0 {
+			if steps[i].Status != command.ChildDone {
+				failures = append(failures, cmp.Or(steps[i].Result(), "the deletion of "+v.Name+" has not ended"))
+			}
+			continue
+		}
+		if why := k.Halted(cmd); why != "" {
+			return deps.NotDone("not all leftovers were deleted: %s; repeat the command", why), nil
+		}
+		err := k.Submit(ctx, cmd, steps, command.NewRequest(api.KindVolumeDelete, "", api.DeleteArgs{Volume: v.Name, Leftover: v.ID.LV}))
+		if err == nil {
+			return sequence.Submitted(), nil
+		}
+		if !deps.IsNotFound(err) {
+			failures = append(failures, err.Error())
+		}
+	}
+	if len(failures) > 0 {
+		const mostNamed = 5
+		named := strings.Join(failures[:min(len(failures), mostNamed)], "; also, ")
+		return deps.NotDone("cannot delete %d of %d leftovers: %s", len(failures), len(plan.Doomed), named), ctx.Err()
+	}
+	return plan.done(), nil
+}
+
+func (p prunePlan) done() command.Verdict {
+	result := p.result()
+	parts := []string{"there is no leftover to delete"}
+	if len(result.Deleted) > 0 {
+		parts[0] = fmt.Sprintf("freed %s by deleting %s", api.FormatSize(result.Freed), strings.Join(result.Deleted, ", "))
+	}
+	for _, kept := range p.Kept {
+		parts = append(parts, fmt.Sprintf("kept %s (%s)", kept.Volume, kept.Reason))
+	}
+	return deps.Done("%s", strings.Join(parts, "; "))
+}
+
+func (p prunePlan) result() api.PruneResult {
+	result := api.PruneResult{Kept: p.Kept}
+	for _, v := range p.Doomed {
+		result.Deleted = append(result.Deleted, v.Name)
+		result.Freed += v.Size
+	}
+	return result
+}
+
+// Investigate implements deps.Command. The command has succeeded if all its volumes are gone.
+func (k volumePrune) Investigate(ctx context.Context, cmd command.Command) (command.Verdict, error) {
+	var plan prunePlan
+	if err := deps.DecodeKnownPlan(cmd, &plan); err != nil {
+		return command.Verdict{}, err
+	}
+	failed := deps.NotDone("%s became unavailable, so some leftovers may remain; repeat the command", cmd.Executor)
+	if len(cmd.Plan) == 0 {
+		return failed, nil
+	}
+	for _, doomed := range plan.Doomed {
+		v, err := k.Engine.Lookup(ctx, doomed.Name)
+		if err != nil && !deps.IsNotFound(err) {
+			return command.Verdict{}, err
+		}
+		if v.ID == doomed.ID {
+			return failed, nil
+		}
+	}
+	return plan.done(), nil
+}
+
+func (volumePrune) Result(_ context.Context, _ command.Command, plan prunePlan) any {
+	return plan.result()
+}

@@ -1,0 +1,105 @@
+package storage
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"virtlvm/internal/api"
+	"virtlvm/internal/base/model"
+)
+
+// mostNamed is the number of objects that a refusal names.
+const mostNamed = 3
+
+// remedy says how to remove the property of a rule. The commands in it have the names that are known.
+type remedy func(Volume) string
+
+// say returns a remedy in which {volume} stands for the volume.
+func say(text string) remedy {
+	return func(v Volume) string { return strings.ReplaceAll(text, "{volume}", v.Name()) }
+}
+
+// sayFor is say for a remedy that also has the {guest} and {target} of the first use that is selected.
+func sayFor(selected func(Volume, api.VolumeUse) bool, text string) remedy {
+	return func(v Volume) string {
+		for _, u := range v.allUses(selected) {
+			return strings.NewReplacer("{volume}", v.Name(), "{guest}", api.Quote(u.Guest), "{target}", u.Target).Replace(text)
+		}
+		return say(text)(v)
+	}
+}
+
+// allUses returns the selected uses on the hosts, or else those in the records.
+func (v Volume) allUses(selected func(Volume, api.VolumeUse) bool) []api.VolumeUse {
+	unselected := func(u api.VolumeUse) bool { return !selected(v, u) }
+	if uses := slices.DeleteFunc(slices.Clone(v.Uses), unselected); len(uses) > 0 {
+		return uses
+	}
+	return slices.DeleteFunc(slices.Clone(v.records().Registered), unselected)
+}
+
+func isDisk(_ Volume, u api.VolumeUse) bool    { return u.Part == api.PartDisk }
+func isBacking(_ Volume, u api.VolumeUse) bool { return u.Part == api.PartBacking }
+func isSaved(_ Volume, u api.VolumeUse) bool   { return u.Saved && u.Part != api.PartUnreadableChain }
+
+func isProtected(v Volume, u api.VolumeUse) bool {
+	return u.Problem == "" && slices.Contains(v.records().Protected, u.UUID)
+}
+
+// quoted lists the first few commands.
+func quoted(format string, arguments []string) string {
+	var commands []string
+	for _, argument := range arguments[:min(len(arguments), mostNamed)] {
+		commands = append(commands, "'"+fmt.Sprintf(format, argument)+"'")
+	}
+	text := strings.Join(commands, " and ")
+	if more := len(arguments) - mostNamed; more > 0 {
+		text += fmt.Sprintf(", and likewise for %d more", more)
+	}
+	return text
+}
+
+// flattenDependents frees a backing image. It names disks where it can, because the top layer is what must be flattened.
+func flattenDependents(v Volume) string {
+	if v.Frozen() && v.InSnapshots() {
+		return "use the current disk of the guest"
+	}
+	var disks []string
+	for _, u := range v.allUses(isBacking) {
+		disks = append(disks, api.DiskName(u.Guest, u.Target))
+	}
+	if len(disks) > 0 {
+		return "first make each disk independent with " + quoted("virtlvm volume flatten %s", api.SortedSet(disks)) +
+			" (for a file, 'virsh blockpull'), or remove it from its guest"
+	}
+	if len(v.LeftoverOverlays) > 0 {
+		return "first delete the leftovers with " + quoted("virtlvm volume delete %s", v.LeftoverOverlays)
+	}
+	return "first delete the overlays, or make them independent with " + quoted("virtlvm volume flatten %s", v.Overlays)
+}
+
+func deleteSnapshots(v Volume) string {
+	r := v.records()
+	if len(r.Snapshots) == 0 { // they are unreadable, or the first is being created
+		guest, _ := v.HasTagOf(model.TagLayer)
+		return "see 'virtlvm snapshot list " + api.Quote(cmp.Or(r.Layer, guest)) + "'"
+	}
+	var arguments []string
+	for _, name := range r.Snapshots {
+		arguments = append(arguments, api.Quote(r.Layer)+" "+api.Quote(name))
+	}
+	return "first delete them with " + quoted("virtlvm snapshot delete %s", arguments)
+}
+
+func deleteNamingSnapshot(v Volume) string {
+	r := v.records()
+	return fmt.Sprintf("first delete that snapshot with 'virtlvm snapshot delete %s %s'", api.Quote(r.SnapshotGuest), api.Quote(r.Snapshot))
+}
+
+func removeRecord(v Volume) string {
+	uuid, _ := v.HasTagOf(model.TagRecord)
+	return "it is removed by itself once that guest has no snapshots and is not registered; " +
+		"if that is so already, run 'virtlvm snapshot repair " + uuid + "'"
+}
